@@ -35,7 +35,11 @@ impl Authority {
     }
 
     /// A server certificate with this URI, of a server whose clock is ahead.
-    pub fn server(&self, uri: &str, ahead: SignedDuration) -> (CertificateDer<'static>, PrivateKeyDer<'static>) {
+    pub fn server(
+        &self,
+        uri: &str,
+        ahead: SignedDuration,
+    ) -> (CertificateDer<'static>, PrivateKeyDer<'static>) {
         let key = KeyPair::generate().unwrap();
         let mut params = CertificateParams::default();
         params.subject_alt_names = vec![SanType::URI(uri.try_into().unwrap())];

@@ -118,13 +118,16 @@ fn fields_that_only_clusters_honour_are_named() {
     spec["nodeName"] = json!("a");
     spec["dnsConfig"] = json!({"nameservers": ["10.0.0.1"]});
     spec["topologySpreadConstraints"] = json!([{"maxSkew": 1}]);
-    check_needs(&spec, &expect![[r#"
+    check_needs(
+        &spec,
+        &expect![[r#"
         nothing
         template.spec.nodeName is ignored by members with the process backend
         template.spec.dnsConfig is ignored by members with the process backend
         template.spec.topologySpreadConstraints is ignored by members with the process backend
         template.spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution is ignored by members with the process backend
-        template.spec.schedulerName is ignored by members with the process backend"#]]);
+        template.spec.schedulerName is ignored by members with the process backend"#]],
+    );
 }
 
 #[test]
