@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use muster_model::{
-    Backend, ClusterSpec, Command, Completion, Document, DocumentHash, DurationMs, JobSpec, Join,
-    JoinTokenSpec, Key, Location, MemberName, NamespaceSpec, PartitionPolicy, PlacementChoice, PlacementSpec,
-    PodSet, PriceClass, Principal, PutMode, Requirement, Resources, Selector, Spec, TimeMs, Uid, kinds,
+    Backend, ClusterSpec, Command, Completion, Constraints, Document, DocumentHash, DurationMs, JobSpec,
+    Join, JoinTokenSpec, Key, Location, MemberName, NamespaceSpec, PartitionPolicy, PlacementChoice,
+    PlacementSpec, PodSet, PriceClass, Principal, PutMode, Requirement, Resources, Selector, Spec, TimeMs,
+    Uid, kinds,
 };
 use muster_proto::log::FEATURE_LEVEL;
 
@@ -32,8 +33,12 @@ pub fn job_spec(random: &mut Random, scenario: Scenario) -> JobSpec {
     let site = random.chance(150).then(|| *random.pick(&SITES));
     let rule = |site: &str| Requirement::In("site".into(), vec![site.into()]);
     let cluster_selector = Selector(site.into_iter().map(rule).collect());
-    let options =
-        PlacementSpec { partition_policy, fence_after, cluster_selector, ..PlacementSpec::default() };
+    let options = PlacementSpec {
+        partition_policy: Some(partition_policy),
+        fence_after,
+        cluster_selector,
+        ..PlacementSpec::default()
+    };
     let pods = random.between(1, 2) as u32;
     let gpu_milli = 1_000 * random.between(1, 2);
     let request = Resources { gpu_milli, cpu_milli: 1_000, memory_bytes: 1 << 30 };
@@ -50,6 +55,7 @@ pub fn job_spec(random: &mut Random, scenario: Scenario) -> JobSpec {
         placement: PlacementChoice::Inline(Arc::new(options)),
         tolerations: Vec::new(),
         node_selector: Selector::default(),
+        constraints: Constraints::default(),
         gpu_model: None,
         rules: muster_model::JobRules::default(),
     }

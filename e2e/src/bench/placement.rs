@@ -206,6 +206,7 @@ pub(super) fn job_spec(draw: &mut SplitMix64) -> JobSpec {
         placement: PlacementChoice::Inline(Arc::new(placement)),
         tolerations: Vec::new(),
         node_selector: Selector::default(),
+        constraints: Constraints::default(),
         gpu_model: model.map(|model| GpuModel::new(*model)),
         rules: muster_model::JobRules::default(),
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use muster_core::State;
 use muster_kubeapi::field::FieldError;
-use muster_kubeapi::kinds::{GroupStep, StoredKind, admit, group_steps, render};
+use muster_kubeapi::kinds::{GroupStep, StoredKind, admit, downgrade, group_steps, render};
 use muster_model::{
     Answer, Command, Delete, Job, Key, Kind, Object, Precondition, Propagation, Put, PutMode, kinds,
 };
@@ -78,7 +78,7 @@ async fn take(hub: &Hub, state: &State, set: &Arc<Object>, step: GroupStep) -> R
         GroupStep::Delete(group) => Ok(deleted(&group)),
         GroupStep::Tell(changed) => told(set, changed),
     };
-    let command = match command {
+    let mut command = match command {
         Ok(command) => command,
         Err(errors) => {
             let reason = errors.first().map(ToString::to_string).unwrap_or_default();
@@ -86,6 +86,9 @@ async fn take(hub: &Hub, state: &State, set: &Arc<Object>, step: GroupStep) -> R
             return Ok(true);
         }
     };
+    if let Command::Put(put) = &mut command {
+        downgrade(put, state.feature_level());
+    }
     if level_of(&command) > state.feature_level() {
         return Ok(false);
     }

@@ -52,6 +52,9 @@ pub fn ready(hub: &Hub) -> (StatusCode, &'static str) {
     if hub.view().borrow().state.get(&muster_model::Key::namespace("default")).is_none() {
         return (StatusCode::SERVICE_UNAVAILABLE, "the log is being applied");
     }
+    if crate::upgrade::awaits_first_level(hub) {
+        return (StatusCode::SERVICE_UNAVAILABLE, "the replicas are agreeing on their feature level");
+    }
     if status.replica.role == Role::Leader {
         return (StatusCode::OK, "ok, leader");
     }

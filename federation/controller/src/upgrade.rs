@@ -30,6 +30,9 @@ use crate::secrets::hub_principal;
 /// Between two looks while there is something to do, and while there is not: all objects are looked at.
 const LOOK: Duration = Duration::from_secs(1);
 const REST: Duration = Duration::from_secs(60);
+/// How often and how long a new hub looks for its other replicas before it reports itself ready without a feature level.
+const FIRST_LOOK: Duration = Duration::from_millis(20);
+const FIRST_PATIENCE: DurationMs = DurationMs::from_secs(5);
 /// How long every replica runs a new version before the level rises by itself: the time to go back.
 const TRIAL: DurationMs = DurationMs::from_secs(24 * 3600);
 /// The file in a replica's folder that says since when it runs a version of this level.
@@ -44,7 +47,7 @@ pub async fn upgrade(hub: Hub, others: Vec<ReplicaId>, cancel: CancellationToken
     loop {
         tokio::select! {
             () = cancel.cancelled() => return,
-            () = tokio::time::sleep(LOOK) => rested += LOOK,
+            () = tokio::time::sleep(if awaits_first_level(&hub) { FIRST_LOOK } else { LOOK }) => rested += LOOK,
         }
         if hub.leads().is_none() {
             rested = REST;
@@ -63,6 +66,11 @@ pub async fn upgrade(hub: Hub, others: Vec<ReplicaId>, cancel: CancellationToken
             Err(error) => tracing::warn!(%error, "upgrade: no step made; trying again"),
         }
     }
+}
+
+/// Whether the hub is new and about to commit its first level. Jobs submitted before that would be stored in the older form.
+pub(crate) fn awaits_first_level(hub: &Hub) -> bool {
+    hub.stale().feature_level() == 0 && now().0.abs_diff(hub.level_since().0) < FIRST_PATIENCE.0
 }
 
 /// Since when a replica runs versions of one feature level.

@@ -10,9 +10,9 @@
 use std::sync::Arc;
 
 use crate::{
-    Assignment, Attempt, ChildProgress, DurationMs, GpuModel, IndexFailures, JobRules, MemberName,
-    PartitionPolicy, PlacementChoice, PlacementSpec, PodCounts, Resources, Selector, Taint, TimeMs,
-    Toleration, is_device, mutant,
+    Assignment, Attempt, ChildProgress, Constraints, DurationMs, GpuModel, IndexFailures, JobRules,
+    MemberName, PartitionPolicy, PlacementChoice, PlacementSpec, PodCounts, Resources, Selector, Taint,
+    TimeMs, Toleration, is_device, mutant,
 };
 
 /// A job: spec and status.
@@ -150,7 +150,7 @@ pub struct JobSpec {
     pub backoff_limit: u32,
     /// How long it may be active, from `start_time`.
     pub active_deadline: Option<DurationMs>,
-    /// When it goes after it finished; absent: the hub's default of 7 days.
+    /// How long it is kept after it finished; absent: until it is deleted.
     pub ttl_after_finished: Option<DurationMs>,
     /// How long its pods get between SIGTERM and SIGKILL.
     pub grace: DurationMs,
@@ -160,12 +160,14 @@ pub struct JobSpec {
     pub placement: PlacementChoice,
     /// Taints it tolerates.
     pub tolerations: Vec<Toleration>,
-    /// What `nodeSelector` asks of the labels of Nodes, or of a member that tells none of its Nodes.
+    /// Requirements on the Nodes of all pods. [`Constraints::affinities`] has those of single pod sets.
     pub node_selector: Selector,
     /// GPU model that `nodeSelector` asks for (`nvidia.com/gpu.product`).
     pub gpu_model: Option<GpuModel>,
     /// What ends and successes of single pods decide.
     pub rules: JobRules,
+    /// Rules that limit where its pods can run.
+    pub constraints: Constraints,
 }
 
 /// `count` pods that run at the same time and ask for the same.

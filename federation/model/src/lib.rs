@@ -15,6 +15,7 @@ mod burst;
 mod child_jobs;
 mod cluster;
 mod command;
+mod constraints;
 mod data;
 mod device;
 mod document;
@@ -62,6 +63,7 @@ pub use command::{
     Adopt, Assignment, CapacityChange, Command, Connect, CostKind, CostLine, Delete, Entry, Eviction,
     Exchange, FenceReason, Join, NodesChange, Plan, Precondition, Propagation, Put, PutMode,
 };
+pub use constraints::{Constraints, NodeAffinity, node_keys};
 pub use data::{DatasetSpec, EgressPrice, GpuPrice, HeldPrice, PartialReplica, PriceBookSpec};
 pub use device::{DEVICE_CLASS, GPU_RESOURCES, is_device, is_extended, is_other_device};
 pub use document::{Document, NAME_MARK, UID_MARK};

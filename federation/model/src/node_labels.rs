@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use crate::{IndexSet, Requirement, Selector, Taint, TaintEffect};
+use crate::{IndexSet, Requirement, Taint, TaintEffect};
 
 /// Before the effect and the key of a taint, which stands among the labels. No label has such a key.
 const TAINT: &str = "taint:";
@@ -90,27 +90,9 @@ impl NodeLabels {
             .map_while(|label| Some((Taint::of_label(&label.key, &label.value)?, &*label.nodes)))
     }
 
-    /// Those of `nodes` Nodes that satisfy every requirement; `None`: all of them. O(labels named x Nodes)
-    ///
-    /// # Errors
-    /// The requirement that leaves no Node.
-    pub fn matching<'s>(
-        &self,
-        selector: &'s Selector,
-        nodes: u32,
-    ) -> Result<Option<BTreeSet<u32>>, &'s Requirement> {
-        let mut left: Option<BTreeSet<u32>> = None;
-        for requirement in &selector.0 {
-            let mut fitting = self.satisfying(requirement, nodes);
-            if let Some(left) = &left {
-                fitting.retain(|node| left.contains(node));
-            }
-            if fitting.is_empty() {
-                return Err(requirement);
-            }
-            left = Some(fitting);
-        }
-        Ok(left.filter(|left| left.len() < nodes as usize))
+    /// Whether any Node has a label with this key.
+    pub fn has_key(&self, key: &str) -> bool {
+        self.of_key(key).next().is_some()
     }
 
     /// The Nodes that share a value of a label, value by value.
@@ -118,9 +100,10 @@ impl NodeLabels {
         self.of_key(key).map(move |label| IndexSet::parse(&label.nodes, nodes).iter().collect())
     }
 
-    fn satisfying(&self, requirement: &Requirement, nodes: u32) -> BTreeSet<u32> {
+    /// Those of `nodes` Nodes whose value of `key` satisfies the requirement. O(Nodes)
+    pub fn satisfying(&self, key: &str, requirement: &Requirement, nodes: u32) -> BTreeSet<u32> {
         let (mut fitting, mut labelled) = (BTreeSet::new(), BTreeSet::new());
-        for label in self.of_key(requirement.key()) {
+        for label in self.of_key(key) {
             let on = IndexSet::parse(&label.nodes, nodes);
             labelled.extend(on.iter());
             if requirement.allows(Some(&label.value)) {
@@ -176,23 +159,17 @@ mod tests {
         NodeLabels(Arc::new(all.map(label).into()))
     }
 
-    fn matching(requirements: Vec<Requirement>) -> Result<Option<Vec<u32>>, String> {
-        let selector = Selector(requirements);
-        let found = labels().matching(&selector, 4);
-        found.map(|some| some.map(|nodes| nodes.into_iter().collect())).map_err(ToString::to_string)
+    fn matching(requirement: &Requirement) -> Vec<u32> {
+        labels().satisfying(requirement.key(), requirement, 4).into_iter().collect()
     }
 
     #[test]
     fn nodes_are_chosen_by_their_labels() {
-        let above = Requirement::Above("memory".into(), 50_000);
-        let rack = |value: &str| Requirement::In("rack".into(), vec![value.into()]);
-        assert_eq!(matching(vec![]), Ok(None));
-        assert_eq!(matching(vec![above.clone()]), Ok(Some(vec![2, 3])));
-        assert_eq!(matching(vec![above.clone(), rack("a")]), Ok(Some(vec![2])));
-        assert_eq!(matching(vec![above, rack("b")]), Err("rack=b".to_owned()), "the one that leaves none");
-        assert_eq!(matching(vec![Requirement::Absent("rack".into())]), Ok(Some(vec![3])));
-        assert_eq!(matching(vec![Requirement::NotIn("rack".into(), vec!["a".into()])]), Ok(Some(vec![1, 3])));
-        assert_eq!(matching(vec![Requirement::Exists("memory".into())]), Ok(None), "all have it");
+        assert_eq!(matching(&Requirement::Above("memory".into(), 50_000)), [2, 3]);
+        assert_eq!(matching(&Requirement::In("rack".into(), vec!["a".into()])), [0, 2]);
+        assert_eq!(matching(&Requirement::Absent("rack".into())), [3]);
+        assert_eq!(matching(&Requirement::NotIn("rack".into(), vec!["a".into()])), [1, 3]);
+        assert_eq!(matching(&Requirement::Exists("memory".into())), [0, 1, 2, 3]);
     }
 
     #[test]
@@ -200,8 +177,8 @@ mod tests {
         let racks: Vec<Vec<u32>> =
             labels().alike("rack", 4).map(|nodes| nodes.into_iter().collect()).collect();
         assert_eq!(racks, [vec![0, 2], vec![1]]);
-        assert_eq!(matching(vec![Requirement::Same("rack".into())]), Ok(Some(vec![0, 1, 2])));
-        assert_eq!(matching(vec![Requirement::SameIfPossible("rack".into())]), Ok(None));
+        assert_eq!(matching(&Requirement::Same("rack".into())), [0, 1, 2]);
+        assert_eq!(matching(&Requirement::SameIfPossible("rack".into())), [0, 1, 2, 3]);
     }
 
     #[test]

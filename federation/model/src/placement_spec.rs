@@ -1,5 +1,6 @@
 //! What a job may ask of its place.
 
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use crate::{DurationMs, GpuModel, MicroUsd, Selector, TimeMs};
@@ -17,7 +18,7 @@ pub enum PlacementChoice {
 }
 
 /// Options of a job, or of many: the spec of a `Placement`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PlacementSpec {
     /// Which members are allowed, by their labels.
     pub cluster_selector: Selector,
@@ -35,10 +36,34 @@ pub struct PlacementSpec {
     pub deadline: Option<TimeMs>,
     /// Where and how often it saves its progress.
     pub checkpoint: Option<Checkpoint>,
-    /// What happens when the member goes out of contact.
-    pub partition_policy: PartitionPolicy,
+    /// What happens when the member goes out of contact; absent: `Fence` on spot members, `Keep` on others.
+    pub partition_policy: Option<PartitionPolicy>,
     /// Under `Fence`: how long a loss of contact may be before the attempt is ended. Default 10 minutes.
     pub fence_after: Option<DurationMs>,
+}
+
+/// The policy is hashed without its `Option`, so that state digests of older versions stay valid.
+impl Hash for PlacementSpec {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let PlacementSpec {
+            cluster_selector,
+            gpus,
+            datasets,
+            spot,
+            max_hourly_cost,
+            expected_duration,
+            deadline,
+            checkpoint,
+            partition_policy,
+            fence_after,
+        } = self;
+        (cluster_selector, gpus, datasets, spot, max_hourly_cost, expected_duration, deadline, checkpoint)
+            .hash(state);
+        if let Some(policy) = partition_policy {
+            policy.hash(state);
+        }
+        fence_after.hash(state);
+    }
 }
 
 /// GPU models that will do.
@@ -97,9 +122,26 @@ pub enum PartitionPolicy {
     DuplicateOk,
 }
 
+impl PartitionPolicy {
+    /// The policy's name in the API.
+    pub fn word(self) -> &'static str {
+        match self {
+            PartitionPolicy::Keep => "Keep",
+            PartitionPolicy::Fence => "Fence",
+            PartitionPolicy::DuplicateOk => "DuplicateOk",
+        }
+    }
+}
+
 impl PlacementSpec {
     /// `fence_after` unless said otherwise.
     pub const DEFAULT_FENCE_AFTER: DurationMs = DurationMs(600_000);
+
+    /// `fence_after` of jobs without a policy on spot members: one hour. Pods get SIGTERM one grace period before the deadline,
+    /// so a grace period above 15 minutes extends it, and a hub outage of half an hour ends no job.
+    pub fn spot_fence_after(grace: DurationMs) -> DurationMs {
+        DurationMs(grace.0.saturating_add(45 * 60_000)).max(DurationMs::HOUR)
+    }
 
     /// What `fence_after` must be greater than (guarantee S5): the deadline means dead, so grace, the kill budget of a
     /// member (2 s) and three heartbeats (2 s each) have to fit before it.

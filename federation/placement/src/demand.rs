@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use muster_model::node_keys::GPU_PRODUCT;
 use muster_model::{
-    Backend, DurationMs, GpuChoice, GpuChoices, GpuModel, GrantPolicy, JobSpec, MicroUsd, PartitionPolicy,
-    PlacementChoice, PlacementSpec, Resources,
+    Backend, Cluster, DurationMs, GpuChoice, GpuChoices, GpuModel, GrantPolicy, JobSpec, MicroUsd,
+    PartitionPolicy, PlacementChoice, PlacementSpec, PriceClass, Requirement, Resources,
 };
 
 use crate::basis::DurationSource;
@@ -76,20 +77,30 @@ impl Demand {
     /// A job that asks for a fence waits for a member that can. Where none that has what it takes can, that would be for good.
     fn fenced_if_possible(self, view: &View) -> Demand {
         let has_home = |demand: &Demand| view.members().any(|(_, member)| has_what_it_takes(demand, member));
-        if self.options.partition_policy != PartitionPolicy::Fence || has_home(&self) {
+        if self.options.partition_policy != Some(PartitionPolicy::Fence) || has_home(&self) {
             return self;
         }
         let unfenced = Demand { unfenced: true, ..self.clone() };
         if has_home(&unfenced) { unfenced } else { self }
     }
 
-    /// The policy that its grant is made under.
-    pub fn policy(&self) -> GrantPolicy {
-        if self.unfenced {
-            return GrantPolicy { partition: PartitionPolicy::Keep, fence_after: DurationMs(0) };
+    /// The policy that its grant on this member is made under. A reclaimed spot machine cannot report the end of its jobs, so
+    /// jobs without a policy are fenced there.
+    pub fn policy(&self, cluster: &Cluster) -> GrantPolicy {
+        let fences_by_default = self.spec.constraints.fenced_on_spot
+            && cluster.spec.price_class == PriceClass::Spot
+            && cluster.status.can_fence
+            && !muster_model::mutant!(spot_jobs_are_kept);
+        match self.options.partition_policy {
+            Some(partition) if !self.unfenced => {
+                GrantPolicy { partition, fence_after: fence_after(&self.options).unwrap_or_default() }
+            }
+            None if fences_by_default => {
+                let fence_after = PlacementSpec::spot_fence_after(self.spec.grace);
+                GrantPolicy { partition: PartitionPolicy::Fence, fence_after }
+            }
+            Some(_) | None => GrantPolicy { partition: PartitionPolicy::Keep, fence_after: DurationMs(0) },
         }
-        let fence_after = fence_after(&self.options).unwrap_or(DurationMs(0));
-        GrantPolicy { partition: self.options.partition_policy, fence_after }
     }
 
     /// The ways to give it its GPUs with these models of a member, best choice first. Empty if none of the models will do.
@@ -130,7 +141,10 @@ impl Demand {
 
     /// Whether a job that chooses among all models may get this one.
     fn may_have(&self, model: &GpuModel) -> bool {
-        self.spec.gpu_model.is_some() || !model.must_be_named()
+        let names_it = |requirement: &Requirement| matches!(requirement, Requirement::In(key, models) if **key == *GPU_PRODUCT && models.contains(&model.0));
+        self.spec.gpu_model.is_some()
+            || !model.must_be_named()
+            || self.spec.constraints.requirements().any(names_it)
     }
 
     /// Who is no cluster tells GPUs by product only: any of them may be of the vendor that is asked for.
@@ -179,7 +193,7 @@ fn expected_duration(spec: &JobSpec, options: &PlacementSpec) -> (DurationMs, Du
 
 /// Under `Fence`, the deadline that attempts are granted under.
 fn fence_after(options: &PlacementSpec) -> Option<DurationMs> {
-    let fences = options.partition_policy == PartitionPolicy::Fence;
+    let fences = options.partition_policy == Some(PartitionPolicy::Fence);
     fences.then(|| options.fence_after.unwrap_or(PlacementSpec::DEFAULT_FENCE_AFTER))
 }
 

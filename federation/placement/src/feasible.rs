@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use muster_model::{
-    GpuModel, Location, NodeFree, NodeShape, Nodes, PartitionPolicy, PriceClass, Readiness, Resources,
-    SpotUse, Taint, TaintEffect, TimeMs,
+    Backend, GpuModel, GpuSource, GrantPolicy, Location, NodeFree, NodeShape, Nodes, PartitionPolicy,
+    PriceClass, Readiness, Resources, SpotUse, Taint, TaintEffect, TimeMs,
 };
 
 use crate::cost::Quote;
@@ -26,6 +26,10 @@ pub struct Offer {
     pub gpus: GpuUse,
     /// Among which Nodes; `None`: among all.
     pub nodes: Option<Arc<BTreeSet<u32>>>,
+    /// The part of these Nodes that each pod set may use; empty if all sets may use all of them.
+    pub by_set: Vec<Arc<BTreeSet<u32>>>,
+    /// The partition policy that the job gets there.
+    pub policy: GrantPolicy,
     /// Whether pods may come apart there that are to stay together if possible.
     pub apart: bool,
     /// At what cost.
@@ -36,10 +40,11 @@ pub struct Offer {
 type Filter = fn(&Demand, &Member) -> Result<(), Rejected>;
 
 /// Filters that waiting does not change, except for a member that has yet to join.
-const FILTERS: [Filter; 9] = [
+const FILTERS: [Filter; 10] = [
     is_wanted,
     has_joined,
     may_use_namespace,
+    runs_template,
     matches_cluster_selector,
     tolerates_taints,
     may_use_spot,
@@ -61,7 +66,7 @@ pub fn offers(
     let priced = ways.map(|(gpus, ground)| {
         fits_a_node(gpus, nodes, ground)?;
         let offer = offer(prices, demand, member, gpus.clone(), now)?;
-        Ok(Offer { nodes: ground.nodes.clone(), apart: ground.apart, ..offer })
+        Ok(Offer { nodes: ground.nodes.clone(), by_set: ground.by_set.clone(), apart: ground.apart, ..offer })
     });
     let (mut offers, mut refusals) = (Vec::new(), Vec::new());
     for result in priced {
@@ -108,6 +113,9 @@ fn ways(demand: &Demand, member: &Member) -> Result<(Vec<GpuUse>, Vec<Ground>), 
 pub fn takes_jobs(member: &Member) -> Result<(), Rejected> {
     let cluster = member.cluster();
     match cluster.status.ready {
+        _ if cluster.is_draining() => {
+            Err(Rejected::Drained { member: member.name(), owners: cluster.status.drains.clone() })
+        }
         _ if cluster.is_cordoned() => Err(Rejected::Cordoned),
         Readiness::Ready { .. } => Ok(()),
         Readiness::Unknown => Err(Rejected::NotReady(None)),
@@ -129,8 +137,14 @@ pub fn room(
 
 /// A job's pods run this way.
 pub fn gang<'a>(demand: &'a Demand, offer: &'a Offer) -> Gang<'a> {
-    let Offer { gpus, nodes, .. } = offer;
-    Gang { spec: &demand.spec, model: gpus.model.as_ref(), requests: &gpus.requests, only: nodes.as_deref() }
+    let Offer { gpus, nodes, by_set, .. } = offer;
+    Gang {
+        spec: &demand.spec,
+        model: gpus.model.as_ref(),
+        requests: &gpus.requests,
+        only: nodes.as_deref(),
+        by_set,
+    }
 }
 
 /// Whether the gang would fit if nothing else ran there.
@@ -162,7 +176,14 @@ fn offer(
     let done = now.plus(quote.transfer).plus(demand.duration);
     match demand.options.deadline {
         Some(deadline) if done > deadline => Err(Rejected::TooLate { done, deadline }),
-        _ => Ok(Offer { gpus, nodes: None, apart: false, quote }),
+        _ => Ok(Offer {
+            gpus,
+            nodes: None,
+            by_set: Vec::new(),
+            policy: demand.policy(cluster),
+            apart: false,
+            quote,
+        }),
     }
 }
 
@@ -189,6 +210,24 @@ fn may_use_namespace(demand: &Demand, member: &Member) -> Result<(), Rejected> {
         return Ok(());
     }
     Err(Rejected::Namespace { namespace: Arc::clone(&demand.namespace), allowed })
+}
+
+/// The process backend would fail these jobs for good. Its mounts need the same Linux namespaces as its fences.
+fn runs_template(demand: &Demand, member: &Member) -> Result<(), Rejected> {
+    let (cluster, constraints) = (member.cluster(), &demand.spec.constraints);
+    // A `Cluster` written by hand may omit its backend.
+    let is_cluster = cluster.status.gpu_source == GpuSource::Kubernetes;
+    if cluster.spec.backend != Backend::Process
+        || is_cluster
+        || muster_model::mutant!(refused_templates_are_placed)
+    {
+        return Ok(());
+    }
+    match (&constraints.needs_kubernetes, &constraints.needs_mounts) {
+        (Some(why), _) => Err(Rejected::NeedsKubernetes(Arc::clone(why))),
+        (None, Some(field)) if !cluster.status.can_fence => Err(Rejected::CannotMount(Arc::clone(field))),
+        (None, _) => Ok(()),
+    }
 }
 
 fn matches_cluster_selector(demand: &Demand, member: &Member) -> Result<(), Rejected> {
@@ -246,7 +285,7 @@ fn can_read_data(demand: &Demand, member: &Member) -> Result<(), Rejected> {
 }
 
 fn can_fence(demand: &Demand, member: &Member) -> Result<(), Rejected> {
-    let needed = demand.policy().partition == PartitionPolicy::Fence;
+    let needed = demand.policy(member.cluster()).partition == PartitionPolicy::Fence;
     let status = &member.cluster().status;
     match needed && !status.can_fence {
         true => Err(Rejected::CannotFence(std::sync::Arc::clone(&status.fence_refusal))),
@@ -256,8 +295,8 @@ fn can_fence(demand: &Demand, member: &Member) -> Result<(), Rejected> {
 
 /// Whether each pod set's pod fits an empty Node: eight GPUs on eight Nodes are not one Node with eight.
 fn fits_a_node(gpus: &GpuUse, nodes: &Nodes, ground: &Ground) -> Result<(), Rejected> {
-    let shapes = ground.shapes(nodes);
-    for request in &gpus.requests {
+    for (set, request) in gpus.requests.iter().enumerate() {
+        let shapes = ground.shapes(Some(set), nodes);
         let model = gpus.model.as_ref().filter(|_| request.gpu_milli > 0);
         let suitable = |s: &&NodeShape| model.is_none() || s.gpu_model.as_ref() == model;
         let mut open = shapes
@@ -336,7 +375,7 @@ fn each_max(a: &Resources, b: &Resources) -> Resources {
 
 /// The GPU models of the Nodes that a job may use, each once, in order.
 fn models(nodes: &Nodes, grounds: &[Ground]) -> Vec<GpuModel> {
-    let shapes = grounds.iter().flat_map(|ground| ground.shapes(nodes));
+    let shapes = grounds.iter().flat_map(|ground| ground.shapes(None, nodes));
     let models: BTreeSet<_> = shapes.filter_map(|shape| shape.gpu_model.clone()).collect();
     models.into_iter().collect()
 }

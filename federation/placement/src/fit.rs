@@ -6,6 +6,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::sync::Arc;
 
 use muster_model::{GpuModel, JobSpec, Nodes, PodClaim, Resources};
 
@@ -25,6 +26,8 @@ pub struct Gang<'a> {
     pub requests: &'a [Resources],
     /// The Nodes among which it goes; `None`: all.
     pub only: Option<&'a BTreeSet<u32>>,
+    /// The part of these Nodes that each pod set may use; empty if all sets may use all of them.
+    pub by_set: &'a [Arc<BTreeSet<u32>>],
 }
 
 /// Where all pods of a gang go.
@@ -49,7 +52,9 @@ pub fn fit(
     requests: &[Resources],
 ) -> Option<Vec<PodClaim>> {
     let mut packer = Packer::new(nodes, &Typical::default());
-    packer.fit(Gang { spec, model, requests, only: None }, &BTreeSet::new()).map(|fit| fit.claims)
+    packer
+        .fit(Gang { spec, model, requests, only: None, by_set: &[] }, &BTreeSet::new())
+        .map(|fit| fit.claims)
 }
 
 /// The same Nodes with nothing taken.
@@ -88,7 +93,8 @@ impl Packer {
         placed.map(|placed| Fit::of(placed, left.into_iter(), taken))
     }
 
-    /// Takes room for each pod set in turn, the largest request first; `before` tells what to restore.
+    /// Takes room for each pod set in turn, the one with the fewest Nodes and then the largest request first;
+    /// `before` tells what to restore.
     fn fit_sets(
         &mut self,
         gang: Gang<'_>,
@@ -96,7 +102,13 @@ impl Packer {
         before: &mut BTreeMap<u32, Room>,
     ) -> Option<Vec<(PodClaim, u64)>> {
         let mut order: Vec<usize> = (0..gang.spec.pod_sets.len()).collect();
-        order.sort_by_key(|i| (Reverse(gang.requests.get(*i).copied().unwrap_or_default()), *i));
+        order.sort_by_key(|i| {
+            (
+                gang.by_set.get(*i).map(|nodes| nodes.len()),
+                Reverse(gang.requests.get(*i).copied().unwrap_or_default()),
+                *i,
+            )
+        });
         let mut all = Vec::new();
         for set in order {
             let placed = self.fit_set(gang, set, closed)?;
@@ -124,14 +136,15 @@ impl Packer {
         let count = gang.spec.pod_sets[set].count;
         let models = gang.model.filter(|_| request.gpu_milli > 0);
         let ask = Ask { request: *request, models: models.into_iter().cloned().collect() };
+        let only = gang.by_set.get(set).map(|nodes| &**nodes).or(gang.only);
         let claim = |node, pods| PodClaim { pod_set: set as u16, node, pods };
         if count == 1 {
-            let node = self.best_among(&ask, gang.only, closed)?;
+            let node = self.best_among(&ask, only, closed)?;
             return Some(vec![(claim(node, 1), self.cost(node, Share { request, pods: 1 })?)]);
         }
         let mut left = count;
         let mut claims = Vec::new();
-        let mut candidates = self.candidates((&ask, count), gang.only, closed);
+        let mut candidates = self.candidates((&ask, count), only, closed);
         while left > 0 {
             let Some(Reverse((_, _, node))) = candidates.pop() else {
                 let keeps_part = muster_model::mutant!(partial_gang_kept) && !claims.is_empty();

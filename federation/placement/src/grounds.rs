@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use muster_model::{Cluster, ClusterStatus, NodeLabels, NodeShape, Nodes, Requirement, Taint, mutant};
 
+use crate::affinity::{NodeSet, allowed, selected};
 use crate::demand::Demand;
 use crate::feasible::pods;
 use crate::rejected::Rejected;
@@ -16,36 +17,48 @@ use crate::view::Member;
 pub struct Ground {
     /// `None`: all.
     pub nodes: Option<Arc<BTreeSet<u32>>>,
+    /// The part of these Nodes that each pod set may use; empty if all sets may use all of them.
+    pub by_set: Vec<Arc<BTreeSet<u32>>>,
     /// Whether pods may come apart there that are to stay together if possible.
     pub apart: bool,
 }
 
-/// Where a job may go within a member. One that tells no labels of its Nodes has them labelled as itself.
+/// Where a job may go within a member.
 pub fn grounds(demand: &Demand, member: &Member) -> Result<Vec<Ground>, Rejected> {
-    let (spec, status) = (&member.cluster().spec, &member.cluster().status);
-    let selector = &demand.spec.node_selector;
-    if !status.node_labels.are_told() || mutant!(node_labels_ignored) {
-        let checked = selector.check(&spec.labels);
-        return match checked.map_err(|requirement| Rejected::NodeSelector(requirement.clone())) {
-            Err(_) if mutant!(node_labels_ignored) => Ok(vec![Ground::default()]),
-            checked => checked.map(|()| vec![Ground::default()]),
-        };
-    }
-    let count = status.nodes.free.len() as u32;
-    let all = status.node_labels.matching(selector, count);
-    let all = all.map_err(|requirement| Rejected::NodeLabels(requirement.clone()))?;
-    let all = without_tainted(demand, &status.node_labels, all, count)?.map(Arc::new);
-    let whole = Ground { nodes: all.clone(), apart: false };
-    let Some((label, is_must)) = one_value(demand) else { return Ok(vec![whole]) };
-    let within = |mut alike: BTreeSet<u32>| {
-        alike.retain(|node| all.as_ref().is_none_or(|all| all.contains(node)));
-        (!alike.is_empty()).then(|| Ground { nodes: Some(Arc::new(alike)), apart: false })
+    let ClusterStatus { nodes, node_labels, .. } = &member.cluster().status;
+    let whole = allowed_nodes(demand, member)?;
+    let Some((label, is_must)) = one_value(demand).filter(|_| node_labels.are_told()) else {
+        return Ok(vec![whole]);
     };
-    let mut grounds: Vec<Ground> = status.node_labels.alike(label, count).filter_map(within).collect();
+    let alike = node_labels.alike(label, nodes.free.len() as u32);
+    let mut grounds: Vec<Ground> = alike.filter_map(|alike| whole.within(&alike)).collect();
     if !is_must {
         grounds.push(Ground { apart: true, ..whole });
     }
+    if grounds.is_empty() {
+        return Err(Rejected::NodeLabels(Requirement::Same(Arc::clone(label))));
+    }
     Ok(grounds)
+}
+
+/// The Nodes that the job's selector, its tolerations and the affinity of each pod set allow.
+fn allowed_nodes(demand: &Demand, member: &Member) -> Result<Ground, Rejected> {
+    let ClusterStatus { nodes, node_labels, .. } = &member.cluster().status;
+    let (spec, count) = (&demand.spec, nodes.free.len() as u32);
+    let common = selected(member, &spec.node_selector)?;
+    let mut by_set = Vec::new();
+    for (set, affinity) in spec.pod_sets.iter().zip(&spec.constraints.affinities) {
+        let nodes = if set.count == 0 { common.clone() } else { allowed(member, affinity, &common)? };
+        by_set.push(without_tainted(demand, node_labels, nodes, count)?);
+    }
+    if by_set.windows(2).all(|pair| pair[0] == pair[1]) {
+        let nodes = by_set.pop().map_or_else(|| without_tainted(demand, node_labels, common, count), Ok)?;
+        return Ok(Ground { nodes: nodes.map(Arc::new), ..Ground::default() });
+    }
+    let listed = |nodes: NodeSet| Arc::new(nodes.unwrap_or_else(|| (0..count).collect()));
+    let by_set: Vec<_> = by_set.into_iter().map(listed).collect();
+    let all = by_set.iter().flat_map(|nodes| nodes.iter().copied()).collect();
+    Ok(Ground { nodes: Some(Arc::new(all)), by_set, apart: false })
 }
 
 /// Those of the Nodes, of all if there are none, whose taints the job tolerates.
@@ -93,9 +106,16 @@ pub fn one_value(demand: &Demand) -> Option<(&Arc<str>, bool)> {
 }
 
 impl Ground {
-    /// The shapes of its Nodes.
-    pub fn shapes<'a>(&self, nodes: &'a Nodes) -> Vec<&'a NodeShape> {
-        let Some(only) = &self.nodes else {
+    /// The part that lies in one rack or zone; `None` if that leaves a pod set without Nodes.
+    fn within(&self, alike: &BTreeSet<u32>) -> Option<Ground> {
+        let part = |nodes: &BTreeSet<u32>| Some(Arc::new(nodes & alike)).filter(|part| !part.is_empty());
+        let by_set = self.by_set.iter().map(|nodes| part(nodes)).collect::<Option<_>>()?;
+        Some(Ground { nodes: Some(part(self.nodes.as_deref().unwrap_or(alike))?), by_set, apart: false })
+    }
+
+    /// The shapes of the Nodes that one pod set may use, or any set (`None`).
+    pub fn shapes<'a>(&self, set: Option<usize>, nodes: &'a Nodes) -> Vec<&'a NodeShape> {
+        let Some(only) = set.and_then(|set| self.by_set.get(set)).or(self.nodes.as_ref()) else {
             return nodes.shapes.iter().filter(|shape| shape.nodes > 0).collect();
         };
         let there = only.iter().filter_map(|node| nodes.free.get(*node as usize));

@@ -15,6 +15,7 @@
 //! Pure values: no clock, no I/O, no randomness, no hash maps, no floats; the same view gives the same plan.
 #![deny(clippy::float_arithmetic)]
 
+mod affinity;
 mod basis;
 mod burst;
 mod carried;
@@ -25,6 +26,7 @@ mod demand;
 mod feasible;
 mod fit;
 mod grounds;
+mod hold;
 mod mix;
 mod order;
 mod packer;
@@ -47,6 +49,7 @@ pub use basis::{Basis, DurationSource};
 pub use burst::{PoolDemand, pool_demand, pool_price};
 pub use cost::{PricedLine, Quote};
 pub use fit::fit;
+pub use hold::Hold;
 pub use mix::{Ask, Mix};
 pub use packer::{Packer, Share};
 pub use plan::{PlacementPlan, explain, plan};

@@ -13,6 +13,7 @@ use muster_model::{
 use crate::demand::Demand;
 use crate::feasible::{Offer, could_ever_fit, gang, offers, room, soft_taints, takes_jobs};
 use crate::fit::Fit;
+use crate::hold::Hold;
 use crate::order::{ClassId, Lane, Position};
 use crate::packer::{Packer, Share};
 use crate::rejected::Rejected;
@@ -280,7 +281,7 @@ impl<'a> Cycle<'a> {
             requests,
             hourly: place.offer.quote.hourly,
             one_off: place.offer.quote.one_off(),
-            policy: priced.demand.policy(),
+            policy: place.offer.policy,
             after: Vec::new(),
             because: because(&place.offer.quote, may.len(), &cheaper, priced.demand.unfenced),
             data: place.offer.quote.data.clone(),
@@ -307,7 +308,10 @@ impl<'a> Cycle<'a> {
         let held_by = self.view.queue().held_by(job);
         let demand = match held_by {
             Some(member) if self.view.is_awaited(member) => Err(Rejected::NotTold(Arc::clone(&member.0))),
-            Some(member) => Err(Rejected::AttemptNotOver(Arc::clone(&member.0))),
+            Some(member) => Err(Rejected::AttemptNotOver {
+                member: member.clone(),
+                is_drained: self.view.member(member).is_some_and(|it| it.cluster().is_draining()),
+            }),
             None => Demand::new(self.view, &job.namespace, spec),
         };
         // One that is not stored would be the last.
@@ -324,9 +328,12 @@ impl<'a> Cycle<'a> {
         // A score is absent where the cluster does not take the job: those go last, by name.
         clusters.sort_by(|(a, x), (b, y)| (a.is_none(), a, &x.name).cmp(&(b.is_none(), b, &y.name)));
         let clusters: Vec<ClusterReport> = clusters.into_iter().map(|(_, report)| report).collect();
-        let chosen =
-            clusters.first().filter(|cluster| cluster.is_feasible()).map(|cluster| cluster.name.clone());
-        let may_later = clusters.iter().any(|c| c.rejected.as_ref().is_some_and(Rejected::is_temporary));
+        let hold = Hold::of(spec);
+        let chosen = clusters
+            .first()
+            .filter(|cluster| cluster.is_feasible() && hold.is_none())
+            .map(|cluster| cluster.name.clone());
+        let may_later = clusters.iter().any(|c| c.rejected.as_ref().is_none_or(Rejected::is_temporary));
         let verdict = match (&chosen, may_later || (demand.is_ok() && clusters.is_empty())) {
             (Some(_), _) => Verdict::Now,
             (None, true) => Verdict::Wait,
@@ -340,6 +347,7 @@ impl<'a> Cycle<'a> {
             chosen,
             revision,
             obstacle: demand.err(),
+            hold,
             unfenced,
             reserved,
             clusters,
@@ -381,6 +389,7 @@ impl<'a> Cycle<'a> {
             name: name.clone(),
             gpu_model: offer.gpus.model,
             quote: Some(offer.quote),
+            policy: Some(offer.policy),
             rejected,
         };
         (score, report)
@@ -433,7 +442,16 @@ impl Judged {
 }
 
 fn refused(name: &MemberName, reason: Rejected) -> (Option<Score>, ClusterReport) {
-    (None, ClusterReport { name: name.clone(), gpu_model: None, quote: None, rejected: Some(reason) })
+    (
+        None,
+        ClusterReport {
+            name: name.clone(),
+            gpu_model: None,
+            quote: None,
+            policy: None,
+            rejected: Some(reason),
+        },
+    )
 }
 
 fn standing(demand: &Demand, member: &Member, offer: &Offer) -> Standing {

@@ -1,5 +1,7 @@
 //! Why a member will not do for a job, and the smallest change that would make it do.
 
+mod fix;
+
 use std::fmt;
 use std::sync::Arc;
 
@@ -19,7 +21,12 @@ pub enum Rejected {
     /// Its placement options name a `Dataset` that is not there.
     DatasetMissing(Arc<str>),
     /// Its last attempt may still be alive.
-    AttemptNotOver(Arc<str>),
+    AttemptNotOver {
+        /// The member that runs it.
+        member: MemberName,
+        /// Whether that member is drained, so that a disruption budget may hold the attempt back.
+        is_drained: bool,
+    },
     /// It may run at a member that has not told what it runs since the hub was restored.
     NotTold(Arc<str>),
     /// The `Cluster` is being deleted.
@@ -32,6 +39,12 @@ pub enum Rejected {
     NodeSelector(Requirement),
     /// No Node has labels that match it.
     NodeLabels(Requirement),
+    /// No Node matches a term of the required affinity: one unmet requirement for each term.
+    NodeAffinity(Vec<Requirement>),
+    /// The process backend cannot run a field of the pod template: the field and the reason.
+    NeedsKubernetes(Arc<str>),
+    /// The machine permits no mount namespaces, which this field needs.
+    CannotMount(Arc<str>),
     /// A taint that the job does not tolerate.
     Taint(Taint),
     /// The same of all Nodes that would do otherwise.
@@ -141,6 +154,13 @@ pub enum Rejected {
     },
     /// Cordoned.
     Cordoned,
+    /// The member is drained.
+    Drained {
+        /// The member's name, for the command that ends the drain.
+        member: MemberName,
+        /// The owners of the drains; none if its burst pool is removing it.
+        owners: Vec<Arc<str>>,
+    },
     /// Never heard of since it joined, or out of contact since then.
     NotReady(Option<TimeMs>),
     /// Not enough is free now.
@@ -188,10 +208,11 @@ impl Rejected {
     pub fn is_temporary(&self) -> bool {
         matches!(
             self,
-            Rejected::AttemptNotOver(_)
+            Rejected::AttemptNotOver { .. }
                 | Rejected::NotTold(_)
                 | Rejected::NotJoined
                 | Rejected::Cordoned
+                | Rejected::Drained { .. }
                 | Rejected::NodesClosed
                 | Rejected::NotReady(_)
                 | Rejected::NoCopy { .. }
@@ -209,7 +230,7 @@ impl Rejected {
             Rejected::PlacementMissing(_)
             | Rejected::DatasetMissing(_)
             | Rejected::FenceTooShort { .. }
-            | Rejected::AttemptNotOver(_)
+            | Rejected::AttemptNotOver { .. }
             | Rejected::NotTold(_) => 0,
             Rejected::BeingDeleted => 1,
             Rejected::NotJoined => 2,
@@ -220,6 +241,9 @@ impl Rejected {
             | Rejected::ClusterSelector(_)
             | Rejected::NodeSelector(_)
             | Rejected::NodeLabels(_)
+            | Rejected::NodeAffinity(_)
+            | Rejected::NeedsKubernetes(_)
+            | Rejected::CannotMount(_)
             | Rejected::Taint(_)
             | Rejected::NodeTaint(_) => 6,
             Rejected::SpotForbidden
@@ -232,99 +256,11 @@ impl Rejected {
             | Rejected::NoCopy { .. } => 8,
             Rejected::TooExpensive { .. } | Rejected::TooLate { .. } => 9,
             Rejected::Cordoned
+            | Rejected::Drained { .. }
             | Rejected::NodesClosed
             | Rejected::NotReady(_)
             | Rejected::TransferFailed { .. } => 10,
             Rejected::Busy { .. } | Rejected::PodLimit { .. } | Rejected::Reserved { .. } => 11,
-        }
-    }
-
-    /// The smallest change that would admit the job.
-    pub fn fix(&self) -> String {
-        match self {
-            Rejected::PlacementMissing(name) => format!(
-                "create Placement {name:?} in the job's namespace, or correct the annotation muster.sh/placement"
-            ),
-            Rejected::DatasetMissing(name) => {
-                format!("create Dataset {name:?} in the job's namespace, or correct spec.datasets")
-            }
-            Rejected::AttemptNotOver(_) | Rejected::NotTold(_) => {
-                "wait for its end, or declare the cluster lost if it is".to_owned()
-            }
-            Rejected::BeingDeleted => "use another cluster".to_owned(),
-            Rejected::NotJoined => {
-                "run on it the line that `muster cluster join` prints for its name".to_owned()
-            }
-            Rejected::ClusterSelector(requirement) => {
-                format!(
-                    "give the cluster a label so that {requirement} holds, or change spec.clusterSelector"
-                )
-            }
-            Rejected::NodeSelector(requirement) => {
-                format!("give the cluster a label so that {requirement} holds, or change nodeSelector")
-            }
-            Rejected::NodeLabels(requirement) => match requirement.resource() {
-                Some((resource, _)) => format!("ask for less {resource}, or add a Node there that has it"),
-                None => format!("label a Node there so that {requirement} holds, or change nodeSelector"),
-            },
-            Rejected::Taint(taint) | Rejected::NodeTaint(taint) => {
-                format!("tolerate {taint} in the pod template, or remove the taint")
-            }
-            Rejected::SpotForbidden => "set spec.spot to prefer".to_owned(),
-            Rejected::SpotRequired(_) => "set spec.spot to prefer".to_owned(),
-            Rejected::CannotReadData(_) => "name `datasetVolume` in the member's entry".to_owned(),
-            Rejected::CannotFence(_) => "set spec.partitionPolicy to Keep or DuplicateOk".to_owned(),
-            Rejected::FenceTooShort { needed, .. } => format!(
-                "set spec.fenceAfter of the Placement above {}, or lower terminationGracePeriodSeconds",
-                Human(*needed)
-            ),
-            Rejected::Sovereignty { dataset, place, .. } => format!(
-                "add {}/{} to spec.allowedRegions of Dataset {dataset:?} if its data may be read there",
-                place.provider, place.region
-            ),
-            Rejected::GpuModel { has, .. } if has.is_empty() => "use a cluster with GPUs".to_owned(),
-            Rejected::GpuModel { has, .. } => format!("allow {} in spec.gpus or nodeSelector", models(has)),
-            Rejected::NodeTooSmall { largest, .. } => {
-                format!("ask for at most {largest} per pod, or add larger Nodes")
-            }
-            Rejected::GangTooLarge { one: None, .. } => "lower parallelism, or add Nodes".to_owned(),
-            Rejected::GangTooLarge { one: Some(label), .. } => {
-                format!("let its pods have more than one {label}, or lower parallelism")
-            }
-            Rejected::NoPrice { model, place, class } => {
-                let field = if *class == PriceClass::Spot { "a spot price" } else { "an on-demand price" };
-                format!("add {field} of {model} in {}/{} to a PriceBook", place.provider, place.region)
-            }
-            Rejected::NoReplica(dataset) => format!("name a replica in spec.replicas of Dataset {dataset:?}"),
-            Rejected::NoRoute { from, to, .. } => {
-                format!(
-                    "add egress from {}/{} to {}/{} to a PriceBook",
-                    from.provider, from.region, to.provider, to.region
-                )
-            }
-            Rejected::NoCopy { dataset, version } => format!(
-                "put its files into datasets/NAMESPACE/{dataset}/{version} of a member's state folder; spec.digest must be what `muster dataset digest` prints for them"
-            ),
-            Rejected::TransferFailed { dataset, again, .. } => {
-                format!("wait until {again}, or look at `kubectl describe dataset {dataset}`")
-            }
-            Rejected::TooExpensive { hourly, .. } => format!("raise spec.maxHourlyCost to {hourly}"),
-            Rejected::TooLate { done, .. } => {
-                format!("set spec.deadline to {done} or later, or correct spec.expectedDuration")
-            }
-            Rejected::Cordoned => "wait, or uncordon it".to_owned(),
-            Rejected::NodesClosed => "wait, or see what `kubectl get nodes` says of them".to_owned(),
-            Rejected::NotReady(_) => "wait, or look why its agent is out of contact".to_owned(),
-            Rejected::Busy { .. } => "wait for running jobs to end, or ask for less".to_owned(),
-            Rejected::Namespace { namespace, .. } => format!("let its agent use namespace {namespace}"),
-            Rejected::PodLimit { .. } => "wait for pods to end, or let its kubelets take more".to_owned(),
-            Rejected::Reserved { job, ends: None, .. } => {
-                format!("wait until {}/{} has started", job.namespace, job.name)
-            }
-            Rejected::Reserved { job, ends: Some(ends), .. } => format!(
-                "wait until {}/{} has started, or set activeDeadlineSeconds so that this job ends before {ends}",
-                job.namespace, job.name
-            ),
         }
     }
 }
@@ -334,7 +270,9 @@ impl fmt::Display for Rejected {
         match self {
             Rejected::PlacementMissing(name) => write!(f, "Placement {name:?} is not there"),
             Rejected::DatasetMissing(name) => write!(f, "Dataset {name:?} is not there"),
-            Rejected::AttemptNotOver(member) => write!(f, "the last attempt on {member} has not ended"),
+            Rejected::AttemptNotOver { member, .. } => {
+                write!(f, "the last attempt on {member} has not ended")
+            }
             Rejected::NotTold(member) => {
                 write!(f, "{member} has not told what it runs since the hub was restored: it may run there")
             }
@@ -400,6 +338,10 @@ impl fmt::Display for Rejected {
                 let late = Human(DurationMs(done.since(*deadline).0));
                 write!(f, "would be done {late} after the deadline {deadline}")
             }
+            Rejected::NodeAffinity(unmet) => write!(f, "no Node of it matches {}", either(unmet)),
+            Rejected::NeedsKubernetes(why) => write!(f, "runs processes, not containers, and {why}"),
+            Rejected::CannotMount(field) => write!(f, "permits no mount namespaces, which {field} needs"),
+            Rejected::Drained { .. } => f.write_str("is drained"),
             Rejected::Cordoned => f.write_str("is cordoned"),
             Rejected::NodesClosed => f.write_str("none of its Nodes that would do takes pods now"),
             Rejected::NotReady(None) => f.write_str("is not ready: its agent has not been in contact"),
@@ -455,8 +397,8 @@ impl Rejected {
 
 fn gpu_model(f: &mut fmt::Formatter<'_>, wanted: &[GpuModel], has: &[GpuModel]) -> fmt::Result {
     let has_parts_only = wanted.is_empty() && has.iter().any(GpuModel::must_be_named);
-    let has = if has.is_empty() { "no GPUs".to_owned() } else { models(has) };
-    let wanted = if wanted.is_empty() { "GPUs".to_owned() } else { models(wanted) };
+    let has = if has.is_empty() { "no GPUs".to_owned() } else { either(has) };
+    let wanted = if wanted.is_empty() { "GPUs".to_owned() } else { either(wanted) };
     let wanted = if has_parts_only { "whole GPUs".to_owned() } else { wanted };
     write!(f, "has {has}, the job asks for {wanted}")
 }
@@ -483,6 +425,6 @@ fn node_too_small(
     write!(f, "{} on one Node needed; the largest Node{model} has {}", short(request), short(largest))
 }
 
-fn models(models: &[GpuModel]) -> String {
-    models.iter().map(GpuModel::as_str).collect::<Vec<_>>().join(" or ")
+fn either(choices: &[impl ToString]) -> String {
+    choices.iter().map(ToString::to_string).collect::<Vec<_>>().join(" or ")
 }

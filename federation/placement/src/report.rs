@@ -4,9 +4,10 @@
 use std::fmt;
 use std::sync::Arc;
 
-use muster_model::{CostKind, GpuModel, Key, MemberName, Revision, TimeMs};
+use muster_model::{CostKind, GpuModel, GrantPolicy, Key, MemberName, Revision, TimeMs};
 
 use crate::cost::Quote;
+use crate::hold::Hold;
 use crate::rejected::Rejected;
 use crate::text::count;
 
@@ -48,6 +49,8 @@ pub struct PlacementReport {
     pub revision: Revision,
     /// What keeps the job from any cluster, such as a missing `Placement`.
     pub obstacle: Option<Rejected>,
+    /// The part of the job's own spec that keeps it out of the queue.
+    pub hold: Option<Hold>,
     /// Whether it asks for a fence that it cannot get: it runs under `Keep`.
     pub unfenced: bool,
     /// What is reserved for it, once it has waited long.
@@ -80,6 +83,8 @@ pub struct ClusterReport {
     pub gpu_model: Option<GpuModel>,
     /// What it costs; absent where a rule forbids it before a price is asked.
     pub quote: Option<Quote>,
+    /// The partition policy that the job would get; absent together with the price.
+    pub policy: Option<GrantPolicy>,
     /// Why not; `None` if it can take the job now.
     pub rejected: Option<Rejected>,
 }
@@ -94,6 +99,14 @@ impl ClusterReport {
 impl PlacementReport {
     /// One sentence: where it goes, or what it waits for.
     pub fn summary(&self) -> String {
+        match &self.hold {
+            Some(hold) if self.verdict == Verdict::Never => format!("{hold}; also, {}", self.outlook()),
+            Some(hold) => hold.to_string(),
+            None => self.outlook(),
+        }
+    }
+
+    fn outlook(&self) -> String {
         if let Some(obstacle) = &self.obstacle {
             return obstacle.to_string();
         }

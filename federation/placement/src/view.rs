@@ -438,7 +438,7 @@ impl View {
                 PlacementChoice::Inline(options) => Some(Arc::clone(options)),
                 PlacementChoice::Named(name) => self.placement(&class.namespace, name),
             };
-            options.is_some_and(|options| options.partition_policy == PartitionPolicy::Fence)
+            options.is_some_and(|options| options.partition_policy == Some(PartitionPolicy::Fence))
         };
         if self.queue.classes().any(asks) && !muster_model::mutant!(lost_fence_is_no_gain) {
             self.queue.gain();

@@ -1,6 +1,8 @@
 //! What a member needs of a job.
 
-use muster_model::{Completion, DurationMs, JobSpec, Key, PlacementChoice, PodCounts, PodSet, Selector};
+use muster_model::{
+    Completion, Constraints, DurationMs, JobSpec, Key, PlacementChoice, PodCounts, PodSet, Selector,
+};
 
 use super::field::{FieldError, UNKNOWN_VALUE, convert_all, log_forms, nonempty, required};
 use super::pb;
@@ -53,6 +55,7 @@ impl TryFrom<pb::JobSpec> for JobSpec {
             placement: PlacementChoice::Default,
             tolerations: log_forms(spec.tolerations, "tolerations")?,
             node_selector: Selector::default(),
+            constraints: Constraints::default(),
             gpu_model: None,
             rules: read_rules(spec.rules).map_err(|_| FieldError::new("rules", UNKNOWN_VALUE))?,
         })

@@ -89,6 +89,7 @@ fn desired(epoch: u64, body_bytes: usize) -> DesiredAttempt {
             placement: PlacementChoice::Default,
             tolerations: vec![Toleration { key: Some("team".into()), value: None, effect: None }],
             node_selector: Selector::default(),
+            constraints: Constraints::default(),
             gpu_model: None,
             rules: JobRules { gang_restart: true, containers: vec!["main".into()], ..JobRules::default() },
         }),

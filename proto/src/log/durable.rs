@@ -27,7 +27,7 @@ pub(super) fn message<T: Durable>(field: &str, form: Option<T::Form>) -> Result<
 }
 
 /// Structs of which each field has one of its own in the form, perhaps with its unit in the name; `required` stands
-/// behind messages, which the generated code always makes optional.
+/// behind messages, which the generated code always makes optional, and `or_zero` behind enums that may be absent.
 macro_rules! durable_structs {
     ($($model:ident => $form:ident { $($field:ident : $slot:ident $($required:ident)?),* $(,)? })*) => {$(
         impl $crate::log::durable::Durable for $model {
@@ -44,6 +44,8 @@ macro_rules! durable_structs {
     )*};
     (@form $value:expr,) => { $crate::log::durable::Durable::form(&$value) };
     (@form $value:expr, required) => { Some($crate::log::durable::Durable::form(&$value)) };
+    (@form $value:expr, or_zero) => { $crate::log::durable::Durable::form(&$value).unwrap_or(0) };
+    (@read $form:expr, $name:expr, or_zero) => { $crate::log::durable::value($name, Some($form).filter(|form| *form != 0))? };
     (@read $form:expr, $name:expr,) => { $crate::log::durable::value($name, $form)? };
     (@read $form:expr, $name:expr, required) => { $crate::log::durable::message($name, $form)? };
 }

@@ -52,6 +52,9 @@ pub fn level_of(command: &Command) -> u32 {
     match command {
         Command::RaiseFeatureLevel { level } => *level,
         Command::Put(put) => match &put.spec {
+            Spec::Job(spec) if !spec.constraints.is_empty() => 12,
+            Spec::Job(spec) if spec.inline_placement().is_some_and(|it| it.partition_policy.is_none()) => 12,
+            Spec::Placement(spec) if spec.partition_policy.is_none() => 12,
             Spec::Job(spec) if spec.node_selector.0.iter().any(is_about_nodes) => 8,
             Spec::Job(spec) if spec.rules.child_jobs.is_some() || spec.rules.managed_by.is_some() => 2,
             Spec::GameDay(spec) => {

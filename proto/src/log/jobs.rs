@@ -1,8 +1,8 @@
 //! What a job needs.
 
 use muster_model::{
-    Checkpoint, Completion, GpuChoice, GpuChoices, JobSpec, PartitionPolicy, PlacementChoice, PlacementSpec,
-    PodSet, SpotUse,
+    Checkpoint, Completion, Constraints, GpuChoice, GpuChoices, JobSpec, NodeAffinity, PartitionPolicy,
+    PlacementChoice, PlacementSpec, PodSet, SpotUse,
 };
 
 use super::FieldError;
@@ -28,7 +28,9 @@ durable_structs! {
         node_selector: node_selector required,
         gpu_model: gpu_model,
         rules: rules,
+        constraints: constraints,
     }
+    NodeAffinity => NodeAffinity { terms: terms }
     PodSet => PodSet { name: name, count: count, request: request required }
     Completion => Completion { parallelism: parallelism, completions: completions, indexed: indexed }
     PlacementSpec => PlacementSpec {
@@ -40,11 +42,35 @@ durable_structs! {
         expected_duration: expected_duration_ms,
         deadline: deadline_ms,
         checkpoint: checkpoint,
-        partition_policy: partition_policy,
+        partition_policy: partition_policy or_zero,
         fence_after: fence_after_ms,
     }
     GpuChoice => GpuChoice { model: model, count: count }
     Checkpoint => Checkpoint { path: path, interval: interval_ms, size_bytes: size_bytes }
+}
+
+/// Empty constraints are left out, so that older versions can read the job.
+impl Durable for Constraints {
+    type Form = Option<pb::Constraints>;
+
+    fn form(&self) -> Option<pb::Constraints> {
+        (!self.is_empty()).then(|| pb::Constraints {
+            affinities: self.affinities.form(),
+            needs_kubernetes: self.needs_kubernetes.form(),
+            needs_mounts: self.needs_mounts.form(),
+            fenced_on_spot: self.fenced_on_spot,
+        })
+    }
+
+    fn read(form: Option<pb::Constraints>) -> Result<Constraints, FieldError> {
+        let form = form.unwrap_or_default();
+        Ok(Constraints {
+            affinities: value("affinities", form.affinities)?,
+            needs_kubernetes: value("needs_kubernetes", form.needs_kubernetes)?,
+            needs_mounts: value("needs_mounts", form.needs_mounts)?,
+            fenced_on_spot: form.fenced_on_spot,
+        })
+    }
 }
 
 impl Durable for PlacementChoice {

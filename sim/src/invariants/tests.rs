@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use muster_model::{
-    Completion, Document, DurationMs, Job, JobPhase, JobRules, JobSpec, Key, Meta, Object, PlacementChoice,
-    PodSet, Resources, Revision, Selector, Status, TimeMs, TypedVersion, Uid,
+    Completion, Constraints, Document, DurationMs, Job, JobPhase, JobRules, JobSpec, Key, Meta, Object,
+    PlacementChoice, PodSet, Resources, Revision, Selector, Status, TimeMs, TypedVersion, Uid,
 };
 
 use super::s12_legal_transitions::check_transition;
@@ -24,6 +24,7 @@ pub fn object(name: &str) -> Object {
         placement: PlacementChoice::Default,
         tolerations: Vec::new(),
         node_selector: Selector::default(),
+        constraints: Constraints::default(),
         gpu_model: None,
         rules: JobRules::default(),
     };

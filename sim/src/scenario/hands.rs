@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use muster_core::State;
 use muster_model::{
-    Command, Completion, Delete, DocumentHash, DurationMs, Epoch, JobRules, JobSpec, Key, Object,
-    PartitionPolicy, PlacementChoice, PlacementSpec, PodSet, Precondition, Principal, Propagation, PutMode,
-    Resources, Selector, Spec, Uid,
+    Command, Completion, Constraints, Delete, DocumentHash, DurationMs, Epoch, JobRules, JobSpec, Key,
+    Object, PartitionPolicy, PlacementChoice, PlacementSpec, PodSet, Precondition, Principal, Propagation,
+    PutMode, Resources, Selector, Spec, Uid,
 };
 
 use crate::client::FOUNDER;
@@ -25,7 +25,7 @@ pub fn stubborn(runs_ms: u64) -> Nature {
 /// A job of one pod.
 pub fn job(policy: PartitionPolicy, fence_after_ms: u64, gpus: u64) -> JobSpec {
     let fence_after = Some(DurationMs(fence_after_ms));
-    let options = PlacementSpec { partition_policy: policy, fence_after, ..PlacementSpec::default() };
+    let options = PlacementSpec { partition_policy: Some(policy), fence_after, ..PlacementSpec::default() };
     let request = Resources { gpu_milli: 1_000 * gpus, cpu_milli: 1_000, memory_bytes: 1 << 30 };
     JobSpec {
         pod_sets: vec![PodSet { name: "main".into(), count: 1, request }],
@@ -38,6 +38,7 @@ pub fn job(policy: PartitionPolicy, fence_after_ms: u64, gpus: u64) -> JobSpec {
         placement: PlacementChoice::Inline(Arc::new(options)),
         tolerations: Vec::new(),
         node_selector: Selector::default(),
+        constraints: Constraints::default(),
         gpu_model: None,
         rules: JobRules::default(),
     }

@@ -99,6 +99,9 @@ fn rows(cluster: &Value, is_chosen: bool) -> Vec<Vec<Cell>> {
             ]
         })
         .collect();
+    if let Some(policy) = policy(cluster).filter(|_| is_chosen) {
+        details.push([Cell::new("policy"), Cell::new(""), Cell::new(policy)]);
+    }
     let rejected = &cluster["rejected"];
     for (word, field, color) in [("no", "reason", Color::Red), ("fix", "fix", Color::Yellow)] {
         if rejected[field].is_string() {
@@ -115,6 +118,19 @@ fn rows(cluster: &Value, is_chosen: bool) -> Vec<Vec<Cell>> {
     let mut first = Some([mark, name, total]);
     let mut leading = || first.take().unwrap_or_else(|| [(); 3].map(|()| Cell::new("")));
     details.into_iter().map(|detail| leading().into_iter().chain(detail).collect()).collect()
+}
+
+/// The job's partition policy on a cluster, with its meaning.
+fn policy(cluster: &Value) -> Option<String> {
+    let policy = cluster["partitionPolicy"].as_str()?;
+    let meaning = match policy {
+        "Fence" => {
+            format!("after {} out of contact the job is ended and placed again", text(&cluster["fenceAfter"]))
+        }
+        "DuplicateOk" => "out of contact, the job starts elsewhere at once".to_owned(),
+        _ => "out of contact, the job keeps running and is not started elsewhere".to_owned(),
+    };
+    Some(format!("{}: {meaning}", harmless(policy)))
 }
 
 /// The kind of a line in words.

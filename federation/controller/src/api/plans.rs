@@ -6,13 +6,13 @@ use bytes::Bytes;
 use http::{StatusCode, header::CONTENT_TYPE};
 use muster_core::State;
 use muster_kubeapi::document;
-use muster_kubeapi::kinds::StoredKind;
 use muster_kubeapi::kinds::quantity::bytes_text;
+use muster_kubeapi::kinds::{StoredKind, downgrade, duration_text};
 use muster_kubeapi::negotiate;
 use muster_kubeapi::status::Status;
 use muster_kubeapi::validate::{FieldValidation, decode, identity, names};
-use muster_model::{AttemptState, Job, JobPhase, JobSpec, Key, Kind, Spec, kinds};
-use muster_placement::{ClusterReport, PlacementReport, Verdict, kind_text};
+use muster_model::{AttemptState, Job, JobPhase, JobSpec, Key, Kind, PartitionPolicy, PutMode, Spec, kinds};
+use muster_placement::{ClusterReport, Hold, PlacementReport, Verdict, kind_text};
 use serde_json::{Map, Value, json};
 
 use super::admission;
@@ -40,8 +40,11 @@ pub async fn review(call: &Call, namespace: &str, body: &Bytes) -> Answered {
         document::parse(body, encoding, None).map_err(|error| Status::bad_request(error.to_string()))?;
     let (jobs, others) = jobs_of(whole.value)?;
     let mut reviewed = Vec::with_capacity(jobs.len());
-    for (index, job) in jobs.into_iter().enumerate() {
-        let (key, spec) = read(namespace, job, index)?;
+    for (index, mut job) in jobs.into_iter().enumerate() {
+        if job["kind"] == admission::TRAIN_JOB {
+            super::write::with_runtime(call, namespace, &mut job).await?;
+        }
+        let (key, spec) = read(call, namespace, job, index)?;
         reviewed.push(plan_of(&explained(call, JobQuery::Planned(key, spec)).await?.report));
     }
     let response = respond::json(StatusCode::OK, &json!({ "jobs": reviewed }));
@@ -143,7 +146,7 @@ fn work_kind(word: &str) -> Option<&'static str> {
     kinds::WORK.iter().find(|(.., kind)| *kind == word).map(|(kind, ..)| *kind)
 }
 
-fn read(namespace: &str, mut job: Value, index: usize) -> Result<(Key, Arc<JobSpec>), Status> {
+fn read(call: &Call, namespace: &str, mut job: Value, index: usize) -> Result<(Key, Arc<JobSpec>), Status> {
     let name = job["kind"].as_str().and_then(work_kind).unwrap_or(kinds::JOB);
     let kind = StoredKind::of(&Kind::new(name)).ok_or_else(Status::path_not_found)?;
     let encoded = job.to_string();
@@ -157,8 +160,11 @@ fn read(namespace: &str, mut job: Value, index: usize) -> Result<(Key, Arc<JobSp
         admission::meta_of(&mut job).unwrap_or(&mut Map::new()).insert("name".to_owned(), json!(name));
     }
     let key = Key::new(name, namespace, admission::name_of(&job));
-    match admission::admit_new(kind, job)?.1.spec {
-        Spec::Job(spec) => Ok((key, spec)),
+    let (uid, admitted) = admission::admit_new(kind, job)?;
+    let mut put = admitted.put(key, PutMode::Create { uid }, call.user.principal(), None);
+    downgrade(&mut put, call.api.hub.stale().feature_level());
+    match put.spec {
+        Spec::Job(spec) => Ok((put.key, spec)),
         _ => Err(Status::internal("a Job was read as something else")),
     }
 }
@@ -185,6 +191,12 @@ fn cluster(report: &ClusterReport) -> Value {
     let mut out = json!({"name": report.name.as_str(), "feasible": report.is_feasible()});
     if let Some(model) = &report.gpu_model {
         out["gpuModel"] = json!(model.to_string());
+    }
+    if let Some(policy) = report.policy {
+        out["partitionPolicy"] = json!(policy.partition.word());
+        if policy.partition == PartitionPolicy::Fence {
+            out["fenceAfter"] = json!(duration_text(policy.fence_after));
+        }
     }
     if let Some(quote) = &report.quote {
         let lines = quote.lines.iter().map(|line| {
@@ -260,16 +272,7 @@ fn summary(job: &Job) -> String {
                 reservation.assignment.member
             )
         }
-        (JobPhase::Suspended, None) if job.spec.rules.managed_by.is_some() => {
-            let other = job.spec.rules.managed_by.as_deref().unwrap_or_default();
-            format!(
-                "is left to {other}, as its spec.managedBy says; leave that out, or say muster.sh/hub, and the hub runs it"
-            )
-        }
-        (JobPhase::Suspended, None) if !job.spec.suspend => {
-            "wants no pods: spec.parallelism is 0; raise it to queue the job".to_owned()
-        }
-        (JobPhase::Suspended, None) => "is held by spec.suspend; set it to false to queue the job".to_owned(),
+        (JobPhase::Suspended, None) => Hold::of(&job.spec).map(|hold| hold.to_string()).unwrap_or_default(),
         (JobPhase::Queued | JobPhase::Active, None) => "is about to be placed".to_owned(),
     }
 }

@@ -85,7 +85,7 @@ async fn create_once(
 ) -> Result<Written, Status> {
     let kind = objects::kind_of(request.resource)?;
     if kind.resource.kind == admission::TRAIN_JOB {
-        with_runtime(call, request, &mut object).await?;
+        with_runtime(call, request.namespace.as_deref().unwrap_or_default(), &mut object).await?;
     }
     let name = admission::name_of(&object).into();
     let (uid, mut admitted) = admission::admit_new(kind, object)?;
@@ -94,6 +94,7 @@ async fn create_once(
     let namespace = request.namespace.as_deref().unwrap_or_default().into();
     let named = Key { kind: kind.model_kind(), namespace, name };
     let mut put = admitted.put(named, PutMode::Create { uid }, call.user.principal(), key);
+    warnings.extend(kinds::downgrade(&mut put, call.api.hub.stale().feature_level()));
     seal(call, &mut put, uid)?;
     let object = propose(call, request, put).await?.map_err(|rejection| refusal::of_apply(&rejection))?;
     warnings.extend(retention::warning(&call.api.hub.stale(), &object));
@@ -101,10 +102,10 @@ async fn create_once(
 }
 
 /// A TrainJob comes with the runtime that it names, if that is stored here.
-async fn with_runtime(call: &Call, request: &Request, object: &mut Value) -> Result<(), Status> {
+pub(super) async fn with_runtime(call: &Call, namespace: &str, object: &mut Value) -> Result<(), Status> {
     let Some((kind, name)) = kinds::named_runtime(object) else { return Ok(()) };
     let Some(kind) = kinds::STORED.iter().find(|stored| stored.resource.kind == kind) else { return Ok(()) };
-    let namespace = request.namespace.as_deref().filter(|_| kind.resource.namespaced).unwrap_or_default();
+    let namespace = if kind.resource.namespaced { namespace } else { "" };
     let key = Key { kind: kind.model_kind(), namespace: namespace.into(), name: name.into() };
     if let Some(runtime) = call.newest().await?.get(&key) {
         kinds::take_runtime(object, &render::value(kind, runtime));
@@ -168,10 +169,11 @@ pub(super) async fn retried(
         let shown = render::value(kind, &opened);
         let mut admitted = admission::admit_changed(kind, change(&old, &shown)?, &shown)?;
         admission::check_size(&admitted, call.api.limits.object_max_bytes)?;
-        let warnings = std::mem::take(&mut admitted.warnings);
+        let mut warnings = std::mem::take(&mut admitted.warnings);
         let precondition = Precondition { revision: Some(old.meta.revision), uid: Some(old.meta.uid) };
         let mut put =
             admitted.put(old.key.clone(), PutMode::Replace(precondition), call.user.principal(), None);
+        warnings.extend(kinds::downgrade(&mut put, state.feature_level()));
         if put.document == opened.document {
             // Sealed anew it would be another text, and the change one that changes something.
             put.document = old.document.clone();

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use muster_kubeapi::kinds::{StoredKind, admit};
+use muster_kubeapi::kinds::{StoredKind, admit, downgrade};
 use muster_model::{
     Answer, Command, Delete, Key, Kind, Precondition, Principal, Propagation, PutMode, Rejection, kinds,
 };
@@ -28,7 +28,8 @@ pub async fn submit(hub: Hub) -> Result<(), Arc<str>> {
 
 async fn try_submit(hub: &Hub) -> Result<(), String> {
     let key = Key::job("default", NAME);
-    let answer = hub.propose(create(&key)?).await.map_err(|error| error.to_string())?;
+    let answer =
+        hub.propose(create(&key, hub.stale().feature_level())?).await.map_err(|error| error.to_string())?;
     match answer {
         Answer::Rejected(Rejection::AlreadyExists(_)) | Answer::Stored(_) => {}
         Answer::Rejected(rejection) => return Err(format!("a job was refused: {rejection}")),
@@ -50,7 +51,7 @@ async fn try_submit(hub: &Hub) -> Result<(), String> {
     }
 }
 
-fn create(key: &Key) -> Result<Command, String> {
+fn create(key: &Key, level: u32) -> Result<Command, String> {
     let kind = StoredKind::of(&Kind::new(kinds::JOB)).ok_or("jobs are not served")?;
     let uid = random_uid();
     let template = json!({"spec": {"restartPolicy": "Never", "containers": [
@@ -60,6 +61,7 @@ fn create(key: &Key) -> Result<Command, String> {
         "spec": {"suspend": true, "template": template},
     });
     let admitted = admit(kind, job, None).map_err(|errors| format!("{errors:?}"))?;
-    let put = admitted.put(key.clone(), PutMode::Create { uid }, Principal::new("system:hub"), None);
+    let mut put = admitted.put(key.clone(), PutMode::Create { uid }, Principal::new("system:hub"), None);
+    downgrade(&mut put, level);
     Ok(Command::Put(Box::new(put)))
 }

@@ -217,7 +217,14 @@ impl Step<'_> {
         match (&there.status, spec) {
             (Status::Job(job), Spec::Job(spec)) => {
                 let mut job = job.clone();
+                let fenced_on_spot = job.spec.constraints.fenced_on_spot;
                 job.spec = Arc::clone(spec);
+                // Jobs of older versions stay under `Keep`, however often they are changed or read again.
+                if spec.constraints.fenced_on_spot != fenced_on_spot
+                    && !muster_model::mutant!(old_jobs_get_fenced)
+                {
+                    Arc::make_mut(&mut job.spec).constraints.fenced_on_spot = fenced_on_spot;
+                }
                 Status::Job(job)
             }
             (Status::Cluster(cluster), Spec::Cluster(spec)) => {

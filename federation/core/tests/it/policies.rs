@@ -132,3 +132,27 @@ fn a_job_without_parallelism_waits_for_some_and_is_not_suspended() {
     world.ok(replace(sized(0, false)));
     assert_eq!(state(&world), Some((true, Some(world.now))));
 }
+
+#[test]
+fn jobs_of_older_versions_stay_under_keep_when_they_are_read_again() {
+    let mut world = World::new();
+    world.ok(create_job("old", 100, 1, 1));
+    let mut spec = JobSpec::clone(&job_spec(1, 1, false));
+    spec.constraints.fenced_on_spot = true;
+    let spec = Spec::Job(spec.into());
+    world.ok(put(Key::job("default", "old"), PutMode::Replace(Precondition::default()), spec.clone()));
+    world.ok(create(Key::job("default", "new"), 101, spec));
+    assert_eq!(
+        ["old", "new"].map(|name| world.job(name).unwrap().spec.constraints.fenced_on_spot),
+        [false, true]
+    );
+}
+
+#[cfg(mutants)]
+#[test]
+fn a_mutant_that_fences_old_jobs_is_caught() {
+    mutants::assert_each_is_caught(&[(
+        "old_jobs_get_fenced",
+        jobs_of_older_versions_stay_under_keep_when_they_are_read_again,
+    )]);
+}

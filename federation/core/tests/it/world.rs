@@ -20,6 +20,7 @@ pub fn job_spec(pods: u32, gpus: u64, suspend: bool) -> Arc<JobSpec> {
         placement: PlacementChoice::Default,
         tolerations: Vec::new(),
         node_selector: Selector::default(),
+        constraints: Constraints::default(),
         gpu_model: None,
         rules: JobRules::default(),
     })

@@ -11,7 +11,8 @@ use crate::field::FieldError;
 use crate::validate;
 
 /// The version of how documents are read; it rises when the same document would be read differently. Since 2 a job that asks for GPUs
-/// of AMD or Gaudi names them as its model; since 3 PyTorchJobs and TrainJobs restart as a whole in each new attempt.
+/// of AMD or Gaudi names them as its model; since 3 PyTorchJobs and TrainJobs restart as a whole in each new attempt, and jobs have
+/// [`muster_model::Constraints`].
 pub const TYPED_VERSION: u16 = 3;
 
 /// The feature level that a hub must have committed before what an older version read is stored as this one reads it.

@@ -52,6 +52,10 @@ impl AsJobSet {
         let Spec::Job(job) = spec else { return Ok(Reading { spec, warnings }) };
         let mut job = JobSpec::clone(&job);
         job.active_deadline = self.active_deadline;
+        let constraints = &mut job.constraints;
+        for text in [&mut constraints.needs_kubernetes, &mut constraints.needs_mounts].into_iter().flatten() {
+            *text = self.warn_in_own_words(text).into();
+        }
         if let Some(all) = job.rules.child_jobs.take() {
             let mut all = ChildJobs::clone(&all);
             for (set, group) in all.sets.iter_mut().zip(self.groups) {
@@ -83,8 +87,8 @@ impl AsJobSet {
 
     /// A warning begins with the field that it is about.
     fn warn_in_own_words(&self, warning: &str) -> String {
-        let Some((field, rest)) = warning.split_once(' ') else { return warning.to_owned() };
-        format!("{} {rest}", self.own_field(field).as_deref().unwrap_or(field))
+        let (field, rest) = warning.split_at(warning.find(' ').unwrap_or(warning.len()));
+        format!("{}{rest}", self.own_field(field).as_deref().unwrap_or(field))
     }
 
     /// The field of the object that a field of the JobSet came from.

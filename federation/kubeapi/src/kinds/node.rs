@@ -1,6 +1,6 @@
 //! `v1 Node`: a mirror of a Node that a member has. Never stored; the members are asked when somebody looks.
 
-use muster_model::{GPU_RESOURCES, TimeMs, is_other_device};
+use muster_model::{GPU_RESOURCES, TimeMs, is_other_device, node_keys};
 use serde_json::{Value, json};
 
 use super::column::{AGE, NAME, NONE, or_none, text, wide};
@@ -22,8 +22,6 @@ const COLUMNS: &[Column] = &[
     wide("Container-Runtime", "What runs its containers."),
 ];
 
-/// The label that names the member.
-const CLUSTER: &str = "muster.sh/cluster";
 /// Before the role in a Node's labels.
 const ROLE: &str = "node-role.kubernetes.io/";
 
@@ -61,7 +59,7 @@ pub fn node_of(member: &str, mut node: Value, joined: &str, version: u64) -> Opt
         meta.insert("creationTimestamp".to_owned(), json!(joined));
     }
     let labels = meta.entry("labels").or_insert_with(|| json!({}));
-    labels.as_object_mut()?.insert(CLUSTER.to_owned(), json!(member));
+    labels.as_object_mut()?.insert(node_keys::MEMBER.to_owned(), json!(member));
     Some(node)
 }
 
@@ -82,7 +80,7 @@ pub fn node_cells(node: &Value, now: TimeMs) -> Vec<Value> {
         json!(roles(&meta["labels"])),
         json!(age),
         info("kubeletVersion"),
-        or_none(meta["labels"][CLUSTER].as_str().unwrap_or_default()),
+        or_none(meta["labels"][node_keys::MEMBER].as_str().unwrap_or_default()),
         json!(gpus(node)),
         or_none(address.and_then(|address| address["address"].as_str()).unwrap_or_default()),
         info("osImage"),

@@ -93,9 +93,9 @@ fn spot(spot: SpotUse) -> &'static str {
 
 fn partition(spec: &PlacementSpec) -> String {
     match spec.partition_policy {
-        PartitionPolicy::Keep => "Keep".to_owned(),
-        PartitionPolicy::DuplicateOk => "DuplicateOk".to_owned(),
-        PartitionPolicy::Fence => {
+        None => "<default>".to_owned(),
+        Some(policy @ (PartitionPolicy::Keep | PartitionPolicy::DuplicateOk)) => policy.word().to_owned(),
+        Some(PartitionPolicy::Fence) => {
             let after = spec.fence_after.unwrap_or(PlacementSpec::DEFAULT_FENCE_AFTER);
             format!("Fence after {}", duration_text(after))
         }

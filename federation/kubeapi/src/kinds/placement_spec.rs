@@ -121,16 +121,14 @@ fn spot(at: &At<'_>, errors: &mut Vec<FieldError>) -> SpotUse {
     }
 }
 
-fn partition_policy(at: &At<'_>, errors: &mut Vec<FieldError>) -> PartitionPolicy {
-    match at.text() {
-        "" | "Keep" => PartitionPolicy::Keep,
-        "Fence" => PartitionPolicy::Fence,
-        "DuplicateOk" => PartitionPolicy::DuplicateOk,
-        other => {
-            errors.push(FieldError::not_supported(at.path.clone(), other, &["Keep", "Fence", "DuplicateOk"]));
-            PartitionPolicy::Keep
-        }
+fn partition_policy(at: &At<'_>, errors: &mut Vec<FieldError>) -> Option<PartitionPolicy> {
+    let word = at.some_text()?;
+    let all = [PartitionPolicy::Keep, PartitionPolicy::Fence, PartitionPolicy::DuplicateOk];
+    let policy = all.into_iter().find(|policy| policy.word() == word);
+    if policy.is_none() {
+        errors.push(FieldError::not_supported(at.path.clone(), word, &all.map(PartitionPolicy::word)));
     }
+    policy
 }
 
 fn checkpoint(at: &At<'_>, errors: &mut Vec<FieldError>) -> Option<Checkpoint> {
@@ -149,7 +147,7 @@ fn checkpoint(at: &At<'_>, errors: &mut Vec<FieldError>) -> Option<Checkpoint> {
 /// A fence deadline means dead: grace and kill must fit before it (guarantee S5).
 fn check_fence(at: &At<'_>, spec: &PlacementSpec, grace: DurationMs, errors: &mut Vec<FieldError>) {
     let field = at.field("fenceAfter");
-    if spec.partition_policy != PartitionPolicy::Fence {
+    if spec.partition_policy != Some(PartitionPolicy::Fence) {
         if field.is_set() {
             errors.push(FieldError::forbidden(field.path, "may only be set when partitionPolicy is Fence"));
         }

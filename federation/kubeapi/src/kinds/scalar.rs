@@ -58,7 +58,7 @@ pub fn exact_time(at: TimeMs) -> String {
 }
 
 /// A duration as it is printed for people: `1h30m`, `0s`.
-pub(super) fn duration_text(duration: DurationMs) -> String {
+pub fn duration_text(duration: DurationMs) -> String {
     let seconds = duration.0 / 1000;
     let parts = [(seconds / 3600, "h"), (seconds / 60 % 60, "m"), (seconds % 60, "s")];
     let text: String = parts.iter().filter(|(n, _)| *n > 0).map(|(n, unit)| format!("{n}{unit}")).collect();

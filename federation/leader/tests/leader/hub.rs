@@ -282,7 +282,7 @@ pub fn hello_with(member: &str, folder: u128, attempts: Vec<AttemptReport>, held
 /// One pod with one GPU.
 pub fn job_spec(policy: PartitionPolicy) -> JobSpec {
     let options = PlacementSpec {
-        partition_policy: policy,
+        partition_policy: Some(policy),
         fence_after: Some(DurationMs::from_secs(60)),
         ..PlacementSpec::default()
     };
@@ -298,6 +298,7 @@ pub fn job_spec(policy: PartitionPolicy) -> JobSpec {
         placement: PlacementChoice::Inline(Arc::new(options)),
         tolerations: vec![],
         node_selector: Selector::default(),
+        constraints: Constraints::default(),
         gpu_model: None,
         rules: JobRules::default(),
     }

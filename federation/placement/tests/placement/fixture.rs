@@ -1,8 +1,8 @@
 //! Fleets, prices and jobs in a few lines of text.
 //!
 //! ```text
-//!  member NAME onPrem|onDemand|spot PROVIDER/REGION[/ZONE] NODES.. [cordoned lapsed unheard unjoined nofence nodata kube deleting]
-//!                                   [label:K=V] [taint:K=V:EFFECT] [nodes:K=V:POSITIONS] [pods=N]
+//!  member NAME onPrem|onDemand|spot PROVIDER/REGION[/ZONE] NODES.. [cordoned lapsed unheard unjoined nofence nodata kube process deleting]
+//!                                   [label:K=V] [taint:K=V:EFFECT] [nodes:K=V:POSITIONS] [pods=N] [drained=OWNER,..]
 //!                                   NODES = COUNT*GPUSxMODEL[@TAKEN] | COUNT*cpuCORES
 //!  price PLACE MODEL ON_DEMAND [spot=USD] [int=INTERRUPTIONS_MILLI]
 //!  egress FROM TO PER_GIB MBPS
@@ -10,6 +10,7 @@
 //!  namespace wait=USD
 //!  placement NAME OPTIONS..
 //!  job NAME PODSxGPUS [PODSxGPUS] [cpu=CORES] [model=M] [node:K=V] [above:K=N] [same:K] [near:K] [tol=KEY] [active=S] [place=NAME] OPTIONS..
+//!           [on=TERM|TERM].. [kubernetes mounts old suspend] [grace=MINUTES]    TERM = K=V,V&K!=V; one `on=` for each pod set
 //!  OPTIONS = spot=U max=USD for=MINUTES deadline=MINUTES ckpt=MINUTES policy=P fence=S data=NAME,.. sel:K=V gpus=any|ordered:M[:N],..
 //! ```
 
@@ -185,7 +186,11 @@ fn cluster(words: &[&str]) -> Status {
     let spec = ClusterSpec {
         location: place(words[3]),
         price_class,
-        backend: if words.contains(&"kube") { Backend::Kubernetes } else { Backend::Simulated },
+        backend: match () {
+            () if words.contains(&"kube") => Backend::Kubernetes,
+            () if words.contains(&"process") => Backend::Process,
+            () => Backend::Simulated,
+        },
         labels: pairs(words, "label:").into_iter().collect(),
         taints: pairs(words, "taint:").into_iter().map(taint).collect(),
         unschedulable: words.contains(&"cordoned"),
@@ -204,6 +209,7 @@ fn cluster(words: &[&str]) -> Status {
         can_fence: !words.contains(&"nofence"),
         data_refusal: DataRefusal(if words.contains(&"nodata") { "no volume".into() } else { "".into() }),
         node_labels: NodeLabels(Arc::new(pairs(words, "nodes:").into_iter().map(node_label).collect())),
+        drains: option(words, "drained=").map(list).unwrap_or_default(),
         ..ClusterStatus::default()
     };
     Status::Cluster(Box::new(Cluster { spec, status }))
@@ -308,6 +314,24 @@ fn node_selector(words: &[&str]) -> Selector {
     Selector(all)
 }
 
+fn constraints(words: &[&str]) -> Constraints {
+    let requirement = |text: &str| {
+        let (key, values) = text.split_once('=').expect("K=V");
+        match key.strip_suffix('!') {
+            Some(key) => Requirement::NotIn(key.into(), list(values)),
+            None => Requirement::In(key.into(), list(values)),
+        }
+    };
+    let term = |text: &str| Selector(text.split('&').map(requirement).collect());
+    let affinity = |text: &str| NodeAffinity { terms: text.split_terminator('|').map(term).collect() };
+    Constraints {
+        affinities: words.iter().filter_map(|word| word.strip_prefix("on=")).map(affinity).collect(),
+        needs_kubernetes: words.contains(&"kubernetes").then(|| "volumes[0] is a volume of type nfs".into()),
+        needs_mounts: words.contains(&"mounts").then(|| "volumeMounts[0]".into()),
+        fenced_on_spot: !words.contains(&"old"),
+    }
+}
+
 fn options(words: &[&str]) -> PlacementSpec {
     PlacementSpec {
         cluster_selector: requirements(words, "sel:"),
@@ -326,11 +350,11 @@ fn options(words: &[&str]) -> PlacementSpec {
             interval: minutes(text),
             size_bytes: 0,
         }),
-        partition_policy: match option(words, "policy=") {
-            Some("Fence") => PartitionPolicy::Fence,
-            Some("DuplicateOk") => PartitionPolicy::DuplicateOk,
+        partition_policy: option(words, "policy=").map(|word| match word {
+            "Fence" => PartitionPolicy::Fence,
+            "DuplicateOk" => PartitionPolicy::DuplicateOk,
             _ => PartitionPolicy::Keep,
-        },
+        }),
         fence_after: option(words, "fence=")
             .map(|text| DurationMs::from_secs(text.parse().expect("seconds"))),
     }
@@ -368,11 +392,12 @@ fn job(words: &[&str], revision: u64) -> Status {
         active_deadline: option(words, "active=")
             .map(|text| DurationMs::from_secs(text.parse().expect("seconds"))),
         ttl_after_finished: None,
-        grace: DurationMs::from_secs(30),
-        suspend: false,
+        grace: option(words, "grace=").map_or(DurationMs::from_secs(30), minutes),
+        suspend: words.contains(&"suspend"),
         placement,
         tolerations: option(words, "tol=").into_iter().map(toleration).collect(),
         node_selector: node_selector(words),
+        constraints: constraints(words),
         gpu_model: option(words, "model=").map(GpuModel::new),
         rules: JobRules::default(),
     };

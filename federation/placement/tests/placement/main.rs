@@ -1,6 +1,7 @@
 //! What placement promises: explanations as golden texts, and rules over random fleets.
 
 mod carried;
+mod constraints;
 mod costs;
 mod exchanges;
 mod filters;

@@ -70,6 +70,7 @@ pub fn desired(epoch: u64, pods: u32, completions: Option<u32>) -> DesiredAttemp
             placement: PlacementChoice::Default,
             tolerations: vec![],
             node_selector: Selector::default(),
+            constraints: Constraints::default(),
             gpu_model: None,
             rules: JobRules::default(),
         }),

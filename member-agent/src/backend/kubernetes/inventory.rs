@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use muster_model::node_keys::{HOSTNAME, NAME};
 use muster_model::{IndexSet, NodeLabel, NodeLabels, NodeShape, PodRoom, Resources, Taint};
 use tokio::sync::watch;
 
@@ -134,11 +135,15 @@ fn shapes(places: &[String], nodes: &BTreeMap<String, NodeView>) -> Vec<NodeShap
 
 /// The labels of the Nodes at these places.
 fn labels(places: &[String], nodes: &BTreeMap<String, NodeView>) -> NodeLabels {
+    let (name_key, names) = (Arc::from(NAME), distinct_names(places, nodes));
     let mut by_key: BTreeMap<&Arc<str>, BTreeMap<&Arc<str>, Vec<u32>>> = BTreeMap::new();
     for (position, node) in (0_u32..).zip(places.iter().map(|place| nodes.get(place))) {
         for (key, value) in node.into_iter().flat_map(|node| node.labels.iter()) {
             by_key.entry(key).or_default().entry(value).or_default().push(position);
         }
+    }
+    for (position, name) in &names {
+        by_key.entry(&name_key).or_default().insert(name, vec![*position]);
     }
     let mut fewest: Vec<(usize, &Arc<str>)> =
         by_key.iter().map(|(key, values)| (values.len(), *key)).collect();
@@ -158,6 +163,18 @@ fn labels(places: &[String], nodes: &BTreeMap<String, NodeView>) -> NodeLabels {
     };
     let all = by_key.into_iter().flat_map(|(key, values)| values.into_iter().map(move |one| label(key, one)));
     NodeLabels(Arc::new(all.collect()))
+}
+
+/// The names of all Nodes by position, for `matchFields`. Empty if the hub can read them from the host names.
+fn distinct_names(places: &[String], nodes: &BTreeMap<String, NodeView>) -> Vec<(u32, Arc<str>)> {
+    let differs = |(name, node): (&String, &NodeView)| {
+        node.labels.iter().any(|(key, host)| **key == *HOSTNAME && **host != **name)
+    };
+    if !nodes.iter().any(differs) {
+        return Vec::new();
+    }
+    let present = (0..).zip(places).filter(|(_, name)| nodes.contains_key(*name));
+    present.map(|(position, name)| (position, name.as_str().into())).collect()
 }
 
 #[cfg(test)]
@@ -215,6 +232,11 @@ mod tests {
             labels.iter().map(|label| format!("{}={} {}", label.key, label.value, label.nodes)).collect()
         };
         assert_eq!(told(&all, &places), ["host=a 0", "host=b 1", "host=d 3", "rack=x 0,1", "rack=y 3"]);
+        let renamed = NodeView { labels: [(HOSTNAME.into(), "ip-1".into())].into(), ..node(8, None) };
+        assert_eq!(
+            told(&nodes(&[("b", renamed)]), &places),
+            ["kubernetes.io/hostname=ip-1 1", "metadata.name=b 1"]
+        );
         // Of very many Nodes it is not told which is which.
         let many: Vec<String> = (0..=MOST_LABELS).map(|number| format!("n{number:05}")).collect();
         all = many.iter().map(|name| (name.clone(), labelled("x", name))).collect();

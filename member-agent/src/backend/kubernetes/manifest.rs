@@ -8,6 +8,7 @@ use std::sync::Arc;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use muster_model::mutant;
+use muster_model::node_keys::MEMBER;
 use serde_json::{Map, Value, json};
 
 use super::datasets;
@@ -39,6 +40,7 @@ pub(super) fn manifest(
     labels.retain(|name, _| !pod.given_labels.contains(name) || mutant!(given_labels_from_the_beginning));
     let annotations = object(&meta(template)?, "annotations", "spec.template.metadata.annotations")?;
     add_gate(&mut spec)?;
+    drop_hub_selectors(&mut spec, owner);
     pin(&mut spec, &pod.node)?;
     for device in tainted {
         array(&mut spec, "tolerations")?.push(json!({"key": &**device, "operator": "Exists"}));
@@ -177,6 +179,27 @@ fn add_environment(container: &mut Value, pod: &PodSpec) -> Result<(), BackendEr
 fn add_gate(spec: &mut Map<String, Value>) -> Result<(), BackendError> {
     array(spec, "schedulingGates")?.push(json!({"name": GATE}));
     Ok(())
+}
+
+/// Removes the selectors that only the hub can evaluate. The cluster's Nodes lack the member's label, and its API server refuses
+/// a `nodeName` beside a scheduling gate.
+fn drop_hub_selectors(spec: &mut Map<String, Value>, member: &str) {
+    spec.remove("nodeName");
+    if let Some(labels) = spec.get_mut("nodeSelector").and_then(Value::as_object_mut) {
+        labels.remove(MEMBER);
+    }
+    let terms = "/nodeAffinity/requiredDuringSchedulingIgnoredDuringExecution/nodeSelectorTerms";
+    let terms = spec.get_mut("affinity").and_then(|affinity| affinity.pointer_mut(terms)?.as_array_mut());
+    let is_met = |expression: &Value| {
+        let is_listed = expression["values"].as_array().is_some_and(|values| values.contains(&json!(member)));
+        expression["key"] == MEMBER
+            && (expression["operator"] == "Exists" || expression["operator"] == "In" && is_listed)
+    };
+    for term in terms.into_iter().flatten() {
+        if let Some(expressions) = term.get_mut("matchExpressions").and_then(Value::as_array_mut) {
+            expressions.retain(|expression| !is_met(expression));
+        }
+    }
 }
 
 /// To the Node that the hub's books name. The cluster's scheduler still decides whether it fits there.

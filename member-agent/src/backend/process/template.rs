@@ -254,11 +254,10 @@ fn working_dir(
 }
 
 /// Fields of a pod that change nothing on a machine without a cluster.
-const WITHOUT_EFFECT: [&str; 9] = [
+const WITHOUT_EFFECT: [&str; 8] = [
     "securityContext",
     "hostAliases",
     "runtimeClassName",
-    "nodeName",
     "dnsConfig",
     "topologySpreadConstraints",
     "readinessGates",

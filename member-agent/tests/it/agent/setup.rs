@@ -113,6 +113,7 @@ pub fn job(epoch: u64, template: &str) -> DesiredAttempt {
             placement: PlacementChoice::Default,
             tolerations: vec![],
             node_selector: Selector::default(),
+            constraints: Constraints::default(),
             gpu_model: None,
             rules: JobRules::default(),
         }),

@@ -22,6 +22,7 @@ pub fn job_spec() -> JobSpec {
             effect: Some(TaintEffect::NoExecute),
         }],
         node_selector: Selector(vec![Requirement::In("tier".into(), vec!["gold".into()])]),
+        constraints: Constraints::default(),
         gpu_model: Some(a100()),
         rules: JobRules::default(),
     }

@@ -329,7 +329,7 @@ pub fn placement() -> PlacementSpec {
             interval: DurationMs::from_secs(600),
             size_bytes: 12 << 30,
         }),
-        partition_policy: PartitionPolicy::Fence,
+        partition_policy: Some(PartitionPolicy::Fence),
         fence_after: Some(DurationMs::from_secs(300)),
     }
 }

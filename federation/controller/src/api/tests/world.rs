@@ -100,7 +100,7 @@ impl World {
             answers: published.answers,
             history,
             peers: Peers::new(&config, &certificates),
-            level_since: now(),
+            level_since: muster_model::TimeMs(now().0 - 60_000),
         };
         let hub = Hub::new(parts);
         let cancel = CancellationToken::new();

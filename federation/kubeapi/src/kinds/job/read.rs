@@ -46,12 +46,22 @@ pub(super) fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
         grace: needs.grace,
         suspend: spec.field("suspend").is_true(),
         placement,
+        constraints: template::constraints(std::slice::from_ref(&needs)),
         tolerations: needs.tolerations,
         node_selector: needs.node_selector,
         gpu_model: needs.gpu_model,
         rules,
     };
-    Ok(Reading { spec: Spec::Job(Arc::new(job)), warnings: needs.warnings })
+    let warnings = needs.warnings.into_iter().chain(kueue_warning(&root)).collect();
+    Ok(Reading { spec: Spec::Job(Arc::new(job)), warnings })
+}
+
+/// Files written for Kueue are often suspended, because Kueue resumes them. The hub does not.
+pub(in crate::kinds) fn kueue_warning(root: &At<'_>) -> Option<String> {
+    let has_queue = root.down(&["metadata", "labels", "kueue.x-k8s.io/queue-name"]).is_set();
+    (has_queue && root.down(&["spec", "suspend"]).is_true()).then(|| {
+        "spec.suspend is true: unlike Kueue, the hub does not resume the job; set it to false".to_owned()
+    })
 }
 
 fn completion(spec: &At<'_>) -> Completion {

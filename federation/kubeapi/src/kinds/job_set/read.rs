@@ -66,6 +66,7 @@ pub(super) fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
         tolerations: common_tolerations(&needs),
         node_selector: all_selectors(&needs),
         gpu_model,
+        constraints: template::constraints(&needs),
         rules: JobRules {
             gang_restart: restarts_whole && completion.gang().is_some(),
             managed_by: manager::managed_by(&spec, CONTROLLER),
@@ -74,6 +75,7 @@ pub(super) fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
         },
     };
     let mut warnings: Vec<String> = needs.into_iter().flat_map(|needs| needs.warnings).collect();
+    warnings.extend(job::kueue_warning(&root));
     if object.to_string().contains(EXCLUSIVE) {
         warnings.push(format!("{EXCLUSIVE} is not honoured: jobs may share a rack"));
     }

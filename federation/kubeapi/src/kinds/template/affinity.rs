@@ -1,50 +1,45 @@
-//! Where a pod may go: `nodeSelector` and the required node affinity, read as requirements on the labels of Nodes, or of a member
-//! that tells none of its Nodes.
+//! Reads `nodeSelector`, `nodeName` and the required node affinity as requirements on the labels of Nodes.
+//!
+//! The rules are those of Kubernetes' `NodeSelector`: a Node must match one term, and all expressions and fields of that term.
 
 use std::sync::Arc;
 
-use muster_model::{GpuModel, Requirement, Selector};
+use muster_model::node_keys::{GPU_PRODUCT, NAME, OS};
+use muster_model::{GpuModel, NodeAffinity, Requirement, Selector};
 
 use crate::field::FieldError;
 use crate::kinds::at::At;
 
-/// The label of Nodes that names the GPU product (GPU feature discovery).
-const GPU_PRODUCT: &str = "nvidia.com/gpu.product";
 /// Annotations of a pod template, as Kueue has them: the label of which all pods are to have one value, or to have it if possible.
 const ONE_PLACE: &str = "kueue.x-k8s.io/podset-required-topology";
 const ONE_PLACE_IF_POSSIBLE: &str = "kueue.x-k8s.io/podset-preferred-topology";
-/// Every member runs Linux.
-const OS: &str = "kubernetes.io/os";
 
-/// What is asked of the place.
-#[derive(Default)]
-pub(super) struct Place {
-    pub(super) node_selector: Selector,
-    pub(super) gpu_model: Option<GpuModel>,
-    pub(super) warnings: Vec<String>,
+/// The Nodes that a pod spec allows.
+pub(super) fn node_affinity(spec: &At<'_>, errors: &mut Vec<FieldError>) -> NodeAffinity {
+    let labels = spec.field("nodeSelector");
+    let labels = labels.entries().map(|(key, value)| (key, value.text()));
+    let name = spec.field("nodeName").some_text().map(|name| (NAME, name));
+    let common: Vec<Requirement> =
+        labels.chain(name).map(|(key, value)| Requirement::In(key.into(), vec![value.into()])).collect();
+    let complete = |term: Vec<Requirement>| {
+        Selector(common.iter().cloned().chain(term).filter(|one| !asks_for_linux(one)).collect())
+    };
+    any_of(required_terms(spec, errors).into_iter().map(complete).collect())
 }
 
-/// Reads what the pod spec asks of its place.
-pub(super) fn place(spec: &At<'_>, errors: &mut Vec<FieldError>) -> Place {
-    let mut place = Place::default();
-    for (key, value) in spec.field("nodeSelector").entries() {
-        place.require(key, Requirement::In(key.into(), vec![value.text().into()]));
-    }
-    let affinity = spec.down(&["affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution"]);
-    let terms: Vec<_> = affinity.field("nodeSelectorTerms").items().collect();
-    match terms.as_slice() {
-        [] => {}
-        [term] => {
-            for expression in term.field("matchExpressions").items() {
-                place.expression(&expression, errors);
-            }
+/// Moves the one GPU model that every term requires out of the affinity. Placement then matches it against the model that a
+/// member reports, which needs no label.
+pub(super) fn take_gpu_model(affinity: &mut NodeAffinity) -> Option<GpuModel> {
+    let is_common = |one: &&Requirement| affinity.terms.iter().all(|term| term.0.contains(one));
+    let (named, model) = affinity.terms.first()?.0.iter().filter(is_common).find_map(|one| match one {
+        Requirement::In(key, models) if **key == *GPU_PRODUCT && models.len() == 1 => {
+            Some((one.clone(), GpuModel::new(Arc::clone(&models[0]))))
         }
-        _ => place.warnings.push(format!(
-            "{}.nodeSelectorTerms has several terms, which placement does not weigh: use a Placement's clusterSelector and gpus",
-            affinity.path
-        )),
-    }
-    place
+        _ => None,
+    })?;
+    affinity.terms.iter_mut().for_each(|term| term.0.retain(|one| *one != named));
+    *affinity = any_of(std::mem::take(&mut affinity.terms));
+    Some(model)
 }
 
 /// What a template asks of the places of all its pods together.
@@ -56,34 +51,42 @@ pub(super) fn one_place(template: &At<'_>) -> Option<Requirement> {
         .or_else(|| label(ONE_PLACE_IF_POSSIBLE).map(Requirement::SameIfPossible))
 }
 
-impl Place {
-    fn require(&mut self, key: &str, requirement: Requirement) {
-        match &requirement {
-            Requirement::In(_, values) if values.len() == 1 && key == GPU_PRODUCT => {
-                self.gpu_model = Some(GpuModel::new(Arc::clone(&values[0])));
-            }
-            Requirement::In(_, values) if key == OS && values.iter().any(|value| &**value == "linux") => {}
-            _ if key == GPU_PRODUCT => self.warnings.push(format!(
-                "the requirement on {key} is not weighed by placement: name several models in a Placement's gpus"
-            )),
-            _ => self.node_selector.0.push(requirement),
-        }
-    }
+fn any_of(terms: Vec<Selector>) -> NodeAffinity {
+    let allows_all = terms.iter().any(|term| term.0.is_empty());
+    if allows_all { NodeAffinity::default() } else { NodeAffinity { terms } }
+}
 
-    fn expression(&mut self, at: &At<'_>, errors: &mut Vec<FieldError>) {
-        let key = at.field("key").text();
-        match requirement(at) {
-            Some(requirement) => self.require(key, requirement),
-            None if ["Gt", "Lt"].contains(&at.field("operator").text()) => match comparison(at) {
-                Some(requirement) => self.require(key, requirement),
-                None => errors.push(at.field("values").invalid("must be one integer with this operator")),
-            },
-            None => errors.push(FieldError::not_supported(
-                at.child("operator"),
-                at.field("operator").text(),
-                &["DoesNotExist", "Exists", "Gt", "In", "Lt", "NotIn"],
-            )),
+/// Every member runs Linux, whether or not its Nodes have the label.
+fn asks_for_linux(requirement: &Requirement) -> bool {
+    matches!(requirement, Requirement::In(key, _) if **key == *OS) && requirement.allows(Some("linux"))
+}
+
+/// At least one term. Empty terms match no Node and are dropped; an affinity of empty terms only restricts nothing.
+fn required_terms(spec: &At<'_>, errors: &mut Vec<FieldError>) -> Vec<Vec<Requirement>> {
+    let required = spec.down(&["affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution"]);
+    let terms = required.field("nodeSelectorTerms");
+    let terms: Vec<_> = terms.items().map(|at| term(&at, errors)).filter(|term| !term.is_empty()).collect();
+    if terms.is_empty() { vec![Vec::new()] } else { terms }
+}
+
+fn term(at: &At<'_>, errors: &mut Vec<FieldError>) -> Vec<Requirement> {
+    let (expressions, fields) = (at.field("matchExpressions"), at.field("matchFields"));
+    for key in fields.items().map(|field| field.field("key")).filter(|key| key.text() != NAME) {
+        errors.push(FieldError::not_supported(key.path.clone(), key.text(), &[NAME]));
+    }
+    let all = expressions.items().chain(fields.items());
+    all.filter_map(|item| expression(&item).map_err(|error| errors.push(error)).ok()).collect()
+}
+
+fn expression(at: &At<'_>) -> Result<Requirement, FieldError> {
+    match at.field("operator").text() {
+        "Gt" | "Lt" => {
+            comparison(at).ok_or_else(|| at.field("values").invalid("must be one integer with this operator"))
         }
+        operator => requirement(at).ok_or_else(|| {
+            let known = ["DoesNotExist", "Exists", "Gt", "In", "Lt", "NotIn"];
+            FieldError::not_supported(at.child("operator"), operator, &known)
+        }),
     }
 }
 

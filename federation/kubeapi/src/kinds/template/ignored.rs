@@ -3,7 +3,7 @@
 
 use crate::kinds::at::At;
 
-const IGNORED: [&str; 3] = ["nodeName", "dnsConfig", "topologySpreadConstraints"];
+const IGNORED: [&str; 2] = ["dnsConfig", "topologySpreadConstraints"];
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 /// The scheduler of a template that names none.
 const DEFAULT_SCHEDULER: &str = "default-scheduler";

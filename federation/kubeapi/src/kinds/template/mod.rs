@@ -4,6 +4,7 @@ mod affinity;
 mod default;
 mod ignored;
 mod needs;
+mod processes;
 mod references;
 mod request;
 mod validate;
@@ -13,6 +14,6 @@ mod tests;
 
 pub(super) use affinity::label_selector;
 pub(super) use default::default;
-pub(super) use needs::{PodNeeds, needs};
+pub(super) use needs::{PodNeeds, constraints, needs};
 pub use references::{Reference, references};
 pub(super) use validate::validate;

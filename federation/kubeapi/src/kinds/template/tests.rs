@@ -10,6 +10,10 @@ fn check_needs(spec: &Value, want: &Expect) {
     let needs = needs(&At::root(&template, "template"), &mut errors);
     let mut text = needs.request.to_string();
     text.extend(needs.node_selector.0.iter().map(|requirement| format!("; {requirement}")));
+    for term in &needs.affinity.terms {
+        let requirements: Vec<String> = term.0.iter().map(ToString::to_string).collect();
+        text.push_str(&format!("; [{}]", requirements.join(", ")));
+    }
     text.extend(needs.gpu_model.map(|model| format!("; model {model}")));
     text.extend(needs.warnings.iter().map(|warning| format!("\n{warning}")));
     text.extend(errors.iter().map(|error| format!("\n{error}")));
@@ -61,6 +65,13 @@ fn the_place_is_read_from_selector_and_affinity() {
         &expect![[r#"
         nothing
         template.spec.affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms has several terms, which placement does not weigh: use a Placement's clusterSelector and gpus"#]],
+    );
+    let named = json!({"matchFields": [{"key": "metadata.name", "operator": "NotIn", "values": ["n1"]}]});
+    let gpus = [container(&json!({}), &json!({"nvidia.com/gpu": 1}))];
+    check_needs(&json!({"containers": gpus, "affinity": affinity(json!([term]))}), &expect![]);
+    check_needs(
+        &json!({"containers": gpus, "nodeName": "n2", "affinity": affinity(json!([term, {}, named]))}),
+        &expect![],
     );
     let wrong = json!({"matchExpressions": [{"key": "a", "operator": "Like"}]});
     check_needs(
@@ -115,7 +126,6 @@ fn fields_that_only_clusters_honour_are_named() {
     check_needs(&spec, &expect!["nothing"]);
     spec["schedulerName"] = json!("volcano");
     spec["affinity"] = json!({"podAntiAffinity": required});
-    spec["nodeName"] = json!("a");
     spec["dnsConfig"] = json!({"nameservers": ["10.0.0.1"]});
     spec["topologySpreadConstraints"] = json!([{"maxSkew": 1}]);
     check_needs(

@@ -43,6 +43,16 @@ pub fn job_spec() -> Of<JobSpec> {
         node_selector: selector(),
         gpu_model: option::of(gpu_model()),
         rules: rules(),
+        constraints: constraints(),
+    })
+}
+
+fn constraints() -> Of<Constraints> {
+    each!(Constraints {
+        affinities: vec(vec(selector(), 0..3).prop_map(|terms| NodeAffinity { terms }), 0..3),
+        needs_kubernetes: option::of(text()),
+        needs_mounts: option::of(text()),
+        fenced_on_spot: any::<bool>(),
     })
 }
 
@@ -141,7 +151,7 @@ pub fn placement() -> Of<PlacementSpec> {
         expected_duration: option::of(duration()),
         deadline: option::of(time()),
         checkpoint: option::of(checkpoint),
-        partition_policy: partition_policy(),
+        partition_policy: option::of(partition_policy()),
         fence_after: option::of(duration()),
     })
 }

@@ -1,0 +1,53 @@
+//! Stores jobs and Placements in the form of the previous release while an upgrade is not finished.
+//!
+//! Older replicas stop at fields that they do not know. The objects get the older typed version, so the leader reads them again
+//! once the feature level has risen.
+
+use std::sync::Arc;
+
+use muster_model::node_keys::{GPU_PRODUCT, NAME};
+use muster_model::{JobSpec, PartitionPolicy, PlacementChoice, PlacementSpec, Put, Spec};
+
+use super::admit::READING_LEVEL;
+
+const PREVIOUS_TYPED_VERSION: u16 = 2;
+
+/// Removes the parts of a write that replicas of this feature level cannot read. Returns a warning if a requirement was lost.
+pub fn downgrade(put: &mut Put, level: u32) -> Option<String> {
+    if level >= READING_LEVEL {
+        return None;
+    }
+    let is_complete = match &mut put.spec {
+        Spec::Job(job) => without_constraints(Arc::make_mut(job)),
+        Spec::Placement(options) => {
+            with_policy(options);
+            true
+        }
+        _ => return None,
+    };
+    put.typed_version = PREVIOUS_TYPED_VERSION;
+    (!is_complete).then(|| {
+        "part of the required node affinity is ignored until `muster upgrade finish` has been run".to_owned()
+    })
+}
+
+/// Moves the requirements that all terms share into the job's selector. Returns whether all of them could be kept.
+fn without_constraints(job: &mut JobSpec) -> bool {
+    if let PlacementChoice::Inline(options) = &mut job.placement {
+        with_policy(options);
+    }
+    let (constraints, selector) = (std::mem::take(&mut job.constraints), &mut job.node_selector.0);
+    for terms in constraints.affinities.iter().map(|affinity| &affinity.terms) {
+        for one in terms.first().into_iter().flat_map(|term| &term.0) {
+            let is_known = ![GPU_PRODUCT, NAME].contains(&&**one.key());
+            if is_known && terms.iter().all(|term| term.0.contains(one)) && !selector.contains(one) {
+                selector.push(one.clone());
+            }
+        }
+    }
+    constraints.requirements().all(|one| selector.contains(one))
+}
+
+fn with_policy(options: &mut Arc<PlacementSpec>) {
+    Arc::make_mut(options).partition_policy.get_or_insert(PartitionPolicy::Keep);
+}

@@ -1,0 +1,64 @@
+//! Rules that limit where a job's pods can run. They are stored from feature level 12 on.
+
+use std::hash::{Hash, Hasher};
+use std::sync::Arc;
+
+use crate::{Requirement, Selector};
+
+/// Keys of Node labels that the hub interprets itself.
+pub mod node_keys {
+    /// The member that a Node belongs to. Only the hub knows this label; the member's cluster does not.
+    pub const MEMBER: &str = "muster.sh/cluster";
+    /// The Node's name, as `matchFields` and `nodeName` select it.
+    pub const NAME: &str = "metadata.name";
+    /// The host name that kubelets put on their Node.
+    pub const HOSTNAME: &str = "kubernetes.io/hostname";
+    /// The Node's operating system.
+    pub const OS: &str = "kubernetes.io/os";
+    /// The GPU model, as NVIDIA's GPU feature discovery labels it.
+    pub const GPU_PRODUCT: &str = "nvidia.com/gpu.product";
+    /// Has the value `simulated` on Nodes whose GPUs are only declared.
+    pub const GPU_SOURCE: &str = "muster.sh/gpus";
+}
+
+/// The requirements that a job's pod templates put on members and Nodes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Constraints {
+    /// The Nodes that each pod set may use, in the order of the sets. Empty if no set is restricted.
+    pub affinities: Vec<NodeAffinity>,
+    /// The first field that the process backend cannot run, followed by the reason.
+    pub needs_kubernetes: Option<Arc<str>>,
+    /// The first field for which the process backend needs a mount namespace.
+    pub needs_mounts: Option<Arc<str>>,
+    /// Whether the job runs under `Fence` on spot members when it names no policy. Fixed when the job is created.
+    pub fenced_on_spot: bool,
+}
+
+/// A pod's `nodeSelector`, `nodeName` and required node affinity, combined.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct NodeAffinity {
+    /// A Node must match one of these selectors. Without any, every Node matches.
+    pub terms: Vec<Selector>,
+}
+
+impl Constraints {
+    /// Whether the job has none, like every job that an older version stored.
+    pub fn is_empty(&self) -> bool {
+        *self == Constraints::default()
+    }
+
+    /// The requirements of all terms of all pod sets.
+    pub fn requirements(&self) -> impl Iterator<Item = &Requirement> {
+        self.affinities.iter().flat_map(|affinity| &affinity.terms).flat_map(|term| &term.0)
+    }
+}
+
+/// Empty constraints are skipped, so that state digests of older versions stay valid.
+impl Hash for Constraints {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let Constraints { affinities, needs_kubernetes, needs_mounts, fenced_on_spot } = self;
+        if !self.is_empty() {
+            (affinities, needs_kubernetes, needs_mounts, fenced_on_spot).hash(state);
+        }
+    }
+}
