@@ -17,6 +17,7 @@ use crate::packer::Packer;
 use crate::prices::Prices;
 use crate::rejected::Rejected;
 use crate::typical::Typical;
+use crate::usage::Usage;
 use crate::view::Member;
 
 /// One way to run a job at a member, priced.
@@ -358,6 +359,11 @@ fn suitable<'a>(nodes: &'a Nodes, offer: &'a Offer) -> impl Iterator<Item = &'a 
 /// Pods at a time.
 pub fn pods(demand: &Demand) -> u32 {
     demand.spec.pod_sets.iter().fold(0, |sum: u32, set| sum.saturating_add(set.count))
+}
+
+/// The sum of all pods that run at a time.
+pub fn usage(demand: &Demand, offer: &Offer) -> Usage {
+    Usage { resources: total_request(demand, &offer.gpus), pods: pods(demand) }
 }
 
 fn total_request(demand: &Demand, gpus: &GpuUse) -> Resources {

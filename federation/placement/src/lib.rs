@@ -43,6 +43,7 @@ mod stuck;
 mod text;
 mod turns;
 mod typical;
+mod usage;
 mod view;
 
 pub use basis::{Basis, DurationSource};

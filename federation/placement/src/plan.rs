@@ -11,7 +11,7 @@ use muster_model::{
 };
 
 use crate::demand::Demand;
-use crate::feasible::{Offer, could_ever_fit, gang, offers, room, soft_taints, takes_jobs};
+use crate::feasible::{Offer, could_ever_fit, gang, offers, room, soft_taints, takes_jobs, usage};
 use crate::fit::Fit;
 use crate::hold::Hold;
 use crate::order::{ClassId, Lane, Position};
@@ -22,6 +22,7 @@ use crate::reserving::{Kept, Outcome};
 use crate::score::{Score, Standing};
 use crate::turns::{Head, Scope, Turns};
 use crate::typical::Typical;
+use crate::usage::Usage;
 use crate::view::{Member, View};
 
 /// Jobs that one cycle places at most; the next one goes on.
@@ -175,7 +176,7 @@ impl<'a> Cycle<'a> {
     fn may_still_hold(&mut self, lane: &Lane, position: &Position) -> bool {
         let view = self.view;
         view.queue().gains().keys().any(|member| {
-            let closed = self.kept.closed(member, position, lane);
+            let closed = self.kept.closed(member, position, lane, Usage::of(&lane.least, 1));
             self.packer(member).is_some_and(|packer| packer.holds_anywhere(lane, &closed))
         })
     }
@@ -252,7 +253,12 @@ impl<'a> Cycle<'a> {
             if best.as_ref().is_some_and(|(score, ..)| place.standing > score.standing) {
                 break;
             }
-            let closed = self.kept.closed(&place.member, stand.position, stand.lane);
+            let closed = self.kept.closed(
+                &place.member,
+                stand.position,
+                stand.lane,
+                usage(&priced.demand, &place.offer),
+            );
             let Some(packer) = self.packer(&place.member) else { continue };
             let nodes = packer.len();
             let fit = packer.fit(gang(&priced.demand, &place.offer), &closed);
@@ -297,6 +303,7 @@ impl<'a> Cycle<'a> {
     }
 
     fn take(&mut self, member: &MemberName, claims: &[PodClaim], requests: &[Resources]) {
+        self.kept.note_placed(member, claims, requests);
         let Some(packer) = self.packer(member) else { return };
         for claim in claims {
             let share = Share { request: &requests[usize::from(claim.pod_set)], pods: claim.pods };
@@ -357,7 +364,7 @@ impl<'a> Cycle<'a> {
     /// What is reserved for a job, and what it waits for there.
     fn reserved(&self, job: &Key) -> Option<Reserved> {
         let (member, reservation) = self.view.reservations().of_job(job)?;
-        let running = self.view.running().on(member, &reservation.nodes);
+        let running = self.kept.in_the_way(member, reservation);
         Some(Reserved {
             member: member.clone(),
             nodes: reservation.nodes.len(),
@@ -404,7 +411,7 @@ impl<'a> Cycle<'a> {
     ) -> Judged {
         let standing = standing(demand, member, &offer);
         let nodes = &member.cluster().status.nodes;
-        let closed = self.kept.closed(name, stand.position, stand.lane);
+        let closed = self.kept.closed(name, stand.position, stand.lane, usage(demand, &offer));
         let fit = match room(demand, &offer, nodes, &self.typical, &closed) {
             Ok(fit) => takes_jobs(member).map(|()| fit),
             Err(busy) => {

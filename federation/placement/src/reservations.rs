@@ -7,6 +7,7 @@ use muster_model::{DurationMs, Key, MemberName, NodeShape, Resources, TimeMs};
 
 use crate::demand::GpuUse;
 use crate::order::{ClassId, Lane, Position};
+use crate::usage::NodeUsage;
 
 /// A job has waited this long before Nodes are reserved for it.
 pub const RESERVE_AFTER: DurationMs = DurationMs::from_secs(300);
@@ -16,7 +17,7 @@ pub const MAX_RESERVATIONS: usize = 32;
 const MARGIN: DurationMs = DurationMs::from_secs(60);
 
 /// Nodes of a member that are reserved for a job: what comes free on them is for nobody behind it in the queue, except for
-/// who has ended before it could start there.
+/// jobs that end before it could start there, and jobs without GPUs that fit beside it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeReservation {
     /// The job, and where it stands in the queue.
@@ -27,6 +28,8 @@ pub struct NodeReservation {
     pub gpus: GpuUse,
     /// The Nodes.
     pub nodes: BTreeSet<u32>,
+    /// The share of each Node that the job will take.
+    pub needs: NodeUsage,
     /// Since then.
     pub since: TimeMs,
     /// When what runs on them has ended at the latest. `None` if nothing bounds that.
@@ -59,7 +62,10 @@ impl NodeReservation {
     /// Whether it leaves others at least what that one does.
     fn is_looser_than(&self, other: &NodeReservation) -> bool {
         let is_later = self.ends.is_some_and(|ends| other.ends.is_none_or(|before| ends > before));
-        is_later || !self.nodes.is_superset(&other.nodes) || self.position > other.position
+        is_later
+            || self.needs != other.needs
+            || !self.nodes.is_superset(&other.nodes)
+            || self.position > other.position
     }
 }
 

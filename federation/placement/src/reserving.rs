@@ -4,11 +4,14 @@
 //! cheapest member without a reservation that could hold it: those with the least on them. Who stands behind it in the queue
 //! gets no room there, so what runs there only becomes less, and once that has ended the job starts. Nodes stay reserved
 //! until then, unless nothing bounds what runs on them and others have come to be emptier.
+//!
+//! Jobs without GPUs may still use a Node that is reserved for its GPUs, as long as all of them together leave the waiting job
+//! its CPU, memory and pods there.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use muster_model::{DurationMs, MemberName, Nodes, Resources, TimeMs};
+use muster_model::{DurationMs, MemberName, Nodes, Object, PodClaim, Resources, TimeMs};
 
 use crate::demand::Demand;
 use crate::feasible::{Offer, gang, offers, takes_jobs};
@@ -16,9 +19,10 @@ use crate::fit::{Gang, emptied};
 use crate::order::{Lane, Position};
 use crate::packer::Packer;
 use crate::reservations::{MAX_RESERVATIONS, NodeReservation, RESERVE_AFTER, taken};
-use crate::running::ends_at;
+use crate::running::{attempt, ends_at};
 use crate::turns::{Head, Scope};
 use crate::typical::Typical;
+use crate::usage::{NodeUsage, Usage, takes_gpus};
 use crate::view::View;
 
 /// Other Nodes are asked for at most this often.
@@ -30,6 +34,8 @@ pub struct Kept<'a> {
     view: &'a View,
     now: TimeMs,
     by_member: BTreeMap<MemberName, Vec<Arc<NodeReservation>>>,
+    /// The usage of jobs without GPUs that this cycle placed.
+    placed: BTreeMap<MemberName, NodeUsage>,
     /// The last that may get one.
     window_end: Option<Position>,
     changes: Vec<(MemberName, Option<Arc<NodeReservation>>)>,
@@ -42,7 +48,7 @@ impl<'a> Kept<'a> {
         let by_member = all.map(|(member, one)| (member.clone(), vec![Arc::clone(one)])).collect();
         let window = view.queue().firsts().take(MAX_RESERVATIONS);
         let window_end = window.last().map(|(position, _)| position.clone());
-        Kept { view, now, by_member, window_end, changes: Vec::new() }
+        Kept { view, now, by_member, placed: BTreeMap::new(), window_end, changes: Vec::new() }
     }
 
     /// Looks again at those that something has changed for.
@@ -57,13 +63,68 @@ impl<'a> Kept<'a> {
         }
     }
 
-    /// The Nodes of a member that a job at this position may not use.
-    pub fn closed(&self, member: &MemberName, position: &Position, lane: &Lane) -> BTreeSet<u32> {
+    /// The Nodes of a member that a job at this position may not use. `usage` is the sum of its pods.
+    pub fn closed(
+        &self,
+        member: &MemberName,
+        position: &Position,
+        lane: &Lane,
+        usage: Usage,
+    ) -> BTreeSet<u32> {
         if muster_model::mutant!(reservation_ignored) {
             return BTreeSet::new();
         }
-        let against = self.against(member, position, lane);
-        against.flat_map(|reservation| &reservation.nodes).copied().collect()
+        let mut closed = BTreeSet::new();
+        for reservation in self.against(member, position, lane) {
+            closed.extend(
+                reservation.nodes.iter().filter(|node| !self.fits_beside(member, reservation, **node, usage)),
+            );
+        }
+        closed
+    }
+
+    /// Counts pods that this cycle placed.
+    pub fn note_placed(&mut self, member: &MemberName, claims: &[PodClaim], requests: &[Resources]) {
+        if !takes_gpus(requests) {
+            self.placed.entry(member.clone()).or_default().add(claims, requests);
+        }
+    }
+
+    /// The running jobs whose end a reservation waits for.
+    pub fn in_the_way<'k>(
+        &'k self,
+        member: &MemberName,
+        reservation: &'k NodeReservation,
+    ) -> impl Iterator<Item = &'k Arc<Object>> {
+        let has_room = reservation
+            .nodes
+            .iter()
+            .all(|node| self.fits_beside(member, reservation, *node, Usage::default()));
+        self.view.running().on(member, &reservation.nodes).filter(move |object| {
+            !has_room || attempt(object).is_some_and(|attempt| takes_gpus(&attempt.assignment.requests))
+        })
+    }
+
+    /// Whether a reserved Node holds the waiting job, the jobs without GPUs that are there, and `more`.
+    fn fits_beside(
+        &self,
+        member: &MemberName,
+        reservation: &NodeReservation,
+        node: u32,
+        more: Usage,
+    ) -> bool {
+        if more.resources.gpu_milli > 0 || !takes_gpus(&reservation.gpus.requests) {
+            return false;
+        }
+        let placed = self.placed.get(member).map(|usage| usage.on(node)).unwrap_or_default();
+        let all = reservation
+            .needs
+            .on(node)
+            .plus(self.view.running().without_gpus(member, node))
+            .plus(placed)
+            .plus(more);
+        let shape = self.view.member(member).and_then(|member| member.cluster().status.nodes.shape(node));
+        shape.is_some_and(|shape| all.fits(shape)) || muster_model::mutant!(cpu_jobs_crowd_reservations)
     }
 
     /// The reservations at a member that do not admit a job at this position.
@@ -102,18 +163,22 @@ impl<'a> Kept<'a> {
         has: &Nodes,
         (demand, offer): (&Demand, &Offer),
     ) -> bool {
-        let Some(nodes) = emptiest(has, gang(demand, offer)) else { return false };
-        let reservation = Arc::new(NodeReservation {
-            position: head.position.clone(),
-            class: head.class,
-            gpus: offer.gpus.clone(),
-            ends: self.ends(member, &nodes),
-            nodes,
-            since: self.now,
-            look_at: self.now.plus(LOOK_EVERY),
-            lapses_at: lapses_at(demand, offer),
-            shapes: has.shapes.clone(),
-        });
+        let Some((nodes, needs)) = emptiest(has, gang(demand, offer)) else { return false };
+        let reservation = Arc::new(self.with_end(
+            member,
+            NodeReservation {
+                position: head.position.clone(),
+                class: head.class,
+                gpus: offer.gpus.clone(),
+                ends: None,
+                needs,
+                nodes,
+                since: self.now,
+                look_at: self.now.plus(LOOK_EVERY),
+                lapses_at: lapses_at(demand, offer),
+                shapes: has.shapes.clone(),
+            },
+        ));
         self.by_member.insert(member.clone(), vec![Arc::clone(&reservation)]);
         self.changes.push((member.clone(), Some(reservation)));
         true
@@ -144,31 +209,36 @@ impl<'a> Kept<'a> {
         let offer = offers.iter().find(is_same)?;
         let has = &there.cluster().status.nodes;
         let gang = gang(&demand, offer);
-        let mut nodes = old.nodes.clone();
-        if has.shapes != old.shapes {
-            nodes = emptiest(has, gang)?;
+        let (mut nodes, mut needs) = (old.nodes.clone(), old.needs.clone());
+        if has.shapes != old.shapes || !offer.by_set.is_empty() && !fits_on(has, gang, &nodes) {
+            (nodes, needs) = emptiest(has, gang)?;
         }
         let may_move = old.may_move(self.now);
         if may_move
-            && let Some(others) = emptiest(has, gang).filter(|it| busiest(has, it) < busiest(has, &nodes))
+            && let Some(others) =
+                emptiest(has, gang).filter(|(it, _)| busiest(has, it) < busiest(has, &nodes))
         {
-            nodes = others;
+            (nodes, needs) = others;
         }
         let look_at = if may_move { self.now.plus(LOOK_EVERY) } else { old.look_at };
-        Some(NodeReservation {
-            ends: self.ends(member, &nodes),
-            nodes,
-            look_at,
-            lapses_at: lapses_at(&demand, offer),
-            shapes: has.shapes.clone(),
-            ..old.clone()
-        })
+        Some(self.with_end(
+            member,
+            NodeReservation {
+                needs,
+                nodes,
+                look_at,
+                lapses_at: lapses_at(&demand, offer),
+                shapes: has.shapes.clone(),
+                ..old.clone()
+            },
+        ))
     }
 
-    /// When what runs on Nodes has ended at the latest; `None` if nothing bounds it, or nothing is known to run there.
-    fn ends(&self, member: &MemberName, nodes: &BTreeSet<u32>) -> Option<TimeMs> {
-        let ends = self.view.running().on(member, nodes).map(|object| object.job().and_then(ends_at));
-        ends.reduce(|one, other| Some(one?.max(other?))).flatten()
+    /// Sets the latest end of the jobs in the way: `None` if one of them has no deadline, or none is known.
+    fn with_end(&self, member: &MemberName, reservation: NodeReservation) -> NodeReservation {
+        let ends = self.in_the_way(member, &reservation).map(|object| object.job().and_then(ends_at));
+        let ends = ends.reduce(|one, other| Some(one?.max(other?))).flatten();
+        NodeReservation { ends, ..reservation }
     }
 }
 
@@ -182,7 +252,7 @@ pub struct Outcome {
 }
 
 /// Of the sets of Nodes that could hold a gang, were they empty, one whose busiest Node has least on it. O(Nodes x log Nodes)
-fn emptiest(nodes: &Nodes, gang: Gang<'_>) -> Option<BTreeSet<u32>> {
+fn emptiest(nodes: &Nodes, gang: Gang<'_>) -> Option<(BTreeSet<u32>, NodeUsage)> {
     let mut order: Vec<u32> = (0..nodes.free.len() as u32).collect();
     order.sort_by_cached_key(|node| (load(nodes, *node), *node));
     let mut packer = Packer::new(&emptied(nodes), &Typical::default());
@@ -196,7 +266,15 @@ fn emptiest(nodes: &Nodes, gang: Gang<'_>) -> Option<BTreeSet<u32>> {
             None => too_few = some,
         }
     }
-    Some(found.claims.iter().map(|claim| claim.node).collect())
+    let mut needs = NodeUsage::default();
+    needs.add(&found.claims, gang.requests);
+    Some((found.claims.iter().map(|claim| claim.node).collect(), needs))
+}
+
+/// Whether these Nodes, were they empty, would hold a gang.
+fn fits_on(nodes: &Nodes, gang: Gang<'_>, some: &BTreeSet<u32>) -> bool {
+    let others = (0..nodes.free.len() as u32).filter(|node| !some.contains(node)).collect();
+    Packer::new(&emptied(nodes), &Typical::default()).fit(gang, &others).is_some()
 }
 
 /// What is taken of the Node of which most is.

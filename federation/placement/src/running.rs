@@ -3,13 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use muster_model::{Attempt, DurationMs, Job, Key, MemberName, Object, TimeMs};
+use muster_model::{Assignment, Attempt, DurationMs, Job, Key, MemberName, Object, TimeMs};
+
+use crate::usage::{NodeUsage, Usage, takes_gpus};
 
 /// Attempts by member.
 #[derive(Clone, Debug, Default)]
 pub struct Running {
     by_member: BTreeMap<MemberName, BTreeMap<Key, Arc<Object>>>,
     members: BTreeMap<Key, MemberName>,
+    without_gpus: BTreeMap<MemberName, NodeUsage>,
 }
 
 impl Running {
@@ -20,6 +23,10 @@ impl Running {
         if let Some((object, attempt)) = has.and_then(|object| Some((object, attempt(object)?))) {
             let member = attempt.assignment.member.clone();
             self.by_member.entry(member.clone()).or_default().insert(key.clone(), Arc::clone(object));
+            let Assignment { claims, requests, .. } = &attempt.assignment;
+            if !takes_gpus(requests) {
+                self.without_gpus.entry(member.clone()).or_default().add(claims, requests);
+            }
             self.members.insert(key.clone(), member);
         }
         [had, has.cloned()]
@@ -40,11 +47,23 @@ impl Running {
         all.filter(|object| attempt(object).is_some_and(|attempt| touches(attempt, nodes)))
     }
 
+    /// The usage of jobs without GPUs on a Node.
+    pub fn without_gpus(&self, member: &MemberName, node: u32) -> Usage {
+        self.without_gpus.get(member).map(|usage| usage.on(node)).unwrap_or_default()
+    }
+
     fn remove(&mut self, member: &MemberName, key: &Key) -> Option<Arc<Object>> {
         let there = self.by_member.get_mut(member)?;
         let had = there.remove(key);
         if there.is_empty() {
             self.by_member.remove(member);
+            self.without_gpus.remove(member);
+        }
+        if let Some(Attempt { assignment, .. }) = had.as_deref().and_then(attempt)
+            && let Some(usage) = self.without_gpus.get_mut(member)
+            && !takes_gpus(&assignment.requests)
+        {
+            usage.remove(&assignment.claims, &assignment.requests);
         }
         had
     }

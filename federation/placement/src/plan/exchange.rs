@@ -6,7 +6,7 @@ use muster_model::{Attempt, Exchange, Job, JobSpec, Key, PodClaim, Requirement};
 
 use super::{Cycle, MAX_JOBS, Stand};
 use crate::demand::Demand;
-use crate::feasible::{gang, offers, takes_jobs};
+use crate::feasible::{gang, offers, takes_jobs, usage};
 use crate::order::{Lane, Position};
 use crate::view::Member;
 
@@ -58,12 +58,13 @@ impl Cycle<'_> {
         // Bounds of the whole job, which were met when it was placed.
         let options = Arc::make_mut(&mut demand.options);
         (options.deadline, options.max_hourly_cost) = (None, None);
-        let mut closed = self.kept.closed(&assignment.member, stand.position, stand.lane);
-        closed.extend(attempt.closed.iter().map(|claim| claim.node));
         let offers = offers(view.prices(), &demand, member, self.now).ok()?;
         let alike = offers.iter().filter(|offer| {
             offer.gpus.model == assignment.gpu_model && offer.gpus.requests == assignment.requests
         });
+        let usage = usage(&demand, alike.clone().next()?);
+        let mut closed = self.kept.closed(&assignment.member, stand.position, stand.lane, usage);
+        closed.extend(attempt.closed.iter().map(|claim| claim.node));
         let packer = self.packer(&assignment.member)?;
         let fits = alike.filter_map(|offer| Some((offer.apart, packer.fit(gang(&demand, offer), &closed)?)));
         let best = fits.min_by_key(|(apart, fit)| (*apart, fit.lost, fit.left_in_pieces));

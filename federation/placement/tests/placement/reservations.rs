@@ -309,3 +309,36 @@ fn mutants_are_caught_by_an_endless_stream() {
         assert!(matches!(found, Err(TestError::Fail(..))), "{name} is not caught");
     }
 }
+
+#[test]
+fn jobs_without_gpus_use_the_cpu_that_a_reservation_leaves() {
+    let mut world = world(
+        "member m onPrem onprem/berlin 1*8xA100\n job busy 1x8 cpu=20 active=7200\n job big 1x8 cpu=80",
+    );
+    come_to_rest(&mut world, LATER);
+    for line in ["job a 1x0 cpu=10", "job b 1x0 cpu=10", "job c 1x0 cpu=6"] {
+        world.line(line);
+    }
+    come_to_rest(&mut world, LATER);
+    assert_eq!(
+        ["a", "b", "c"].map(|name| runs(&world, name)),
+        [true, false, true],
+        "16 of 96 cores are spare"
+    );
+    let reserved = world.explain("big").reserved.expect("a reservation");
+    assert_eq!((reserved.waits_for, reserved.ends.is_some()), (vec![Key::job("default", "busy")], true));
+    for (ends, starts) in [("a", "b"), ("busy", "big")] {
+        end(&mut world, ends);
+        come_to_rest(&mut world, LATER);
+        assert!(runs(&world, starts), "{starts}");
+    }
+}
+
+#[cfg(mutants)]
+#[test]
+fn a_mutant_that_gives_reserved_cpu_away_is_caught() {
+    mutants::assert_each_is_caught(&[(
+        "cpu_jobs_crowd_reservations",
+        jobs_without_gpus_use_the_cpu_that_a_reservation_leaves,
+    )]);
+}
