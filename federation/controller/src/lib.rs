@@ -17,6 +17,7 @@
 pub mod address;
 mod agents;
 mod api;
+mod archive;
 pub mod authorities;
 pub mod backup;
 mod certificates;

@@ -12,12 +12,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use muster_consensus::{FrozenState, MachineError, StateMachine};
-use muster_core::{ChainHead, Header, State};
-use muster_model::{Answer, Event, Object};
+use muster_core::{ChainHead, Header, State, Stored};
+use muster_model::{Answer, Event};
 use muster_proto::log;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use crate::archive::Archive;
 use crate::happened::{self, Happened, HappenedReceiver, HappenedSender};
 use crate::history::{Heads, History, Item, items_of};
 use crate::watch_cache::WatchCache;
@@ -76,6 +77,7 @@ pub struct HubMachine {
     happened: HappenedSender,
     answers: Arc<RecentAnswers>,
     history: History,
+    archive: Archive,
     emitted: Vec<Item>,
     /// Whether the entry that opens a restored hub was among the last: what was watched before is of another hub.
     reopened: bool,
@@ -83,7 +85,7 @@ pub struct HubMachine {
 
 impl HubMachine {
     /// A machine with an empty state, and what it publishes. What it emits goes into `history`.
-    pub fn new(history: History) -> (HubMachine, Published) {
+    pub fn new(history: History, archive: Archive) -> (HubMachine, Published) {
         let state = State::new(0);
         let (view, view_receiver) = watch::channel(View { state: state.clone(), applied: 0 });
         let (happened, happened_receiver) = happened::channel();
@@ -97,8 +99,18 @@ impl HubMachine {
         };
         let (events, emitted) = (Vec::new(), Vec::new());
         let reopened = false;
-        let machine =
-            HubMachine { state, events, view, watch_cache, happened, answers, history, emitted, reopened };
+        let machine = HubMachine {
+            state,
+            events,
+            view,
+            watch_cache,
+            happened,
+            answers,
+            history,
+            archive,
+            emitted,
+            reopened,
+        };
         (machine, published)
     }
 
@@ -132,6 +144,7 @@ impl StateMachine for HubMachine {
     fn applied_batch(&mut self, applied: u64) {
         let events = std::mem::take(&mut self.events);
         self.hand_over();
+        self.archive.trim(&mut self.state);
         if std::mem::take(&mut self.reopened) {
             self.watch_cache.reset(self.state.revision());
         } else {
@@ -146,8 +159,9 @@ impl StateMachine for HubMachine {
     }
 
     fn restore(&mut self, index: u64, reader: &mut dyn Read) -> Result<(), MachineError> {
-        let (header, objects) = log::read_snapshot(reader)?;
-        self.state = State::restore(&from_wire(header), objects.into_iter())?;
+        self.state = log::SnapshotReader::open(reader)?.read_all(|header, objects| {
+            State::restore_with(&from_wire(header.clone()), objects, |state| self.archive.trim(state))
+        })??;
         self.events.clear();
         self.emitted.clear();
         self.history.restored(heads_of(&self.state));
@@ -173,7 +187,7 @@ impl FrozenState for Frozen {
         if !muster_model::mutant!(snapshot_before_history) {
             self.history.sync().map_err(std::io::Error::other)?;
         }
-        let objects = self.state.objects().map(|object| -> &Object { object });
+        let objects = self.state.all_stored().map(Stored::load);
         log::write_snapshot(out, &to_wire(self.state.header()), objects)
     }
 }

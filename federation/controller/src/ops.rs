@@ -109,8 +109,12 @@ pub(crate) fn metrics(hub: &Hub, denials: &Denials) -> String {
         alarmed(&view.state),
     );
     gauge("muster_jobs_unfinished", "Jobs that are not finished.", view.state.live_jobs().count() as u64);
-    let kept = view.state.kept_jobs() as u64;
-    gauge("muster_jobs_kept", "Finished jobs without a TTL, kept until somebody deletes them.", kept);
+    gauge(
+        "muster_finished_memory_bytes",
+        "Estimated memory of finished jobs and runs.",
+        view.state.finished_bytes(),
+    );
+    gauge("muster_archived_objects", "Finished jobs and runs on disk.", view.state.archived_count() as u64);
     drifts(hub, &mut text);
     text
 }

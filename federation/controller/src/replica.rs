@@ -22,6 +22,7 @@ use crate::agents::{
     AgentService, Arrivals, Execs, MESSAGE_MAX as AGENT_MESSAGE_MAX, Mirrors, Sessions, Streams,
 };
 use crate::api::{self, ApiState, Denials};
+use crate::archive::Archive;
 use crate::certificates::Certificates;
 use crate::chaos;
 use crate::clocks::compare_clocks;
@@ -90,7 +91,8 @@ pub async fn run(
     let folder = config.data_dir.join("history");
     let history = History::start(&folder, config.history)
         .with_context(|| StartError::Folder(config.data_dir.clone()))?;
-    let (machine, published) = HubMachine::new(history.clone());
+    let archive = Archive::new(&config.data_dir, 256 << 20);
+    let (machine, published) = HubMachine::new(history.clone(), archive);
     let driver = open_driver(&config, identity, machine)?;
     let peers = Peers::new(&config, &certificates);
     let outbox = peers.start_outbox(id, group);

@@ -17,6 +17,8 @@ pub const FINISHED_TTL: DurationMs = DurationMs::from_secs(7 * 24 * 3600);
 pub const KEEPS_LEVEL: u32 = 12;
 /// How long a fault is kept after its end.
 pub const FAULT_TTL: DurationMs = DurationMs::from_secs(24 * 3600);
+/// The memory of a finished job or a run without its document, indexes included.
+const OBJECT_BYTES: u64 = 1_024;
 /// The finalizer of a foreground deletion, by Kubernetes' name.
 pub const FOREGROUND: &str = "foregroundDeletion";
 
@@ -35,6 +37,12 @@ pub struct Indexes {
     pub expiry: OrdSet<(TimeMs, ByKey)>,
     /// Finished jobs without a TTL, by when they expire below [`KEEPS_LEVEL`].
     pub untimed: OrdSet<(TimeMs, ByKey)>,
+    /// The expiry times of archived objects.
+    pub archived_expiry: OrdSet<(TimeMs, Key)>,
+    /// Objects in memory that may be archived, by their end.
+    pub finished: OrdSet<(TimeMs, ByKey)>,
+    /// The sum of their estimated sizes.
+    pub finished_bytes: u64,
     /// Faults that are not over, by when they will be at the latest.
     pub open_faults: OrdSet<(TimeMs, Key)>,
     /// Transfers that are open, by their target.
@@ -71,6 +79,10 @@ impl Indexes {
         if let Some(at) = untimed_until(object) {
             self.untimed.insert((at, ByKey(Arc::clone(object))));
         }
+        if let Some(at) = archivable_since(object) {
+            self.finished.insert((at, ByKey(Arc::clone(object))));
+            self.finished_bytes += estimated_bytes(object);
+        }
         if let Some(fault) = object.fault().filter(|fault| fault.is_open()) {
             self.open_faults.insert((fault.expires, key.clone()));
         }
@@ -104,11 +116,9 @@ impl Indexes {
         for member in members_of(object) {
             self.by_member.remove(&(member.clone(), key.clone()));
         }
-        if let Some(at) = expires_at(object) {
-            self.expiry.remove(&(at, ByKey(Arc::clone(object))));
-        }
-        if let Some(at) = untimed_until(object) {
-            self.untimed.remove(&(at, ByKey(Arc::clone(object))));
+        self.release(object);
+        if let Some(at) = expires_at(object).filter(|_| !self.archived_expiry.is_empty()) {
+            self.archived_expiry.remove(&(at, key.clone()));
         }
         if let Some(fault) = object.fault() {
             self.open_faults.remove(&(fault.expires, key.clone()));
@@ -127,6 +137,46 @@ impl Indexes {
         }
         self.foreground.remove(&object.meta.uid);
     }
+
+    /// Keeps only the key of an object that leaves memory.
+    pub fn archive(&mut self, object: &Arc<Object>) {
+        self.release(object);
+        self.archived_expiry.extend(expires_at(object).map(|at| (at, object.key.clone())));
+    }
+
+    /// Removes the entries by time, which hold the object itself.
+    fn release(&mut self, object: &Arc<Object>) {
+        if let Some(at) = expires_at(object) {
+            self.expiry.remove(&(at, ByKey(Arc::clone(object))));
+        }
+        if let Some(at) = untimed_until(object) {
+            self.untimed.remove(&(at, ByKey(Arc::clone(object))));
+        }
+        if let Some(at) = archivable_since(object)
+            && self.finished.remove(&(at, ByKey(Arc::clone(object)))).is_some()
+        {
+            self.finished_bytes -= estimated_bytes(object);
+        }
+    }
+}
+
+/// The end of a job or run that may leave memory. Objects that a controller or a deletion still looks for stay.
+fn archivable_since(object: &Object) -> Option<TimeMs> {
+    let owners = &object.meta.owners;
+    match &object.status {
+        _ if object.meta.deletion.is_some() || owners.iter().any(|owner| owner.block_deletion) => None,
+        Status::Run(run) => run.end,
+        Status::Job(job) => match &job.phase {
+            JobPhase::Finished(finish) if owners.is_empty() => Some(finish.at),
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
+/// Counts a document in full, although jobs of one template share it.
+fn estimated_bytes(object: &Object) -> u64 {
+    OBJECT_BYTES + (object.document.metadata.len() + object.document.body.len()) as u64
 }
 
 /// Whether it waits for its dependents to go.

@@ -8,6 +8,7 @@ use muster_model::{
 };
 
 use crate::apply::claimed;
+use crate::archive::Stored;
 use crate::digest::hash128;
 use crate::index::Indexes;
 use crate::state::State;
@@ -186,9 +187,13 @@ fn check_epochs(state: &State, fail: &mut impl FnMut(&'static str, String)) {
 fn check_derived(state: &State, fail: &mut impl FnMut(&'static str, String)) {
     let mut fresh = Indexes::default();
     let mut digest = 0_u128;
-    for object in state.objects() {
-        fresh.add(object);
-        digest = digest.wrapping_add(hash128(&**object));
+    for stored in state.all_stored() {
+        let object = stored.load();
+        fresh.add(&object);
+        if matches!(stored, Stored::Archived(_)) {
+            fresh.archive(&object);
+        }
+        digest = digest.wrapping_add(hash128(&*object));
     }
     let indexes = &state.indexes;
     let same = indexes.live_jobs == fresh.live_jobs
@@ -196,6 +201,9 @@ fn check_derived(state: &State, fail: &mut impl FnMut(&'static str, String)) {
         && indexes.by_member == fresh.by_member
         && indexes.expiry == fresh.expiry
         && indexes.untimed == fresh.untimed
+        && indexes.archived_expiry == fresh.archived_expiry
+        && indexes.finished == fresh.finished
+        && indexes.finished_bytes == fresh.finished_bytes
         && indexes.open_faults == fresh.open_faults
         && indexes.open_transfers == fresh.open_transfers
         && indexes.copies == fresh.copies

@@ -15,6 +15,7 @@
 #![deny(clippy::float_arithmetic)]
 
 mod apply;
+mod archive;
 mod audit;
 mod by_key;
 mod digest;
@@ -25,6 +26,7 @@ mod ledger;
 mod state;
 
 pub use apply::Applied;
+pub use archive::{Archived, Page, Stored};
 pub use audit::{ChainHead, audit_link};
 pub use invariants::{Violation, check as check_invariants, check_jobs as check_job_invariants};
 pub use ledger::{Bill, booking_link};

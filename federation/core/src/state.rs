@@ -9,6 +9,7 @@ use muster_model::{
     TransferOrder, Uid, kinds,
 };
 
+use crate::archive::Archived;
 use crate::audit::ChainHead;
 use crate::by_key::ByKey;
 use crate::digest::hash128;
@@ -19,6 +20,7 @@ use crate::intern::Pool;
 #[derive(Clone, Debug, Default)]
 pub struct State {
     pub(crate) objects: OrdSet<ByKey>,
+    pub(crate) archived: OrdSet<Archived>,
     pub(crate) revision: Revision,
     pub(crate) time: TimeMs,
     pub(crate) generation: u16,
@@ -118,17 +120,17 @@ impl State {
         self.feature_level
     }
 
-    /// The object of this name.
+    /// The object of this name, if it is in memory. Finished jobs and runs need [`State::load`].
     pub fn get(&self, key: &Key) -> Option<&Arc<Object>> {
         self.objects.get(key).map(|found| &found.0)
     }
 
-    /// All objects in key order.
+    /// The objects in memory, in key order.
     pub fn objects(&self) -> impl Iterator<Item = &Arc<Object>> {
         self.objects.iter().map(|found| &found.0)
     }
 
-    /// The objects of a kind, of one namespace or of all (`None`), from behind `after` on, in key order.
+    /// The objects in memory of a kind, of one namespace or of all (`None`), from behind `after` on, in key order.
     pub fn list<'a>(
         &'a self,
         kind: &Kind,
@@ -136,13 +138,8 @@ impl State {
         after: Option<&Key>,
     ) -> impl Iterator<Item = &'a Arc<Object>> + use<'a> {
         let kind = kind.clone();
-        let first =
-            Key { kind: kind.clone(), namespace: namespace.unwrap_or_default().into(), name: "".into() };
-        let start = after.map_or(Bound::Included(first), |key| Bound::Excluded(key.clone()));
-        self.objects
-            .range((start, Bound::Unbounded))
-            .map(|found| &found.0)
-            .take_while(move |o| o.key.kind == kind && namespace.is_none_or(|n| *n == *o.key.namespace))
+        let from = self.objects.range(list_start(&kind, namespace, after));
+        from.map(|found| &found.0).take_while(move |object| is_listed(&object.key, &kind, namespace))
     }
 
     /// How many objects of a kind there are.
@@ -217,14 +214,15 @@ impl State {
 
     /// When the next object expires.
     pub fn next_expiry(&self) -> Option<TimeMs> {
-        self.first_to_expire().map(|(at, _)| *at)
+        self.first_to_expire().map(|(at, _)| at)
     }
 
     /// The object that expires next, and when.
-    pub(crate) fn first_to_expire(&self) -> Option<&(TimeMs, ByKey)> {
+    pub(crate) fn first_to_expire(&self) -> Option<(TimeMs, &Key)> {
         let timed = self.indexes.expiry.get_min();
         let untimed = self.indexes.untimed.get_min().filter(|_| !self.keeps_jobs());
-        timed.into_iter().chain(untimed).min()
+        let resident = timed.into_iter().chain(untimed).map(|(at, object)| (*at, &object.0.key));
+        resident.chain(self.indexes.archived_expiry.get_min().map(|(at, key)| (*at, key))).min()
     }
 
     /// Whether finished jobs without a TTL are kept.
@@ -235,11 +233,6 @@ impl State {
     /// Whether an expiry at this time would delete jobs that are kept once the feature level is raised.
     pub fn would_delete_kept_jobs(&self, now: TimeMs) -> bool {
         !self.keeps_jobs() && self.indexes.untimed.get_min().is_some_and(|(at, _)| *at <= now)
-    }
-
-    /// How many finished jobs are kept until someone deletes them: those without a TTL.
-    pub fn kept_jobs(&self) -> usize {
-        self.indexes.untimed.len()
     }
 
     /// Whether something hangs on deleted owners or namespaces.
@@ -312,7 +305,16 @@ impl State {
 
     /// The state that a snapshot holds. Errors if the objects are not those the header was made with.
     pub fn restore(header: &Header, objects: impl Iterator<Item = Object>) -> Result<State, RestoreError> {
-        let mut state = State::new(header.generation);
+        State::restore_with(header, objects, |_| {})
+    }
+
+    /// Like [`State::restore`], and calls `trim` after each object, so that it can archive before all are in memory.
+    pub fn restore_with(
+        header: &Header,
+        objects: impl Iterator<Item = Object>,
+        mut trim: impl FnMut(&mut State),
+    ) -> Result<State, RestoreError> {
+        let mut state = State { feature_level: header.feature_level, ..State::new(header.generation) };
         for mut object in objects {
             if muster_model::mutant!(snapshot_without_grants)
                 && let Status::Job(job) = &mut object.status
@@ -321,12 +323,12 @@ impl State {
             }
             let object = state.shared(object);
             state.insert(&Arc::new(object));
+            trim(&mut state);
         }
         state.revision = header.revision;
         state.time = header.time;
         state.audit = ChainHead { sequence: header.audit_sequence, hash: header.audit_hash };
         state.ledger = header.ledger;
-        state.feature_level = header.feature_level;
         state.restored = header.restored;
         let namespaces = header.garbage_namespaces.iter().cloned().map(Garbage::Namespace);
         let dependents = header.garbage_dependents.iter().copied().map(Garbage::Dependents);
@@ -342,10 +344,8 @@ impl State {
 
     /// Puts an object in place of what is there; indexes and digest follow. Gives back what was there.
     pub(crate) fn insert(&mut self, object: &Arc<Object>) -> Option<Arc<Object>> {
-        let old = self.objects.insert(ByKey(Arc::clone(object))).map(|ByKey(old)| old);
-        if let Some(old) = &old {
-            self.forget(old);
-        }
+        let resident = self.objects.insert(ByKey(Arc::clone(object)));
+        let old = self.forget(&object.key, resident);
         self.indexes.add(object);
         self.objects_digest = self.objects_digest.wrapping_add(hash128(&**object));
         old
@@ -353,18 +353,30 @@ impl State {
 
     /// Takes an object out; indexes and digest follow.
     pub(crate) fn take_out(&mut self, key: &Key) -> Option<Arc<Object>> {
-        let ByKey(old) = self.objects.remove(key)?;
-        self.forget(&old);
+        let resident = self.objects.remove(key);
+        self.forget(key, resident)
+    }
+
+    /// Takes the previous object of a key out of indexes and digest: `resident`, or else the archived one.
+    fn forget(&mut self, key: &Key, resident: Option<ByKey>) -> Option<Arc<Object>> {
+        let resident = resident.map(|ByKey(old)| old).inspect(|old| self.release_contents(old));
+        let old = resident.or_else(|| {
+            // A removal copies shared tree nodes even if the key is absent, so look first.
+            let old = self.archived.get(key)?.load();
+            self.archived.remove(key);
+            Some(old)
+        })?;
+        self.indexes.remove(&old);
+        self.objects_digest = self.objects_digest.wrapping_sub(hash128(&*old));
+        self.texts.release(&old.key.kind.0);
+        self.texts.release(&old.key.namespace);
         Some(old)
     }
 
-    fn forget(&mut self, old: &Arc<Object>) {
-        self.indexes.remove(old);
-        self.objects_digest = self.objects_digest.wrapping_sub(hash128(&**old));
+    /// Releases the shared texts and spec of an object, except those of its key.
+    pub(crate) fn release_contents(&mut self, old: &Object) {
         self.texts.release(&old.document.body);
         self.texts.release(&old.document.metadata);
-        self.texts.release(&old.key.kind.0);
-        self.texts.release(&old.key.namespace);
         match &old.status {
             Status::Job(job) => {
                 self.specs.release(&job.spec);
@@ -409,4 +421,18 @@ fn of_member<'a>(index: &'a OrdSet<(MemberName, Key)>, member: &MemberName) -> i
     let member = member.clone();
     let start = (member.clone(), Key::new("", "", ""));
     index.range(start..).take_while(move |(m, _)| *m == member).map(|(_, key)| key)
+}
+
+/// The keys from the start of a list on.
+pub(crate) fn list_start(
+    kind: &Kind,
+    namespace: Option<&str>,
+    after: Option<&Key>,
+) -> (Bound<Key>, Bound<Key>) {
+    let first = Key { kind: kind.clone(), namespace: namespace.unwrap_or_default().into(), name: "".into() };
+    (after.map_or(Bound::Included(first), |key| Bound::Excluded(key.clone())), Bound::Unbounded)
+}
+
+pub(crate) fn is_listed(key: &Key, kind: &Kind, namespace: Option<&str>) -> bool {
+    key.kind == *kind && namespace.is_none_or(|namespace| *namespace == *key.namespace)
 }

@@ -459,7 +459,7 @@ impl Session {
     /// Shows pods, and tells the member of those whose job is gone.
     fn show(&self, updates: PodUpdates) {
         let state = self.hub.stale();
-        let is_gone = |pod: &&PodMirror| state.get(&pod.job).is_none_or(|job| job.meta.uid != pod.job_uid);
+        let is_gone = |pod: &&PodMirror| state.load(&pod.job).is_none_or(|job| job.meta.uid != pod.job_uid);
         let mut gone: Vec<Uid> = updates.pods.iter().filter(is_gone).map(|pod| pod.job_uid).collect();
         gone.sort_unstable();
         gone.dedup();

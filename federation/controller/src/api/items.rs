@@ -1,7 +1,9 @@
 //! What lists and watches are of: stored objects, or mirrors of Pods and Nodes.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
+use muster_core::Archived;
 use muster_kubeapi::kinds::{self, Lease, Live, Rows, StoredKind, render};
 use muster_kubeapi::options::Options;
 use muster_kubeapi::select::{FieldSelector, LabelSelector};
@@ -18,6 +20,8 @@ use crate::agents::MirroredPod;
 pub enum Item {
     /// An object of the state; of a member also its lease, where it is known.
     Stored(&'static StoredKind, Arc<Object>, Option<Lease>),
+    /// A finished job or run on disk. It is read when it is rendered, so a long list does not hold all of them.
+    Archived(&'static StoredKind, Archived),
     /// A Pod as its member shows it, and what its job's template says.
     Pod(Arc<MirroredPod>, Arc<Template>),
     /// A Node as its member tells it.
@@ -30,10 +34,19 @@ impl Item {
         Item::Stored(kind, object, None)
     }
 
+    /// The same item in memory, for callers that look at it several times.
+    pub fn loaded(&self) -> Cow<'_, Item> {
+        match self {
+            Item::Archived(kind, archived) => Cow::Owned(Item::stored(kind, archived.load())),
+            Item::Stored(..) | Item::Pod(..) | Item::Node(_) => Cow::Borrowed(self),
+        }
+    }
+
     /// Its name.
     pub fn name(&self) -> &str {
         match self {
             Item::Stored(_, object, _) => &object.key.name,
+            Item::Archived(_, archived) => &archived.key().name,
             Item::Pod(pod, _) => &pod.pod.name,
             Item::Node(node) => &node.name,
         }
@@ -43,6 +56,7 @@ impl Item {
     pub fn namespace(&self) -> &str {
         match self {
             Item::Stored(_, object, _) => &object.key.namespace,
+            Item::Archived(_, archived) => &archived.key().namespace,
             Item::Pod(pod, _) => &pod.pod.job.namespace,
             Item::Node(_) => "",
         }
@@ -52,6 +66,7 @@ impl Item {
     pub fn revision(&self) -> u64 {
         match self {
             Item::Stored(_, object, _) => object.meta.revision.0,
+            Item::Archived(..) => self.loaded().revision(),
             Item::Pod(pod, _) => pod.version,
             Item::Node(node) => node.version,
         }
@@ -68,6 +83,7 @@ impl Item {
                     &Live { lease: Some(&|_| *lease), now: Some(crate::hub::now()) },
                 );
             }
+            Item::Archived(..) => self.loaded().render_into(out),
             Item::Pod(pod, template) => pods::render_into(out, pod, template),
             Item::Node(node) => out.push_str(&node.json),
         }
@@ -90,7 +106,7 @@ impl Item {
                 out.push('}');
                 out
             }
-            Item::Pod(..) | Item::Node(_) => self.render(),
+            Item::Archived(..) | Item::Pod(..) | Item::Node(_) => self.render(),
         }
     }
 
@@ -98,6 +114,7 @@ impl Item {
     pub fn cells(&self, rows: &mut Rows, now: TimeMs) -> Vec<Value> {
         match self {
             Item::Stored(kind, object, _) => (kind.cells)(object, rows),
+            Item::Archived(..) => self.loaded().cells(rows, now),
             Item::Pod(pod, template) => pods::cells(pod, template, now),
             Item::Node(node) => nodes::cells(node, now),
         }
@@ -115,6 +132,7 @@ impl Item {
                 let pod = MirroredPod { version: revision, ..MirroredPod::clone(pod) };
                 Item::Pod(Arc::new(pod), Arc::clone(template))
             }
+            Item::Archived(..) => self.loaded().at(revision),
             Item::Node(node) => Item::Node(Arc::clone(node)),
         }
     }
@@ -153,7 +171,8 @@ impl Filter {
         }
         match item {
             Item::Stored(kind, object, _) => kinds::selects(kind, object, &self.labels, &self.fields),
-            Item::Pod(..) | Item::Node(_) if !self.selects() => true,
+            _ if !self.selects() => true,
+            Item::Archived(..) => self.matches(&item.loaded()),
             Item::Pod(..) | Item::Node(_) => {
                 let object: Value = serde_json::from_str(&item.render()).unwrap_or_default();
                 self.fields.matches_object(&object) && self.labels.matches_object(&object)

@@ -103,7 +103,7 @@ impl Iterator for Chunks {
         let mut writer = self.writer.take()?;
         while writer.len() < CHUNK_BYTES {
             let Some(item) = self.items.next() else { return Some(writer.finish().into()) };
-            writer.add(&item, self.include, (&mut self.rows, self.now));
+            writer.add(&item.loaded(), self.include, (&mut self.rows, self.now));
         }
         let chunk = writer.take();
         self.writer = Some(writer);

@@ -42,7 +42,6 @@ mod query;
 mod read;
 mod refusal;
 mod respond;
-mod retention;
 mod router;
 mod scale;
 mod sealing;

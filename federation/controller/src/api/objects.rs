@@ -41,7 +41,7 @@ pub fn resource_of(kind: &Kind) -> Option<&'static Resource> {
 /// 404.
 pub fn find(state: &State, request: &Request) -> Result<Arc<Object>, Status> {
     let key = key_of(request);
-    state.get(&key).cloned().ok_or_else(|| Status::not_found(request.resource, &key.name))
+    state.load(&key).ok_or_else(|| Status::not_found(request.resource, &key.name))
 }
 
 /// The object as an item of its kind, opened if it is stored sealed.

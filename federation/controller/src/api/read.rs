@@ -3,17 +3,16 @@
 //! The newest state answers, found by a ReadIndex round; `resourceVersion=0` is content with what this replica has. Pages of
 //! one list come from one frozen state.
 
-use std::sync::Arc;
 use std::time::Instant;
 
 use http::StatusCode;
-use muster_core::State;
+use muster_core::{State, Stored};
 use muster_kubeapi::list::{self, ContinueToken, ListMeta, TokenKey};
 use muster_kubeapi::negotiate::Endpoint;
 use muster_kubeapi::options::{Options, VersionMatch};
 use muster_kubeapi::path::Request;
 use muster_kubeapi::status::Status;
-use muster_model::{Key, Object, kinds};
+use muster_model::{Key, kinds};
 
 use super::call::Call;
 use super::items::{Filter, Item};
@@ -124,7 +123,7 @@ fn page(
     let last = Key::new(&request.resource.qualified(), &last.0, &last.1);
     let selects = Filter::new(None, &request.options).selects();
     let remaining = (!selects).then(|| {
-        let rest = state.list(&last.kind, request.namespace.as_deref(), Some(&last)).count();
+        let rest = state.list_stored(&last.kind, request.namespace.as_deref(), Some(&last)).count();
         u64::try_from(rest).unwrap_or(u64::MAX)
     });
     call.api.snapshots.keep(state, Instant::now());
@@ -146,7 +145,10 @@ pub fn select(
     let filter = Filter::new(request.namespace.as_deref(), &request.options);
     let kind = objects::kind_of(request.resource)?;
     let (name, namespace) = (filter.fields.single_name(), request.namespace.as_deref());
-    let item = |object: &Arc<Object>| Ok(Item::stored(kind, objects::open(&call.api.vault, object)?));
+    let item = |stored: Stored<'_>| match stored {
+        Stored::Resident(object) => Ok(Item::stored(kind, objects::open(&call.api.vault, object)?)),
+        Stored::Archived(archived) => Ok(Item::Archived(kind, archived.clone())),
+    };
     let matches = |item: &Result<Item, Status>| item.as_ref().map_or(true, |item| filter.matches(item));
     // One name in one namespace is a lookup.
     if let (Some(name), true) = (name, namespace.is_some() || !request.resource.namespaced) {
@@ -155,10 +157,10 @@ pub fn select(
             namespace: namespace.unwrap_or_default().into(),
             name: name.into(),
         };
-        let found = state.get(&key).filter(|_| after.is_none()).map(item);
+        let found = state.find(&key).filter(|_| after.is_none()).map(item);
         return found.into_iter().filter(matches).collect();
     }
-    let listed = state.list(&kind.model_kind(), namespace, after);
+    let listed = state.list_stored(&kind.model_kind(), namespace, after);
     listed.map(item).filter(matches).take(limit).collect()
 }
 

@@ -63,7 +63,8 @@ impl Templates {
     /// A Pod with its template.
     pub fn item(&mut self, pod: Arc<MirroredPod>) -> Item {
         let state = self.hub.stale();
-        let job = state.get(&pod.pod.job).and_then(|object| object.job());
+        let object = state.load(&pod.pod.job);
+        let job = object.as_ref().and_then(|object| object.job());
         let place = job.map(|job| job.spec.template_of(pod.pod.index).to_owned()).unwrap_or_default();
         let key = (pod.pod.job_uid, pod.pod.epoch, place);
         if self.read.len() >= KEPT_MAX {
@@ -91,11 +92,11 @@ impl Template {
 
     /// Of the Pod's job, if that is still there.
     fn of(state: &State, pod: &MirroredPod, place: &str) -> Template {
-        let object = state.get(&pod.pod.job).filter(|object| object.meta.uid == pod.pod.job_uid);
+        let object = state.load(&pod.pod.job).filter(|object| object.meta.uid == pod.pod.job_uid);
         let (Some(object), Some(kind)) = (object, StoredKind::of(&pod.pod.job.kind)) else {
             return Template::default();
         };
-        let value = render::value(kind, object).pointer_mut(place).map(Value::take).unwrap_or_default();
+        let value = render::value(kind, &object).pointer_mut(place).map(Value::take).unwrap_or_default();
         let labels = value.pointer("/metadata/labels").and_then(Value::as_object);
         let annotations = value.pointer("/metadata/annotations").and_then(Value::as_object);
         let text = |(key, value): (&String, &Value)| Some((key.clone(), value.as_str()?.to_owned()));

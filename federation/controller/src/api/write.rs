@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 use super::admission::{self, Given};
 use super::call::Call;
 use super::respond::{self, Answered, Wanted};
-use super::{burst, objects, refusal, retention};
+use super::{burst, objects, refusal};
 use crate::agents::random_id;
 use crate::secrets::is_sealed;
 
@@ -97,7 +97,6 @@ async fn create_once(
     warnings.extend(kinds::downgrade(&mut put, call.api.hub.stale().feature_level()));
     seal(call, &mut put, uid)?;
     let object = propose(call, request, put).await?.map_err(|rejection| refusal::of_apply(&rejection))?;
-    warnings.extend(retention::warning(&call.api.hub.stale(), &object));
     Ok(Written { object, warnings })
 }
 

@@ -13,8 +13,7 @@ mod restore;
 use std::io::{self, Write};
 
 use aws_lc_rs::digest;
-use muster_core::State;
-use muster_model::Object;
+use muster_core::{State, Stored};
 use muster_proto::log;
 use serde::{Deserialize, Serialize};
 
@@ -104,7 +103,7 @@ impl Label {
 /// Writes a state as a snapshot; `restored` says that a new hub begins with it.
 pub(crate) fn write_state(state: &State, restored: bool, out: &mut dyn Write) -> io::Result<()> {
     let header = log::Header { restored, ..to_wire(state.header()) };
-    log::write_snapshot(out, &header, state.objects().map(|object| -> &Object { object }))
+    log::write_snapshot(out, &header, state.all_stored().map(Stored::load))
 }
 
 #[cfg(test)]

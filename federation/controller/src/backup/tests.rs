@@ -8,6 +8,7 @@ use muster_core::State;
 use muster_model::{Command, Entry, Key, NamespaceSpec, Principal, Put, PutMode, Spec, TimeMs, Uid};
 
 use super::*;
+use crate::archive::Archive;
 use crate::authorities::{AuthoritySet, authority_key, authority_uid};
 use crate::history::{History, HistoryConfig};
 use crate::machine::HubMachine;
@@ -93,7 +94,7 @@ fn a_new_hub_begins_with_the_state_of_the_backup() {
     assert!(again.contains("holds a hub already"), "{again}");
 
     let history = History::start(&folder.path().join("history"), HistoryConfig::default()).unwrap();
-    let (machine, published) = HubMachine::new(history);
+    let (machine, published) = HubMachine::new(history, Archive::new(&std::env::temp_dir(), u64::MAX));
     let replica = ReplicaId::new(1).unwrap();
     let identity = Identity { cluster: ClusterId(backup.group()), replica };
     let store = SegmentLogStore::open(&SegmentOptions::new(place.data_dir.join("raft"), identity)).unwrap();

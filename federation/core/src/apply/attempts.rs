@@ -35,7 +35,7 @@ impl Step<'_> {
     }
 
     fn take_report(&mut self, member: &MemberName, incarnation: &Incarnation, report: &AttemptReport) {
-        let Some(object) = self.state.get(&report.job).cloned() else { return };
+        let Some(object) = self.state.load(&report.job) else { return };
         if object.meta.uid != report.uid {
             return;
         }

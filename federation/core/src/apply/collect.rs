@@ -5,7 +5,6 @@ use std::sync::Arc;
 use muster_model::{Answer, Key, Kind, Object, Propagation, Status, Uid};
 
 use super::Step;
-use crate::by_key::ByKey;
 use crate::index::{FOREGROUND, is_in_foreground_deletion};
 use crate::state::Garbage;
 
@@ -13,17 +12,17 @@ impl Step<'_> {
     /// Removes what has expired, and drops reservations that have.
     pub(super) fn expire(&mut self, limit: u32) -> Answer {
         for _ in 0..limit {
-            let Some((at, ByKey(object))) = self.state.first_to_expire().cloned() else { break };
+            let Some((at, key)) = self.state.first_to_expire() else { break };
             if at > self.time {
                 break;
             }
-            self.expire_one(&object.key);
+            self.expire_one(&key.clone());
         }
         Answer::Done
     }
 
     fn expire_one(&mut self, key: &Key) {
-        let Some(object) = self.state.get(key).cloned() else { return };
+        let Some(object) = self.state.load(key) else { return };
         match &object.status {
             Status::Job(job) if !job.is_finished() => self.release_reservation(&object),
             Status::Job(_) => {
@@ -57,13 +56,13 @@ impl Step<'_> {
 
     /// At most `limit` objects that hang on it and are not yet going.
     fn hangers(&self, garbage: &Garbage, limit: usize) -> Vec<Key> {
-        let stays = |key: &&Key| self.state.get(key).is_some_and(|object| object.meta.deletion.is_none());
+        let stays = |key: &&Key| self.state.find(key).is_some_and(|object| !object.is_being_deleted());
         match garbage {
             Garbage::Namespace(name) => {
                 let kinds: Vec<Kind> = self.state.indexes.counts.keys().cloned().collect();
-                let listed = kinds.iter().flat_map(|kind| self.state.list(kind, Some(name), None));
-                let live = listed.filter(|object| !name.is_empty() && object.meta.deletion.is_none());
-                live.take(limit).map(|object| object.key.clone()).collect()
+                let listed = kinds.iter().flat_map(|kind| self.state.list_stored(kind, Some(name), None));
+                let live = listed.filter(|object| !name.is_empty() && !object.is_being_deleted());
+                live.take(limit).map(|object| object.key().clone()).collect()
             }
             Garbage::Dependents(uid) => self.dependents(*uid).filter(stays).take(limit).cloned().collect(),
             Garbage::Orphans(uid) => self.dependents(*uid).take(limit).cloned().collect(),
@@ -71,7 +70,7 @@ impl Step<'_> {
     }
 
     fn collect_one(&mut self, garbage: &Garbage, key: &Key) {
-        let Some(object) = self.state.get(key).cloned() else { return };
+        let Some(object) = self.state.load(key) else { return };
         match garbage {
             Garbage::Namespace(_) => {
                 self.start_deletion(&object, Propagation::Background, None);
@@ -107,7 +106,7 @@ impl Step<'_> {
         if self.has_blocking_dependents(uid) {
             return;
         }
-        let Some(there) = self.state.get(&key).cloned() else { return };
+        let Some(there) = self.state.load(&key) else { return };
         let mut object = Object::clone(&there);
         object.meta.finalizers.retain(|f| &**f != FOREGROUND);
         self.store(object);
@@ -158,6 +157,6 @@ impl Step<'_> {
 
     pub(super) fn namespace_holds(&self, name: &Arc<str>) -> bool {
         let kinds: Vec<Kind> = self.state.indexes.counts.keys().cloned().collect();
-        kinds.iter().any(|kind| self.state.list(kind, Some(name), None).next().is_some())
+        kinds.iter().any(|kind| self.state.list_stored(kind, Some(name), None).next().is_some())
     }
 }

@@ -9,7 +9,7 @@ use super::Step;
 impl Step<'_> {
     /// Gives an attempt other places for closed ones, pod for pod.
     pub(super) fn exchange(&mut self, exchange: &Exchange) -> Result<(), &'static str> {
-        let object = self.state.get(&exchange.job).cloned().ok_or("the job is gone")?;
+        let object = self.state.load(&exchange.job).ok_or("the job is gone")?;
         let attempt = object.job().and_then(|job| job.attempt.as_deref());
         let attempt = attempt.filter(|one| one.epoch == exchange.epoch).ok_or("the attempt is over")?;
         if matches!(attempt.state, AttemptState::Stopping { .. }) {

@@ -293,7 +293,7 @@ impl Step<'_> {
     }
 
     fn tell_day(&mut self, key: &Key, reason: &str, message: &str, severity: EventSeverity) {
-        if let Some(object) = self.state.get(key).cloned() {
+        if let Some(object) = self.state.load(key) {
             self.note(&object, reason, message, severity);
         }
     }
@@ -309,7 +309,7 @@ impl Step<'_> {
 
     /// Stores a game day changed by `change`, if it is there and the change changes it.
     fn change_day(&mut self, key: &Key, change: impl FnOnce(&mut GameDay)) -> Option<Arc<Object>> {
-        let there = self.state.get(key).cloned()?;
+        let there = self.state.load(key)?;
         let mut object = Object::clone(&there);
         let Status::GameDay(day) = &mut object.status else { return None };
         change(day);

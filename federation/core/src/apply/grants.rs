@@ -46,7 +46,7 @@ impl Step<'_> {
             if present.as_ref().is_some_and(|present| !self.is_left_behind(&job, member, present)) {
                 continue;
             }
-            if let Some(object) = self.state.get(&job).cloned() {
+            if let Some(object) = self.state.load(&job) {
                 self.release_reservation(&object);
             }
             self.end_without_word(member, &job, |_| true, &AttemptOutcome::Lost);
@@ -70,7 +70,7 @@ impl Step<'_> {
         is_over: impl Fn(&Attempt) -> bool,
         outcome: &AttemptOutcome,
     ) {
-        let Some(object) = self.state.get(key).cloned() else { return };
+        let Some(object) = self.state.load(key) else { return };
         let Some(attempt) = object.job().and_then(|job| job.attempt.as_deref()) else { return };
         if attempt.assignment.member == *member && is_over(attempt) {
             self.end(&object, &Ending { outcome: outcome.clone(), exit_code: None, at: self.time });

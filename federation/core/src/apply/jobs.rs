@@ -152,8 +152,7 @@ impl Step<'_> {
 
     /// Stores a job changed by `change`. Gives the object as it is then; unchanged if there was nothing to change.
     pub(super) fn change_job(&mut self, object: &Object, change: impl FnOnce(&mut Job)) -> Arc<Object> {
-        let mut object =
-            self.state.get(&object.key).map_or_else(|| object.clone(), |there| Object::clone(there));
+        let mut object = self.state.load(&object.key).map_or_else(|| object.clone(), Arc::unwrap_or_clone);
         let Status::Job(job) = &mut object.status else { return Arc::new(object) };
         let before = job.clone();
         change(job);

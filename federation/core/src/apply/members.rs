@@ -44,7 +44,7 @@ impl Step<'_> {
         let refused = Rejection::TokenRefused;
         // One that has expired is removed sooner or later, so that it cannot be told from one that never was.
         let unknown = refused("it is unknown, was used already, or has expired");
-        let object = self.state.get(&key).cloned().ok_or(unknown)?;
+        let object = self.state.load(&key).ok_or(unknown)?;
         let Status::JoinToken(token) = &object.status else { return Err(refused("it is not a join token")) };
         if token.expires <= self.time {
             return Err(refused("it has expired; ask for a new one with `muster cluster join NAME`"));

@@ -151,7 +151,7 @@ impl Step<'_> {
 
     /// An object by key, or the rejection that it is not there.
     fn find(&self, key: &Key) -> Result<Arc<Object>, Rejection> {
-        self.state.get(key).cloned().ok_or_else(|| Rejection::NotFound(key.clone()))
+        self.state.load(key).ok_or_else(|| Rejection::NotFound(key.clone()))
     }
 
     /// Records a request of a principal in the audit chain, carried out or refused.
@@ -180,6 +180,6 @@ impl Step<'_> {
                 _ => None,
             })
         };
-        self.state.get(key).map(|object| object.meta.uid).or_else(removed)
+        self.state.load(key).map(|object| object.meta.uid).or_else(removed)
     }
 }

@@ -23,12 +23,12 @@ impl Step<'_> {
     }
 
     fn create(&mut self, put: &Put, uid: Uid) -> Result<Answer, Rejection> {
-        if let Some(there) = self.state.get(&put.key) {
+        if let Some(there) = self.state.load(&put.key) {
             // Its identity is drawn for each create: the same one is the same create, which came twice.
             let retried = there.meta.uid == uid
                 || (put.idempotency.is_some() && there.meta.idempotency == put.idempotency);
             return if retried && !muster_model::mutant!(retry_not_idempotent) {
-                Ok(Answer::Stored(Arc::clone(there)))
+                Ok(Answer::Stored(there))
             } else {
                 Err(Rejection::AlreadyExists(put.key.clone()))
             };
@@ -119,7 +119,7 @@ impl Step<'_> {
         grace_s: Option<u64>,
     ) -> Answer {
         self.release_reservation(there);
-        let Some(there) = self.state.get(&there.key).cloned() else { return Answer::Done };
+        let Some(there) = self.state.load(&there.key) else { return Answer::Done };
         let uid = there.meta.uid;
         let mut object = Object::clone(&there);
         let first_time = object.meta.deletion.is_none();
@@ -166,7 +166,7 @@ impl Step<'_> {
 
     /// Removes an object that is being deleted if nothing holds it any more.
     pub(super) fn remove_if_free(&mut self, key: &Key) -> Answer {
-        let Some(object) = self.state.get(key).cloned() else { return Answer::Done };
+        let Some(object) = self.state.load(key) else { return Answer::Done };
         let held = !object.meta.finalizers.is_empty()
             || object.job().is_some_and(|job| job.is_live())
             || has_members(&object)

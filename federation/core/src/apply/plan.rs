@@ -34,7 +34,7 @@ impl Step<'_> {
     }
 
     pub(super) fn evict(&mut self, eviction: &Eviction) {
-        let Some(object) = self.state.get(&eviction.job).cloned() else { return };
+        let Some(object) = self.state.load(&eviction.job) else { return };
         let Some(job) = object.job() else { return };
         if job.attempt.as_ref().is_none_or(|attempt| attempt.epoch != eviction.epoch) {
             return;
@@ -52,7 +52,7 @@ impl Step<'_> {
 
     /// A job that was to leave a member, and runs there still, stays. If its end has begun there it is placed again when that is told.
     pub(super) fn stay(&mut self, key: &Key, member: &MemberName) {
-        let Some(object) = self.state.get(key).cloned() else { return };
+        let Some(object) = self.state.load(key) else { return };
         let Some(job) =
             object.job().filter(|job| matches!(job.phase, JobPhase::Queued | JobPhase::Reserved(_)))
         else {
@@ -76,7 +76,7 @@ impl Step<'_> {
     }
 
     fn assign(&mut self, key: &Key, uid: Uid, assignment: &Assignment) -> Result<(), &'static str> {
-        let object = self.state.get(key).cloned().ok_or("the job is gone")?;
+        let object = self.state.load(key).ok_or("the job is gone")?;
         let job = object.job().ok_or("not a job")?;
         if object.meta.uid != uid {
             return Err("another job has this name now");
@@ -186,7 +186,7 @@ impl Step<'_> {
     }
 
     fn grant_if_free(&mut self, key: &Key) {
-        let Some(object) = self.state.get(key).cloned() else { return };
+        let Some(object) = self.state.load(key) else { return };
         let Some(Job { phase: JobPhase::Reserved(reservation), .. }) = object.job() else { return };
         if reservation.assignment.after.iter().any(|(key, epoch)| self.is_live(key, *epoch)) {
             return;
@@ -205,7 +205,7 @@ impl Step<'_> {
 
     /// Drops a job's reservation, if it has one: the job waits again, and what it held is free.
     pub(super) fn release_reservation(&mut self, object: &Object) {
-        let Some(object) = self.state.get(&object.key).cloned() else { return };
+        let Some(object) = self.state.load(&object.key) else { return };
         let Some(Job { phase: JobPhase::Reserved(reservation), .. }) = object.job() else { return };
         let now = self.time;
         self.change_job(&object, |job| {

@@ -37,7 +37,7 @@ impl Step<'_> {
         }
         let reserved: Vec<Key> = self.state.indexes.reserved.iter().cloned().collect();
         for job in reserved {
-            if let Some(object) = self.state.get(&job).cloned() {
+            if let Some(object) = self.state.load(&job) {
                 self.release_reservation(&object);
             }
         }
@@ -96,7 +96,7 @@ impl Step<'_> {
         let CapacityChange { member, incarnation, .. } = capacity;
         let jobs: Vec<Key> = self.state.jobs_on(member).cloned().collect();
         for job in jobs {
-            let Some(object) = self.state.get(&job).cloned() else { continue };
+            let Some(object) = self.state.load(&job) else { continue };
             let Some(attempt) = object.job().and_then(|job| job.attempt.as_deref()) else { continue };
             let is_held = held.iter().any(|held| held.epoch == attempt.epoch);
             let is_theirs = attempt.assignment.member == *member

@@ -119,7 +119,7 @@ impl Step<'_> {
     }
 
     fn change_run(&mut self, key: &Key, change: impl FnOnce(&mut Run)) {
-        let Some(there) = self.state.get(key).cloned() else { return };
+        let Some(there) = self.state.load(key) else { return };
         let mut object = Object::clone(&there);
         let Status::Run(run) = &mut object.status else { return };
         change(run);
@@ -133,7 +133,10 @@ impl Step<'_> {
             self.state.indexes.dependents.range(start..).take_while(|(owner, _)| *owner == job.meta.uid);
         let mut runs: Vec<Key> =
             runs.filter(|(_, key)| key.is(kinds::RUN)).map(|(_, key)| key.clone()).collect();
-        runs.sort_by_key(|key| self.state.get(key).map(|object| object.meta.created));
+        if runs.len() <= RUNS_MAX {
+            return;
+        }
+        runs.sort_by_cached_key(|key| self.state.load(key).map(|object| object.meta.created));
         for key in runs.iter().rev().skip(RUNS_MAX) {
             self.remove(key);
         }

@@ -163,7 +163,7 @@ impl Step<'_> {
 
     /// Progress may come with, or after, the copy that completed the transfer.
     fn set_progress(&mut self, key: &Key, progress: TransferProgress) {
-        let Some(there) = self.state.get(key).cloned() else { return };
+        let Some(there) = self.state.load(key) else { return };
         let Some(transfer) = there.transfer() else { return };
         let missing_bytes =
             if transfer.is_open() { progress.missing_bytes } else { transfer.progress.missing_bytes };
@@ -188,7 +188,7 @@ impl Step<'_> {
     }
 
     fn give_back(&mut self, transfer: &Transfer) {
-        let Some(object) = self.state.get(&transfer.job).cloned() else { return };
+        let Some(object) = self.state.load(&transfer.job) else { return };
         if self.is_live(&transfer.job, transfer.epoch) {
             self.change_job(&object, |job| {
                 if let Some(attempt) = &mut job.attempt {
@@ -294,7 +294,7 @@ impl Step<'_> {
     }
 
     fn change_dataset(&mut self, key: &Key, change: impl FnOnce(&mut Dataset)) {
-        let Some(there) = self.state.get(key).cloned() else { return };
+        let Some(there) = self.state.load(key) else { return };
         let Some(dataset) = there.dataset() else { return };
         let mut changed = Dataset::clone(dataset);
         change(&mut changed);
@@ -305,7 +305,7 @@ impl Step<'_> {
 
     /// Changes an open transfer.
     fn change_transfer(&mut self, key: &Key, change: impl FnOnce(&mut Transfer)) -> Option<Arc<Object>> {
-        let there = self.state.get(key).cloned()?;
+        let there = self.state.load(key)?;
         let mut transfer =
             there.transfer().filter(|transfer| transfer.is_open()).map(|one| Transfer::clone(one))?;
         change(&mut transfer);
@@ -323,7 +323,7 @@ impl Step<'_> {
             TransferPhase::Open | TransferPhase::Complete { .. } => what,
         };
         for key in [transfer.dataset(&object.key.namespace), transfer.job.clone()] {
-            if let Some(about) = self.state.get(&key).cloned() {
+            if let Some(about) = self.state.load(&key) {
                 self.note(&about, reason, &message, severity);
             }
         }

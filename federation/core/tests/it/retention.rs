@@ -43,11 +43,10 @@ fn a_finished_job_without_a_ttl_stays_until_somebody_deletes_it() {
     world.now += 1_000 * DAY_MS;
     world.ok(Command::Expire { limit: 100 });
     assert!(world.job("kept").is_some());
-    assert_eq!(world.state.kept_jobs(), 1);
     assert!(world.state.next_expiry().is_none_or(|at| at > TimeMs(world.now)), "no leader asks for it");
     assert_eq!(world.state.count(&Kind::new(kinds::RUN)), 1, "its run stays with it");
     world.ok(delete(Key::job("default", "kept"), Propagation::Background));
-    assert_eq!((world.job("kept"), world.state.kept_jobs()), (None, 0));
+    assert_eq!(world.job("kept"), None);
 }
 
 /// The log of an older version gives the state that it gave then.

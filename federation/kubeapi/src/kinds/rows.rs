@@ -12,6 +12,8 @@ use crate::table::human_duration;
 /// Stand for the marks in text that a JSON reader must accept.
 const NAME_STAND_IN: char = '\u{e002}';
 const UID_STAND_IN: char = '\u{e001}';
+/// Bodies that one Table remembers. Each archived job comes with a copy of its own.
+const BODIES_MAX: usize = 4_096;
 
 /// What the rows of one Table share: the time, and texts read from documents. A million jobs of one template have one
 /// body, which is read once.
@@ -52,6 +54,9 @@ impl Rows {
     /// The texts that `read` takes from the object's body (the parsed inside of the object), name and uid put back.
     pub(super) fn texts(&mut self, object: &Object, read: fn(&Value) -> Vec<String>) -> Vec<String> {
         let body = &object.document.body;
+        if self.read.len() >= BODIES_MAX {
+            self.read.clear();
+        }
         let (_, shared) = self
             .read
             .entry(body.as_ptr() as usize)

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::io::{self, BufWriter, Write};
+use std::ops::Deref;
 use std::sync::Arc;
 
 use muster_model::{JobSpec, Key, Object};
@@ -11,10 +12,14 @@ use super::{Header, MAGIC, MAX_RECORD_BYTES, SNAPSHOT_VERSION};
 use crate::log::durable::Durable;
 use crate::log::objects::object_form;
 use crate::log::pb::{self, record::Record, shared_job_spec, text};
-use crate::log::sharing::{Share, inline_text};
+use crate::log::sharing::{Inline, Share, inline_text};
 
 /// Texts shorter than this stand in each object: a record of their own would save nothing.
 const MIN_SHARED_TEXT_BYTES: usize = 64;
+/// Writer and reader hold all shared texts and specs. Beyond these limits new ones stand in their objects, so that archived jobs
+/// do not return to memory.
+const MAX_SHARED_TEXT_BYTES: usize = 64 << 20;
+const MAX_SHARED_SPECS: usize = 1 << 16;
 
 /// Writes a snapshot: the header, then objects in key order, then [`SnapshotWriter::finish`]. Without the last the
 /// stream is refused as truncated. The same state gives the same bytes.
@@ -72,13 +77,13 @@ impl<W: Write> SnapshotWriter<W> {
 ///
 /// # Errors
 /// Those of `writer`; `InvalidInput` if an object is larger than a record may be.
-pub fn write_snapshot<'a>(
+pub fn write_snapshot(
     writer: impl Write,
     header: &Header,
-    objects: impl IntoIterator<Item = &'a Object>,
+    objects: impl IntoIterator<Item = impl Deref<Target = Object>>,
 ) -> io::Result<()> {
     let mut snapshot = SnapshotWriter::begin(writer, header)?;
-    objects.into_iter().try_for_each(|object| snapshot.object(object))?;
+    objects.into_iter().try_for_each(|object| snapshot.object(&object))?;
     snapshot.finish().map(drop)
 }
 
@@ -122,19 +127,27 @@ impl<W: Write> Output<W> {
 struct Shares {
     texts: HashMap<Arc<str>, u32>,
     specs: HashMap<Arc<JobSpec>, u32>,
+    text_bytes: usize,
     pending: Vec<Record>,
 }
 
 impl Share for Shares {
     fn text(&mut self, text: &Arc<str>) -> pb::Text {
-        if text.len() < MIN_SHARED_TEXT_BYTES {
+        let is_full = self.text_bytes >= MAX_SHARED_TEXT_BYTES;
+        if text.len() < MIN_SHARED_TEXT_BYTES || (is_full && !self.texts.contains_key(text)) {
             return inline_text(text);
         }
-        let number = number_of(&mut self.texts, text, || self.pending.push(Record::Text(text.form())));
+        let number = number_of(&mut self.texts, text, || {
+            self.text_bytes += text.len();
+            self.pending.push(Record::Text(text.form()));
+        });
         pb::Text { text: Some(text::Text::Shared(number)) }
     }
 
     fn spec(&mut self, spec: &Arc<JobSpec>) -> pb::SharedJobSpec {
+        if self.specs.len() >= MAX_SHARED_SPECS && !self.specs.contains_key(spec) {
+            return Inline.spec(spec);
+        }
         let number = number_of(&mut self.specs, spec, || self.pending.push(Record::JobSpec(spec.form())));
         pb::SharedJobSpec { spec: Some(shared_job_spec::Spec::Shared(number)) }
     }

@@ -1,5 +1,6 @@
 //! The API against a hub of one replica: real consensus, a real log on disk, no network.
 
+mod archived;
 mod bodies;
 mod evictions;
 mod identity;

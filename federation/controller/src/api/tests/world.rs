@@ -20,6 +20,7 @@ use tower::ServiceExt;
 use crate::agents::{Execs, Mirrors, Sessions, Streams};
 use crate::api::limits::Limits;
 use crate::api::{ApiState, Denials, router_within};
+use crate::archive::Archive;
 use crate::authorities::AuthoritySet;
 use crate::certificates::{Certificates, names};
 use crate::config::{ControllerConfig, ReplicaConfig};
@@ -79,7 +80,7 @@ impl World {
         let folder = TempDir::new().unwrap();
         let id = ReplicaId::new(1).unwrap();
         let history = History::start(&folder.path().join("history"), Default::default()).unwrap();
-        let (machine, published) = HubMachine::new(history.clone());
+        let (machine, published) = HubMachine::new(history.clone(), Archive::new(folder.path(), 0));
         let identity = Identity { cluster: ClusterId(7), replica: id };
         let store = SegmentLogStore::open(&SegmentOptions::new(folder.path(), identity)).unwrap();
         let settings =
