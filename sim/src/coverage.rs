@@ -128,7 +128,7 @@ names! {
         Command::ChangeNodes(_) => "change-nodes",
         Command::SetReady { .. } => "set-ready",
         Command::Revoke { .. } => "revoke",
-        Command::DeclareLost { .. } => "declare-lost",
+        Command::DeclareLost { .. } | Command::DeclareJobLost(_) => "declare-lost",
         Command::Expire { .. } => "expire",
         Command::Collect { .. } => "collect",
         Command::Note { .. } => "note",

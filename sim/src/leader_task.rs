@@ -381,6 +381,7 @@ impl std::fmt::Display for CommandText<'_> {
             Command::ChangeNodes(change) => write!(f, "Nodes of {}", change.member),
             Command::Join(join) => write!(f, "join {}", join.member),
             Command::DeclareLost { member, .. } => write!(f, "declare lost {member}"),
+            Command::DeclareJobLost(lost) => write!(f, "declare lost {}", lost.job),
             Command::Tick => f.write_str("tick"),
             Command::Expire { .. } => f.write_str("expire"),
             Command::Collect { .. } => f.write_str("collect"),

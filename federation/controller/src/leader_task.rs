@@ -172,7 +172,9 @@ impl Task {
     fn step_up(&mut self, term: u64) {
         let view = self.parts.hub.view().borrow().clone();
         self.parts.mirrors.reset(term);
-        let leader = Leader::new(term, &Arc::new(view.state), monotonic(), self.parts.config);
+        let state = Arc::new(view.state);
+        self.parts.mirrors.follow(&state, &[]);
+        let leader = Leader::new(term, &state, monotonic(), self.parts.config);
         self.reigns += 1;
         self.leader = Some(Reign { leader, term, number: self.reigns, told: view.applied });
         tracing::info!(term, "leads");
@@ -183,6 +185,7 @@ impl Task {
     fn step_down(&mut self) {
         if let Some(reign) = self.leader.take() {
             tracing::info!(term = reign.term, "leads no more");
+            self.parts.mirrors.follow(&Arc::default(), &[]);
         }
         for session in self.held.keys().copied().collect::<Vec<_>>() {
             self.drop_session(session);
@@ -199,6 +202,7 @@ impl Task {
             Some(events) if events.is_empty() => {}
             Some(events) => {
                 self.forget_jobs(events);
+                self.parts.mirrors.follow(&happened.state, events);
                 for member in chaos::told_members(events) {
                     chaos::tell(&self.parts.sessions, &happened.state, &member);
                 }

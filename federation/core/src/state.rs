@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use imbl::OrdSet;
 use muster_model::{
-    Document, FaultOrder, FaultTarget, JobSpec, Key, Kind, MemberName, Object, Revision, Status, TimeMs,
-    TransferOrder, Uid, kinds,
+    Attempt, Document, FaultOrder, FaultTarget, JobSpec, Key, Kind, MemberName, Object, Revision, Silence,
+    Status, TimeMs, TransferOrder, Uid, kinds,
 };
 
 use crate::archive::Archived;
@@ -157,6 +157,17 @@ impl State {
         let member = member.clone();
         let start = (member.clone(), Key::new("", "", ""));
         self.indexes.by_member.range(start..).take_while(move |(m, _)| *m == member).map(|(_, key)| key)
+    }
+
+    /// The silence of a member whose agent or API server does not answer.
+    pub fn silence(&self, member: &MemberName) -> Option<Silence> {
+        self.get(&Key::cluster(member.as_str()))?.cluster()?.status.silence()
+    }
+
+    /// Why the state of an attempt is unknown, if it is.
+    pub fn silence_of(&self, attempt: &Attempt) -> Option<Silence> {
+        let member = self.get(&Key::cluster(attempt.assignment.member.as_str()))?;
+        member.cluster()?.status.silence_of(attempt, self.time)
     }
 
     /// Transfers to a member that are open.

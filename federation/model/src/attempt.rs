@@ -3,7 +3,9 @@
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use crate::{Assignment, ChildProgress, Epoch, FinishReason, Incarnation, Key, PodClaim, TimeMs, Uid};
+use crate::{
+    Assignment, ChildProgress, Epoch, FinishReason, Incarnation, Key, PodClaim, Silence, TimeMs, Uid,
+};
 
 /// An attempt that may be alive.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,18 +25,23 @@ pub struct Attempt {
     pub waiting: Option<Box<Waiting>>,
     /// Of its places, those that no pod can take: their Nodes are closed, as its member told.
     pub closed: Vec<PodClaim>,
+    /// Set while the hub does not know its state. Apply copies it from the member, so that watches of the job see it.
+    pub silence: Option<Silence>,
 }
 
 /// What was not told is hashed as before members told of it.
 impl Hash for Attempt {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        let Attempt { epoch, assignment, granted_at, incarnation, state, waiting, closed } = self;
+        let Attempt { epoch, assignment, granted_at, incarnation, state, waiting, closed, silence } = self;
         (epoch, assignment, granted_at, incarnation, state).hash(hasher);
         if let Some(waiting) = waiting {
             waiting.hash(hasher);
         }
         if !closed.is_empty() {
             closed.hash(hasher);
+        }
+        if let Some(silence) = silence {
+            silence.hash(hasher);
         }
     }
 }

@@ -76,6 +76,8 @@ pub enum Command {
         /// Who asked.
         principal: Principal,
     },
+    /// An operator declares the attempt of one job dead.
+    DeclareJobLost(DeclareJobLost),
     /// Remove what expired by now, at most `limit` objects.
     Expire {
         /// At most so many.
@@ -393,4 +395,15 @@ pub struct NodesChange {
 impl Plan {
     /// How long a reservation holds before the planner may give the place to another job.
     pub const RESERVATION_TTL: DurationMs = DurationMs(600_000);
+}
+
+/// An operator's word that the attempt of one job no longer runs.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct DeclareJobLost {
+    /// The job, of any work kind.
+    pub job: Key,
+    /// The attempt that the operator saw; a later one is left alone.
+    pub epoch: Epoch,
+    /// The operator, for the audit log.
+    pub principal: Principal,
 }

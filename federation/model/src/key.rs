@@ -120,6 +120,11 @@ impl Key {
         Key::new(kinds::JOB, namespace, name)
     }
 
+    /// The `Run` of one attempt of a job.
+    pub fn run(job: &Key, epoch: crate::Epoch) -> Key {
+        Key::new(kinds::RUN, &job.namespace, &format!("{}-{:x}", job.name, epoch.0))
+    }
+
     /// A member's key.
     pub fn cluster(name: &MemberNameRef) -> Key {
         Key::new(kinds::CLUSTER, "", name)

@@ -39,6 +39,7 @@ mod rejection;
 mod resources;
 mod selector;
 mod session;
+mod silence;
 mod taint;
 mod time;
 mod transfer;
@@ -60,8 +61,8 @@ pub use cluster::{
     DrainDeadlines, GpuSource, Incarnation, PriceClass, Readiness, ToldTrouble, Trouble,
 };
 pub use command::{
-    Adopt, Assignment, CapacityChange, Command, Connect, CostKind, CostLine, Delete, Entry, Eviction,
-    Exchange, FenceReason, Join, NodesChange, Plan, Precondition, Propagation, Put, PutMode,
+    Adopt, Assignment, CapacityChange, Command, Connect, CostKind, CostLine, DeclareJobLost, Delete, Entry,
+    Eviction, Exchange, FenceReason, Join, NodesChange, Plan, Precondition, Propagation, Put, PutMode,
 };
 pub use constraints::{Constraints, NodeAffinity, node_keys};
 pub use data::{DatasetSpec, EgressPrice, GpuPrice, HeldPrice, PartialReplica, PriceBookSpec};
@@ -106,6 +107,7 @@ pub use rejection::Rejection;
 pub use resources::{GpuModel, Resources};
 pub use selector::{Requirement, Selector, resource_label};
 pub use session::{AckHeard, BeatClock, DesiredAttempt, Hello, ToHub, ToMember};
+pub use silence::{Silence, SilenceCause};
 pub use taint::{Taint, TaintEffect, Toleration};
 pub use time::{DurationMs, TimeMs};
 pub use transfer::{

@@ -18,6 +18,23 @@ impl DurationMs {
 
     /// One hour, the unit of prices.
     pub const HOUR: DurationMs = DurationMs(3_600_000);
+
+    /// The two largest units of the duration, in whole seconds: `1h`, `1h30m`, `11m27s`, `0s`.
+    pub fn short(self) -> String {
+        let seconds = self.0 / 1000;
+        let parts = [
+            (seconds / 86_400, 'd'),
+            (seconds / 3600 % 24, 'h'),
+            (seconds / 60 % 60, 'm'),
+            (seconds % 60, 's'),
+        ];
+        let largest = parts.into_iter().skip_while(|(amount, _)| *amount == 0).take(2);
+        let text: String = largest
+            .filter(|(amount, _)| *amount > 0)
+            .map(|(amount, unit)| format!("{amount}{unit}"))
+            .collect();
+        if text.is_empty() { "0s".to_owned() } else { text }
+    }
 }
 
 impl TimeMs {

@@ -13,20 +13,7 @@ impl fmt::Display for Human {
         if ms < 1000 {
             return write!(f, "{ms}ms");
         }
-        let seconds = ms / 1000;
-        let parts = [
-            (seconds / 86_400, 'd'),
-            (seconds / 3600 % 24, 'h'),
-            (seconds / 60 % 60, 'm'),
-            (seconds % 60, 's'),
-        ];
-        // Two parts are enough to judge a wait by.
-        for (amount, unit) in parts.into_iter().skip_while(|(amount, _)| *amount == 0).take(2) {
-            if amount > 0 {
-                write!(f, "{amount}{unit}")?;
-            }
-        }
-        Ok(())
+        f.write_str(&self.0.short())
     }
 }
 

@@ -2,8 +2,8 @@
 
 use muster_model::{
     Assignment, Attempt, AttemptOutcome, AttemptReport, AttemptState, Epoch, Finish, FinishReason,
-    GrantPolicy, HeldAttempt, Job, JobPhase, Key, PodClaim, PodCounts, ReportedState, Reservation,
-    StopReason, TimeMs, Waiting,
+    GrantPolicy, HeldAttempt, Job, JobPhase, Key, PodClaim, PodCounts, ReportedState, Reservation, Silence,
+    SilenceCause, StopReason, TimeMs, Waiting,
 };
 
 use super::FieldError;
@@ -13,6 +13,7 @@ use super::sharing::{Share, Shared};
 
 durable_enums! {
     StopReason { Deleted, Suspended, Evicted }
+    SilenceCause { Agent, ApiServer, Replaced }
 }
 
 durable_structs! {
@@ -36,6 +37,7 @@ durable_structs! {
         at: at_ms, failure: failure, member: member, because: because, granted_at: granted_at_ms
     }
     FinishReason => FinishReason { reason: reason, message: message }
+    Silence => Silence { since: since_ms, cause: cause }
     Waiting => Waiting { reason: reason, message: message, since: since_ms }
     PodCounts => PodCounts { active: active, ready: ready, succeeded: succeeded, failed: failed, terminating: terminating }
 }
@@ -125,6 +127,7 @@ impl Durable for Attempt {
             incarnation: self.incarnation.form(),
             waiting: self.waiting.form(),
             closed: self.closed.form(),
+            silence: self.silence.form(),
             state: Some(state),
         }
     }
@@ -148,6 +151,7 @@ impl Durable for Attempt {
             state,
             waiting: value("waiting", form.waiting)?,
             closed: value("closed", form.closed)?,
+            silence: value("silence", form.silence)?,
         })
     }
 }

@@ -1,9 +1,9 @@
 //! Commands.
 
 use muster_model::{
-    Adopt, Assignment, AuditVerb, CapacityChange, Command, Connect, Delete, Denial, Document, Eviction,
-    Exchange, FenceReason, Join, Key, NodeRun, NodesChange, Plan, Precondition, Propagation, Put, PutMode,
-    Spec, Uid,
+    Adopt, Assignment, AuditVerb, CapacityChange, Command, Connect, DeclareJobLost, Delete, Denial, Document,
+    Eviction, Exchange, FenceReason, Join, Key, NodeRun, NodesChange, Plan, Precondition, Propagation, Put,
+    PutMode, Spec, Uid,
 };
 
 use super::FieldError;
@@ -30,6 +30,7 @@ durable_structs! {
         principal: principal,
     }
     Connect => Connect { principal: principal, verb: verb, namespace: namespace, name: name, detail: detail }
+    DeclareJobLost => DeclareJobLost { job: job required, epoch: epoch, principal: principal }
     Denial => Denial { principal: principal, verb: verb, resource: resource, count: count }
     Plan => Plan {
         based_on: based_on_revision, assignments: assignments, evictions: evictions, exchanges: exchanges
@@ -187,6 +188,7 @@ impl Durable for Command {
                 member: member.form(),
                 principal: principal.form(),
             }),
+            Command::DeclareJobLost(one) => entry::Command::DeclareJobLost(one.form()),
             Command::Expire { limit } => entry::Command::Expire(pb::Expire { limit: *limit }),
             Command::Collect { limit } => entry::Command::Collect(pb::Collect { limit: *limit }),
             Command::Note { involved, reason, message, severity, source } => entry::Command::Note(pb::Note {
@@ -248,6 +250,7 @@ impl Durable for Command {
                 member: value("member", form.member)?,
                 principal: value("principal", form.principal)?,
             },
+            entry::Command::DeclareJobLost(form) => Command::DeclareJobLost(value("declare_job_lost", form)?),
             entry::Command::Expire(form) => Command::Expire { limit: form.limit },
             entry::Command::Collect(form) => Command::Collect { limit: form.limit },
             entry::Command::Note(form) => read_note(form).map_err(|e| e.inside("note"))?,

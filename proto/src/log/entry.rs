@@ -74,6 +74,7 @@ pub fn level_of(command: &Command) -> u32 {
         Command::CommitPlan(plan) if !plan.exchanges.is_empty() => 10,
         Command::ChangeNodes(change) if change.runs.iter().any(|run| run.shape.pods.0.is_some()) => 12,
         Command::ChangeNodes(_) => 10,
+        Command::DeclareJobLost(_) => 12,
         Command::ChangeCapacity(change) if change.shapes.iter().any(|shape| shape.pods.0.is_some()) => 12,
         Command::ChangeCapacity(change) if !change.data_refusal.is_empty() => 11,
         Command::ChangeCapacity(change) if !change.trouble.is_empty() => 10,

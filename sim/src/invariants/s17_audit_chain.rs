@@ -44,7 +44,10 @@ impl AuditChain {
 fn records_of(command: &Command) -> Option<usize> {
     match command {
         Command::Put(_) | Command::Delete(_) | Command::Join(_) => Some(1),
-        Command::Revoke { .. } | Command::DeclareLost { .. } | Command::Connect(_) => Some(1),
+        Command::Revoke { .. }
+        | Command::DeclareLost { .. }
+        | Command::DeclareJobLost(_)
+        | Command::Connect(_) => Some(1),
         Command::Tick
         | Command::CommitPlan(_)
         | Command::ReportAttempts { .. }

@@ -117,7 +117,7 @@ pub async fn run(args: ClusterArgs) -> anyhow::Result<Exit> {
         ClusterVerb::Undrain(args) => drain(&args, "undrain", (None, "is let go")).await,
         ClusterVerb::Taint(args) => taint(&args).await,
         ClusterVerb::Revoke(members) => revoke(&members).await,
-        ClusterVerb::DeclareLost(args) => declare_lost(&args).await,
+        ClusterVerb::DeclareLost(args) => declare_lost(&args.hub.api()?, &args.name, args.yes).await,
     }
 }
 
@@ -192,24 +192,31 @@ async fn revoke(members: &Members) -> anyhow::Result<Exit> {
     Ok(Exit::Done)
 }
 
-async fn declare_lost(args: &LostArgs) -> anyhow::Result<Exit> {
-    let api = args.hub.api()?;
-    let found = api.request(Method::GET, &format!("{CLUSTERS}/{}", escape(&args.name)), None).await?;
-    known(&found, &args.name)?;
-    let name = &args.name;
+/// Releases the jobs of a member whose state is unknown.
+pub async fn declare_lost(api: &Api, name: &str, yes: bool) -> anyhow::Result<Exit> {
+    let found = api.request(Method::GET, &format!("{CLUSTERS}/{}", escape(name)), None).await?;
+    known(&found, name)?;
     let question = format!(
         "Declare {name} lost? Its jobs will start elsewhere; where a process of theirs still runs on {name}, two will run at once."
     );
-    ask::sure(&question, args.yes)?;
-    order(&api, name, "declare-lost").await?;
+    ask::sure(&question, yes)?;
+    let answer = order(api, name, "declare-lost").await?;
+    if answer["released"] == 0 && answer["remaining"] != 0 {
+        let next = "`muster declare-lost job/NAME` releases a single job";
+        return Err(Failure::negative(format!(
+            "no job was released: {name} is in contact and reports on them; {next}"
+        ))
+        .into());
+    }
     say(name, "declared lost; its jobs are queued again as their policies say")?;
     Ok(Exit::Done)
 }
 
-async fn order(api: &Api, name: &str, verb: &str) -> Result<(), Failure> {
+async fn order(api: &Api, name: &str, verb: &str) -> Result<Value, Failure> {
     let path = format!("/muster/v1/clusters/{}/{verb}", escape(name));
     let reply = api.request(Method::POST, &path, Some(&json!({}))).await?;
-    known(&reply, name)
+    known(&reply, name)?;
+    reply.json()
 }
 
 /// Refuses what the hub refused; a member that is not there is said so by name.

@@ -35,7 +35,9 @@ pub async fn run(args: DescribeArgs) -> anyhow::Result<Exit> {
             let word = &pick.kind.singular;
             return Err(Failure::usage(format!("say which {word}: `muster describe {word} NAME`")).into());
         };
-        let object = api.request(Method::GET, &pick.kind.object(&api.namespace, name), None).await?.json()?;
+        let reply = api.request(Method::GET, &pick.kind.object(&api.namespace, name), None).await?;
+        super::warnings::print(&reply);
+        let object = reply.json()?;
         let gap = if i > 0 { "\n\n" } else { "" };
         screen::print(&format!("{gap}{}", story(&object)?))?;
         if pick.kind.kind == "Job" {

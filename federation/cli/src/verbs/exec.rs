@@ -129,10 +129,15 @@ async fn pod(api: &Api, what: &str) -> Result<String, Failure> {
     let pods = format!("/api/v1/namespaces/{}/pods", escape(&api.namespace));
     let pods = with_query(&pods, [("labelSelector", Some(format!("{}={name}", work.pods_label)))]);
     let list = api.request(Method::GET, &pods, None).await?.json()?;
-    running(&list).ok_or_else(|| {
-        Failure::negative(format!(
+    if let Some(pod) = running(&list) {
+        return Ok(pod);
+    }
+    let job = format!("{}/namespaces/{}/{}/{}", work.api, escape(&api.namespace), work.plural, escape(name));
+    Err(match super::warnings::joined(&api.request(Method::GET, &job, None).await?) {
+        Some(silence) => Failure::unreachable(silence),
+        None => Failure::negative(format!(
             "job {name} has no pod that runs; `muster why {name}` says why, `muster get pods` shows all"
-        ))
+        )),
     })
 }
 

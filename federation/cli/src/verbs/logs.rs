@@ -180,7 +180,11 @@ async fn job(
     (kind, name): (WorkKind, &str),
     prefix: Prefix,
 ) -> anyhow::Result<Exit> {
-    let job = api.request(Method::GET, &part.job_path(kind, name), None).await?.json()?;
+    let reply = api.request(Method::GET, &part.job_path(kind, name), None).await?;
+    let job = reply.json()?;
+    if let Some(silence) = super::warnings::joined(&reply) {
+        return Err(Failure::unreachable(silence).into());
+    }
     let is_set = kind != WORK[0];
     if prefix == Prefix::Rank && !is_set && job["spec"]["completionMode"] != "Indexed" {
         let hint =
@@ -249,7 +253,12 @@ pub async fn pods(api: &Api, part: &LogPart, job_uid: &str) -> Result<Vec<JobPod
 
 fn read_pods(list: &Value) -> Vec<JobPod> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let items = list["items"].as_array().map(Vec::as_slice).unwrap_or_default();
+    // Pods that the hub gave up on a silent member have no Node, and their logs cannot be read.
+    let is_given_up = |item: &&Value| {
+        let status = &item["status"];
+        status["phase"] == "Failed" && status["startTime"].is_string() && item["spec"]["nodeName"].is_null()
+    };
+    let items = list["items"].as_array().into_iter().flatten().filter(|item| !is_given_up(item));
     let pod = |item: &Value| {
         let name = text(&item["metadata"]["name"]);
         let phase = item["status"]["phase"].as_str().unwrap_or("Pending");
@@ -260,7 +269,7 @@ fn read_pods(list: &Value) -> Vec<JobPod> {
         let rank = rank.or_else(|| labels["batch.kubernetes.io/job-completion-index"].as_str());
         JobPod { name, rank: rank.and_then(|rank| rank.parse().ok()), has_started: phase != "Pending", order }
     };
-    let mut pods: Vec<JobPod> = items.iter().map(pod).collect();
+    let mut pods: Vec<JobPod> = items.map(pod).collect();
     pods.sort_by(|a, b| a.order.cmp(&b.order));
     pods
 }

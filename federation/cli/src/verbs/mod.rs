@@ -39,6 +39,7 @@ mod join;
 mod kinds;
 pub mod kubeconfig;
 mod logs;
+mod lost;
 mod merge;
 mod money;
 pub mod output;

@@ -1,6 +1,7 @@
 //! Which objects are meant: `KIND NAME...` or `KIND/NAME...`.
 
 use super::kinds::{Kinds, ServedKind};
+use super::url::escape;
 use crate::exit::Failure;
 
 /// A kind, and perhaps one object of it.
@@ -115,6 +116,11 @@ impl JobName {
         let kind = WorkKind::named(first).filter(|_| word.contains('/'));
         let namespace = if kind.is_some() { default_namespace } else { first };
         JobName { kind: kind.unwrap_or(WORK[0]), namespace: namespace.to_owned(), name: name.to_owned() }
+    }
+
+    /// The path of one of the hub's own verbs for this job.
+    pub fn path(&self, verb: &str) -> String {
+        format!("/muster/v1/namespaces/{}/jobs/{}/{verb}", escape(&self.namespace), escape(&self.name))
     }
 }
 

@@ -91,7 +91,7 @@ impl Paint {
     pub fn word(self, word: &str) -> String {
         match word {
             "Complete" | "Running" | "Succeeded" | "Ready" | "leader" | "now" => self.tone(Tone::Good, word),
-            "Failed" | "NotReady" | "Lost" | "Stopped" | "never" => self.tone(Tone::Bad, word),
+            "Failed" | "NotReady" | "Unknown" | "Lost" | "Stopped" | "never" => self.tone(Tone::Bad, word),
             "Queued" | "Reserved" | "Starting" | "Stopping" | "Terminating" | "Suspended" | "Pending"
             | "wait" => self.tone(Tone::Warn, word),
             _ => word.to_owned(),

@@ -12,6 +12,7 @@ use super::output::DataFormat;
 use super::replicas;
 use super::screen::{self, Paint};
 use super::server_table::{ACCEPT, ServerTable, Show};
+use super::top::silent_members;
 use crate::client::Api;
 use crate::exit::{Exit, Failure};
 
@@ -47,7 +48,11 @@ pub async fn run(args: StatusArgs) -> anyhow::Result<Exit> {
     };
     let text = match args.output {
         Some(format) => format.render(&json!({"hub": replicas, "members": clusters, "jobs": jobs}))?,
-        None => format!("{}\n{}\n{}", hub(&replicas, paint), members(&clusters, paint), queue(&jobs)),
+        None => {
+            let top = api.request(Method::GET, "/muster/v1/top", None).await?.json()?;
+            [hub(&replicas, paint), members(&clusters, paint), queue(&jobs)].join("\n")
+                + &silent_members(&top, paint)
+        }
     };
     screen::print(&text)?;
     Ok(Exit::Done)

@@ -8,7 +8,7 @@ use super::grid::grid;
 use super::hub::HubArgs;
 use super::money::dollars;
 use super::output::TableFormat;
-use super::screen::{self, Paint, harmless};
+use super::screen::{self, Paint, Tone, harmless};
 use crate::exit::Exit;
 
 /// Arguments of `muster top`.
@@ -54,7 +54,17 @@ fn table(answer: &Value, wide: bool, paint: Paint) -> String {
     rows.push(row("total".to_owned(), String::new(), &answer["total"]));
     let mut header = vec!["MEMBER", "STATUS", "GPUS USED", "JOBS", "$/H"];
     header.extend(wide.then_some(["LOCATION", "PRICE CLASS"]).into_iter().flatten());
-    grid(&header, &rows)
+    grid(&header, &rows) + &silent_members(answer, paint)
+}
+
+/// A paragraph for each member of the hub's answer that is out of contact.
+pub fn silent_members(answer: &Value, paint: Paint) -> String {
+    let messages = answer["members"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(|member| member["outOfContact"].as_str());
+    messages.map(|message| format!("\n{}\n", paint.tone(Tone::Warn, &harmless(message)))).collect()
 }
 
 /// `3/8 NVIDIA-L4, 0/4 V100`.

@@ -4,8 +4,8 @@ use clap::Subcommand;
 
 use super::{
     apply, audit, backup, burst, ca, cancel, chaos, cluster, completion, cost, dataset, delete, describe,
-    events, exec, gameday, get, inspect, kubeconfig, logs, plan, prices, queue, replicas, restore, secrets,
-    status, top, upgrade, why,
+    events, exec, gameday, get, inspect, kubeconfig, logs, lost, plan, prices, queue, replicas, restore,
+    secrets, status, top, upgrade, why,
 };
 use crate::exit::Exit;
 
@@ -28,6 +28,8 @@ pub enum Verb {
     Delete(delete::DeleteArgs),
     /// Stop jobs and delete them
     Cancel(cancel::CancelArgs),
+    /// Release a job, or all jobs of a silent member, that you know no longer run
+    DeclareLost(lost::LostArgs),
     /// Say where a job would run and what it would cost, without running it
     #[command(after_help = plan::EXIT_CODES)]
     Plan(plan::PlanArgs),
@@ -89,6 +91,7 @@ pub async fn run(verb: Verb) -> anyhow::Result<Exit> {
         Verb::Attach(args) => exec::attach(args).await,
         Verb::Delete(args) => delete::run(args).await,
         Verb::Cancel(args) => cancel::run(args).await,
+        Verb::DeclareLost(args) => lost::run(args).await,
         Verb::Plan(args) => plan::run(args).await,
         Verb::Why(args) => why::run(args).await,
         Verb::Queue(args) => queue::run(args).await,

@@ -9,6 +9,11 @@ pub fn print(reply: &Reply) {
     }
 }
 
+/// The hub's warnings as the explanation of a failure; `None` without any.
+pub fn joined(reply: &Reply) -> Option<String> {
+    reply.warnings.iter().map(|warning| text(warning)).reduce(|all, next| format!("{all}\n{next}"))
+}
+
 fn text(header: &str) -> String {
     let quoted = header.split_once('"').and_then(|(_, rest)| rest.rsplit_once('"'));
     quoted.map_or(header, |(text, _)| text).replace("\\\"", "\"")

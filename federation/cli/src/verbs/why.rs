@@ -9,7 +9,6 @@ use super::hub::HubArgs;
 use super::output::DataFormat;
 use super::pick::JobName;
 use super::screen::{self, Paint, Tone, harmless};
-use super::url::escape;
 use crate::exit::Exit;
 
 /// Arguments of `muster why`.
@@ -28,8 +27,7 @@ pub struct WhyArgs {
 /// Asks the leader and prints what it says.
 pub async fn run(args: WhyArgs) -> anyhow::Result<Exit> {
     let api = args.hub.api()?;
-    let JobName { namespace, name, .. } = JobName::parse(&args.job, &api.namespace);
-    let path = format!("/muster/v1/namespaces/{}/jobs/{}/why", escape(&namespace), escape(&name));
+    let path = JobName::parse(&args.job, &api.namespace).path("why");
     let answer = api.request(Method::GET, &path, None).await?.json()?;
     let text = match args.output {
         Some(format) => format.render(&answer)?,
@@ -54,6 +52,9 @@ fn render(answer: &Value, paint: Paint) -> String {
     }
     if let Some(fix) = answer["smallestFix"].as_str() {
         facts.push(("Smallest fix", paint.tone(Tone::Warn, &harmless(fix))));
+    }
+    if let Some(warning) = answer["warning"].as_str() {
+        facts.push(("Warning", paint.tone(Tone::Warn, &harmless(warning))));
     }
     if !facts.is_empty() {
         out.push_str(&format!("\n{}", pairs(&facts)));

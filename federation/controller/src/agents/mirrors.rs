@@ -6,13 +6,15 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use muster_model::{MemberName, Uid, mutant};
+use muster_core::State;
+use muster_model::{Event, MemberName, Uid, mutant};
 use muster_proto::federation::{PodMirror, PodPhase, PodUpdates};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::sessions::CONTACT;
+use super::silent_pods;
 use crate::watch_cache::Gone;
 
 /// Pods kept per member; a member that shows more is cut, and says so in the log of this process.
@@ -52,6 +54,10 @@ struct Inner {
     term: u64,
     sequence: u64,
     pods: BTreeMap<PodKey, Arc<MirroredPod>>,
+    /// The last reports of pods that are shown differently because their member is silent.
+    reported: BTreeMap<PodKey, PodMirror>,
+    /// The hub's newest state, which says which members are silent.
+    state: Arc<State>,
     ring: VecDeque<MirrorChange>,
     /// Who showed pods of which job.
     members: BTreeMap<Uid, BTreeSet<MemberName>>,
@@ -130,6 +136,22 @@ impl Mirrors {
         self.version.send_replace(inner.version());
     }
 
+    /// Takes in a new state of the hub, and corrects the pods of members that fell silent or came back.
+    pub fn follow(&self, state: &Arc<State>, events: &[Event]) {
+        let members = silent_pods::affected(state, events);
+        let mut inner = self.inner.write();
+        inner.state = Arc::clone(state);
+        if members.is_empty() {
+            return;
+        }
+        let pods: Vec<_> = inner.pods.values().filter(|pod| members.contains(&pod.member)).cloned().collect();
+        for shown in pods {
+            let reported = inner.reported.get(&key_of(&shown.pod)).unwrap_or(&shown.pod).clone();
+            inner.put(&shown.member, reported);
+        }
+        self.version.send_replace(inner.version());
+    }
+
     /// The members that showed pods of a job, which is gone: each is told once.
     pub fn forget_job(&self, job: Uid) -> BTreeSet<MemberName> {
         let mut inner = self.inner.write();
@@ -191,17 +213,21 @@ impl Inner {
         has_ended && self.evicted.get(&pod.job_uid).is_some_and(|names| names.contains(&pod.name))
     }
 
-    fn put(&mut self, member: &MemberName, pod: PodMirror) {
+    fn put(&mut self, member: &MemberName, mut pod: PodMirror) {
         let key = key_of(&pod);
         if self.is_over(&pod) && !mutant!(evicted_pods_stay) {
             return self.remove(&key);
         }
         let old = self.pods.get(&key).cloned();
-        if old.as_ref().is_some_and(|old| old.pod == pod && old.member == *member) {
-            return;
-        }
         if old.is_none() && self.pods.len() >= PODS_MAX {
             tracing::warn!(%member, limit = PODS_MAX, "too many pods to mirror");
+            return;
+        }
+        match silent_pods::corrected(&self.state, member, &pod) {
+            Some(shown) => self.reported.insert(key.clone(), std::mem::replace(&mut pod, shown)),
+            None => self.reported.remove(&key),
+        };
+        if old.as_ref().is_some_and(|old| old.pod == pod && old.member == *member) {
             return;
         }
         self.members.entry(pod.job_uid).or_default().insert(member.clone());
@@ -213,6 +239,7 @@ impl Inner {
     }
 
     fn remove(&mut self, key: &PodKey) {
+        self.reported.remove(key);
         let Some(old) = self.pods.remove(key) else { return };
         self.sequence += 1;
         let version = self.version();

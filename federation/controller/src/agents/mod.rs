@@ -14,6 +14,7 @@ mod execs;
 mod mirrors;
 mod service;
 mod sessions;
+mod silent_pods;
 mod streams;
 
 pub use arrivals::{Arrivals, Place};

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::call::Call;
 use super::query::Query;
 use super::respond::{self, Answered};
-use super::{proxy_out, refusal};
+use super::{lost, proxy_out, refusal};
 
 /// Jobs that one answer explains; each is priced on every cluster.
 const EXPLAINED_MAX: u64 = 200;
@@ -34,7 +34,11 @@ pub async fn queue(call: &Call) -> Answered {
         call.api.leader.queue(usize::try_from(limit).unwrap_or_default()).await.ok_or_else(changed)?;
     let waiting = queue.first.iter().filter_map(|job| {
         let object = state.get(&job.key)?;
-        Some(shown_job(object, Some(job.position), &job.reason))
+        Some(shown_job(
+            object,
+            Some(job.position),
+            &lost::about_job(&state, object).unwrap_or_else(|| job.reason.clone()),
+        ))
     });
     let reserved: Vec<Value> = reserved(&state);
     let value = json!({
@@ -96,6 +100,7 @@ pub async fn top(call: &Call) -> Answered {
         members.push(json!({
             "name": &*object.key.name,
             "ready": matches!(cluster.status.ready, Readiness::Ready { .. }),
+            "outOfContact": lost::about_member(&state, &member),
             "cordoned": cluster.spec.unschedulable,
             "location": cluster.spec.location.to_string(),
             "priceClass": price_class(cluster.spec.price_class),
@@ -122,10 +127,7 @@ fn shown_gpus(model: &str, total_milli: u64, free_milli: u64) -> Value {
 
 /// Attempts on a member, and their price per hour.
 fn running_on(state: &State, member: &MemberName) -> (u64, MicroUsd) {
-    let attempts = state.jobs_on(member).filter_map(|key| {
-        let attempt = state.get(key)?.job()?.attempt.as_deref()?;
-        (attempt.assignment.member == *member).then_some(attempt.assignment.hourly)
-    });
+    let attempts = lost::attempts_on(state, member).map(|(_, attempt)| attempt.assignment.hourly);
     attempts.fold((0, MicroUsd(0)), |(count, sum), hourly| (count + 1, sum + hourly))
 }
 

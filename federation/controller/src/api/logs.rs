@@ -14,7 +14,7 @@ use muster_proto::federation::{ContainerState, LogRequest, PodPhase};
 
 use super::call::Call;
 use super::respond::{self, Answered};
-use super::{containers, pods, refusal};
+use super::{containers, lost, pods, refusal};
 use crate::agents::{AnswerStream, MirroredPod};
 use crate::hub::now;
 
@@ -28,6 +28,7 @@ const FIRST_CHUNK: Duration = Duration::from_secs(2);
 pub async fn log(call: &Call, request: &Request) -> Answered {
     let pod = pods::find(call, request)?;
     let options = LogOptions::parse(request.resource, &pod.pod.name, &request.query)?;
+    lost::check_contact(call, &pod)?;
     check(&pod, &options)?;
     let ask = ask(&pod, &options);
     let stream = call.api.streams.log(&call.api.sessions, &pod.member, ask).await;

@@ -31,6 +31,7 @@ mod items;
 mod limits;
 mod lists;
 mod logs;
+mod lost;
 mod members;
 mod node_watch;
 mod nodes;

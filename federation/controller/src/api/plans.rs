@@ -19,6 +19,7 @@ use super::admission;
 use super::call::Call;
 use super::evidence;
 use super::proxy_out;
+use super::query::Query;
 use super::refusal;
 use super::respond::{self, Answered};
 use crate::hub::now;
@@ -63,35 +64,51 @@ pub async fn why(call: &Call, namespace: &str, name: &str) -> Answered {
         return answered;
     }
     let state = call.newest().await?;
-    let key = named(&state, namespace, name);
-    let Some(job) = state.get(&key).and_then(|object| object.job()) else {
+    let key = named(call, &state, namespace, name);
+    let object = state.load(&key);
+    let Some((object, job)) = object.as_deref().and_then(|object| Some((object, object.job()?))) else {
         return Err(refusal::of_apply(&muster_model::Rejection::NotFound(key)));
     };
-    let waits = matches!(job.phase, JobPhase::Queued);
-    let on_its_way = data_on_its_way(&state, &key, job);
-    let pods = pods_of(call, &key, job);
-    let Explained { report, position } = explained(call, JobQuery::Stored(key)).await?;
-    let reasons = report.reasons().filter(|_| waits);
-    let reasons: Vec<Value> = reasons
-        .map(|(cluster, reason)| json!({"cluster": cluster.as_str(), "reason": reason.to_string()}))
-        .collect();
-    let value = json!({
+    let attempt = job.attempt.as_deref().map(|attempt| {
+        json!({"cluster": attempt.assignment.member.as_str(), "epoch": attempt.epoch.0.to_string()})
+    });
+    let mut value = json!({
         "job": format!("{namespace}/{name}"),
         "phase": phase(job),
-        "summary": if waits { report.summary() } else { on_its_way.unwrap_or_else(|| summary(job)) },
-        "reasons": reasons,
-        "pods": pods,
-        "smallestFix": report.smallest_fix().filter(|_| waits),
-        // Who can never be placed is not next, wherever it stands.
-        "position": position.filter(|_| report.verdict != Verdict::Never),
+        "summary": data_on_its_way(&state, &key, job).unwrap_or_else(|| summary(job)),
+        "attempt": attempt,
+        "reasons": [],
+        "pods": pods_of(call, &key, job),
+        "smallestFix": null,
+        "position": null,
     });
+    if let Some(silence) = super::lost::about_job(&state, object) {
+        (value["phase"], value["summary"], value["pods"]) = (json!("Unknown"), json!(silence), json!([]));
+    } else if job.phase == JobPhase::Queued {
+        add_wait(&mut value, &explained(call, JobQuery::Stored(key)).await?);
+    }
     Ok(respond::json(StatusCode::OK, &value))
 }
 
-/// The job of this name, or what is made of jobs and has it.
-fn named(state: &State, namespace: &str, name: &str) -> Key {
-    let keys = || kinds::WORK.iter().map(|(kind, ..)| Key::new(kind, namespace, name));
-    keys().find(|key| state.get(key).is_some()).unwrap_or_else(|| Key::job(namespace, name))
+/// Adds the planner's reasons to the answer about a queued job.
+fn add_wait(value: &mut Value, Explained { report, position }: &Explained) {
+    let reasons = report.reasons();
+    value["reasons"] = reasons
+        .map(|(cluster, reason)| json!({"cluster": cluster.as_str(), "reason": reason.to_string()}))
+        .collect();
+    value["summary"] = json!(report.summary());
+    value["smallestFix"] = json!(report.smallest_fix());
+    // A job that can never be placed is not next, wherever it stands.
+    value["position"] = json!(position.filter(|_| report.verdict != Verdict::Never));
+}
+
+/// The job of this name: of the kind in `?kind=`, else of the first work kind that has one.
+pub fn named(call: &Call, state: &State, namespace: &str, name: &str) -> Key {
+    if let Some(kind) = Query::of(call).get("kind").and_then(work_kind) {
+        return Key::new(kind, namespace, name);
+    }
+    let mut keys = kinds::WORK.iter().map(|(kind, ..)| Key::new(kind, namespace, name));
+    keys.find(|key| state.load(key).is_some()).unwrap_or_else(|| Key::job(namespace, name))
 }
 
 /// What keeps pods of a job from running, or ended them; nothing once it is complete.

@@ -22,7 +22,7 @@ use super::respond::{self, Answered, Wanted};
 use super::templates::{ContainerAsks, Template, Templates};
 use super::watch::{self, Initial, Start};
 use super::watch_source::Source;
-use super::{evictions, exec, logs, proxy_out, refusal};
+use super::{evictions, exec, logs, lost, proxy_out, refusal};
 use crate::agents::MirroredPod;
 
 /// Whether these are the mirrors.
@@ -205,17 +205,17 @@ fn list(call: &Call, request: &Request) -> Answered {
     Ok(respond::with_warnings(response, out_of_contact(call).as_slice()))
 }
 
-/// What a list of mirrors cannot promise: Pods of members that are out of contact.
-fn out_of_contact(call: &Call) -> Option<String> {
-    let names = joined(&call.api.hub.stale()).into_iter().map(|(member, _)| member);
-    let silent: Vec<String> =
-        names.filter(|name| call.api.sessions.outbox(name).is_none()).map(|name| name.to_string()).collect();
-    (!silent.is_empty()).then(|| {
-        format!(
-            "out of contact: {}; Pods there are shown as they last were, or not at all",
-            silent.join(", ")
-        )
-    })
+/// Warnings about the members whose Pods are out of date, or missing after a change of leader.
+fn out_of_contact(call: &Call) -> Vec<String> {
+    let state = call.api.hub.stale();
+    let warning = |(member, _): (MemberName, _)| match state.silence(&member) {
+        Some(silence) => Some(silence.of_member(&member, Some(crate::hub::now()))),
+        None if call.api.sessions.outbox(&member).is_some() => None,
+        None => {
+            Some(format!("out of contact: {member}; Pods there are shown as they last were, or not at all"))
+        }
+    };
+    lost::bounded(joined(&state).into_iter().filter_map(warning))
 }
 
 fn matching(call: &Call, request: &Request) -> (u64, Vec<Item>) {

@@ -17,9 +17,9 @@ use muster_model::{Key, kinds};
 use super::call::Call;
 use super::items::{Filter, Item};
 use super::lists::{self, Page};
-use super::members;
 use super::objects;
 use super::respond::{self, Answered, Wanted};
+use super::{lost, members};
 
 /// GET of one object.
 ///
@@ -31,7 +31,8 @@ pub async fn get(call: &Call, request: &Request) -> Answered {
     let object = objects::find(&state, request)?;
     let mut item = [objects::item(&call.api.vault, request.resource, &object)?];
     members::with_leases(call, &mut item).await;
-    respond::object(request.resource, &wanted, StatusCode::OK, &item[0])
+    let response = respond::object(request.resource, &wanted, StatusCode::OK, &item[0])?;
+    Ok(respond::with_warnings(response, &lost::warnings(&state, &item)))
 }
 
 /// GET of a collection.
@@ -49,7 +50,8 @@ pub async fn list(call: &Call, request: &Request) -> Answered {
     if request.resource.qualified() == kinds::CLUSTER {
         members::with_leases(call, &mut page.items).await;
     }
-    lists::respond(request.resource, &wanted, page, &call.ticket)
+    let warnings = lost::warnings(&state, &page.items);
+    Ok(respond::with_warnings(lists::respond(request.resource, &wanted, page, &call.ticket)?, &warnings))
 }
 
 /// A state that is as new as the options ask for.

@@ -3,6 +3,7 @@
 //! ```text
 //!  POST /apis/muster.sh/v1alpha1/namespaces/NS/placementreviews   where would these jobs go    muster plan
 //!  GET  /muster/v1/namespaces/NS/jobs/NAME/why                    why does it wait             muster why
+//!  POST /muster/v1/namespaces/NS/jobs/NAME/declare-lost           its attempt is over          muster declare-lost
 //!  GET  /muster/v1/replicas                                       how the replicas stand       muster replicas
 //!  GET  /muster/v1/replica                                        how this one stands
 //!  .... /muster/v1/upgrade                                        see `upgrades`                   muster upgrade
@@ -35,7 +36,7 @@ use serde_json::{Value, json};
 use super::call::{Call, read_body};
 use super::chaos::{self, ChaosVerb};
 use super::respond::{self, Answered};
-use super::{backups, burst, fleet, history, plans, proxy_out, refusal, sealing, told, upgrades};
+use super::{backups, burst, fleet, history, lost, plans, proxy_out, refusal, sealing, told, upgrades};
 use crate::agents::{random_uid, secret, token_hash};
 use crate::clocks::REPLICA_PATH;
 use crate::hub::now;
@@ -78,6 +79,8 @@ pub enum Verb {
     Revoke(String),
     /// Declare a member's attempts dead.
     DeclareLost(String),
+    /// Declare one job's attempt dead.
+    DeclareJobLost(String, String),
     /// What waits.
     Queue,
     /// What runs where.
@@ -115,6 +118,9 @@ pub fn route(method: &Method, path: &str) -> Option<Result<Verb, Status>> {
         }
         ["muster", "v1", "namespaces", namespace, "jobs", name, "why"] => {
             (Verb::Why(own(namespace), own(name)), Method::GET)
+        }
+        ["muster", "v1", "namespaces", namespace, "jobs", name, "declare-lost"] => {
+            (Verb::DeclareJobLost(own(namespace), own(name)), Method::POST)
         }
         ["muster", "v1", "replicas"] => (Verb::Replicas, Method::GET),
         ["muster", "v1", "replica"] => (Verb::Replica, Method::GET),
@@ -175,10 +181,8 @@ pub async fn answer(call: &Call, verb: Verb, body: axum::body::Body) -> Answered
             let (member, principal) = (MemberName::new(name), call.user.principal());
             changed(call, Command::Revoke { member, principal }).await
         }
-        Verb::DeclareLost(name) => {
-            let (member, principal) = (MemberName::new(name), call.user.principal());
-            changed(call, Command::DeclareLost { member, principal }).await
-        }
+        Verb::DeclareLost(name) => lost::declare_member(call, MemberName::new(name)).await,
+        Verb::DeclareJobLost(namespace, name) => lost::declare_job(call, &namespace, &name).await,
         Verb::Queue => fleet::queue(call).await,
         Verb::Top => fleet::top(call).await,
         Verb::Cost => history::cost(call).await,

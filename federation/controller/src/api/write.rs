@@ -245,8 +245,8 @@ pub fn check_level(needed: u32, committed: u32) -> Result<(), Status> {
         return Ok(());
     }
     let why = format!(
-        "this needs feature level {needed} and the hub has committed {committed}: it is raised once every replica is \
-         upgraded and answers; `muster replicas` shows which is not"
+        "this needs feature level {needed} and the hub has committed {committed}: upgrade every replica \
+         (`muster replicas` lists them), then run `muster upgrade finish`"
     );
     Err(refusal::unavailable(&why))
 }

@@ -2,8 +2,8 @@
 //! here: whoever proposed it did the waiting.
 
 use muster_model::{
-    Answer, Attempt, AttemptOutcome, AttemptState, AuditVerb, Awaited, ClusterStatus, Epoch, FenceReason,
-    Incarnation, Key, MemberName, PartitionPolicy, Principal, Readiness, Rejection,
+    Answer, Attempt, AttemptOutcome, AttemptState, AuditVerb, Awaited, ClusterStatus, DeclareJobLost, Epoch,
+    FenceReason, Incarnation, Key, MemberName, PartitionPolicy, Principal, Readiness, Rejection,
 };
 
 use super::Step;
@@ -30,7 +30,8 @@ impl Step<'_> {
     }
 
     /// An operator says that nothing of this member is alive. While it is in contact it can tell of itself: then only
-    /// attempts of its earlier incarnations are over, such as those that a restart of its machine left behind.
+    /// attempts of its earlier incarnations are over, such as those that a restart of its machine left behind, and those
+    /// behind an API server that does not answer.
     pub(super) fn declare_lost(
         &mut self,
         member: &MemberName,
@@ -43,7 +44,9 @@ impl Step<'_> {
         let present = present.and_then(|status| status.incarnation.clone());
         let jobs: Vec<Key> = self.state.jobs_on(member).cloned().collect();
         for job in jobs {
-            if present.as_ref().is_some_and(|present| !self.is_left_behind(&job, member, present)) {
+            let is_present =
+                present.as_ref().is_some_and(|present| !self.is_left_behind(&job, member, present));
+            if is_present && !self.is_silent(&job, member) {
                 continue;
             }
             if let Some(object) = self.state.load(&job) {
@@ -54,6 +57,17 @@ impl Step<'_> {
         // Whatever it ran when the hub was restored is over too.
         let told = self.change_member(member, |cluster| cluster.status.awaited = Awaited::default());
         Ok(Answer::Stored(told.unwrap_or(cluster)))
+    }
+
+    /// Ends one attempt on an operator's word, even if its member is in contact. That member then stops the remaining pods.
+    pub(super) fn declare_job_lost(&mut self, lost: &DeclareJobLost) -> Result<Answer, Rejection> {
+        let is_meant =
+            self.is_live(&lost.job, lost.epoch) || muster_model::mutant!(later_attempt_declared_lost);
+        let ended = Rejection::Forbidden(lost.job.clone(), "that attempt has already ended");
+        let found = self.find(&lost.job).and_then(|object| if is_meant { Ok(object) } else { Err(ended) });
+        let object = self.audit(&lost.principal, AuditVerb::DeclareLost, &lost.job, found)?;
+        self.end(&object, &Ending { outcome: AttemptOutcome::Lost, exit_code: None, at: self.time });
+        Ok(Answer::Done)
     }
 
     /// Whether a job's attempt was granted to another incarnation of this member than the present one.

@@ -10,6 +10,7 @@ use muster_model::{
 
 use super::Step;
 use super::plan::recount;
+use super::silence::SILENCE_LEVEL;
 
 /// The member that a `Cluster` object names.
 pub(super) fn name_of(key: &Key) -> MemberName {
@@ -80,6 +81,9 @@ impl Step<'_> {
         if object.cluster().is_none_or(|cluster| cluster.status.joined_at.is_none()) {
             return Err(Rejection::Invalid { field: "member", reason: "has not joined".into() });
         }
+        let contact =
+            |object: &Object| object.cluster().map(|it| (it.status.silence(), it.status.incarnation.clone()));
+        let before = contact(&object);
         let (held, now) = (self.held_on(&change.member), self.time);
         let object = self.change_member(&change.member, |cluster| {
             let status = &mut cluster.status;
@@ -96,6 +100,9 @@ impl Step<'_> {
                 recount(status, &held);
             }
         });
+        if object.as_deref().and_then(contact) != before {
+            self.follow_contact(&change.member);
+        }
         object.map(Answer::Stored).ok_or(Rejection::NotFound(key))
     }
 
@@ -133,6 +140,7 @@ impl Step<'_> {
         let object = object.ok_or_else(|| Rejection::NotFound(Key::cluster(member.as_str())))?;
         if before.meta.revision != object.meta.revision {
             self.tell_readiness(&object, ready);
+            self.follow_contact(member);
         }
         Ok(Answer::Stored(object))
     }
@@ -141,9 +149,15 @@ impl Step<'_> {
         if ready {
             self.note(object, "Ready", "The member is in contact", EventSeverity::Normal);
         } else {
-            let message =
-                "The member is out of contact; what runs there is left to each job's partitionPolicy";
-            self.note(object, "Lapsed", message, EventSeverity::Warning);
+            let member = name_of(&object.key);
+            let message = match self.state.silence(&member) {
+                Some(silence) if self.state.feature_level >= SILENCE_LEVEL => {
+                    silence.of_member(&member, None)
+                }
+                _ => "The member is out of contact; what runs there is left to each job's partitionPolicy"
+                    .to_owned(),
+            };
+            self.note(object, "Lapsed", &message, EventSeverity::Warning);
         }
     }
 

@@ -17,6 +17,7 @@ mod objects;
 mod plan;
 mod restore;
 mod runs;
+mod silence;
 mod transfers;
 
 pub(crate) use plan::claimed;
@@ -48,6 +49,7 @@ impl State {
         let mut step = Step { time: self.time, state: self, events: Vec::new() };
         if let Some(backup) = backup {
             step.reopen(backup);
+            step.follow_all_contacts();
         }
         step.end_due_faults();
         let answer = step.dispatch(&entry.command).unwrap_or_else(Answer::Rejected);
@@ -79,6 +81,7 @@ impl Step<'_> {
             Command::SetReady { member, ready } => self.set_ready(member, *ready),
             Command::Revoke { member, principal } => self.revoke(member, principal),
             Command::DeclareLost { member, principal } => self.declare_lost(member, principal),
+            Command::DeclareJobLost(lost) => self.declare_job_lost(lost),
             Command::Expire { limit } => Ok(self.expire(*limit)),
             Command::Collect { limit } => Ok(self.collect(*limit)),
             Command::Note { involved, reason, message, severity, source } => {
@@ -102,6 +105,7 @@ impl Step<'_> {
             Command::Adopt(adopt) => self.adopt(adopt),
             Command::RaiseFeatureLevel { level } => {
                 self.state.feature_level = self.state.feature_level.max(*level);
+                self.follow_all_contacts();
                 Ok(Answer::Done)
             }
         }

@@ -161,6 +161,7 @@ impl Step<'_> {
                 state: AttemptState::Granted,
                 waiting: None,
                 closed: Vec::new(),
+                silence: None,
             }));
             job.phase = JobPhase::Active;
             job.attempts += 1;

@@ -138,6 +138,7 @@ impl Step<'_> {
             state: AttemptState::Accepted,
             waiting: None,
             closed: Vec::new(),
+            silence: None,
         };
         let is_deleted = object.meta.deletion.is_some();
         let object = self.change_job(&object, |job| give_attempt(job, attempt, is_deleted, now));

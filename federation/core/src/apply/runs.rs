@@ -36,15 +36,11 @@ impl RunEnd {
     }
 }
 
-fn run_key(job: &Key, epoch: Epoch) -> Key {
-    Key::new(kinds::RUN, &job.namespace, &format!("{}-{:x}", job.name, epoch.0))
-}
-
 impl Step<'_> {
     /// Opens the run of the attempt the job has.
     pub(super) fn open_run(&mut self, object: &Arc<Object>) {
         let Some(attempt) = object.job().and_then(|job| job.attempt.as_deref()) else { return };
-        let key = run_key(&object.key, attempt.epoch);
+        let key = Key::run(&object.key, attempt.epoch);
         let run = Run {
             job: object.key.clone(),
             job_uid: object.meta.uid,
@@ -88,7 +84,7 @@ impl Step<'_> {
     /// The run's attempt was reported as running.
     pub(super) fn mark_run_running(&mut self, object: &Object) {
         let Some(attempt) = object.job().and_then(|job| job.attempt.as_deref()) else { return };
-        self.change_run(&run_key(&object.key, attempt.epoch), |run| run.phase = RunPhase::Running);
+        self.change_run(&Key::run(&object.key, attempt.epoch), |run| run.phase = RunPhase::Running);
     }
 
     /// Closes the run of an attempt that ended, and books it. The `Run` may be gone already: a namespace, or a job in
@@ -109,7 +105,7 @@ impl Step<'_> {
             lost_gpu_ms: if cut { bill.gpu_ms } else { 0 },
         };
         let stored = run.clone();
-        self.change_run(&run_key(&object.key, attempt.epoch), |there| *there = stored);
+        self.change_run(&Key::run(&object.key, attempt.epoch), |there| *there = stored);
         if cut && muster_model::mutant!(cut_attempts_not_booked) {
             return;
         }

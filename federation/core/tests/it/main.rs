@@ -13,5 +13,6 @@ mod policies;
 mod restores;
 mod retention;
 mod rules;
+mod silence;
 mod transfers;
 mod world;

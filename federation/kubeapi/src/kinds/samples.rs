@@ -325,6 +325,7 @@ pub(super) fn attempt() -> Attempt {
         state: AttemptState::Running { since: NOW },
         waiting: None,
         closed: Vec::new(),
+        silence: None,
     }
 }
 

@@ -124,6 +124,7 @@ impl World {
                 state: AttemptState::Granted,
                 waiting: None,
                 closed: Vec::new(),
+                silence: None,
             }));
             let mut cluster = self.cluster(assignment.member.as_str()).clone();
             for claim in &assignment.claims {

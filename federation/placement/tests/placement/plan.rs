@@ -163,6 +163,7 @@ fn a_job_whose_attempt_may_be_alive_gets_no_second_one() {
         state: AttemptState::Stopping { reason: StopReason::Suspended, since: NOW, started: None },
         waiting: None,
         closed: Vec::new(),
+        silence: None,
     }));
     let key = Key::job("default", "a");
     world.put(key.clone(), Status::Job(Box::new(job.clone())), false);

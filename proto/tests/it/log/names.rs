@@ -17,6 +17,7 @@ pub fn command_name(command: &Command) -> &'static str {
         Command::SetReady { .. } => "set-ready",
         Command::Revoke { .. } => "revoke",
         Command::DeclareLost { .. } => "declare-lost",
+        Command::DeclareJobLost(_) => "declare-job-lost",
         Command::Expire { .. } => "expire",
         Command::Collect { .. } => "collect",
         Command::Note { .. } => "note",

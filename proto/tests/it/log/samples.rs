@@ -198,6 +198,11 @@ fn commands() -> Vec<Command> {
         }),
         Command::SetReady { member: member.clone(), ready: true },
         Command::Revoke { member: member.clone(), principal: principal.clone() },
+        Command::DeclareJobLost(DeclareJobLost {
+            job: Key::job("team-a", "train"),
+            epoch: Epoch(7),
+            principal: principal.clone(),
+        }),
         Command::DeclareLost { member, principal },
         Command::Expire { limit: 1000 },
         Command::Collect { limit: 500 },
@@ -291,6 +296,7 @@ pub fn job(phase: JobPhase, state: Option<AttemptState>) -> Job {
         state,
         waiting: None,
         closed: vec![],
+        silence: None,
     };
     Job {
         spec: Arc::new(job_spec()),

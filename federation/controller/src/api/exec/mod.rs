@@ -26,11 +26,11 @@ use muster_proto::federation::{ExecRequest, ExecStreams, PodPhase};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::authn;
 use super::call::Call;
 use super::respond::{self, Answered};
+use super::{authn, lost};
 use super::{pods, proxy_out, refusal};
-use crate::agents::{CONTACT, ExecPipe, MirroredPod};
+use crate::agents::{AnswerUnavailable, CONTACT, ExecPipe, MirroredPod};
 use crate::exec_relay::{self, NotTaken};
 use upgrade::{Asked, Upgrade};
 
@@ -82,7 +82,12 @@ async fn without_websocket(call: &Call, request: &Request) -> Answered {
     if let Some(answered) = proxy_out::at_leader(call, &Bytes::new()).await {
         return answered;
     }
-    check(&*pods::find(call, request)?)?;
+    // kubectl falls back to SPDY after any refusal, and shows only this second answer.
+    let pod = in_contact(call, request).await?;
+    check(&pod)?;
+    if call.api.sessions.outbox(&pod.member).is_none() {
+        return Err(refusal::not_asked(&pod.member, AnswerUnavailable::OutOfContact));
+    }
     Err(Status::bad_request(NO_SPDY))
 }
 
@@ -155,6 +160,7 @@ async fn in_contact(call: &Call, request: &Request) -> Result<Arc<MirroredPod>, 
     let deadline = Instant::now() + CONTACT;
     loop {
         let pod = pods::find(call, request)?;
+        lost::check_contact(call, &pod)?;
         if pod.pod.phase != PodPhase::Unknown || Instant::now() >= deadline {
             return Ok(pod);
         }

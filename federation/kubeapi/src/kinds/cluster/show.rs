@@ -20,8 +20,10 @@ pub(super) fn show(object: &Object, live: &Live<'_>, out: &mut String) {
     let Some(Cluster { status, .. }) = object.cluster() else { return };
     let mut fields = Fields::open(show_field(out, "status"));
     let made = object.meta.created;
+    let member = MemberName(std::sync::Arc::clone(&object.key.name));
+    let silence = status.silence().map(|silence| silence.of_member(&member, None)).unwrap_or_default();
     let told = [
-        Some(ready(status, made)),
+        Some(ready(status, made, &silence)),
         Some(joined(status, made)),
         drifts(status),
         fences(status),
@@ -30,7 +32,6 @@ pub(super) fn show(object: &Object, live: &Live<'_>, out: &mut String) {
     fields.list("conditions", told.iter().flatten(), |out, one| condition(out, one));
     fields.list("capacity", status.nodes.gpus(), |out, one| capacity(out, &status.nodes, one));
     fields.filled("agentVersion", &status.agent_version);
-    let member = MemberName(std::sync::Arc::clone(&object.key.name));
     if let Some(lease) = live.lease.and_then(|of| of(&member)) {
         let mut inner = Fields::open(fields.name("lease"));
         inner.time("renewedAt", lease.renewed_at);
@@ -49,13 +50,11 @@ pub(super) fn show(object: &Object, live: &Live<'_>, out: &mut String) {
     fields.close();
 }
 
-fn ready(status: &ClusterStatus, made: TimeMs) -> Condition<'static> {
+fn ready<'a>(status: &ClusterStatus, made: TimeMs, silence: &'a str) -> Condition<'a> {
     let told = |status, since, reason, message| Condition { kind: "Ready", status, since, reason, message };
     match status.ready {
         Readiness::Ready { since } => told("True", since, "LeaseHeld", "The agent renews its lease"),
-        Readiness::Lapsed { since } => {
-            told("False", since, "LeaseLapsed", "The agent is out of contact; what it runs goes on")
-        }
+        Readiness::Lapsed { since } => told("False", since, "LeaseLapsed", silence),
         Readiness::Unknown => {
             told("Unknown", made, "NeverConnected", "No agent has connected under this name")
         }

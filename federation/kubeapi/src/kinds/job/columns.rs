@@ -39,6 +39,7 @@ pub(in crate::kinds) fn status(object: &Object, job: &Job) -> &'static str {
     match &job.phase {
         JobPhase::Finished(Finish { failure: None, .. }) => "Complete",
         JobPhase::Finished(_) => "Failed",
+        _ if job.attempt.as_ref().is_some_and(|attempt| attempt.silence.is_some()) => "Unknown",
         _ if object.meta.deletion.is_some() => "Terminating",
         _ if job.attempt.as_ref().is_some_and(|a| matches!(a.state, AttemptState::Stopping { .. })) => {
             "Stopping"

@@ -79,12 +79,14 @@ impl<'a> Told<'a> {
 fn conditions<'a>(object: &'a Object, job: &'a Job) -> Vec<Told<'a>> {
     match &job.phase {
         JobPhase::Finished(finish) => {
-            let after = (!finish.member.as_str().is_empty()).then(|| standing(job));
+            let after = (!finish.member.as_str().is_empty()).then(|| standing(object, job));
             finished(job, finish).into_iter().chain(after.into_iter().flatten()).collect()
         }
-        JobPhase::Suspended if job.spec.suspend => vec![suspended(object, job)],
+        JobPhase::Suspended if job.spec.suspend => {
+            [suspended(object, job)].into_iter().chain(out_of_contact(object, job)).collect()
+        }
         JobPhase::Suspended | JobPhase::Queued | JobPhase::Reserved(_) | JobPhase::Active => {
-            resumed(job).into_iter().chain(standing(job)).collect()
+            resumed(job).into_iter().chain(standing(object, job)).collect()
         }
     }
 }
@@ -126,8 +128,25 @@ fn resumed<'a>(job: &Job) -> Option<Told<'a>> {
 }
 
 /// Our own conditions: where the job is, and what keeps its pods from running there.
-pub(in crate::kinds) fn standing(job: &Job) -> impl Iterator<Item = Told<'_>> {
-    [placed(job)].into_iter().chain(waiting(job))
+pub(in crate::kinds) fn standing<'a>(
+    object: &Object,
+    job: &'a Job,
+) -> impl Iterator<Item = Told<'a>> + use<'a> {
+    [placed(job)].into_iter().chain(waiting(job)).chain(out_of_contact(object, job))
+}
+
+/// Present only while the job's state is unknown.
+fn out_of_contact<'a>(object: &Object, job: &Job) -> Option<Told<'a>> {
+    let attempt = job.attempt.as_deref()?;
+    let silence = attempt.silence?;
+    let message = silence.of_job(&object.key, attempt, None).into();
+    Some(Told {
+        kind: "InContact",
+        holds: false,
+        since: silence.since,
+        reason: silence.cause.reason(),
+        message,
+    })
 }
 
 fn waiting(job: &Job) -> Option<Told<'_>> {

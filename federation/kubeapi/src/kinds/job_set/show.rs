@@ -86,7 +86,7 @@ fn conditions<'a>(object: &'a Object, job: &'a Job) -> Vec<Told<'a>> {
         }
     }
     if !job.spec.suspend || job.is_finished() {
-        all.extend(standing(job));
+        all.extend(standing(object, job));
     }
     all
 }

@@ -71,7 +71,7 @@ fn replicas(object: &Object, job: &Job, fields: &mut Fields<'_>) {
 fn conditions<'a>(object: &'a Object, job: &'a Job) -> Vec<Told<'a>> {
     let told = |what: &str| format!("PyTorchJob {} is {what}.", object.key.name);
     let created = Told::holding("Created", object.meta.created, "PyTorchJobCreated", told("created"));
-    let mut all: Vec<Told<'a>> = standing(job).chain([created]).collect();
+    let mut all: Vec<Told<'a>> = standing(object, job).chain([created]).collect();
     let has_attempt_that_runs =
         job.attempt.as_deref().is_some_and(|attempt| matches!(attempt.state, AttemptState::Running { .. }));
     let ran = job.start_time.map(|since| Told {

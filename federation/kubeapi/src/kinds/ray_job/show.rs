@@ -46,7 +46,7 @@ pub(super) fn show(object: &Object, _: &Live<'_>, out: &mut String) {
     let Some(work) = object.job() else { return };
     let (of_job, of_deployment) = states(work);
     let mut fields = Fields::open(show_field(out, "status"));
-    fields.list("conditions", standing(work), |out, one| one.push(out));
+    fields.list("conditions", standing(object, work), |out, one| one.push(out));
     fields.filled("jobStatus", of_job);
     fields.filled("jobDeploymentStatus", of_deployment);
     if let Some(start) = work.start_time {

@@ -50,5 +50,5 @@ fn conditions<'a>(object: &'a Object, work: &'a Job) -> Vec<Told<'a>> {
         }
         _ => None,
     };
-    standing(work).chain(own).collect()
+    standing(object, work).chain(own).collect()
 }

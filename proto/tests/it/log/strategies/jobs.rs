@@ -233,7 +233,13 @@ pub fn attempt() -> Of<Attempt> {
         state: state,
         waiting: waiting(),
         closed: vec(claim(), 0..3),
+        silence: option::of(silence()),
     })
+}
+
+fn silence() -> Of<Silence> {
+    let cause = one_of![SilenceCause::Agent, SilenceCause::ApiServer, SilenceCause::Replaced];
+    each!(Silence { since: time(), cause: cause })
 }
 
 fn waiting() -> Of<Option<Box<Waiting>>> {

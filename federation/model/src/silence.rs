@@ -1,0 +1,96 @@
+//! The hub's lack of news from a member. Every view that reports a silent member takes its facts and its wording from here.
+
+use crate::{Attempt, ClusterStatus, Key, MemberName, PartitionPolicy, Readiness, TimeMs};
+
+/// The hub does not know the state of a member's jobs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Silence {
+    /// When the hub noticed it.
+    pub since: TimeMs,
+    /// The part that stopped answering.
+    pub cause: SilenceCause,
+}
+
+/// The part of a member that stopped answering.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum SilenceCause {
+    /// The agent sends no heartbeats.
+    Agent,
+    /// The agent is in contact, but cannot reach its Kubernetes API server.
+    ApiServer,
+    /// The agent in contact did not start the attempt: the machine was restarted or replaced.
+    Replaced,
+}
+
+impl ClusterStatus {
+    /// The member's silence, if its agent or its API server does not answer.
+    pub fn silence(&self) -> Option<Silence> {
+        match (self.ready, &self.trouble.0) {
+            (Readiness::Lapsed { since }, _) => Some(Silence { since, cause: SilenceCause::Agent }),
+            (_, Some(trouble)) => Some(Silence { since: trouble.since, cause: SilenceCause::ApiServer }),
+            (Readiness::Ready { .. } | Readiness::Unknown, None) => None,
+        }
+    }
+
+    /// The silence around one attempt of this member. Its start stays when only the cause changes.
+    pub fn silence_of(&self, attempt: &Attempt, now: TimeMs) -> Option<Silence> {
+        let is_replaced = attempt.incarnation.is_some() && attempt.incarnation != self.incarnation;
+        let silence =
+            self.silence().or(is_replaced.then_some(Silence { since: now, cause: SilenceCause::Replaced }))?;
+        Some(Silence { since: attempt.silence.unwrap_or(silence).since, ..silence })
+    }
+}
+
+impl SilenceCause {
+    /// The reason in conditions and events.
+    pub fn reason(self) -> &'static str {
+        match self {
+            SilenceCause::Agent => "MemberOutOfContact",
+            SilenceCause::ApiServer => "ClusterUnreachable",
+            SilenceCause::Replaced => "AgentReplaced",
+        }
+    }
+}
+
+impl Silence {
+    /// The message about a whole member. With `now` it includes the duration, which stored texts leave out.
+    pub fn of_member(&self, member: &MemberName, now: Option<TimeMs>) -> String {
+        format!(
+            "{}; the state of its jobs is unknown; if they no longer run, release them with `muster declare-lost cluster/{member}`",
+            self.fact(member, now)
+        )
+    }
+
+    /// The message about one job.
+    pub fn of_job(&self, job: &Key, attempt: &Attempt, now: Option<TimeMs>) -> String {
+        let (member, policy) = (&attempt.assignment.member, attempt.assignment.policy);
+        let outlook = match policy.partition {
+            // An agent in contact goes on renewing the grant.
+            _ if self.cause == SilenceCause::ApiServer => String::new(),
+            PartitionPolicy::Keep => String::new(),
+            PartitionPolicy::Fence => {
+                format!("; it is placed again after {} without contact", policy.fence_after.short())
+            }
+            PartitionPolicy::DuplicateOk => "; it is placed again when the lease has lapsed".to_owned(),
+        };
+        let kind = job.work().map_or("Job", |(_, kind)| kind).to_ascii_lowercase();
+        let namespace =
+            if &*job.namespace == "default" { String::new() } else { format!(" -n {}", job.namespace) };
+        format!(
+            "{}; the job's state is unknown{outlook}; if it no longer runs, release it with `muster declare-lost {kind}/{}{namespace}`",
+            self.fact(member, now),
+            job.name
+        )
+    }
+
+    /// The first part of each message: the silent part and the start of the silence.
+    pub fn fact(&self, member: &MemberName, now: Option<TimeMs>) -> String {
+        let part = match self.cause {
+            SilenceCause::Agent => "",
+            SilenceCause::ApiServer => "the API server of ",
+            SilenceCause::Replaced => "the previous agent of ",
+        };
+        let duration = now.map(|now| format!(" for {},", now.since(self.since).short())).unwrap_or_default();
+        format!("{part}{member} has been out of contact{duration} since {}", self.since)
+    }
+}
