@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use http::Method;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::grid::Widths;
 use super::hub::HubArgs;
@@ -51,7 +51,7 @@ struct TailArgs {
     /// Go on with new records as they come
     #[arg(short, long)]
     follow: bool,
-    /// How many records to begin with, at most 1000
+    /// How many records to begin with
     #[arg(long, value_name = "N", default_value_t = 20)]
     last: u32,
     /// How to print them; json is one record a line with --follow
@@ -118,7 +118,7 @@ fn verdict(answer: &Value, paint: Paint) -> String {
 
 async fn tail(args: TailArgs) -> anyhow::Result<Exit> {
     let api = args.hub.api()?;
-    let answer = ask(&api, [("last", args.last), ("limit", args.last)]).await?;
+    let answer = last_records(&api, args.last.into()).await?;
     let mut printer = Printer { wide: args.output == Some(TableFormat::Wide), widths: Widths::default() };
     if !args.follow {
         screen::print(&TableFormat::render(args.output, &answer["records"], |_| {
@@ -147,7 +147,21 @@ async fn tail(args: TailArgs) -> anyhow::Result<Exit> {
     }
 }
 
-async fn ask(api: &Api, query: [(&str, u32); 2]) -> anyhow::Result<Value> {
+/// The last records in one answer. The hub sends them a page at a time.
+async fn last_records(api: &Api, count: u64) -> anyhow::Result<Value> {
+    let head = ask(api, [("last", 0), ("limit", 0)]).await?["head"].as_u64().unwrap_or_default();
+    let sequence = |record: &Value| record["sequence"].as_u64().unwrap_or(head);
+    let (mut after, mut records) = (head.saturating_sub(count), Vec::new());
+    while after < head {
+        let mut answer = ask(api, [("after", after), ("limit", head - after)]).await?;
+        let page = answer["records"].as_array_mut().map(std::mem::take).unwrap_or_default();
+        after = page.last().map_or(head, sequence);
+        records.extend(page.into_iter().filter(|record| sequence(record) <= head));
+    }
+    Ok(json!({"head": head, "records": records}))
+}
+
+async fn ask(api: &Api, query: [(&str, u64); 2]) -> anyhow::Result<Value> {
     let path = with_query("/muster/v1/audit", query.map(|(name, value)| (name, Some(value.to_string()))));
     Ok(api.request(Method::GET, &path, None).await?.json()?)
 }

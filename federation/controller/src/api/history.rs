@@ -234,6 +234,9 @@ pub async fn audit(call: &Call) -> Answered {
         let pages = history.pages(StreamName::Audit)?;
         let start = pages.partition_point(|page| page.name.0 <= after).saturating_sub(1);
         for page in &pages[start.min(pages.len())..] {
+            if records.len() as u64 >= limit {
+                break;
+            }
             let bytes = page.read().map_err(|error| HistoryError::Failed(error.to_string()))?;
             let wanted = frame_records(&bytes).filter(|record| record.key > after);
             let left = usize::try_from(limit).unwrap_or(AUDIT_MAX) - records.len();
