@@ -35,7 +35,7 @@ use crate::faults::{self, ControlLink};
 use crate::gpu_watch::GpuWatch;
 use crate::identity::identity;
 use crate::inventory::default_spec;
-use crate::join::Renewal;
+use crate::join::{Renewal, declare};
 use crate::journal::Journal;
 use crate::mirror::PodDetail;
 use crate::nodes::{own_nodes, send_nodes};
@@ -145,6 +145,7 @@ async fn work(config: AgentConfig, shutdown: CancellationToken) -> anyhow::Resul
         datasets,
     };
     tasks.spawn(sessions.run());
+    tasks.extend(config.entry.clone().map(|entry| declare(entry, addresses.clone(), tls.clone(), seed)));
     let renewal = Renewal { folder, name: member, credentials, tls, addresses, gate, asked: renew, events };
     tasks.spawn(renewal.run(identity));
     let result = match config.on_shutdown {

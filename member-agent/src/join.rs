@@ -17,6 +17,7 @@ use crate::clock_off::ClockOff;
 use crate::config::BadFlag;
 use crate::dial::dial;
 use crate::events::{Events, News};
+use crate::inventory::MemberEntry;
 use crate::state_folder::StateFolder;
 use crate::tls::{Credentials, Times, TlsError, pinned};
 
@@ -26,6 +27,9 @@ const SHORTEST_WAIT: Duration = Duration::from_secs(1);
 /// Between the first two tries to join, and at most between two.
 const FIRST_WAIT: Duration = Duration::from_millis(100);
 const LONGEST_WAIT: Duration = Duration::from_secs(2);
+
+/// The longest wait for the answer to a declared entry, and between two tries.
+const DECLARE_PATIENCE: Duration = Duration::from_secs(30);
 
 /// Where and with what to join.
 #[derive(Clone)]
@@ -79,6 +83,23 @@ pub(crate) async fn join(
         tokio::time::sleep(backoff.next()).await;
     }
     Err(BadFlag("--join: no address is given".to_owned()).into())
+}
+
+/// Sends the member's entry to the hub, so that edits of its location, price class and labels take effect. Retries until a replica
+/// has answered.
+pub(crate) async fn declare(entry: MemberEntry, addresses: Vec<String>, tls: Arc<ClientConfig>, seed: u128) {
+    let request = pb::DeclareRequest { cluster: Some((&entry.spec).into()), without_place: entry.asks_nodes };
+    let mut backoff = Backoff::new(seed, FIRST_WAIT, DECLARE_PATIENCE);
+    for address in addresses.iter().cycle() {
+        let ask = async { Some(dial(address, Arc::clone(&tls)).await.ok()?.declare(request.clone()).await) };
+        match tokio::time::timeout(DECLARE_PATIENCE, ask).await.ok().flatten() {
+            Some(Ok(_)) => return,
+            Some(Err(status)) if matches!(status.code(), Code::Unimplemented | Code::InvalidArgument) => {
+                return tracing::warn!(%status, "the hub keeps the member's previous location and labels");
+            }
+            Some(Err(_)) | None => tokio::time::sleep(backoff.next()).await,
+        }
+    }
 }
 
 /// Why a try to join came to nothing.

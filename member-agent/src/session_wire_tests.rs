@@ -84,6 +84,10 @@ impl Federation for FakeHub {
         Err(Status::unimplemented("not asked here"))
     }
 
+    async fn declare(&self, _: Request<pb::DeclareRequest>) -> Result<Response<pb::DeclareResponse>, Status> {
+        Err(Status::unimplemented("like an older hub"))
+    }
+
     async fn renew(&self, _: Request<pb::RenewRequest>) -> Result<Response<pb::RenewResponse>, Status> {
         Err(Status::unimplemented("not asked here"))
     }

@@ -11,6 +11,7 @@
 mod arrivals;
 mod documents;
 mod execs;
+mod inbound;
 mod mirrors;
 mod service;
 mod sessions;

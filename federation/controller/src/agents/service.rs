@@ -8,14 +8,14 @@ use aws_lc_rs::digest;
 use futures::{Stream, StreamExt};
 use muster_chaos_inject::ReportReply;
 use muster_core::State;
+use muster_kubeapi::kinds::{Occasion, joined_document, redeclare};
 use muster_model::{
-    Answer, ClusterStatus, Command, DocumentHash, FaultTarget, Join, Key, MemberName, Rejection, ReportFault,
-    TimeMs, ToHub, Uid,
+    Answer, ClusterSpec, ClusterStatus, Command, DocumentHash, FaultTarget, Join, Key, MemberName, Rejection,
+    ReportFault, TimeMs, Uid,
 };
 use muster_proto::federation::{
-    Assembler, CapacityStream, ExecFrame, FaultReport, FaultsRequest, FaultsResponse, HubMessage, Identity,
-    JobNote, JoinRequest, MAX_FRAME_BYTES, MemberMessage, PodMirror, PodUpdates, RENEWAL_GRACE, TAKES_NODES,
-    frames, pb,
+    ExecFrame, FaultReport, FaultsRequest, FaultsResponse, HubMessage, Identity, JoinRequest,
+    MAX_FRAME_BYTES, RENEWAL_GRACE, TAKES_NODES, frames, pb,
 };
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -23,6 +23,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::arrivals::Arrivals;
 use super::execs::{Caller, Execs};
+use super::inbound::Session;
 use super::mirrors::Mirrors;
 use super::sessions::SessionOutbox;
 use super::streams::Streams;
@@ -31,7 +32,7 @@ use crate::certificates::Certificates;
 use crate::chaos::{orders_of, report_fault};
 use crate::hub::{Hub, HubError, now};
 use crate::identity::{MemberCertificate, Peer};
-use crate::leader_task::{LeaderInbox, Opened, Taken};
+use crate::leader_task::LeaderInbox;
 use crate::listen::Connection;
 use crate::pki::CERTIFICATE_LIFETIME;
 
@@ -41,9 +42,9 @@ const FIRST_FRAME_PATIENCE: Duration = Duration::from_secs(5);
 const VALID_PATIENCE: Duration = Duration::from_secs(2);
 /// How long a renewal waits for the newest authorities.
 const AUTHORITIES_PATIENCE: Duration = Duration::from_secs(5);
-/// Between two looks at whether a session's certificate is still good (S20: 5 s).
-const CERTIFICATE_CHECK: Duration = Duration::from_secs(2);
 
+/// How often a member's entry is written again after a conflict.
+const ENTRY_TRIES: usize = 8;
 /// Frames on their way to one member.
 const FRAMES_MAX: usize = 16;
 
@@ -132,18 +133,19 @@ impl AgentService {
     async fn admit(&self, request: JoinRequest) -> Result<Identity, Status> {
         check_name(&request.name)?;
         let state = self.hub.linearizable().await.map_err(hub_status)?;
-        let from = status_of(&state, &request.name).joined_from(now());
+        let status = status_of(&state, &request.name);
+        let from = status.joined_from(now());
         // Signed before the token is consumed, so that a bad request costs no token.
         let identity = self.identity(&request.name, &request.csr_der, from)?;
         let mut spec = request.cluster;
         muster_kubeapi::kinds::complete_labels(&mut spec);
         let join = Join {
             token: token_hash(&request.token),
-            member: request.name,
+            member: request.name.clone(),
             certificate_from: from,
             uid: random_uid(),
-            document: muster_kubeapi::kinds::cluster_document(&spec),
-            spec,
+            document: joined_document(&spec),
+            spec: spec.clone(),
         };
         match self.hub.propose(Command::Join(join)).await.map_err(hub_status)? {
             Answer::Rejected(rejection @ Rejection::TokenRefused(_)) => {
@@ -151,10 +153,42 @@ impl AgentService {
             }
             Answer::Rejected(rejection) => Err(Status::failed_precondition(rejection.to_string())),
             _ => {
+                let occasion = if status.joined_at.is_some() { Occasion::Rejoin } else { Occasion::Start };
+                // The token is spent, so the join succeeds in any case. The agent declares its entry again when it starts.
+                if let Err(status) = self.apply_entry(&request.name, &spec, occasion).await {
+                    tracing::warn!(member = %request.name, reason = status.message(), "entry not applied");
+                }
                 until_valid(from).await;
                 Ok(identity)
             }
         }
+    }
+
+    /// Writes the changes of a member's entry to its `Cluster`.
+    async fn apply_entry(
+        &self,
+        member: &MemberName,
+        entry: &ClusterSpec,
+        occasion: Occasion,
+    ) -> Result<(), Status> {
+        for _ in 0..ENTRY_TRIES {
+            let state = self.hub.linearizable().await.map_err(hub_status)?;
+            let cluster = state
+                .get(&Key::cluster(member.as_str()))
+                .ok_or_else(|| Status::not_found("no such member"))?;
+            let put = redeclare(cluster, entry, occasion).map_err(|errors| {
+                Status::invalid_argument(
+                    errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "),
+                )
+            })?;
+            let Some(put) = put else { return Ok(()) };
+            if let Answer::Stored(_) =
+                self.hub.propose(Command::Put(Box::new(put))).await.map_err(hub_status)?
+            {
+                return Ok(());
+            }
+        }
+        Err(Status::aborted("the Cluster keeps changing"))
     }
 
     /// Where to find the leader, best first.
@@ -235,6 +269,24 @@ impl pb::federation_server::Federation for AgentService {
         let identity = self.identity(&member.name, &request.into_inner().csr_der, from)?;
         until_valid(from).await;
         Ok(Response::new(identity.into()))
+    }
+
+    async fn declare(
+        &self,
+        request: Request<pb::DeclareRequest>,
+    ) -> Result<Response<pb::DeclareResponse>, Status> {
+        let member = Self::member(&request)?;
+        if now() > member.not_after {
+            return Err(Status::unauthenticated("the certificate has expired; renew it"));
+        }
+        self.hub.linearizable().await.map_err(hub_status)?;
+        self.check_not_revoked(&member)?;
+        let pb::DeclareRequest { cluster, without_place } = request.into_inner();
+        let entry = ClusterSpec::try_from(cluster.unwrap_or_default())
+            .map_err(|error| Status::invalid_argument(error.to_string()))?;
+        let occasion = if without_place { Occasion::StartWithoutPlace } else { Occasion::Start };
+        self.apply_entry(&member.name, &entry, occasion).await?;
+        Ok(Response::new(pb::DeclareResponse {}))
     }
 
     async fn faults(
@@ -326,172 +378,6 @@ fn outgoing(
         }
     });
     ReceiverStream::new(receiver).boxed()
-}
-
-/// Why a message ends its session.
-enum End {
-    /// It says what it must not.
-    Bad(String),
-    /// Too many others come at the same time.
-    Busy,
-}
-
-impl From<String> for End {
-    fn from(reason: String) -> End {
-        End::Bad(reason)
-    }
-}
-
-/// One member's session, from its first message to its last.
-struct Session {
-    member: MemberCertificate,
-    outbox: SessionOutbox,
-    hub: Hub,
-    leader: LeaderInbox,
-    mirrors: Arc<Mirrors>,
-    streams: Streams,
-    arrivals: Arrivals,
-}
-
-impl Session {
-    async fn run(self, mut stream: Streaming<pb::MemberMessage>, hint: HubMessage) {
-        let opened = Opened { member: self.member.clone(), outbox: self.outbox.clone() };
-        let Some(Taken { session, over }) = self.leader.open(opened).await else {
-            self.outbox.try_send(hint);
-            return;
-        };
-        let (mut assembler, mut capacity) = (Assembler::default(), CapacityStream::default());
-        let mut checks = tokio::time::interval(CERTIFICATE_CHECK);
-        checks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        loop {
-            let frame = tokio::select! {
-                frame = stream.message() => frame,
-                () = over.cancelled() => break,
-                // One that says nothing hears of it too.
-                _ = checks.tick() => match self.check_certificate() {
-                    Ok(()) => continue,
-                    Err(reason) => {
-                        self.end(reason).await;
-                        break;
-                    }
-                },
-            };
-            let Ok(Some(frame)) = frame else { break };
-            let message = match assembler.push(frame) {
-                Ok(None) => continue,
-                Ok(Some(message)) => capacity.read(message).map_err(|error| error.to_string()),
-                Err(error) => Err(error.to_string()),
-            };
-            let taken = match message {
-                Ok(message) => self.take(session, message).await,
-                Err(reason) => Err(End::Bad(reason)),
-            };
-            match taken {
-                Ok(()) => {}
-                Err(End::Bad(reason)) => {
-                    self.end(reason).await;
-                    break;
-                }
-                Err(End::Busy) => {
-                    self.close("too many members come at once; come again in a moment".to_owned()).await;
-                    break;
-                }
-            }
-        }
-        self.leader.close(session).await;
-    }
-
-    async fn end(&self, reason: String) {
-        tracing::warn!(member = %self.member.name, reason, "session closed");
-        self.close(reason).await;
-    }
-
-    /// Whether the certificate that opened the session is still good.
-    fn check_certificate(&self) -> Result<(), String> {
-        if now() > self.member.not_after {
-            return Err("the certificate has expired; renew it".to_owned());
-        }
-        self.check_revocation()
-    }
-
-    async fn take(&self, session: muster_leader::SessionId, message: MemberMessage) -> Result<(), End> {
-        self.check_certificate()?;
-        match message {
-            MemberMessage::ToHub(message) => {
-                self.speaks_for_itself(&message)?;
-                let place = match &message {
-                    ToHub::Hello(_) => Some(self.arrivals.enter().await.ok_or(End::Busy)?),
-                    _ => None,
-                };
-                self.leader.message(session, message, place).await;
-            }
-            MemberMessage::Pods(updates) => self.show(updates),
-            MemberMessage::Chunk(chunk) => self.streams.deliver(chunk).await,
-            MemberMessage::Note(note) => self.note(note).await,
-        }
-        Ok(())
-    }
-
-    fn check_revocation(&self) -> Result<(), String> {
-        let view = self.hub.view();
-        let view = view.borrow();
-        let cluster =
-            view.state.get(&Key::cluster(self.member.name.as_str())).and_then(|object| object.cluster());
-        match cluster {
-            Some(cluster) if cluster.status.admits_certificate(self.member.not_before) => Ok(()),
-            _ => Err("this certificate was revoked, or replaced by a newer join".to_owned()),
-        }
-    }
-
-    /// S19: a member reports only on itself.
-    fn speaks_for_itself(&self, message: &ToHub) -> Result<(), String> {
-        let named = match message {
-            ToHub::Hello(hello) => &hello.capacity.member,
-            ToHub::Capacity(change) => &change.member,
-            ToHub::Heartbeat { .. } | ToHub::Reports { .. } | ToHub::Data(_) => return Ok(()),
-        };
-        if *named == self.member.name {
-            return Ok(());
-        }
-        Err(format!("capacity.member: {named} is not {}, whom the certificate names", self.member.name))
-    }
-
-    /// Shows pods, and tells the member of those whose job is gone.
-    fn show(&self, updates: PodUpdates) {
-        let state = self.hub.stale();
-        let is_gone = |pod: &&PodMirror| state.load(&pod.job).is_none_or(|job| job.meta.uid != pod.job_uid);
-        let mut gone: Vec<Uid> = updates.pods.iter().filter(is_gone).map(|pod| pod.job_uid).collect();
-        gone.sort_unstable();
-        gone.dedup();
-        self.mirrors.update(&self.member.name, updates);
-        if !gone.is_empty() {
-            self.outbox.try_send(HubMessage::ForgetJobs { uids: gone });
-        }
-    }
-
-    /// A note about a job that this member has an attempt of becomes an Event.
-    async fn note(&self, note: JobNote) {
-        let state = self.hub.stale();
-        let attempt = state.get(&note.job).and_then(|object| object.job()?.attempt.clone());
-        if attempt.is_none_or(|attempt| {
-            attempt.assignment.member != self.member.name || attempt.epoch != note.epoch
-        }) {
-            return;
-        }
-        let command = Command::Note {
-            involved: note.job,
-            reason: note.reason.into(),
-            message: note.message.into(),
-            severity: note.severity,
-            source: format!("member {}", self.member.name).into(),
-        };
-        // Told to people if it can be; nothing depends on it.
-        let _ = self.hub.propose(command).await;
-    }
-
-    async fn close(&self, reason: String) {
-        self.outbox.send(HubMessage::ToMember(muster_model::ToMember::Close { reason: reason.into() })).await;
-    }
 }
 
 /// The largest message of the agents port.

@@ -65,7 +65,7 @@ mod samples;
 mod tests;
 
 pub use admit::{Admitted, READING_LEVEL, TYPED_VERSION, admit};
-pub use cluster::{cluster_document, complete_labels};
+pub use cluster::{Occasion, cluster_document, complete_labels, joined_document, redeclare};
 pub use config_map::config_map_data;
 pub use downgrade::downgrade;
 pub use fault::fault_json;

@@ -261,6 +261,10 @@ impl Federation for Service {
         Ok(Response::new(self.0.identity(&request.csr_der).into()))
     }
 
+    async fn declare(&self, _: Request<pb::DeclareRequest>) -> Result<Response<pb::DeclareResponse>, Status> {
+        Err(Status::unimplemented("like an older hub"))
+    }
+
     async fn renew(&self, request: Request<pb::RenewRequest>) -> Result<Response<pb::RenewResponse>, Status> {
         has_certificate(&request).map_err(|mut refused| {
             let date = (Timestamp::now() + self.0.ahead).strftime("%a, %d %b %Y %T GMT").to_string();

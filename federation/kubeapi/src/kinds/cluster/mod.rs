@@ -1,5 +1,6 @@
 //! `muster.sh/v1alpha1 Cluster`: a member of the federation.
 
+mod declared;
 mod read;
 mod show;
 
@@ -10,6 +11,7 @@ use super::column::{AGE, NAME, text, wide};
 use super::kind::StoredKind;
 use crate::resource::{ALL_VERBS, Column, NameRule, Origin, Resource, Subresource};
 
+pub use declared::{Occasion, joined_document, redeclare};
 pub use read::{cluster_document, complete_labels};
 
 const COLUMNS: &[Column] = &[

@@ -14,7 +14,7 @@ use crate::kinds::scalar;
 use crate::validate::{check_labels, names};
 
 /// The provider of what is owned.
-const ON_PREMISES: &str = "onprem";
+pub(super) const ON_PREMISES: &str = "onprem";
 
 const PROVIDER: &str = "muster.sh/provider";
 const REGION: &str = "topology.kubernetes.io/region";
@@ -130,6 +130,16 @@ pub fn complete_labels(spec: &mut ClusterSpec) {
 
 /// The document of a member's object, made from how its agent describes itself.
 pub fn cluster_document(spec: &ClusterSpec) -> Document {
+    document_of(&cluster_value(spec))
+}
+
+pub(super) fn document_of(object: &Value) -> Document {
+    let body = Map::from_iter([("spec".to_owned(), object["spec"].clone())]);
+    document(object["metadata"].as_object().unwrap_or(&Map::new()), &body, ("", ""))
+}
+
+/// The `metadata` and `spec` of a member's object.
+pub(super) fn cluster_value(spec: &ClusterSpec) -> Value {
     let mut location = json!({"provider": &*spec.location.provider, "region": &*spec.location.region});
     if let Some(zone) = &spec.location.zone {
         location["zone"] = json!(&**zone);
@@ -159,8 +169,7 @@ pub fn cluster_document(spec: &ClusterSpec) -> Document {
     if !labels.is_empty() {
         metadata.insert("labels".to_owned(), Value::Object(labels));
     }
-    let body = Map::from_iter([("spec".to_owned(), inner)]);
-    document(&metadata, &body, ("", ""))
+    json!({"metadata": metadata, "spec": inner})
 }
 
 fn taint_value(taint: &Taint) -> Value {

@@ -1,0 +1,187 @@
+//! Reads the messages of one member's session, checks them against its certificate, and passes them on.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use muster_model::{Command, Key, ToHub, Uid};
+use muster_proto::federation::{
+    Assembler, CapacityStream, HubMessage, JobNote, MemberMessage, PodMirror, PodUpdates, pb,
+};
+use tonic::Streaming;
+
+use super::arrivals::Arrivals;
+use super::mirrors::Mirrors;
+use super::sessions::SessionOutbox;
+use super::streams::Streams;
+use crate::hub::{Hub, now};
+use crate::identity::MemberCertificate;
+use crate::leader_task::{LeaderInbox, Opened, Taken};
+
+/// Between two looks at whether a session's certificate is still good (S20: 5 s).
+const CERTIFICATE_CHECK: Duration = Duration::from_secs(2);
+
+/// Why a message ends its session.
+enum End {
+    /// It says what it must not.
+    Bad(String),
+    /// Too many others come at the same time.
+    Busy,
+}
+
+impl From<String> for End {
+    fn from(reason: String) -> End {
+        End::Bad(reason)
+    }
+}
+
+/// One member's session, from its first message to its last.
+pub(super) struct Session {
+    pub(super) member: MemberCertificate,
+    pub(super) outbox: SessionOutbox,
+    pub(super) hub: Hub,
+    pub(super) leader: LeaderInbox,
+    pub(super) mirrors: Arc<Mirrors>,
+    pub(super) streams: Streams,
+    pub(super) arrivals: Arrivals,
+}
+
+impl Session {
+    pub(super) async fn run(self, mut stream: Streaming<pb::MemberMessage>, hint: HubMessage) {
+        let opened = Opened { member: self.member.clone(), outbox: self.outbox.clone() };
+        let Some(Taken { session, over }) = self.leader.open(opened).await else {
+            self.outbox.try_send(hint);
+            return;
+        };
+        let (mut assembler, mut capacity) = (Assembler::default(), CapacityStream::default());
+        let mut checks = tokio::time::interval(CERTIFICATE_CHECK);
+        checks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        loop {
+            let frame = tokio::select! {
+                frame = stream.message() => frame,
+                () = over.cancelled() => break,
+                // One that says nothing hears of it too.
+                _ = checks.tick() => match self.check_certificate() {
+                    Ok(()) => continue,
+                    Err(reason) => {
+                        self.end(reason).await;
+                        break;
+                    }
+                },
+            };
+            let Ok(Some(frame)) = frame else { break };
+            let message = match assembler.push(frame) {
+                Ok(None) => continue,
+                Ok(Some(message)) => capacity.read(message).map_err(|error| error.to_string()),
+                Err(error) => Err(error.to_string()),
+            };
+            let taken = match message {
+                Ok(message) => self.take(session, message).await,
+                Err(reason) => Err(End::Bad(reason)),
+            };
+            match taken {
+                Ok(()) => {}
+                Err(End::Bad(reason)) => {
+                    self.end(reason).await;
+                    break;
+                }
+                Err(End::Busy) => {
+                    self.close("too many members come at once; come again in a moment".to_owned()).await;
+                    break;
+                }
+            }
+        }
+        self.leader.close(session).await;
+    }
+
+    async fn end(&self, reason: String) {
+        tracing::warn!(member = %self.member.name, reason, "session closed");
+        self.close(reason).await;
+    }
+
+    /// Whether the certificate that opened the session is still good.
+    fn check_certificate(&self) -> Result<(), String> {
+        if now() > self.member.not_after {
+            return Err("the certificate has expired; renew it".to_owned());
+        }
+        self.check_revocation()
+    }
+
+    async fn take(&self, session: muster_leader::SessionId, message: MemberMessage) -> Result<(), End> {
+        self.check_certificate()?;
+        match message {
+            MemberMessage::ToHub(message) => {
+                self.speaks_for_itself(&message)?;
+                let place = match &message {
+                    ToHub::Hello(_) => Some(self.arrivals.enter().await.ok_or(End::Busy)?),
+                    _ => None,
+                };
+                self.leader.message(session, message, place).await;
+            }
+            MemberMessage::Pods(updates) => self.show(updates),
+            MemberMessage::Chunk(chunk) => self.streams.deliver(chunk).await,
+            MemberMessage::Note(note) => self.note(note).await,
+        }
+        Ok(())
+    }
+
+    fn check_revocation(&self) -> Result<(), String> {
+        let view = self.hub.view();
+        let view = view.borrow();
+        let cluster =
+            view.state.get(&Key::cluster(self.member.name.as_str())).and_then(|object| object.cluster());
+        match cluster {
+            Some(cluster) if cluster.status.admits_certificate(self.member.not_before) => Ok(()),
+            _ => Err("this certificate was revoked, or replaced by a newer join".to_owned()),
+        }
+    }
+
+    /// S19: a member reports only on itself.
+    fn speaks_for_itself(&self, message: &ToHub) -> Result<(), String> {
+        let named = match message {
+            ToHub::Hello(hello) => &hello.capacity.member,
+            ToHub::Capacity(change) => &change.member,
+            ToHub::Heartbeat { .. } | ToHub::Reports { .. } | ToHub::Data(_) => return Ok(()),
+        };
+        if *named == self.member.name {
+            return Ok(());
+        }
+        Err(format!("capacity.member: {named} is not {}, whom the certificate names", self.member.name))
+    }
+
+    /// Shows pods, and tells the member of those whose job is gone.
+    fn show(&self, updates: PodUpdates) {
+        let state = self.hub.stale();
+        let is_gone = |pod: &&PodMirror| state.load(&pod.job).is_none_or(|job| job.meta.uid != pod.job_uid);
+        let mut gone: Vec<Uid> = updates.pods.iter().filter(is_gone).map(|pod| pod.job_uid).collect();
+        gone.sort_unstable();
+        gone.dedup();
+        self.mirrors.update(&self.member.name, updates);
+        if !gone.is_empty() {
+            self.outbox.try_send(HubMessage::ForgetJobs { uids: gone });
+        }
+    }
+
+    /// A note about a job that this member has an attempt of becomes an Event.
+    async fn note(&self, note: JobNote) {
+        let state = self.hub.stale();
+        let attempt = state.get(&note.job).and_then(|object| object.job()?.attempt.clone());
+        if attempt.is_none_or(|attempt| {
+            attempt.assignment.member != self.member.name || attempt.epoch != note.epoch
+        }) {
+            return;
+        }
+        let command = Command::Note {
+            involved: note.job,
+            reason: note.reason.into(),
+            message: note.message.into(),
+            severity: note.severity,
+            source: format!("member {}", self.member.name).into(),
+        };
+        // Told to people if it can be; nothing depends on it.
+        let _ = self.hub.propose(command).await;
+    }
+
+    async fn close(&self, reason: String) {
+        self.outbox.send(HubMessage::ToMember(muster_model::ToMember::Close { reason: reason.into() })).await;
+    }
+}
