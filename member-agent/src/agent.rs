@@ -70,7 +70,7 @@ pub(crate) enum Event {
 /// at most 5 s of grace. Dropping the future instead leaves them running under their shims, for the next agent to adopt. Needs a
 /// runtime with several threads: it blocks in place while it syncs its journal.
 pub async fn run(config: AgentConfig, shutdown: CancellationToken) -> anyhow::Result<()> {
-    let Some(pod) = &config.replica else { return work(config, shutdown).await };
+    let Some(pod) = &config.replica else { return Box::pin(work(config, shutdown)).await };
     let turn = Turn::open(&config.access, pod).await?;
     let taken = tokio::select! {
         taken = turn.wait() => taken,
@@ -79,7 +79,7 @@ pub async fn run(config: AgentConfig, shutdown: CancellationToken) -> anyhow::Re
     let ended = tokio::select! {
         biased;
         () = turn.hold(taken) => return Err(anyhow!("another agent of this member takes over: {TURN_OVER}")),
-        ended = work(config, shutdown) => ended,
+        ended = Box::pin(work(config, shutdown)) => ended,
     };
     turn.release().await;
     ended

@@ -273,3 +273,19 @@ fn last_key(bytes: &[u8]) -> u64 {
     }
     key
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn audit_tail_prints_more_records_than_one_answer_holds() {
+    let federation = Federation::start(&Options::default());
+    let maps: Vec<_> = (0..1_100).map(|number| json!({"metadata": {"name": format!("m{number}")}})).collect();
+    let api = federation.api();
+    for some in maps.chunks(20) {
+        let create =
+            |map| api.request(http::Method::POST, "/api/v1/namespaces/default/configmaps", Some(map));
+        futures::future::try_join_all(some.iter().map(create)).await.expect("answers");
+    }
+    let records = crate::chaos::verbs::json(&federation, &["audit", "tail", "--last", "1050"]);
+    let numbers: Vec<u64> =
+        records.as_array().expect("a list").iter().filter_map(|it| it["sequence"].as_u64()).collect();
+    assert_eq!(numbers, (numbers[0]..numbers[0] + 1_050).collect::<Vec<_>>());
+}

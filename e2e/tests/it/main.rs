@@ -18,6 +18,7 @@ mod kube;
 mod kubectl;
 mod leader_worker_sets;
 mod lines;
+mod members;
 mod partitions;
 mod policies;
 mod power_loss;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use muster_kubeapi::kinds::TYPED_VERSION;
-use muster_model::{Command, Entry, Key, Put, PutMode, TimeMs, TypedVersion, Uid};
+use muster_model::{Command, Entry, Key, TimeMs, TypedVersion};
 use muster_proto::log::{self, FEATURE_LEVEL, pb};
 use prost::Message;
 
@@ -11,25 +11,6 @@ use crate::hub::now;
 use crate::upgrade::{raise, read_again};
 
 const JOBS: usize = 300;
-
-/// What an older version proposed: the same command, with the version of its reading.
-async fn put_as_before(world: &World, name: &str) {
-    let made = world.make_job(name).await;
-    assert_eq!(made.code, 201);
-    let object = world.hub.stale().get(&Key::job("default", name)).cloned().expect("it is there");
-    let put = Put {
-        key: Key::job("default", &format!("old-{name}")),
-        mode: PutMode::Create { uid: Uid(object.meta.uid.0 ^ 1) },
-        spec: muster_model::Spec::Job(object.job().expect("a job").spec.clone()),
-        typed_version: TYPED_VERSION - 1,
-        document: object.document.clone(),
-        finalizers: vec![],
-        owners: vec![],
-        principal: muster_model::Principal::new("petra"),
-        idempotency: None,
-    };
-    world.hub.propose(Command::Put(Box::new(put))).await.expect("committed");
-}
 
 /// Jobs that were read by this version. Others, such as events, are not read from documents.
 fn of_version(world: &World, version: u16) -> usize {
@@ -42,7 +23,7 @@ fn of_version(world: &World, version: u16) -> usize {
 async fn what_an_older_version_read_is_read_again_once_the_level_allows_it() {
     let world = World::new().await;
     for number in 0..JOBS {
-        put_as_before(&world, &format!("j{number}")).await;
+        assert_eq!(world.make_job(&format!("j{number}")).await.code, 201);
     }
     assert_eq!(of_version(&world, TYPED_VERSION - 1), JOBS);
     let before: Vec<_> = world.hub.stale().objects().filter(|o| o.job().is_some()).cloned().collect();
@@ -70,6 +51,22 @@ async fn what_an_older_version_read_is_read_again_once_the_level_allows_it() {
         assert_eq!((old.meta.uid, old.meta.generation), (new.meta.uid, new.meta.generation), "{}", old.key);
         assert_eq!(old.document, new.document, "{}", old.key);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn jobs_submitted_during_an_upgrade_get_their_affinity_when_it_is_finished() {
+    let world = World::new().await;
+    let mut job: serde_json::Value = serde_json::from_str(&super::world::job("j")).unwrap();
+    job["spec"]["template"]["spec"]["nodeSelector"] = serde_json::json!({"pool": "a"});
+    job["spec"]["template"]["spec"]["nodeName"] = "n1".into();
+    assert_eq!(world.ask("POST", "/apis/batch/v1/namespaces/default/jobs", job.to_string()).await.code, 201);
+    let spec = || world.hub.stale().get(&Key::job("default", "j")).unwrap().job().unwrap().spec.clone();
+    assert!(spec().constraints.is_empty(), "an older replica can read it");
+    assert_eq!(spec().node_selector.0.iter().map(ToString::to_string).collect::<Vec<_>>(), ["pool=a"]);
+
+    raise(&world.hub, &[]).await.expect("committed");
+    assert_eq!(read_again(&world.hub, FEATURE_LEVEL).await, Ok(1));
+    assert_eq!((spec().constraints.requirements().count(), spec().constraints.fenced_on_spot), (2, false));
 }
 
 /// An entry of a later version.

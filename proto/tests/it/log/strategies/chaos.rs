@@ -103,7 +103,7 @@ fn plan() -> Of<FaultPlan> {
         after: duration(),
         ttl: duration(),
     });
-    each!(FaultPlan { steps: vec(step, 0..3) })
+    vec(step, 0..3).prop_map(|steps| FaultPlan { steps }).boxed()
 }
 
 fn ruling() -> Of<Ruling> {

@@ -4,10 +4,10 @@ use proptest::prelude::*;
 
 type Of<T> = BoxedStrategy<T>;
 
-/// A struct from a strategy for each field.
+/// A struct from a strategy for each field. The first one stands apart because tuples of strategies end at twelve.
 macro_rules! each {
-    ($name:ident { $($field:ident: $strategy:expr),* $(,)? }) => {
-        ($($strategy,)*).prop_map(|($($field,)*)| $name { $($field),* }).boxed()
+    ($name:ident { $first:ident: $of_first:expr $(, $field:ident: $strategy:expr)* $(,)? }) => {
+        ($of_first, ($($strategy,)*)).prop_map(|($first, ($($field,)*))| $name { $first, $($field),* }).boxed()
     };
 }
 

@@ -70,7 +70,7 @@ pub fn owner() -> Of<Owner> {
 }
 
 pub fn namespace() -> Of<NamespaceSpec> {
-    each!(NamespaceSpec { wait_cost_per_hour: money() })
+    money().prop_map(|wait_cost_per_hour| NamespaceSpec { wait_cost_per_hour }).boxed()
 }
 
 pub fn join_token() -> Of<JoinTokenSpec> {
