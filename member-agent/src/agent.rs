@@ -103,8 +103,7 @@ async fn work(config: AgentConfig, shutdown: CancellationToken) -> anyhow::Resul
         let help = "give HOST:PORT of its agent ports";
         return Err(BadFlag(format!("--hub: no address of the hub is known: {help}")).into());
     }
-    let link = ControlLink::new(addresses.clone(), tls.clone());
-    let backend = opened.backend();
+    let (link, backend) = (ControlLink::new(addresses.clone(), tls.clone()), opened.backend());
     let (host, faults) =
         faults::host(folder.path(), link, &config.guard, backend.faults(), &shutdown).await?;
     let (capacity, gpus) = tokio::select! {

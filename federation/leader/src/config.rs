@@ -1,6 +1,6 @@
 //! How long things may take.
 
-use muster_model::DurationMs;
+use muster_model::{DurationMs, Silence};
 
 /// How long things may take. Members count with the same heartbeat and lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,7 +48,7 @@ impl Default for Config {
     fn default() -> Config {
         Config {
             heartbeat: DurationMs::from_secs(2),
-            suspect_after: DurationMs::from_secs(9),
+            suspect_after: Silence::NOTICED_AFTER,
             lease: DurationMs::from_secs(18),
             clock_drift_ppm: 200,
             fence_margin: DurationMs::from_secs(2),

@@ -1,11 +1,11 @@
 //! The hub's lack of news from a member. Every view that reports a silent member takes its facts and its wording from here.
 
-use crate::{Attempt, ClusterStatus, Key, MemberName, PartitionPolicy, Readiness, TimeMs};
+use crate::{Attempt, ClusterStatus, DurationMs, Key, MemberName, PartitionPolicy, Readiness, TimeMs};
 
 /// The hub does not know the state of a member's jobs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Silence {
-    /// When the hub noticed it.
+    /// About when the hub last had news.
     pub since: TimeMs,
     /// The part that stopped answering.
     pub cause: SilenceCause,
@@ -26,7 +26,10 @@ impl ClusterStatus {
     /// The member's silence, if its agent or its API server does not answer.
     pub fn silence(&self) -> Option<Silence> {
         match (self.ready, &self.trouble.0) {
-            (Readiness::Lapsed { since }, _) => Some(Silence { since, cause: SilenceCause::Agent }),
+            (Readiness::Lapsed { since: noticed }, _) => {
+                let since = TimeMs(noticed.0.saturating_sub(Silence::NOTICED_AFTER.0));
+                Some(Silence { since, cause: SilenceCause::Agent })
+            }
             (_, Some(trouble)) => Some(Silence { since: trouble.since, cause: SilenceCause::ApiServer }),
             (Readiness::Ready { .. } | Readiness::Unknown, None) => None,
         }
@@ -53,6 +56,9 @@ impl SilenceCause {
 }
 
 impl Silence {
+    /// The time without a heartbeat after which a member counts as out of contact.
+    pub const NOTICED_AFTER: DurationMs = DurationMs::from_secs(9);
+
     /// The message about a whole member. With `now` it includes the duration, which stored texts leave out.
     pub fn of_member(&self, member: &MemberName, now: Option<TimeMs>) -> String {
         format!(

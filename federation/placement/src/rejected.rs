@@ -296,12 +296,7 @@ impl fmt::Display for Rejected {
             Rejected::SpotRequired(class) => {
                 write!(f, "is {}, and the job's placement says spot: require", class_text(*class))
             }
-            Rejected::CannotFence(why) => {
-                f.write_str(
-                    "its backend cannot end an attempt at a deadline, which partitionPolicy Fence needs",
-                )?;
-                if why.is_empty() { Ok(()) } else { write!(f, ": {why}") }
-            }
+            Rejected::CannotFence(why) => cannot_fence(f, why),
             Rejected::CannotReadData(why) => write!(f, "its pods cannot read datasets: {why}"),
             Rejected::FenceTooShort { after, needed } => write!(
                 f,
@@ -393,6 +388,11 @@ impl Rejected {
         let pods = count(u64::from(*pods), "pod");
         write!(f, "{pods} with {request} together do not fit what is free on its Nodes now ({free})")
     }
+}
+
+fn cannot_fence(f: &mut fmt::Formatter<'_>, why: &str) -> fmt::Result {
+    f.write_str("its backend cannot end an attempt at a deadline, which partitionPolicy Fence needs")?;
+    if why.is_empty() { Ok(()) } else { write!(f, ": {why}") }
 }
 
 fn gpu_model(f: &mut fmt::Formatter<'_>, wanted: &[GpuModel], has: &[GpuModel]) -> fmt::Result {

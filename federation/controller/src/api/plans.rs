@@ -273,7 +273,8 @@ fn summary(job: &Job) -> String {
             let place = &attempt.assignment;
             match attempt.state {
                 AttemptState::Granted | AttemptState::Accepted => {
-                    format!("starts on {}: {}", place.member, place.because)
+                    let reason = attempt.waiting.as_ref().map_or(&place.because, |waiting| &waiting.message);
+                    format!("starts on {}: {reason}", place.member)
                 }
                 AttemptState::Running { since } => {
                     format!("runs on {} since {since}: {}", place.member, place.because)

@@ -50,8 +50,9 @@ fn jobs_are_unknown_while_their_member_is_silent() {
 #[test]
 fn jobs_stay_unknown_after_their_machine_restarted() {
     let mut world = running(12);
+    let since = TimeMs(world.now + 10);
+    world.now += Silence::NOTICED_AFTER.0;
     set_ready(&mut world, false);
-    let since = TimeMs(world.now);
     report_capacity(&mut world, |told| told.incarnation.boot += 1);
     set_ready(&mut world, true);
     assert_eq!(attempt(&world, "x").unwrap().silence, Some(Silence { since, cause: SilenceCause::Replaced }));

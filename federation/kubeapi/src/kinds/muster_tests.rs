@@ -17,83 +17,85 @@ fn placements() {
         kind,
         samples::PLACEMENT,
         &expect![[r#"
-        Placement(
-            PlacementSpec {
-                cluster_selector: Selector(
-                    [
-                        In(
-                            "tier",
-                            [
-                                "fast",
-                            ],
-                        ),
-                        NotIn(
-                            "zone",
-                            [
-                                "a",
-                                "b",
-                            ],
-                        ),
-                        Absent(
-                            "gone",
-                        ),
+            Placement(
+                PlacementSpec {
+                    cluster_selector: Selector(
+                        [
+                            In(
+                                "tier",
+                                [
+                                    "fast",
+                                ],
+                            ),
+                            NotIn(
+                                "zone",
+                                [
+                                    "a",
+                                    "b",
+                                ],
+                            ),
+                            Absent(
+                                "gone",
+                            ),
+                        ],
+                    ),
+                    gpus: Ordered(
+                        [
+                            GpuChoice {
+                                model: GpuModel(
+                                    "H100",
+                                ),
+                                count: Some(
+                                    4,
+                                ),
+                            },
+                            GpuChoice {
+                                model: GpuModel(
+                                    "A100",
+                                ),
+                                count: None,
+                            },
+                        ],
+                    ),
+                    datasets: [
+                        "imagenet",
                     ],
-                ),
-                gpus: Ordered(
-                    [
-                        GpuChoice {
-                            model: GpuModel(
-                                "H100",
-                            ),
-                            count: Some(
-                                4,
-                            ),
-                        },
-                        GpuChoice {
-                            model: GpuModel(
-                                "A100",
-                            ),
-                            count: None,
-                        },
-                    ],
-                ),
-                datasets: [
-                    "imagenet",
-                ],
-                spot: Require,
-                max_hourly_cost: Some(
-                    MicroUsd(
-                        12500000,
-                    ),
-                ),
-                expected_duration: Some(
-                    DurationMs(
-                        5400000,
-                    ),
-                ),
-                deadline: Some(
-                    TimeMs(
-                        1796083200000,
-                    ),
-                ),
-                checkpoint: Some(
-                    Checkpoint {
-                        path: "s3://b/c",
-                        interval: DurationMs(
-                            600000,
+                    spot: Require,
+                    max_hourly_cost: Some(
+                        MicroUsd(
+                            12500000,
                         ),
-                        size_bytes: 42949672960,
-                    },
-                ),
-                partition_policy: Fence,
-                fence_after: Some(
-                    DurationMs(
-                        120000,
                     ),
-                ),
-            },
-        )
-    "#]],
+                    expected_duration: Some(
+                        DurationMs(
+                            5400000,
+                        ),
+                    ),
+                    deadline: Some(
+                        TimeMs(
+                            1796083200000,
+                        ),
+                    ),
+                    checkpoint: Some(
+                        Checkpoint {
+                            path: "s3://b/c",
+                            interval: DurationMs(
+                                600000,
+                            ),
+                            size_bytes: 42949672960,
+                        },
+                    ),
+                    partition_policy: Some(
+                        Fence,
+                    ),
+                    fence_after: Some(
+                        DurationMs(
+                            120000,
+                        ),
+                    ),
+                },
+            )
+        "#]],
     );
     expect![[r#"
         Name: "cheap"

@@ -45,7 +45,10 @@ fn required_affinity_holds_for_every_operator_and_label() {
     for (member, job, want) in table {
         assert_eq!(nodes(member, job), *want, "{job}");
     }
-    expect![].assert_eq(&why(MACHINES, "1x1 on=hall=b|metadata.name=x"));
+    expect![[r#"
+        no cluster can ever take it as it is; m: no Node of it matches hall=b or metadata.name=x
+        m: change nodeSelector, nodeName or the node affinity"#]]
+    .assert_eq(&why(MACHINES, "1x1 on=hall=b|metadata.name=x"));
 }
 
 #[test]
@@ -54,8 +57,13 @@ fn jobs_wait_for_a_member_that_can_run_their_template() {
     assert!(nodes(MACHINES, "1x1 kubernetes").is_empty() && nodes(&unprivileged, "1x1 mounts").is_empty());
     assert_eq!(nodes(MACHINES, "1x1 mounts").len(), 1);
     assert_eq!(nodes(&format!("{CLUSTER} nofence"), "1x1 kubernetes mounts").len(), 1);
-    expect![].assert_eq(&why(MACHINES, "1x1 kubernetes"));
-    expect![].assert_eq(&why(&unprivileged, "1x1 mounts"));
+    expect![[r#"
+        no cluster can ever take it as it is; m: runs processes, not containers, and volumes[0] is a volume of type nfs
+        m: change that field, or join a Kubernetes cluster"#]].assert_eq(&why(MACHINES, "1x1 kubernetes"));
+    expect![[r#"
+        no cluster can ever take it as it is; m: permits no mount namespaces, which volumeMounts[0] needs
+        m: run its agent as root, or remove the mount"#]]
+    .assert_eq(&why(&unprivileged, "1x1 mounts"));
 }
 
 #[test]
@@ -63,12 +71,17 @@ fn a_suspended_job_is_priced_but_not_promised_a_start() {
     let report = world(&format!("{MACHINES}\n job j 1x1 suspend")).explain("j");
     assert_eq!((report.verdict, &report.chosen), (Verdict::Wait, &None));
     assert!(report.summary().contains("spec.suspend") && report.clusters[0].quote.is_some());
-    expect![].assert_eq(&why(MACHINES, "1x1 suspend model=B200"));
+    expect![[r#"
+        is held by spec.suspend; set it to false to queue the job; also, no cluster can ever take it as it is; m: has A100 or H100 or L4, the job asks for B200
+        m: allow A100 or H100 or L4 in spec.gpus or nodeSelector"#]].assert_eq(&why(MACHINES, "1x1 suspend model=B200"));
 }
 
 #[test]
 fn the_fix_for_a_drained_member_ends_its_drain() {
-    expect![].assert_eq(&why(&format!("{MACHINES} drained=admin"), "1x1"));
+    expect![[r#"
+        no cluster can take it now; m: is drained
+        m: wait, or run `muster cluster undrain m --owner admin`"#]]
+    .assert_eq(&why(&format!("{MACHINES} drained=admin"), "1x1"));
 }
 
 #[test]

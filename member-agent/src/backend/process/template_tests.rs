@@ -208,7 +208,6 @@ fn fields_that_only_a_cluster_has_a_use_for_are_warned_about() {
     let required = json!({"requiredDuringSchedulingIgnoredDuringExecution": terms});
     let preferred = json!({"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 1}]});
     let table = [
-        (json!({"nodeName": "a"}), "nodeName"),
         (json!({"dnsConfig": {"nameservers": ["10.0.0.1"]}}), "dnsConfig"),
         (json!({"schedulerName": "volcano"}), "schedulerName"),
         (json!({"topologySpreadConstraints": [{"maxSkew": 1}]}), "topologySpreadConstraints"),

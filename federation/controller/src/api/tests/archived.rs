@@ -12,6 +12,7 @@ const JOBS: &str = "/apis/batch/v1/namespaces/default/jobs";
 fn finished(name: &str) -> String {
     let mut job: Value = serde_json::from_str(&job(name)).unwrap();
     job["spec"]["completions"] = json!(0);
+    job["spec"]["suspend"] = json!(false);
     job.to_string()
 }
 
@@ -38,7 +39,7 @@ async fn archived_jobs_answer_every_verb() {
     assert_eq!(world.watch(&format!("{JOBS}?watch=true")).await.next_short().await, "ADDED a");
 
     let labelled = r#"{"metadata":{"labels":{"old":"yes"}}}"#;
-    assert_eq!(world.patch(&format!("{JOBS}/c"), "merge", labelled).await.code, 200);
+    assert_eq!(world.patch(&format!("{JOBS}/c"), "application/merge-patch+json", labelled).await.code, 200);
     assert_eq!(names(&world, "labelSelector=old").await, "c");
     world.ask("DELETE", &format!("{JOBS}?labelSelector=old"), "").await;
     assert_eq!(names(&world, "").await, "ab");

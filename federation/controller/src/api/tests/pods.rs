@@ -273,6 +273,7 @@ async fn logs_that_cannot_be() {
 #[tokio::test]
 async fn commands_that_cannot_be() {
     let world = World::new().await;
+    let _member = in_contact(&world);
     let ended = pod("train-c", PodPhase::Succeeded);
     shows(
         &world,

@@ -69,6 +69,11 @@ impl Answer {
     }
 }
 
+/// The settings of a replica that is the only voter.
+fn alone(id: ReplicaId) -> DriverConfig {
+    DriverConfig { bootstrap: Some(Membership::of_voters([id])), ..DriverConfig::default() }
+}
+
 impl World {
     /// A replica that leads and has the namespace `default`.
     pub(super) async fn new() -> World {
@@ -83,9 +88,7 @@ impl World {
         let (machine, published) = HubMachine::new(history.clone(), Archive::new(folder.path(), 0));
         let identity = Identity { cluster: ClusterId(7), replica: id };
         let store = SegmentLogStore::open(&SegmentOptions::new(folder.path(), identity)).unwrap();
-        let settings =
-            DriverConfig { bootstrap: Some(Membership::of_voters([id])), ..DriverConfig::default() };
-        let driver = Driver::open(&settings, store, machine).unwrap();
+        let driver = Driver::open(&alone(id), store, machine).unwrap();
         let runtime = RuntimeConfig { tick: Duration::from_millis(2), ..RuntimeConfig::default() };
         let (handle, _stopped) = Runtime::start(driver, runtime, Vec::new());
         let config = config(&folder);

@@ -79,6 +79,12 @@ fn rules_are_read_in_order() {
                         ],
                         child_jobs: None,
                         managed_by: None,
+                    },
+                    constraints: Constraints {
+                        affinities: [],
+                        needs_kubernetes: None,
+                        needs_mounts: None,
+                        fenced_on_spot: true,
                     },"#]],
     );
     check(
@@ -109,6 +115,12 @@ fn rules_are_read_in_order() {
                         containers: [],
                         child_jobs: None,
                         managed_by: None,
+                    },
+                    constraints: Constraints {
+                        affinities: [],
+                        needs_kubernetes: None,
+                        needs_mounts: None,
+                        fenced_on_spot: true,
                     },"#]],
     );
     check(
@@ -124,6 +136,12 @@ fn rules_are_read_in_order() {
                         containers: [],
                         child_jobs: None,
                         managed_by: None,
+                    },
+                    constraints: Constraints {
+                        affinities: [],
+                        needs_kubernetes: None,
+                        needs_mounts: None,
+                        fenced_on_spot: true,
                     },"#]],
     );
 }

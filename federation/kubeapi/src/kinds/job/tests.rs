@@ -85,14 +85,7 @@ fn a_gpu_job_is_read() {
                         },
                     ],
                     node_selector: Selector(
-                        [
-                            In(
-                                "tier",
-                                [
-                                    "fast",
-                                ],
-                            ),
-                        ],
+                        [],
                     ),
                     gpu_model: Some(
                         GpuModel(
@@ -108,6 +101,27 @@ fn a_gpu_job_is_read() {
                         containers: [],
                         child_jobs: None,
                         managed_by: None,
+                    },
+                    constraints: Constraints {
+                        affinities: [
+                            NodeAffinity {
+                                terms: [
+                                    Selector(
+                                        [
+                                            In(
+                                                "tier",
+                                                [
+                                                    "fast",
+                                                ],
+                                            ),
+                                        ],
+                                    ),
+                                ],
+                            },
+                        ],
+                        needs_kubernetes: None,
+                        needs_mounts: None,
+                        fenced_on_spot: true,
                     },
                 },
             )
@@ -163,6 +177,12 @@ fn a_job_without_parallelism_of_its_own_is_one_pod() {
                         containers: [],
                         child_jobs: None,
                         managed_by: None,
+                    },
+                    constraints: Constraints {
+                        affinities: [],
+                        needs_kubernetes: None,
+                        needs_mounts: None,
+                        fenced_on_spot: true,
                     },
                 },
             )
@@ -284,7 +304,7 @@ fn placement_is_named_or_carried() {
                         expected_duration: None,
                         deadline: None,
                         checkpoint: None,
-                        partition_policy: Keep,
+                        partition_policy: None,
                         fence_after: None,
                     },
                 ),"#]].assert_eq(&placement(

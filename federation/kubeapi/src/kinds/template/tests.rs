@@ -58,20 +58,25 @@ fn the_place_is_read_from_selector_and_affinity() {
     ]});
     check_needs(
         &json!({"nodeSelector": {"tier": "x"}, "affinity": affinity(json!([term]))}),
-        &expect!["nothing; tier=x; zone notin (a,b); fast; n>1; model H100"],
+        &expect!["nothing; [tier=x, nvidia.com/gpu.product=H100, zone notin (a,b), fast, n>1]"],
     );
     check_needs(
         &json!({"affinity": affinity(json!([term, term]))}),
-        &expect![[r#"
-        nothing
-        template.spec.affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms has several terms, which placement does not weigh: use a Placement's clusterSelector and gpus"#]],
+        &expect![
+            "nothing; [nvidia.com/gpu.product=H100, zone notin (a,b), fast, n>1]; [nvidia.com/gpu.product=H100, zone notin (a,b), fast, n>1]"
+        ],
     );
     let named = json!({"matchFields": [{"key": "metadata.name", "operator": "NotIn", "values": ["n1"]}]});
     let gpus = [container(&json!({}), &json!({"nvidia.com/gpu": 1}))];
-    check_needs(&json!({"containers": gpus, "affinity": affinity(json!([term]))}), &expect![]);
+    check_needs(
+        &json!({"containers": gpus, "affinity": affinity(json!([term]))}),
+        &expect!["1 GPU; [zone notin (a,b), fast, n>1]; model H100"],
+    );
     check_needs(
         &json!({"containers": gpus, "nodeName": "n2", "affinity": affinity(json!([term, {}, named]))}),
-        &expect![],
+        &expect![
+            "1 GPU; [metadata.name=n2, nvidia.com/gpu.product=H100, zone notin (a,b), fast, n>1]; [metadata.name=n2, metadata.name notin (n1)]"
+        ],
     );
     let wrong = json!({"matchExpressions": [{"key": "a", "operator": "Like"}]});
     check_needs(
@@ -95,7 +100,7 @@ fn people_are_told_what_is_not_counted() {
             2 GPU; 1 nvidia.com/mig-1g.5gb on its Node; model amd.com/gpu
             members that are no Kubernetes clusters give GPUs of any vendor for amd.com/gpu and habana.ai/gaudi, unless models are named in a Placement's gpus
             template.spec.containers[0].image is ignored by members with the process backend
-            template.spec.containers[1].command is not given: members with the process backend refuse a container without a command"#]],
+            template.spec.containers[1].command is not given: the job cannot run on members with the process backend"#]],
     );
 }
 
@@ -131,12 +136,11 @@ fn fields_that_only_clusters_honour_are_named() {
     check_needs(
         &spec,
         &expect![[r#"
-        nothing
-        template.spec.nodeName is ignored by members with the process backend
-        template.spec.dnsConfig is ignored by members with the process backend
-        template.spec.topologySpreadConstraints is ignored by members with the process backend
-        template.spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution is ignored by members with the process backend
-        template.spec.schedulerName is ignored by members with the process backend"#]],
+            nothing
+            template.spec.dnsConfig is ignored by members with the process backend
+            template.spec.topologySpreadConstraints is ignored by members with the process backend
+            template.spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution is ignored by members with the process backend
+            template.spec.schedulerName is ignored by members with the process backend"#]],
     );
 }
 
