@@ -56,6 +56,9 @@ pub struct PodFailed<'a> {
 }
 
 impl Layer {
+    /// First word in the message of a pod that the cluster's own queue, such as Kueue, ended.
+    pub const PREEMPTION_BY_QUEUE: &str = "PreemptionByQueue";
+
     /// One word.
     pub fn word(self) -> &'static str {
         match self {
@@ -175,7 +178,7 @@ fn is_refused_by_kubelet(message: &str) -> bool {
 fn disruption(message: &str) -> Layer {
     match message.split(':').next().unwrap_or_default() {
         "EvictionByEvictionAPI" | "TerminationByKubelet" | "DeletionByTaintManager" => Layer::Eviction,
-        "PreemptionByScheduler" => Layer::Preemption,
+        "PreemptionByScheduler" | Layer::PREEMPTION_BY_QUEUE => Layer::Preemption,
         _ => Layer::Node,
     }
 }

@@ -5,7 +5,8 @@
 use std::collections::BTreeSet;
 
 use muster_model::{
-    AttemptOutcome, ContainerExit, FailureAction, FinishReason, PodFailure, RuleMatch, StopReason, mutant,
+    AttemptOutcome, ContainerExit, FailureAction, FinishReason, Layer, PodFailure, RuleMatch, StopReason,
+    mutant,
 };
 
 use crate::attempt::{Attempt, Ending};
@@ -66,6 +67,13 @@ impl Attempt {
         let Some(end) = pod.end().filter(|_| !self.is_stale(pod)) else { return Fate::Nothing };
         if pod.succeeded() {
             return Fate::Succeeded;
+        }
+        // Kueue suspends a Job that it preempts, so neither the job's limits nor its rules apply.
+        if end.reason == EndReason::Lost && end.message.starts_with(Layer::PREEMPTION_BY_QUEUE) {
+            return match self.is_needed_by_all(pod.index) {
+                true => Fate::Failed(Failure { rule: None, is_excused: true }),
+                false => Fate::Nothing,
+            };
         }
         let disrupted = self.was_disrupted(end);
         let rule = self.rules_of(pod).failure(&PodFailure { exits: &exits_of(end), disrupted });

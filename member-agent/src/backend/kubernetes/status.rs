@@ -12,9 +12,11 @@
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{
-    ContainerState as KubeState, ContainerStateTerminated, ContainerStatus as KubeStatus, Pod, PodStatus,
+    ContainerState as KubeState, ContainerStateTerminated, ContainerStatus as KubeStatus, Pod, PodCondition,
+    PodStatus,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use muster_model::{Layer, mutant};
 use serde::{Deserialize, Serialize};
 
 use super::documents::ObjectName;
@@ -30,6 +32,8 @@ use crate::fence::FenceEnd;
 const GATED: &str = "SchedulingGated";
 /// The condition of a Pod that was ended from outside.
 const DISRUPTION: &str = "DisruptionTarget";
+/// The condition that Kueue sets before it deletes a Pod.
+const TERMINATION: &str = "TerminationTarget";
 /// The grace of Pods that name none.
 const DEFAULT_GRACE_SECONDS: i64 = 30;
 
@@ -96,7 +100,10 @@ pub(super) fn seen(pod: &Pod) -> Option<Seen> {
     let restarts_count = spec.restart_policy.as_deref() == Some("OnFailure");
     let is_fenced = annotation(FENCE).is_some();
     let is_theirs = |container: &ContainerStatus| !is_fenced || container.name != CONTAINER;
+    let inits = spec.init_containers.iter().flatten();
+    let sidecars = inits.filter(|init| init.restart_policy.as_deref() == Some("Always"));
     let facts = Facts {
+        sidecars: sidecars.map(|sidecar| sidecar.name.clone()).collect(),
         node: spec.node_name.clone(),
         gates: spec.scheduling_gates.iter().flatten().map(|gate| gate.name.clone()).collect(),
         deletion_asked_ms: meta.deletion_timestamp.as_ref().map(|at| {
@@ -146,6 +153,8 @@ fn ready(status: &PodStatus) -> Option<bool> {
 }
 
 struct Facts {
+    /// Names of the init containers that run beside the program.
+    sidecars: Vec<String>,
     node: Option<String>,
     /// What must be off before it is scheduled: ours, and those of the cluster's own queues.
     gates: Vec<String>,
@@ -169,10 +178,10 @@ impl Facts {
             return if will_not_run { self.not_started() } else { self.unbound() };
         }
         let runs = |container: &ContainerStatus| matches!(container.state, ContainerState::Running { .. });
-        if self.deletion_asked_ms.is_some() && muster_model::mutant!(deleted_pod_is_dead) {
+        if self.deletion_asked_ms.is_some() && mutant!(deleted_pod_is_dead) {
             return PodState::Ended(self.end(phase));
         }
-        let collected = self.disruption().is_some_and(|(reason, _)| reason == "DeletionByPodGC");
+        let collected = self.condition(DISRUPTION).is_some_and(|found| reason_of(found) == "DeletionByPodGC");
         match is_over {
             true if self.containers.iter().any(runs) || (collected && !self.all_ended()) => {
                 let why = "its Node is gone, and no kubelet reported its end".to_owned();
@@ -250,7 +259,9 @@ impl Facts {
         let decides = |end: &ContainerEnd| end.code != Some(0);
         // An init container that failed, else the first main container that did, else the last to end.
         let main = ends().filter(|(container, _)| !container.init);
-        let worst = ends().find(|(_, end)| decides(end)).map(|(_, end)| end);
+        // Sidecars are killed after the program's end: neither their exit codes nor their times decide.
+        let program = || ends().filter(|(container, _)| !self.sidecars.contains(&container.name));
+        let worst = program().find(|(_, end)| decides(end)).map(|(_, end)| end);
         let last = main.max_by_key(|(_, end)| end.finished_at_ms).map(|(_, end)| end);
         let end = if phase == "Succeeded" { last } else { worst.or(last) };
         let finished = ends().map(|(_, end)| end.finished_at_ms).max();
@@ -259,7 +270,8 @@ impl Facts {
         let dead_at_ms = self.fence.and_then(|fence| fence.dead_at_ms);
         let finished_at_ms =
             dead_at_ms.filter(|at| at / 1000 >= finished_at_ms / 1000).unwrap_or(finished_at_ms);
-        let (reason, message) = self.reason(phase, end, finished_at_ms);
+        let program_ended_ms = last.map(|end| end.finished_at_ms).filter(|_| phase == "Succeeded");
+        let (reason, message) = self.reason(phase, end, program_ended_ms.unwrap_or(finished_at_ms));
         ExitRecord {
             started_at_ms: ends().filter_map(|(_, end)| end.started_at_ms).min(),
             finished_at_ms,
@@ -283,8 +295,12 @@ impl Facts {
         if self.fence.is_some_and(|fence| since(fence.fenced_at_ms)) {
             return (ExitReason::Fenced, String::new());
         }
-        if let Some((reason, message)) = self.disruption() {
-            return (ExitReason::Lost, format!("{reason}: {message}"));
+        let ended_it = |found: &&PodCondition| phase != "Succeeded" || self.interrupted(found, since);
+        if let Some(found) = self.condition(TERMINATION).filter(ended_it) {
+            return (ExitReason::Lost, format!("{}: {}", Layer::PREEMPTION_BY_QUEUE, described(found)));
+        }
+        if let Some(found) = self.condition(DISRUPTION).filter(ended_it) {
+            return (ExitReason::Lost, described(found));
         }
         if self.deletion_asked_ms.is_some_and(since) {
             // No disruption by the rules of Jobs: who deletes a Pod by hand says nothing about why.
@@ -302,14 +318,29 @@ impl Facts {
         }
     }
 
-    /// Reason and message of the condition that says so.
-    fn disruption(&self) -> Option<(&str, &str)> {
-        let conditions = self.status.conditions.iter().flatten();
-        let mut found =
-            conditions.filter(|condition| condition.type_ == DISRUPTION && condition.status == "True");
-        let found = found.next()?;
-        Some((found.reason.as_deref().unwrap_or(DISRUPTION), found.message.as_deref().unwrap_or_default()))
+    /// Whether a disruption reached a program before it exited with 0. Finished Pods get the condition too when they are evicted,
+    /// and a disruption without a deletion was never carried out.
+    fn interrupted(&self, disruption: &PodCondition, ran_at: impl Fn(u64) -> bool) -> bool {
+        // A kubelet ends only running pods, without a deletion, and writes its condition afterwards.
+        if reason_of(disruption) == "TerminationByKubelet" || mutant!(evicted_completions_are_lost) {
+            return true;
+        }
+        let marked_ms = disruption.last_transition_time.as_ref().map(millis);
+        self.deletion_asked_ms.is_some_and(|asked_ms| ran_at(asked_ms.min(marked_ms.unwrap_or(asked_ms))))
     }
+
+    /// The condition of this type, if it is true.
+    fn condition(&self, name: &str) -> Option<&PodCondition> {
+        self.status.conditions.iter().flatten().find(|found| found.type_ == name && found.status == "True")
+    }
+}
+
+fn reason_of(condition: &PodCondition) -> &str {
+    condition.reason.as_deref().unwrap_or(&condition.type_)
+}
+
+fn described(condition: &PodCondition) -> String {
+    format!("{}: {}", reason_of(condition), condition.message.as_deref().unwrap_or_default())
 }
 
 fn ended(container: &ContainerStatus) -> Option<&ContainerEnd> {

@@ -175,6 +175,44 @@ fn a_disruption_is_told_with_its_reason() {
 }
 
 #[test]
+fn a_disruption_counts_only_if_it_reached_the_program() {
+    let later = "2026-11-21T10:00:06Z";
+    for (kind, reason, at, is_deleted, want) in [
+        ("DisruptionTarget", "EvictionByEvictionAPI", later, true, ExitReason::Completed),
+        ("DisruptionTarget", "DeletionByPodGC", later, true, ExitReason::Completed),
+        ("DisruptionTarget", "PreemptionByScheduler", STARTED, false, ExitReason::Completed),
+        ("TerminationTarget", "WorkloadDeleted", later, true, ExitReason::Completed),
+        ("DisruptionTarget", "EvictionByEvictionAPI", STARTED, true, ExitReason::Lost),
+        ("DisruptionTarget", "TerminationByKubelet", later, false, ExitReason::Lost),
+        ("TerminationTarget", "WorkloadEvictedDueToPreempted", STARTED, true, ExitReason::Lost),
+    ] {
+        let mut pod = bound("Succeeded", &terminated(0));
+        pod["status"]["conditions"] =
+            json!([{"type": kind, "status": "True", "reason": reason, "lastTransitionTime": at}]);
+        assert_eq!(end(if is_deleted { deleted(pod, at) } else { pod }).reason, want, "{reason} at {at}");
+    }
+}
+
+#[cfg(mutants)]
+#[test]
+fn a_mutant_of_late_disruptions_is_caught() {
+    muster_model::mutants::assert_each_is_caught(&[(
+        "evicted_completions_are_lost",
+        a_disruption_counts_only_if_it_reached_the_program as fn(),
+    )]);
+}
+
+#[test]
+fn the_exit_code_of_a_sidecar_does_not_replace_that_of_the_program() {
+    let mut pod = bound("Failed", &terminated(3));
+    pod["spec"]["initContainers"] = json!([{"name": "proxy", "restartPolicy": "Always"}]);
+    pod["status"]["initContainerStatuses"] = json!([{"name": "proxy", "state": terminated(137)}]);
+    assert_eq!(end(pod.clone()).code, Some(3));
+    pod["spec"]["initContainers"] = json!([{"name": "proxy"}]);
+    assert_eq!(end(pod).code, Some(137), "an ordinary init container decides");
+}
+
+#[test]
 fn nobody_reported_the_end_of_a_pod_whose_node_is_gone() {
     for state in
         [json!({"running": {"startedAt": STARTED}}), json!({"waiting": {"reason": "ContainerCreating"}})]
