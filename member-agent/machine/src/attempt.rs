@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use muster_model::{
     AttemptOutcome, AttemptReport, DesiredAttempt, FinishReason, IndexSet, PartitionPolicy, PodClaim,
-    PodCounts, ReportedState, TimeMs, mutant,
+    PodCounts, ReportedState, TimeMs, Waiting, mutant,
 };
 
 use crate::KILL_BUDGET_MS;
@@ -68,6 +68,8 @@ pub(crate) struct Attempt {
     pub(crate) shut_out: Option<Clock>,
     /// Places that they wait for in vain, as the hub is told.
     pub(crate) closed: Vec<PodClaim>,
+    /// The reason to report while a pod of an earlier attempt keeps its next pod from starting.
+    pub(crate) blocked: Option<Waiting>,
     /// Whether the job is gone, so that the pods may go once they are dead.
     pub(crate) forget: bool,
 }
@@ -181,6 +183,7 @@ impl Attempt {
             may_move: false,
             shut_out: None,
             closed: Vec::new(),
+            blocked: None,
             forget: false,
         }
     }
@@ -282,7 +285,8 @@ impl Attempt {
 
     /// What is to be said of it.
     pub(crate) fn make_report(&self) -> AttemptReport {
-        let waiting = self.live_pods().find_map(|pod| pod.waiting.clone()).map(Box::new);
+        let blocked = || self.blocked.clone().filter(|_| self.is_active());
+        let waiting = self.live_pods().find_map(|pod| pod.waiting.clone()).or_else(blocked).map(Box::new);
         // What only waits does not run, nor when it has just ceased to wait.
         let waits = waiting.is_some() || self.taken.as_ref().is_some_and(|taken| taken.waiting.is_some());
         let state = match &self.phase {

@@ -24,6 +24,7 @@ mod fetch;
 mod gpus;
 mod index_tally;
 mod input;
+mod leftovers;
 mod machine;
 mod places;
 mod pod;

@@ -145,7 +145,7 @@ impl Machine {
         }
         let mut taken = GpuUse::default();
         for attempt in self.attempts.values() {
-            for pod in attempt.live_pods().filter(|pod| pod.node == node) {
+            for pod in attempt.live_pods().filter(|pod| pod.node == node && pod.holds_gpus()) {
                 taken.add(&pod.gpus, attempt.request_of(attempt.set_of(pod.index)).gpu_milli);
             }
         }

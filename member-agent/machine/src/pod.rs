@@ -38,7 +38,9 @@ pub struct Pod {
     pub is_ready: bool,
     /// The scheduler found no Node for it, so that nothing of it ever ran.
     pub(crate) is_unplaced: bool,
-    /// When the machine heard of that.
+    /// Its attempt is over for the hub and its end is overdue, so later attempts do not wait for it.
+    pub(crate) is_abandoned: bool,
+    /// When the machine heard of its state.
     pub seen: Clock,
     /// How often its containers were started again in place, as far as that counts against the backoff limit.
     pub(crate) restarts: u32,
@@ -172,6 +174,7 @@ impl Pod {
             state: PodState::Starting,
             is_ready: false,
             is_unplaced: false,
+            is_abandoned: false,
             restarts: 0,
             waiting: None,
             stop: None,

@@ -99,6 +99,7 @@ impl Machine {
         while let Some(record) = self.next_pod(epoch, now) {
             self.start(record, out);
         }
+        self.report_leftovers(epoch, now, out);
         self.leave_closed_nodes(epoch, now, out);
     }
 
@@ -158,7 +159,7 @@ impl Machine {
     }
 
     /// Whether pods of this attempt may be started: once the hub took it that the attempt is here, under the current desired set,
-    /// before its deadline, and while nothing of another attempt of the job is alive here.
+    /// before its deadline, and once the pods of its earlier attempts here have ended or were abandoned.
     pub(crate) fn may_start(&self, attempt: &Attempt, now: Clock) -> bool {
         let before_deadline = match attempt.fence {
             Fence::Never => true,
@@ -169,7 +170,7 @@ impl Machine {
             let other = |a: &&Attempt| {
                 a.desired.uid == attempt.desired.uid && a.desired.epoch != attempt.desired.epoch
             };
-            !self.attempts.values().filter(other).any(Attempt::is_live)
+            self.attempts.values().filter(other).flat_map(Attempt::live_pods).all(|pod| pod.is_abandoned)
         };
         self.life == Life::Running
             && self.authority.is_some()
@@ -217,6 +218,9 @@ impl Machine {
             let is_surplus = position >= keep || surplus.contains(&pod.serial);
             if is_surplus || pod.stop.is_some() || unknown_too_long(pod, now) {
                 demand_stop(epoch, pod, reason, grace_ms, now, out);
+            }
+            if attempt.standing == Standing::Gone {
+                pod.abandon_if_overdue(now);
             }
         }
     }

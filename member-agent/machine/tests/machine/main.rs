@@ -5,6 +5,7 @@ mod children;
 mod fences;
 mod fetch;
 mod gangs;
+mod leftovers;
 mod moves;
 mod places;
 mod policies;
