@@ -41,6 +41,9 @@ rules:
 - {apiGroups: [""], resources: [pods/log], verbs: [get]}
 # Commands that people run in them by the hub, whose audit log has each. API servers before 1.35 ask for get, later ones for create.
 - {apiGroups: [""], resources: [pods/exec, pods/attach], verbs: [get, create]}
+# Each Pod gets a Job as its owner. That Job and the kubelet's events show how a Pod ended that went while the agent was down.
+- {apiGroups: [batch], resources: [jobs], verbs: [get, create, delete]}
+- {apiGroups: [""], resources: [events], verbs: [list]}
 # Jobs that are moved: as a drain does it, so that disruption budgets are kept.
 - {apiGroups: [""], resources: [pods/eviction], verbs: [create]}
 - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [list]}

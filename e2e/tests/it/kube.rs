@@ -2,6 +2,7 @@
 //!
 //! A member that a test broke is whole again when the test ends.
 
+mod by_hand;
 mod capacity;
 mod commands;
 mod controllers;
@@ -99,6 +100,13 @@ async fn jobs_have_several_nodes_of_one_cluster() {
     let _alone = TURN.lock().await;
     let Some(world) = World::new().await else { return };
     tokio::join!(second_node::all(&world), elsewhere::all(&world));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn jobs_run_once_on_clusters_that_are_repaired_by_hand() {
+    let _alone = TURN.lock().await;
+    let Some(world) = World::new().await else { return };
+    by_hand::all(&world).await;
 }
 
 /// A federation of clusters, and the way to both sides of it.

@@ -179,6 +179,7 @@ fn disruption(message: &str) -> Layer {
     match message.split(':').next().unwrap_or_default() {
         "EvictionByEvictionAPI" | "TerminationByKubelet" | "DeletionByTaintManager" => Layer::Eviction,
         "PreemptionByScheduler" | Layer::PREEMPTION_BY_QUEUE => Layer::Preemption,
+        "PodDeleted" => Layer::Deletion,
         _ => Layer::Node,
     }
 }

@@ -95,7 +95,9 @@ async fn by_themselves(clusters: &[Handle], count: u32) -> anyhow::Result<f64> {
         run(&witness, &clusters, count, |number| job(&format!("direct-many-{number}"), SLEEP, &one_gpu()))
             .await?;
     for cluster in &clusters {
-        cluster.delete(&format!("{JOBS}?propagationPolicy=Background")).await?;
+        cluster
+            .delete(&format!("{JOBS}?propagationPolicy=Background&labelSelector=%21muster.sh/owner"))
+            .await?;
         until_within(PATIENCE, "the Pods to be gone", || async {
             // Pods of the hub stay as long as their Jobs do.
             let pods =

@@ -1,10 +1,11 @@
 //! A Kueue on a cluster: pods of Muster wait for its word as all others do, and who waits is told.
 
 use muster_e2e::kube::kueue;
+use muster_e2e::local::until_within;
 use serde_json::json;
 
-use super::World;
 use super::layers::{job, told};
+use super::{PATIENCE, World};
 
 /// Its quota is for one of the two jobs. What its webhook writes into Pods stands in the template: Kueue runs without one here.
 pub(super) async fn all(world: &World) {
@@ -32,6 +33,29 @@ pub(super) async fn all(world: &World) {
     told(world, "held", "quota", "the cluster has not admitted it yet: kueue.x-k8s.io/admission").await;
     world.kubectl.ok("delete job admitted --timeout=55s").await;
     world.kubectl.ok("wait --for=jsonpath={.status.ready}=1 job/held --timeout=55s").await;
+    an_eviction_by_kueue_is_no_failure(world).await;
     world.kubectl.ok("delete job held --timeout=55s").await;
     drop(running);
+}
+
+/// Kueue evicts the workloads of a stopped queue in the same way as preempted ones. The job has `backoffLimit: 0`.
+async fn an_eviction_by_kueue_is_no_failure(world: &World) {
+    let set_policy = |policy: &'static str| async move {
+        let patch = json!({"spec": {"stopPolicy": policy}}).to_string();
+        world
+            .on(
+                &world.clusters[0],
+                &["patch", "clusterqueues.kueue.x-k8s.io", "one", "--type=merge", "-p", &patch],
+            )
+            .await;
+    };
+    set_policy("HoldAndDrain").await;
+    until_within(PATIENCE, "the eviction to be reported", || async {
+        world.kubectl.ok("events --for job/held").await.contains("PreemptionByQueue").then_some(())
+    })
+    .await;
+    world.kubectl.ok("wait --for=condition=PodsReady=false job/held --timeout=55s").await;
+    set_policy("None").await;
+    world.kubectl.ok("wait --for=jsonpath={.status.ready}=1 job/held --timeout=55s").await;
+    assert_eq!(world.kubectl.get("job held").await["status"]["failed"].as_u64().unwrap_or(0), 0);
 }

@@ -24,6 +24,8 @@ pub(super) async fn nothing_else_is_allowed(world: &World) {
     expect![[r#"
         configmaps get create patch delete
         deviceclasses.resource.k8s.io list watch
+        events list
+        jobs.batch get create delete
         leases.coordination.k8s.io get create update
         namespaces get create
         nodes list watch patch

@@ -1,9 +1,8 @@
 //! The Kubernetes backend: calls and view behind the [`Backend`] trait.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -13,9 +12,8 @@ use muster_model::{Location, PriceClass};
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
 
-use super::calls::{CallError, Calls, NO_GRACE_SECONDS, Target};
+use super::calls::{CallError, Calls, Target};
 use super::chaos::carry_out;
 use super::connect::{Access, ConnectError};
 use super::contact;
@@ -31,6 +29,7 @@ use super::marks::Marks;
 use super::place::place;
 use super::renewal;
 use super::status::{Seen, StopMark};
+use super::sweeper::{Timers, sweep};
 use super::view::View;
 use super::watch::{Nodes, Pods, follow};
 use crate::backend::{
@@ -38,11 +37,7 @@ use crate::backend::{
     NodeList, NodeQuery, ObservedPod, PodId, PodSpec, PodState, Started, Stop,
 };
 use crate::fence::Desk;
-use crate::pace::rest_after;
 use crate::shim::clock::{Clock as _, SystemClock};
-
-/// Between two tries to remove what must not run.
-const SWEEP_AGAIN: Duration = Duration::from_secs(5);
 
 /// What Pods get that their templates do not say.
 #[derive(Clone, Debug, Default)]
@@ -80,12 +75,16 @@ pub(super) struct Inner {
     pub(super) questions: tokio::sync::Mutex<()>,
     /// Pods whose start was begun in this life: only their gates are to be taken off.
     begun: Mutex<BTreeSet<PodId>>,
-    /// Pods whose end is on record, and since when in this life of the agent.
-    pub(super) recorded: Mutex<BTreeMap<PodId, Instant>>,
+    /// Pods whose end is in the agent's journal.
+    pub(super) recorded: Mutex<BTreeSet<PodId>>,
+    /// Since when the objects of pods are known to be gone.
+    pub(super) gone_since: Timers,
+    /// When an owner Job was last requested for a pod.
+    pub(super) owner_requested: Timers,
     /// What is done to the cluster on purpose.
     faults: watch::Sender<ClusterFaults>,
     /// Whether the first lists of Pods and Nodes came.
-    listed: [watch::Receiver<bool>; 2],
+    pub(super) listed: [watch::Receiver<bool>; 2],
     tasks: Mutex<JoinSet<()>>,
 }
 
@@ -115,6 +114,7 @@ impl KubernetesBackend {
         let (faults, wanted) = watch::channel(ClusterFaults::default());
         let marks = Marks::open(state).map_err(ConnectError::State)?;
         let view = Arc::new(View::new(owner));
+        marks.all().iter().filter(|(_, mark)| !mark.has_ended).for_each(|(id, _)| view.look_again(id));
         let [pods, nodes] = [watch::Sender::new(false), watch::Sender::new(false)];
         let listed = [pods.subscribe(), nodes.subscribe()];
         let mut tasks = JoinSet::new();
@@ -146,6 +146,8 @@ impl KubernetesBackend {
             questions: tokio::sync::Mutex::default(),
             begun: Mutex::default(),
             recorded: Mutex::default(),
+            gone_since: Timers::default(),
+            owner_requested: Timers::default(),
             faults,
             listed,
             tasks: Mutex::new(tasks),
@@ -213,7 +215,8 @@ impl Inner {
         let Some(seen) = self.pod(id) else {
             // If a create is under way, what it makes keeps its gate and is swept away.
             self.lock_begun().remove(id);
-            return Err(self.not_in_view(id));
+            let has_ended = self.marks.get(id).is_some_and(|mark| mark.has_ended);
+            return if has_ended { Ok(()) } else { Err(self.not_in_view(id)) };
         };
         if matches!(seen.state, PodState::Ended(_)) {
             return Ok(());
@@ -224,6 +227,10 @@ impl Inner {
             let marked =
                 self.calls.annotate(target, STOP, &mark).await.map_err(|error| not_done(id, &error))?;
             self.view.apply_pod(&marked);
+            // The annotation goes with the object. A full disk must not keep the pod from ending.
+            if let Err(error) = self.marks.update(id, |kept| kept.stop = Some(mark.reason)).await {
+                tracing::warn!(pod = %id, %error, "the reason for its end is not on disk");
+            }
         }
         // Whole seconds, and never 0: that would take the object away before the kubelet has ended the pod.
         let grace_seconds = u32::try_from(stop.grace_ms.div_ceil(1000).max(1)).unwrap_or(u32::MAX);
@@ -246,7 +253,9 @@ impl Inner {
             Some(seen) if matches!(seen.state, PodState::Ended(_)) => {
                 let gone =
                     |error: CallError| if error.is_gone() { Ok(()) } else { Err(not_done(id, &error)) };
-                self.calls.strip(target(&seen)).await.map(drop).or_else(gone)?;
+                if seen.has_finalizer {
+                    self.calls.strip(target(&seen)).await.map(drop).or_else(gone)?;
+                }
                 self.calls.delete(target(&seen), 0).await.map(drop).or_else(gone)?;
                 self.view.forget(id);
             }
@@ -258,6 +267,11 @@ impl Inner {
                 }
             }
         }
+        if let Some(mark) = self.marks.get(id) {
+            self.calls.delete_owner(mark.target()).await.map_err(|error| not_done(id, &error))?;
+        }
+        self.gone_since.stop(id);
+        self.owner_requested.stop(id);
         self.lock_begun().remove(id);
         self.kept_logs.forget(id);
         self.desk.forget(id);
@@ -267,28 +281,30 @@ impl Inner {
     }
 
     fn observe(&self) -> Vec<ObservedPod> {
-        let mut marks = self.marks.all();
-        let mut pods: Vec<ObservedPod> = Vec::new();
-        for seen in self.view.own().into_iter().map(|seen| self.view.blame_gpus(self.settled(seen))) {
-            marks.remove(&seen.id);
-            pods.push(ObservedPod {
-                id: seen.id,
-                identity: seen.identity,
-                state: seen.state,
-                ready: seen.ready,
-                containers: seen.containers,
-                restarts: seen.restarts,
-                node: seen.node,
-                created_ms: seen.created_ms,
-            });
-        }
-        for (id, mark) in marks.into_iter().filter(|(_, mark)| !mark.has_ended) {
-            let why = "its Pod is gone from the cluster, and no kubelet reported its end".to_owned();
-            let state = self.fenced_end(&id, None).unwrap_or(PodState::Unknown { why });
-            pods.push(ObservedPod::new(id, mark.identity, state));
-        }
-        pods.sort_by(|one, other| one.id.cmp(&other.id));
-        pods
+        let mut ids: BTreeSet<PodId> = self.marks.all().into_keys().collect();
+        ids.extend(self.view.own().into_iter().map(|seen| seen.id));
+        ids.into_iter().filter_map(|id| self.observe_one(id)).collect()
+    }
+
+    fn observe_changed(&self) -> Vec<ObservedPod> {
+        let untold = &self.view.untold;
+        let observe = |id: PodId| {
+            // Closed first, so that news that arrives meanwhile opens it again.
+            untold.close(&id);
+            let pod = self.observe_one(id)?;
+            if !matches!(pod.state, PodState::Ended(_)) {
+                untold.add(&pod.id);
+            }
+            Some(pod)
+        };
+        untold.list().into_iter().filter_map(observe).collect()
+    }
+
+    fn observe_one(&self, id: PodId) -> Option<ObservedPod> {
+        let Some(seen) = self.pod(&id) else { return self.observe_vanished(id) };
+        let Seen { identity, state, ready, containers, restarts, node, created_ms, .. } =
+            self.view.blame_gpus(seen);
+        Some(ObservedPod { id, identity, state, ready, containers, restarts, node, created_ms })
     }
 
     /// What a Pod names changed, or came only now.
@@ -306,32 +322,11 @@ impl Inner {
         Ok(())
     }
 
-    /// Pods with our gate that no start of this life made: left by one that broke off. Deleted they can never run.
-    async fn sweep(&self) {
-        for seen in self.view.own() {
-            self.kept_logs.look_at(&self.calls, &seen);
-            if !seen.is_gated || seen.deletion.is_some() || self.has_begun(&seen.id) {
-                continue;
-            }
-            match self.calls.delete(target(&seen), NO_GRACE_SECONDS).await {
-                Ok(Some(deleted)) => self.view.apply_pod(&deleted),
-                Ok(None) => {}
-                Err(error) => tracing::debug!(pod = %seen.id, %error, "gated pod not deleted yet"),
-            }
-        }
-        let named = || self.view.own().into_iter().flat_map(|seen| seen.documents).collect();
-        self.documents.collect(named).await;
-    }
-
     pub(super) fn not_in_view(&self, id: &PodId) -> BackendError {
         match self.marks.get(id) {
             Some(_) => BackendError::Vanished(id.clone()),
             None => BackendError::NotFound(id.clone()),
         }
-    }
-
-    fn has_begun(&self, id: &PodId) -> bool {
-        self.lock_begun().contains(id)
     }
 
     pub(super) fn lock_begun(&self) -> std::sync::MutexGuard<'_, BTreeSet<PodId>> {
@@ -346,23 +341,6 @@ pub(super) fn target(seen: &Seen) -> Target<'_> {
 fn not_done(id: &PodId, error: &CallError) -> BackendError {
     let message = format!("pod {id}: {error}");
     BackendError::System("ask the cluster", std::io::Error::other(message))
-}
-
-/// Runs until the backend is gone.
-async fn sweep(backend: std::sync::Weak<Inner>) {
-    loop {
-        let Some(inner) = backend.upgrade() else { return };
-        // Before the first list nobody names anything.
-        let began = Instant::now();
-        if *inner.listed[0].borrow() {
-            inner.sweep().await;
-            inner.let_go_of_deleted().await;
-        }
-        let view = inner.view.clone();
-        drop(inner);
-        rest_after(began.elapsed()).await;
-        let _either = tokio::time::timeout(SWEEP_AGAIN, view.to_sweep.notified()).await;
-    }
 }
 
 impl Backend for KubernetesBackend {
@@ -395,6 +373,14 @@ impl Backend for KubernetesBackend {
         async move {
             self.listed().await;
             Ok(self.inner.observe())
+        }
+        .boxed()
+    }
+
+    fn observe_changed(&self) -> BoxFuture<'_, Result<Vec<ObservedPod>, BackendError>> {
+        async move {
+            self.listed().await;
+            Ok(self.inner.observe_changed())
         }
         .boxed()
     }

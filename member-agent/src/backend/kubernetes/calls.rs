@@ -235,6 +235,11 @@ impl CallError {
         }
     }
 
+    /// Whether the agent lacks the right for the call.
+    pub(super) fn is_forbidden(&self) -> bool {
+        matches!(self, CallError::Said(status) if status.code == 403)
+    }
+
     /// Whether the object's name is taken.
     pub(super) fn is_taken(&self) -> bool {
         matches!(self, CallError::Said(status) if status.code == 409 && status.reason == "AlreadyExists")

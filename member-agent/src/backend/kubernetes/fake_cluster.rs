@@ -76,7 +76,7 @@ pub(super) fn refused(code: u16, reason: &str) -> Answer {
 /// What is done to a Pod when it is created.
 pub(super) type Webhook = fn(&mut Value);
 
-/// A cluster without Nodes.
+/// A cluster without Nodes, on which the agent has no rights for Jobs.
 #[derive(Clone)]
 pub(super) struct FakeCluster {
     /// By name.
@@ -106,6 +106,7 @@ impl FakeCluster {
         let name = uri.path().split_once("/pods/").map(|(_, name)| name);
         let asks_for = |what: &str| uri.query().is_some_and(|query| query.contains(what));
         let answer = match (method, name) {
+            _ if uri.path().contains("/jobs") => return refused(403, "Forbidden"),
             (&Method::GET, None) if asks_for("watch=true") => return None,
             (&Method::GET, None) if uri.path().ends_with("/pods") => Some(self.list()),
             // Lists of other objects are empty, and each that is asked for by its name is there.

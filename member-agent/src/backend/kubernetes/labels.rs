@@ -16,7 +16,7 @@ pub(super) const DOCUMENTS: &str = "muster.sh/documents";
 pub(super) const STOP: &str = "muster.sh/stop";
 /// Annotation: what its fence is made of, as JSON. Without it there is none.
 pub(super) const FENCE: &str = "muster.sh/fence";
-/// Keeps the object until its end was reported.
+/// Keeps the object until its owner Job tracks it, or its end is on record.
 pub(super) const FINALIZER: &str = "muster.sh/attempt";
 /// Keeps the pod from being scheduled until its start is on record.
 pub(super) const GATE: &str = "muster.sh/start";

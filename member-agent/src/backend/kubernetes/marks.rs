@@ -1,6 +1,6 @@
 //! Which Pods may have run, on disk: written before a Pod's gate is taken off, removed with the Pod.
 //!
-//! A pod without a mark has never run. One with a mark whose object is gone is unknown.
+//! A pod without a mark has never run. One with a mark whose object is gone is settled by `vanished`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -8,8 +8,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde::{Deserialize, Serialize};
 
+use super::calls::Target;
 use crate::backend::folder::PodFolders;
-use crate::backend::{BackendError, PodId, PodIdentity};
+use crate::backend::{BackendError, ExitReason, ExitRecord, PodId, PodIdentity};
 use crate::fence::Terms;
 use crate::shim::durable;
 use crate::shim::spec::SPEC_FILE;
@@ -27,6 +28,25 @@ pub(super) struct Mark {
     /// Whether its end is on record here, so that its object may be gone.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) has_ended: bool,
+    /// The recorded end. Marks of earlier versions lack this field and the following ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) end: Option<Box<ExitRecord>>,
+    /// The Node that the Pod is pinned to.
+    #[serde(default)]
+    pub(super) node: Option<String>,
+    /// The Pod's termination grace period.
+    #[serde(default)]
+    pub(super) grace_seconds: Option<u64>,
+    /// The reason for which the agent asked for the Pod's end.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) stop: Option<ExitReason>,
+}
+
+impl Mark {
+    /// The Pod object that the mark stands for.
+    pub(super) fn target(&self) -> Target<'_> {
+        Target { namespace: &self.identity.namespace, name: &self.identity.name, uid: &self.uid }
+    }
 }
 
 /// All marks. Clones share them.
@@ -34,6 +54,8 @@ pub(super) struct Mark {
 pub(super) struct Marks {
     folders: PodFolders,
     known: Arc<Mutex<BTreeMap<PodId, Mark>>>,
+    /// Writers of one mark take turns; other marks mostly use another of these locks.
+    writers: Arc<[tokio::sync::Mutex<()>; 32]>,
 }
 
 impl Marks {
@@ -46,7 +68,7 @@ impl Marks {
                 known.insert(id, mark);
             }
         }
-        Ok(Marks { folders, known: Arc::new(Mutex::new(known)) })
+        Ok(Marks { folders, known: Arc::new(Mutex::new(known)), writers: Arc::default() })
     }
 
     /// All of them.
@@ -66,6 +88,32 @@ impl Marks {
 
     /// Writes one down; it is on disk when this returns.
     pub(super) async fn put(&self, id: &PodId, mark: Mark) -> Result<(), BackendError> {
+        let _turn = self.writer(id).lock().await;
+        self.write(id, mark).await
+    }
+
+    /// Changes a mark on disk. A removed mark stays removed.
+    pub(super) async fn update(
+        &self,
+        id: &PodId,
+        change: impl FnOnce(&mut Mark),
+    ) -> Result<(), BackendError> {
+        let _turn = self.writer(id).lock().await;
+        let Some(mut mark) = self.get(id) else { return Ok(()) };
+        change(&mut mark);
+        self.write(id, mark).await
+    }
+
+    /// Writes down a pod's end, which then outlives its object.
+    pub(super) async fn end(&self, id: &PodId, end: ExitRecord) -> Result<(), BackendError> {
+        self.update(id, |mark| (mark.has_ended, mark.end) = (true, Some(Box::new(end)))).await
+    }
+
+    fn writer(&self, id: &PodId) -> &tokio::sync::Mutex<()> {
+        &self.writers[id.as_str().bytes().map(usize::from).sum::<usize>() % self.writers.len()]
+    }
+
+    async fn write(&self, id: &PodId, mark: Mark) -> Result<(), BackendError> {
         if self.get(id).as_ref() == Some(&mark) {
             return Ok(());
         }
@@ -77,6 +125,7 @@ impl Marks {
 
     /// Removes one.
     pub(super) async fn remove(&self, id: &PodId) -> Result<(), BackendError> {
+        let _turn = self.writer(id).lock().await;
         let (folders, pod) = (self.folders.clone(), id.clone());
         blocking(move || folders.remove(&pod)).await?;
         self.lock().remove(id);

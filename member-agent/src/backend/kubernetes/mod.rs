@@ -7,9 +7,9 @@
 //!  Nodes less what others use --inventory--> shapes for the hub
 //! ```
 //!
-//! Rules that a change must keep: nothing of a Pod runs before its mark is on disk; a Pod object goes only by `remove`, since
-//! it carries our finalizer, or when others deleted it and its end is on record; a pod has ended only by the kubelet's word, when
-//! it was never bound to a Node, or when its Node is gone for good. An object that is gone without that is unknown.
+//! Rules that a change must keep: nothing of a Pod runs before its mark is on disk. Until a Pod's end is on record, either our
+//! finalizer keeps the object or its owner Job counts its success. A pod has ended by the kubelet's word, when it was never bound
+//! to a Node, or a grace period after its Node or its object went away.
 
 mod backend;
 mod budgets;
@@ -37,10 +37,10 @@ mod marks;
 mod node;
 mod orphans;
 mod outage;
+mod owner_job;
 mod place;
 mod pod_streams;
 mod quantity;
-mod recorded;
 mod renewal;
 mod requests;
 mod selector;
@@ -50,7 +50,9 @@ mod start_tests;
 mod status;
 #[cfg(test)]
 mod status_tests;
+mod sweeper;
 mod turn;
+mod vanished;
 mod view;
 mod watch;
 

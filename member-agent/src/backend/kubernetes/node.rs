@@ -33,6 +33,10 @@ const PASSING: [&str; 4] = [
 /// The taint by which people say that a machine is down for good.
 const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
 
+/// Reasons for a closed Node whose kubelet may not carry out deletions. They take precedence over other reasons.
+const NOT_READY: &str = "it is not ready";
+const NO_KUBELET: &str = "its kubelet is not heard of";
+
 /// A Node as it is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct NodeView {
@@ -77,6 +81,11 @@ impl Words {
 }
 
 impl NodeView {
+    /// Whether its kubelet works, cordoned or not.
+    pub(super) fn is_ready(&self) -> bool {
+        !matches!(self.closed.as_deref(), Some(NOT_READY | NO_KUBELET))
+    }
+
     /// Reads a Node.
     pub(super) fn of(node: &Node) -> NodeView {
         let allocatable = node.status.as_ref().and_then(|status| status.allocatable.as_ref());
@@ -190,13 +199,13 @@ fn ready(node: &Node) -> Option<&str> {
 
 fn closed(node: &Node) -> Option<String> {
     let spec = node.spec.as_ref();
-    if spec.and_then(|spec| spec.unschedulable).unwrap_or(false) {
-        return Some("it is cordoned".to_owned());
-    }
     match ready(node) {
         Some("True") => {}
-        Some("False") => return Some("it is not ready".to_owned()),
-        _ => return Some("its kubelet is not heard of".to_owned()),
+        Some("False") => return Some(NOT_READY.to_owned()),
+        _ => return Some(NO_KUBELET.to_owned()),
+    }
+    if spec.and_then(|spec| spec.unschedulable).unwrap_or(false) {
+        return Some("it is cordoned".to_owned());
     }
     let conditions = node.status.as_ref().and_then(|status| status.conditions.as_ref());
     let is_short = |name: &str| {

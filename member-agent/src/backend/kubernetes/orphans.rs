@@ -15,7 +15,7 @@ use super::status::{Deletion, Seen};
 use crate::backend::{ContainerState, ExitReason, ExitRecord, PodId, PodState};
 
 /// What a kubelet may need beyond a pod's grace: to hear of the deletion, and to kill what is left.
-const MARGIN: Duration = Duration::from_secs(30);
+pub(super) const MARGIN: Duration = Duration::from_secs(30);
 
 /// Pods that are being deleted and whose Nodes are gone, with the time since when both is known.
 #[derive(Default)]

@@ -48,8 +48,18 @@ impl Inner {
             return Ok(Started::default());
         };
         let fence = fence.map(|fence| fence.terms);
-        let mark = Mark { identity: seen.identity.clone(), uid: seen.uid.clone(), fence, has_ended: false };
+        let mark = Mark {
+            identity: seen.identity.clone(),
+            uid: seen.uid.clone(),
+            fence,
+            has_ended: false,
+            end: None,
+            node: Some(pod.node.clone()),
+            grace_seconds: Some(seen.grace.as_secs()),
+            stop: None,
+        };
         self.marks.put(&id, mark).await?;
+        self.view.look_again(&id);
         let released =
             self.calls.release(target(&seen), late_labels(&pod)).await.map_err(CallError::of_start)?;
         self.view.apply_pod(&released);

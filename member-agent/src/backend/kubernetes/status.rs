@@ -21,7 +21,8 @@ use serde::{Deserialize, Serialize};
 
 use super::documents::ObjectName;
 use super::fencing::CONTAINER;
-use super::labels::{DOCUMENTS, FENCE, GATE, IDENTITY, POD, STOP};
+use super::labels::{DOCUMENTS, FENCE, FINALIZER, GATE, IDENTITY, POD, STOP};
+use super::owner_job::Ownership;
 use super::requests;
 use crate::backend::{
     ContainerEnd, ContainerState, ContainerStatus, ExitReason, ExitRecord, PodId, PodIdentity, PodState,
@@ -35,7 +36,7 @@ const DISRUPTION: &str = "DisruptionTarget";
 /// The condition that Kueue sets before it deletes a Pod.
 const TERMINATION: &str = "TerminationTarget";
 /// The grace of Pods that name none.
-const DEFAULT_GRACE_SECONDS: i64 = 30;
+pub(super) const DEFAULT_GRACE_SECONDS: u32 = 30;
 
 /// One of our Pods.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,6 +59,11 @@ pub(super) struct Seen {
     pub(super) restarts: u32,
     /// Whether our gate is still on it.
     pub(super) is_gated: bool,
+    /// Whether our finalizer is still on it.
+    pub(super) has_finalizer: bool,
+    pub(super) ownership: Ownership,
+    /// The longest time that its kubelet lets it live after a deletion.
+    pub(super) grace: Duration,
     /// Its deletion, if that was asked for, by whomever.
     pub(super) deletion: Option<Deletion>,
     /// What the agent asked for.
@@ -129,6 +135,9 @@ pub(super) fn seen(pod: &Pod) -> Option<Seen> {
             false => 0,
         },
         is_gated: facts.is_gated(),
+        has_finalizer: meta.finalizers.iter().flatten().any(|name| name == FINALIZER),
+        ownership: Ownership::of(pod),
+        grace: grace(pod),
         deletion: facts.deletion_asked_ms.map(|asked_ms| Deletion { asked_ms, grace: grace(pod) }),
         stop,
         documents,
@@ -142,7 +151,7 @@ pub(super) fn seen(pod: &Pod) -> Option<Seen> {
 fn grace(pod: &Pod) -> Duration {
     let own = pod.spec.as_ref().and_then(|spec| spec.termination_grace_period_seconds);
     let asked = pod.metadata.deletion_grace_period_seconds.unwrap_or(0);
-    let seconds = own.unwrap_or(DEFAULT_GRACE_SECONDS).max(asked);
+    let seconds = own.unwrap_or(DEFAULT_GRACE_SECONDS.into()).max(asked);
     Duration::from_secs(u64::try_from(seconds).unwrap_or(0))
 }
 
@@ -426,6 +435,6 @@ fn container_end(end: &ContainerStateTerminated) -> ContainerEnd {
     }
 }
 
-fn millis(time: &Time) -> u64 {
+pub(super) fn millis(time: &Time) -> u64 {
     u64::try_from(time.0.as_millisecond()).unwrap_or(0)
 }

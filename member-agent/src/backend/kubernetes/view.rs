@@ -15,6 +15,7 @@ use super::node::{NodeView, Words};
 use super::orphans::Orphans;
 use super::requests::{self, Amounts};
 use super::status::{Seen, seen};
+use crate::backend::open_pods::OpenPods;
 use crate::backend::{ExitReason, PodId, PodState};
 use crate::shim::clock::{Clock as _, SystemClock};
 
@@ -23,6 +24,10 @@ pub(super) struct View {
     /// The member whose Pods are ours.
     owner: String,
     known: Mutex<Known>,
+    /// Pods whose end the agent has not been told. Finished pods leave this set and the next, and then cost no time.
+    pub(super) untold: OpenPods,
+    /// Pods that the sweeper is not done with.
+    pub(super) unswept: OpenPods,
     /// For the agent: something about our Pods changed.
     pub(super) pods_changed: Notify,
     /// For the sweeper: the same.
@@ -34,6 +39,9 @@ pub(super) struct View {
 #[derive(Default)]
 struct Known {
     own: BTreeMap<PodId, Seen>,
+    /// Shared with the fields of [`View`] of the same names.
+    untold: OpenPods,
+    unswept: OpenPods,
     others: BTreeMap<String, Taken>,
     nodes: BTreeMap<String, NodeView>,
     /// Whether those are all there are: not before the first list.
@@ -84,9 +92,12 @@ pub(super) enum PodNews {
 impl View {
     /// Nothing is known yet.
     pub(super) fn new(owner: &str) -> View {
+        let known = Known::default();
         View {
             owner: owner.to_owned(),
-            known: Mutex::default(),
+            untold: known.untold.clone(),
+            unswept: known.unswept.clone(),
+            known: Mutex::new(known),
             pods_changed: Notify::new(),
             to_sweep: Notify::new(),
             capacity_changed: watch::Sender::new(()),
@@ -228,6 +239,23 @@ impl View {
             drop(known);
             self.capacity_changed.send_replace(());
         }
+    }
+
+    /// Has agent and sweeper look at a pod whose mark changed.
+    pub(super) fn look_again(&self, id: &PodId) {
+        self.untold.add(id);
+        self.unswept.add(id);
+        self.tell_pods();
+    }
+
+    /// Whether the API server does not answer.
+    pub(super) fn is_silent(&self) -> bool {
+        self.lock().is_silent
+    }
+
+    /// The Node of this name, if it exists.
+    pub(super) fn node(&self, name: &str) -> Option<NodeView> {
+        self.lock().nodes.get(name).cloned()
     }
 
     /// Our Pods, by id.
@@ -395,11 +423,17 @@ impl Known {
     }
 
     /// Answers of calls and news of the watch overtake each other: the newer one counts.
-    fn take_own(&mut self, seen: Seen) -> Change {
+    fn take_own(&mut self, mut seen: Seen) -> Change {
         let is_old = |before: &Seen| before.uid == seen.uid && before.version >= seen.version;
         if self.removed.contains(&seen.uid) || self.own.get(&seen.id).is_some_and(is_old) {
             return Change::Nothing;
         }
+        match self.own.get(&seen.id).filter(|before| before.uid == seen.uid && has_ended(before)) {
+            // The first end stands: a later eviction or deletion does not change it.
+            Some(before) => seen.state = before.state.clone(),
+            None => self.untold.add(&seen.id),
+        }
+        self.unswept.add(&seen.id);
         self.own.insert(seen.id.clone(), seen);
         Change::Own
     }

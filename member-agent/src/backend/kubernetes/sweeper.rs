@@ -1,0 +1,212 @@
+//! Background work on Pods that the machine does not ask for.
+//!
+//! | Pod | Work |
+//! |---|---|
+//! | gated by a start that broke off | deleted, so that it never runs |
+//! | bound to a Node | gets an owner Job in place of our finalizer (`owner_job`) |
+//! | ended, and the end is in the journal | loses our finalizer, so that it can go without the agent |
+//! | object gone without an end | settled by `vanished` |
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+
+use futures::StreamExt;
+use muster_model::mutant;
+use tokio::time::Instant;
+
+use super::backend::{Inner, target};
+use super::calls::{CallError, NO_GRACE_SECONDS};
+use super::status::Seen;
+use crate::backend::{BackendError, ExitRecord, PodId, PodState};
+use crate::pace::rest_after;
+
+/// The longest pause between two rounds.
+const SWEEP_AGAIN: Duration = Duration::from_secs(2);
+/// Pods that are worked on at a time.
+const AT_ONCE: usize = 8;
+
+/// A stopwatch for each pod.
+#[derive(Default)]
+pub(super) struct Timers(Mutex<BTreeMap<PodId, Instant>>);
+
+/// Whether a pod needs the next round too.
+#[derive(PartialEq, Eq)]
+pub(super) enum Swept {
+    Done,
+    Again,
+}
+
+impl Timers {
+    pub(super) fn start(&self, id: &PodId) {
+        self.lock().insert(id.clone(), Instant::now());
+    }
+
+    pub(super) fn elapsed(&self, id: &PodId) -> Option<Duration> {
+        self.lock().get(id).map(Instant::elapsed)
+    }
+
+    pub(super) fn stop(&self, id: &PodId) {
+        self.lock().remove(id);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<PodId, Instant>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Runs until the backend is gone.
+pub(super) async fn sweep(backend: Weak<Inner>) {
+    loop {
+        let Some(inner) = backend.upgrade() else { return };
+        let began = Instant::now();
+        // Before the first list every Pod would seem to be gone.
+        if *inner.listed[0].borrow() {
+            inner.sweep_round().await;
+        }
+        let view = inner.view.clone();
+        drop(inner);
+        rest_after(began.elapsed()).await;
+        let _either = tokio::time::timeout(SWEEP_AGAIN, view.to_sweep.notified()).await;
+    }
+}
+
+impl Inner {
+    /// The end of a pod is in the journal.
+    pub(super) fn end_recorded(&self, id: &PodId) {
+        self.lock_recorded().insert(id.clone());
+        self.view.unswept.add(id);
+        self.view.to_sweep.notify_one();
+    }
+
+    pub(super) fn lock_recorded(&self) -> MutexGuard<'_, BTreeSet<PodId>> {
+        self.recorded.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn sweep_round(&self) {
+        let unswept = &self.view.unswept;
+        let sweep = |id: PodId| async move {
+            // Closed first, so that news that arrives meanwhile opens it again.
+            unswept.close(&id);
+            let swept = self.sweep_pod(&id).await;
+            let swept = swept.inspect_err(|error| tracing::debug!(pod = %id, %error, "not swept yet"));
+            if swept.ok() != Some(Swept::Done) {
+                unswept.add(&id);
+            }
+        };
+        futures::stream::iter(unswept.list()).for_each_concurrent(AT_ONCE, sweep).await;
+        let named = || self.view.own().into_iter().flat_map(|seen| seen.documents).collect();
+        self.documents.collect(named).await;
+    }
+
+    async fn sweep_pod(&self, id: &PodId) -> Result<Swept, BackendError> {
+        if self.view.is_silent() {
+            // Kubelets may not hear of deletions either.
+            self.gone_since.stop(id);
+            return Ok(Swept::Again);
+        }
+        let Some(seen) = self.pod(id) else { return self.settle_vanished(id).await };
+        self.kept_logs.look_at(&self.calls, &seen);
+        if let PodState::Ended(end) = &seen.state {
+            return self.release(&seen, end).await.map(|()| Swept::Done);
+        }
+        if seen.deletion.is_none() {
+            self.sweep_live(&seen).await.map_err(CallError::of_start)?;
+        }
+        Ok(Swept::Again)
+    }
+
+    async fn sweep_live(&self, seen: &Seen) -> Result<(), CallError> {
+        if seen.is_gated && !self.lock_begun().contains(&seen.id) {
+            let deleted = self.calls.delete(target(seen), NO_GRACE_SECONDS).await?;
+            deleted.iter().for_each(|pod| self.view.apply_pod(pod));
+        }
+        if seen.node.is_some() { self.give_owner(seen).await } else { Ok(()) }
+    }
+
+    /// Lets the object of an ended pod go, once its end is in the journal.
+    async fn release(&self, seen: &Seen, end: &ExitRecord) -> Result<(), BackendError> {
+        if !self.lock_recorded().contains(&seen.id) || (seen.stop.is_some() && mutant!(stopped_pods_stay)) {
+            return Ok(());
+        }
+        self.marks.end(&seen.id, end.clone()).await?;
+        if seen.has_finalizer
+            && let Err(error) = self.calls.strip(target(seen)).await
+            && !error.is_gone()
+        {
+            return Err(error.of_start());
+        }
+        // Deleting the owner of any other Pod would delete that Pod with its log.
+        if seen.deletion.is_some() {
+            self.calls.delete_owner(target(seen)).await.map_err(CallError::of_start)?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::time::Duration;
+
+    use serde_json::{Value, json};
+
+    use super::super::fake_cluster::{FakeCluster, NAME, pod};
+    use super::*;
+    use crate::backend::{Backend as _, ExitReason, Stop};
+    use crate::shim::protocol::StopReason;
+
+    /// Its Node is gone, and Kubernetes deleted what was bound there.
+    fn collect(pods: &mut BTreeMap<String, Value>) {
+        let pod = pods.get_mut(NAME).unwrap();
+        pod["metadata"]["deletionTimestamp"] = json!("2026-11-21T10:00:05Z");
+        pod["spec"]["nodeName"] = json!("n");
+        let condition = json!({"type": "DisruptionTarget", "status": "True", "reason": "DeletionByPodGC"});
+        pod["status"] = json!({"phase": "Failed", "conditions": [condition]});
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_pod_of_a_node_that_is_gone_is_let_go_of_once_its_end_is_on_record() {
+        let (cluster, folder) = (FakeCluster::new(|_| {}), tempfile::tempdir().unwrap());
+        cluster.member(&folder).start(pod()).await.unwrap();
+        cluster.pods.send_modify(collect);
+        let backend = cluster.member(&folder);
+        let ended = async {
+            loop {
+                if let PodState::Ended(end) = backend.observe().await.unwrap().remove(0).state {
+                    break end;
+                }
+                tokio::time::advance(Duration::from_secs(1)).await;
+            }
+        };
+        let end = tokio::time::timeout(Duration::from_secs(90), ended).await.expect("it ends");
+        assert_eq!(end.reason, ExitReason::Lost);
+        let is_held = |pods: &BTreeMap<String, Value>| pods[NAME]["metadata"]["finalizers"] != json!([]);
+        assert!(is_held(&cluster.pods.borrow()));
+        backend.recorded(&pod().id);
+        cluster.pods.subscribe().wait_for(|pods| !is_held(pods)).await.unwrap();
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_pod_that_was_stopped_is_let_go_of_if_its_job_lives_on() {
+        let (cluster, folder) = (FakeCluster::new(|_| {}), tempfile::tempdir().unwrap());
+        let backend = cluster.member(&folder);
+        backend.start(pod()).await.unwrap();
+        let stop = Stop { reason: StopReason::Stopped, grace_ms: 1_000, is_move: false };
+        backend.stop(pod().id, stop).await.unwrap();
+        backend.recorded(&pod().id);
+        let mut pods = cluster.pods.subscribe();
+        let gone = tokio::time::timeout(Duration::from_secs(60), pods.wait_for(BTreeMap::is_empty)).await;
+        assert!(gone.is_ok_and(|gone| gone.is_ok()), "its object stays");
+        backend.remove(pod().id).await.unwrap();
+    }
+
+    #[cfg(mutants)]
+    #[test]
+    fn a_mutant_of_stopped_pods_is_caught() {
+        muster_model::mutants::assert_each_is_caught(&[(
+            "stopped_pods_stay",
+            a_pod_that_was_stopped_is_let_go_of_if_its_job_lives_on as fn(),
+        )]);
+    }
+}
