@@ -32,6 +32,7 @@ pub(super) async fn a_drain_waits_for_disruption_budgets(world: &World) {
     let said = String::from_utf8_lossy(&refused.stderr).into_owned();
     assert_eq!(refused.status.code(), Some(1), "{said}");
     assert!(said.contains("budget stay lets 1 of its 2 pods go"), "{said}");
+    assert!(said.contains(&format!("muster cluster drain {here} --deadline")), "{said}");
     let events = kubectl.ok("events --for job/moved").await;
     assert!(events.contains("MoveHeldBack"), "{events}");
     assert_eq!(uids(&world.pods("moved").await), uids(&pods), "the same Pods, none touched");

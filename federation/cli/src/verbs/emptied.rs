@@ -6,7 +6,7 @@ use http::Method;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde_json::Value;
 
-use super::screen::harmless;
+use super::screen::{harmless, warn};
 use super::url::with_query;
 use crate::client::Api;
 use crate::exit::Failure;
@@ -26,13 +26,19 @@ pub async fn wait(api: &Api, member: &str, timeout: Option<Duration>) -> Result<
     if let Ok(style) = ProgressStyle::with_template("{spinner} {elapsed}: {msg}") {
         line.set_style(style);
     }
+    let mut has_warned = false;
     loop {
         let jobs = jobs_on(api, member).await?;
         if jobs.is_empty() {
             line.finish_and_clear();
             return Ok(());
         }
-        let left = left(&jobs, &who_stays(api, member).await?);
+        let stays = who_stays(api, member).await?;
+        let left = left(&jobs, &stays);
+        // Without a terminal, a blocked drain would wait in silence.
+        if line.is_hidden() && !stays.is_empty() && !std::mem::replace(&mut has_warned, true) {
+            warn(&format!("muster: {left}"));
+        }
         if timeout.is_some_and(|timeout| begun.elapsed() >= timeout) {
             line.finish_and_clear();
             let seconds = begun.elapsed().as_secs();

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt;
 use kube::core::{Selector, SelectorExt};
 use muster_model::mutant;
@@ -31,7 +32,11 @@ impl Inner {
         let pods = self.calls.pods_of(namespace, (&self.owner, epoch)).await.map_err(CallError::of_start)?;
         match held_back(&pods, &budgets) {
             None => Ok(()),
-            Some(message) => Err(BackendError::Unavailable { reason: HELD_BACK, message }),
+            Some(why) => {
+                let message =
+                    format!("{why}; `muster cluster drain {} --deadline 1m` overrides budgets", self.owner);
+                Err(BackendError::Unavailable { reason: HELD_BACK, message })
+            }
         }
     }
 
@@ -87,7 +92,7 @@ fn refusal(pods: &[&Pod], budget: &PodDisruptionBudget) -> Option<String> {
     }
     let status = budget.status.clone().unwrap_or_default();
     if status.observed_generation < budget.metadata.generation {
-        return Some("has not been counted yet".to_owned());
+        return Some(uncountable(budget).unwrap_or_else(|| "has not been counted yet".to_owned()));
     }
     let count = |count: Option<i32>| count.and_then(|count| usize::try_from(count).ok()).unwrap_or(0);
     let [allowed, healthy, needed] =
@@ -100,8 +105,23 @@ fn refusal(pods: &[&Pod], budget: &PodDisruptionBudget) -> Option<String> {
         false => pods.iter().filter(|pod| !unready_go || is_ready(pod)).count(),
     };
     (disrupted > allowed).then(|| {
-        format!("lets {allowed} of its {disrupted} pods go: it needs {needed} ready ones and has {healthy}")
+        uncountable(budget).filter(|_| allowed == 0).unwrap_or_else(|| {
+            format!(
+                "lets {allowed} of its {disrupted} pods go: it needs {needed} ready ones and has {healthy}"
+            )
+        })
     })
+}
+
+/// Advice for a budget that needs the scale of the Pods' controller. Neither Jobs nor bare Pods have one.
+fn uncountable(budget: &PodDisruptionBudget) -> Option<String> {
+    let spec = budget.spec.as_ref()?;
+    let field = match (&spec.max_unavailable, &spec.min_available) {
+        (Some(_), _) => "maxUnavailable",
+        (None, Some(IntOrString::String(_))) => "a percentage",
+        (None, Some(IntOrString::Int(_)) | None) => return None,
+    };
+    Some(format!("never lets pods of jobs go, because it uses {field}: give it minAvailable as a number"))
 }
 
 fn is_ready(pod: &Pod) -> bool {
@@ -166,6 +186,20 @@ mod tests {
         let mut new = budget("new", "train", [1, 1, 0]);
         new["metadata"]["generation"] = json!(2);
         assert_eq!(said(&run, &[new]), "disruption budget new has not been counted yet");
+    }
+
+    #[test]
+    fn a_budget_that_never_gives_way_is_named_with_its_field() {
+        for (field, value, named) in
+            [("maxUnavailable", json!(1), "maxUnavailable"), ("minAvailable", json!("50%"), "a percentage")]
+        {
+            for generation in [1, 2] {
+                let mut chart = budget("chart", "train", [0, 1, 0]);
+                (chart["spec"][field], chart["metadata"]["generation"]) = (value.clone(), json!(generation));
+                let said = said(&[pod("a", "Running", true)], &[chart]);
+                assert!(said.starts_with("disruption budget chart never") && said.contains(named), "{said}");
+            }
+        }
     }
 
     #[cfg(mutants)]
