@@ -5,6 +5,7 @@
 mod by_hand;
 mod capacity;
 mod commands;
+mod contexts;
 mod controllers;
 mod datasets;
 mod documents;

@@ -93,16 +93,25 @@ impl Children {
 
     /// Starts the replicas.
     pub fn start_controllers(&mut self) -> anyhow::Result<()> {
-        self.start(Role::Controller, &BTreeMap::new())
+        self.start(Role::Controller, |_| true, &BTreeMap::new())
     }
 
-    /// Starts the agents; those that have not joined yet get a token.
-    pub fn start_agents(&mut self, tokens: &BTreeMap<String, String>) -> anyhow::Result<()> {
-        self.start(Role::Agent, tokens)
+    /// Starts the agents of these members; those that have not joined yet get a token.
+    pub fn start_agents(
+        &mut self,
+        names: &[String],
+        tokens: &BTreeMap<String, String>,
+    ) -> anyhow::Result<()> {
+        self.start(Role::Agent, |name| names.contains(name), tokens)
     }
 
-    fn start(&mut self, role: Role, tokens: &BTreeMap<String, String>) -> anyhow::Result<()> {
-        for plan in self.plans.iter().filter(|plan| plan.entry.role == role) {
+    fn start(
+        &mut self,
+        role: Role,
+        is_due: impl Fn(&String) -> bool,
+        tokens: &BTreeMap<String, String>,
+    ) -> anyhow::Result<()> {
+        for plan in self.plans.iter().filter(|plan| plan.entry.role == role && is_due(&plan.entry.name)) {
             let mut plan = plan.clone();
             if let Some(token) = tokens.get(&plan.entry.name) {
                 plan.environment.push(("MUSTER_JOIN_TOKEN".to_owned(), token.clone()));

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use muster_controller::quantity;
-use muster_member_agent::{Access, FenceConfig, PodExtras};
+use muster_member_agent::{FenceConfig, PodExtras};
 use muster_model::{
     Backend, ClusterSpec, GpuModel, Location, NodeShape, PriceClass, Resources, Taint, TaintEffect,
 };
@@ -256,16 +256,6 @@ pub fn load(path: Option<&Path>, contexts: &[String]) -> Result<Vec<MemberEntry>
     members.extend(contexts.iter().map(|context| MemberEntry::of_context(context)));
     check(&members).map_err(|reason| Failure::input(format!("--members and --kube: {reason}")))?;
     Ok(members)
-}
-
-/// Refuses clusters to which there is no way, before anything is started.
-pub async fn check_contexts(members: &[MemberEntry]) -> Result<(), Failure> {
-    for member in members.iter().filter(|member| member.backend == "kubernetes") {
-        let access = Access { kubeconfig: None, context: member.context.clone() };
-        let refused = |error| Failure::input(format!("member {}: {error}", member.name));
-        access.check().await.map_err(refused)?;
-    }
-    Ok(())
 }
 
 fn from_file(path: Option<&Path>) -> Result<Vec<MemberEntry>, Failure> {

@@ -4,6 +4,7 @@
 //! ```text
 //!  layout      where everything lies in DIR, and ports
 //!  identity    sealing keys, authorities, the administrator's certificate
+//!  contexts    clusters that cannot be used yet
 //!  children    start, watch, start again
 //!  front       TCP pass-through, the leader first
 //!  settle      wait until a leader is there and every member is Ready; first prices and datasets
@@ -11,6 +12,7 @@
 
 mod burst;
 mod children;
+mod contexts;
 mod defaults;
 mod front;
 mod identity;
@@ -105,7 +107,8 @@ pub async fn run(args: UpArgs) -> anyhow::Result<Exit> {
         layout::reset(&dir, args.yes)?;
     }
     let members = members::load(args.members.as_deref(), &args.kube)?;
-    members::check_contexts(&members).await?;
+    let unusable = contexts::Unusable::find(&members, dir.join("controllers").exists()).await?;
+    let usable = unusable.others(&members);
     let (layout, front) = layout::Layout::prepare(wanted(&args, dir, members))?;
     tell(&format!("state in {}", layout.dir.display()));
 
@@ -115,35 +118,13 @@ pub async fn run(args: UpArgs) -> anyhow::Result<Exit> {
     tokio::spawn(front.serve(layout.ports.replicas.clone(), cancel.clone()));
 
     let stop = stop_signals()?;
-    let ready = async {
-        settle::until_leader(&layout).await?;
-        settle::found(&layout).await?;
-        children.start_agents(&settle::join_tokens(&layout).await?)?;
-        settle::until_members_ready(&layout).await
-    };
     let outcome = tokio::select! {
-        ready = tokio::time::timeout(READY_TIMEOUT, ready) => Some(ready),
+        ready = become_ready(&mut children, &layout, &usable) => Some(ready),
         () = stop.cancelled() => None,
     };
-    match outcome {
-        Some(Ok(Ok(()))) => {}
-        Some(Ok(Err(error))) => {
-            shut_down(&mut children, &layout).await;
-            return Err(error);
-        }
-        Some(Err(_)) => {
-            let missing = settle::missing(&layout).await;
-            shut_down(&mut children, &layout).await;
-            return Err(Failure::unreachable(format!(
-                "not ready within 60 s: {missing}; see the logs in {}",
-                layout.logs().display()
-            ))
-            .into());
-        }
-        None => {
-            shut_down(&mut children, &layout).await;
-            return Ok(Exit::Done);
-        }
+    if !matches!(outcome, Some(Ok(()))) {
+        shut_down(&mut children, &layout).await;
+        return outcome.transpose().map(|_| Exit::Done);
     }
     layout.publish_kubeconfig()?;
     children.publish(true)?;
@@ -153,7 +134,7 @@ pub async fn run(args: UpArgs) -> anyhow::Result<Exit> {
     }
     tokio::select! {
         () = stop.cancelled() => {}
-        error = children.watch() => {
+        error = supervise(&mut children, &layout, unusable) => {
             shut_down(&mut children, &layout).await;
             return Err(error);
         }
@@ -162,6 +143,51 @@ pub async fn run(args: UpArgs) -> anyhow::Result<Exit> {
     tell("stopping");
     shut_down(&mut children, &layout).await;
     Ok(Exit::Done)
+}
+
+/// Waits for a leader, starts the agents of these members, and waits until they are Ready.
+async fn become_ready(
+    children: &mut children::Children,
+    layout: &layout::Layout,
+    members: &[String],
+) -> anyhow::Result<()> {
+    let ready = async {
+        settle::until_leader(layout).await?;
+        settle::found(layout).await?;
+        children.start_agents(members, &settle::join_tokens(layout, members).await?)?;
+        settle::until_members_ready(layout, members).await
+    };
+    if let Ok(ready) = tokio::time::timeout(READY_TIMEOUT, ready).await {
+        return ready;
+    }
+    let (missing, logs) = (settle::missing(layout, members).await, layout.logs());
+    Err(Failure::unreachable(format!("not ready within 60 s: {missing}; see the logs in {}", logs.display()))
+        .into())
+}
+
+/// Starts the agents of clusters that become usable. Returns only if a supervisor task ends.
+async fn supervise(
+    children: &mut children::Children,
+    layout: &layout::Layout,
+    mut unusable: contexts::Unusable,
+) -> anyhow::Error {
+    loop {
+        let name = tokio::select! {
+            error = children.watch() => return error,
+            name = unusable.recovered() => name,
+        };
+        let names = std::slice::from_ref(&name);
+        match settle::join_tokens(layout, names)
+            .await
+            .and_then(|tokens| children.start_agents(names, &tokens))
+        {
+            Ok(()) => {
+                warn(&format!("muster: member {name}: its context works now"));
+                unusable.remove(&name);
+            }
+            Err(error) => warn(&format!("muster: member {name}: {error:#}; trying again")),
+        }
+    }
 }
 
 fn wanted(args: &UpArgs, dir: PathBuf, members: Vec<MemberEntry>) -> layout::Wanted {

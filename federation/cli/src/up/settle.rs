@@ -62,11 +62,11 @@ async fn create(api: &Api, document: &Value) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A join token for each member that has not joined.
-pub async fn join_tokens(layout: &Layout) -> anyhow::Result<BTreeMap<String, String>> {
+/// A join token for each of these members that has not joined.
+pub async fn join_tokens(layout: &Layout, names: &[String]) -> anyhow::Result<BTreeMap<String, String>> {
     let api = Api::new(&layout.target())?;
     let mut tokens = BTreeMap::new();
-    for member in &layout.members {
+    for member in layout.members.iter().filter(|member| names.contains(&member.name)) {
         if !muster_member_agent::needs_join(&layout.member_dir(&member.name), &layout.ca_pin()) {
             continue;
         }
@@ -78,16 +78,16 @@ pub async fn join_tokens(layout: &Layout) -> anyhow::Result<BTreeMap<String, Str
     Ok(tokens)
 }
 
-/// Waits until every member is Ready.
-pub async fn until_members_ready(layout: &Layout) -> anyhow::Result<()> {
+/// Waits until these members are Ready.
+pub async fn until_members_ready(layout: &Layout, names: &[String]) -> anyhow::Result<()> {
     let api = Api::new(&layout.target())?;
-    while !not_ready(layout, &api).await?.is_empty() {
+    while !not_ready(names, &api).await?.is_empty() {
         tokio::time::sleep(LOOK).await;
     }
     Ok(())
 }
 
-async fn not_ready(layout: &Layout, api: &Api) -> anyhow::Result<Vec<String>> {
+async fn not_ready(names: &[String], api: &Api) -> anyhow::Result<Vec<String>> {
     let reply = api.request(Method::GET, CLUSTERS, None).await?;
     if reply.status == StatusCode::SERVICE_UNAVAILABLE {
         return Ok(vec!["the hub".to_owned()]);
@@ -103,19 +103,14 @@ async fn not_ready(layout: &Layout, api: &Api) -> anyhow::Result<Vec<String>> {
         .filter(|item| is_ready(item))
         .filter_map(|item| item["metadata"]["name"].as_str())
         .collect();
-    Ok(layout
-        .members
-        .iter()
-        .map(|member| member.name.clone())
-        .filter(|name| !ready.contains(&name.as_str()))
-        .collect())
+    Ok(names.iter().filter(|name| !ready.contains(&name.as_str())).cloned().collect())
 }
 
 /// What a federation that did not become ready lacks.
-pub async fn missing(layout: &Layout) -> String {
+pub async fn missing(layout: &Layout, names: &[String]) -> String {
     let look = async {
         let api = Api::new(&layout.target())?;
-        not_ready(layout, &api).await
+        not_ready(names, &api).await
     };
     match tokio::time::timeout(Duration::from_secs(2), look).await {
         Ok(Ok(missing)) if !missing.is_empty() => format!("not ready: {}", missing.join(", ")),

@@ -219,9 +219,18 @@ pub(super) async fn within<T>(call: impl Future<Output = kube::Result<T>>) -> Re
     match tokio::time::timeout(PATIENCE, call).await {
         Ok(Ok(done)) => Ok(done),
         Ok(Err(kube::Error::Api(status))) => Err(CallError::Said(status)),
-        Ok(Err(error)) => Err(CallError::Unknown(error.to_string())),
+        Ok(Err(error)) => Err(CallError::Unknown(with_causes(&error))),
         Err(_) => Err(CallError::Unknown(format!("no answer within {PATIENCE:?}"))),
     }
+}
+
+/// An error with its causes. The client's own text is only "client error (Connect)".
+pub(super) fn with_causes(error: &(dyn std::error::Error + 'static)) -> String {
+    let causes = std::iter::successors(error.source(), |cause| cause.source()).map(ToString::to_string);
+    causes.fold(
+        error.to_string(),
+        |text, cause| if text.contains(&cause) { text } else { format!("{text}: {cause}") },
+    )
 }
 
 impl CallError {

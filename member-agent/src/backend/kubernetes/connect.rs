@@ -3,11 +3,14 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use k8s_openapi::api::core::v1::{Node, Pod};
+use kube::api::{Api, ListParams};
 use kube::client::ClientBuilder;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
 use tokio::sync::watch;
 
+use super::calls::{Calls, within};
 use super::outage::Outage;
 
 /// How long a connection may take to be made.
@@ -36,6 +39,9 @@ pub enum ConnectError {
         /// Those that are there.
         known: String,
     },
+    /// The API server does not answer, or refuses the agent.
+    #[error("its API server cannot be used: {0}")]
+    ApiServer(String),
     /// The agent's own pod has no usable service account.
     #[error("the service account of the agent's pod cannot be used")]
     InCluster(#[source] kube::config::InClusterError),
@@ -69,12 +75,19 @@ impl Access {
         Ok(builder.with_layer(&Outage(outage)).build())
     }
 
-    /// Whether there is a way at all. The cluster is not asked for anything.
+    /// Makes the calls that an agent needs for its start.
     ///
     /// # Errors
     /// What keeps it from being used.
     pub async fn check(&self) -> Result<(), ConnectError> {
-        self.connect(watch::channel(false).1).await.map(drop)
+        let outage = watch::Sender::new(false);
+        let calls = Calls { client: self.connect(outage.subscribe()).await? };
+        let (pods, nodes) = (Api::<Pod>::all(calls.client.clone()), Api::<Node>::all(calls.client.clone()));
+        let one = ListParams::default().limit(1);
+        match tokio::try_join!(calls.cluster_uid(), within(pods.list(&one)), within(nodes.list(&one))) {
+            Err(error) if !error.is_throttled() => Err(ConnectError::ApiServer(error.to_string())),
+            _ => Ok(()),
+        }
     }
 
     async fn config(&self) -> Result<Config, ConnectError> {

@@ -14,6 +14,7 @@ use kube::{Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 
+use super::calls::with_causes;
 use super::node::NodeView;
 use super::view::{PodNews, View};
 use crate::backoff::Backoff;
@@ -195,7 +196,7 @@ async fn news<F: Follower>(api: &Api<F::Kind>, follower: &F, from: &str) -> Resu
 fn broken(error: kube::Error) -> Broken {
     match error {
         kube::Error::Api(status) if status.code == 410 => Broken::Expired,
-        error => Broken::Failed(error.to_string()),
+        error => Broken::Failed(with_causes(&error)),
     }
 }
 
