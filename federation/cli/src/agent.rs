@@ -17,7 +17,7 @@ use muster_member_agent::{
 use crate::exit::{Exit, Failure};
 use crate::parent;
 use crate::up::MemberEntry;
-use crate::verbs::{parse_duration, screen, yaml_error};
+use crate::verbs::{parse_duration, screen, typed_yaml};
 
 /// Run the agent of one member cluster
 #[derive(Args)]
@@ -221,7 +221,7 @@ fn config(args: &AgentArgs) -> anyhow::Result<AgentConfig> {
 pub fn read_entry(path: &std::path::Path) -> Result<MemberEntry, Failure> {
     let bad = |reason: String| Failure::input(format!("--members-entry {}: {reason}", path.display()));
     let text = std::fs::read_to_string(path).map_err(|error| bad(error.to_string()))?;
-    serde_saphyr::from_str(&text).map_err(|error| bad(yaml_error(&error)))
+    typed_yaml(&text).map_err(bad)
 }
 
 fn default_state(name: &str) -> anyhow::Result<PathBuf> {

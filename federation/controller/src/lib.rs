@@ -55,6 +55,7 @@ pub use history::{HistoryConfig, StreamConfig};
 pub use hub::{Hub, HubError, now};
 pub use identity::{Peer, PeerError};
 pub use muster_chaos_inject::GuardCommand;
+pub use muster_kubeapi::document::read_yaml;
 pub use muster_kubeapi::kinds::{parse_duration, parse_time, quantity};
 pub use muster_kubeapi::prices;
 pub use muster_leader::CLOCK_LIMIT_MS;

@@ -3,6 +3,9 @@
 //! Duplicate fields are gone once a map is built, so they are seen while parsing; unknown fields are seen in the same pass,
 //! in the order in which they stand in the document. Nothing is dropped: a user's unknown field stays in the value.
 
+mod yaml;
+mod yaml_scalar;
+
 use std::cell::{Cell, RefCell};
 use std::fmt;
 
@@ -12,6 +15,10 @@ use serde_json::{Map, Number, Value};
 use crate::protobuf;
 use crate::schema::{Schemas, Type};
 
+pub use yaml::{YamlDocument, YamlError, read_yaml};
+
+/// Memory for the aliases of one YAML body: many times the largest object.
+const YAML_COPIES_MAX_MIB: usize = 32;
 /// All findings of one body take at most so many bytes: a field that stands there twice, a hundred thousand times below a
 /// key of a megabyte, would be told in more than the memory holds.
 const FINDINGS_MAX_BYTES: usize = 1 << 20;
@@ -32,7 +39,7 @@ pub enum Encoding {
 pub struct Document {
     /// All of it, unknown fields included; of duplicates the last.
     pub value: Value,
-    /// `unknown field "spec.foo"`, `duplicate field "data.a"`, in document order.
+    /// `unknown field "spec.foo"`, `duplicate field "data.a"`; for JSON in document order.
     pub findings: Vec<String>,
 }
 
@@ -104,13 +111,16 @@ fn parse_protobuf(body: &[u8], schema: Option<(&Schemas, &str)>) -> Result<Value
 }
 
 fn parse_yaml(body: &[u8], seed: Seed<'_>) -> Result<Value, ParseError> {
-    serde_saphyr::with_deserializer_from_slice_with_options(
-        body,
-        // Only `true` and `false` are booleans, and messages fit on a line.
-        serde_saphyr::options! { strict_booleans: true, with_snippet: false },
-        |deserializer| seed.deserialize(deserializer),
-    )
-    .map_err(|error| ParseError::Yaml(error.to_string()))
+    let failed = |error: &dyn fmt::Display| ParseError::Yaml(error.to_string());
+    let text = std::str::from_utf8(body).map_err(|error| failed(&error))?;
+    let documents = read_yaml(text, YAML_COPIES_MAX_MIB).map_err(|error| failed(&error))?;
+    let mut documents = documents.into_iter().filter(|document| !document.value.is_null());
+    let Some(YamlDocument { value, duplicates }) = documents.next() else { return Ok(Value::Null) };
+    if documents.next().is_some() {
+        return Err(failed(&"the body has several documents; send one in each request"));
+    }
+    seed.reader.findings.borrow_mut().extend(duplicates);
+    seed.deserialize(value).map_err(|error| failed(&error))
 }
 
 enum Step {
@@ -302,10 +312,11 @@ mod tests {
     #[test]
     fn yaml_is_read_by_the_same_rules() {
         check(
-            "metadata: {name: yes, labels: {a: \"1\"}}\nspec: {foo: 10, backoffLimit: 3}\n",
+            "metadata: {name: a, name: b, labels: {a: \"1\"}}\nspec: {foo: 10, backoffLimit: 010}\n",
             Encoding::Yaml,
             &expect![[r#"
-                {"metadata":{"labels":{"a":"1"},"name":"yes"},"spec":{"backoffLimit":3,"foo":10}}
+                {"metadata":{"labels":{"a":"1"},"name":"b"},"spec":{"backoffLimit":8,"foo":10}}
+                duplicate field "name" in line 1
                 unknown field "spec.foo""#]],
         );
     }
@@ -322,7 +333,7 @@ mod tests {
             Encoding::Json,
             &expect![["json parse error: trailing characters at line 1 column 4"]],
         );
-        assert!(parse(b"a: 1\na: 2\n", Encoding::Yaml, None).is_err());
+        assert!(parse(b"a: 1\n---\na: 2\n", Encoding::Yaml, None).is_err());
     }
 
     #[test]

@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::defaults;
 use crate::exit::Failure;
-use crate::verbs::yaml_error;
+use crate::verbs::typed_yaml;
 
 /// For who wrote something else.
 const SHAPE: &str = "it must be `members:` with a list of entries such as \
@@ -269,8 +269,8 @@ fn from_file(path: Option<&Path>) -> Result<Vec<MemberEntry>, Failure> {
             (format!("--members {}", path.display()), text)
         }
     };
-    let file: MembersFile = serde_saphyr::from_str(&text)
-        .map_err(|error| Failure::input(format!("{name}: {}; {SHAPE}", yaml_error(&error))))?;
+    let file: MembersFile =
+        typed_yaml(&text).map_err(|error| Failure::input(format!("{name}: {error}; {SHAPE}")))?;
     check(&file.members).map_err(|reason| Failure::input(format!("{name}: {reason}")))?;
     Ok(file.members)
 }

@@ -1,15 +1,18 @@
 //! What `-f` names: objects in YAML or JSON, one after the other.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::io::Read;
 use std::path::Path;
 
-use serde::de::{DeserializeSeed, Error as _, MapAccess, SeqAccess, Visitor};
-use serde_json::{Map, Value};
+use muster_controller::read_yaml;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use serde_saphyr::DuplicateKeyPolicy;
 
 use crate::exit::Failure;
 
+/// Memory for the aliases of one file.
+const COPIES_MAX_MIB: usize = 512;
 /// Kinds without a namespace, for paths that are made without asking the hub which kinds it serves.
 const CLUSTER_SCOPED: [&str; 3] = ["Namespace", "Cluster", "PriceBook"];
 
@@ -18,7 +21,7 @@ const CLUSTER_SCOPED: [&str; 3] = ["Namespace", "Cluster", "PriceBook"];
 pub fn documents(text: &str) -> anyhow::Result<Vec<Value>> {
     let text = text.trim_start_matches('\u{feff}');
     let mut objects = Vec::new();
-    for (i, document) in parse(text)?.into_iter().enumerate() {
+    for (i, document) in parse(text)?.into_iter().enumerate().filter(|(_, document)| !document.is_null()) {
         flatten(document, &format!("document {}", i + 1), &mut objects)?;
     }
     Ok(objects)
@@ -27,13 +30,13 @@ pub fn documents(text: &str) -> anyhow::Result<Vec<Value>> {
 /// The objects of a file; `-` is standard input. An empty file is refused: nothing to do is never what was meant.
 pub fn read(path: &Path) -> anyhow::Result<Vec<Value>> {
     let name = path.display();
-    let text = if path.as_os_str() == "-" {
-        let mut text = String::new();
-        std::io::stdin().read_to_string(&mut text).map(|_| text)
+    let bytes = if path.as_os_str() == "-" {
+        let mut bytes = Vec::new();
+        std::io::stdin().read_to_end(&mut bytes).map(|_| bytes)
     } else {
-        std::fs::read_to_string(path)
+        std::fs::read(path)
     };
-    let text = text.map_err(|error| Failure::input(format!("{name}: {error}")))?;
+    let text = bytes.and_then(decode).map_err(|error| Failure::input(format!("{name}: {error}")))?;
     // The failure's own message must carry the file, so that its exit code survives.
     let objects = documents(&text).map_err(|error| Failure::input(format!("{name}: {error}")))?;
     if objects.is_empty() {
@@ -43,6 +46,22 @@ pub fn read(path: &Path) -> anyhow::Result<Vec<Value>> {
         .into());
     }
     Ok(objects)
+}
+
+/// UTF-8, or UTF-16 with a byte order mark, as Windows PowerShell writes it.
+fn decode(bytes: Vec<u8>) -> std::io::Result<String> {
+    let utf16 = |unit: fn([u8; 2]) -> u16| {
+        let (pairs, rest) = bytes.as_chunks();
+        String::from_utf16(&pairs.iter().copied().map(unit).collect::<Vec<_>>())
+            .ok()
+            .filter(|_| rest.is_empty())
+    };
+    let text = match bytes[..] {
+        [0xff, 0xfe, ..] => utf16(u16::from_le_bytes),
+        [0xfe, 0xff, ..] => utf16(u16::from_be_bytes),
+        _ => String::from_utf8(bytes).ok(),
+    };
+    text.ok_or_else(|| std::io::Error::other("not valid UTF-8 or UTF-16; save it as UTF-8"))
 }
 
 /// The path of the collection that an object belongs to, without asking the hub.
@@ -69,11 +88,19 @@ fn plural(kind: &str) -> String {
 fn parse(text: &str) -> anyhow::Result<Vec<Value>> {
     // JSON first: its escapes of characters beyond 16 bits are not YAML. What is no JSON may still be YAML in braces.
     if text.trim_start().starts_with(['{', '['])
-        && let Some(values) = parse_json(text)?
+        && let Ok(values) = serde_json::Deserializer::from_str(text).into_iter().collect()
     {
         return Ok(values);
     }
-    serde_saphyr::from_multiple(text).map_err(|error| yaml_failure(text, &error).into())
+    let documents = read_yaml(text, COPIES_MAX_MIB).map_err(|error| Failure::input(error.to_string()))?;
+    Ok(documents.into_iter().map(|document| document.value).collect())
+}
+
+/// Reads a members file or entry. The type of each field is known, so `cpu: 96` and `region: no` are text there.
+pub fn typed_yaml<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+    // The library's limits on expanded aliases and on nesting apply without a budget too.
+    let options = serde_saphyr::options! { budget: None, duplicate_keys: DuplicateKeyPolicy::LastWins };
+    serde_saphyr::from_str_with_options(text, options).map_err(|error| yaml_error(&error))
 }
 
 /// What is wrong with a YAML text and where, in one line: without a part of it, which may be a key.
@@ -81,34 +108,6 @@ pub fn yaml_error(error: &serde_saphyr::Error) -> String {
     // The parser's advice on duplicate keys is for programmers.
     let advice = ", set DuplicateKeyPolicy in Options if acceptable";
     error.without_snippet().to_string().replace(advice, "; remove one")
-}
-
-fn yaml_failure(text: &str, error: &serde_saphyr::Error) -> Failure {
-    let message = yaml_error(error);
-    let Some(location) = error.location() else { return Failure::input(message) };
-    let lines_before = usize::try_from(location.line()).unwrap_or(usize::MAX).saturating_sub(1);
-    let mut number = 1;
-    for (i, line) in text.lines().take(lines_before).enumerate() {
-        let begun = text.lines().take(i).any(|line| !line.trim().is_empty() && !line.starts_with('#'));
-        number += usize::from(line.starts_with("---") && begun);
-    }
-    Failure::input(format!("document {number}: {message}"))
-}
-
-/// The JSON values of a text; `None` if it is no JSON.
-fn parse_json(text: &str) -> Result<Option<Vec<Value>>, Failure> {
-    let mut values = Vec::new();
-    let mut stream = serde_json::Deserializer::from_str(text).into_iter::<Unique>();
-    for (i, value) in stream.by_ref().enumerate() {
-        match value {
-            Ok(Unique(value)) => values.push(value),
-            Err(error) if error.is_data() => {
-                return Err(Failure::input(format!("document {}: {error}", i + 1)));
-            }
-            Err(_) => return Ok(None),
-        }
-    }
-    Ok(Some(values))
 }
 
 fn flatten(document: Value, place: &str, objects: &mut Vec<Value>) -> Result<(), Failure> {
@@ -146,78 +145,6 @@ fn identity<'a>(document: &'a Value, place: &str) -> Result<(&'a str, &'a str), 
         value.as_str().filter(|text| !text.is_empty()).ok_or_else(wrong)
     };
     Ok((field("apiVersion", "batch/v1")?, field("kind", "Job")?))
-}
-
-/// A JSON value in which no object has a field twice. The hub would refuse such a field too, but it never sees it: of a
-/// plain [`Value`] the last one wins silently.
-struct Unique(Value);
-
-impl<'de> serde::Deserialize<'de> for Unique {
-    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(UniqueVisitor).map(Unique)
-    }
-}
-
-impl<'de> DeserializeSeed<'de> for UniqueVisitor {
-    type Value = Value;
-
-    fn deserialize<D: serde::Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
-        deserializer.deserialize_any(self)
-    }
-}
-
-struct UniqueVisitor;
-
-impl<'de> Visitor<'de> for UniqueVisitor {
-    type Value = Value;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a JSON value")
-    }
-
-    fn visit_unit<E>(self) -> Result<Value, E> {
-        Ok(Value::Null)
-    }
-
-    fn visit_bool<E>(self, value: bool) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_u64<E>(self, value: u64) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_i64<E>(self, value: i64) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_f64<E>(self, value: f64) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_str<E>(self, value: &str) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Value, A::Error> {
-        let mut list = Vec::new();
-        while let Some(item) = items.next_element_seed(UniqueVisitor)? {
-            list.push(item);
-        }
-        Ok(Value::Array(list))
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<Value, A::Error> {
-        let mut map = Map::new();
-        while let Some(name) = fields.next_key::<String>()? {
-            let value = fields.next_value_seed(UniqueVisitor)?;
-            if map.contains_key(&name) {
-                return Err(A::Error::custom(format!("field {name:?} is there twice; remove one")));
-            }
-            map.insert(name, value);
-        }
-        Ok(Value::Object(map))
-    }
 }
 
 /// The objects by the namespace they are meant for, in the order in which the namespaces appear first.

@@ -14,9 +14,9 @@ fn check(text: &str, want: &Expect) {
 #[test]
 fn several_documents_anchors_and_empty_ones() {
     check(
-        "# first\n---\napiVersion: v1\nkind: A\nx: &shared {n: 1, s: \"1\"}\ny: *shared\n---\n---\napiVersion: v1\nkind: B\nbase: &b {k: v}\nz: {<<: *b, w: true}\n",
+        "# first\n---\napiVersion: v1\nkind: A\nx: &shared {m: 1, s: \"1\"}\nz: *shared\n---\n---\napiVersion: v1\nkind: B\nbase: &b {k: v}\nz: {<<: *b, w: true}\n",
         &expect![[r#"
-            {"apiVersion":"v1","kind":"A","x":{"n":1,"s":"1"},"y":{"n":1,"s":"1"}}
+            {"apiVersion":"v1","kind":"A","x":{"m":1,"s":"1"},"z":{"m":1,"s":"1"}}
             {"apiVersion":"v1","base":{"k":"v"},"kind":"B","z":{"k":"v","w":true}}
         "#]],
     );
@@ -84,18 +84,27 @@ fn errors_name_document_and_field() {
         error: document 2: unclosed bracket '{' at line 6, column 4
     "#]],
     );
-    check(
-        "apiVersion: v1\nkind: A\nkind: B\n",
-        &expect![[r#"
-        error: document 1: duplicate mapping key: kind; remove one at line 3, column 1
-    "#]],
-    );
-    check(
-        r#"{"apiVersion":"v1","kind":"A","spec":{"x":1,"x":2}}"#,
-        &expect![[r#"
-        error: document 1: field "x" is there twice; remove one at line 1 column 50
-    "#]],
-    );
+}
+
+#[test]
+fn the_last_of_duplicate_keys_counts() {
+    for text in ["apiVersion: v1\nkind: A\nkind: B\n", r#"{"apiVersion":"v1","kind":"A","kind":"B"}"#] {
+        assert_eq!(documents(text).unwrap()[0]["kind"], "B");
+    }
+}
+
+#[test]
+fn utf16_is_read() {
+    let text = "\u{feff}kind: é";
+    for bytes in [u16::to_le_bytes, u16::to_be_bytes] {
+        assert_eq!(decode(text.encode_utf16().flat_map(bytes).collect()).unwrap(), text);
+    }
+}
+
+#[test]
+fn a_members_file_may_use_one_anchor_often() {
+    let text = format!("- &cpu 96\n{}", "- *cpu\n".repeat(2_000));
+    assert_eq!(typed_yaml::<Vec<String>>(&text).unwrap()[2_000], "96");
 }
 
 #[test]

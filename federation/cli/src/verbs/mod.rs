@@ -65,6 +65,6 @@ mod warnings;
 mod watch;
 mod why;
 
-pub use documents::{collection_path, documents, yaml_error};
+pub use documents::{collection_path, documents, typed_yaml, yaml_error};
 pub use logs::parse_duration;
 pub use verb::{Verb, run};
