@@ -4,6 +4,7 @@
 mod pool;
 mod states;
 
+use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
 
 use muster_e2e::local::{
@@ -93,6 +94,40 @@ async fn without_terraform_the_pool_says_so_and_the_rest_works() {
     assert_eq!(why["wanted"], false, "{why}");
     let pool = federation.get(&path).await.expect("the pool");
     assert_eq!(pool["status"]["active"], 0, "nothing is asked for that nobody can make: {pool}");
+}
+
+/// Wraps the real Terraform. The first creation fails. The second works but its result is lost, and the plan after that has the
+/// values of another leader.
+const UNLUCKY_TERRAFORM: &str = r#"#!/bin/sh
+case $1 in
+apply)
+    echo "$NO_PROXY" > "$0.no-proxy"
+    if mkdir "$0.failed"; then export BURST_SCRIPT=/nonexistent
+    elif mkdir "$0.lost"; then "$REAL_TERRAFORM" "$@"; exit 1; fi ;;
+plan) if [ -d "$0.lost" ]; then set -- "$@" -var muster=/elsewhere/muster; fi ;;
+esac
+exec "$REAL_TERRAFORM" "$@"
+"#;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_is_completed_after_a_failed_creation_and_with_other_values() {
+    let Some(terraform) = terraform() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let wrapper = folder.path().join("terraform");
+    std::fs::write(&wrapper, UNLUCKY_TERRAFORM).unwrap();
+    std::fs::set_permissions(&wrapper, std::fs::Permissions::from_mode(0o700)).unwrap();
+    let mut options = with_terraform(&wrapper.to_string_lossy());
+    options.env.extend([("REAL_TERRAFORM".into(), terraform), ("NO_PROXY".into(), "example.com".into())]);
+    let federation = Federation::start(&options);
+    let mut document = pool_document("spot");
+    document["spec"]["min"] = json!(1);
+    let pool = Pool::create(&federation, &document).await;
+    let first = pool.member_past(&federation, Step::Requested).await;
+    assert_eq!(pool.member_at(&federation, Step::Ready).await, first);
+    assert!(wrapper.with_extension("lost").exists());
+    assert_eq!(agents_below(&pool.root).len(), 1);
+    let direct = std::fs::read_to_string(wrapper.with_extension("no-proxy")).unwrap();
+    assert!(direct.starts_with("example.com,127.0.0.1:"), "{direct}");
 }
 
 fn with_terraform(program: &str) -> Options {

@@ -22,6 +22,11 @@ resource "terraform_data" "member" {
     seconds = tostring(var.stop_seconds)
   }
 
+  # The next leader has other paths and lists the hub's addresses in another order. A member that exists stays as it is.
+  lifecycle {
+    ignore_changes = [input]
+  }
+
   provisioner "local-exec" {
     command = "sh \"$${BURST_SCRIPT:-$SCRIPT}\" create"
     environment = {

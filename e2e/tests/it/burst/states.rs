@@ -39,5 +39,12 @@ pub async fn are_locked_and_bounded(federation: &Federation) {
     assert_eq!(call("GET", STATE.to_owned(), vec![]).await.1.as_ref(), b"{\"serial\":2}");
     assert_eq!(call("DELETE", STATE.to_owned(), vec![]).await.0, StatusCode::OK);
     assert_eq!(call("GET", STATE.to_owned(), vec![]).await.0, StatusCode::NOT_FOUND);
-    assert_eq!(call("GET", "/terraform/state/..%2Fx".to_owned(), vec![]).await.0, StatusCode::NOT_FOUND);
+    for wrong in ["state/..%2Fx", "state/prod_net", "state/Prod", "state/a/b", "state/", "state", "states/a"]
+    {
+        assert_eq!(
+            call("GET", format!("/terraform/{wrong}"), vec![]).await.0,
+            StatusCode::BAD_REQUEST,
+            "{wrong}"
+        );
+    }
 }

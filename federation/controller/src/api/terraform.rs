@@ -28,12 +28,18 @@ const NAME_MAX: usize = 63;
 /// The state that a path is of; `None` if it is another path.
 ///
 /// # Errors
-/// 404 for a name that no state can have, 403 for a user who may not use it.
+/// 400 for an address that no state can have: Terraform takes 404 for "no state yet" and would create everything again. 403 for a
+/// user who may not use the state.
 pub fn route(user: &User, method: &Method, path: &str) -> Option<Result<String, Status>> {
-    let name = path.strip_prefix(PREFIX)?;
+    if path.split('/').find(|part| !part.is_empty()) != Some("terraform") {
+        return None;
+    }
+    let name = path.strip_prefix(PREFIX).unwrap_or_default();
     let good = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     if name.is_empty() || name.len() > NAME_MAX || !name.chars().all(good) {
-        return Some(Err(Status::path_not_found()));
+        return Some(Err(Status::bad_request(format!(
+            "the address of a state is {PREFIX}NAME, with 1 to {NAME_MAX} lower case letters, digits and '-', such as prod-net"
+        ))));
     }
     let is_its_run = user.name.parse::<Holder>().is_ok_and(|holder| holder.member == name);
     if !user.is_master() && !is_its_run {

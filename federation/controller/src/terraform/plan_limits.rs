@@ -1,5 +1,6 @@
 //! What a plan may do before it is carried out: a bounded number of new resources, and nothing that is there changed or
-//! removed. A module that asks for more has a mistake, and money hangs on it.
+//! removed. A module that asks for more has a mistake, and money hangs on it. Only a resource whose creation failed
+//! may be replaced.
 
 use serde_json::Value;
 
@@ -40,6 +41,7 @@ pub fn check(shown: &[u8]) -> Result<(), OverLimits> {
         for action in actions.iter().filter_map(Value::as_str) {
             match action {
                 "create" => made += 1,
+                "delete" if change["action_reason"] == "replace_because_tainted" => {}
                 "no-op" | "read" => {}
                 other => return Err(OverLimits::Touches(address.to_owned(), other.to_owned())),
             }

@@ -287,7 +287,11 @@ impl RunnerParts {
     /// How Terraform reaches the state: by environment, never by arguments or files.
     fn state_env(&self, holder: &Holder, password: String) -> Vec<(String, OsString)> {
         let address = format!("{}/terraform/state/{}", self.api, holder.member);
+        let given = ["NO_PROXY", "no_proxy"].into_iter().filter_map(|name| std::env::var(name).ok());
+        let direct = no_proxy(given, &self.api);
         let pairs = [
+            ("NO_PROXY", direct.clone()),
+            ("no_proxy", direct),
             ("TF_HTTP_ADDRESS", address.clone()),
             ("TF_HTTP_LOCK_ADDRESS", address.clone()),
             ("TF_HTTP_UNLOCK_ADDRESS", address),
@@ -340,6 +344,16 @@ impl RunnerParts {
             Ok(_) => {}
             Err(error) => tracing::warn!(%error, "not committed; it is looked at again"),
         }
+    }
+}
+
+/// The given exceptions from the proxy, and the hub's own address. Providers keep using the proxy.
+fn no_proxy(mut given: impl Iterator<Item = String>, api: &str) -> String {
+    let hub = api.trim_start_matches("https://");
+    match given.find(|list| !list.is_empty()) {
+        None => hub.to_owned(),
+        Some(all) if all == "*" => all,
+        Some(list) => format!("{list},{hub}"),
     }
 }
 

@@ -81,7 +81,10 @@ impl<'a> YamlReader<'a> {
                 Event::StreamEnd => return Ok(None),
                 Event::StreamStart | Event::DocumentStart(..) => {}
                 Event::DocumentEnd => {
-                    return Ok(Some(YamlDocument { value, duplicates: std::mem::take(&mut self.duplicates) }));
+                    return Ok(Some(YamlDocument {
+                        value,
+                        duplicates: std::mem::take(&mut self.duplicates),
+                    }));
                 }
                 event => value = self.value(event, 0)?,
             }
