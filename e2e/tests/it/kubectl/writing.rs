@@ -13,6 +13,37 @@ pub async fn all(kubectl: &Kubectl) {
     validation(kubectl).await;
     delete(kubectl).await;
     cascade(kubectl).await;
+    chart(kubectl).await;
+}
+
+/// The objects that a chart has beside its job, with a value that an upgrade changes.
+fn companions(value: &str) -> Value {
+    let (rbac, selector) = ("rbac.authorization.k8s.io/v1", json!({"matchLabels": {"app": value}}));
+    let pod = json!({"spec": {"containers": [{"name": "main", "image": value}]}});
+    let items = [
+        ("v1", "ServiceAccount", "secrets", json!([{"name": value}])),
+        ("v1", "PersistentVolumeClaim", "spec", json!({"storageClassName": value})),
+        ("batch/v1", "CronJob", "spec", json!({"jobTemplate": {"spec": {"template": pod}}})),
+        ("policy/v1", "PodDisruptionBudget", "spec", json!({"minAvailable": 1, "selector": selector})),
+        ("networking.k8s.io/v1", "NetworkPolicy", "spec", json!({"podSelector": selector})),
+        (rbac, "Role", "rules", json!([{"resources": [value], "verbs": ["get"]}])),
+        (rbac, "RoleBinding", "subjects", json!([{"kind": "ServiceAccount", "name": value}])),
+    ];
+    let items = items.map(|(version, kind, field, content)| {
+        json!({"apiVersion": version, "kind": kind, "metadata": {"name": "chart"}, field: content})
+    });
+    json!({"apiVersion": "v1", "kind": "List", "items": items})
+}
+
+async fn chart(kubectl: &Kubectl) {
+    for value in ["installed", "upgraded"] {
+        let said = kubectl.run(&["apply", "-f", "-"], &companions(value).to_string()).await;
+        assert_eq!(said.code, Some(0), "{}", said.err);
+        assert_eq!(said.err.matches("is stored but has no effect").count(), 7, "{}", said.err);
+    }
+    let stored = kubectl.ok_with("get -o json -f -", companions("")).await;
+    assert!(stored.contains("upgraded") && !stored.contains("installed"), "{stored}");
+    kubectl.ok_with("delete -f -", companions("")).await;
 }
 
 async fn apply(kubectl: &Kubectl) {

@@ -50,7 +50,8 @@ struct Applied {
     object: Value,
 }
 
-/// Applies each object in turn. One that fails does not keep the others back; an unreachable hub does.
+/// Applies each object in turn. One that fails does not keep the others back; an unreachable hub does, and so does a kind that
+/// the hub does not serve: a job must not start without the rest of its chart.
 pub async fn run(args: ApplyArgs) -> anyhow::Result<Exit> {
     let mut objects = Vec::new();
     for file in &args.filename {
@@ -58,6 +59,9 @@ pub async fn run(args: ApplyArgs) -> anyhow::Result<Exit> {
     }
     let api = args.hub.api()?;
     let kinds = Kinds::ask(&api).await?;
+    for object in &objects {
+        kinds.of(object).map_err(|failure| about(failure, object).about("nothing was applied"))?;
+    }
     let mut done = Vec::new();
     let mut failed: Option<Failure> = None;
     for object in &objects {

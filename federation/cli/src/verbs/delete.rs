@@ -89,8 +89,8 @@ pub struct Deletion {
 pub async fn run(args: DeleteArgs) -> anyhow::Result<Exit> {
     let api = args.hub.api()?;
     let kinds = Kinds::ask(&api).await?;
-    let doomed = if args.filename.is_empty() {
-        of_words(&api, &kinds, &args).await?
+    let (doomed, unserved) = if args.filename.is_empty() {
+        (of_words(&api, &kinds, &args).await?, None)
     } else {
         of_files(&api, &kinds, &args)?
     };
@@ -104,7 +104,8 @@ pub async fn run(args: DeleteArgs) -> anyhow::Result<Exit> {
         wait: args.wait.then_some(args.timeout),
         word: args.output.is_none().then_some("deleted"),
     };
-    deletion.of(&api, &doomed).await
+    let exit = deletion.of(&api, &doomed).await?;
+    unserved.map_or(Ok(exit), |failure| Err(failure.into()))
 }
 
 async fn of_words(api: &Api, kinds: &Kinds, args: &DeleteArgs) -> anyhow::Result<Vec<Doomed>> {
@@ -136,18 +137,22 @@ async fn selected(api: &Api, kind: &ServedKind, selector: Option<&str>) -> Resul
         .collect())
 }
 
-fn of_files(api: &Api, kinds: &Kinds, args: &DeleteArgs) -> anyhow::Result<Vec<Doomed>> {
-    let mut doomed = Vec::new();
+/// The objects of served kinds, and the failure for the first other one, which does not keep the rest from being deleted.
+fn of_files(api: &Api, kinds: &Kinds, args: &DeleteArgs) -> anyhow::Result<(Vec<Doomed>, Option<Failure>)> {
+    let (mut doomed, mut unserved) = (Vec::new(), None);
     for file in &args.filename {
         for object in documents::read(file)? {
             let name = object["metadata"]["name"]
                 .as_str()
                 .ok_or_else(|| Failure::input("metadata.name: missing; delete needs it"))?;
             let namespace = object["metadata"]["namespace"].as_str().unwrap_or(&api.namespace).to_owned();
-            doomed.push(Doomed { kind: kinds.of(&object)?.clone(), namespace, name: name.to_owned() });
+            match kinds.of(&object) {
+                Ok(kind) => doomed.push(Doomed { kind: kind.clone(), namespace, name: name.to_owned() }),
+                Err(failure) => unserved = unserved.or(Some(failure)),
+            }
         }
     }
-    Ok(doomed)
+    Ok((doomed, unserved))
 }
 
 impl Deletion {

@@ -144,12 +144,29 @@ fn objects_of_releases_are_shown_whole() {
         assert_eq!(difference(&recorded, &shown, ""), None, "{}", release.name);
 
         let has = |kind: &str| state.objects().any(|object| object.key.kind.as_str() == kind);
-        let served = STORED.iter().map(|kind| kind.model_kind().to_string());
+        let is_newer = |kind: &str| release.name == "9d9a8e9" && KINDS_AFTER_9D9A8E9.contains(&kind);
+        let served = STORED
+            .iter()
+            .filter(|kind| !is_newer(kind.resource.kind))
+            .map(|kind| kind.model_kind().to_string());
         let missing: Vec<String> =
             served.chain(INTERNAL.map(str::to_owned)).filter(|kind| !has(kind)).collect();
         assert_eq!(missing, Vec::<String>::new(), "{}: kinds without an object", release.name);
     }
 }
+
+/// Kinds that the first release did not serve.
+const KINDS_AFTER_9D9A8E9: [&str; 9] = [
+    "ServiceAccount",
+    "PersistentVolumeClaim",
+    "CronJob",
+    "PodDisruptionBudget",
+    "NetworkPolicy",
+    "Role",
+    "RoleBinding",
+    "ClusterRole",
+    "ClusterRoleBinding",
+];
 
 /// After an upgrade stored objects are read again, in the background: none of them may be refused then.
 #[test]

@@ -16,6 +16,7 @@ pub mod burst_modules;
 mod burst_pool;
 mod cluster;
 mod column;
+mod companions;
 mod config_map;
 mod dataset;
 mod downgrade;
@@ -119,6 +120,15 @@ pub static ALL: &[&Resource] = &[
     &fault::KIND.resource,
     &game_day::KIND.resource,
     &transfer::KIND.resource,
+    &companions::SERVICE_ACCOUNT.resource,
+    &companions::CLAIM.resource,
+    &companions::CRON_JOB.resource,
+    &companions::BUDGET.resource,
+    &companions::NETWORK_POLICY.resource,
+    &companions::ROLE.resource,
+    &companions::ROLE_BINDING.resource,
+    &companions::CLUSTER_ROLE.resource,
+    &companions::CLUSTER_ROLE_BINDING.resource,
 ];
 
 /// The kinds whose objects the hub stores: all but the mirrors.
@@ -145,6 +155,15 @@ pub static STORED: &[&StoredKind] = &[
     &fault::KIND,
     &game_day::KIND,
     &transfer::KIND,
+    &companions::SERVICE_ACCOUNT,
+    &companions::CLAIM,
+    &companions::CRON_JOB,
+    &companions::BUDGET,
+    &companions::NETWORK_POLICY,
+    &companions::ROLE,
+    &companions::ROLE_BINDING,
+    &companions::CLUSTER_ROLE,
+    &companions::CLUSTER_ROLE_BINDING,
 ];
 
 /// The registry of every served kind.

@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::table::{Definition, Field, Gvk, Schemas, Shape, Type};
 
 const BUILTIN: &str = include_str!("builtin.json");
+const COMPANIONS: &str = include_str!("companions.json");
 const MUSTER: &str = include_str!("muster.json");
 const WORK: &str = include_str!("work.json");
 const WORDS: &str = include_str!("words.json");
@@ -67,7 +68,7 @@ struct RawFull {
 /// All tables as one.
 pub(super) fn embedded() -> Schemas {
     let mut schemas = Schemas::default();
-    for text in [BUILTIN, MUSTER, WORK] {
+    for text in [BUILTIN, COMPANIONS, MUSTER, WORK] {
         let table: RawTable = serde_json::from_str(text).expect("the embedded schema table parses");
         schemas.definitions.extend(table.definitions.into_iter().map(definition));
     }

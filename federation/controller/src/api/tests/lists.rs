@@ -216,7 +216,7 @@ async fn what_is_served() {
     for (path, code) in [
         ("/apis/apps", 404),
         ("/apis/batch/v2", 404),
-        ("/apis/batch/v1/cronjobs", 404),
+        ("/apis/batch/v1/nightjobs", 404),
         ("/nowhere", 404),
         ("/openapi/v3/apis/apps/v1", 404),
     ] {
