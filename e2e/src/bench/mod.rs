@@ -21,6 +21,7 @@ mod failover;
 mod figures;
 mod first_write;
 mod hey;
+mod idle_agent;
 mod kube;
 mod ledger;
 mod list;
