@@ -212,7 +212,7 @@ mod tests {
         };
         let (fetch, main) = (container("fetch", true, true), |runs| container("main", false, runs));
         for (containers, want) in [
-            (vec![fetch.clone(), main(false)], false),
+            (vec![fetch, main(false)], false),
             (vec![container("fetch", true, false), main(true)], true),
             (vec![main(true), main(false)], false),
             (vec![], false),

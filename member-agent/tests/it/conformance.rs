@@ -252,8 +252,8 @@ async fn an_end_is_told_once_to_who_watches(world: &dyn World) {
         let mut all = vec![ended.id.clone(), running.id.clone()];
         all.sort();
         assert_eq!(changed().await, all, "nobody was told before");
-        assert_eq!(changed().await, [running.id.clone()]);
-        assert_eq!(changed().await, [running.id.clone()]);
+        assert_eq!(changed().await, std::slice::from_ref(&running.id));
+        assert_eq!(changed().await, std::slice::from_ref(&running.id));
         assert_eq!(backend.observe().await.unwrap().len(), 2);
     }
 }
