@@ -68,7 +68,7 @@ fn config_maps() {
     .assert_eq(&row(kind, &object, NOW));
     check_read(
         kind,
-        &format!("{meta}data: {{'..': x}}\nbinaryData: {{y: '%'}}"),
+        &format!("{meta}data: {{'..': x}}\nbinaryData: {{'y': '%'}}"),
         &expect![[r#"
         data[..]: Invalid value: "..": must not be '..'
         binaryData[y]: Invalid value: "%": must be base64: Invalid symbol 37, offset 0."#]],
