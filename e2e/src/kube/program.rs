@@ -16,8 +16,8 @@ use super::state;
 use crate::local::Lab;
 use crate::tools::{self, Tool};
 
-/// The parts of Kubernetes, and what the suite installs by: built before it starts, since nothing can be fetched from inside the lab.
-const PARTS: [Tool; 16] = [
+/// The parts of Kubernetes: built before the suite starts, since nothing can be fetched from inside the lab.
+const PARTS: [Tool; 8] = [
     Tool::Kubelet,
     Tool::DraDriver,
     Tool::Coredns,
@@ -25,6 +25,10 @@ const PARTS: [Tool; 16] = [
     Tool::KubeControllerManager,
     Tool::KubeScheduler,
     Tool::Etcd,
+    Tool::Kubectl134,
+];
+/// Controllers and installers that only some tests need.
+const ADD_ONS: [Tool; 8] = [
     Tool::Kueue,
     Tool::JobSet,
     Tool::TrainingOperator,
@@ -32,7 +36,6 @@ const PARTS: [Tool; 16] = [
     Tool::LeaderWorkerSet,
     Tool::KubeRay,
     Tool::Ray,
-    Tool::Kubectl134,
     Tool::Helm,
 ];
 /// Programs and files that a Node needs, with the Debian package that has each.
@@ -77,6 +80,9 @@ struct Options {
     /// Have what benchmarks need built too: kwok, which plays Nodes
     #[arg(long)]
     peers: bool,
+    /// Build only Kubernetes itself, for a COMMAND that needs neither Helm nor controllers such as JobSet
+    #[arg(long, requires = "command")]
+    no_add_ons: bool,
     /// What to run beside them instead of the suite: KUBECONFIG and PATH are set, and `bash` is a good choice
     #[arg(last = true, value_name = "COMMAND")]
     command: Vec<String>,
@@ -96,7 +102,7 @@ pub fn main() -> ExitCode {
     if let Some(Role::DevicePlugin(options)) = &options.role {
         return ended(plug(options).map(|()| true));
     }
-    ended(match missing(options.peers) {
+    ended(match missing(&options) {
         None => run(&options),
         Some(reason) if tools::in_ci() => Err(anyhow::anyhow!("in CI nothing is skipped: {reason}")),
         Some(reason) => {
@@ -123,7 +129,7 @@ fn ended(done: anyhow::Result<bool>) -> ExitCode {
 }
 
 /// What keeps clusters from being made here, with what would help.
-fn missing(peers: bool) -> Option<String> {
+fn missing(options: &Options) -> Option<String> {
     if !nix::unistd::geteuid().is_root() {
         return Some("namespaces, cgroups and containers are root's: run it as root".to_owned());
     }
@@ -133,8 +139,9 @@ fn missing(peers: bool) -> Option<String> {
     if !packages.is_empty() {
         return Some(format!("a Node needs them: apt-get install {}", packages.join(" ")));
     }
-    let peers = if peers { &[Tool::Kwok][..] } else { &[] };
-    for tool in PARTS.iter().chain(peers).copied() {
+    let add_ons = if options.no_add_ons { &[] } else { &ADD_ONS[..] };
+    let peers = if options.peers { &[Tool::Kwok][..] } else { &[] };
+    for tool in PARTS.iter().chain(add_ons).chain(peers).copied() {
         let began = Instant::now();
         eprint!("{:<26}", tool.file());
         match tools::find(tool) {

@@ -82,6 +82,12 @@ async fn what_people_train_and_serve_with_runs_on_real_clusters() {
     controllers::all(&world).await;
     drivers::all(&world).await;
     kinds::all(&world).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pods_obey_the_kueue_of_their_cluster() {
+    let _alone = TURN.lock().await;
+    let Some(world) = World::new().await else { return };
     kueue::all(&world).await;
 }
 
