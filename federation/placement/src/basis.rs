@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use muster_model::{DurationMs, GpuModel, HeldPrice, Location, MemberName, MicroUsd, PriceClass, TimeMs};
 
+use crate::prices::Estimate;
 use crate::text::{Bytes, Day, Human, Milli, Speed};
 
 /// Where the expected duration of a job is from.
@@ -75,8 +76,16 @@ impl fmt::Display for Provenance {
 pub enum Basis {
     /// The job asks for no GPU; CPU and memory have no price of their own.
     NoGpu,
-    /// Owned GPUs that no price book prices.
-    NoPrice {
+    /// GPU-hours at an estimate, because no price book has a price for the place.
+    Estimate {
+        /// Thousandths of GPUs, all pods together.
+        gpu_milli: u64,
+        /// The assumed price.
+        estimate: Estimate,
+        /// The kind of price that is missing.
+        class: PriceClass,
+        /// The job's expected duration.
+        duration: DurationMs,
         /// The model.
         model: GpuModel,
         /// Where.
@@ -234,7 +243,15 @@ impl fmt::Display for Basis {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Basis::NoGpu => f.write_str("no GPU asked for"),
-            Basis::NoPrice { model, place } => write!(f, "no price for {model} in {place}, which is owned"),
+            Basis::Estimate { gpu_milli, estimate, class, duration, model, place } => write!(
+                f,
+                "ESTIMATE {} x ${}/h x {}, {}: no {} for {model} in {place}",
+                Milli(*gpu_milli),
+                estimate.price,
+                Human(*duration),
+                estimate.rule,
+                price_text(*class)
+            ),
             Basis::Compute { gpu_milli, price, class, place, duration, duration_source, from_book } => {
                 write!(
                     f,
@@ -335,5 +352,13 @@ pub fn class_text(class: PriceClass) -> &'static str {
         PriceClass::OnPrem => "on premises",
         PriceClass::OnDemand => "on demand",
         PriceClass::Spot => "spot",
+    }
+}
+
+/// The name of the price that members of a class pay.
+pub fn price_text(class: PriceClass) -> &'static str {
+    match class {
+        PriceClass::Spot => "spot price",
+        PriceClass::OnPrem | PriceClass::OnDemand => "price",
     }
 }

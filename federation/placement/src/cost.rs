@@ -43,7 +43,7 @@ pub struct PricedLine {
 }
 
 impl Quote {
-    /// Prices a job at a member; `Err` if something has no price there.
+    /// Prices a job at a member; `Err` if its data cannot get there.
     pub fn new(
         prices: &Prices,
         demand: &Demand,
@@ -52,7 +52,7 @@ impl Quote {
     ) -> Result<Quote, Rejected> {
         let mut quote = Quote::default();
         match &gpus.model {
-            Some(model) => quote.add_compute(prices, demand, spec, model, gpus.gpu_milli(&demand.spec))?,
+            Some(model) => quote.add_compute(prices, demand, spec, model, gpus.gpu_milli(&demand.spec)),
             None => quote.add(CostKind::Compute, MicroUsd(0), Basis::NoGpu),
         }
         for needed in &demand.datasets {
@@ -64,6 +64,12 @@ impl Quote {
             }
         }
         Ok(quote)
+    }
+
+    /// Whether the GPUs have no price at the place, so that the compute line is an estimate.
+    pub fn is_estimated(&self) -> bool {
+        self.lines.iter().any(|line| matches!(line.basis, Basis::Estimate { .. }))
+            && !muster_model::mutant!(estimate_counts_as_price)
     }
 
     /// What is booked once when the job starts there.
@@ -82,7 +88,7 @@ impl Quote {
         self.lines.push(PricedLine { kind, amount, basis });
     }
 
-    /// Owned GPUs without a price count nothing; rented ones without a price are not rented.
+    /// GPUs without a price count at an estimate.
     fn add_compute(
         &mut self,
         prices: &Prices,
@@ -90,23 +96,18 @@ impl Quote {
         spec: &ClusterSpec,
         model: &GpuModel,
         gpu_milli: u64,
-    ) -> Result<(), Rejected> {
+    ) {
         let place = &spec.location;
         let price = prices.compute(place, model);
         let per_gpu = price.and_then(|p| {
             if spec.price_class == PriceClass::Spot { p.price.spot } else { Some(p.price.on_demand) }
         });
         let (Some(figure), Some(per_gpu)) = (price, per_gpu) else {
-            if spec.price_class == PriceClass::OnPrem {
-                let basis = Basis::NoPrice { model: model.clone(), place: place.clone() };
-                self.add(CostKind::Compute, MicroUsd(0), basis);
-                return Ok(());
-            }
-            return Err(Rejected::NoPrice {
-                model: model.clone(),
-                place: place.clone(),
-                class: spec.price_class,
-            });
+            let (estimate, class, duration) = (prices.estimate(model), spec.price_class, demand.duration);
+            self.hourly = estimate.price.scaled(i128::from(gpu_milli), 1000);
+            let (model, place) = (model.clone(), place.clone());
+            let basis = Basis::Estimate { gpu_milli, estimate, class, duration, model, place };
+            return self.add(CostKind::Compute, self.hourly.for_duration(duration), basis);
         };
         self.hourly = per_gpu.scaled(i128::from(gpu_milli), 1000);
         let basis = Basis::Compute {
@@ -122,7 +123,6 @@ impl Quote {
         if spec.price_class == PriceClass::Spot {
             self.add_waste(demand, figure.price.interruptions_milli_per_hour);
         }
-        Ok(())
     }
 
     /// interruptions per hour x T x (min(T, checkpoint interval or T) / 2 + restart), priced per hour.

@@ -464,6 +464,7 @@ fn refused(name: &MemberName, reason: Rejected) -> (Option<Score>, ClusterReport
 fn standing(demand: &Demand, member: &Member, offer: &Offer) -> Standing {
     Standing {
         choice: offer.gpus.rank,
+        estimated: offer.quote.is_estimated(),
         total: offer.quote.total,
         soft_taints: soft_taints(demand, member),
         class: member.cluster().spec.price_class,

@@ -3,9 +3,21 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use muster_model::{DurationMs, EgressPrice, GpuModel, GpuPrice, Key, Location, PriceBookSpec};
+use muster_model::{DurationMs, EgressPrice, GpuModel, GpuPrice, Key, Location, MicroUsd, PriceBookSpec};
 
 use crate::basis::Provenance;
+
+/// The estimate per GPU and hour for a model that no book has a price for.
+const FLAT_RATE: MicroUsd = MicroUsd(5_000_000);
+
+/// The assumed price of a GPU at a place without a price.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Estimate {
+    /// Per GPU and hour; never zero.
+    pub price: MicroUsd,
+    /// The rule that gave the price, for reports.
+    pub rule: &'static str,
+}
 
 /// A figure, and after how long its book calls it stale.
 #[derive(Clone, Debug)]
@@ -38,6 +50,7 @@ pub struct Prices {
     books: BTreeMap<Key, Arc<PriceBookSpec>>,
     compute: BTreeMap<(Location, GpuModel), Figure<GpuPrice>>,
     egress: BTreeMap<(Location, Location), Figure<EgressPrice>>,
+    highest: BTreeMap<GpuModel, MicroUsd>,
 }
 
 impl Prices {
@@ -61,6 +74,14 @@ impl Prices {
             .or_else(|| self.compute.get(&(region_of(place), model.clone())))
     }
 
+    /// The price to assume for a model at a place without a price.
+    pub fn estimate(&self, model: &GpuModel) -> Estimate {
+        match self.highest.get(model).filter(|price| price.0 > 0) {
+            Some(price) => Estimate { price: *price, rule: "the model's highest known price" },
+            None => Estimate { price: FLAT_RATE, rule: "a flat rate" },
+        }
+    }
+
     /// The price and speed from one region to another.
     pub fn egress(&self, from: &Location, to: &Location) -> Option<&Figure<EgressPrice>> {
         self.egress.get(&(region_of(from), region_of(to)))
@@ -82,6 +103,11 @@ impl Prices {
                     self.egress.insert(slot, Figure { price: price.clone(), max_age: book.max_age() });
                 }
             }
+        }
+        self.highest.clear();
+        for ((_, model), figure) in &self.compute {
+            let highest = self.highest.entry(model.clone()).or_default();
+            *highest = figure.price.on_demand.max(*highest);
         }
     }
 }

@@ -213,6 +213,9 @@ pub fn because(total: &Quote, considered: usize, cheaper: &[&MemberName], unfenc
         1 => format!("the only cluster that may run it: ${}", total.total),
         n => format!("lowest total of {n} clusters that may run it: ${}", total.total),
     };
+    if total.is_estimated() {
+        text.push_str(", an estimate, since its GPUs have no price");
+    }
     if let Some((first, rest)) = cheaper.split_first() {
         let verb = if rest.is_empty() { "is cheaper and has" } else { "and others are cheaper and have" };
         text.push_str(&format!("; {first} {verb} no room now"));

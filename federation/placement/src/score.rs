@@ -7,6 +7,8 @@ use muster_model::{MemberName, MicroUsd, PriceClass};
 pub struct Standing {
     /// Position among the job's ordered GPU choices.
     pub choice: u16,
+    /// Whether the GPUs have no price there. Such places come after all places with a price.
+    pub estimated: bool,
     /// What it costs in all.
     pub total: MicroUsd,
     /// Taints that ask jobs to go elsewhere if they can.

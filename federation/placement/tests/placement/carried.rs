@@ -155,9 +155,9 @@ fn within_a_region_bytes_are_free() {
     );
     corpus(&mut world, &[("two", 0)]);
     expect![[r#"
-        default/j: can start now on one for $0.00
-          one $0.00 on A100
-            compute $0.00: no price for A100 in onprem/berlin, which is owned
+        default/j: can start now on one for $40.00
+          one $40.00 on A100
+            compute $40.00: ESTIMATE 8 x $5.00/h x 1h, a flat rate: no price for A100 in onprem/berlin
             egress $0.00: corpus 1: 30 GiB from two in the same region, free
           two
             no: has no GPUs, the job asks for GPUs
@@ -176,9 +176,9 @@ fn what_is_carried_goes_only_where_pods_can_read_it() {
     );
     corpus(&mut world, &[("one", 0)]);
     expect![[r#"
-        default/j: can start now on two for $0.00
-          two $0.00 on A100
-            compute $0.00: no price for A100 in onprem/berlin, which is owned
+        default/j: can start now on two for $40.00
+          two $40.00 on A100
+            compute $40.00: ESTIMATE 8 x $5.00/h x 1h, a flat rate: no price for A100 in onprem/berlin
             egress $0.00: corpus 1: 30 GiB from one in the same region, free
           one
             no: its pods cannot read datasets: no volume

@@ -129,23 +129,43 @@ fn a_job_without_gpus_costs_nothing_and_stays_on_premises() {
 }
 
 #[test]
-fn owned_gpus_without_a_price_count_nothing_rented_ones_are_not_rented() {
+fn places_without_a_price_get_a_marked_estimate() {
     check(
         "price aws/us-east-1 A100 4.10
          member lab onPrem onprem/lab 1*8xA100
-         member azure onDemand azure/westeurope 1*8xA100
+         member azure onDemand azure/westeurope 1*8xH100
          member aws spot aws/us-east-1 1*8xA100
          job j 1x4",
         &expect![[r#"
-            Now default/j: can start now on lab for $0.00
-              lab $0.00 on A100
-                compute $0.00: no price for A100 in onprem/lab, which is owned
-              aws
-                no: no spot price for A100 in aws/us-east-1
-                fix: add a spot price of A100 in aws/us-east-1 to a PriceBook
-              azure
-                no: no price for A100 in azure/westeurope
-                fix: add an on-demand price of A100 in azure/westeurope to a PriceBook
+            Now default/j: can start now on lab for $16.40
+              lab $16.40 on A100
+                compute $16.40: ESTIMATE 4 x $4.10/h x 1h, the model's highest known price: no price for A100 in onprem/lab
+              aws $16.40 on A100
+                compute $16.40: ESTIMATE 4 x $4.10/h x 1h, the model's highest known price: no spot price for A100 in aws/us-east-1
+              azure $20.00 on H100
+                compute $20.00: ESTIMATE 4 x $5.00/h x 1h, a flat rate: no price for H100 in azure/westeurope
         "#]],
     );
+}
+
+#[test]
+fn a_place_without_a_price_comes_after_dearer_places() {
+    let chosen = |taken: u32| {
+        let fleet = format!(
+            "price aws/us-east-1 H100 12.00
+             member aws onDemand aws/us-east-1 1*8xH100@{taken}
+             member lab onPrem onprem/lab 1*8xA100
+             job j 1x4"
+        );
+        world(&fleet).explain("j").chosen.expect("a place").to_string()
+    };
+    assert_eq!([chosen(0), chosen(8)], ["aws", "lab"]);
+}
+
+#[cfg(mutants)]
+#[test]
+fn mutants_are_caught_by_the_order_of_places() {
+    let caught_by: (&str, fn()) =
+        ("estimate_counts_as_price", a_place_without_a_price_comes_after_dearer_places);
+    muster_model::mutants::assert_each_is_caught(&[caught_by]);
 }

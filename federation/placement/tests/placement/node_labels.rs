@@ -27,9 +27,9 @@ fn a_job_goes_to_nodes_that_have_what_is_not_counted() {
          member p onPrem onprem/berlin 2*8xA100
          job j 1x8 above:resource:rdma/hca=4",
         &expect![[r#"
-            Now default/j: can start now on p for $0.00
-              p $0.00 on A100
-                compute $0.00: no price for A100 in onprem/berlin, which is owned
+            Now default/j: can start now on p for $40.00
+              p $40.00 on A100
+                compute $40.00: ESTIMATE 8 x $5.00/h x 1h, a flat rate: no price for A100 in onprem/berlin
               k
                 no: no Node of it that would do has 5 rdma/hca
                 fix: ask for less rdma/hca, or add a Node there that has it
@@ -115,13 +115,13 @@ fn it_is_told_which_label_no_node_has_and_which_rack_is_too_small() {
     check(
         &format!("{RACKS}\n job j 3x8 same:rack"),
         &expect![[r#"
-        Never default/j: no cluster can ever take it as it is; a: 3 pods at a time with 24 GPU, 3 CPU, 3 GiB together do not fit its Nodes of any one rack even when these are empty (16 GPU, 192 CPU, 768 GiB)
-          a $0.00 on A100
-            compute $0.00: no price for A100 in onprem/berlin, which is owned
-            no: 3 pods at a time with 24 GPU, 3 CPU, 3 GiB together do not fit its Nodes of any one rack even when these are empty (16 GPU, 192 CPU, 768 GiB)
-            fix: let its pods have more than one rack, or lower parallelism
-        smallest fix: a: let its pods have more than one rack, or lower parallelism
-    "#]],
+            Never default/j: no cluster can ever take it as it is; a: 3 pods at a time with 24 GPU, 3 CPU, 3 GiB together do not fit its Nodes of any one rack even when these are empty (16 GPU, 192 CPU, 768 GiB)
+              a $120.00 on A100
+                compute $120.00: ESTIMATE 24 x $5.00/h x 1h, a flat rate: no price for A100 in onprem/berlin
+                no: 3 pods at a time with 24 GPU, 3 CPU, 3 GiB together do not fit its Nodes of any one rack even when these are empty (16 GPU, 192 CPU, 768 GiB)
+                fix: let its pods have more than one rack, or lower parallelism
+            smallest fix: a: let its pods have more than one rack, or lower parallelism
+        "#]],
     );
     check(
         "member a onPrem onprem/berlin 1*8xA100 nodes:taint:NoSchedule:team=ml:0 \n job j 1x8",
@@ -136,13 +136,13 @@ fn it_is_told_which_label_no_node_has_and_which_rack_is_too_small() {
     check(
         &format!("{RACKS}\n job j 2x8 node:rack=x"),
         &expect![[r#"
-        Wait default/j: no cluster can take it now; a: 16 GPU needed, 8 free now
-          a $0.00 on A100
-            compute $0.00: no price for A100 in onprem/berlin, which is owned
-            no: 16 GPU needed, 8 free now
-            fix: wait for running jobs to end, or ask for less
-        smallest fix: a: wait for running jobs to end, or ask for less
-    "#]],
+            Wait default/j: no cluster can take it now; a: 16 GPU needed, 8 free now
+              a $80.00 on A100
+                compute $80.00: ESTIMATE 16 x $5.00/h x 1h, a flat rate: no price for A100 in onprem/berlin
+                no: 16 GPU needed, 8 free now
+                fix: wait for running jobs to end, or ask for less
+            smallest fix: a: wait for running jobs to end, or ask for less
+        "#]],
     );
 }
 
