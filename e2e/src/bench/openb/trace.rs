@@ -72,7 +72,7 @@ impl Trace {
 fn ask([cpu, memory, gpus, milli, models]: [&str; 5]) -> anyhow::Result<Ask> {
     let gpu_milli = match number(gpus)? {
         0 => 0,
-        1 => number(milli)?,
+        1 if !milli.is_empty() => number(milli)?,
         gpus => gpus * 1000,
     };
     let mut models: Vec<GpuModel> =
@@ -90,18 +90,20 @@ fn number(text: &str) -> anyhow::Result<u64> {
     Ok(u64::from(number))
 }
 
-/// The named columns of each line.
+/// The named columns of each line. The cells of a missing optional column are empty.
 fn rows<'a, const N: usize>(text: &'a str, columns: [&str; N]) -> anyhow::Result<Vec<[&'a str; N]>> {
     let mut lines = text.lines();
     let header: Vec<&str> = lines.next().unwrap_or_default().split(',').collect();
-    let mut at = [0; N];
+    let mut at = [None; N];
     for (at, column) in at.iter_mut().zip(columns) {
-        let found = header.iter().position(|name| *name == column);
-        *at = found.with_context(|| format!("there is no column {column} in its header"))?;
+        *at = header.iter().position(|name| *name == column);
+        if at.is_none() && !["gpu_spec", "gpu_milli"].contains(&column) {
+            bail!("there is no column {column} in its header");
+        }
     }
     let row = |(number, line): (usize, &'a str)| {
         let cells: Vec<&str> = line.split(',').collect();
-        let cell = |at: usize| cells.get(at).copied();
+        let cell = |at: Option<usize>| at.map_or(Some(""), |at| cells.get(at).copied());
         let mut row = [""; N];
         for (cell_of_row, at) in row.iter_mut().zip(at) {
             *cell_of_row = cell(at).with_context(|| format!("line {} has too few columns", number + 2))?;
@@ -128,6 +130,12 @@ mod tests {
         let gpus: Vec<u64> = trace.pods.iter().map(|pod| pod.request.gpu_milli).collect();
         assert_eq!(gpus, [250, 2000, 0]);
         assert_eq!(trace.pods[1].models, [GpuModel::new("A10"), GpuModel::new("T4")]);
+    }
+
+    #[test]
+    fn optional_columns_may_be_missing() {
+        let trace = Trace::parse(NODES, "cpu_milli,memory_mib,num_gpu\n1000,10,1\n").expect("a trace");
+        assert_eq!((trace.pods[0].request.gpu_milli, trace.pods[0].models.len()), (1000, 0));
     }
 
     #[test]
