@@ -106,12 +106,12 @@ fn revision_of(object: &Value) -> u64 {
 
 /// The events of one response.
 struct Lines {
-    body: hyper::body::Incoming,
+    body: muster::client::Body,
     buffer: Vec<u8>,
 }
 
 impl Lines {
-    fn of(body: hyper::body::Incoming) -> Lines {
+    fn of(body: muster::client::Body) -> Lines {
         Lines { body, buffer: Vec::new() }
     }
 

@@ -1,19 +1,14 @@
-//! Requests to the hub's API over one kept connection pool.
+//! Requests to the hub's API with `reqwest`.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{Method, Request, StatusCode, header};
-use http_body_util::{BodyExt, Full};
-use hyper::body::Incoming;
-use hyper::upgrade::Upgraded;
-use hyper_util::rt::TokioIo;
+use http::{Method, StatusCode, header};
+use http_body_util::BodyExt;
+use reqwest::{Body, Client, RequestBuilder, Upgraded};
 use rustls::{ClientConfig, RootCertStore};
-use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 use serde_json::Value;
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::handshake::client::generate_key;
 use tokio_tungstenite::tungstenite::protocol::Role;
@@ -31,7 +26,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(75);
 pub struct Api {
     server: http::Uri,
     token: Option<String>,
-    tls: TlsConnector,
+    client: Client,
     idempotency_key: Option<String>,
     /// The namespace of the context.
     pub namespace: String,
@@ -73,8 +68,17 @@ impl Api {
         };
         tls.alpn_protocols = vec![b"http/1.1".to_vec()];
         let token = target.token.clone().filter(|_| target.identity.is_none());
-        let (tls, namespace) = (TlsConnector::from(Arc::new(tls)), target.namespace.clone());
-        Ok(Api { server, token, tls, idempotency_key: None, namespace })
+        // Each request gets a new connection, so that it never goes to a replica that has ended since the last one.
+        let client = Client::builder()
+            .tls_backend_preconfigured(tls)
+            .connect_timeout(CONNECT_TIMEOUT)
+            .pool_max_idle_per_host(0)
+            .redirect(reqwest::redirect::Policy::none())
+            .retry(reqwest::retry::never())
+            .no_proxy()
+            .build()
+            .map_err(|error| bad(cause(&error)))?;
+        Ok(Api { server, token, client, idempotency_key: None, namespace: target.namespace.clone() })
     }
 
     /// The same way for one write that may have to be repeated: under its key the hub does it once.
@@ -112,18 +116,15 @@ impl Api {
         path: &str,
         accept: &str,
         body: Option<(&str, Bytes)>,
-    ) -> Result<http::Response<Incoming>, Failure> {
-        let mut request = self.head(method, path, accept);
+    ) -> Result<http::Response<Body>, Failure> {
+        let mut request = self.head(method, path, accept)?;
         if let Some(key) = &self.idempotency_key {
             request = request.header("Idempotency-Key", key);
         }
-        if let Some((content_type, _)) = &body {
-            request = request.header(header::CONTENT_TYPE, *content_type);
+        if let Some((content_type, bytes)) = body {
+            request = request.header(header::CONTENT_TYPE, content_type).body(bytes);
         }
-        let bytes = body.map(|(_, bytes)| bytes).unwrap_or_default();
-        let request = request.body(Full::new(bytes)).map_err(|error| Failure::usage(error.to_string()))?;
-        let mut sender = self.connect().await?;
-        sender.send_request(request).await.map_err(|error| self.unreachable(&error))
+        request.send().await.map(Into::into).map_err(|error| self.failure(&error))
     }
 
     /// Asks for a WebSocket that speaks `protocol`: the connection, or the whole refusal.
@@ -131,60 +132,48 @@ impl Api {
         &self,
         path: &str,
         protocol: &str,
-    ) -> Result<Result<WebSocketStream<TokioIo<Upgraded>>, Reply>, Failure> {
+    ) -> Result<Result<WebSocketStream<Upgraded>, Reply>, Failure> {
         let request = self
-            .head(Method::GET, path, "application/json")
+            .head(Method::GET, path, "application/json")?
             .header(header::CONNECTION, "Upgrade")
             .header(header::UPGRADE, "websocket")
             .header(header::SEC_WEBSOCKET_VERSION, "13")
             .header(header::SEC_WEBSOCKET_KEY, generate_key())
-            .header(header::SEC_WEBSOCKET_PROTOCOL, protocol)
-            .body(Full::default())
-            .map_err(|error| Failure::usage(error.to_string()))?;
-        let mut sender = self.connect().await?;
-        let response = sender.send_request(request).await.map_err(|error| self.unreachable(&error))?;
+            .header(header::SEC_WEBSOCKET_PROTOCOL, protocol);
+        let response = request.send().await.map_err(|error| self.failure(&error))?;
         if response.status() != StatusCode::SWITCHING_PROTOCOLS {
-            return collect(response).await.map(Err);
+            return collect(response.into()).await.map(Err);
         }
-        let upgraded = hyper::upgrade::on(response).await.map_err(|error| self.unreachable(&error))?;
-        Ok(Ok(WebSocketStream::from_raw_socket(TokioIo::new(upgraded), Role::Client, None).await))
+        let upgraded = response.upgrade().await.map_err(|error| self.failure(&error))?;
+        Ok(Ok(WebSocketStream::from_raw_socket(upgraded, Role::Client, None).await))
     }
 
-    fn head(&self, method: Method, path: &str, accept: &str) -> http::request::Builder {
-        let host = self.server.authority().map(ToString::to_string).unwrap_or_default();
-        let request = Request::builder()
-            .method(method)
-            .uri(path)
-            .header(header::HOST, &host)
-            .header(header::ACCEPT, accept);
-        match &self.token {
-            Some(token) => request.header(header::AUTHORIZATION, format!("Bearer {token}")),
+    fn head(&self, method: Method, path: &str, accept: &str) -> Result<RequestBuilder, Failure> {
+        // URLs resolve dot segments: the job `..` would be its namespace.
+        let plain = path.split('?').next().unwrap_or_default().to_lowercase().replace("%2e", ".");
+        if !path.starts_with('/') || plain.split(['/', '\\']).any(|segment| matches!(segment, "." | "..")) {
+            return Err(Failure::input(format!(
+                "{path:?}: a path starts with /, and a name may not be . or .."
+            )));
+        }
+        let host = self.server.authority().map_or("localhost", |authority| authority.as_str());
+        let request =
+            self.client.request(method, format!("https://{host}{path}")).header(header::ACCEPT, accept);
+        Ok(match &self.token {
+            Some(token) => request.bearer_auth(token),
             None => request,
+        })
+    }
+
+    fn failure(&self, error: &reqwest::Error) -> Failure {
+        if error.is_builder() {
+            return Failure::usage(cause(error));
         }
-    }
-
-    async fn connect(&self) -> Result<hyper::client::conn::http1::SendRequest<Full<Bytes>>, Failure> {
-        let host = self.server.host().unwrap_or("localhost").trim_matches(['[', ']']).to_owned();
-        let port = self.server.port_u16().unwrap_or(443);
-        let dial = async {
-            let tcp = TcpStream::connect((host.as_str(), port)).await?;
-            tcp.set_nodelay(true)?;
-            let name = ServerName::try_from(host.clone()).map_err(std::io::Error::other)?;
-            self.tls.connect(name, tcp).await
+        let reason = if error.is_connect() && error.is_timeout() {
+            "no answer within 5 s".to_owned()
+        } else {
+            cause(error)
         };
-        let tls = match tokio::time::timeout(CONNECT_TIMEOUT, dial).await {
-            Ok(Ok(tls)) => tls,
-            Ok(Err(error)) => return Err(self.unreachable(&error)),
-            Err(_) => return Err(self.unreachable(&"no answer within 5 s")),
-        };
-        let (sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(tls))
-            .await
-            .map_err(|error| self.unreachable(&error))?;
-        tokio::spawn(connection.with_upgrades());
-        Ok(sender)
-    }
-
-    fn unreachable(&self, reason: &dyn std::fmt::Display) -> Failure {
         Failure::unreachable(format!(
             "cannot reach the hub at {}: {reason}; is `muster up` running?",
             self.server
@@ -192,13 +181,18 @@ impl Api {
     }
 }
 
+/// The innermost cause of an error. The outer ones only say that a request failed.
+fn cause(error: &dyn std::error::Error) -> String {
+    error.source().map_or_else(|| error.to_string(), cause)
+}
+
 /// A whole answer from one that is read as it comes.
-pub async fn collect(response: http::Response<Incoming>) -> Result<Reply, Failure> {
+pub async fn collect(response: http::Response<Body>) -> Result<Reply, Failure> {
     let (head, body) = response.into_parts();
     let body = body
         .collect()
         .await
-        .map_err(|error| Failure::unreachable(format!("the answer broke off: {error}")))?;
+        .map_err(|error| Failure::unreachable(format!("the answer broke off: {}", cause(&error))))?;
     let warnings = head
         .headers
         .get_all(header::WARNING)
@@ -229,6 +223,31 @@ impl Reply {
             StatusCode::BAD_REQUEST | StatusCode::UNPROCESSABLE_ENTITY => Failure::input(message),
             StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT => Failure::unreachable(message),
             _ => Failure::negative(message),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_of_dots_does_not_address_its_parent() {
+        let server = "https://hub.example".to_owned();
+        let api = Api::new(&Target {
+            server,
+            ca: Vec::new(),
+            identity: None,
+            token: None,
+            namespace: String::new(),
+        })
+        .unwrap();
+        for (name, is_sent) in [("..", false), ("%2E", false), ("a..b?x=/..", true)] {
+            assert_eq!(
+                api.head(Method::DELETE, &format!("/api/v1/namespaces/a/pods/{name}"), "*/*").is_ok(),
+                is_sent,
+                "{name}"
+            );
         }
     }
 }

@@ -5,3 +5,4 @@ mod kubeconfig;
 
 pub use http::{Api, Reply, collect};
 pub use kubeconfig::{Kubeconfig, Target};
+pub use reqwest::Body;

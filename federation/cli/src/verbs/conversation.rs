@@ -1,8 +1,7 @@
 //! The client's side of Kubernetes' channel protocol: standard streams to channels and back.
 
 use futures::{Sink, SinkExt, Stream, StreamExt};
-use hyper::upgrade::Upgraded;
-use hyper_util::rt::TokioIo;
+use reqwest::Upgraded;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::signal::unix::{SignalKind, signal};
@@ -18,7 +17,7 @@ pub const PROTOCOL: &str = "v5.channel.k8s.io";
 const PART_BYTES: usize = 32 << 10;
 
 /// A connection to a command.
-pub type Socket = WebSocketStream<TokioIo<Upgraded>>;
+pub type Socket = WebSocketStream<Upgraded>;
 
 /// What of this process is connected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

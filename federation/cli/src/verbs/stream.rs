@@ -2,13 +2,13 @@
 
 use http::Method;
 use http_body_util::BodyExt;
-use hyper::body::Incoming;
+use reqwest::Body;
 
 use crate::client::{Api, Reply};
 use crate::exit::Failure;
 
 /// Asks for a stream: its body, or the whole refusal.
-pub async fn open(api: &Api, path: &str, accept: &str) -> Result<Result<Incoming, Reply>, Failure> {
+pub async fn open(api: &Api, path: &str, accept: &str) -> Result<Result<Body, Reply>, Failure> {
     let (head, body) = api.send(Method::GET, path, accept, None).await?.into_parts();
     if head.status.is_success() {
         return Ok(Ok(body));
@@ -19,13 +19,13 @@ pub async fn open(api: &Api, path: &str, accept: &str) -> Result<Result<Incoming
 
 /// Lines of a body as they come.
 pub struct Lines {
-    body: Incoming,
+    body: Body,
     buffer: Vec<u8>,
 }
 
 impl Lines {
     /// The lines of a body.
-    pub fn new(body: Incoming) -> Lines {
+    pub fn new(body: Body) -> Lines {
         Lines { body, buffer: Vec::new() }
     }
 
