@@ -11,7 +11,7 @@ use std::fmt::{self, Display, Formatter};
 use std::sync::Arc;
 
 use muster_kubeapi::kinds::{StoredKind, admit, render};
-use muster_kubeapi::prices::{ImportOptions, PriceFile, Provider, import};
+use muster_kubeapi::prices::{ImportOptions, PriceFile, import};
 use muster_model::{
     Command, DocumentHash, DurationMs, GpuModel, JobSpec, Key, Location, MicroUsd, Object, Precondition,
     Principal, PutMode, Status, TimeMs, Uid, kinds,
@@ -277,14 +277,10 @@ fn import_command(
 ) -> Result<Command, String> {
     let kind = StoredKind::of(&book_key().kind).ok_or("there are no price books")?;
     let options = ImportOptions {
-        provider: Provider::Aws,
-        source: None,
         as_of: Some(prices.as_of),
-        region: None,
-        only: Vec::new(),
         max_age: DurationMs(MAX_AGE_MS),
-        max_jump_milli: 3_000,
-        now: prices.at,
+        partial: true,
+        ..ImportOptions::new(prices.at)
     };
     let files = [
         PriceFile { name: "machines.csv", text: &prices.machines },

@@ -143,14 +143,11 @@ fn prices(draw: &mut SplitMix64) -> PriceBookSpec {
             source: "synthetic".into(),
             as_of: NOW,
             held: None,
+            details: None,
         }
     };
     let places = (0..REGIONS).flat_map(|number| MODELS.map(|model| (number, model)));
-    PriceBookSpec {
-        compute: places.map(|place| price(place, draw)).collect(),
-        egress: Vec::new(),
-        max_age: None,
-    }
+    PriceBookSpec { compute: places.map(|place| price(place, draw)).collect(), ..PriceBookSpec::default() }
 }
 
 fn cluster(draw: &mut SplitMix64) -> Status {

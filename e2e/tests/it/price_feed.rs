@@ -3,11 +3,15 @@
 use std::fs;
 use std::process::Command;
 
+use axum::response::Redirect;
+use axum::routing::get;
 use http::Method;
-use muster_e2e::local::{Federation, Options, job, muster_exe};
-use serde_json::Value;
+use muster_e2e::local::{Federation, Options, job, jobs_path, muster_exe, until};
+use serde_json::{Value, json};
+use tokio::sync::watch;
 
 const HEADER: &str = "provider,region,gpuModel,onDemand,spot,source,asOf\n";
+const BOOKS: &str = "/apis/muster.sh/v1alpha1/pricebooks";
 const MODEL: &str = "NVIDIA-A100-SXM4-80GB";
 
 fn muster(federation: &Federation, args: &[&str]) -> (i32, String) {
@@ -72,12 +76,15 @@ async fn a_feed_changes_plans_and_bad_lines_do_not() {
     assert_eq!(amount, "16.00", "8 GPUs for an hour: {basis}");
     assert!(basis.contains("my feed of ") && basis.contains(" old"), "{basis}");
 
-    let bad = row("NaN", "1.00", &today)
-        + &row("-4", "", &today)
+    let elsewhere = |row: String, region| row.replace("us-east-1", region);
+    let bad = elsewhere(row("NaN", "1.00", &today), "a")
+        + &elsewhere(row("-4", "", &today), "b")
         + &row("90.00", "2.00", &today)
-        + &row("4.00", "2.00", &day(900));
+        + &elsewhere(row("4.00", "2.00", &day(900)), "c");
     let good = format!("gcp,us-central1,{MODEL},5.00,2.50,my feed,{today}\n");
-    let (code, text) = import(&federation, &(bad + &good), &[]);
+    assert_eq!(import(&federation, &format!("{bad}{good}"), &[]).0, 1);
+    assert!(line(&federation, "gcp-usc1-spot").1.contains("built-in estimate"), "all or nothing");
+    let (code, text) = import(&federation, &(bad + &good), &["--partial"]);
     assert_eq!(code, 1, "{text}");
     for refused in [
         "feed.csv:2: onDemand: \"NaN\" is not a decimal number",
@@ -126,4 +133,102 @@ async fn stale_prices_are_said(federation: &Federation, row: &str) {
     assert!(reply.expect("an answer").status.is_success());
     let (_, basis) = line(federation, "aws-use1-spot");
     assert!(basis.contains("20d") && basis.contains("old: STALE, past 10d"), "{basis}");
+}
+
+/// A federation at the feature level that feeds and zone ids need.
+async fn start(options: &Options) -> Federation {
+    let federation = Federation::start(options);
+    until("the feature level", || async {
+        (muster(&federation, &["upgrade", "finish"]).0 == 0).then_some(())
+    })
+    .await;
+    federation
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn new_prices_name_the_jobs_that_they_affect() {
+    let federation = start(&Options::default()).await;
+    for (name, cap) in [("runs", "1.20"), ("waits", "0.90")] {
+        let mut capped = job(name, "sleep 600", 1);
+        let options = json!({"spot": "require", "maxHourlyCost": cap}).to_string();
+        capped["metadata"]["annotations"] = json!({"muster.sh/placement-spec": options});
+        federation.create(&jobs_path(), &capped).await;
+    }
+    let why = || muster(&federation, &["why", "runs", "-o", "json"]).1;
+    until("a running job", || async { why().contains("runs on aws-use1-spot").then_some(()) }).await;
+    let file = federation.dir.join("spot.csv");
+    let rows = format!(
+        "aws,us-east-1,use1-az2,{MODEL},2\naws,us-east-1,use1-az4,{MODEL},3\ngcp,us-central1,,{MODEL},0.8\n"
+    );
+    fs::write(&file, format!("provider,region,zone,gpuModel,spot\n{rows}")).expect("a file");
+    let import = ["prices", "import", file.to_str().expect("a path"), "--zone", "us-east-1a=use1-az2"];
+    let (_, text) = muster(&federation, &[&import[..], &["--dry-run"]].concat());
+    let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(words.contains("default/waits nowhere gcp-usc1-spot"), "{text}");
+    assert!(words.contains("default/runs aws-use1-spot $2.00/h $1.20/h"), "{text}");
+    assert!(!why().contains("maxHourlyCost"));
+
+    assert_eq!(muster(&federation, &import).0, 0);
+    assert!(why().contains("above its maxHourlyCost of $1.20"));
+    let events = "/api/v1/namespaces/default/events?fieldSelector=reason%3DMaxHourlyCostExceeded";
+    let event =
+        until("the warning", || async { federation.get(events).await?["items"].get(0).cloned() }).await;
+    assert_eq!(event["involvedObject"]["name"], "runs");
+}
+
+fn fed_book(name: &str, feed: &Value) -> Value {
+    json!({"apiVersion": "muster.sh/v1alpha1", "kind": "PriceBook", "metadata": {"name": name}, "spec": {"feed": feed}})
+}
+
+/// Waits until a book's condition has this text, and gives the book's first price.
+async fn wait_for_condition(federation: &Federation, book: &str, text: &str) -> Value {
+    until(text, || async {
+        let book = federation.get(&format!("{BOOKS}/{book}")).await?;
+        book["status"].to_string().contains(text).then(|| book["spec"]["compute"][0]["onDemand"].clone())
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_leader_reads_allowed_feeds_and_keeps_the_last_good_prices() {
+    let page = |region: &str, price: u32, next: &str| {
+        let item = json!({"armSkuName": "Standard_NC4as_T4_v3", "skuName": "T4", "armRegionName": region, "retailPrice": price});
+        json!({"Items": [item], "NextPageLink": next}).to_string()
+    };
+    let (publish, first) = watch::channel(page("eastus", 1, "2"));
+    let server = axum::Router::new()
+        .route("/prices/1", get(move || std::future::ready(first.borrow().clone())))
+        .route("/prices/2", get(page("westus", 1, "")))
+        .route("/prices/moved", get(Redirect::temporary("/other")));
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let base = format!("http://{}", listener.local_addr().expect("an address"));
+    tokio::spawn(axum::serve(listener, server).into_future());
+    let folder = tempfile::tempdir().expect("a folder");
+    let env = vec![("MUSTER_PRICE_FEEDS".to_owned(), format!("{base}/prices,{}", folder.path().display()))];
+    let federation = start(&Options { env, ..Options::default() }).await;
+
+    let other = fed_book("other", &json!({"url": format!("{base}/other")}));
+    federation.create(BOOKS, &other).await;
+    wait_for_condition(&federation, "other", "the address is not allowed").await;
+    fs::write(folder.path().join("a.csv"), "provider;region;gpu;price\nonprem;lab;L4;0,35\n")
+        .expect("a file");
+    federation.create(BOOKS, &fed_book("folder", &json!({"folder": folder.path()}))).await;
+    federation
+        .create(BOOKS, &fed_book("web", &json!({"url": format!("{base}/prices/1"), "interval": "1s"})))
+        .await;
+    assert_eq!(wait_for_condition(&federation, "folder", "AllTaken").await, "0.35");
+    for (price, next, text) in [
+        (1, "2", "has 2 prices"),
+        (9, "2", "Jumped"),
+        (2, "", "Shrunk"),
+        (2, "3", "answered 404"),
+        (2, "/other", "/other is not allowed"),
+        (2, "moved", "its target is not allowed"),
+    ] {
+        publish.send_replace(page("eastus", price, next));
+        assert_eq!(wait_for_condition(&federation, "web", text).await, "1.00", "{text}");
+    }
+    assert!(federation.signal(&federation.leader().await, nix::sys::signal::Signal::SIGKILL));
+    publish.send_replace(page("eastus", 2, "2"));
+    assert_eq!(wait_for_condition(&federation, "web", "AllTaken").await, "2.00");
 }

@@ -56,6 +56,10 @@ impl ReplicaArgs {
         if let Some(keys) = &self.secrets_key {
             config.secrets_key = Some(keys.clone());
         }
+        let feeds = std::env::var("MUSTER_PRICE_FEEDS").unwrap_or_default();
+        config
+            .price_feeds
+            .extend(feeds.split(',').map(str::trim).filter(|entry| !entry.is_empty()).map(str::to_owned));
         config.check().map_err(|reason| bad(&reason))?;
         Ok(config)
     }

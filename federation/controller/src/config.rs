@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::address::Address;
 use crate::history::HistoryConfig;
+use crate::pricing::Allowed;
 
 /// The file in a replica's folder that names its raft group, if the hub was restored from a backup.
 pub(crate) const GROUP_FILE: &str = "group";
@@ -47,6 +48,9 @@ pub struct ControllerConfig {
     /// The sealed authorities of a new hub: a replica starts with them until `data_dir` has a copy of the hub's own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authority: Option<PathBuf>,
+    /// The folders and URLs that feeds of PriceBooks may read, each with everything below it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub price_feeds: Vec<String>,
 }
 
 /// How burst pools run Terraform. What is not set is the ordinary.
@@ -137,6 +141,11 @@ impl ControllerConfig {
         }
         if let Some(name) = self.names.iter().find(|name| ServerName::try_from(name.as_str()).is_err()) {
             return Err(format!("names: {name:?} is neither a name nor an address"));
+        }
+        if let Some(entry) = self.price_feeds.iter().find(|entry| !Allowed::is_entry(entry)) {
+            return Err(format!(
+                "priceFeeds or MUSTER_PRICE_FEEDS: {entry:?} must be an absolute path or an http(s) URL"
+            ));
         }
         if ![1, 3, 5].contains(&self.replicas.len()) {
             return Err(format!("replicas: {} of them; 1, 3 or 5 can agree", self.replicas.len()));

@@ -39,6 +39,7 @@ mod machine;
 mod ops;
 mod peers;
 pub mod pki;
+mod pricing;
 mod proxy;
 mod raft_service;
 mod replica;

@@ -113,6 +113,7 @@ pub async fn run(
     tokio::spawn(compare_clocks(hub.clone(), others.clone(), cancel.clone()));
     tokio::spawn(upgrade(hub.clone(), others.clone(), cancel.clone()));
     tokio::spawn(keep_groups(hub.clone(), cancel.clone()));
+    crate::pricing::start(&hub, &config, &cancel);
     let watched = history.clone();
     tokio::spawn(keep_whole(history, hub.clone(), others, cancel.clone()));
     chaos::start_host(&hub, &config, &guard)?;

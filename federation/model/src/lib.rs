@@ -65,7 +65,10 @@ pub use command::{
     Eviction, Exchange, FenceReason, Join, NodesChange, Plan, Precondition, Propagation, Put, PutMode,
 };
 pub use constraints::{Constraints, NodeAffinity, node_keys};
-pub use data::{DatasetSpec, EgressPrice, GpuPrice, HeldPrice, PartialReplica, PriceBookSpec};
+pub use data::{
+    DatasetSpec, EgressPrice, FeedResult, GpuPrice, HeldPrice, PartialReplica, PriceBookSpec, PriceDetails,
+    PriceFeed, ZoneId,
+};
 pub use device::{DEVICE_CLASS, GPU_RESOURCES, is_device, is_extended, is_other_device};
 pub use document::{Document, NAME_MARK, UID_MARK};
 pub use event::{Answer, AuditRecord, AuditVerb, Booking, Denial, Event, PlanAnswer};

@@ -110,8 +110,8 @@ pub enum Basis {
     },
     /// Work expected to be lost to interruptions.
     Waste {
-        /// Interruptions per hour, in thousandths.
-        interruptions_milli_per_hour: u64,
+        /// Interruptions per hour, in billionths.
+        interruptions_nano_per_hour: u64,
         /// Exposed for so long.
         duration: DurationMs,
         /// Each loses so much on average.
@@ -261,10 +261,10 @@ impl fmt::Display for Basis {
                     class_text(*class)
                 )
             }
-            Basis::Waste { interruptions_milli_per_hour, duration, lost, restart, hourly } => write!(
+            Basis::Waste { interruptions_nano_per_hour, duration, lost, restart, hourly } => write!(
                 f,
                 "{} interruptions/h x {} x ({} lost + {} restart) x ${hourly}/h",
-                Milli(*interruptions_milli_per_hour),
+                billionths(*interruptions_nano_per_hour),
                 Human(*duration),
                 Human(*lost),
                 Human(*restart)
@@ -344,6 +344,11 @@ impl fmt::Display for Missing {
             false => write!(f, "{} of {} missing", Bytes(self.bytes), Bytes(self.size)),
         }
     }
+}
+
+fn billionths(amount: u64) -> String {
+    let text = format!("{}.{:09}", amount / 1_000_000_000, amount % 1_000_000_000);
+    text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
 /// A price class in a sentence.

@@ -38,15 +38,13 @@ pub struct PoolDemand {
 /// [`Rejected::NoPrice`] if a rented GPU has no price there.
 pub fn pool_price(view: &View, pool: &BurstPoolSpec) -> Result<MicroUsd, Rejected> {
     let member = &pool.member;
+    let cluster = Cluster { spec: member.clone(), status: ClusterStatus::default() };
     let mut total = MicroUsd(0);
     for shape in &pool.shapes {
         let Some(model) = &shape.gpu_model else { continue };
-        let price = view.prices().compute(&member.location, model);
-        let per_gpu = match member.price_class {
-            PriceClass::Spot => price.and_then(|figure| figure.price.spot),
-            PriceClass::OnDemand => price.map(|figure| figure.price.on_demand),
-            PriceClass::OnPrem => Some(price.map(|figure| figure.price.on_demand).unwrap_or_default()),
-        };
+        // Money is never spent on an estimate, and an owned member costs the pool nothing unless it has a price.
+        let owned = (member.price_class == PriceClass::OnPrem).then_some(MicroUsd(0));
+        let per_gpu = view.prices().compute(&cluster, model).map(|(price, _)| price).or(owned);
         let per_gpu = per_gpu.ok_or_else(|| Rejected::NoPrice {
             model: model.clone(),
             place: member.location.clone(),

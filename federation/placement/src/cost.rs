@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use muster_model::{
-    ClusterSpec, CostKind, CostLine, DataNeed, DatasetSpec, DurationMs, EgressPrice, GpuModel, Location,
-    MemberName, MicroUsd, PriceClass,
+    Cluster, CostKind, CostLine, DataNeed, DatasetSpec, DurationMs, GpuModel, Location, MemberName, MicroUsd,
+    PriceClass,
 };
 
 use crate::basis::Basis;
 use crate::carried::{Carriage, NeededData};
 use crate::demand::{Demand, GpuUse};
-use crate::prices::{Figure, Prices};
+use crate::prices::{Prices, Route};
 use crate::rejected::Rejected;
 
 /// How long a job takes to come back after an interruption, its last checkpoint read.
@@ -47,12 +47,12 @@ impl Quote {
     pub fn new(
         prices: &Prices,
         demand: &Demand,
-        (member, spec): (&MemberName, &ClusterSpec),
+        (member, cluster): (&MemberName, &Cluster),
         gpus: &GpuUse,
     ) -> Result<Quote, Rejected> {
-        let mut quote = Quote::default();
+        let (mut quote, spec) = (Quote::default(), &cluster.spec);
         match &gpus.model {
-            Some(model) => quote.add_compute(prices, demand, spec, model, gpus.gpu_milli(&demand.spec)),
+            Some(model) => quote.add_compute(prices, demand, cluster, model, gpus.gpu_milli(&demand.spec)),
             None => quote.add(CostKind::Compute, MicroUsd(0), Basis::NoGpu),
         }
         for needed in &demand.datasets {
@@ -93,19 +93,15 @@ impl Quote {
         &mut self,
         prices: &Prices,
         demand: &Demand,
-        spec: &ClusterSpec,
+        cluster: &Cluster,
         model: &GpuModel,
         gpu_milli: u64,
     ) {
-        let place = &spec.location;
-        let price = prices.compute(place, model);
-        let per_gpu = price.and_then(|p| {
-            if spec.price_class == PriceClass::Spot { p.price.spot } else { Some(p.price.on_demand) }
-        });
-        let (Some(figure), Some(per_gpu)) = (price, per_gpu) else {
+        let spec = &cluster.spec;
+        let Some((per_gpu, rate)) = prices.compute(cluster, model) else {
             let (estimate, class, duration) = (prices.estimate(model), spec.price_class, demand.duration);
             self.hourly = estimate.price.scaled(i128::from(gpu_milli), 1000);
-            let (model, place) = (model.clone(), place.clone());
+            let (model, place) = (model.clone(), spec.location.clone());
             let basis = Basis::Estimate { gpu_milli, estimate, class, duration, model, place };
             return self.add(CostKind::Compute, self.hourly.for_duration(duration), basis);
         };
@@ -114,29 +110,29 @@ impl Quote {
             gpu_milli,
             price: per_gpu,
             class: spec.price_class,
-            place: figure.price.place.clone(),
+            place: rate.place.clone(),
             duration: demand.duration,
             duration_source: demand.duration_source,
-            from_book: figure.provenance(),
+            from_book: rate.provenance.clone(),
         };
         self.add(CostKind::Compute, self.hourly.for_duration(demand.duration), basis);
         if spec.price_class == PriceClass::Spot {
-            self.add_waste(demand, figure.price.interruptions_milli_per_hour);
+            self.add_waste(demand, rate.interruptions_nano_per_hour);
         }
     }
 
     /// interruptions per hour x T x (min(T, checkpoint interval or T) / 2 + restart), priced per hour.
-    fn add_waste(&mut self, demand: &Demand, interruptions_milli_per_hour: u64) {
+    fn add_waste(&mut self, demand: &Demand, interruptions_nano_per_hour: u64) {
         let interval = demand.options.checkpoint.as_ref().map_or(demand.duration, |c| c.interval);
         let exposed = interval.min(demand.duration);
         let twice_lost = exposed.0.saturating_add(2 * RESTART.0);
-        let numerator = i128::from(interruptions_milli_per_hour)
+        let numerator = i128::from(interruptions_nano_per_hour)
             .saturating_mul(i128::from(demand.duration.0))
             .saturating_mul(i128::from(twice_lost));
         let hour = i128::from(DurationMs::HOUR.0);
-        let amount = self.hourly.scaled(numerator, 2 * 1000 * hour * hour);
+        let amount = self.hourly.scaled(numerator, 2 * 1_000_000_000 * hour * hour);
         let basis = Basis::Waste {
-            interruptions_milli_per_hour,
+            interruptions_nano_per_hour,
             duration: demand.duration,
             lost: DurationMs(exposed.0 / 2),
             restart: RESTART,
@@ -208,7 +204,7 @@ fn cheapest_route<'a>(
     name: &Arc<str>,
     dataset: &DatasetSpec,
     to: &Location,
-) -> Result<&'a Figure<EgressPrice>, Rejected> {
+) -> Result<&'a Route, Rejected> {
     let first = dataset.replicas.first().ok_or_else(|| Rejected::NoReplica(Arc::clone(name)))?;
     let routes = dataset
         .replicas

@@ -170,7 +170,7 @@ fn offer(
     now: TimeMs,
 ) -> Result<Offer, Rejected> {
     let cluster = member.cluster();
-    let quote = Quote::new(prices, demand, (&member.name(), &cluster.spec), &gpus)?;
+    let quote = Quote::new(prices, demand, (&member.name(), cluster), &gpus)?;
     if let Some(max) = demand.options.max_hourly_cost.filter(|max| quote.hourly > *max) {
         return Err(Rejected::TooExpensive { hourly: quote.hourly, max });
     }

@@ -1,6 +1,9 @@
 //! Prices and data.
 
-use muster_model::{CostKind, CostLine, DatasetSpec, EgressPrice, GpuPrice, HeldPrice, PriceBookSpec};
+use muster_model::{
+    CostKind, CostLine, DatasetSpec, EgressPrice, FeedResult, GpuPrice, HeldPrice, PriceBookSpec,
+    PriceDetails, PriceFeed, ZoneId,
+};
 
 durable_enums! {
     CostKind { Compute, Waste, Egress, TransferWait, QueueWait }
@@ -15,7 +18,16 @@ durable_structs! {
         partial: partial,
         digest: digest,
     }
-    PriceBookSpec => PriceBookSpec { compute: compute, egress: egress, max_age: max_age_ms }
+    PriceBookSpec => PriceBookSpec { compute: compute, egress: egress, max_age: max_age_ms, zones: zones, feed: feed }
+    ZoneId => ZoneId { name: name, id: id }
+    PriceFeed => PriceFeed { address: address, interval: interval_ms, last: last }
+    FeedResult => FeedResult { reason: reason, message: message, since: since_ms }
+    PriceDetails => PriceDetails {
+        spot_only: spot_only,
+        spot_as_of: spot_as_of_ms,
+        spot_source: spot_source,
+        interruptions_nano_per_hour: interruptions_nano_per_hour,
+    }
     HeldPrice => HeldPrice { reason: reason, at: at_ms }
     GpuPrice => GpuPrice {
         place: place required,
@@ -26,6 +38,7 @@ durable_structs! {
         source: source,
         as_of: as_of_ms,
         held: held,
+        details: details,
     }
     EgressPrice => EgressPrice {
         from: from required,

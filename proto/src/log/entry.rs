@@ -28,7 +28,7 @@ pub const FORMAT_VERSION: u32 = 1;
 /// | 9 | jobs that have not left a member when it is drained no more stay there |
 /// | 10 | other places for those of an attempt that are on closed Nodes; deadlines of drains; what keeps a member from running anything; changes of single Nodes |
 /// | 11 | members whose pods cannot read datasets |
-/// | 12 | gangs that restart as a whole do so in each new attempt; how many pods a Node takes; finished jobs without a TTL that are kept until someone deletes them |
+/// | 12 | gangs that restart as a whole do so in each new attempt; how many pods a Node takes; finished jobs without a TTL that are kept until someone deletes them; price feeds, zone ids, separate dates of spot prices |
 pub const FEATURE_LEVEL: u32 = 12;
 
 /// The first field number of a command in `Entry`; those below are the envelope's.
@@ -57,6 +57,7 @@ pub fn level_of(command: &Command) -> u32 {
             Spec::Placement(spec) if spec.partition_policy.is_none() => 12,
             Spec::Job(spec) if spec.node_selector.0.iter().any(is_about_nodes) => 8,
             Spec::Job(spec) if spec.rules.child_jobs.is_some() || spec.rules.managed_by.is_some() => 2,
+            Spec::PriceBook(book) if book.has_details() => 12,
             Spec::GameDay(spec) => {
                 spec.faults.iter().map(|fault| level_of_fault(fault.kind)).max().unwrap_or(0)
             }

@@ -127,6 +127,7 @@ impl Layout {
             terraform: TerraformConfig { program: None, root: Some(self.burst_root()) },
             secrets_key: Some(self.identity.key_file.clone()),
             authority: None,
+            price_feeds: Vec::new(),
         };
         let text = serde_json::to_vec_pretty(&config).context("configuration")?;
         Ok(write_by_rename(&dir.join("config.json"), &text, 0o600)?)

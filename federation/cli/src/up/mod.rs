@@ -129,6 +129,7 @@ pub async fn run(args: UpArgs) -> anyhow::Result<Exit> {
     layout.publish_kubeconfig()?;
     children.publish(true)?;
     announce(&layout, started.elapsed(), args.output);
+    crate::client::Api::new(&layout.target())?.unpriced().await.iter().for_each(|note| tell(note));
     if args.example {
         settle::run_example(&layout, args.output == Output::Text).await?;
     }

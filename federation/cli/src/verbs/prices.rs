@@ -1,13 +1,18 @@
-//! `muster prices import`: figures from files into a PriceBook. What is stale, negative, no number, or far from the last good
-//! figure is refused by line and field; the last good one stays and says so.
+//! `muster prices import`: streams price lists into a PriceBook. One refused line stops the import unless it is partial.
 
+mod review;
+
+use std::fs::File;
 use std::io::IsTerminal;
 use std::path::PathBuf;
+use std::time::UNIX_EPOCH;
 
-use clap::{Args, Subcommand, ValueEnum};
+use clap::{Args, Subcommand};
 use http::{Method, StatusCode};
 use indicatif::{ProgressBar, ProgressStyle};
-use muster_controller::prices::{Import, ImportOptions, PriceFile, Provider, import};
+use muster_controller::prices::{
+    DateOrder, DecimalMark, Import, ImportOptions, Notation, PriceList, PriceReader, merge,
+};
 use muster_controller::{parse_duration, parse_time};
 use muster_model::{DurationMs, MicroUsd, TimeMs};
 use serde_json::{Value, json};
@@ -37,40 +42,41 @@ pub struct PricesArgs {
 enum PricesCommand {
     /// Take prices from files into a PriceBook
     #[command(after_help = EXIT_CODES)]
-    Import(ImportArgs),
+    Import(Box<ImportArgs>),
 }
 
-const EXIT_CODES: &str = "Exit code: 0 if every line was taken, 1 if some were refused; the others are taken all the same.\n\
-    Shapes: CSV with instance_type, machine_type or vm_size, region, od_usd_h and spot_usd_h; egress as src, dest, cost per GB; \
-    bandwidth as src_region, dst_region, gbps_sent, gbps_received; own: the fields of a PriceBook as CSV or JSON.";
+const EXIT_CODES: &str = "\
+Formats, recognised by their content:
+  AWS        the EC2 price list (CSV, JSON); describe-spot-price-history (JSON, text, table)
+  Azure      retail prices (JSON pages)
+  GCP        SKUs of Compute Engine (JSON pages)
+  SkyPilot   vms.csv of a catalog
+  OpenCost   custom pricing (default.json, CSV)
+  Tables     provider, region, gpuModel, onDemand, spot, asOf: US dollars per GPU and hour
+             instance_type, region, od_usd_h, spot_usd_h: per machine and hour
+             fromProvider, fromRegion, toProvider, toRegion, perGiB, gbps; or src, dest, cost
 
-#[derive(Clone, Copy, Debug, ValueEnum)]
-enum ProviderArg {
-    Aws,
-    Gcp,
-    Azure,
-    Own,
-}
+Exit code: 0 if every line was taken, 1 if some were refused. Then nothing is stored, unless --partial is given.";
 
 #[derive(Args)]
 struct ImportArgs {
-    /// Files, CSV or JSON
+    /// Price lists; - is standard input
     #[arg(value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
-    /// Whose shapes the files have
-    #[arg(long, value_enum)]
-    provider: ProviderArg,
-    /// The PriceBook, made if it is not there [default: the provider's name]
+    /// The provider of rows that name none, such as onprem or lambda
+    #[arg(long, value_name = "NAME", value_parser = name)]
+    provider: Option<String>,
+    /// The PriceBook, made if it is not there [default: --provider, else the list's cloud, else own]
     #[arg(long, value_name = "NAME")]
     book: Option<String>,
-    /// The day of figures that name none [default: the one in the file's name, as prices-2026-07.csv]
+    /// The day of figures that name none [default: the one in the file's name, as prices-2026-07.csv, else its last change]
     #[arg(long, value_name = "DATE")]
     as_of: Option<String>,
     /// Where the figures are from [default: the file's name]
     #[arg(long, value_name = "TEXT")]
     source: Option<String>,
     /// The region of rows that name none
-    #[arg(long, value_name = "REGION")]
+    #[arg(long, value_name = "REGION", value_parser = name)]
     region: Option<String>,
     /// Take figures of these regions only
     #[arg(long, value_name = "REGION,...", value_delimiter = ',')]
@@ -81,7 +87,22 @@ struct ImportArgs {
     /// Refuse figures more than so many times above or below the last good one
     #[arg(long, value_name = "TIMES", default_value = "3")]
     max_jump: String,
-    /// Show what would change and store nothing
+    /// The GPU models that OpenCost's default.json prices
+    #[arg(long, value_name = "MODEL,...", value_delimiter = ',')]
+    gpu_model: Vec<String>,
+    /// The id of a zone in your account, as us-east-1a=use1-az2; the book remembers it
+    #[arg(long, value_name = "NAME=ID,...", value_delimiter = ',', value_parser = zone)]
+    zone: Vec<(String, String)>,
+    /// The decimal mark of numbers such as 1,250 [default: as the file's other numbers show]
+    #[arg(long, value_name = "MARK", value_parser = ["point", "comma"])]
+    decimal: Option<String>,
+    /// The order in dates such as 12/1/2026 [default: as the file's other dates show]
+    #[arg(long, value_name = "ORDER", value_parser = ["dmy", "mdy"])]
+    date_order: Option<String>,
+    /// Take the good lines even if others are refused
+    #[arg(long)]
+    partial: bool,
+    /// Store nothing; show the changes, waiting jobs that would go elsewhere, and running jobs above their cap
     #[arg(long)]
     dry_run: bool,
     /// How to print it
@@ -94,43 +115,82 @@ struct ImportArgs {
 /// Runs the command.
 pub async fn run(args: PricesArgs) -> anyhow::Result<Exit> {
     let PricesCommand::Import(args) = args.command;
-    let (options, name) = (options(&args, muster_controller::now())?, book_name(&args));
-    let progress = progress(args.files.len() as u64);
-    let mut texts = Vec::new();
-    for path in &args.files {
-        progress.set_message(format!("reading {}", path.display()));
-        let bytes =
-            std::fs::read(path).map_err(|error| Failure::input(format!("{}: {error}", path.display())))?;
-        texts.push((path.display().to_string(), String::from_utf8_lossy(&bytes).into_owned()));
-        progress.inc(1);
-    }
-    let files: Vec<PriceFile<'_>> = texts.iter().map(|(name, text)| PriceFile { name, text }).collect();
+    let options = options(&args, muster_controller::now())?;
     let api = args.hub.api()?;
-    progress.set_message(format!("storing PriceBook {name}"));
-    let done = store(&api, &name, &files, &options, args.dry_run).await;
-    progress.finish_and_clear();
-    let done = done?;
-    let shown = shown(&done, &name, args.dry_run);
+    let list = read(&args.files, options)?;
+    let name = args.book.as_ref().or(args.provider.as_ref()).unwrap_or(&list.provider);
+    let mut done = store(&api, name, &list, args.dry_run).await?;
+    let effects = match (done.is_refused, args.dry_run) {
+        (true, _) => Value::Null,
+        (false, true) => review::ask(&api, Some(&done.document)).await?,
+        // The prices are stored, whether the review succeeds or not.
+        (false, false) => review::ask(&api, None).await.unwrap_or_default(),
+    };
+    done.notes.extend(review::unpriced(&effects));
+    let mut shown = shown(&done, name, args.dry_run);
+    shown["effects"] = effects.clone();
     screen::print(&TableFormat::render(args.output, &shown, |wide| {
-        table(&done, &name, args.dry_run, wide)
+        table(&done, name, args.dry_run, wide) + &review::tables(&effects)
     })?)?;
-    for refused in &done.refused {
-        eprintln!("refused: {}", harmless(&refused.to_string()));
-    }
+    print_remarks(&done);
     Ok(if done.refused.is_empty() { Exit::Done } else { Exit::No })
 }
 
-fn book_name(args: &ImportArgs) -> String {
-    args.book.clone().unwrap_or_else(|| provider(args.provider).as_str().to_owned())
+fn print_remarks(done: &Import) {
+    for note in &done.notes {
+        screen::warn(&format!("note: {}", harmless(note)));
+    }
+    for refused in done.refused.iter().take(ROWS_MAX) {
+        screen::warn(&format!("refused: {}", harmless(&refused.to_string())));
+    }
+    if done.refusals > ROWS_MAX {
+        screen::warn(&format!("and {} more", done.refusals - ROWS_MAX));
+    }
+    if done.is_refused {
+        screen::warn("nothing is imported; correct these lines, or take the others with --partial");
+    }
 }
 
-fn provider(arg: ProviderArg) -> Provider {
-    match arg {
-        ProviderArg::Aws => Provider::Aws,
-        ProviderArg::Gcp => Provider::Gcp,
-        ProviderArg::Azure => Provider::Azure,
-        ProviderArg::Own => Provider::Own,
+fn name(text: &str) -> Result<String, &'static str> {
+    let is_name = !text.trim().is_empty() && !text.contains(char::is_control);
+    is_name.then(|| text.to_owned()).ok_or("must be a name without control characters")
+}
+
+fn zone(text: &str) -> Result<(String, String), &'static str> {
+    let (zone, id) = text.split_once('=').ok_or("must be a name and an id, as us-east-1a=use1-az2")?;
+    Ok((name(zone)?, name(id)?))
+}
+
+/// Streams the files through the reader. All of them must exist before the first is read.
+fn read(paths: &[PathBuf], options: ImportOptions) -> Result<PriceList, Failure> {
+    let unreadable =
+        |path: &PathBuf, error| Failure::input(harmless(&format!("{}: {error}", path.display())));
+    let size = |path: &PathBuf| match std::fs::metadata(path) {
+        Ok(found) if found.is_dir() => {
+            Err(unreadable(path, std::io::Error::other("is a folder; name its files")))
+        }
+        found => found.map(|found| found.len()).map_err(|error| unreadable(path, error)),
+    };
+    let bar = progress(paths.iter().filter(|path| path.as_os_str() != "-").map(size).sum::<Result<_, _>>()?);
+    let (now, mut reader) = (options.now, PriceReader::new(options));
+    for path in paths {
+        let name = path.display().to_string();
+        bar.set_message(harmless(&name));
+        if name == "-" {
+            reader.read("standard input", Some(now), &mut bar.wrap_read(std::io::stdin().lock()));
+            continue;
+        }
+        let file = File::open(path).map_err(|error| unreadable(path, error))?;
+        let modified = file.metadata().and_then(|file| file.modified()).ok();
+        let modified = modified.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+        reader.read(
+            &name,
+            modified.map(|since| TimeMs(since.as_secs().saturating_mul(1000))),
+            &mut bar.wrap_read(file),
+        );
     }
+    bar.finish_and_clear();
+    Ok(reader.finish())
 }
 
 fn options(args: &ImportArgs, now: TimeMs) -> Result<ImportOptions, Failure> {
@@ -148,8 +208,17 @@ fn options(args: &ImportArgs, now: TimeMs) -> Result<ImportOptions, Failure> {
             Failure::usage(format!("--as-of {text:?}: must be a day such as 2026-07-20, or an RFC 3339 time"))
         })
     });
+    let mark = |word| if word == "comma" { DecimalMark::Comma } else { DecimalMark::Point };
+    let order = |word| if word == "dmy" { DateOrder::DayFirst } else { DateOrder::MonthFirst };
     Ok(ImportOptions {
-        provider: provider(args.provider),
+        provider: args.provider.clone(),
+        gpu_models: args.gpu_model.clone(),
+        zones: args.zone.clone(),
+        partial: args.partial,
+        notation: Notation {
+            decimal: args.decimal.as_deref().map(mark),
+            date_order: args.date_order.as_deref().map(order),
+        },
         source: args.source.clone(),
         as_of: as_of.transpose()?,
         region: args.region.clone(),
@@ -161,51 +230,49 @@ fn options(args: &ImportArgs, now: TimeMs) -> Result<ImportOptions, Failure> {
 }
 
 /// A bar where a person sees it.
-fn progress(files: u64) -> ProgressBar {
+fn progress(bytes: u64) -> ProgressBar {
     if !std::io::stderr().is_terminal() {
         return ProgressBar::hidden();
     }
-    let bar = ProgressBar::new(files);
-    if let Ok(style) = ProgressStyle::with_template("{bar:30} {pos}/{len} {wide_msg}") {
+    let bar = ProgressBar::new(bytes);
+    // The size of a pipe is unknown.
+    let template = if bytes == 0 {
+        "{spinner} {bytes} {wide_msg}"
+    } else {
+        "{bar:30} {bytes}/{total_bytes} {eta} {wide_msg}"
+    };
+    if let Ok(style) = ProgressStyle::with_template(template) {
         bar.set_style(style);
     }
     bar
 }
 
 /// Imports into the book as it is, and again if someone else changed it meanwhile.
-async fn store(
-    api: &Api,
-    name: &str,
-    files: &[PriceFile<'_>],
-    options: &ImportOptions,
-    dry_run: bool,
-) -> Result<Import, Failure> {
+async fn store(api: &Api, name: &str, list: &PriceList, dry_run: bool) -> Result<Import, Failure> {
     let path = format!("{BOOKS}/{}", escape(name));
     for _ in 0..TRIES {
         let reply = api.request(Method::GET, &path, None).await?;
         let book = if reply.status == StatusCode::NOT_FOUND { None } else { Some(reply.json()?) };
-        let done = import(book.as_ref(), name, files, options)
+        let done = merge(book.as_ref(), name, list)
             .map_err(|why| Failure::negative(format!("PriceBook {name}: {why}")))?;
-        let nothing = book.is_none() && done.figures == 0;
+        let nothing = book.is_none() && done.figures == 0 && done.document["spec"]["zones"].is_null();
         if dry_run || nothing {
             return Ok(done);
         }
         let reply = match &book {
+            Some(book) if done.is_refused => {
+                tell(api, name, book, &done).await;
+                return Ok(done);
+            }
             Some(_) => api.request(Method::PUT, &path, Some(&done.document)).await?,
             None => api.request(Method::POST, BOOKS, Some(&done.document)).await?,
         };
         match reply.status {
             StatusCode::CONFLICT => {}
-            StatusCode::PAYLOAD_TOO_LARGE => {
-                return Err(Failure::input(format!(
-                    "PriceBook {name}: {} figures are more than one object may hold; take the regions of your members with --only, or \
-                     use more than one --book",
-                    done.figures
-                )));
-            }
+            StatusCode::PAYLOAD_TOO_LARGE => return Err(too_large()),
             _ => {
                 let stored = reply.json()?;
-                tell(api, name, &stored, &done, options.now).await;
+                tell(api, name, &stored, &done).await;
                 return Ok(done);
             }
         }
@@ -213,14 +280,21 @@ async fn store(
     Err(Failure::negative(format!("PriceBook {name} is changed by someone else again and again; try later")))
 }
 
+fn too_large() -> Failure {
+    Failure::input(
+        "the prices do not fit into one PriceBook; take the regions of your members with --only, or use more than one --book",
+    )
+}
+
 /// An Event on the book, so that `kubectl describe` tells it. The import is done, whether it can be told or not.
-async fn tell(api: &Api, name: &str, book: &Value, done: &Import, now: TimeMs) {
+async fn tell(api: &Api, name: &str, book: &Value, done: &Import) {
+    let now = muster_controller::now();
     let (kind, reason) =
         if done.refused.is_empty() { ("Normal", "PricesImported") } else { ("Warning", "PricesRefused") };
     let mut message = format!(
         "{} prices changed, {} lines refused, {} figures stay the last good ones",
         done.changes.len(),
-        done.refused.len(),
+        done.refusals,
         done.held.len()
     );
     if let Some(first) = done.refused.first() {
@@ -253,6 +327,8 @@ fn shown(done: &Import, name: &str, dry_run: bool) -> Value {
         })).collect::<Vec<_>>(),
         "refused": done.refused.iter().map(|r| json!({"file": r.file, "line": r.line, "field": r.field, "reason": r.reason})).collect::<Vec<_>>(),
         "held": done.held,
+        "refusedLines": done.refusals,
+        "notes": done.notes,
     })
 }
 
@@ -279,7 +355,7 @@ fn table(done: &Import, name: &str, dry_run: bool, wide: bool) -> String {
     out.push_str(&format!(
         "PriceBook {name}: {} prices {verb}, {} lines refused, {} passed over, {} figures in all\n",
         done.changes.len(),
-        done.refused.len(),
+        done.refusals,
         done.passed_over,
         done.figures
     ));
@@ -327,6 +403,7 @@ mod tests {
             held: vec!["H100 in aws/us-east-1".to_owned()],
             passed_over: 3,
             figures: 2,
+            ..Import::default()
         };
         expect![[r#"
             WHAT                    PRICE      OLD     NEW     CHANGE

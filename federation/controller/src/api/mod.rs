@@ -38,6 +38,7 @@ mod nodes;
 mod objects;
 mod plans;
 mod pods;
+mod prices;
 mod proxy_out;
 mod query;
 mod read;
@@ -59,6 +60,7 @@ mod write;
 
 pub use denials::Denials;
 pub use exec::Handoff;
+pub use limits::Limits;
 #[cfg(test)]
 pub use router::router_within;
 pub use router::{ApiState, router};

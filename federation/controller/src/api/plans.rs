@@ -81,6 +81,7 @@ pub async fn why(call: &Call, namespace: &str, name: &str) -> Answered {
         "pods": pods_of(call, &key, job),
         "smallestFix": null,
         "position": null,
+        "warning": crate::pricing::cap_warning(&state, &key),
     });
     if let Some(silence) = super::lost::about_job(&state, object) {
         (value["phase"], value["summary"], value["pods"]) = (json!("Unknown"), json!(silence), json!([]));

@@ -85,6 +85,8 @@ pub enum Verb {
     Queue,
     /// What runs where.
     Top,
+    /// The effects of a PriceBook on jobs and members.
+    PriceReview,
     /// What it cost.
     Cost,
     /// What people were told.
@@ -135,6 +137,7 @@ pub fn route(method: &Method, path: &str) -> Option<Result<Verb, Status>> {
         ["muster", "v1", "clusters", name, "declare-lost"] => (Verb::DeclareLost(own(name)), Method::POST),
         ["muster", "v1", "queue"] => (Verb::Queue, Method::GET),
         ["muster", "v1", "top"] => (Verb::Top, Method::GET),
+        ["muster", "v1", "prices", "review"] => (Verb::PriceReview, Method::POST),
         ["muster", "v1", "cost"] => (Verb::Cost, Method::GET),
         ["muster", "v1", "events"] => (Verb::Events, Method::GET),
         ["muster", "v1", "audit"] => (Verb::Audit, Method::GET),
@@ -185,6 +188,7 @@ pub async fn answer(call: &Call, verb: Verb, body: axum::body::Body) -> Answered
         Verb::DeclareJobLost(namespace, name) => lost::declare_job(call, &namespace, &name).await,
         Verb::Queue => fleet::queue(call).await,
         Verb::Top => fleet::top(call).await,
+        Verb::PriceReview => super::prices::review(call, &body).await,
         Verb::Cost => history::cost(call).await,
         Verb::Events => told::events(call).await,
         Verb::Audit => history::audit(call).await,

@@ -219,6 +219,7 @@ async fn propose(call: &Call, request: &Request, put: Put) -> Result<Result<Arc<
     };
     burst::check_price(call, &put.key.name, &put.spec).await?;
     let dry_run = request.options.dry_run;
+    let put = super::prices::for_this_hub(call, put)?;
     let command = Command::Put(Box::new(put));
     check_level(level_of(&command), call.api.hub.stale().feature_level())?;
     let object = match call.propose(command, dry_run).await? {

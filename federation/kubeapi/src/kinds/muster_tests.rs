@@ -260,83 +260,87 @@ fn price_books() {
         kind,
         samples::PRICE_BOOK,
         &expect![[r#"
-        PriceBook(
-            PriceBookSpec {
-                compute: [
-                    GpuPrice {
-                        place: Location {
-                            provider: "aws",
-                            region: "us-east-1",
-                            zone: None,
-                        },
-                        gpu_model: GpuModel(
-                            "A100",
-                        ),
-                        on_demand: MicroUsd(
-                            5120000,
-                        ),
-                        spot: Some(
-                            MicroUsd(
-                                1910000,
+            PriceBook(
+                PriceBookSpec {
+                    compute: [
+                        GpuPrice {
+                            place: Location {
+                                provider: "aws",
+                                region: "us-east-1",
+                                zone: None,
+                            },
+                            gpu_model: GpuModel(
+                                "A100",
                             ),
-                        ),
-                        interruptions_milli_per_hour: 50,
-                        source: "list",
-                        as_of: TimeMs(
-                            1793491200000,
-                        ),
-                        held: None,
-                    },
-                    GpuPrice {
-                        place: Location {
-                            provider: "aws",
-                            region: "us-east-1",
-                            zone: Some(
-                                "us-east-1a",
+                            on_demand: MicroUsd(
+                                5120000,
                             ),
+                            spot: Some(
+                                MicroUsd(
+                                    1910000,
+                                ),
+                            ),
+                            interruptions_milli_per_hour: 50,
+                            source: "list",
+                            as_of: TimeMs(
+                                1793491200000,
+                            ),
+                            held: None,
+                            details: None,
                         },
-                        gpu_model: GpuModel(
-                            "A100",
-                        ),
-                        on_demand: MicroUsd(
-                            5000000,
-                        ),
-                        spot: None,
-                        interruptions_milli_per_hour: 0,
-                        source: "",
-                        as_of: TimeMs(
-                            1794312000000,
-                        ),
-                        held: None,
-                    },
-                ],
-                egress: [
-                    EgressPrice {
-                        from: Location {
-                            provider: "aws",
-                            region: "us-east-1",
-                            zone: None,
+                        GpuPrice {
+                            place: Location {
+                                provider: "aws",
+                                region: "us-east-1",
+                                zone: Some(
+                                    "us-east-1a",
+                                ),
+                            },
+                            gpu_model: GpuModel(
+                                "A100",
+                            ),
+                            on_demand: MicroUsd(
+                                5000000,
+                            ),
+                            spot: None,
+                            interruptions_milli_per_hour: 0,
+                            source: "",
+                            as_of: TimeMs(
+                                1794312000000,
+                            ),
+                            held: None,
+                            details: None,
                         },
-                        to: Location {
-                            provider: "gcp",
-                            region: "us-central1",
-                            zone: None,
+                    ],
+                    egress: [
+                        EgressPrice {
+                            from: Location {
+                                provider: "aws",
+                                region: "us-east-1",
+                                zone: None,
+                            },
+                            to: Location {
+                                provider: "gcp",
+                                region: "us-central1",
+                                zone: None,
+                            },
+                            per_gib: MicroUsd(
+                                90000,
+                            ),
+                            mbps: 2500,
+                            source: "list",
+                            as_of: TimeMs(
+                                1792454400000,
+                            ),
+                            held: None,
                         },
-                        per_gib: MicroUsd(
-                            90000,
-                        ),
-                        mbps: 2500,
-                        source: "list",
-                        as_of: TimeMs(
-                            1792454400000,
-                        ),
-                        held: None,
-                    },
-                ],
-                max_age: None,
-            },
-        )
-    "#]],
+                    ],
+                    max_age: None,
+                    zones: [],
+                    feed: None,
+                },
+            )
+        "#]],
     );
     expect![[r#"
         Name: "sample"

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use muster_model::{
-    EgressPrice, GpuModel, GpuPrice, HeldPrice, Location, Object, PriceBookSpec, Spec, Status, TimeMs,
+    DurationMs, EgressPrice, FeedResult, GpuModel, GpuPrice, HeldPrice, Location, Object, PriceBookSpec,
+    PriceDetails, PriceFeed, Spec, Status, TimeMs, ZoneId,
 };
 use serde_json::{Value, json};
 
@@ -15,12 +16,14 @@ use super::json::Fields;
 use super::kind::{Live, Reading, StoredKind};
 use super::render::show_field;
 use super::rows::Rows;
-use super::scalar;
+use super::{quantity, scalar};
 use crate::field::FieldError;
 use crate::resource::{ALL_VERBS, Column, NameRule, Origin, Resource};
 
 /// Speed between two regions when the book does not say: 1 Gbit/s.
 const DEFAULT_MBPS: u64 = 1_000;
+
+const FEED_INTERVAL_MIN: DurationMs = DurationMs::from_secs(1);
 
 const COLUMNS: &[Column] = &[
     NAME,
@@ -63,9 +66,14 @@ fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
         compute: compute(&at.field("compute"), &mut errors),
         egress: egress(&at.field("egress"), &mut errors),
         max_age: scalar::positive_duration(&at.field("maxAge"), &mut errors),
+        zones: zones(&at.field("zones"), &mut errors),
+        feed: feed(&at.field("feed"), &mut errors),
     };
     for list in ["compute", "egress"] {
-        let without = at.field(list).items().filter(|item| !item.field("asOf").is_set()).count();
+        let is_dated = |item: &At<'_>| {
+            item.field("asOf").is_set() || item.field("spotAsOf").is_set() && !item.field("onDemand").is_set()
+        };
+        let without = at.field(list).items().filter(|item| !is_dated(item)).count();
         if without > 0 {
             warnings.push(format!("{without} figures of spec.{list} have no asOf: their age is unknown"));
         }
@@ -97,14 +105,14 @@ fn gpu_price(item: &At<'_>, errors: &mut Vec<FieldError>) -> GpuPrice {
         errors.push(model.required("such as NVIDIA-A100-SXM4-80GB"));
     }
     let on_demand = item.field("onDemand");
-    if !on_demand.is_set() {
+    if !on_demand.is_set() && !item.field("spot").is_set() {
         errors.push(
             on_demand
                 .required("USD per GPU and hour as a decimal string; on premises, the cost of ownership"),
         );
     }
     let place = Location { zone: item.field("zone").some_text().map(Into::into), ..region(item, errors) };
-    GpuPrice {
+    let price = GpuPrice {
         place,
         gpu_model: GpuModel::new(model.text()),
         on_demand: scalar::money(&on_demand, errors).unwrap_or_default(),
@@ -114,7 +122,65 @@ fn gpu_price(item: &At<'_>, errors: &mut Vec<FieldError>) -> GpuPrice {
         source: item.field("source").text().into(),
         as_of: scalar::day_or_time(&item.field("asOf"), errors).unwrap_or_default(),
         held: held(&item.field("held"), errors),
+        details: None,
+    };
+    let details = PriceDetails {
+        spot_only: !on_demand.is_set(),
+        spot_as_of: scalar::day_or_time(&item.field("spotAsOf"), errors),
+        spot_source: item.field("spotSource").some_text().map(Into::into),
+        interruptions_nano_per_hour: None,
+    };
+    let exact = quantity::text_of(item.field("interruptionsPerHour").value)
+        .and_then(|text| quantity::nano(&text).ok());
+    let rate = exact.unwrap_or(price.interruptions_nano_per_hour());
+    price.with_details(details, rate)
+}
+
+fn zones(at: &At<'_>, errors: &mut Vec<FieldError>) -> Vec<ZoneId> {
+    let mut seen = BTreeSet::new();
+    let mut part = |field: At<'_>| -> Arc<str> {
+        if field.text().is_empty() {
+            errors.push(field.required("a zone has a name such as us-east-1a and an id such as use1-az2"));
+        } else if !seen.insert(field.text().to_owned()) {
+            errors.push(field.invalid("must be in one pair only"));
+        }
+        field.text().into()
+    };
+    at.items().map(|item| ZoneId { name: part(item.field("name")), id: part(item.field("id")) }).collect()
+}
+
+fn feed(at: &At<'_>, errors: &mut Vec<FieldError>) -> Option<PriceFeed> {
+    if !at.is_set() {
+        return None;
     }
+    let (url, folder, last) = (at.field("url"), at.field("folder"), at.field("lastRead"));
+    match (url.some_text(), folder.some_text()) {
+        (None, None) => errors.push(url.required("a feed has a url or a folder")),
+        (Some(_), Some(_)) => errors.push(folder.invalid("must not be given together with url")),
+        (Some(text), None) if !text.starts_with("https://") && !text.starts_with("http://") => {
+            errors.push(url.invalid("must start with https:// or http://"));
+        }
+        (None, Some(text)) if !text.starts_with('/') => {
+            errors.push(folder.invalid("must be an absolute path"))
+        }
+        _ => {}
+    }
+    let interval = scalar::duration(&at.field("interval"), errors).unwrap_or(DurationMs::HOUR);
+    if interval < FEED_INTERVAL_MIN {
+        errors.push(at.field("interval").invalid("must be at least 1s"));
+    }
+    if scalar::milli(&at.field("maxJump"), errors).is_some_and(|milli| milli <= 1000) {
+        errors.push(at.field("maxJump").invalid("must be a number above 1, such as 3 or 1.5"));
+    }
+    if at.field("maxShrinkPercent").int().is_some_and(|percent| !(0..=100).contains(&percent)) {
+        errors.push(at.field("maxShrinkPercent").invalid("must be between 0 and 100"));
+    }
+    let last = last.is_set().then(|| FeedResult {
+        reason: last.field("reason").text().into(),
+        message: last.field("message").text().into(),
+        since: scalar::time(&last.field("since"), errors).unwrap_or_default(),
+    });
+    Some(PriceFeed { address: url.some_text().unwrap_or(folder.text()).into(), interval, last })
 }
 
 fn egress(at: &At<'_>, errors: &mut Vec<FieldError>) -> Vec<EgressPrice> {
@@ -159,7 +225,7 @@ fn held(at: &At<'_>, errors: &mut Vec<FieldError>) -> Option<HeldPrice> {
     Some(HeldPrice { reason: at.field("reason").text().into(), at: refused_at })
 }
 
-/// One condition: whether every figure is the newest that was offered.
+/// One condition: whether every figure is the newest that was offered, by an import or by the feed.
 fn show(object: &Object, _: &Live<'_>, out: &mut String) {
     let Status::PriceBook(spec) = &object.status else { return };
     let compute = spec
@@ -180,13 +246,20 @@ fn show(object: &Object, _: &Live<'_>, out: &mut String) {
             first.reason
         ),
     };
+    let (holds, reason, message, since) = match spec.feed.as_ref().map(|feed| feed.last.as_ref()) {
+        Some(Some(last)) if &*last.reason != "Read" => ("False", &*last.reason, &*last.message, last.since),
+        _ if !held.is_empty() => ("False", "LastGoodKept", &*message, since),
+        Some(None) => ("Unknown", "NotReadYet", "the leader has not read the feed yet", since),
+        Some(Some(last)) => ("True", "AllTaken", &*last.message, last.since),
+        None => ("True", "AllTaken", &*message, since),
+    };
     let mut status = Fields::open(show_field(out, "status"));
     status.list("conditions", &[()], |out, ()| {
         let mut condition = Fields::open(out);
         condition.text("type", "PricesGood");
-        condition.text("status", if held.is_empty() { "True" } else { "False" });
-        condition.text("reason", if held.is_empty() { "AllTaken" } else { "LastGoodKept" });
-        condition.text("message", &message);
+        condition.text("status", holds);
+        condition.text("reason", reason);
+        condition.text("message", message);
         condition.time("lastTransitionTime", since);
         condition.close();
     });
@@ -197,8 +270,10 @@ fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
     let Status::PriceBook(spec) = &object.status else { return vec![Value::Null; COLUMNS.len()] };
     let held = spec.compute.iter().filter(|price| price.held.is_some()).count()
         + spec.egress.iter().filter(|price| price.held.is_some()).count();
+    let dates =
+        |price: &GpuPrice| [price.on_demand().map(|_| price.as_of), price.spot.and(price.spot_as_of())];
     let days =
-        spec.compute.iter().map(|price| price.as_of).chain(spec.egress.iter().map(|price| price.as_of));
+        spec.compute.iter().flat_map(dates).flatten().chain(spec.egress.iter().map(|price| price.as_of));
     let oldest = match days.min() {
         None => json!("<none>"),
         Some(TimeMs(0)) => json!("<unknown>"),

@@ -36,6 +36,14 @@ pub fn milli(text: &str) -> Result<u64, QuantityError> {
     Parts::parse(text)?.times(1000)
 }
 
+/// A quantity in billionths.
+///
+/// # Errors
+/// When it is no quantity, negative, or beyond 64 bits of billionths.
+pub fn nano(text: &str) -> Result<u64, QuantityError> {
+    Parts::parse(text)?.times(1_000_000_000)
+}
+
 /// The text of a quantity in JSON, where a bare number is allowed too.
 pub fn text_of(value: &Value) -> Option<Cow<'_, str>> {
     match value {

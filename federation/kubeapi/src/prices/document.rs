@@ -3,6 +3,8 @@
 use muster_model::{DurationMs, EgressPrice, GpuPrice, HeldPrice, Location, PriceBookSpec};
 use serde_json::{Map, Value, json};
 
+use super::syntax::decimal;
+
 /// The document of a book: what was there, with other figures.
 pub fn with_figures(old: Option<&Value>, name: &str, spec: &PriceBookSpec) -> Value {
     let mut document = old.cloned().unwrap_or_else(
@@ -14,6 +16,12 @@ pub fn with_figures(old: Option<&Value>, name: &str, spec: &PriceBookSpec) -> Va
     let mut figures = document["spec"].as_object().cloned().unwrap_or_default();
     figures.insert("compute".to_owned(), spec.compute.iter().map(compute).collect());
     figures.insert("egress".to_owned(), spec.egress.iter().map(egress).collect());
+    if !spec.zones.is_empty() {
+        figures.insert(
+            "zones".to_owned(),
+            spec.zones.iter().map(|zone| json!({"name": *zone.name, "id": *zone.id})).collect(),
+        );
+    }
     if let Some(max_age) = spec.max_age {
         figures.insert("maxAge".to_owned(), json!(duration(max_age)));
     }
@@ -24,12 +32,17 @@ pub fn with_figures(old: Option<&Value>, name: &str, spec: &PriceBookSpec) -> Va
 fn compute(price: &GpuPrice) -> Value {
     let mut fields = place(&price.place);
     fields.insert("gpuModel".to_owned(), json!(price.gpu_model.to_string()));
-    fields.insert("onDemand".to_owned(), json!(price.on_demand.to_string()));
+    if let Some(on_demand) = price.on_demand() {
+        fields.insert("onDemand".to_owned(), json!(on_demand.to_string()));
+    }
+    let details = price.details.clone().unwrap_or_default();
+    fields.extend(details.spot_as_of.map(|as_of| ("spotAsOf".to_owned(), json!(as_of.to_string()))));
+    fields.extend(details.spot_source.map(|source| ("spotSource".to_owned(), json!(*source))));
     if let Some(spot) = price.spot {
         fields.insert("spot".to_owned(), json!(spot.to_string()));
     }
     if price.interruptions_milli_per_hour > 0 {
-        let text = thousandths(price.interruptions_milli_per_hour);
+        let text = decimal::text(price.interruptions_nano_per_hour());
         fields.insert("interruptionsPerHour".to_owned(), json!(text));
     }
     provenance(&mut fields, &price.source, &price.as_of.to_string(), price.held.as_ref());

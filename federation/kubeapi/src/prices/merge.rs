@@ -3,25 +3,37 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use muster_model::{EgressPrice, GpuModel, GpuPrice, HeldPrice, Location, MicroUsd, PriceBookSpec, Spec};
+use muster_model::{
+    EgressPrice, GpuModel, GpuPrice, HeldPrice, Location, MicroUsd, PriceBookSpec, PriceDetails, Spec,
+    TimeMs, ZoneId,
+};
 use serde_json::Value;
 
-use super::quote::{Offers, Quote, Slot};
-use super::{ImportOptions, PriceFile, Refused, document, shape};
+use super::offers::{Figure, Offers, Part, Quote, Slot};
+use super::syntax::decimal;
+use super::{ImportOptions, PriceFile, PriceList, PriceReader, Refused, document};
 use crate::kinds::StoredKind;
 
 /// Speed between two regions when nobody measured it: 1 Gbit/s.
 const DEFAULT_MBPS: u64 = 1_000;
 
 /// What became of an import. Nothing is stored by it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Import {
+    /// Whether the book stays as it is, because lines were refused and the import is not partial.
+    pub is_refused: bool,
     /// The book as it should be.
     pub document: Value,
     /// Figures that change.
     pub changes: Vec<Change>,
-    /// Lines that were not taken.
+    /// The first lines that were not taken.
     pub refused: Vec<Refused>,
+    /// The number of all lines that were not taken.
+    pub refusals: usize,
+    /// The number of those that were too far from the last good price.
+    pub jumps: usize,
+    /// Assumptions and skipped rows that the user should know of.
+    pub notes: Vec<String>,
     /// Figures that stay what they were because a newer one was refused.
     pub held: Vec<String>,
     /// Rows that price no whole GPU, or are of regions that were not asked for.
@@ -45,7 +57,7 @@ pub struct Change {
     pub source: Arc<str>,
 }
 
-/// Imports files into a book.
+/// Imports files that are in memory into a book.
 ///
 /// # Errors
 /// The book that is there is none that can be read.
@@ -55,23 +67,71 @@ pub fn import(
     files: &[PriceFile<'_>],
     options: &ImportOptions,
 ) -> Result<Import, String> {
-    let known = book.map(read_book).transpose()?.unwrap_or_default();
-    let mut offers = Offers::default();
+    let mut reader = PriceReader::new(options.clone());
     for file in files {
-        shape::read(file, options, &mut offers);
+        reader.read(file.name, None, &mut file.text.as_bytes());
     }
-    offers.add_regions();
-    let mut merge = Merge::new(known, options, offers.refused);
-    for (slot, quote) in &offers.quotes {
+    merge(book, name, &reader.finish())
+}
+
+/// Merges a list into a book, or into a new book of this name.
+///
+/// # Errors
+/// The book cannot be read.
+pub fn merge(book: Option<&Value>, name: &str, list: &PriceList) -> Result<Import, String> {
+    let known = book.map(read_book).transpose()?.unwrap_or_default();
+    let mut merge = Merge::new(&known, list);
+    for (slot, quote) in &list.quotes {
         merge.take(slot, quote);
     }
-    for (slot, refused) in &offers.spoilt {
-        // A good figure for the same thing came from another line.
-        if !offers.quotes.contains_key(slot) {
-            merge.hold(slot, refused);
-        }
+    for (slot, refused) in list.offers.spoilt.iter().filter(|(slot, _)| !list.quotes.contains_key(slot)) {
+        merge.hold(slot, refused);
     }
-    Ok(merge.finish(book, name, offers.passed_over))
+    let Merge { compute, egress, offers, mut done, older, .. } = merge;
+    done.is_refused =
+        offers.refusals > 0 && !list.options.partial && !muster_model::mutant!(half_a_list_taken);
+    let spec = if done.is_refused {
+        (done.changes, done.held) = (Vec::new(), Vec::new());
+        known
+    } else {
+        let (compute, egress) = (compute.into_values().collect(), egress.into_values().collect());
+        PriceBookSpec {
+            compute,
+            egress,
+            max_age: Some(list.options.max_age),
+            zones: zones(&known, list),
+            ..known
+        }
+    };
+    done.notes.extend(
+        (older > 0).then(|| format!("{older} prices are older than those in the book and are not taken")),
+    );
+    done.notes.extend(unnamed_zone(&spec, list));
+    let Offers { mut refused, refusals, passed_over, .. } = offers;
+    refused.sort_by(|a, b| (&a.file, a.line).cmp(&(&b.file, b.line)));
+    let (document, figures) =
+        (document::with_figures(book, name, &spec), spec.compute.len() + spec.egress.len());
+    Ok(Import { document, refused, refusals, passed_over, figures, ..done })
+}
+
+/// The book's zones with those of the list, which replace pairs with the same name or id.
+fn zones(known: &PriceBookSpec, list: &PriceList) -> Vec<ZoneId> {
+    let is_kept =
+        |zone: &&ZoneId| list.zones.iter().all(|(name, id)| **name != *zone.name && **id != *zone.id);
+    let new =
+        list.zones.iter().map(|(name, id)| ZoneId { name: name.as_str().into(), id: id.as_str().into() });
+    known.zones.iter().filter(is_kept).cloned().chain(new).collect()
+}
+
+/// A note if the list prices AWS zones by id and the book knows no zone's name.
+fn unnamed_zone(spec: &PriceBookSpec, list: &PriceList) -> Option<String> {
+    let id = list.quotes.keys().find_map(|slot| match slot {
+        Slot::Compute(place, _) => place.zone.as_ref().filter(|zone| zone.contains("-az")),
+        Slot::Egress(..) => None,
+    })?;
+    spec.zones.is_empty().then(|| {
+        format!("zone ids match Nodes with the label topology.k8s.aws/zone-id; for other members give --zone NAME={id}")
+    })
 }
 
 fn read_book(book: &Value) -> Result<PriceBookSpec, String> {
@@ -88,17 +148,19 @@ struct Merge<'a> {
     options: &'a ImportOptions,
     compute: BTreeMap<(Location, GpuModel), GpuPrice>,
     egress: BTreeMap<(Location, Location), EgressPrice>,
-    changes: Vec<Change>,
-    refused: Vec<Refused>,
-    held: Vec<String>,
+    offers: Offers,
+    /// The number of figures that the book has newer ones for.
+    older: usize,
+    done: Import,
 }
 
-impl Merge<'_> {
-    fn new(known: PriceBookSpec, options: &ImportOptions, refused: Vec<Refused>) -> Merge<'_> {
-        let compute = known.compute.into_iter().map(|p| ((p.place.clone(), p.gpu_model.clone()), p));
-        let egress = known.egress.into_iter().map(|p| ((p.from.clone(), p.to.clone()), p));
+impl<'a> Merge<'a> {
+    fn new(known: &PriceBookSpec, list: &'a PriceList) -> Merge<'a> {
+        let compute = known.compute.iter().map(|p| ((p.place.clone(), p.gpu_model.clone()), p.clone()));
+        let egress = known.egress.iter().map(|p| ((p.from.clone(), p.to.clone()), p.clone()));
         let (compute, egress) = (compute.collect(), egress.collect());
-        Merge { options, compute, egress, changes: Vec::new(), refused, held: Vec::new() }
+        let done = Import { notes: list.notes.clone(), ..Import::default() };
+        Merge { options: &list.options, compute, egress, offers: list.offers.clone(), older: 0, done }
     }
 
     fn take(&mut self, slot: &Slot, quote: &Quote) {
@@ -108,7 +170,10 @@ impl Merge<'_> {
         };
         if let Err(refused) = taken {
             self.hold(slot, &refused);
-            self.refused.push(refused);
+            let (before, has_price) = (self.offers.refusals, quote.keys().any(|part| *part != Part::Gbps));
+            self.offers.refuse(None, refused);
+            // A quote with a price can only fail by a jump.
+            self.done.jumps += if has_price { self.offers.refusals - before } else { 0 };
         }
     }
 
@@ -120,37 +185,33 @@ impl Merge<'_> {
         slot: &Slot,
     ) -> Result<(), Refused> {
         let key = (place.clone(), model.clone());
-        let old = self.compute.get(&key);
-        let (as_of, _) = quote.as_of;
-        if old.is_some_and(|old| old.as_of > as_of) {
+        let old = self.compute.get(&key).cloned().unwrap_or_else(|| unpriced(place, model));
+        let on_demand = self.unless_older(quote.get(&Part::OnDemand), Some(old.as_of));
+        let spot = self.unless_older(quote.get(&Part::Spot), old.spot_as_of());
+        if on_demand.is_none() && spot.is_none() {
             return Ok(());
         }
-        let no_price =
-            || quote.at.refused("od_usd_h", "is not known: import on-demand prices of this place first");
-        let on_demand =
-            quote.price.map(|(price, _)| price).or(old.map(|old| old.on_demand)).ok_or_else(no_price)?;
-        if let Some(old) = old {
-            self.check_jump(quote, quote.price, Some(old.on_demand))?;
-            self.check_jump(quote, quote.spot, old.spot)?;
+        self.check_jump(on_demand, old.on_demand())?;
+        self.check_jump(spot, old.spot)?;
+        self.change(slot, "onDemand", old.on_demand(), on_demand);
+        self.change(slot, "spot", old.spot, spot);
+        let mut new = GpuPrice { held: None, ..old.clone() };
+        let mut details = old.details.clone().unwrap_or_default();
+        if let Some(figure) = on_demand {
+            (new.on_demand, details.spot_only) = (figure.price().unwrap_or_default(), figure.nanos.is_none());
+            (new.as_of, new.source) = (figure.as_of, Arc::clone(&figure.source));
         }
-        // A list of on-demand prices says nothing about spot.
-        let spot = quote.spot.map(|(price, _)| price).or(old.and_then(|old| old.spot));
-        let interruptions =
-            quote.interruptions_milli_per_hour.or(old.map(|old| old.interruptions_milli_per_hour));
-        let new = GpuPrice {
-            place: place.clone(),
-            gpu_model: model.clone(),
-            on_demand,
-            spot,
-            interruptions_milli_per_hour: interruptions.unwrap_or_default(),
-            source: Arc::clone(&quote.source),
-            as_of,
-            held: None,
+        new.spot = spot.map_or(old.spot, Figure::price);
+        let spot_as_of = spot.map(|figure| figure.as_of).or(old.spot_as_of());
+        let spot_source = spot.map_or(old.spot_source(), |figure| &figure.source);
+        details.spot_as_of = spot_as_of.filter(|as_of| *as_of != new.as_of || new.spot.is_none());
+        details.spot_source =
+            (*spot_source != new.source && new.spot.is_some()).then(|| Arc::clone(spot_source));
+        let rate = quote.get(&Part::Interruptions).and_then(|figure| figure.nanos);
+        match new.with_details(details, rate.unwrap_or(old.interruptions_nano_per_hour())) {
+            new if new.on_demand().or(new.spot).is_some() => self.compute.insert(key, new),
+            _ => self.compute.remove(&key),
         };
-        let before = (old.map(|old| old.on_demand), old.and_then(|old| old.spot));
-        self.change(slot, "onDemand", (before.0, Some(new.on_demand)), &quote.source);
-        self.change(slot, "spot", (before.1, new.spot), &quote.source);
-        self.compute.insert(key, new);
         Ok(())
     }
 
@@ -162,46 +223,60 @@ impl Merge<'_> {
         slot: &Slot,
     ) -> Result<(), Refused> {
         let key = (from.clone(), to.clone());
-        let old = self.egress.get(&key);
-        let (as_of, _) = quote.as_of;
-        if old.is_some_and(|old| old.as_of > as_of) {
-            return Ok(());
-        }
-        let no_price = || quote.at.refused("cost", "is not known: import the price of this pair first");
-        let per_gib =
-            quote.price.map(|(price, _)| price).or(old.map(|old| old.per_gib)).ok_or_else(no_price)?;
-        if let Some(old) = old {
-            self.check_jump(quote, quote.price, Some(old.per_gib))?;
-        }
-        let mbps = quote.mbps.map(|(mbps, _)| mbps).or(old.map(|old| old.mbps)).unwrap_or(DEFAULT_MBPS);
-        let (source, held) = (Arc::clone(&quote.source), None);
-        let new = EgressPrice { from: from.clone(), to: to.clone(), per_gib, mbps, source, as_of, held };
-        let before = old.map(|old| old.per_gib);
-        self.change(slot, "perGiB", (before, Some(per_gib)), &quote.source);
+        let old = self.egress.get(&key).cloned();
+        let as_of = old.as_ref().map(|old| old.as_of);
+        let price = self.unless_older(quote.get(&Part::PerGib), as_of);
+        let speed = quote.get(&Part::Gbps).filter(|speed| as_of <= Some(speed.as_of));
+        let mbps = speed.and_then(|speed| speed.nanos).map(|nanos| nanos / 1_000_000);
+        let mbps = mbps.or(old.as_ref().map(|old| old.mbps)).unwrap_or(DEFAULT_MBPS);
+        let before = old.as_ref().map(|old| old.per_gib);
+        self.check_jump(price, before)?;
+        self.change(slot, "perGiB", before, price);
+        let new = match (price, old) {
+            (Some(price), _) => {
+                let (per_gib, source) = (price.price().unwrap_or_default(), Arc::clone(&price.source));
+                EgressPrice {
+                    from: from.clone(),
+                    to: to.clone(),
+                    per_gib,
+                    mbps,
+                    source,
+                    as_of: price.as_of,
+                    held: None,
+                }
+            }
+            (None, Some(old)) => EgressPrice { mbps, ..old },
+            (None, None) => {
+                let reason = format!("{slot} has no price; import the price of this pair first");
+                return speed.map_or(Ok(()), |speed| Err(speed.at.refused(reason)));
+            }
+        };
         self.egress.insert(key, new);
         Ok(())
     }
 
-    /// A figure far from the last good one is a mistake until someone says otherwise. What was or is 0 has no ratio.
-    fn check_jump(
-        &self,
-        quote: &Quote,
-        new: Option<(MicroUsd, &'static str)>,
-        old: Option<MicroUsd>,
-    ) -> Result<(), Refused> {
-        let (Some((new, field)), Some(old)) = (new, old) else { return Ok(()) };
+    fn unless_older<'f>(&mut self, figure: Option<&'f Figure>, known: Option<TimeMs>) -> Option<&'f Figure> {
+        let is_older = Some(figure?.compared_at) < known;
+        self.older += usize::from(is_older);
+        figure.filter(|_| !is_older)
+    }
+
+    /// A price far from the last good one is a mistake until someone says otherwise. An old price of 0 has no ratio.
+    fn check_jump(&self, figure: Option<&Figure>, old: Option<MicroUsd>) -> Result<(), Refused> {
+        let (Some(figure), Some(new), Some(old)) = (figure, figure.and_then(Figure::price), old) else {
+            return Ok(());
+        };
         let limit = i128::from(self.options.max_jump_milli);
         let (more, less) = (i128::from(new.0.max(old.0)), i128::from(new.0.min(old.0)));
         let jumps = old.0 > 0 && more * 1000 > less * limit && !muster_model::mutant!(price_jump_taken);
         if !jumps {
             return Ok(());
         }
-        let times = format!("{}.{:03}", limit / 1000, limit % 1000);
-        let times = times.trim_end_matches('0').trim_end_matches('.');
+        let times = decimal::text(self.options.max_jump_milli.saturating_mul(1_000_000));
         let reason = format!(
             "${new} is more than {times} times away from the last good ${old}; if it is true, import it with a larger --max-jump"
         );
-        Err(quote.at.refused(field, reason))
+        Err(figure.at.refused(reason))
     }
 
     /// The last good figure stays, and says why; not if what was refused is older than it.
@@ -221,36 +296,29 @@ impl Merge<'_> {
             && !muster_model::mutant!(last_good_price_not_flagged)
         {
             *kept = Some(held);
-            self.held.push(slot.to_string());
+            self.done.held.push(slot.to_string());
         }
     }
 
-    fn change(
-        &mut self,
-        slot: &Slot,
-        field: &'static str,
-        (old, new): (Option<MicroUsd>, Option<MicroUsd>),
-        source: &Arc<str>,
-    ) {
-        if old != new {
-            self.changes.push(Change { what: slot.to_string(), field, old, new, source: Arc::clone(source) });
+    fn change(&mut self, slot: &Slot, field: &'static str, old: Option<MicroUsd>, figure: Option<&Figure>) {
+        if let Some(figure) = figure.filter(|figure| figure.price() != old) {
+            let (new, source) = (figure.price(), Arc::clone(&figure.source));
+            self.done.changes.push(Change { what: slot.to_string(), field, old, new, source });
         }
     }
+}
 
-    fn finish(mut self, book: Option<&Value>, name: &str, passed_over: u64) -> Import {
-        let spec = PriceBookSpec {
-            compute: self.compute.into_values().collect(),
-            egress: self.egress.into_values().collect(),
-            max_age: Some(self.options.max_age),
-        };
-        self.refused.sort_by(|a, b| (&a.file, a.line).cmp(&(&b.file, b.line)));
-        Import {
-            document: document::with_figures(book, name, &spec),
-            changes: self.changes,
-            refused: self.refused,
-            held: self.held,
-            passed_over,
-            figures: spec.compute.len() + spec.egress.len(),
-        }
+/// An entry that has neither price yet.
+fn unpriced(place: &Location, model: &GpuModel) -> GpuPrice {
+    GpuPrice {
+        place: place.clone(),
+        gpu_model: model.clone(),
+        on_demand: MicroUsd(0),
+        spot: None,
+        interruptions_milli_per_hour: 0,
+        source: "".into(),
+        as_of: TimeMs(0),
+        held: None,
+        details: Some(PriceDetails { spot_only: true, ..PriceDetails::default() }),
     }
 }

@@ -1,30 +1,36 @@
-//! Prices from files into a `PriceBook`: what clouds and their users publish as CSV, and figures of one's own.
+//! Reads the price lists of clouds and spreadsheets into a `PriceBook`.
 //!
 //! ```text
-//!  file --shape--> rows --read--> quotes | refused, by line and field
-//!                                   |
-//!  PriceBook --------------------> merge --> PriceBook', changes, refused, figures that are held
+//!  bytes --syntax--> rows --formats--> offers | refused, by line and column
+//!                                        |
+//!  PriceBook -------------------------> merge --> PriceBook', changes, refused, figures that are held
 //! ```
 //!
 //! A figure that is stale, negative, no number, or far from the last good one is refused and never taken: the last good one
-//! stays, and says that a newer one was refused (S22). Nothing here reads a file, a clock or a hub: all of that is given.
+//! stays, and says that a newer one was refused (S22). Nothing here opens a file, a clock or a hub: all of that is given.
 
-mod currency;
-mod decimal;
 mod document;
-mod instances;
-mod lines;
+pub mod feed;
+mod formats;
 mod merge;
-mod own;
-mod quote;
-mod shape;
+mod offers;
+mod reader;
+mod syntax;
 
+#[cfg(test)]
+mod format_tests;
 #[cfg(test)]
 mod tests;
 
-pub use merge::{Change, Import, import};
+pub use merge::{Change, Import, import, merge};
+pub use reader::{NextPage, PriceList, PriceReader};
+pub use syntax::date::DateOrder;
+pub use syntax::decimal::DecimalMark;
+pub use syntax::row::Notation;
 
-use muster_model::{DurationMs, TimeMs};
+use muster_model::{DurationMs, PriceBookSpec, TimeMs};
+
+const DAY_MS: u64 = 24 * 3600 * 1000;
 
 /// A file to import.
 #[derive(Clone, Copy, Debug)]
@@ -35,36 +41,19 @@ pub struct PriceFile<'a> {
     pub text: &'a str,
 }
 
-/// Whose shapes the files have.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Provider {
-    /// Amazon Web Services.
-    Aws,
-    /// Google Cloud.
-    Gcp,
-    /// Microsoft Azure.
-    Azure,
-    /// Figures of one's own: the fields of a `PriceBook` as columns, or as JSON.
-    Own,
-}
-
-impl Provider {
-    /// As `location.provider` names it.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Provider::Aws => "aws",
-            Provider::Gcp => "gcp",
-            Provider::Azure => "azure",
-            Provider::Own => "own",
-        }
-    }
-}
-
 /// How to import.
 #[derive(Clone, Debug)]
 pub struct ImportOptions {
-    /// Whose shapes the files have.
-    pub provider: Provider,
+    /// The provider of rows that name none.
+    pub provider: Option<String>,
+    /// The GPU models of a list that names none.
+    pub gpu_models: Vec<String>,
+    /// Pairs of zone name and zone id.
+    pub zones: Vec<(String, String)>,
+    /// The reading of ambiguous numbers and dates.
+    pub notation: Notation,
+    /// Whether good lines are taken when others are refused.
+    pub partial: bool,
     /// Where the figures are from, unless a row says so.
     pub source: Option<String>,
     /// When they were true, unless a row or the file's name says so.
@@ -79,6 +68,26 @@ pub struct ImportOptions {
     pub max_jump_milli: u64,
     /// Now.
     pub now: TimeMs,
+}
+
+impl ImportOptions {
+    /// The default options.
+    pub fn new(now: TimeMs) -> ImportOptions {
+        ImportOptions {
+            provider: None,
+            gpu_models: Vec::new(),
+            zones: Vec::new(),
+            notation: Notation::default(),
+            partial: false,
+            source: None,
+            as_of: None,
+            region: None,
+            only: Vec::new(),
+            max_age: PriceBookSpec::MAX_AGE,
+            max_jump_milli: 3_000,
+            now,
+        }
+    }
 }
 
 /// A line that was not taken.

@@ -10,24 +10,16 @@ use crate::kinds::{StoredKind, parse_time};
 
 const DAY: DurationMs = DurationMs(24 * 3600 * 1000);
 
-fn time(text: &str) -> TimeMs {
+pub(super) fn time(text: &str) -> TimeMs {
     parse_time(&format!("{text}T00:00:00Z")).unwrap()
 }
 
-fn options(provider: Provider, as_of: &str) -> ImportOptions {
-    ImportOptions {
-        provider,
-        source: None,
-        as_of: Some(as_of).filter(|day| !day.is_empty()).map(time),
-        region: None,
-        only: Vec::new(),
-        max_age: DurationMs(90 * DAY.0),
-        max_jump_milli: 3_000,
-        now: time("2026-08-20"),
-    }
+fn options(as_of: &str) -> ImportOptions {
+    let as_of = Some(as_of).filter(|day| !day.is_empty()).map(time);
+    ImportOptions { as_of, partial: true, ..ImportOptions::new(time("2026-08-20")) }
 }
 
-fn spec_of(book: &Value) -> PriceBookSpec {
+pub(super) fn spec_of(book: &Value) -> PriceBookSpec {
     let kind = StoredKind::of(&muster_model::Kind::new("pricebooks.muster.sh")).unwrap();
     match (kind.read)(book).unwrap().spec {
         Spec::PriceBook(spec) => PriceBookSpec::clone(&spec),
@@ -68,25 +60,26 @@ fn samples_of_three_clouds() {
     check(
         None,
         &[("aws-p-family.csv", p_family)],
-        &options(Provider::Aws, "2026-08-01"),
+        &options("2026-08-01"),
         expect![[r#"
-        Tesla-V100-SXM2-16GB in aws/eu-central-1 onDemand: - -> 3.823 (aws-p-family.csv: p3.2xlarge)
-        Tesla-V100-SXM2-16GB in aws/eu-central-1 spot: - -> 0.8019 (aws-p-family.csv: p3.2xlarge)
-        Tesla-V100-SXM2-16GB in aws/eu-central-1/euc1-az2 onDemand: - -> 3.823 (aws-p-family.csv: p3.2xlarge)
-        Tesla-V100-SXM2-16GB in aws/eu-central-1/euc1-az2 spot: - -> 0.5887 (aws-p-family.csv: p3.2xlarge)
-        Tesla-V100-SXM2-16GB in aws/eu-central-1/euc1-az3 onDemand: - -> 3.823 (aws-p-family.csv: p3.2xlarge)
-        Tesla-V100-SXM2-16GB in aws/eu-central-1/euc1-az3 spot: - -> 0.8019 (aws-p-family.csv: p3.2xlarge)
-        NVIDIA-A100-SXM4-80GB in aws/us-east-1 onDemand: - -> 3.430881 (aws-p-family.csv: p4de.24xlarge)
-        NVIDIA-A100-SXM4-80GB in aws/us-east-1 spot: - -> 1.246675 (aws-p-family.csv: p4de.24xlarge)
-        NVIDIA-A100-SXM4-80GB in aws/us-east-1/use1-az4 onDemand: - -> 3.430881 (aws-p-family.csv: p4de.24xlarge)
-        NVIDIA-A100-SXM4-80GB in aws/us-east-1/use1-az4 spot: - -> 1.246675 (aws-p-family.csv: p4de.24xlarge)
-        NVIDIA-A100-SXM4-80GB in aws/us-east-1/use1-az6 onDemand: - -> 3.430881 (aws-p-family.csv: p4de.24xlarge)
-        NVIDIA-A100-SXM4-80GB in aws/us-east-1/use1-az6 spot: - -> 1.081313 (aws-p-family.csv: p4de.24xlarge)
-        refused aws-p-family.csv:6: od_usd_h: is empty
-        6 figures, 0 passed over"#]],
+            Tesla-V100-SXM2-16GB in aws/eu-central-1 onDemand: - -> 3.823 (aws-p-family.csv: p3.2xlarge)
+            Tesla-V100-SXM2-16GB in aws/eu-central-1 spot: - -> 0.8019 (aws-p-family.csv: p3.2xlarge)
+            Tesla-V100-SXM2-16GB in aws/eu-central-1/euc1-az2 onDemand: - -> 3.823 (aws-p-family.csv: p3.2xlarge)
+            Tesla-V100-SXM2-16GB in aws/eu-central-1/euc1-az2 spot: - -> 0.5887 (aws-p-family.csv: p3.2xlarge)
+            Tesla-V100-SXM2-16GB in aws/eu-central-1/euc1-az3 onDemand: - -> 3.823 (aws-p-family.csv: p3.2xlarge)
+            Tesla-V100-SXM2-16GB in aws/eu-central-1/euc1-az3 spot: - -> 0.8019 (aws-p-family.csv: p3.2xlarge)
+            NVIDIA-A100-SXM4-80GB in aws/us-east-1 onDemand: - -> 3.430881 (aws-p-family.csv: p4de.24xlarge)
+            NVIDIA-A100-SXM4-80GB in aws/us-east-1 spot: - -> 1.246675 (aws-p-family.csv: p4de.24xlarge)
+            NVIDIA-A100-SXM4-80GB in aws/us-east-1/use1-az4 onDemand: - -> 3.430881 (aws-p-family.csv: p4de.24xlarge)
+            NVIDIA-A100-SXM4-80GB in aws/us-east-1/use1-az4 spot: - -> 1.246675 (aws-p-family.csv: p4de.24xlarge)
+            NVIDIA-A100-SXM4-80GB in aws/us-east-1/use1-az6 onDemand: - -> 3.430881 (aws-p-family.csv: p4de.24xlarge)
+            NVIDIA-A100-SXM4-80GB in aws/us-east-1/use1-az6 spot: - -> 1.081313 (aws-p-family.csv: p4de.24xlarge)
+            NVIDIA-H200 in aws/us-east-2 spot: - -> 7.874463 (aws-p-family.csv: p5e.48xlarge)
+            NVIDIA-H200 in aws/us-east-2/use2-az1 spot: - -> 7.874463 (aws-p-family.csv: p5e.48xlarge)
+            8 figures, 0 passed over"#]],
     );
     let on_demand = include_str!("../../tests/prices/aws-us-east-1-ondemand-2026-07.csv");
-    let east = ImportOptions { region: Some("us-east-1".to_owned()), ..options(Provider::Aws, "") };
+    let east = ImportOptions { region: Some("us-east-1".to_owned()), ..options("") };
     check(
         None,
         &[("aws-us-east-1-ondemand-2026-07.csv", on_demand)],
@@ -100,7 +93,7 @@ fn samples_of_three_clouds() {
     check(
         None,
         &[("gcp.csv", gcp)],
-        &options(Provider::Gcp, "2026-08-03"),
+        &options("2026-08-03"),
         expect![[r#"
         NVIDIA-A100-SXM4-40GB in gcp/us-central1 onDemand: - -> 3.673385 (gcp.csv: a2-highgpu-1g)
         NVIDIA-A100-SXM4-40GB in gcp/us-central1 spot: - -> 1.92802 (gcp.csv: a2-highgpu-1g)
@@ -114,7 +107,7 @@ fn samples_of_three_clouds() {
     check(
         None,
         &[("azure.csv", azure)],
-        &options(Provider::Azure, "2026-06-18"),
+        &options("2026-06-18"),
         expect![[r#"
         NVIDIA-A100-80GB-PCIe in azure/eastus onDemand: - -> 3.673 (azure.csv: Standard_NC24ads_A100_v4)
         NVIDIA-H100-80GB-HBM3 in azure/eastus onDemand: - -> 12.29 (azure.csv: Standard_ND96isr_H100_v5)
@@ -128,28 +121,27 @@ fn egress_and_bandwidth_by_pair_of_regions() {
         include_str!("../../tests/prices/egress.csv"),
         include_str!("../../tests/prices/throughput-2022-11.csv"),
     );
-    let wide = ImportOptions { max_age: DurationMs(2_000 * DAY.0), ..options(Provider::Aws, "2022-11-01") };
+    let wide = ImportOptions { max_age: DurationMs(2_000 * DAY.0), ..options("2022-11-01") };
     let book = check(
         None,
         &[("egress.csv", costs), ("speed.csv", speeds)],
         &wide,
         expect![[r#"
-        egress aws/us-east-1 to gcp/us-central1 perGiB: - -> 0.096637 (egress.csv)
-        egress azure/eastus to aws/us-east-1 perGiB: - -> 0.093952 (egress.csv)
-        egress gcp/us-central1 to aws/us-east-1 perGiB: - -> 0.128849 (egress.csv)
-        3 figures, 1 passed over"#]],
+            egress aws/us-east-1 to gcp/us-central1 perGiB: - -> 0.09 (egress.csv)
+            egress azure/eastus to aws/us-east-1 perGiB: - -> 0.093952 (egress.csv)
+            egress gcp/us-central1 to aws/us-east-1 perGiB: - -> 0.12 (egress.csv)
+            3 figures, 1 passed over"#]],
     );
     let route = spec_of(&book).egress.into_iter().find(|route| &*route.from.provider == "aws").unwrap();
     expect!["4639"].assert_eq(&route.mbps.to_string());
     check(
         None,
         &[("throughput-2022-11.csv", speeds)],
-        &options(Provider::Aws, ""),
+        &options(""),
         expect![[r#"
-        refused throughput-2022-11.csv:2: asOf: 2022-11-01 is 1388 days old, and the limit is 90: the figure is stale
-        refused throughput-2022-11.csv:3: asOf: 2022-11-01 is 1388 days old, and the limit is 90: the figure is stale
-        refused throughput-2022-11.csv:4: asOf: 2022-11-01 is 1388 days old, and the limit is 90: the figure is stale
-        0 figures, 1 passed over"#]],
+            refused throughput-2022-11.csv:2: asOf: 2022-11-01 is 1388 days old, and the limit is 90; use a newer list or a larger --max-age
+            refused throughput-2022-11.csv:3: asOf: 2022-11-01 is 1388 days old, and the limit is 90; use a newer list or a larger --max-age
+            0 figures, 1 passed over"#]],
     );
 }
 
@@ -160,7 +152,7 @@ fn own_book() -> Value {
         "{OWN}onprem,berlin,,A100,1.40,,,ours,2026-08-01\naws,us-east-1,,A100,4.00,1.50,0.05,list,2026-08-01\n"
     );
     let files = [PriceFile { name: "own.csv", text: &rows }];
-    import(None, "cloud", &files, &options(Provider::Own, "")).unwrap().document
+    import(None, "cloud", &files, &options("")).unwrap().document
 }
 
 #[test]
@@ -184,25 +176,25 @@ fn bad_figures_are_named_and_the_last_good_ones_stay() {
     let after = check(
         Some(&book),
         &[("feed.csv", &rows)],
-        &options(Provider::Own, ""),
+        &options(""),
         expect![[r#"
-        L4 in gcp/us-west1 onDemand: - -> 0.70 (list)
-        L4 in gcp/us-west1 spot: - -> 0.28 (list)
-        refused feed.csv:2: onDemand: "NaN" is not a decimal number such as 12.34
-        refused feed.csv:3: onDemand: $40.00 is more than 3 times away from the last good $4.00; if it is true, import it with a larger --max-jump
-        refused feed.csv:4: onDemand: "-4" is negative
-        refused feed.csv:5: spot: "inf" is not a decimal number such as 12.34
-        refused feed.csv:6: onDemand: is empty
-        refused feed.csv:7: onDemand: "1e400" is not a decimal number such as 12.34
-        refused feed.csv:8: asOf: 2025-01-01 is 596 days old, and the limit is 90: the figure is stale
-        refused feed.csv:9: asOf: 2027-01-01T00:00:00Z lies ahead
-        refused feed.csv:10: asOf: "soon" must be a day such as 2026-01-31 or an RFC 3339 time
-        refused feed.csv:11: onDemand: $99999.00 is more than $10000: no such price
-        refused feed.csv:12: line: has another number of cells than the header
-        refused feed.csv:13: provider: is empty
-        held A100 in aws/us-east-1
-        held A100 in onprem/berlin
-        3 figures, 0 passed over"#]],
+            L4 in gcp/us-west1 onDemand: - -> 0.70 (list)
+            L4 in gcp/us-west1 spot: - -> 0.28 (list)
+            refused feed.csv:2: onDemand: "NaN" is not a decimal number such as 12.34
+            refused feed.csv:3: onDemand: $40.00 is more than 3 times away from the last good $4.00; if it is true, import it with a larger --max-jump
+            refused feed.csv:4: onDemand: "-4" is negative; write a number such as 12.34
+            refused feed.csv:5: spot: "inf" is not a decimal number such as 12.34
+            refused feed.csv:6: onDemand: is empty; write a price such as 12.34
+            refused feed.csv:7: onDemand: "1e400" is not a decimal number such as 12.34
+            refused feed.csv:8: asOf: 2025-01-01 is 596 days old, and the limit is 90; use a newer list or a larger --max-age
+            refused feed.csv:9: asOf: 2027-01-01 lies ahead; give the day on which the price was true
+            refused feed.csv:10: asOf: "soon" must be a day such as 2026-01-31 or an RFC 3339 time
+            refused feed.csv:11: onDemand: "99999" is too high; a price is at most $10000
+            refused feed.csv:12: line: "aws us-west-2 V100" has 4 cells that do not fit the 9 columns; write one cell per column, in quotes if it holds ','
+            refused feed.csv:13: provider: is empty; write onprem or a cloud's name; --provider stands in for a missing column
+            held A100 in aws/us-east-1
+            held A100 in onprem/berlin
+            3 figures, 0 passed over"#]],
     );
     let spec = spec_of(&after);
     let held: Vec<_> = spec.compute.iter().filter(|price| price.held.is_some()).collect();
@@ -210,13 +202,13 @@ fn bad_figures_are_named_and_the_last_good_ones_stay() {
     assert!(held.iter().all(|price| price.held.as_ref().is_some_and(|held| held.at == time("2026-08-20"))));
     let old = format!("{OWN}onprem,berlin,,A100,1.30,,,ours,2025-08-11\n");
     let files = [PriceFile { name: "old.csv", text: &old }];
-    let unmoved = import(Some(&own_book()), "cloud", &files, &options(Provider::Own, "")).unwrap();
+    let unmoved = import(Some(&own_book()), "cloud", &files, &options("")).unwrap();
     assert_eq!((unmoved.refused.len(), unmoved.held.len()), (1, 0), "an old file holds nothing newer");
     let good = format!("{OWN}onprem,berlin,,A100,1.50,,,ours,2026-08-11\n");
     let later = check(
         Some(&after),
         &[("feed.csv", &good)],
-        &options(Provider::Own, ""),
+        &options(""),
         expect![[r#"
         A100 in onprem/berlin onDemand: 1.40 -> 1.50 (ours)
         3 figures, 0 passed over"#]],
@@ -236,15 +228,15 @@ fn figures_in_another_currency_are_refused() {
     check(
         Some(&book),
         &[("own.csv", own), ("vm.csv", machines), ("egress.csv", routes), ("own.json", json)],
-        &options(Provider::Azure, "2026-08-10"),
+        &options("2026-08-10"),
         expect![[r#"
-        A100 in aws/us-east-1 onDemand: 4.00 -> 3.90 (own.csv)
-        refused egress.csv:2: currency: "GBP" is not USD: convert the figures, or leave the column out if they are dollars
-        refused own.csv:2: currency: "EUR" is not USD: convert the figures, or leave the column out if they are dollars
-        refused own.json: compute[0]: currency: "€" is not USD: convert the figures, or leave the column out if they are dollars
-        refused vm.csv:2: currencyCode: "CHF" is not USD: convert the figures, or leave the column out if they are dollars
-        held A100 in onprem/berlin
-        2 figures, 0 passed over"#]],
+            A100 in aws/us-east-1 onDemand: 4.00 -> 3.90 (own.csv)
+            refused egress.csv:2: currency: "GBP" is not USD: convert the figures, or leave the column out if they are dollars
+            refused own.csv:2: currency: "EUR" is not USD: convert the figures, or leave the column out if they are dollars
+            refused own.json:1: currency: "€" is not USD: convert the figures, or leave the column out if they are dollars
+            refused vm.csv:2: currencyCode: "CHF" is not USD: convert the figures, or leave the column out if they are dollars
+            held A100 in onprem/berlin
+            2 figures, 0 passed over"#]],
     );
 }
 
@@ -257,28 +249,28 @@ fn json_of_our_own() {
     check(
         Some(&book),
         &[("own.json", text)],
-        &options(Provider::Own, ""),
+        &options(""),
         expect![[r#"
-        A100 in onprem/berlin onDemand: 1.40 -> 1.45 (own.json)
-        egress onprem/berlin to aws/us-east-1 perGiB: - -> 0.00 (own.json)
-        refused own.json: compute[1]: onDemand: "-2" is negative
-        3 figures, 0 passed over"#]],
+            A100 in onprem/berlin onDemand: 1.40 -> 1.45 (own.json)
+            egress onprem/berlin to aws/us-east-1 perGiB: - -> 0.00 (own.json)
+            refused own.json:2: onDemand: "-2" is negative; write a number such as 12.34
+            3 figures, 0 passed over"#]],
     );
     check(
         None,
         &[("own.json", "{\"compute\": 1e999}")],
-        &options(Provider::Own, ""),
+        &options(""),
         expect![[r#"
-        refused own.json:1: file: is not JSON: number out of range at line 1 column 17
-        0 figures, 0 passed over"#]],
+            refused own.json:1: file: is not a whole JSON price list: number out of range at line 1 column 18; correct it or download it again
+            0 figures, 0 passed over"#]],
     );
     check(
         None,
         &[("x.csv", "a,b\n1,2\n")],
-        &options(Provider::Own, ""),
+        &options(""),
         expect![[r#"
-        refused x.csv:1: header: columns a,b are no known shape of own; known are aws: instance_type, region, od_usd_h, spot_usd_h; gcp: machine_type, region, od_usd_h, spot_usd_h; azure: vm_size, region, od_usd_h; egress: src, dest, cost; speed: src_region, dst_region, gbps_sent, gbps_received; own: provider, region, gpuModel, onDemand, or fromProvider, fromRegion, toProvider, toRegion, perGiB
-        0 figures, 0 passed over"#]],
+            refused x.csv:1: header: "a,b" is not a known header; a table needs the columns provider, region, gpuModel, and onDemand or spot; `muster prices import --help` lists the clouds' formats
+            0 figures, 0 passed over"#]],
     );
 }
 
@@ -327,7 +319,7 @@ fn is_good(old: Option<&GpuPrice>, new: &GpuPrice, options: &ImportOptions) -> R
     if options.now.since(new.as_of) > options.max_age || new.as_of.0 > options.now.0 + DAY.0 {
         return Err(format!("stale, or ahead: {new:?}"));
     }
-    let pairs = old.map(|old| [(Some(old.on_demand), Some(new.on_demand)), (old.spot, new.spot)]);
+    let pairs = old.map(|old| [(old.on_demand(), new.on_demand()), (old.spot, new.spot)]);
     for (before, after) in pairs.into_iter().flatten() {
         let (Some(before), Some(after)) = (before, after) else { continue };
         let (more, less) = (before.0.max(after.0), before.0.min(after.0));
@@ -340,7 +332,7 @@ fn is_good(old: Option<&GpuPrice>, new: &GpuPrice, options: &ImportOptions) -> R
 
 /// Feeds a book some files one after the other, and checks it after each.
 fn feed(feeds: &[Vec<String>]) -> Result<(), String> {
-    let options = options(Provider::Own, "");
+    let options = options("");
     let mut book: Option<Value> = None;
     for rows in feeds {
         let text = format!("{OWN}{}", rows.concat());
@@ -378,9 +370,7 @@ proptest! {
     fn no_text_at_all_is_too_odd(text in any::<String>(), header in any::<bool>()) {
         let text = if header { format!("{OWN}{text}") } else { text };
         let files = [PriceFile { name: "x", text: &text }];
-        for provider in [Provider::Aws, Provider::Gcp, Provider::Azure, Provider::Own] {
-            prop_assert!(import(None, "cloud", &files, &options(provider, "2026-08-01")).is_ok());
-        }
+        prop_assert!(import(None, "cloud", &files, &options("2026-08-01")).is_ok());
     }
 }
 

@@ -55,8 +55,9 @@ fn prices(spot: i128) -> Command {
         source: "list".into(),
         as_of: TimeMs(0),
         held: None,
+        details: None,
     };
-    let book = PriceBookSpec { compute: vec![price], egress: vec![], max_age: None };
+    let book = PriceBookSpec { compute: vec![price], ..PriceBookSpec::default() };
     create(Key::new(kinds::PRICE_BOOK, "", "list"), Spec::PriceBook(Arc::new(book)))
 }
 

@@ -59,6 +59,24 @@ fn a_zone_s_price_goes_before_its_region_s() {
 }
 
 #[test]
+fn prices_match_zone_ids_and_the_driver_s_names() {
+    for (labels, want) in [
+        ("nodes:topology.k8s.aws/zone-id=use1-az2:0-1", "1.00"),
+        ("label:topology.k8s.aws/zone-id=use1-az2", "1.00"),
+        ("nodes:topology.k8s.aws/zone-id=use1-az2:0 nodes:topology.k8s.aws/zone-id=use1-az4:1", "3.00"),
+    ] {
+        let fleet = format!(
+            "price AWS/us-east-1 b300 9 spot=3
+             price aws/us-east-1/use1-az2 NVIDIA-B300 9 spot=1
+             member m spot aws/us-east-1/us-east-1a 2*8xNVIDIA-B300-SXM6-AC {labels}
+             job j 1x1"
+        );
+        let quote = world(&fleet).explain("j").clusters.remove(0).quote.expect("a quote");
+        assert_eq!(quote.hourly.to_string(), want, "{labels}");
+    }
+}
+
+#[test]
 fn checkpoints_lower_the_expected_waste() {
     priced(
         "member s spot aws/us-east-1 1*8xA100

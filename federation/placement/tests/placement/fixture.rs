@@ -262,8 +262,9 @@ fn price(words: &[&str]) -> Status {
         source: "sample".into(),
         as_of: TimeMs(1_790_000_000_000),
         held: None,
+        details: None,
     };
-    Status::PriceBook(Arc::new(PriceBookSpec { compute: vec![price], egress: vec![], max_age: None }))
+    Status::PriceBook(Arc::new(PriceBookSpec { compute: vec![price], ..PriceBookSpec::default() }))
 }
 
 fn egress(words: &[&str]) -> Status {
@@ -276,7 +277,7 @@ fn egress(words: &[&str]) -> Status {
         as_of: TimeMs(1_790_000_000_000),
         held: None,
     };
-    Status::PriceBook(Arc::new(PriceBookSpec { compute: vec![], egress: vec![price], max_age: None }))
+    Status::PriceBook(Arc::new(PriceBookSpec { egress: vec![price], ..PriceBookSpec::default() }))
 }
 
 fn dataset(words: &[&str]) -> Status {

@@ -14,6 +14,7 @@ pub fn price_book() -> PriceBookSpec {
         source: "list price".into(),
         as_of: at(0),
         held: None,
+        details: None,
     };
     let egress = EgressPrice {
         from: Location::region("aws", "us-east-1"),
@@ -24,7 +25,7 @@ pub fn price_book() -> PriceBookSpec {
         as_of: at(0),
         held: None,
     };
-    PriceBookSpec { compute: vec![price], egress: vec![egress], max_age: None }
+    PriceBookSpec { compute: vec![price], egress: vec![egress], ..PriceBookSpec::default() }
 }
 
 pub fn denials() -> Vec<Denial> {

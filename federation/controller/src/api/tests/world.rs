@@ -293,5 +293,6 @@ fn config(folder: &TempDir) -> ControllerConfig {
         terraform: crate::config::TerraformConfig::default(),
         secrets_key: None,
         authority: None,
+        price_feeds: Vec::new(),
     }
 }

@@ -31,6 +31,12 @@ pub fn price_book() -> Of<PriceBookSpec> {
         source: text(),
         as_of: time(),
         held: held(),
+        details: option::of(each!(PriceDetails {
+            spot_only: any::<bool>(),
+            spot_as_of: option::of(time()),
+            spot_source: option::of(text()),
+            interruptions_nano_per_hour: option::of(any::<u64>())
+        })),
     });
     let egress_price = each!(EgressPrice {
         from: location(),
@@ -44,6 +50,12 @@ pub fn price_book() -> Of<PriceBookSpec> {
     each!(PriceBookSpec {
         compute: vec(gpu_price, 0..3),
         egress: vec(egress_price, 0..3),
+        zones: vec(each!(ZoneId { name: text(), id: text() }), 0..3),
+        feed: option::of(each!(PriceFeed {
+            address: text(),
+            interval: any::<u64>().prop_map(DurationMs),
+            last: option::of(each!(FeedResult { reason: text(), message: text(), since: time() }))
+        })),
         max_age: option::of(any::<u64>().prop_map(DurationMs)),
     })
 }

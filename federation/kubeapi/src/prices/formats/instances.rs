@@ -1,15 +1,40 @@
 //! Which GPUs a machine type has: models as the driver names them, whole GPUs only. Types with a part of a GPU, or with
 //! accelerators of other makers, have no price per GPU here and are passed over.
 
-use super::Provider;
+/// A machine type with whole GPUs.
+pub struct Machine<'a> {
+    pub provider: &'a str,
+    pub model: &'a str,
+    pub gpus: u32,
+}
 
-/// Model and count of a machine type.
-pub fn gpus_of(provider: Provider, name: &str) -> Option<(&'static str, u32)> {
-    match provider {
-        Provider::Aws => aws(name),
-        Provider::Gcp => gcp(name),
-        Provider::Azure => azure(name.strip_prefix("Standard_")?),
-        Provider::Own => None,
+/// Looks a machine type up. The names of the three clouds do not overlap.
+pub fn find(name: &str) -> Option<Machine<'static>> {
+    let of = |provider| move |(model, gpus)| Machine { provider, model, gpus };
+    let name = name.to_ascii_lowercase();
+    match name.strip_prefix("standard_") {
+        Some(size) => azure(size).map(of("azure")),
+        None => aws(&name).map(of("aws")).or_else(|| gcp(&name).map(of("gcp"))),
+    }
+}
+
+/// The driver's name for an accelerator of SkyPilot's catalogs.
+pub fn driver_name(accelerator: &str) -> &str {
+    match accelerator {
+        "T4" => T4,
+        "P4" => "Tesla-P4",
+        "P100" => "Tesla-P100-PCIE-16GB",
+        "V100" => V100_16,
+        "V100-32GB" => V100_32,
+        "L4" => L4,
+        "A100" => A100_40,
+        "A100-80GB" | "A100-80GB-SXM" => A100_80,
+        "H100" | "H100-MEGA" | "H100-SXM" => H100,
+        "H200" | "H200-SXM" => H200,
+        "B200" => B200,
+        "B300" => B300,
+        "RTXPRO6000" => RTX_6000,
+        other => other,
     }
 }
 
@@ -19,7 +44,8 @@ const T4: &str = "Tesla-T4";
 const V100_16: &str = "Tesla-V100-SXM2-16GB";
 const V100_32: &str = "Tesla-V100-SXM2-32GB";
 const V100_PCIE: &str = "Tesla-V100-PCIE-16GB";
-const A10: &str = "NVIDIA-A10";
+/// Azure passes a whole A10 to a machine as this virtual GPU.
+const A10: &str = "NVIDIA-A10-24Q";
 const A10G: &str = "NVIDIA-A10G";
 const A100_40: &str = "NVIDIA-A100-SXM4-40GB";
 const A100_80: &str = "NVIDIA-A100-SXM4-80GB";
@@ -28,7 +54,7 @@ const H100: &str = "NVIDIA-H100-80GB-HBM3";
 const H100_NVL: &str = "NVIDIA-H100-NVL";
 const H200: &str = "NVIDIA-H200";
 const B200: &str = "NVIDIA-B200";
-const B300: &str = "NVIDIA-B300";
+const B300: &str = "NVIDIA-B300-SXM6-AC";
 const L4: &str = "NVIDIA-L4";
 const L40S: &str = "NVIDIA-L40S";
 const T4G: &str = "NVIDIA-T4G";
@@ -98,28 +124,28 @@ fn gcp(name: &str) -> Option<(&'static str, u32)> {
 
 fn azure(name: &str) -> Option<(&'static str, u32)> {
     Some(match name {
-        "NC6s_v3" => (V100_PCIE, 1),
-        "NC12s_v3" => (V100_PCIE, 2),
-        "NC24s_v3" | "NC24rs_v3" => (V100_PCIE, 4),
-        "ND40rs_v2" | "ND40s_v2" => (V100_32, 8),
-        "NC4as_T4_v3" | "NC8as_T4_v3" | "NC16as_T4_v3" => (T4, 1),
-        "NC64as_T4_v3" => (T4, 4),
-        "NC24ads_A100_v4" => (A100_PCIE, 1),
-        "NC48ads_A100_v4" => (A100_PCIE, 2),
-        "NC96ads_A100_v4" => (A100_PCIE, 4),
-        "ND96asr_v4" | "ND96asr_A100_v4" => (A100_40, 8),
-        "ND96ams_A100_v4" | "ND96amsr_A100_v4" => (A100_80, 8),
-        "NC40ads_H100_v5" | "NCC40ads_H100_v5" => (H100_NVL, 1),
-        "NC80adis_H100_v5" => (H100_NVL, 2),
-        "ND96is_H100_v5"
-        | "ND96isr_H100_v5"
-        | "ND96isf_H100_v5"
-        | "ND96isrf_H100_v5"
-        | "ND96is_flex_H100_v5"
-        | "ND96is_noIB_H100_v5" => (H100, 8),
-        "ND96isr_H200_v5" => (H200, 8),
-        "NV36ads_A10_v5" | "NV36adms_A10_v5" => (A10, 1),
-        "NV72ads_A10_v5" => (A10, 2),
+        "nc6s_v3" => (V100_PCIE, 1),
+        "nc12s_v3" => (V100_PCIE, 2),
+        "nc24s_v3" | "nc24rs_v3" => (V100_PCIE, 4),
+        "nd40rs_v2" | "nd40s_v2" => (V100_32, 8),
+        "nc4as_t4_v3" | "nc8as_t4_v3" | "nc16as_t4_v3" => (T4, 1),
+        "nc64as_t4_v3" => (T4, 4),
+        "nc24ads_a100_v4" => (A100_PCIE, 1),
+        "nc48ads_a100_v4" => (A100_PCIE, 2),
+        "nc96ads_a100_v4" => (A100_PCIE, 4),
+        "nd96asr_v4" | "nd96asr_a100_v4" => (A100_40, 8),
+        "nd96ams_a100_v4" | "nd96amsr_a100_v4" => (A100_80, 8),
+        "nc40ads_h100_v5" | "ncc40ads_h100_v5" => (H100_NVL, 1),
+        "nc80adis_h100_v5" => (H100_NVL, 2),
+        "nd96is_h100_v5"
+        | "nd96isr_h100_v5"
+        | "nd96isf_h100_v5"
+        | "nd96isrf_h100_v5"
+        | "nd96is_flex_h100_v5"
+        | "nd96is_noib_h100_v5" => (H100, 8),
+        "nd96isr_h200_v5" => (H200, 8),
+        "nv36ads_a10_v5" | "nv36adms_a10_v5" => (A10, 1),
+        "nv72ads_a10_v5" => (A10, 2),
         _ => return None,
     })
 }
@@ -131,20 +157,21 @@ mod tests {
     #[test]
     fn types_of_three_clouds() {
         for (provider, name, want) in [
-            (Provider::Aws, "p4de.24xlarge", Some((A100_80, 8))),
-            (Provider::Aws, "g5.12xlarge", Some((A10G, 4))),
-            (Provider::Aws, "g4dn.metal", Some((T4, 8))),
-            (Provider::Aws, "g6f.xlarge", None),
-            (Provider::Aws, "dl1.24xlarge", None),
-            (Provider::Aws, "trn1.32xlarge", None),
-            (Provider::Gcp, "a2-megagpu-16g", Some((A100_40, 16))),
-            (Provider::Gcp, "g2-standard-96", Some((L4, 8))),
-            (Provider::Gcp, "g4-standard-6", None),
-            (Provider::Azure, "Standard_ND96isr_H200_v5", Some((H200, 8))),
-            (Provider::Azure, "Standard_NV6ads_A10_v5", None),
-            (Provider::Azure, "Standard_ND96is_MI300X_v5", None),
+            ("aws", "p4de.24xlarge", Some((A100_80, 8))),
+            ("aws", "g5.12xlarge", Some((A10G, 4))),
+            ("aws", "g4dn.metal", Some((T4, 8))),
+            ("aws", "g6f.xlarge", None),
+            ("aws", "dl1.24xlarge", None),
+            ("aws", "trn1.32xlarge", None),
+            ("gcp", "a2-megagpu-16g", Some((A100_40, 16))),
+            ("gcp", "g2-standard-96", Some((L4, 8))),
+            ("gcp", "g4-standard-6", None),
+            ("azure", "Standard_ND96isr_H200_v5", Some((H200, 8))),
+            ("azure", "Standard_NV6ads_A10_v5", None),
+            ("azure", "Standard_ND96is_MI300X_v5", None),
         ] {
-            assert_eq!(gpus_of(provider, name), want, "{name}");
+            let found = find(name).map(|machine| (machine.provider, (machine.model, machine.gpus)));
+            assert_eq!(found, want.map(|want| (provider, want)), "{name}");
         }
     }
 }

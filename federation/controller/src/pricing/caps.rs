@@ -1,0 +1,83 @@
+//! Warning Events for running jobs whose price has risen above their `maxHourlyCost`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use muster_core::State;
+use muster_kubeapi::kinds::{StoredKind, admit};
+use muster_model::{Command, Key, Kind, Object, PutMode, kinds};
+use muster_placement::{OverCap, View, over_cap};
+use serde_json::json;
+
+use crate::agents::random_uid;
+use crate::hub::{Hub, now};
+use crate::secrets::hub_principal;
+
+/// The time between two checks while no book and no Placement changes.
+const INTERVAL: Duration = Duration::from_secs(30);
+/// The least time between two checks.
+const PAUSE: Duration = Duration::from_millis(500);
+/// Events of one check; the next check goes on.
+const EVENTS_MAX: usize = 1_000;
+
+/// Runs until it is dropped. An Event expires after an hour and is then created again.
+pub async fn run(hub: Hub) {
+    let [mut books, mut placements] =
+        [kinds::PRICE_BOOK, kinds::PLACEMENT].map(|kind| hub.moved(&Kind::new(kind)));
+    loop {
+        tokio::select! {
+            () = tokio::time::sleep(INTERVAL) => {}
+            Ok(()) = books.changed() => {}
+            Ok(()) = placements.changed() => {}
+        }
+        tokio::time::sleep(PAUSE).await;
+        for event in hub.leads().map(|_| missing_events(&hub.stale())).unwrap_or_default() {
+            if let Err(error) = hub.propose(event).await {
+                tracing::warn!(%error, "a warning about maxHourlyCost was not stored; trying again later");
+                break;
+            }
+        }
+    }
+}
+
+/// The warning for one job, if it runs above its cap.
+pub fn cap_warning(state: &State, job: &Key) -> Option<String> {
+    let object = state.get(job).filter(|object| object.job().is_some_and(|job| job.attempt.is_some()))?;
+    over_cap(&view(state), object).map(|over| format!("the job {over}"))
+}
+
+/// The objects that decide the price and the cap of a running job.
+pub fn priced_objects(state: &State) -> Vec<Arc<Object>> {
+    let kinds = [kinds::CLUSTER, kinds::PRICE_BOOK, kinds::PLACEMENT].map(Kind::new);
+    kinds.iter().flat_map(|kind| state.list(kind, None, None)).cloned().collect()
+}
+
+fn view(state: &State) -> View {
+    View::new(priced_objects(state).iter(), state.revision())
+}
+
+fn missing_events(state: &State) -> Vec<Command> {
+    let view = view(state);
+    let jobs = state.live_jobs().filter_map(|key| state.get(key));
+    jobs.filter_map(|job| event(state, job, &over_cap(&view, job)?)).take(EVENTS_MAX).collect()
+}
+
+/// The command that creates the Event of a job's attempt, unless the Event exists.
+fn event(state: &State, job: &Object, over: &OverCap) -> Option<Command> {
+    let name = format!("over-cap.{}.{}", job.meta.uid, job.job()?.attempt.as_ref()?.epoch.0);
+    let key =
+        Some(Key::new(kinds::EVENT, &job.key.namespace, &name)).filter(|key| state.get(key).is_none())?;
+    let (resource, uid, time) = (&StoredKind::of(&job.key.kind)?.resource, random_uid(), now().to_string());
+    let event = json!({
+        "apiVersion": "v1", "kind": "Event",
+        "metadata": {"name": name, "namespace": *key.namespace, "uid": uid.to_string()},
+        "involvedObject": {
+            "apiVersion": resource.api_version(), "kind": resource.kind,
+            "namespace": *key.namespace, "name": *job.key.name, "uid": job.meta.uid.to_string(),
+        },
+        "type": "Warning", "reason": "MaxHourlyCostExceeded", "message": format!("the job {over}"), "count": 1,
+        "source": {"component": "muster"}, "firstTimestamp": time, "lastTimestamp": time,
+    });
+    let admitted = admit(StoredKind::of(&key.kind)?, event, None).ok()?;
+    Some(Command::Put(Box::new(admitted.put(key, PutMode::Create { uid }, hub_principal(), None))))
+}

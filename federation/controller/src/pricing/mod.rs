@@ -1,0 +1,23 @@
+//! The leader's work on prices: it reads the feeds of PriceBooks, and warns of running jobs above their `maxHourlyCost`.
+//!
+//! The rules are in `muster_kubeapi::prices` and `muster_placement`. Here are timers, files and HTTP.
+
+mod allowed;
+mod caps;
+mod feeds;
+mod fetch;
+
+use tokio_util::sync::CancellationToken;
+
+pub use allowed::Allowed;
+pub use caps::{cap_warning, priced_objects};
+
+use crate::config::ControllerConfig;
+use crate::hub::Hub;
+
+/// Starts both tasks. They are idle while this replica does not lead.
+pub fn start(hub: &Hub, config: &ControllerConfig, cancel: &CancellationToken) {
+    let feeds = feeds::run(hub.clone(), Allowed::new(&config.price_feeds));
+    tokio::spawn(cancel.clone().run_until_cancelled_owned(feeds));
+    tokio::spawn(cancel.clone().run_until_cancelled_owned(caps::run(hub.clone())));
+}

@@ -1,0 +1,13 @@
+//! The meaning of rows in each known format of price list.
+
+pub mod aws;
+mod azure;
+mod custom;
+mod egress;
+mod format;
+pub mod gcp;
+mod instances;
+mod machines;
+pub mod records;
+
+pub use format::{Format, KNOWN};

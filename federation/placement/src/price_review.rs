@@ -1,0 +1,108 @@
+//! The effects of prices on the fleet: waiting jobs that would go elsewhere, running jobs above their cap, GPUs without a price.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use muster_model::{Key, MemberName, MicroUsd, Object, PlacementChoice, TimeMs};
+
+use crate::basis::price_text;
+use crate::plan::explain;
+use crate::rejected::Rejected;
+use crate::report::PlacementReport;
+use crate::view::View;
+
+/// A waiting job whose best member changes with the prices.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MovedJob {
+    /// The waiting job.
+    pub job: Key,
+    /// Its best member at the old prices; `None` if no member would take it.
+    pub from: Option<MemberName>,
+    /// Its best member at the new prices.
+    pub to: Option<MemberName>,
+}
+
+/// A running job that costs more than its `maxHourlyCost`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OverCap {
+    /// The member that runs the job.
+    pub member: MemberName,
+    /// The job's cost per hour at the current prices.
+    pub hourly: MicroUsd,
+    /// The job's `maxHourlyCost`.
+    pub cap: MicroUsd,
+}
+
+impl fmt::Display for OverCap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let OverCap { member, hourly, cap } = self;
+        write!(
+            f,
+            "costs ${hourly}/h on {member}, above its maxHourlyCost of ${cap}; it keeps running until you suspend it"
+        )
+    }
+}
+
+/// Compares the first `limit` waiting jobs in two views that differ in their prices. Each job is judged as if it were next.
+pub fn moved_jobs(before: &View, after: &View, limit: usize, now: TimeMs) -> Vec<MovedJob> {
+    let mut by_class = BTreeMap::new();
+    let moved = |job: &Key| {
+        let class = before.queue().class_of_job(job)?;
+        let spec = &before.queue().class(class)?.spec;
+        let compare = || [before, after].map(|view| best_member(&explain(view, job, spec, now)));
+        let [from, to] = by_class.entry(class).or_insert_with(compare).clone();
+        (from != to).then(|| MovedJob { job: job.clone(), from, to })
+    };
+    before.waiting_in_order().take(limit).filter_map(moved).collect()
+}
+
+/// Checks a job's attempt against its cap. Estimates raise no warning. The view needs books, members and Placements only.
+pub fn over_cap(view: &View, object: &Object) -> Option<OverCap> {
+    let job = object.job()?;
+    let assignment = &job.attempt.as_ref()?.assignment;
+    let cap = match &job.spec.placement {
+        PlacementChoice::Default => None,
+        PlacementChoice::Inline(options) => options.max_hourly_cost,
+        PlacementChoice::Named(name) => view.placement(&object.key.namespace, name)?.max_hourly_cost,
+    }?;
+    let (price, _) =
+        view.prices().compute(view.member(&assignment.member)?.cluster(), assignment.gpu_model.as_ref()?)?;
+    let gpu_milli = assignment.claims.iter().filter_map(|claim| {
+        Some(
+            i128::from(assignment.requests.get(usize::from(claim.pod_set))?.gpu_milli)
+                * i128::from(claim.pods),
+        )
+    });
+    let hourly = price.scaled(gpu_milli.sum(), 1000);
+    (hourly > cap).then(|| OverCap { member: assignment.member.clone(), hourly, cap })
+}
+
+/// One sentence for each GPU model of a member that has no price.
+pub fn unpriced(view: &View) -> Vec<String> {
+    let mut notes = Vec::new();
+    for (name, member) in view.members() {
+        let cluster = member.cluster();
+        let (kind, place) = (price_text(cluster.spec.price_class), &cluster.spec.location);
+        let models = cluster.status.nodes.gpus().into_iter().map(|(model, ..)| model);
+        for model in models.filter(|model| view.prices().compute(cluster, model).is_none()) {
+            let estimate = view.prices().estimate(&model).price;
+            notes.push(format!(
+                "{name} has no {kind} for {model} in {place}, so it is used last, at an estimate of ${estimate} per GPU-hour; \
+                 `muster prices import` adds prices"
+            ));
+        }
+    }
+    notes
+}
+
+/// The member that takes the job now, else the cheapest of those that it waits for.
+fn best_member(report: &PlacementReport) -> Option<MemberName> {
+    let later = report
+        .clusters
+        .iter()
+        .filter(|cluster| cluster.rejected.as_ref().is_some_and(Rejected::is_temporary));
+    let ranked = later.filter_map(|cluster| {
+        cluster.quote.as_ref().map(|quote| (quote.is_estimated(), quote.total, &cluster.name))
+    });
+    report.chosen.clone().or_else(|| ranked.min().map(|(.., name)| name.clone()))
+}
