@@ -10,8 +10,8 @@ use super::context::{Context, PeerMissing};
 use super::openb::{Order, Seeds, Trace};
 use super::report::{Report, Sample, Summary, Target};
 use super::{
-    create, disk, echo, failover, idle_agent, kube, ledger, list, machine, memory, openb, placement, replan,
-    restart_all, submit, table,
+    create, disk, echo, failover, finished, idle_agent, kube, ledger, list, machine, memory, openb,
+    placement, replan, restart_all, submit, table,
 };
 
 /// Measures Muster beside its peers.
@@ -75,6 +75,8 @@ enum Name {
     SubmitToRun,
     /// CPU of an agent at rest with 2,000 and 20,000 finished pods
     IdleAgent,
+    /// Memory and read time of finished jobs, in memory and on disk
+    Finished,
     /// Decisions per second of the placement engine alone
     Placement,
     /// A ledger of a million attempts, added up
@@ -111,6 +113,7 @@ impl Name {
             Name::RestartAll => bench("restart-all", restart_all::measure, restart_all::targets),
             Name::SubmitToRun => bench("submit-to-run", submit::measure, submit::targets),
             Name::IdleAgent => bench("idle-agent", idle_agent::measure, idle_agent::targets),
+            Name::Finished => bench("finished", finished::measure, |_| Vec::new()),
             Name::Placement => bench("placement", placement::measure, placement::targets),
             Name::Ledger => bench("ledger", ledger::measure, ledger::targets),
             Name::Openb => bench("openb", openb::measure, openb::targets),

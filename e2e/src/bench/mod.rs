@@ -19,6 +19,7 @@ mod echo;
 mod endpoint;
 mod failover;
 mod figures;
+mod finished;
 mod first_write;
 mod hey;
 mod idle_agent;

@@ -51,6 +51,9 @@ pub struct ControllerConfig {
     /// The folders and URLs that feeds of PriceBooks may read, each with everything below it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub price_feeds: Vec<String>,
+    /// MiB of finished jobs that stay in memory; older ones move to disk. Absent: 256.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub finished_jobs_memory_mib: Option<u32>,
 }
 
 /// How burst pools run Terraform. What is not set is the ordinary.
@@ -83,6 +86,11 @@ pub struct ReplicaConfig {
 }
 
 impl ControllerConfig {
+    /// The memory budget of finished jobs.
+    pub fn finished_jobs_bytes(&self) -> u64 {
+        u64::from(self.finished_jobs_memory_mib.unwrap_or(256)) << 20
+    }
+
     /// The file of the keys that Secrets are sealed with.
     pub fn key_file(&self) -> PathBuf {
         self.secrets_key.clone().unwrap_or_else(|| self.data_dir.join("keys/secrets.key"))

@@ -51,6 +51,7 @@ mod upgrade;
 pub mod watch_cache;
 
 pub use agents::random_id;
+pub use archive::Archive;
 pub use chaos::guard_replica;
 pub use history::{HistoryConfig, StreamConfig};
 pub use hub::{Hub, HubError, now};

@@ -91,7 +91,7 @@ pub async fn run(
     let folder = config.data_dir.join("history");
     let history = History::start(&folder, config.history)
         .with_context(|| StartError::Folder(config.data_dir.clone()))?;
-    let archive = Archive::new(&config.data_dir, 256 << 20);
+    let archive = Archive::new(&config.data_dir, config.finished_jobs_bytes());
     let (machine, published) = HubMachine::new(history.clone(), archive);
     let driver = open_driver(&config, identity, machine)?;
     let peers = Peers::new(&config, &certificates);

@@ -28,7 +28,7 @@ pub const FORMAT_VERSION: u32 = 1;
 /// | 9 | jobs that have not left a member when it is drained no more stay there |
 /// | 10 | other places for those of an attempt that are on closed Nodes; deadlines of drains; what keeps a member from running anything; changes of single Nodes |
 /// | 11 | members whose pods cannot read datasets |
-/// | 12 | gangs that restart as a whole do so in each new attempt; how many pods a Node takes; finished jobs without a TTL that are kept until someone deletes them; price feeds, zone ids, separate dates of spot prices |
+/// | 12 | gangs that restart as a whole do so in each new attempt; how many pods a Node takes; finished jobs without a TTL that are kept until someone deletes them; price feeds, zone ids, separate dates of spot prices; constraints of jobs, an absent partition policy, the silence of attempts, single jobs declared lost |
 pub const FEATURE_LEVEL: u32 = 12;
 
 /// The first field number of a command in `Entry`; those below are the envelope's.

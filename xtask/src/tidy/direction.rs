@@ -73,6 +73,7 @@ pub const ARROWS: [Arrow; 17] = [
         to: &[
             "muster",
             "muster-model",
+            "muster-core",
             "muster-placement",
             "muster-kubeapi",
             "muster-proto",

@@ -27,6 +27,13 @@ pub(super) async fn all(world: &World) {
     let container = &mut job["spec"]["template"]["spec"]["containers"][0];
     container["readinessProbe"] =
         json!({"exec": {"command": ["test", "-e", "/tmp/serves"]}, "periodSeconds": 1});
+    // Only the hub knows the member's label, and the cluster refuses `nodeName` beside a scheduling gate.
+    let pod = &mut job["spec"]["template"]["spec"];
+    pod["nodeSelector"]["muster.sh/cluster"] = json!(cluster.name);
+    pod["nodeName"] = json!(format!("{}-node", cluster.name));
+    let term = |member: &str| json!({"matchExpressions": [{"key": "muster.sh/cluster", "operator": "In", "values": [member]}]});
+    pod["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"] =
+        json!({"nodeSelectorTerms": [term("other"), term(&cluster.name)]});
     kubectl.ok_with("apply -f -", job).await;
     until_within(PATIENCE, "the pod to run", || async {
         let pod = Both::of(world, "probed").await?;

@@ -128,6 +128,7 @@ impl Layout {
             secrets_key: Some(self.identity.key_file.clone()),
             authority: None,
             price_feeds: Vec::new(),
+            finished_jobs_memory_mib: None,
         };
         let text = serde_json::to_vec_pretty(&config).context("configuration")?;
         Ok(write_by_rename(&dir.join("config.json"), &text, 0o600)?)

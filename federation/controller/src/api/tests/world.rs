@@ -294,5 +294,6 @@ fn config(folder: &TempDir) -> ControllerConfig {
         secrets_key: None,
         authority: None,
         price_feeds: Vec::new(),
+        finished_jobs_memory_mib: None,
     }
 }
