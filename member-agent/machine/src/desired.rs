@@ -107,6 +107,7 @@ impl Machine {
         }));
         let attempt = Attempt { standing: Standing::Wanted, ..Attempt::new(desired, now, fence_base) };
         self.attempts.insert(epoch, attempt);
+        self.open.insert(epoch);
         self.remember(uid, epoch);
         self.end_older(uid, epoch, now, out);
     }

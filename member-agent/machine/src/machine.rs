@@ -23,6 +23,8 @@ pub struct Machine {
     /// GPUs that do not work, by the positions of Node and GPU.
     pub(crate) failed_gpus: BTreeSet<(u32, u32)>,
     pub(crate) attempts: BTreeMap<Epoch, Attempt>,
+    /// The attempts that have not ended. A tick looks only at these, so finished work costs no time.
+    pub(crate) open: BTreeSet<Epoch>,
     /// The greatest epoch seen of each job; older ones are refused.
     pub(crate) newest: BTreeMap<Uid, Epoch>,
     pub(crate) session: Option<Session>,
@@ -70,6 +72,7 @@ impl Machine {
             capacity,
             failed_gpus: BTreeSet::new(),
             attempts: BTreeMap::new(),
+            open: BTreeSet::new(),
             newest: BTreeMap::new(),
             session: None,
             authority: None,

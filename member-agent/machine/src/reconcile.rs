@@ -30,7 +30,8 @@ impl Machine {
             let spared = mutant!(start_after_deadline) && !attempt.is_live();
             attempt.is_active() && attempt.fence_due(now) && !spared
         };
-        let due: Vec<Epoch> = self.attempts.iter().filter(|(_, a)| due(a)).map(|(e, _)| *e).collect();
+        let due: Vec<Epoch> =
+            self.open.iter().copied().filter(|epoch| self.attempts.get(epoch).is_some_and(due)).collect();
         for epoch in due {
             let Some(attempt) = self.attempts.get(&epoch) else { continue };
             let Fence::From(base) = attempt.fence else { continue };
@@ -69,9 +70,7 @@ impl Machine {
         if self.life == Life::Recovering {
             return;
         }
-        let open = self.attempts.iter().filter(|(_, attempt)| attempt.ended().is_none());
-        let open: Vec<Epoch> = open.map(|(epoch, _)| *epoch).collect();
-        for epoch in open {
+        for epoch in self.open.clone() {
             let before = out.decided();
             self.decide(epoch, now, out);
             if out.decided() != before {
@@ -235,6 +234,7 @@ impl Machine {
         let (outcome, exit_code) = attempt.final_outcome(ending);
         let ended = Ended { outcome, exit_code, at: now.time() };
         attempt.phase = Phase::Ended(ended.clone());
+        self.open.remove(&epoch);
         self.dirty.insert(epoch);
         out.persist(Record::Ended { epoch, ended });
     }

@@ -20,8 +20,11 @@ impl Machine {
             }
         }
         let rebooted = last_life.is_some_and(|last| last.boot != machine.capacity.incarnation.boot);
-        for attempt in machine.attempts.values_mut() {
+        for (epoch, attempt) in &mut machine.attempts {
             attempt.outlived_boot = rebooted && attempt.is_live();
+            if attempt.ended().is_none() {
+                machine.open.insert(*epoch);
+            }
         }
         let epochs: Vec<_> = machine.attempts.keys().copied().collect();
         for epoch in epochs {
