@@ -5,6 +5,8 @@ use http::{Method, StatusCode};
 use muster_e2e::local::{Federation, job, jobs_path};
 use serde_json::{Value, json};
 
+use super::h2::{Door, Later};
+
 const JSON: &str = "application/json";
 const YAML: &str = "application/yaml";
 const PROTOBUF: &str = "application/vnd.kubernetes.protobuf";
@@ -244,7 +246,6 @@ pub async fn queries_are_read(federation: &Federation) {
         (Method::TRACE, jobs.clone(), "", 405),
         (Method::GET, format!("{jobs}/a/b/c/d"), "", 404),
         (Method::GET, "/apis/batch/v9/jobs".to_owned(), "", 404),
-        (Method::GET, "/../../etc/passwd".to_owned(), "", 404),
         (Method::GET, format!("/api/v1/namespaces/{}/configmaps", "n".repeat(5_000)), "", 200),
         (Method::POST, "/muster/v1/jointokens".to_owned(), "{\"name\":\"../a\"}", 400),
         (Method::POST, "/muster/v1/credentials".to_owned(), "{\"user\":\"system:hub\"}", 400),
@@ -263,6 +264,10 @@ pub async fn queries_are_read(federation: &Federation) {
         }
     }
     assert!(unexpected.is_empty(), "{}", unexpected.join("\n"));
+    // Muster's own client refuses dot segments, so this path goes over a plain connection.
+    let mut line = Door::of(federation, "muster-1").h2().await;
+    let outside = line.send("GET", "/../../etc/passwd", Later::never()).await.expect("an answer");
+    assert_eq!(outside.status(), StatusCode::NOT_FOUND);
     let nothing_fits = api.request_as(Method::GET, &jobs, "text/html", None).await.expect("an answer");
     assert_eq!(nothing_fits.status, StatusCode::NOT_ACCEPTABLE);
     nothing_is_stored(federation).await;

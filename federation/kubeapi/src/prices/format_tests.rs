@@ -130,6 +130,21 @@ fn gcp_gpus_get_their_share_of_the_machine() {
 }
 
 #[test]
+fn gcp_exports_prefer_the_contract_price() {
+    let rate = |usd: f64| json!({"tiered_rates": [{"start_usage_amount": 0, "usd_amount": usd}]});
+    let big_query = json!({
+        "pricing_as_of_time": "2026-12-24 00:00:00 UTC", "pricing_unit": "HOUR",
+        "sku": {"description": "Nvidia L4 GPU running in Americas"}, "geo_taxonomy": {"regions": ["us-central1"]},
+        "list_price": rate(0.56), "billing_account_price": rate(0.45),
+    });
+    let table = "SKU description,Geo taxonomy regions,Unit description,List price ($),Contract price ($)\n\
+        Nvidia L4 GPU running in Americas,us-central1,hour,0.56,0.45\n";
+    for text in [&format!("{big_query}\n"), &format!("[{big_query}]"), table] {
+        assert_eq!(read(text), "gcp/us-central1 NVIDIA-L4 0.45 2026-12-24\n", "{text}");
+    }
+}
+
+#[test]
 fn opencost_needs_the_site_and_the_model() {
     let config = r#"{"provider": "custom", "CPU": "0.03", "RAM": "0.004", "GPU": "0.95"}"#;
     assert!(read(config).contains("--gpu-model"));

@@ -146,7 +146,9 @@ fn a_job_that_found_no_place_is_looked_at_again_only_after_a_gain() {
     world.line("member m onPrem onprem/berlin 1*8xA100@0");
     assert_eq!(
         run(&mut world).lines().next(),
-        Some("a -> m [0:0x1] $0.00/h the only cluster that may run it: $0.00")
+        Some(
+            "a -> m [0:0x1] $40.00/h the only cluster that may run it: $40.00, an estimate, since its GPUs have no price"
+        )
     );
 }
 

@@ -136,17 +136,8 @@ impl World {
             config: Arc::new(config),
             denials: Arc::clone(&denials),
         };
-        let world = World {
-            router: router_within(state, limits),
-            hub,
-            mirrors,
-            sessions,
-            streams,
-            vault,
-            leader,
-            cancel,
-            folder,
-        };
+        let router = router_within(state, limits);
+        let world = World { router, hub, mirrors, sessions, streams, vault, leader, cancel, folder };
         world.ready().await;
         world
     }
