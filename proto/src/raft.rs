@@ -2,6 +2,6 @@
 
 /// Generated from `proto/raft/v1/raft.proto`.
 pub mod pb {
-    #![allow(missing_docs, clippy::all)]
+    #![allow(clippy::all)]
     tonic::include_proto!("muster.raft.v1");
 }

@@ -9,6 +9,7 @@
 //! Pure values: no clock, no I/O, no randomness, no hash maps, no floats. Nothing here is serialised; the wire and the
 //! durable format live in `muster-proto` and convert at the edge, so that a word can change without changing the log.
 #![deny(clippy::float_arithmetic)]
+#![warn(missing_docs)]
 
 mod attempt;
 mod burst;

@@ -44,6 +44,6 @@ pub const MAX_FRAME_BYTES: usize = 3 << 19;
 
 /// Generated from `proto/federation/v1/federation.proto`.
 pub mod pb {
-    #![allow(missing_docs, clippy::all)]
+    #![allow(clippy::all)]
     tonic::include_proto!("muster.federation.v1");
 }

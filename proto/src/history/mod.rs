@@ -18,7 +18,7 @@ use crate::log::FieldError;
 
 /// Generated from `proto/history/v1/history.proto`.
 pub mod pb {
-    #![allow(missing_docs, clippy::all)]
+    #![allow(clippy::all)]
     tonic::include_proto!("muster.history.v1");
 }
 

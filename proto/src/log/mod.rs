@@ -54,7 +54,7 @@ pub(crate) fn read_enum<T: durable::Durable<Form = i32>>(form: i32) -> Result<T,
 
 /// Generated from `proto/log/v1/*.proto`.
 pub mod pb {
-    #![allow(missing_docs, clippy::all)]
+    #![allow(clippy::all)]
     tonic::include_proto!("muster.log.v1");
 }
 // Where generated code of other packages looks for this one.

@@ -14,7 +14,7 @@ mod service;
 /// The kubelet's API for plugins.
 mod api {
     // What the generator writes and nobody here calls.
-    #![allow(dead_code, missing_docs, clippy::all)]
+    #![allow(dead_code, clippy::all)]
     tonic::include_proto!("v1beta1");
 }
 
