@@ -43,7 +43,7 @@ async fn a_job_is_placed_run_and_explained() {
     a_job_past_its_deadline_fails(&federation).await;
     a_finished_job_goes_after_its_ttl(&federation).await;
     failures_are_retried_up_to_the_limit(&federation).await;
-    a_template_without_a_command_is_refused_with_a_reason(&federation).await;
+    a_template_without_a_command_waits_for_a_cluster(&federation).await;
     suspends_and_resumes(&federation).await;
     a_plan_is_explained(&federation).await;
     every_replica_answers(&federation).await;
@@ -133,16 +133,18 @@ async fn failures_are_retried_up_to_the_limit(federation: &Federation) {
     );
 }
 
-async fn a_template_without_a_command_is_refused_with_a_reason(federation: &Federation) {
+async fn a_template_without_a_command_waits_for_a_cluster(federation: &Federation) {
     let mut image_only = job("image-only", "true", 0);
     image_only["spec"]["template"]["spec"]["containers"][0]
         .as_object_mut()
         .expect("a container")
         .remove("command");
     federation.create(&jobs_path(), &image_only).await;
-    let job = finished(federation, "image-only").await;
-    let (_, message) = condition(&job, "Failed").expect("it cannot run as a process");
-    assert!(message.contains("command"), "{message}");
+    let why = crate::chaos::verbs::muster(federation, &["why", "image-only"]).stdout;
+    let why = String::from_utf8_lossy(&why);
+    assert!(why.contains("command") && why.contains("the image's entrypoint is needed"), "{why}");
+    let job = federation.get(&job_path("image-only")).await.expect("the job");
+    assert_eq!(condition(&job, "Placed").expect("a condition").0, "False", "{job}");
 }
 
 async fn suspends_and_resumes(federation: &Federation) {

@@ -110,18 +110,18 @@ fn a_part_of_a_gpu_is_only_for_who_names_it() {
     check(
         &format!("{parts}\n job j 1x1 model=nvidia.com/mig-1g.10gb"),
         &expect![[r#"
-        Now default/j: can start now on a for $0.00
-          a $0.00 on nvidia.com/mig-1g.10gb
-            compute $0.00: no price for nvidia.com/mig-1g.10gb in onprem/berlin, which is owned
-    "#]],
+            Now default/j: can start now on a for $5.00
+              a $5.00 on nvidia.com/mig-1g.10gb
+                compute $5.00: ESTIMATE 1 x $5.00/h x 1h, a flat rate: no price for nvidia.com/mig-1g.10gb in onprem/berlin
+        "#]],
     );
     check(
         &format!("{parts}\n job j 1x1 model=T4-SHARED"),
         &expect![[r#"
-        Now default/j: can start now on a for $0.00
-          a $0.00 on T4-SHARED
-            compute $0.00: no price for T4-SHARED in onprem/berlin, which is owned
-    "#]],
+            Now default/j: can start now on a for $5.00
+              a $5.00 on T4-SHARED
+                compute $5.00: ESTIMATE 1 x $5.00/h x 1h, a flat rate: no price for T4-SHARED in onprem/berlin
+        "#]],
     );
 }
 

@@ -73,9 +73,9 @@ fn best_fit_keeps_whole_nodes_whole() {
          job eight 1x8
          job cpu 3x0",
         &expect![[r#"
-            two -> m [0:1x1] $0.00/h the only cluster that may run it: $0.00
-            four -> m [0:2x1] $0.00/h the only cluster that may run it: $0.00
-            eight -> m [0:0x1] $0.00/h the only cluster that may run it: $0.00
+            two -> m [0:1x1] $10.00/h the only cluster that may run it: $10.00, an estimate, since its GPUs have no price
+            four -> m [0:2x1] $20.00/h the only cluster that may run it: $20.00, an estimate, since its GPUs have no price
+            eight -> m [0:0x1] $40.00/h the only cluster that may run it: $40.00, an estimate, since its GPUs have no price
             cpu -> m [0:3x3] $0.00/h the only cluster that may run it: $0.00
         "#]],
     );
@@ -120,7 +120,7 @@ fn several_pod_sets_are_one_gang() {
          job train 1x0 3x4
          job next 1x0 2x4",
         &expect![[r#"
-            train -> m [0:2x1 1:0x2 1:1x1] $0.00/h the only cluster that may run it: $0.00
+            train -> m [0:2x1 1:0x2 1:1x1] $60.00/h the only cluster that may run it: $60.00, an estimate, since its GPUs have no price
             next Wait: no cluster can take it now; m: 8 GPU needed, 4 free now
         "#]],
     );
@@ -245,8 +245,8 @@ fn room_goes_to_the_oldest_job_that_fits_it() {
     assert_eq!(run(&mut world).lines().count(), 4, "no room at all");
     world.line("member m onPrem onprem/berlin 2*8xA100@5");
     expect![[r#"
-        two -> m [0:0x1] $0.00/h lowest total of 2 clusters that may run it: $0.00
-        one -> m [0:0x1] $0.00/h lowest total of 2 clusters that may run it: $0.00
+        two -> m [0:0x1] $10.00/h lowest total of 2 clusters that may run it: $10.00, an estimate, since its GPUs have no price
+        one -> m [0:0x1] $5.00/h lowest total of 2 clusters that may run it: $5.00, an estimate, since its GPUs have no price
     "#]]
     .assert_eq(&run(&mut world));
 }

@@ -48,9 +48,11 @@ fn cheapest_by_force(world: &World, name: &str) -> Option<MicroUsd> {
         let quote = cluster.quote.as_ref()?;
         let takes =
             cluster.rejected.as_ref().is_none_or(|r| matches!(r, muster_placement::Rejected::Busy { .. }));
-        (takes && room_by_force(nodes, spec, cluster.gpu_model.as_ref())).then_some(quote.total)
+        (takes && room_by_force(nodes, spec, cluster.gpu_model.as_ref()))
+            .then_some((quote.is_estimated(), quote.total))
     });
-    quotes.min()
+    // Estimates rank after every known price.
+    quotes.min().map(|(_, total)| total)
 }
 
 /// Pods that fit, counted Node by Node.
