@@ -10,26 +10,26 @@ use crate::{
 /// An attempt that may be alive.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Attempt {
-    /// Its fencing number.
+    /// The attempt's fencing token.
     pub epoch: Epoch,
-    /// Where, which Nodes, at what price, under what policy.
+    /// The member, Nodes, price and policy.
     pub assignment: Assignment,
     /// When it was granted.
     pub granted_at: TimeMs,
     /// The agent's incarnation that it was granted to: only that one may run it and report on it. `None` only if the
     /// member had none, then it is the first that reports.
     pub incarnation: Option<Incarnation>,
-    /// How far it is.
+    /// The attempt's lifecycle state.
     pub state: AttemptState,
-    /// What keeps pods of it from running, if its member told of something.
+    /// The reason why pods are not running, if the member reported one.
     pub waiting: Option<Box<Waiting>>,
-    /// Of its places, those that no pod can take: their Nodes are closed, as its member told.
+    /// Claims that no pod can use, because the member reported their Nodes as closed.
     pub closed: Vec<PodClaim>,
     /// Set while the hub does not know its state. Apply copies it from the member, so that watches of the job see it.
     pub silence: Option<Silence>,
 }
 
-/// What was not told is hashed as before members told of it.
+/// Skips unset fields, so that state digests of older versions stay valid.
 impl Hash for Attempt {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         let Attempt { epoch, assignment, granted_at, incarnation, state, waiting, closed, silence } = self;
@@ -46,47 +46,47 @@ impl Hash for Attempt {
     }
 }
 
-/// What keeps pods from running: the first of them says it for all.
+/// The reason why pods are not running, taken from the first waiting pod.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Waiting {
-    /// One word, as kubelets, schedulers and API servers say it: `ErrImagePull`.
+    /// A one-word reason from the kubelet, scheduler or API server, such as `ErrImagePull`.
     pub reason: Arc<str>,
-    /// The layer that is at fault, and what says so.
+    /// The layer at fault, and the evidence.
     pub message: Arc<str>,
-    /// Since when, by the member's clock.
+    /// The start of the wait, by the member's clock.
     pub since: TimeMs,
 }
 
-/// How far an attempt is. What is new comes last: the digest of a state counts the variants.
+/// An attempt's lifecycle state. Add new variants last: the state digest depends on their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum AttemptState {
-    /// Granted; the member has not said that it has it, so that nothing of it runs.
+    /// Granted but not yet accepted by the member, so no pod runs.
     Granted,
-    /// The member runs it since then.
+    /// The member is running the attempt.
     Running {
         /// When its first pod started.
         since: TimeMs,
     },
     /// The hub asked the member to end it.
     Stopping {
-        /// Why.
+        /// The reason for the stop.
         reason: StopReason,
-        /// When it was asked for.
+        /// When the stop was requested.
         since: TimeMs,
-        /// Whether it had been reported as running.
+        /// The start time, if the attempt was reported as running.
         started: Option<TimeMs>,
     },
-    /// The member has it, and may have started it.
+    /// The member accepted the attempt and may have started it.
     Accepted,
 }
 
 impl AttemptState {
-    /// Whether it goes on, and no pod of it was reported yet.
+    /// Whether the attempt is granted or accepted, but not yet reported as running.
     pub fn is_to_begin(&self) -> bool {
         matches!(self, AttemptState::Granted | AttemptState::Accepted)
     }
 
-    /// Since when it was reported as running, if it was.
+    /// Returns the reported start time, if any.
     pub fn started(&self) -> Option<TimeMs> {
         match self {
             AttemptState::Granted | AttemptState::Accepted => None,
@@ -110,13 +110,13 @@ pub enum StopReason {
 /// Pods of a job by state, as `JobStatus` counts them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PodCounts {
-    /// Not finished.
+    /// Pods that have not finished.
     pub active: u32,
     /// Started and ready.
     pub ready: u32,
-    /// Completed.
+    /// Pods that completed successfully.
     pub succeeded: u32,
-    /// Failed; stopped ones and those that a rule of the job passes over do not count.
+    /// Failed pods, excluding stopped ones and those that a failure rule ignores.
     pub failed: u32,
     /// Being stopped, and not yet known dead.
     pub terminating: u32,
@@ -127,7 +127,7 @@ pub struct PodCounts {
 pub struct IndexFailures {
     /// Indexes that failed for good, as `0-3,7`.
     pub failed: Arc<str>,
-    /// Of the others, those with failures that count, by how many: `1:0-3,7;2:5`.
+    /// The other indexes with counted failures, grouped by count: `1:0-3,7;2:5`.
     pub counts: Arc<str>,
 }
 
@@ -137,16 +137,16 @@ impl Default for IndexFailures {
     }
 }
 
-/// What a member says of one attempt.
+/// A member's report on one attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct AttemptReport {
-    /// The job.
+    /// The job's key.
     pub job: Key,
-    /// The job's uid: a job of the same name may have been made anew.
+    /// The job's uid, since a job can be recreated under the same name.
     pub uid: Uid,
     /// The epoch it runs under.
     pub epoch: Epoch,
-    /// What it says.
+    /// The attempt's state on the member.
     pub state: ReportedState,
     /// Pods of the attempt and those that earlier attempts left behind.
     pub pods: PodCounts,
@@ -154,34 +154,34 @@ pub struct AttemptReport {
     pub completed_indexes: Arc<str>,
     /// Of an Indexed job with a backoff limit per index: failures.
     pub index_failures: IndexFailures,
-    /// Of a job with child jobs: how they stand.
+    /// The progress of child jobs, if any.
     pub children: ChildProgress,
-    /// What keeps pods of it from running.
+    /// The reason why pods are not running.
     pub waiting: Option<Box<Waiting>>,
-    /// Of its places, those that pods wait for in vain: their Nodes are closed. While others of its pods run, the hub gives it
-    /// others for them.
+    /// Claims that waiting pods cannot use because their Nodes are closed. The hub replaces them while the other pods
+    /// run.
     pub closed: Vec<PodClaim>,
 }
 
 /// A grant as its member holds it: enough for a hub that does not know of it to take it over.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct HeldAttempt {
-    /// The job.
+    /// The job's key.
     pub job: Key,
     /// The job's uid.
     pub uid: Uid,
-    /// The epoch.
+    /// The attempt's epoch.
     pub epoch: Epoch,
-    /// The place, as far as the member knows it: not at what price, nor why there.
+    /// The assignment as the member knows it, without price or explanation.
     pub assignment: Assignment,
 }
 
-/// What a member says of an attempt's state.
+/// An attempt's state as reported by its member.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ReportedState {
-    /// Its pods run.
+    /// The attempt's pods are running.
     Running {
-        /// When the first started.
+        /// When the first pod started.
         since: TimeMs,
     },
     /// No process of it is alive, and none will be.
@@ -190,21 +190,21 @@ pub enum ReportedState {
         outcome: AttemptOutcome,
         /// The exit code of the pod that decided it.
         exit_code: Option<i32>,
-        /// When, by the member's clock.
+        /// The end time, by the member's clock.
         at: TimeMs,
     },
-    /// The member has it, and starts nothing of it before the hub took this.
+    /// The member received the attempt, and starts nothing until the hub has accepted this report.
     Accepted,
 }
 
 /// How an attempt ended.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum AttemptOutcome {
-    /// All completions are there.
+    /// All required completions were reached.
     Succeeded,
     /// It failed by the job's own rules; the job fails.
     Failed(FinishReason),
-    /// It was stopped: by the hub, or because the member went down in good order. The job runs again.
+    /// Stopped by the hub or by a graceful shutdown of the member. The job runs again.
     Stopped,
     /// Its fence deadline passed on the member. The job runs again.
     Fenced,

@@ -6,8 +6,8 @@
 //!      \--> Gone
 //! ```
 //!
-//! One intent is one member, from the wish for it to its end. Each arrow is a log entry: a leader that dies leaves behind
-//! how far its intents are, and the next one goes on from there.
+//! An intent tracks one member from request to removal. Each transition is a log entry, so a new leader continues where
+//! the previous one stopped.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,31 +15,31 @@ use std::sync::Arc;
 
 use crate::{ClusterSpec, DurationMs, Key, MemberName, MicroUsd, NodeShape, Principal, TimeMs, Uid};
 
-/// A pool: what was asked for, and how far its intents are.
+/// A burst pool's spec and status.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct BurstPool {
-    /// What was asked for.
+    /// The desired configuration.
     pub spec: Arc<BurstPoolSpec>,
-    /// What became of it.
+    /// The pool's intents, conditions and cost.
     pub status: BurstPoolStatus,
 }
 
-/// What is said of a pool in its `BurstPool` object.
+/// The spec of a `BurstPool` object.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct BurstPoolSpec {
     /// The Terraform module that makes a member.
     pub module: Arc<str>,
     /// The module's variables by name; each value is JSON.
     pub variables: BTreeMap<Arc<str>, Arc<str>>,
-    /// What each member is.
+    /// The `Cluster` spec of each member.
     pub member: ClusterSpec,
     /// The Nodes each member has.
     pub shapes: Vec<NodeShape>,
-    /// Members that stay even when they are idle, once they were made.
+    /// The number of members that are kept even when idle, once created.
     pub min: u32,
-    /// Members at a time.
+    /// Maximum number of concurrent members.
     pub max: u32,
-    /// What one member may cost per hour.
+    /// Maximum hourly price of one member.
     pub price_cap: MicroUsd,
     /// How long a member may be idle.
     pub idle_ttl: DurationMs,
@@ -47,22 +47,22 @@ pub struct BurstPoolSpec {
     pub join_timeout: DurationMs,
 }
 
-/// What became of a pool.
+/// The status of a burst pool.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct BurstPoolStatus {
-    /// Intents that are not over, and the last ones that are, the oldest first.
+    /// Active and recently finished intents, oldest first.
     pub intents: Vec<Intent>,
-    /// What was found out about the pool, one of each kind.
+    /// The pool's conditions, at most one per kind.
     pub conditions: Vec<PoolCondition>,
-    /// Intents that came to nothing since the last one that was of use.
+    /// The number of failed intents since the last successful one.
     pub failures: u32,
-    /// When the last intent came to nothing.
+    /// When an intent last failed.
     pub failed_at: TimeMs,
-    /// What the intents that are over have cost together.
+    /// The total cost of finished intents.
     pub booked: MicroUsd,
 }
 
-/// The number of an intent. Whatever a module makes for it is tagged with it.
+/// An intent's ID. The module tags every resource that it creates with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct IntentId(pub u64);
 
@@ -72,56 +72,56 @@ impl fmt::Display for IntentId {
     }
 }
 
-/// One member of a pool, from the wish for it to its end.
+/// The lifecycle of one pool member, from request to removal.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Intent {
-    /// Its number.
+    /// The intent's ID.
     pub id: IntentId,
     /// The name the member has.
     pub member: MemberName,
-    /// How far it is.
+    /// The current phase.
     pub phase: IntentPhase,
-    /// Since when.
+    /// When the current phase began.
     pub since: TimeMs,
     /// When it was asked for.
     pub requested_at: TimeMs,
-    /// From when on it costs money: when the first run of Terraform began.
+    /// The start of billing: when the first Terraform run began.
     pub billed_from: Option<TimeMs>,
-    /// What an hour of it costs, as priced when it was asked for.
+    /// The hourly price at the time of the request.
     pub hourly: MicroUsd,
-    /// What it has cost, once it is over.
+    /// The final cost, set when the intent ends.
     pub cost: MicroUsd,
-    /// Whether somebody asked for its end.
+    /// Whether the member's removal was requested.
     pub unwanted: bool,
-    /// Why it came to nothing, if it did.
+    /// The failure reason, if any.
     pub failure: Option<Arc<str>>,
     /// Why it was asked for, in one sentence.
     pub because: Arc<str>,
 }
 
-/// How far an intent is.
+/// The lifecycle phase of an intent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum IntentPhase {
-    /// Wanted; nothing was made.
+    /// Requested; nothing was created yet.
     Requested,
-    /// Terraform makes it, or may have made parts of it.
+    /// Terraform is creating the member, or may have created parts of it.
     Applying,
-    /// It was made; its agent is to join.
+    /// The member was created, and its agent has yet to join.
     Joining,
-    /// It takes jobs.
+    /// The member accepts jobs.
     Ready,
-    /// It gets no new jobs, and goes when those it has are over.
+    /// The member gets no new jobs, and is removed when its jobs have ended.
     Draining,
-    /// Terraform removes it.
+    /// Terraform is removing the member.
     Destroying,
-    /// Removed.
+    /// The member was removed.
     Gone,
-    /// Removed, without having been of use.
+    /// The member was removed after a failure.
     Failed,
 }
 
 impl IntentPhase {
-    /// All of them, in order.
+    /// All phases, in order.
     pub const ALL: [IntentPhase; 8] = [
         IntentPhase::Requested,
         IntentPhase::Applying,
@@ -133,7 +133,7 @@ impl IntentPhase {
         IntentPhase::Failed,
     ];
 
-    /// Its name in the API.
+    /// Returns the phase's name in the API.
     pub fn as_str(self) -> &'static str {
         match self {
             IntentPhase::Requested => "Requested",
@@ -147,17 +147,17 @@ impl IntentPhase {
         }
     }
 
-    /// Whether nothing is left of it.
+    /// Whether the phase is terminal.
     pub fn is_over(self) -> bool {
         matches!(self, IntentPhase::Gone | IntentPhase::Failed)
     }
 
-    /// Whether it is on the way to take jobs.
+    /// Whether the member is still being provisioned.
     pub fn is_coming(self) -> bool {
         matches!(self, IntentPhase::Requested | IntentPhase::Applying | IntentPhase::Joining)
     }
 
-    /// Whether this step is an arrow of the picture above.
+    /// Whether the transition is legal; see the module's diagram.
     pub fn may_become(self, next: IntentPhase) -> bool {
         use IntentPhase::{Applying, Destroying, Draining, Failed, Gone, Joining, Ready, Requested};
         matches!(
@@ -173,7 +173,7 @@ impl IntentPhase {
 }
 
 impl Intent {
-    /// What it has cost by now.
+    /// Returns the intent's cost up to `now`.
     pub fn cost_at(&self, now: TimeMs) -> MicroUsd {
         match self.billed_from {
             Some(from) if !self.phase.is_over() => self.hourly.for_duration(now.since(from)),
@@ -183,7 +183,7 @@ impl Intent {
 }
 
 impl BurstPool {
-    /// A pool without a past.
+    /// Creates a pool with an empty status.
     pub fn new(spec: &Arc<BurstPoolSpec>) -> BurstPool {
         BurstPool { spec: Arc::clone(spec), status: BurstPoolStatus::default() }
     }
@@ -198,71 +198,71 @@ impl BurstPool {
         self.status.intents.iter().find(|intent| intent.id == id)
     }
 
-    /// What is known of one side of the pool.
+    /// Returns the condition of this kind.
     pub fn condition(&self, kind: PoolConditionKind) -> Option<&PoolCondition> {
         self.status.conditions.iter().find(|condition| condition.kind == kind)
     }
 
-    /// What all its members have cost by now.
+    /// Returns the cost of all the pool's members up to `now`.
     pub fn cost_at(&self, now: TimeMs) -> MicroUsd {
         self.active().map(|intent| intent.cost_at(now)).fold(self.status.booked, |sum, cost| sum + cost)
     }
 }
 
-/// What was found out about a pool.
+/// A status condition of a pool.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct PoolCondition {
-    /// Of which side of it.
+    /// The condition's type.
     pub kind: PoolConditionKind,
-    /// Whether it is as it should be.
+    /// Whether the condition is healthy.
     pub holds: bool,
-    /// One word.
+    /// A one-word reason.
     pub reason: Arc<str>,
     /// One sentence, with the next step where there is one.
     pub message: Arc<str>,
-    /// Since when it holds, or does not.
+    /// When `holds` last changed.
     pub since: TimeMs,
 }
 
-/// A side of a pool.
+/// The type of a pool condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PoolConditionKind {
-    /// The leader can run Terraform, and its last run did what it should.
+    /// The leader can run Terraform, and its last run succeeded.
     Terraform,
     /// A member has a price, and it is under the cap.
     Price,
 }
 
-/// What is done to a pool.
+/// A command that changes a burst pool.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BurstCommand {
     /// Ask for one more member.
     Request {
-        /// The pool.
+        /// The pool's key.
         pool: Key,
-        /// Its uid.
+        /// The pool's uid.
         uid: Uid,
-        /// What an hour of it costs.
+        /// The member's hourly price.
         hourly: MicroUsd,
         /// Why, in one sentence.
         because: Arc<str>,
     },
-    /// An intent takes a step.
+    /// Move an intent to another phase.
     Step(IntentStep),
-    /// Someone wants members of a pool gone.
+    /// Request the removal of pool members.
     Destroy {
-        /// The pool.
+        /// The pool's key.
         pool: Key,
-        /// The member; none: all.
+        /// The member to remove, or `None` for all.
         member: Option<MemberName>,
-        /// Who asked.
+        /// The requesting principal.
         principal: Principal,
     },
-    /// Something was found out about a pool.
+    /// Set a pool condition.
     Tell {
-        /// The pool.
+        /// The pool's key.
         pool: Key,
-        /// What; its time is the entry's.
+        /// The condition; its time is taken from the entry.
         condition: PoolCondition,
     },
 }
@@ -270,14 +270,14 @@ pub enum BurstCommand {
 /// One step of an intent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IntentStep {
-    /// The pool.
+    /// The pool's key.
     pub pool: Key,
-    /// The intent.
+    /// The intent's ID.
     pub intent: IntentId,
-    /// Where whoever proposes it believes it to be; if it is not there any more, nothing happens.
+    /// The expected current phase. The step has no effect if the intent has left it.
     pub from: IntentPhase,
-    /// Where it goes.
+    /// The new phase.
     pub to: IntentPhase,
-    /// Why it comes to nothing, if it does.
+    /// The failure reason, if any.
     pub failure: Option<Arc<str>>,
 }

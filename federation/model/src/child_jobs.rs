@@ -1,4 +1,4 @@
-//! A job that is made of child jobs, as a JobSet is: which pods belong to which, and what follows from their ends.
+//! Jobs made of child jobs, such as a JobSet: pod numbering, and success and failure policies.
 //!
 //! Pods are numbered through all of them, pod set after pod set, child job after child job:
 //!
@@ -14,97 +14,97 @@ use std::sync::Arc;
 
 use crate::{Completion, DurationMs, IndexSet, JobRules, JobSpec};
 
-/// Where the pod template of a job without child jobs lies in its document.
+/// JSON pointer to the pod template of a job without child jobs.
 const POD_TEMPLATE: &str = "/spec/template";
 
 /// The child jobs of a job.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ChildJobs {
-    /// Those of each pod set, in the order of the job's pod sets.
+    /// The child jobs of each pod set, in pod set order.
     pub sets: Vec<ChildSet>,
-    /// What follows when one fails; absent: the job fails.
+    /// The policy for failed child jobs. If absent, the job fails.
     pub on_failure: Option<ChildFailurePolicy>,
-    /// When enough of them have completed.
+    /// The success policy.
     pub success: ChildSuccess,
     /// Whether pods find each other by name.
     pub network: Option<PodNetwork>,
 }
 
-/// Child jobs that are alike: those of one pod set.
+/// The identical child jobs of one pod set.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ChildSet {
-    /// How many.
+    /// The number of child jobs.
     pub jobs: u32,
-    /// When each is complete; completions are always there. `indexed` says whether its pods know their index.
+    /// Each child job's completion settings; `completions` is always set. With `indexed`, pods know their index.
     pub completion: Completion,
-    /// Pod failures after which one fails.
+    /// Each child job's limit on pod failures.
     pub backoff_limit: u32,
-    /// How long one may be active.
+    /// How long each child job may be active.
     pub active_deadline: Option<DurationMs>,
-    /// What a failed pod comes to within one.
+    /// The pod failure rules within each child job.
     pub rules: JobRules,
-    /// What must hold before their pods start.
+    /// Dependencies that must be met before the pods start.
     pub after: Vec<StartAfter>,
-    /// Where their pod template lies in the job's document, as a JSON pointer.
+    /// JSON pointer to the pod template in the job's document.
     pub template: Arc<str>,
-    /// What their pods carry as labels and annotations.
+    /// The pods' labels and annotations.
     pub labels: Vec<PodLabel>,
 }
 
 /// An earlier pod set whose child jobs must be ready, or complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct StartAfter {
-    /// Its position.
+    /// The pod set's index.
     pub set: u32,
-    /// Whether ready is not enough.
+    /// Whether the child jobs must be complete, not just ready.
     pub complete: bool,
 }
 
-/// A label. In its value `{name}` and `{uid}` stand for the job's, `{job}` for the child job's number in its set,
-/// `{job+N}` for N more, `{key}` for the hash of its namespace and name, `{restarts}` for how often all started anew.
+/// A pod label. Placeholders in the value: `{name}` and `{uid}` of the job, `{job}` for the child job's number in its
+/// set, `{job+N}` for that plus N, `{key}` for the hash of its namespace and name, `{restarts}` for the restart count.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct PodLabel {
-    /// Its name.
+    /// The label's key.
     pub name: Arc<str>,
-    /// Its value.
+    /// The value, which may contain placeholders.
     pub value: Arc<str>,
 }
 
-/// What follows when a child job fails. The first rule that matches decides; without one all start anew.
+/// The policy for failed child jobs. The first matching rule decides; if none matches, all child jobs restart.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ChildFailurePolicy {
-    /// How often all may start anew.
+    /// Maximum number of counted restarts.
     pub max_restarts: u32,
-    /// The rules.
+    /// The rules, in matching order.
     pub rules: Vec<ChildFailureRule>,
 }
 
 /// One rule for failed child jobs.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ChildFailureRule {
-    /// What follows.
+    /// The action to take on a match.
     pub action: ChildFailureAction,
-    /// From failures for one of these reasons; none: for any.
+    /// The failure reasons to match; empty matches any.
     pub reasons: Vec<Arc<str>>,
-    /// Of child jobs of one of these pod sets; none: of any.
+    /// The pod sets to match; empty matches any.
     pub sets: Vec<u32>,
 }
 
-/// What follows from a failed child job.
+/// The action taken when a child job fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ChildFailureAction {
     /// The job fails.
     FailAll,
-    /// All start anew, unless they did so too often.
+    /// Restart all child jobs, unless the restart limit is reached.
     Restart,
-    /// All start anew, and it counts for nothing.
+    /// Restart all child jobs without counting towards the limit.
     RestartUncounted,
 }
 
-/// When enough child jobs have completed.
+/// The success policy: which child jobs must complete.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ChildSuccess {
-    /// Whether one of them is enough.
+    /// Whether one completed child job is enough.
     pub any: bool,
     /// Pod sets that count; none: all.
     pub sets: Vec<u32>,
@@ -119,12 +119,12 @@ pub struct PodNetwork {
     pub publish_not_ready: bool,
 }
 
-/// What a job with child jobs has behind it and around it, beside what every job has.
+/// The additional status of a job with child jobs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChildProgress {
-    /// How often all child jobs started anew.
+    /// How often all child jobs were restarted.
     pub restarts: u32,
-    /// How many of these count towards the limit.
+    /// The restarts that count towards the limit.
     pub counted_restarts: u32,
     /// Child jobs that are not over and whose pods are all ready, as `0-3,7`.
     pub ready: Arc<str>,
@@ -138,7 +138,7 @@ impl Default for ChildProgress {
     }
 }
 
-/// That of a job without child jobs is not hashed: digests of before there were any stay what they were.
+/// Skips the default value, so that state digests of versions without child jobs stay valid.
 impl Hash for ChildProgress {
     fn hash<H: Hasher>(&self, state: &mut H) {
         if *self != ChildProgress::default() {
@@ -152,11 +152,11 @@ impl Hash for ChildProgress {
 pub struct ChildJob {
     /// Position of its pod set.
     pub set: usize,
-    /// Its number within the pod set.
+    /// The child job's number within its pod set.
     pub job: u32,
-    /// Its number in the whole job.
+    /// The child job's number in the whole job.
     pub number: u32,
-    /// Its pods by their numbers in the whole job.
+    /// The child job's pods, numbered across the whole job.
     pub pods: Range<u32>,
 }
 
@@ -210,7 +210,7 @@ impl ChildJobs {
         None
     }
 
-    /// When the whole is complete, seen as one job whose pods all have an index.
+    /// Returns the completion settings of all child jobs, seen as one Indexed job.
     pub fn completion(&self) -> Completion {
         let sum = |pods: fn(&ChildSet) -> u32| {
             self.sets.iter().fold(0u32, |sum, set| sum.saturating_add(set.jobs.saturating_mul(pods(set))))
@@ -236,7 +236,7 @@ impl ChildJobs {
             && self.are_enough(|set| complete.iter().filter(|done| **done == set).count() as u32)
     }
 
-    /// Whether so many completed child jobs of each pod set are enough.
+    /// Whether these counts of completed child jobs per pod set satisfy the success policy.
     pub fn are_enough(&self, completed: impl Fn(usize) -> u32) -> bool {
         let meant = |position: &usize| {
             self.success.sets.is_empty() || self.success.sets.iter().any(|set| *set as usize == *position)
@@ -251,7 +251,7 @@ impl ChildJobs {
 }
 
 impl JobSpec {
-    /// The child job of a pod, and what is common to those of its pod set; `None` where there are none.
+    /// Returns a pod's child job and its set, or `None` if there are no child jobs.
     pub fn child_of(&self, pod: Option<u32>) -> Option<(ChildJob, &ChildSet)> {
         let all = self.rules.child_jobs.as_deref()?;
         let child = all.of_pod(pod?)?;
@@ -270,7 +270,7 @@ impl JobSpec {
         })
     }
 
-    /// Where the pod templates lie in the job's document, as JSON pointers.
+    /// Returns JSON pointers to the pod templates in the job's document.
     pub fn templates(&self) -> Vec<&str> {
         match &self.rules.child_jobs {
             Some(all) => all.sets.iter().map(|set| &*set.template).collect(),
@@ -278,7 +278,7 @@ impl JobSpec {
         }
     }
 
-    /// Where the template of a pod lies.
+    /// Returns the JSON pointer to a pod's template.
     pub fn template_of(&self, pod: Option<u32>) -> &str {
         self.child_of(pod).map_or(POD_TEMPLATE, |(_, set)| &set.template)
     }
@@ -291,7 +291,7 @@ impl JobSpec {
 }
 
 impl ChildFailurePolicy {
-    /// What the failure of a child job of this pod set comes to.
+    /// Returns the action for a child job of this pod set that failed with `reason`.
     pub fn action(&self, set: usize, reason: &str) -> ChildFailureAction {
         let matches = |rule: &&ChildFailureRule| {
             (rule.reasons.is_empty() || rule.reasons.iter().any(|known| &**known == reason))

@@ -8,20 +8,20 @@ use crate::{Location, NodeLabels, Nodes, Taint, TimeMs};
 /// A member as the hub knows it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Cluster {
-    /// What was asked for.
+    /// The desired configuration.
     pub spec: ClusterSpec,
-    /// What is known.
+    /// The committed status.
     pub status: ClusterStatus,
 }
 
-/// What is said of a member in its `Cluster` object.
+/// The spec of a member's `Cluster` object.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ClusterSpec {
-    /// Where it is.
+    /// The member's location.
     pub location: Location,
     /// How its capacity is paid.
     pub price_class: PriceClass,
-    /// What runs its jobs.
+    /// The backend that runs the member's jobs.
     pub backend: Backend,
     /// Labels that selectors see; from `metadata.labels`.
     pub labels: BTreeMap<Arc<str>, Arc<str>>,
@@ -29,14 +29,14 @@ pub struct ClusterSpec {
     pub taints: Vec<Taint>,
     /// Whether it is cordoned.
     pub unschedulable: bool,
-    /// Bytes per second that transfers may bring in, all together; absent: as fast as it goes.
+    /// The total rate limit for incoming transfers, in bytes per second. Unlimited if absent.
     pub transfer_bytes_per_second: Option<u64>,
 }
 
 /// How capacity is paid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PriceClass {
-    /// Owned.
+    /// Owned, on-premises hardware.
     OnPrem,
     /// Rented on demand.
     OnDemand,
@@ -44,12 +44,12 @@ pub enum PriceClass {
     Spot,
 }
 
-/// What runs a member's jobs.
+/// The backend that runs a member's jobs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Backend {
-    /// Local processes.
+    /// Pods run as local processes.
     Process,
-    /// Nothing: jobs are played.
+    /// Jobs are simulated; nothing runs.
     Simulated,
     /// A Kubernetes cluster.
     Kubernetes,
@@ -60,14 +60,14 @@ pub enum Backend {
 pub enum GpuSource {
     /// NVML on the machine.
     Nvml,
-    /// Declared, not there.
+    /// Declared GPUs without real hardware.
     #[default]
     Simulated,
     /// A cluster's Nodes.
     Kubernetes,
 }
 
-/// What the hub committed about a member. Heartbeats are not here: only what decisions need.
+/// A member's committed status. It holds only data that decisions need, so no heartbeats.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ClusterStatus {
     /// Whether an agent has joined under this name, and when.
@@ -78,7 +78,7 @@ pub struct ClusterStatus {
     pub ready: Readiness,
     /// The agent that reported last.
     pub incarnation: Option<Incarnation>,
-    /// The Nodes, and what of them is claimed.
+    /// The Nodes and their unclaimed capacity.
     pub nodes: Nodes,
     /// Whether Nodes went away under live attempts, so that not every claim is taken from a Node.
     pub overcommitted: bool,
@@ -88,43 +88,42 @@ pub struct ClusterStatus {
     pub gpu_source: GpuSource,
     /// Whether its backend can end an attempt at a deadline even if the agent is dead.
     pub can_fence: bool,
-    /// Why it cannot, a sentence; empty: it can, or did not say.
+    /// A sentence on why the member cannot fence. Empty if it can, or gave no reason.
     pub fence_refusal: Arc<str>,
     /// Whether its burst pool is about to remove it, so that it gets no new jobs.
     pub draining: bool,
-    /// By whose will it is drained, in order and without repetition: faults by name, and people's owners.
+    /// The drain owners, sorted and unique: fault names and owners given by users.
     pub drains: Vec<Arc<str>>,
-    /// Until when what is moved away may be held back.
+    /// The deadlines after which disruption budgets no longer delay evictions.
     pub drain_deadlines: DrainDeadlines,
-    /// Its clock and the hub's drift apart beyond the bound: as long as this is there nothing of it is replaced because time
-    /// passed.
+    /// Set while the member's clock drifts from the hub's beyond the bound. No attempt there is then replaced on a
+    /// timeout.
     pub clock_drift: Option<ClockDrift>,
-    /// Whether the hub waits to hear what runs there.
+    /// Whether the hub awaits the member's attempt report after a restore.
     pub awaited: Awaited,
-    /// What its Nodes are labelled with.
+    /// The labels of the member's Nodes.
     pub node_labels: NodeLabels,
-    /// What keeps it from running anything.
+    /// The problem, if any, that keeps the member from running jobs.
     pub trouble: Trouble,
-    /// What keeps its pods from reading datasets.
+    /// The reason, if any, why the member's pods cannot read datasets.
     pub data_refusal: DataRefusal,
 }
 
-/// The deadlines of a member's drains, in order of their owners. From the first of them on no disruption budget holds back what is
-/// moved away.
+/// A member's drain deadlines, sorted by owner. After the earliest one, disruption budgets no longer delay evictions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DrainDeadlines(pub Vec<DrainDeadline>);
 
 /// The deadline of one owner's drain.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DrainDeadline {
-    /// By whose will the member is drained.
+    /// The owner of the drain.
     pub owner: Arc<str>,
-    /// When.
+    /// The time of the deadline.
     pub at: TimeMs,
 }
 
 impl DrainDeadlines {
-    /// The first of them: what one owner wants gone is not kept for another who waits.
+    /// Returns the earliest deadline, so that one owner's drain is not delayed by another's.
     pub fn first(&self) -> Option<TimeMs> {
         self.0.iter().map(|deadline| deadline.at).min()
     }
@@ -137,7 +136,7 @@ impl DrainDeadlines {
     }
 }
 
-/// Nothing is hashed of what is not there: digests of before are what they were.
+/// Skips an empty list, so that state digests of older versions stay valid.
 impl std::hash::Hash for DrainDeadlines {
     fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
         if !self.0.is_empty() {
@@ -146,33 +145,34 @@ impl std::hash::Hash for DrainDeadlines {
     }
 }
 
-/// What keeps a member in contact from running anything, if something does: its cluster does not answer, or refuses its credentials.
+/// The problem, if any, that keeps a connected member from running jobs: its cluster is unresponsive or rejects its
+/// credentials.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Trouble(pub Option<ToldTrouble>);
 
-/// What the member told.
+/// A problem reported by a member.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ToldTrouble {
-    /// Since when.
+    /// When the member began to report a problem.
     pub since: TimeMs,
-    /// A sentence.
+    /// A one-sentence description.
     pub message: Arc<str>,
 }
 
 impl Trouble {
-    /// What the member says now, an empty sentence if nothing; the time is that at which it began to say something.
+    /// Sets the message, or clears the problem if it is empty. Keeps the time of the first report.
     pub fn tell(&mut self, message: &Arc<str>, now: TimeMs) {
         let since = self.0.take().map_or(now, |told| told.since);
         self.0 = (!message.is_empty()).then(|| ToldTrouble { since, message: Arc::clone(message) });
     }
 
-    /// What the member said last; empty: nothing.
+    /// Returns the last reported message, or an empty string.
     pub fn message(&self) -> &str {
         self.0.as_ref().map_or("", |told| &*told.message)
     }
 }
 
-/// As for [`DrainDeadlines`].
+/// Skips an empty value to keep older digests valid, like [`DrainDeadlines`].
 impl std::hash::Hash for Trouble {
     fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
         if let Trouble(Some(told)) = self {
@@ -181,11 +181,11 @@ impl std::hash::Hash for Trouble {
     }
 }
 
-/// Why pods of a member cannot read datasets, a sentence; empty: they can, or it did not say.
+/// A sentence on why a member's pods cannot read datasets. Empty if they can, or it gave no reason.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DataRefusal(pub Arc<str>);
 
-/// As for [`DrainDeadlines`].
+/// Skips an empty value to keep older digests valid, like [`DrainDeadlines`].
 impl std::hash::Hash for DataRefusal {
     fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
         if !self.0.is_empty() {
@@ -194,12 +194,12 @@ impl std::hash::Hash for DataRefusal {
     }
 }
 
-/// Since the hub was restored from a backup it does not know what a member runs, until the member says so. Of each job that
-/// was created until this time, an attempt that is newer than the backup may run there.
+/// Set from a restore until the member reports its attempts. Any job created up to this time may have an attempt there
+/// that is newer than the backup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Awaited(pub Option<TimeMs>);
 
-/// Nothing is hashed of what is not awaited: digests of before are what they were.
+/// Skips `None`, so that state digests of older versions stay valid.
 impl std::hash::Hash for Awaited {
     fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
         if let Awaited(Some(until)) = self {
@@ -211,9 +211,9 @@ impl std::hash::Hash for Awaited {
 /// A clock that runs at another speed than the hub's, beyond what deadlines allow for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ClockDrift {
-    /// When that was found.
+    /// When the drift was detected.
     pub since: TimeMs,
-    /// How much faster than the hub's it ran for certain, in millionths; below zero: slower.
+    /// The proven minimum drift from the hub's clock, in parts per million. Negative means slower.
     pub ppm: i64,
 }
 
@@ -230,18 +230,18 @@ impl Cluster {
 }
 
 impl ClusterStatus {
-    /// Whether this agent knows all that the member ran when the hub was lost: its folder is the one of before.
+    /// Whether this agent has the same data folder as before the hub was lost, and so knows all the member's attempts.
     pub fn may_tell(&self, incarnation: &Incarnation) -> bool {
         self.incarnation.as_ref().is_none_or(|known| known.folder == incarnation.folder)
     }
 
-    /// Whether a certificate that was issued then is good, as far as revocations and later joins go.
+    /// Whether a certificate with this issue time is unaffected by revocations and later joins.
     pub fn admits_certificate(&self, issued: TimeMs) -> bool {
         issued >= self.certificates_from
     }
 
-    /// The time of issue of a renewed certificate: this replica's time of day in whole seconds, as certificates tell it. If
-    /// that clock is behind the one by which earlier certificates were refused, the first time that is not refused.
+    /// Returns the issue time for a renewed certificate: `now` in whole seconds, or the first accepted second if this
+    /// replica's clock is behind the revocation cutoff.
     pub fn renewed_from(&self, now: TimeMs) -> TimeMs {
         let refused = match crate::mutant!(renewed_as_of_a_slow_clock) {
             true => 0,
@@ -250,7 +250,8 @@ impl ClusterStatus {
         TimeMs((now.0 / 1000 * 1000).max(refused.div_ceil(1000) * 1000))
     }
 
-    /// The same for a member that joins again: later than what was refused, so that nothing issued before it stays good.
+    /// Returns the issue time for a join's certificate. On a rejoin it is after the old cutoff, to invalidate earlier
+    /// certificates.
     pub fn joined_from(&self, now: TimeMs) -> TimeMs {
         let after = |refused: TimeMs| (refused.0 / 1000 + 1) * 1000;
         let earliest = self.joined_at.map_or(0, |_| after(self.certificates_from));
@@ -261,27 +262,27 @@ impl ClusterStatus {
 /// Whether a member holds its lease.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Readiness {
-    /// Never heard of.
+    /// The member has never been in contact.
     #[default]
     Unknown,
-    /// In contact since then.
+    /// The member is in contact.
     Ready {
-        /// Since when.
+        /// When contact began.
         since: TimeMs,
     },
     /// Out of contact: the lease expired.
     Lapsed {
-        /// Since when.
+        /// When the lease lapsed.
         since: TimeMs,
     },
 }
 
-/// One life of an agent's state: the id of its data folder and the boot id of its machine. A second incarnation knows
-/// nothing of what the first one started.
+/// One lifetime of an agent's state: its data folder ID and its machine's boot ID. An incarnation does not know the
+/// attempts that an earlier one started.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Incarnation {
-    /// Made once with the data folder.
+    /// An ID generated when the data folder is created.
     pub folder: u128,
-    /// The machine's boot.
+    /// The machine's boot ID.
     pub boot: u128,
 }

@@ -1,4 +1,4 @@
-//! What the log holds: decisions and transitions, each applied the same way on every replica.
+//! Log entries: decisions and transitions that every replica applies identically.
 
 use std::sync::Arc;
 
@@ -16,14 +16,14 @@ use crate::{
 pub struct Entry {
     /// The leader's clock. Apply never lets time go backwards.
     pub time: TimeMs,
-    /// What to do.
+    /// The command to apply.
     pub command: Command,
 }
 
-/// What to do. Imperative; what became of it are events.
+/// A request to change the state. Its results are emitted as events.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
-    /// Nothing but the time. Proposed by a new leader.
+    /// Advance the time only. Proposed by a new leader.
     Tick,
     /// Create or replace an object.
     Put(Box<Put>),
@@ -31,156 +31,156 @@ pub enum Command {
     Delete(Delete),
     /// Place jobs and evict attempts.
     CommitPlan(Plan),
-    /// A member told how attempts stand.
+    /// Apply a member's attempt reports.
     ReportAttempts {
-        /// The member.
+        /// The member's name.
         member: MemberName,
-        /// Its incarnation.
+        /// The reporting agent's incarnation.
         incarnation: Incarnation,
-        /// What it said.
+        /// The attempt reports.
         reports: Vec<AttemptReport>,
     },
     /// These attempts of a member are over for the hub: their deadline passed, or someone declared it.
     FenceAttempts {
-        /// The member.
+        /// The member's name.
         member: MemberName,
         /// Job and epoch.
         attempts: Vec<(Key, Epoch)>,
-        /// By what right.
+        /// The justification for ending the attempts.
         reason: FenceReason,
     },
     /// A member consumed a join token.
     Join(Join),
     /// A member's agent reported its capacity, or a change of it.
     ChangeCapacity(CapacityChange),
-    /// Some Nodes of a member are otherwise than before, and nothing else of its capacity is.
+    /// Update some of a member's Nodes, leaving the rest of its capacity unchanged.
     ChangeNodes(NodesChange),
     /// A member's lease lapsed, or contact is back.
     SetReady {
-        /// The member.
+        /// The member's name.
         member: MemberName,
         /// Whether it holds its lease.
         ready: bool,
     },
     /// Refuse all certificates of a member issued before now.
     Revoke {
-        /// The member.
+        /// The member's name.
         member: MemberName,
-        /// Who asked.
+        /// The requesting principal.
         principal: Principal,
     },
     /// An operator declares a member's attempts dead.
     DeclareLost {
-        /// The member.
+        /// The member's name.
         member: MemberName,
-        /// Who asked.
+        /// The requesting principal.
         principal: Principal,
     },
     /// An operator declares the attempt of one job dead.
     DeclareJobLost(DeclareJobLost),
-    /// Remove what expired by now, at most `limit` objects.
+    /// Remove up to `limit` expired objects.
     Expire {
-        /// At most so many.
+        /// Maximum number of objects to remove.
         limit: u32,
     },
-    /// Remove what hangs on deleted owners and namespaces, at most `limit` objects.
+    /// Garbage-collect up to `limit` objects of deleted owners and namespaces.
     Collect {
-        /// At most so many.
+        /// Maximum number of objects to remove.
         limit: u32,
     },
-    /// Tell people something about an object.
+    /// Record a Kubernetes Event for an object.
     Note {
-        /// About what.
+        /// The involved object.
         involved: Key,
-        /// One word.
+        /// A one-word reason.
         reason: Arc<str>,
-        /// One sentence.
+        /// A one-sentence message.
         message: Arc<str>,
-        /// How grave.
+        /// The Event's severity.
         severity: EventSeverity,
-        /// Who says so.
+        /// The reporting component.
         source: Arc<str>,
     },
     /// Record requests that authorization denied, aggregated.
     Deny {
-        /// Each gets one record.
+        /// The denials; each gets one audit record.
         denials: Vec<crate::Denial>,
     },
-    /// Something is done to a burst pool.
+    /// Change a burst pool.
     Burst(Box<BurstCommand>),
     /// Record that somebody connects to a pod.
     Connect(Connect),
     /// Admit a fault.
     StartFault(Box<StartFault>),
-    /// The host of a fault says how far it is.
+    /// Apply a host's report on a fault.
     ReportFault(ReportFault),
     /// End faults before their time.
     AbortFaults(AbortFaults),
-    /// Take faults again after a stop.
+    /// Allow faults again after an emergency stop.
     ResumeChaos(ResumeChaos),
-    /// Keep new jobs from a member and move what runs there, or let go of it.
+    /// Drain a member (cordon it and move its jobs), or undrain it.
     Drain(Drain),
     /// Begin a run of a game day.
     StartGameDay(Box<StartGameDay>),
-    /// What the probes of a run see.
+    /// Record the probe samples of a game day run.
     ProbeGameDay(ProbeGameDay),
-    /// Begin no more steps, take back what is open, and close the run.
+    /// Stop a game day run: start no more steps and revert open faults.
     StopGameDay(StopGameDay),
     /// Agree that a plan of a game day may run by schedule.
     ApproveGameDay(ApproveGameDay),
-    /// A time of the schedule at which nothing was run.
+    /// Record that a scheduled game day run was skipped.
     SkipGameDay(SkipGameDay),
-    /// A member told what it holds of datasets, and how transfers to it are.
+    /// Apply a member's report of its dataset copies and incoming transfers.
     ReportData(Box<ReportData>),
     /// A member's clock was found to drift beyond the bound, or to run within it again.
     SetClockDrift {
-        /// The member.
+        /// The member's name.
         member: MemberName,
         /// How much faster than the hub's it runs, in millionths; `None`: within the bound.
         ppm: Option<i64>,
     },
-    /// After a restore from a backup: a member told what it has and runs.
+    /// Adopt a member's capacity and attempts after a restore from a backup.
     Adopt(Box<Adopt>),
-    /// Every replica that votes can do this much: what needs it may be written from now on.
+    /// Enable the features of a level that all voting replicas support.
     RaiseFeatureLevel {
         /// The level; one that is not higher changes nothing.
         level: u32,
     },
 }
 
-/// Somebody reaches through the hub for what a member has: recorded before it begins.
+/// An operation on a member's pod or Node through the hub, audited before it starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Connect {
-    /// Who asked.
+    /// The requesting principal.
     pub principal: Principal,
-    /// What is done: a command runs in a pod, a pod is evicted, a Node is closed.
+    /// The operation, such as an exec, a pod eviction or a Node cordon.
     pub verb: crate::AuditVerb,
     /// The pod's namespace; empty for a Node.
     pub namespace: Arc<str>,
     /// The pod, or the Node.
     pub name: Arc<str>,
-    /// For a command the container and its words, without what looks like values of secrets.
+    /// For an exec, the container and command line, with likely secret values removed.
     pub detail: Arc<str>,
 }
 
 /// Create or replace an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Put {
-    /// Its name.
+    /// The object's key.
     pub key: Key,
-    /// Create, or replace what.
+    /// Whether to create or replace the object.
     pub mode: PutMode,
-    /// What the edge read from the document.
+    /// The typed spec that the API layer parsed from the document.
     pub spec: Spec,
-    /// The version of the reading.
+    /// The version of the parser that produced `spec`.
     pub typed_version: u16,
-    /// The document.
+    /// The user's document.
     pub document: Document,
-    /// Who holds it.
+    /// The object's finalizers.
     pub finalizers: Vec<Arc<str>>,
-    /// Its owners.
+    /// The object's owner references.
     pub owners: Vec<Owner>,
-    /// Who asked.
+    /// The requesting principal.
     pub principal: Principal,
     /// Hash of the client's idempotency key, if it gave one.
     pub idempotency: Option<DocumentHash>,
@@ -189,52 +189,52 @@ pub struct Put {
 /// Whether an object is made or replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum PutMode {
-    /// It must not be there.
+    /// The object must not exist.
     Create {
         /// The uid it gets, made by the proposing replica.
         uid: Uid,
     },
-    /// It must be there.
+    /// The object must exist and meet the precondition.
     Replace(Precondition),
 }
 
-/// What must hold of an object before it is changed.
+/// Conditions that an object must meet before it is changed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Precondition {
-    /// Its revision.
+    /// The expected revision.
     pub revision: Option<Revision>,
-    /// Its uid.
+    /// The expected uid.
     pub uid: Option<Uid>,
 }
 
 /// Delete an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Delete {
-    /// Its name.
+    /// The object's key.
     pub key: Key,
-    /// What must hold.
+    /// The conditions for the deletion.
     pub precondition: Precondition,
-    /// What becomes of its dependents.
+    /// The propagation policy for dependents.
     pub propagation: Propagation,
     /// Grace for its pods, in seconds; absent: as its template says.
     pub grace_s: Option<u64>,
-    /// Who asked.
+    /// The requesting principal.
     pub principal: Principal,
 }
 
-/// What becomes of the dependents of a deleted object.
+/// The propagation policy for a deleted object's dependents.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Propagation {
-    /// They are deleted after it.
+    /// Dependents are deleted after the owner.
     #[default]
     Background,
-    /// They are deleted before it.
+    /// Dependents are deleted before the owner.
     Foreground,
-    /// They stay.
+    /// Dependents are kept.
     Orphan,
 }
 
-/// What the leader's planner decided.
+/// The decisions of one planning cycle.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
     /// The revision it was computed at.
@@ -243,68 +243,68 @@ pub struct Plan {
     pub assignments: Vec<(Key, Uid, Assignment)>,
     /// Attempts to end.
     pub evictions: Vec<Eviction>,
-    /// Attempts that go on, on other Nodes of their member.
+    /// Running attempts that get other Nodes of their member.
     pub exchanges: Vec<Exchange>,
 }
 
-/// Other places of the same member for closed ones of an attempt, pod for pod.
+/// Replaces an attempt's claims on closed Nodes with others on the same member, pod for pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Exchange {
-    /// The job.
+    /// The job's key.
     pub job: Key,
     /// The attempt; if the job has another one by now, nothing happens.
     pub epoch: Epoch,
-    /// The new places.
+    /// The new claims.
     pub claims: Vec<PodClaim>,
 }
 
 /// End an attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Eviction {
-    /// The job.
+    /// The job's key.
     pub job: Key,
     /// The attempt; if the job has another one by now, nothing happens.
     pub epoch: Epoch,
-    /// Why, for people.
+    /// A human-readable reason.
     pub message: Arc<str>,
 }
 
 /// A place for a job.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Assignment {
-    /// The member.
+    /// The chosen member.
     pub member: MemberName,
-    /// Which Nodes, for which pods.
+    /// The pods' claims on Nodes.
     pub claims: Vec<PodClaim>,
     /// The GPU model there, if GPUs were asked for.
     pub gpu_model: Option<GpuModel>,
-    /// What one pod of each pod set takes there, in the order of the job's pod sets: the pod set's request, with the GPUs
-    /// that the choice of the model asks for. What was granted is given back, whatever the job's spec says by then.
+    /// The per-pod request of each pod set, in order, with the GPU count of the chosen model. These amounts are freed
+    /// at the end, even if the job's spec has changed.
     pub requests: Vec<Resources>,
-    /// What is counted per hour, for all pods together.
+    /// The hourly cost of all pods together.
     pub hourly: MicroUsd,
-    /// What is counted once, such as egress.
+    /// One-off costs, such as egress.
     pub one_off: Vec<CostLine>,
-    /// What happens out of contact.
+    /// The policy for loss of contact with the member.
     pub policy: GrantPolicy,
     /// Attempts that must have ended before it may be granted.
     pub after: Vec<(Key, Epoch)>,
-    /// Why here, in one sentence, for people.
+    /// A one-sentence explanation of the choice.
     pub because: Arc<str>,
-    /// Datasets whose files must lie at the member before a pod starts.
+    /// Datasets that must be present at the member before a pod starts.
     pub data: Vec<DataNeed>,
 }
 
 /// One line of a cost.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CostLine {
-    /// What is paid.
+    /// The cost category.
     pub kind: CostKind,
-    /// How much.
+    /// The amount charged.
     pub amount: MicroUsd,
 }
 
-/// What is paid.
+/// The category of a cost line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum CostKind {
     /// GPU-hours at the place's price.
@@ -319,14 +319,14 @@ pub enum CostKind {
     QueueWait,
 }
 
-/// By what right an attempt counts as over without its member's word.
+/// The justification for ending an attempt without a report from its member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FenceReason {
     /// Its fence deadline plus the drift bound plus the margin passed without renewal.
     DeadlinePassed,
-    /// The job allows two.
+    /// The job's policy allows two concurrent attempts.
     DuplicateOk,
-    /// The member fell silent before it said that it has it: nothing of it ran, and nothing will.
+    /// The member lost contact before it accepted the attempt, so no pod ran or will run.
     NotAccepted,
 }
 
@@ -341,31 +341,31 @@ pub struct Join {
     pub certificate_from: TimeMs,
     /// The uid of the `Cluster` object if it has to be made.
     pub uid: Uid,
-    /// The member as the agent describes itself; a `Cluster` object that is there goes before it.
+    /// The agent's description of the member. An existing `Cluster` object takes precedence.
     pub spec: crate::ClusterSpec,
     /// The document of the object if it has to be made.
     pub document: Document,
 }
 
-/// All that a member has and runs, told to a hub that was restored from a backup.
+/// A member's capacity and attempts, reported to a hub that was restored from a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Adopt {
-    /// What it has.
+    /// The member's capacity.
     pub capacity: CapacityChange,
-    /// All attempts that may be alive there, or whose end no hub has taken.
+    /// All attempts that may be alive on the member, or whose end no hub has acknowledged.
     pub held: Vec<HeldAttempt>,
 }
 
 /// A member's agent reported its capacity.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CapacityChange {
-    /// The member.
+    /// The member's name.
     pub member: MemberName,
-    /// Its incarnation.
+    /// The reporting agent's incarnation.
     pub incarnation: Incarnation,
     /// All Nodes by shape.
     pub shapes: Vec<NodeShape>,
-    /// What they are labelled with.
+    /// The Nodes' labels.
     pub node_labels: NodeLabels,
     /// Version of the agent.
     pub agent_version: Arc<str>,
@@ -373,22 +373,22 @@ pub struct CapacityChange {
     pub gpu_source: GpuSource,
     /// Whether its backend can fence.
     pub can_fence: bool,
-    /// Why its pods cannot read datasets, a sentence; empty: they can, or it did not say.
+    /// A sentence on why pods cannot read datasets. Empty if they can, or no reason was given.
     pub data_refusal: Arc<str>,
-    /// Why it cannot, a sentence; empty: it can, or did not say.
+    /// A sentence on why the backend cannot fence. Empty if it can, or no reason was given.
     pub fence_refusal: Arc<str>,
-    /// Why it can run nothing now, a sentence; empty: it can.
+    /// A sentence on why the member cannot run jobs now. Empty if it can.
     pub trouble: Arc<str>,
 }
 
 /// Some Nodes of a member changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodesChange {
-    /// The member.
+    /// The member's name.
     pub member: MemberName,
-    /// The incarnation that has them.
+    /// The reporting agent's incarnation.
     pub incarnation: Incarnation,
-    /// What they are now.
+    /// The new shapes of the changed Nodes.
     pub runs: Vec<NodeRun>,
 }
 
@@ -397,7 +397,7 @@ impl Plan {
     pub const RESERVATION_TTL: DurationMs = DurationMs(600_000);
 }
 
-/// An operator's word that the attempt of one job no longer runs.
+/// An operator's declaration that one job's attempt no longer runs.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DeclareJobLost {
     /// The job, of any work kind.

@@ -1,4 +1,4 @@
-//! Prices and data: what placement weighs against each other.
+//! The prices and datasets that placement weighs against each other.
 
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
@@ -10,25 +10,25 @@ use crate::{ContentDigest, DurationMs, GpuModel, Location, MicroUsd, TimeMs};
 pub struct DatasetSpec {
     /// The version these copies have.
     pub version: Arc<str>,
-    /// Bytes.
+    /// The size of a full copy.
     pub size_bytes: u64,
     /// Regions that hold a whole copy.
     pub replicas: Vec<Location>,
     /// Regions that may hold or read it, as region names or `provider/region`; empty: all. A hard rule.
     pub allowed_regions: Vec<Arc<str>>,
-    /// Regions that hold a part of a copy: only what is missing there has to be moved.
+    /// Regions with a partial copy; only the missing bytes have to be moved there.
     pub partial: Vec<PartialReplica>,
-    /// What the files of this version are. With it the dataset is carried: members hold its files, transfers bring them to
-    /// where jobs need them, and no job starts without a whole copy. Without it copies are what the spec says they are.
+    /// The content digest of this version. If set, the dataset is carried: members store its files, transfers move
+    /// them, and no job starts without a full copy. Otherwise the copies listed in the spec are trusted.
     pub digest: Option<ContentDigest>,
 }
 
 /// A region that holds a part of a copy.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct PartialReplica {
-    /// Where.
+    /// The copy's region.
     pub place: Location,
-    /// Bytes of it that are there.
+    /// The bytes present there.
     pub held_bytes: u64,
 }
 
@@ -130,10 +130,10 @@ impl PriceBookSpec {
     }
 }
 
-/// Why a figure is the last good one: a newer one was refused.
+/// Explains why the last good price is kept: a newer one was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct HeldPrice {
-    /// What was wrong with the newer one.
+    /// The reason for rejecting the newer price.
     pub reason: Arc<str>,
     /// When it was refused.
     pub at: TimeMs,
@@ -142,19 +142,19 @@ pub struct HeldPrice {
 /// The price of one GPU for one hour, with its share of CPU and memory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GpuPrice {
-    /// Where. A zone's price goes before its region's.
+    /// The price's location. A zone's price takes precedence over its region's.
     pub place: Location,
-    /// Which model.
+    /// The GPU model.
     pub gpu_model: GpuModel,
     /// On demand, or the cost of ownership on premises. Read it with [`GpuPrice::on_demand()`].
     pub on_demand: MicroUsd,
-    /// As spot.
+    /// The spot price.
     pub spot: Option<MicroUsd>,
     /// Interruptions of one spot Node per hour, in thousandths, rounded up.
     pub interruptions_milli_per_hour: u64,
-    /// Where the figure is from.
+    /// The source of the price.
     pub source: Arc<str>,
-    /// When it was true.
+    /// The date on which the price was valid.
     pub as_of: TimeMs,
     /// Set while this is the last good figure and a newer one was refused.
     pub held: Option<HeldPrice>,
@@ -231,17 +231,17 @@ impl Hash for GpuPrice {
 /// The price of moving one GiB from one region to another, and how fast it goes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct EgressPrice {
-    /// From.
+    /// The source region.
     pub from: Location,
-    /// To.
+    /// The destination region.
     pub to: Location,
-    /// Per GiB.
+    /// The price per GiB.
     pub per_gib: MicroUsd,
     /// Megabits per second.
     pub mbps: u64,
-    /// Where the figure is from.
+    /// The source of the price.
     pub source: Arc<str>,
-    /// When it was true.
+    /// The date on which the price was valid.
     pub as_of: TimeMs,
     /// Set while this is the last good figure and a newer one was refused.
     pub held: Option<HeldPrice>,

@@ -5,7 +5,7 @@ use crate::GpuModel;
 /// Resources that are whole GPUs.
 pub const GPU_RESOURCES: [&str; 3] = ["nvidia.com/gpu", "amd.com/gpu", "habana.ai/gaudi"];
 
-/// Resources of other devices: shares of GPUs, and accelerators that are none.
+/// Resource names of other devices: GPU shares and non-GPU accelerators.
 const OTHERS: [&str; 5] = [
     "aws.amazon.com/neuron",
     "aws.amazon.com/neuroncore",
@@ -13,13 +13,13 @@ const OTHERS: [&str; 5] = [
     "google.com/tpu",
     "nvidia.com/gpu.shared",
 ];
-/// Before the name of a DeviceClass, in the resource by which Pods may ask for each.
+/// Prefix of the resource name by which Pods request a DeviceClass.
 pub const DEVICE_CLASS: &str = "deviceclass.resource.kubernetes.io/";
-/// Before the profile in the resource of a slice of a GPU: `nvidia.com/mig-1g.10gb`.
+/// Prefix of MIG slice resources, such as `nvidia.com/mig-1g.10gb`.
 const SLICE: &str = "nvidia.com/mig-";
-/// After the product of GPUs that several containers share, as GPU feature discovery labels them.
+/// Product suffix that GPU feature discovery gives to shared GPUs.
 const SHARED: &str = "-SHARED";
-/// Within the product of GPUs that are all cut in slices of one profile.
+/// Product infix of GPUs that are all split into MIG slices of one profile.
 const SLICED: &str = "-MIG-";
 
 /// Whether a resource is a device that is counted by its own name: a slice or a share of a GPU, or another accelerator.
@@ -39,19 +39,20 @@ pub fn is_extended(resource: &str) -> bool {
 }
 
 impl GpuModel {
-    /// The product of GPUs of which each is several times on offer.
+    /// Returns the model name of this product's shared GPUs.
     pub fn shared(product: &str) -> GpuModel {
         let suffix = if product.ends_with(SHARED) { "" } else { SHARED };
         GpuModel::new(format!("{product}{suffix}"))
     }
 
-    /// Whether it stands for all GPUs of a vendor other than NVIDIA: clusters tell those by their resource, not by product.
+    /// Whether the model stands for all GPUs of a non-NVIDIA vendor. Clusters report those by resource name, not
+    /// product.
     pub fn is_of_vendor(&self) -> bool {
         GPU_RESOURCES[1..].contains(&self.as_str())
     }
 
-    /// Whether only a job that names it gets it: what is less than a GPU, or none, does not stand in for one, nor does another
-    /// vendor's.
+    /// Whether only jobs that name this model get it. GPU fractions, other devices and other vendors' GPUs never
+    /// satisfy a plain GPU request.
     pub fn must_be_named(&self) -> bool {
         let name = self.as_str();
         self.is_of_vendor() || is_other_device(name) || name.ends_with(SHARED) || name.contains(SLICED)

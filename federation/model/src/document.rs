@@ -1,4 +1,4 @@
-//! The document that the user gave, as text, less what the hub decides.
+//! The user's document as text, without the fields that the hub manages.
 //!
 //! ```text
 //! {"apiVersion":..,"kind":..,"metadata":{ <from Meta> , <metadata> }, <body> , "status": <rendered> }
@@ -41,7 +41,7 @@ impl Document {
     }
 }
 
-/// The uid goes first: a name may occur in a uid, not the other way round.
+/// Replaces uid and name with marks. The uid comes first, because it may contain the name.
 fn mark(text: &str, name: &str, uid: &str) -> String {
     let marked = text.replace(uid, UID_MARK.encode_utf8(&mut [0; 4]));
     if name.is_empty() { marked } else { marked.replace(name, NAME_MARK.encode_utf8(&mut [0; 4])) }

@@ -1,77 +1,77 @@
-//! What apply says back: an answer to whoever proposed, and events to everyone.
+//! The output of apply: an answer for the proposer, and events for all consumers.
 
 use std::sync::Arc;
 
 use crate::{Key, Object, Principal, Rejection, Revision, Run, TimeMs, Uid};
 
-/// What apply answers to the proposer of an entry.
+/// The result that apply returns to an entry's proposer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// Done; nothing to show.
     Done,
     /// The object as it is now.
     Stored(Arc<Object>),
-    /// The object was removed at once; as it last was.
+    /// The object was removed immediately; holds its last state.
     Removed(Arc<Object>),
-    /// The object is there until what holds it lets go.
+    /// The object remains until nothing blocks its deletion.
     Deleting(Arc<Object>),
-    /// What became of a plan.
+    /// The result of committing a plan.
     Planned(PlanAnswer),
-    /// No.
+    /// The command was rejected.
     Rejected(Rejection),
 }
 
-/// What became of a plan: assignments that did not fit any more, with the reason.
+/// The result of committing a plan, with reasons for rejected assignments.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PlanAnswer {
-    /// Granted or reserved.
+    /// The number of jobs granted or reserved.
     pub placed: u32,
-    /// No longer possible.
+    /// The rejected jobs, each with its reason.
     pub rejected: Vec<(Key, &'static str)>,
 }
 
-/// What happened. Watches, the placement view, the leader and the history are fed from these.
+/// A change emitted by apply. Feeds watches, the placement view, the leader and the history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// An object came, changed or went.
+    /// An object was created, updated or deleted.
     Changed {
-        /// Its name.
+        /// The object's key.
         key: Key,
-        /// As it was; `None` if it is new.
+        /// The previous object; `None` on creation.
         old: Option<Arc<Object>>,
-        /// As it is; `None` if it is gone.
+        /// The current object; `None` on deletion.
         new: Option<Arc<Object>>,
         /// The revision of the change.
         revision: Revision,
     },
     /// A state-changing request was carried out or refused by apply.
     Audited(AuditRecord),
-    /// An attempt is over and its cost is in the books.
+    /// An attempt ended and its cost was booked.
     Booked(Box<Booking>),
 }
 
 /// One link of the audit chain: one per state-changing request of a principal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuditRecord {
-    /// Without gaps.
+    /// The sequence number, without gaps.
     pub sequence: u64,
-    /// When.
+    /// The time of the entry.
     pub time: TimeMs,
-    /// Who.
+    /// The requesting principal.
     pub principal: Principal,
-    /// What.
+    /// The requested operation.
     pub verb: AuditVerb,
-    /// On what.
+    /// The key of the target object.
     pub key: Key,
-    /// Which one, if it is there.
+    /// The uid of the target object, if known.
     pub uid: Option<Uid>,
-    /// The revision after it.
+    /// The state's revision after the request.
     pub revision: Revision,
-    /// Why not, if it was refused.
+    /// The reason, if the request was refused.
     pub refused: Option<Arc<str>>,
-    /// Of requests that authorization denied: how many alike this record stands for. 0 for all others.
+    /// The number of identical requests denied by authorization that this record covers; otherwise 0.
     pub denied: u32,
-    /// More on what was asked for, in one line; of most requests there is nothing to say.
+    /// One line of detail about the request; usually empty.
     pub detail: Arc<str>,
     /// Hash over the previous link's hash and this record.
     pub chain: [u8; 32],
@@ -80,13 +80,13 @@ pub struct AuditRecord {
 /// One line of the ledger: an attempt that is over, with all that it cost. Each attempt is booked once, at its end.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Booking {
-    /// Without gaps.
+    /// The sequence number, without gaps.
     pub sequence: u64,
     /// When it was booked.
     pub time: TimeMs,
-    /// The revision after it.
+    /// The state's revision after the booking.
     pub revision: Revision,
-    /// The attempt.
+    /// The attempt's closed run.
     pub run: Run,
     /// GPU-milliseconds that its compute line pays for.
     pub gpu_ms: u64,
@@ -94,54 +94,54 @@ pub struct Booking {
     pub chain: [u8; 32],
 }
 
-/// Requests alike that authorization denied within a second at one replica.
+/// Identical requests that authorization denied within one second at one replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Denial {
-    /// Who asked.
+    /// The requesting principal.
     pub principal: Principal,
-    /// For what.
+    /// The requested operation.
     pub verb: AuditVerb,
-    /// On which resource, as `jobs.batch`, or on which path.
+    /// The requested resource, such as `jobs.batch`, or path.
     pub resource: crate::Kind,
-    /// How many.
+    /// The number of requests.
     pub count: u32,
 }
 
-/// What was asked for.
+/// The operation in an audit record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum AuditVerb {
-    /// Create.
+    /// Create an object.
     Create,
-    /// Replace.
+    /// Replace an object.
     Update,
-    /// Delete.
+    /// Delete an object.
     Delete,
     /// Revoke a member.
     Revoke,
     /// Declare a member lost.
     DeclareLost,
-    /// Join.
+    /// Join as a member.
     Join,
-    /// Change a part. Only of denied requests: a patch that is carried out is an update.
+    /// Patch an object. Only for denied requests: an executed patch is an update.
     Patch,
-    /// Delete a collection. Only of denied requests: else each deletion has its record.
+    /// Delete a collection. Only for denied requests: otherwise each deletion has its own record.
     DeleteCollection,
-    /// Read. Only of denied requests.
+    /// Read an object. Only for denied requests.
     Get,
-    /// Read a collection. Only of denied requests.
+    /// List a collection. Only for denied requests.
     List,
-    /// Follow a collection. Only of denied requests.
+    /// Watch a collection. Only for denied requests.
     Watch,
-    /// Use a path that is no resource. Only of denied requests.
+    /// Access a non-resource path. Only for denied requests.
     Use,
     /// Run a command in a pod.
     Exec,
-    /// Connect to what a pod runs.
+    /// Attach to a pod's running process.
     Attach,
 }
 
 impl AuditVerb {
-    /// Its word.
+    /// Returns the name used in the API.
     pub fn as_str(self) -> &'static str {
         match self {
             AuditVerb::Create => "create",

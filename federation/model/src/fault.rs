@@ -1,23 +1,23 @@
-//! Faults that are injected on purpose: what, into whom, for how long, by whose will, and how far each is.
+//! Injected faults: their kind, target, duration, owner and phase.
 //!
 //! ```text
 //!  Pending --the host may inject--> Active --time, abort, or the host's word--> Reverted
 //!     +---------------- time, abort -------------------------------------------^
 //! ```
 //!
-//! *Host*: the process that injects a fault and takes it back, by its own timer: the agent of the member, the replica, or,
-//! for a drain, the hub's state itself.
+//! The *host* injects a fault and reverts it by its own timer. It is the member's agent, the replica, or, for a drain,
+//! the hub's state.
 
 use std::sync::Arc;
 
 use crate::{DurationMs, MemberName, Principal, TimeMs, Uid};
 
-/// What is done.
+/// The kind of an injected fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FaultKind {
-    /// A member gets no new jobs and what runs there moves elsewhere.
+    /// A member gets no new jobs, and its running jobs move elsewhere.
     Drain,
-    /// A member's agent and the hub do not hear each other.
+    /// A member's agent and the hub cannot reach each other.
     Partition,
     /// The process gets SIGKILL and stays down.
     Kill,
@@ -27,13 +27,13 @@ pub enum FaultKind {
     Outage,
     /// One Node of a Kubernetes cluster gets no new pods, and those there are evicted.
     NodeDrain,
-    /// The same, and those there are killed.
+    /// One Node of a Kubernetes cluster gets no new pods, and those there are killed.
     NodeKill,
     /// Pods on a Kubernetes cluster are killed, one after the other.
     PodKill,
 }
 
-/// Whom it is done to.
+/// The target of a fault.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FaultTarget {
     /// A member, or its agent.
@@ -42,21 +42,21 @@ pub enum FaultTarget {
     Replica(Arc<str>),
 }
 
-/// One fault as it is asked for.
+/// A requested fault.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct FaultSpec {
-    /// What.
+    /// The kind of fault.
     pub kind: FaultKind,
-    /// To whom.
+    /// The target member or replica.
     pub target: FaultTarget,
-    /// For how long.
+    /// The fault's duration.
     pub ttl: DurationMs,
 }
 
-/// By whose will a fault is there.
+/// The originator of a fault.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FaultOwner {
-    /// Somebody asked for it.
+    /// A principal requested the fault directly.
     Principal(Principal),
     /// A run of a game day asked for it.
     GameDay {
@@ -69,34 +69,34 @@ pub enum FaultOwner {
     },
 }
 
-/// One fault as it is known.
+/// A fault's spec and status.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Fault {
-    /// What was asked for.
+    /// The requested fault.
     pub spec: FaultSpec,
-    /// By whom.
+    /// The fault's owner.
     pub owner: FaultOwner,
-    /// When it is over, whatever happens.
+    /// When the fault ends at the latest.
     pub expires: TimeMs,
-    /// When somebody asked for an earlier end.
+    /// When an abort was requested.
     pub aborted: Option<TimeMs>,
     /// Voting replicas of the hub when it was admitted.
     pub voters: u32,
-    /// How far it is.
+    /// The current phase.
     pub phase: FaultPhase,
 }
 
-/// How far a fault is.
+/// The lifecycle phase of a fault.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum FaultPhase {
-    /// Committed; its host has not said that it injects it.
+    /// Committed, but the host has not yet announced the injection.
     Pending,
     /// Its host may have injected it.
     Active {
-        /// Since then.
+        /// When the fault became active.
         since: TimeMs,
     },
-    /// Over.
+    /// The fault has ended.
     Reverted(FaultEnd),
 }
 
@@ -107,31 +107,31 @@ pub struct FaultEnd {
     pub at: TimeMs,
     /// Since when it was active, if it ever was.
     pub active_since: Option<TimeMs>,
-    /// Why.
+    /// The cause of the end.
     pub cause: FaultEndCause,
-    /// When its host had taken it back, by the host's own word.
+    /// When the host reverted the fault, according to its report.
     pub confirmed: Option<TimeMs>,
 }
 
 /// Why a fault is over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FaultEndCause {
-    /// Its time was up.
+    /// The TTL expired.
     Expired,
-    /// Somebody asked for the end.
+    /// An abort was requested.
     Aborted,
-    /// Its host ended it: the process it was done to is gone, or the injection failed.
+    /// The host ended the fault: the target process is gone, or the injection failed.
     Host,
 }
 
-/// What the host of a fault says of it.
+/// A host's status update on a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FaultNews {
-    /// It is about to inject it, and will only if the hub agrees.
+    /// The host will inject the fault if the hub agrees.
     Injecting,
-    /// Nothing of it is left since then.
+    /// The host has fully reverted the fault.
     Reverted {
-        /// By the host's clock.
+        /// The time of the revert, by the host's clock.
         at: TimeMs,
     },
 }
@@ -139,85 +139,85 @@ pub enum FaultNews {
 /// Admit a fault: the intent, committed before anything is injected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StartFault {
-    /// The name it gets.
+    /// The fault's name.
     pub id: Arc<str>,
-    /// The uid it gets.
+    /// The fault's uid.
     pub uid: Uid,
-    /// What is asked for.
+    /// The requested fault.
     pub spec: FaultSpec,
-    /// By whose will.
+    /// The fault's owner.
     pub owner: FaultOwner,
-    /// Who asked.
+    /// The requesting principal.
     pub principal: Principal,
     /// All voting replicas of the hub.
     pub replicas: Vec<Arc<str>>,
 }
 
-/// The host of a fault says how far it is.
+/// A host's report on a fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReportFault {
     /// The fault's name.
     pub id: Arc<str>,
-    /// Its uid.
+    /// The fault's uid.
     pub uid: Uid,
-    /// Who says so: what the fault is done to.
+    /// The reporting host, which must be the fault's target.
     pub host: FaultTarget,
-    /// What.
+    /// The status update.
     pub news: FaultNews,
 }
 
 /// End faults before their time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AbortFaults {
-    /// This one; absent: all of them, and every run of a game day.
+    /// The fault to abort. If absent, all faults and game day runs.
     pub id: Option<Arc<str>>,
-    /// Whether new ones are refused from now on.
+    /// Whether to refuse new faults from now on.
     pub stop: bool,
-    /// Who asked.
+    /// The requesting principal.
     pub principal: Principal,
 }
 
-/// Take faults again after a stop.
+/// Allow faults again after an emergency stop.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResumeChaos {
-    /// Who asked.
+    /// The requesting principal.
     pub principal: Principal,
 }
 
-/// Keep new jobs from a member and move what runs there, or let go of it. Owners do not undo each other.
+/// Drain a member (cordon it and move its jobs), or undrain it. Drains of different owners are independent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Drain {
-    /// The member.
+    /// The member's name.
     pub member: MemberName,
-    /// By whose will; lets go of its own only.
+    /// The drain's owner. An owner can lift only its own drain.
     pub owner: Arc<str>,
-    /// Whether it is drained.
+    /// True to drain, false to undrain.
     pub on: bool,
-    /// So long disruption budgets may hold back what is to leave; absent: as long as they want.
+    /// How long disruption budgets may delay evictions. Unlimited if absent.
     pub deadline: Option<DurationMs>,
-    /// Who asked.
+    /// The requesting principal.
     pub principal: Principal,
 }
 
-/// What the hub wants of the host of a fault.
+/// The hub's instruction to a fault's host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FaultOrder {
     /// The fault's name.
     pub id: Arc<str>,
-    /// Its uid.
+    /// The fault's uid.
     pub uid: Uid,
-    /// What.
+    /// The kind of fault.
     pub kind: FaultKind,
-    /// Whether it shall be in effect; if not, the hub waits for the word that nothing of it is left.
+    /// Whether the fault should be in effect. If not, the hub awaits confirmation of the revert.
     pub wanted: bool,
-    /// What is left of its time.
+    /// The fault's remaining time.
     pub left: DurationMs,
     /// When it is over, by the hub's clock.
     pub expires: TimeMs,
 }
 
 impl FaultKind {
-    /// All of them.
+    /// All fault kinds.
     pub const ALL: [FaultKind; 8] = [
         FaultKind::Drain,
         FaultKind::Partition,
@@ -229,7 +229,7 @@ impl FaultKind {
         FaultKind::PodKill,
     ];
 
-    /// Its word.
+    /// Returns the name used in the API.
     pub fn word(self) -> &'static str {
         match self {
             FaultKind::Drain => "drain",
@@ -243,7 +243,7 @@ impl FaultKind {
         }
     }
 
-    /// The kind of this word.
+    /// Parses the name used in the API.
     pub fn of_word(word: &str) -> Option<FaultKind> {
         FaultKind::ALL.into_iter().find(|kind| kind.word() == word)
     }
@@ -258,8 +258,8 @@ impl FaultKind {
         matches!(self, FaultKind::Outage | FaultKind::NodeDrain | FaultKind::NodeKill | FaultKind::PodKill)
     }
 
-    /// Whether the process that it is done to does nothing meanwhile, and could take no other fault back. A replica of the hub
-    /// takes these, and no others.
+    /// Whether the fault halts its target process, which then cannot revert other faults. Hub replicas accept only
+    /// these kinds.
     pub fn stops_process(self) -> bool {
         matches!(self, FaultKind::Kill | FaultKind::Pause)
     }
@@ -284,7 +284,7 @@ impl FaultTarget {
 }
 
 impl FaultOwner {
-    /// As people read it: a principal's name, or `gameday/NAME/RUN`.
+    /// Returns the display name: a principal's name, or `gameday/NAME/RUN`.
     pub fn text(&self) -> String {
         match self {
             FaultOwner::Principal(principal) => principal.to_string(),
@@ -294,22 +294,22 @@ impl FaultOwner {
 }
 
 impl Fault {
-    /// The shortest time a fault may be asked for.
+    /// The minimum TTL of a fault.
     pub const TTL_MIN: DurationMs = DurationMs::from_secs(1);
-    /// The longest.
+    /// The maximum TTL of a fault.
     pub const TTL_MAX: DurationMs = DurationMs::HOUR;
 
-    /// Whether it is not over.
+    /// Whether the fault is pending or active.
     pub fn is_open(&self) -> bool {
         !matches!(self.phase, FaultPhase::Reverted(_))
     }
 
-    /// Whether its host shall hold it up: it is not over and nobody asked for the end.
+    /// Whether the fault should be in effect: open and not aborted.
     pub fn is_wanted(&self) -> bool {
         self.is_open() && self.aborted.is_none()
     }
 
-    /// Whether its host has still to say that nothing of it is left.
+    /// Whether the fault has ended but its host has not confirmed the revert.
     pub fn is_unconfirmed(&self) -> bool {
         matches!(&self.phase, FaultPhase::Reverted(end) if end.confirmed.is_none())
     }

@@ -8,55 +8,55 @@ use std::sync::Arc;
 
 use crate::{DocumentHash, DurationMs, FaultKind, FaultTarget, MemberName, Principal, Selector, TimeMs, Uid};
 
-/// A game day as it is known.
+/// A game day's spec and status.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct GameDay {
-    /// What was asked for.
+    /// The desired configuration.
     pub spec: Arc<GameDaySpec>,
-    /// What became of it.
+    /// The approval and the runs.
     pub status: GameDayStatus,
 }
 
-/// What is said of a game day in its object.
+/// The spec of a `GameDay` object.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct GameDaySpec {
-    /// When it begins by itself; never if absent.
+    /// The schedule for automatic runs, if any.
     pub schedule: Option<GameDaySchedule>,
-    /// Whether the schedule is held.
+    /// Whether the schedule is suspended.
     pub suspend: bool,
-    /// Whether a run by schedule only tells its plan.
+    /// Whether a scheduled run only reports its plan.
     pub dry_run: bool,
-    /// From which targets are drawn; the same seed over the same fleet draws the same.
+    /// The seed for choosing targets. The same seed and fleet give the same targets.
     pub seed: u64,
-    /// What is injected.
+    /// The faults to inject.
     pub faults: Vec<GameDayFault>,
-    /// What must hold all the while.
+    /// The probes that must pass throughout a run.
     pub probes: Vec<ProbeKind>,
-    /// What must never be exceeded.
+    /// The limits that a run must not exceed.
     pub limits: GameDayLimits,
 }
 
-/// When a game day begins by itself. The text is checked by the edge that took the object.
+/// A game day's schedule, validated by the API layer.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct GameDaySchedule {
-    /// Five fields, as cron has them.
+    /// A five-field cron expression.
     pub cron: Arc<str>,
-    /// IANA zone.
+    /// An IANA time zone.
     pub zone: Arc<str>,
 }
 
 /// One fault of a game day, before its targets are known.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct GameDayFault {
-    /// What.
+    /// The kind of fault.
     pub kind: FaultKind,
-    /// How long after the beginning.
+    /// The delay from the start of the run.
     pub after: DurationMs,
-    /// For how long.
+    /// The fault's duration.
     pub ttl: DurationMs,
     /// How many targets are drawn.
     pub count: u32,
-    /// From which.
+    /// The candidate targets.
     pub targets: TargetChoice,
 }
 
@@ -65,22 +65,22 @@ pub struct GameDayFault {
 pub enum TargetChoice {
     /// Members that the selector selects; of these names only, if there are any.
     Members {
-        /// By labels.
+        /// A selector on member labels.
         selector: Selector,
-        /// By name.
+        /// The allowed members; empty allows all.
         names: Vec<MemberName>,
     },
     /// Replicas of the hub; of these names only, if there are any.
     Replicas {
-        /// By name.
+        /// The allowed replicas; empty allows all.
         names: Vec<Arc<str>>,
     },
 }
 
-/// What must hold while a game day runs.
+/// A condition that must hold while a game day runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ProbeKind {
-    /// No job is gone that nobody deleted.
+    /// No job disappears unless it was deleted.
     NoLostJob,
     /// No job runs twice.
     NoDoubleRun,
@@ -88,7 +88,7 @@ pub enum ProbeKind {
     SubmitWorks,
 }
 
-/// What a game day must never exceed.
+/// The limits that a game day must not exceed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct GameDayLimits {
     /// Members under a fault at one time.
@@ -97,33 +97,33 @@ pub struct GameDayLimits {
     pub replicas: u32,
     /// GPUs of members under a fault at one time; absent: not limited.
     pub gpus: Option<u64>,
-    /// From its beginning to the end of its last fault.
+    /// Maximum time from the start of a run to the end of its last fault.
     pub duration: DurationMs,
 }
 
 /// A game day's faults with their targets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct FaultPlan {
-    /// In the order of their beginning.
+    /// The steps, ordered by start time.
     pub steps: Vec<FaultStep>,
 }
 
 /// One step of a fault plan.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct FaultStep {
-    /// What.
+    /// The kind of fault.
     pub kind: FaultKind,
-    /// To whom.
+    /// The target member or replica.
     pub target: FaultTarget,
-    /// Of the member's object, so that another one of the same name is not meant; of a replica 0.
+    /// The member's uid, which excludes a later member of the same name; 0 for a replica.
     pub target_uid: Uid,
-    /// How long after the beginning.
+    /// The delay from the start of the run.
     pub after: DurationMs,
-    /// For how long.
+    /// The fault's duration.
     pub ttl: DurationMs,
 }
 
-/// What became of a game day.
+/// The status of a game day.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct GameDayStatus {
     /// The plan that may run by schedule.
@@ -134,177 +134,177 @@ pub struct GameDayStatus {
     pub run: Option<Box<GameDayRun>>,
     /// The last run that ended.
     pub last: Option<Box<GameDayRun>>,
-    /// The last time that it should have run by schedule and did not.
+    /// The last scheduled run that was skipped.
     pub skipped: Option<SkippedRun>,
 }
 
-/// Somebody agreed to a plan.
+/// The approval of a plan.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Approval {
     /// Hash of the plan.
     pub plan: DocumentHash,
-    /// Who.
+    /// The approving principal.
     pub by: Principal,
-    /// Until when.
+    /// When the approval expires.
     pub expires: TimeMs,
 }
 
-/// A time of the schedule at which nothing was run.
+/// A scheduled run that was skipped.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct SkippedRun {
-    /// When.
+    /// The scheduled time.
     pub at: TimeMs,
-    /// Why.
+    /// The reason for skipping the run.
     pub reason: Arc<str>,
 }
 
-/// One run; of one that has ended, its report.
+/// One run of a game day. Once ended, it serves as the report.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct GameDayRun {
-    /// From 1.
+    /// The run's number, from 1.
     pub number: u32,
     /// When it began.
     pub started: TimeMs,
-    /// Who approved it.
+    /// The approving principal.
     pub by: Principal,
-    /// From which targets were drawn.
+    /// The seed used to choose targets.
     pub seed: u64,
-    /// What is injected.
+    /// The faults to inject.
     pub plan: Arc<FaultPlan>,
-    /// Its hash.
+    /// The plan's hash.
     pub hash: DocumentHash,
-    /// How far each step is.
+    /// The progress of each step.
     pub steps: Vec<StepState>,
-    /// What the probes said.
+    /// The results of each probe.
     pub probes: Vec<ProbeState>,
-    /// What happened, the oldest first.
+    /// The run's events, oldest first.
     pub timeline: Vec<TimelineEntry>,
-    /// How far it is.
+    /// The current phase.
     pub phase: GameDayPhase,
 }
 
-/// How far a step is.
+/// The progress of one step.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct StepState {
     /// The fault's name, once it was admitted.
     pub fault: Option<Arc<str>>,
-    /// Since when it was active.
+    /// When the fault became active.
     pub active: Option<TimeMs>,
-    /// When it is over, whatever happens.
+    /// When the fault ends at the latest.
     pub expires: Option<TimeMs>,
-    /// When it was over.
+    /// When the fault ended.
     pub reverted: Option<TimeMs>,
 }
 
-/// What one probe said.
+/// The accumulated results of one probe.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ProbeState {
-    /// Which.
+    /// The kind of probe.
     pub kind: ProbeKind,
     /// Samples so far.
     pub samples: u32,
-    /// Of these, those that failed.
+    /// The number of failed samples.
     pub failures: u32,
-    /// When it said something last.
+    /// The time of the last sample.
     pub at: TimeMs,
-    /// Whether it held then.
+    /// Whether the last sample passed.
     pub holds: bool,
 }
 
 /// One sample of one probe.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ProbeSample {
-    /// Which.
+    /// The kind of probe.
     pub kind: ProbeKind,
-    /// Whether it holds.
+    /// Whether the sample passed.
     pub holds: bool,
-    /// What was seen, if it does not.
+    /// The observation, if the sample failed.
     pub seen: Arc<str>,
 }
 
 /// Something that happened in a run.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct TimelineEntry {
-    /// When.
+    /// The time of the event.
     pub at: TimeMs,
-    /// What, as one sentence.
+    /// A one-sentence description.
     pub what: Arc<str>,
 }
 
-/// How far a run is.
+/// The lifecycle phase of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum GameDayPhase {
     /// Steps begin when their time comes.
     Running,
-    /// No step begins any more, and what is open is being taken back.
+    /// No more steps start, and open faults are being reverted.
     Stopping(Ruling),
-    /// Nothing of it is left.
+    /// The run and all its faults have ended.
     Ended {
-        /// When.
+        /// The end time.
         at: TimeMs,
-        /// What came out.
+        /// The verdict and its reason.
         ruling: Ruling,
     },
 }
 
-/// What came out of a run, and why.
+/// A run's verdict and its reason.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Ruling {
-    /// What.
+    /// The run's outcome.
     pub verdict: Verdict,
-    /// Why.
+    /// The reason for the verdict.
     pub reason: Arc<str>,
 }
 
-/// What came out of a run.
+/// The outcome of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Verdict {
-    /// All that must hold held.
+    /// All required conditions held.
     Passed,
-    /// Something that must hold did not.
+    /// A required condition was violated.
     Failed,
-    /// Somebody ended it.
+    /// The run was aborted.
     Aborted,
 }
 
 /// Begin a run of a game day.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StartGameDay {
-    /// Its name.
+    /// The game day's name.
     pub day: Arc<str>,
-    /// Its uid.
+    /// The game day's uid.
     pub uid: Uid,
-    /// Its plan as it is now.
+    /// The current plan.
     pub plan: FaultPlan,
     /// The plan's hash.
     pub hash: DocumentHash,
-    /// The hash that was agreed to; absent: that of the stored approval.
+    /// The approved hash. If absent, the stored approval is used.
     pub approved: Option<DocumentHash>,
-    /// Who asked.
+    /// The requesting principal.
     pub principal: Principal,
 }
 
-/// What the probes of a run see.
+/// Record the probe samples of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProbeGameDay {
     /// The game day's name.
     pub day: Arc<str>,
-    /// Which run.
+    /// The run's number.
     pub run: u32,
-    /// One of each probe.
+    /// One sample per probe.
     pub samples: Vec<ProbeSample>,
 }
 
-/// Begin no more steps, take back what is open, and close the run with this ruling.
+/// Stop a run with this ruling: start no more steps and revert open faults.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StopGameDay {
     /// The game day's name.
     pub day: Arc<str>,
-    /// Which run; absent: the one under way.
+    /// The run's number. If absent, the current run.
     pub run: Option<u32>,
-    /// What came out.
+    /// The verdict and its reason.
     pub ruling: Ruling,
-    /// Who asked.
+    /// The requesting principal.
     pub principal: Principal,
 }
 
@@ -313,21 +313,21 @@ pub struct StopGameDay {
 pub struct ApproveGameDay {
     /// The game day's name.
     pub day: Arc<str>,
-    /// What was agreed to.
+    /// The approval to store.
     pub approval: Approval,
 }
 
-/// A time of the schedule at which nothing was run.
+/// Record that a scheduled run was skipped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SkipGameDay {
     /// The game day's name.
     pub day: Arc<str>,
-    /// When and why.
+    /// The scheduled time and the reason.
     pub skipped: SkippedRun,
 }
 
 impl GameDayRun {
-    /// Entries of a timeline; what comes later is dropped.
+    /// Maximum number of timeline entries; later ones are dropped.
     pub const TIMELINE_MAX: usize = 200;
 
     /// Adds to the timeline.
@@ -349,10 +349,10 @@ impl GameDayRun {
 }
 
 impl ProbeKind {
-    /// All of them.
+    /// All probe kinds.
     pub const ALL: [ProbeKind; 3] = [ProbeKind::NoLostJob, ProbeKind::NoDoubleRun, ProbeKind::SubmitWorks];
 
-    /// Its word.
+    /// Returns the name used in the API.
     pub fn word(self) -> &'static str {
         match self {
             ProbeKind::NoLostJob => "noLostJob",
@@ -361,14 +361,14 @@ impl ProbeKind {
         }
     }
 
-    /// The probe of this word.
+    /// Parses the name used in the API.
     pub fn of_word(word: &str) -> Option<ProbeKind> {
         ProbeKind::ALL.into_iter().find(|kind| kind.word() == word)
     }
 }
 
 impl Verdict {
-    /// Its word.
+    /// Returns the name used in the API.
     pub fn word(self) -> &'static str {
         match self {
             Verdict::Passed => "Passed",

@@ -81,7 +81,7 @@ macro_rules! text_id {
                 Self(text.into())
             }
 
-            /// The text.
+            /// Returns the identifier as a string.
             pub fn as_str(&self) -> &str {
                 &self.0
             }
@@ -101,6 +101,6 @@ text_id! {
     MemberName
 }
 text_id! {
-    /// Who asked: a user name, or `system:member:NAME`, or `system:hub`.
+    /// The sender of a request: a user name, `system:member:NAME` or `system:hub`.
     Principal
 }

@@ -9,53 +9,53 @@ use std::ops::RangeInclusive;
 pub struct IndexSet(BTreeSet<u32>);
 
 impl IndexSet {
-    /// Reads `0-3,7`. What is not below `limit` or not a number is passed over: the hub wrote it, and a wrong text must
-    /// not cost more memory than the job has indexes.
+    /// Parses `0-3,7`, skipping non-numbers and indexes from `limit` on. The hub wrote the text, and a bad one must not
+    /// allocate more indexes than the job has.
     pub fn parse(text: &str, limit: u32) -> IndexSet {
         ranges(text).flat_map(|range| range.take_while(|index| *index < limit)).collect()
     }
 
-    /// Whether a text such as `0-3,7` names this one.
+    /// Whether a text such as `0-3,7` contains `index`.
     pub fn has(text: &str, index: u32) -> bool {
         ranges(text).any(|range| range.contains(&index))
     }
 
-    /// Adds one.
+    /// Adds an index.
     pub fn insert(&mut self, index: u32) {
         self.0.insert(index);
     }
 
-    /// Takes all out.
+    /// Removes all indexes.
     pub fn clear(&mut self) {
         self.0.clear();
     }
 
-    /// Those below `limit`, of a job that was made smaller.
+    /// Returns the indexes below `limit`, for a job that was scaled down.
     pub fn below(&self, limit: u32) -> IndexSet {
         IndexSet(self.0.range(..limit).copied().collect())
     }
 
-    /// All, the lowest first.
+    /// Iterates in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = u32> + '_ {
         self.0.iter().copied()
     }
 
-    /// How many are in both.
+    /// Returns the size of the intersection.
     pub fn common(&self, other: &IndexSet) -> u32 {
         u32::try_from(self.0.intersection(&other.0).count()).unwrap_or(u32::MAX)
     }
 
-    /// Whether it is in.
+    /// Whether the set contains `index`.
     pub fn contains(&self, index: u32) -> bool {
         self.0.contains(&index)
     }
 
-    /// How many there are.
+    /// Returns the number of indexes.
     pub fn len(&self) -> u32 {
         u32::try_from(self.0.len()).unwrap_or(u32::MAX)
     }
 
-    /// Whether there are none.
+    /// Whether the set is empty.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

@@ -1,4 +1,4 @@
-//! A job: what it needs, and how far it is.
+//! A job's spec and lifecycle.
 //!
 //! ```text
 //!            suspend                 plan              report             report
@@ -18,21 +18,21 @@ use crate::{
 /// A job: spec and status.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Job {
-    /// What it needs. Jobs of one template share it.
+    /// The job's spec, shared by jobs of one template.
     pub spec: Arc<JobSpec>,
-    /// How far it is.
+    /// The current phase.
     pub phase: JobPhase,
     /// The attempt that may be alive: granted, running, stopping. A member may still run its pods.
     pub attempt: Option<Box<Attempt>>,
     /// When it was first granted since it was last resumed; `status.startTime`.
     pub start_time: Option<TimeMs>,
-    /// Pods of the attempt, and of ended ones those that count.
+    /// Pod counts of the current attempt, plus the counted pods of earlier ones.
     pub pods: PodCounts,
     /// Of an Indexed job: completed indexes as `0-3,7`.
     pub completed_indexes: Arc<str>,
     /// Of an Indexed job with a backoff limit per index: failures.
     pub index_failures: IndexFailures,
-    /// Of a job with child jobs: how they stand.
+    /// The progress of child jobs, if any.
     pub children: ChildProgress,
     /// Attempts granted so far.
     pub attempts: u32,
@@ -63,7 +63,7 @@ impl Job {
         job
     }
 
-    /// A job that wants no completions is complete without ever having a place.
+    /// Completes a queued job that needs zero completions, without placing it.
     pub fn complete_if_empty(&mut self, now: TimeMs) {
         if self.phase != JobPhase::Queued || self.is_live() || self.spec.completion.completions != Some(0) {
             return;
@@ -89,7 +89,7 @@ impl Job {
     }
 }
 
-/// Where a job is in its life.
+/// The lifecycle phase of a job.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum JobPhase {
     /// Held by `spec.suspend`, or by a parallelism of 0.
@@ -100,14 +100,14 @@ pub enum JobPhase {
     Reserved(Box<Reservation>),
     /// Has a grant; see [`Job::attempt`].
     Active,
-    /// Over.
+    /// Completed or failed; terminal.
     Finished(Finish),
 }
 
 /// A place held for a job.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Reservation {
-    /// The place.
+    /// The reserved assignment.
     pub assignment: Assignment,
     /// When it lapses.
     pub expires: TimeMs,
@@ -118,13 +118,13 @@ pub struct Reservation {
 /// How a job ended.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Finish {
-    /// When.
+    /// The finish time.
     pub at: TimeMs,
-    /// Why; `None` if it completed.
+    /// The failure reason; `None` if the job completed.
     pub failure: Option<FinishReason>,
-    /// Where its last attempt was; empty if it never had one.
+    /// The member of the last attempt; empty if there was none.
     pub member: MemberName,
-    /// Why there, in one sentence, for people.
+    /// A one-sentence explanation of the last placement.
     pub because: Arc<str>,
     /// When that attempt was granted.
     pub granted_at: TimeMs,
@@ -135,16 +135,16 @@ pub struct Finish {
 pub struct FinishReason {
     /// `BackoffLimitExceeded`, `DeadlineExceeded`, `InvalidTemplate`, ...
     pub reason: Arc<str>,
-    /// One sentence.
+    /// A one-sentence message.
     pub message: Arc<str>,
 }
 
-/// What a job needs, read from its document by the edge.
+/// A job's requirements, parsed from its document by the API layer.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct JobSpec {
-    /// Pods that are alike; a `batch/v1 Job` has one set.
+    /// Groups of identical pods; a `batch/v1 Job` has one.
     pub pod_sets: Vec<PodSet>,
-    /// When it is complete.
+    /// The completion settings.
     pub completion: Completion,
     /// Pod failures after which the job fails.
     pub backoff_limit: u32,
@@ -154,9 +154,9 @@ pub struct JobSpec {
     pub ttl_after_finished: Option<DurationMs>,
     /// How long its pods get between SIGTERM and SIGKILL.
     pub grace: DurationMs,
-    /// Whether it is held.
+    /// Whether the job is suspended.
     pub suspend: bool,
-    /// What it asks of its place.
+    /// The job's placement options.
     pub placement: PlacementChoice,
     /// Taints it tolerates.
     pub tolerations: Vec<Toleration>,
@@ -164,20 +164,20 @@ pub struct JobSpec {
     pub node_selector: Selector,
     /// GPU model that `nodeSelector` asks for (`nvidia.com/gpu.product`).
     pub gpu_model: Option<GpuModel>,
-    /// What ends and successes of single pods decide.
+    /// The rules for pod failures and successes.
     pub rules: JobRules,
     /// Rules that limit where its pods can run.
     pub constraints: Constraints,
 }
 
-/// `count` pods that run at the same time and ask for the same.
+/// `count` concurrent pods with identical requests.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PodSet {
-    /// Its name within the job; `main` for a `batch/v1 Job`.
+    /// The set's name within the job; `main` for a `batch/v1 Job`.
     pub name: Arc<str>,
-    /// How many at a time: `min(parallelism, completions)`.
+    /// The number of concurrent pods: `min(parallelism, completions)`.
     pub count: u32,
-    /// What one pod asks for.
+    /// The request of one pod.
     pub request: Resources,
 }
 
@@ -200,8 +200,8 @@ impl Completion {
 }
 
 impl JobSpec {
-    /// Whether it waits until its spec is changed: suspended, run by another controller, or without parallelism and not
-    /// without completions.
+    /// Whether the job waits for a spec change: it is suspended, managed by another controller, or needs completions
+    /// but has parallelism 0.
     pub fn is_held(&self) -> bool {
         let is_left_alone = self.rules.managed_by.is_some() && !mutant!(managed_by_ignored);
         self.suspend
@@ -209,7 +209,7 @@ impl JobSpec {
             || (self.completion.parallelism == 0 && self.completion.completions != Some(0))
     }
 
-    /// Whether its pods may go where this taint is. One by the name of a device keeps away only who needs no devices.
+    /// Whether the pods tolerate this taint. Jobs that request devices implicitly tolerate taints named after a device.
     pub fn tolerates(&self, taint: &Taint) -> bool {
         let needs_devices = || self.pod_sets.iter().any(|set| set.request.gpu_milli > 0);
         self.tolerations.iter().any(|toleration| toleration.tolerates(taint))
@@ -229,7 +229,7 @@ impl JobSpec {
         }
     }
 
-    /// What all pods that run at a time ask for together.
+    /// Returns the total request of all concurrent pods.
     pub fn total_request(&self) -> Resources {
         self.pod_sets
             .iter()
@@ -241,8 +241,8 @@ impl JobSpec {
 /// or lengthen a deadline that a member already counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct GrantPolicy {
-    /// What happens out of contact.
+    /// The policy for loss of contact with the member.
     pub partition: PartitionPolicy,
-    /// Under `Fence`, after how long.
+    /// Under `Fence`, the time without contact after which the attempt ends.
     pub fence_after: DurationMs,
 }

@@ -1,4 +1,4 @@
-//! What the end of a single pod decides about its job: `podFailurePolicy`, `successPolicy`, limits per index.
+//! Rules for the effect of a pod's end on its job: `podFailurePolicy`, `successPolicy` and per-index limits.
 //!
 //! Source: the Kubernetes API of `batch/v1 Job` (KEP-3329 pod failure policy, KEP-3850 backoff limit per index, KEP-3998
 //! success policy). Rules are looked at in order, and the first that matches decides.
@@ -18,11 +18,11 @@ pub struct JobRules {
     pub backoff_limit_per_index: Option<u32>,
     /// Failed indexes after which the job fails at once.
     pub max_failed_indexes: Option<u32>,
-    /// What a failed pod comes to.
+    /// The pod failure policy.
     pub on_failure: Vec<FailureRule>,
-    /// When some completions are enough.
+    /// The success policy.
     pub on_success: Vec<SuccessRule>,
-    /// Whether all pods start anew when one fails.
+    /// Whether all pods restart when one fails.
     pub gang_restart: bool,
     /// Names of the template's containers, init containers included; empty without `on_failure`.
     pub containers: Vec<Arc<str>>,
@@ -32,7 +32,7 @@ pub struct JobRules {
     pub managed_by: Option<Arc<str>>,
 }
 
-/// What came later is not hashed where it is not set: digests of before stay what they were.
+/// Skips newer fields when unset, so that state digests of older versions stay valid.
 impl Hash for JobRules {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let JobRules {
@@ -56,67 +56,67 @@ impl Hash for JobRules {
 /// One rule for failed pods.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct FailureRule {
-    /// What follows.
+    /// The action to take on a match.
     pub action: FailureAction,
-    /// From what.
+    /// The failures to match.
     pub pattern: FailurePattern,
 }
 
-/// What follows from a failed pod.
+/// The action taken when a pod fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FailureAction {
-    /// It counts towards the backoff limit, as without rules.
+    /// The failure counts towards the backoff limit, as it does without rules.
     Count,
-    /// Its index is failed, whatever is left of its backoff limit.
+    /// The pod's index fails, regardless of its backoff limit.
     FailIndex,
     /// The job fails.
     FailJob,
-    /// It counts for nothing and is replaced.
+    /// The failure is not counted, and the pod is replaced.
     Ignore,
 }
 
-/// Which failed pods a rule is about.
+/// Selects the failed pods that a rule applies to.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum FailurePattern {
-    /// Those with a container that exited with such a code.
+    /// Matches pods by a container's exit code.
     ExitCodes(ExitCodes),
-    /// Those with one of these conditions.
+    /// Matches pods with one of these conditions.
     PodConditions(Vec<ConditionPattern>),
 }
 
-/// Exit codes of a container. Exit code 0 is never meant.
+/// Matches container exit codes. Exit code 0 never matches.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ExitCodes {
-    /// Only of this container.
+    /// Restricts the match to this container.
     pub container: Option<Arc<str>>,
-    /// Whether the codes listed are those not meant.
+    /// Whether to match the codes that are not listed (`NotIn`).
     pub negated: bool,
-    /// The codes.
+    /// The listed exit codes.
     pub values: Vec<i32>,
 }
 
 /// A condition of a pod.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ConditionPattern {
-    /// Its type.
+    /// The condition's type.
     pub kind: Arc<str>,
     /// `True`, `False` or `Unknown`.
     pub status: Arc<str>,
 }
 
-/// When some completions are enough.
+/// A rule that lets a job succeed with a subset of its completions.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct SuccessRule {
     /// Indexes that count, as `0-3,7`; absent: all.
     pub indexes: Option<Arc<str>>,
-    /// How many of them; absent: all of them.
+    /// The required number of those indexes; all if absent.
     pub count: Option<u32>,
 }
 
 /// A failed pod as rules see it.
 #[derive(Clone, Copy, Debug)]
 pub struct PodFailure<'a> {
-    /// Its containers that exited, as far as that is known, in the order of the template.
+    /// The known container exits, in template order.
     pub exits: &'a [ContainerExit],
     /// Whether it was ended from outside.
     pub disrupted: bool,
@@ -125,34 +125,34 @@ pub struct PodFailure<'a> {
 /// A container that exited.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ContainerExit {
-    /// Its name; absent where the member does not tell containers apart.
+    /// The container's name; absent if the member does not distinguish containers.
     pub container: Option<Arc<str>>,
-    /// The code.
+    /// The exit code.
     pub code: i32,
 }
 
 /// The rule that decides on a failed pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RuleMatch {
-    /// What follows.
+    /// The rule's action.
     pub action: FailureAction,
     /// Position of the rule.
     pub rule: usize,
-    /// What matched, for people: a container with its exit code, or a condition.
+    /// The matched container exit or condition, for messages.
     pub matched: Matched,
 }
 
-/// What a rule matched.
+/// The part of a pod failure that a rule matched.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Matched {
     /// A container's exit code.
     Exit {
-        /// The container.
+        /// The container's name.
         container: Arc<str>,
-        /// The code.
+        /// The exit code.
         code: i32,
     },
-    /// A condition.
+    /// A pod condition's type.
     Condition(Arc<str>),
 }
 
@@ -170,7 +170,7 @@ impl JobRules {
         })
     }
 
-    /// What an attempt that was ended from outside, and of whose pods nothing else is known, comes to.
+    /// Returns the rule that matches a disrupted attempt about whose pods nothing else is known.
     pub fn disruption(&self) -> Option<RuleMatch> {
         self.failure(&PodFailure { exits: &[], disrupted: true })
     }
@@ -229,7 +229,7 @@ impl RuleMatch {
 }
 
 impl FailureAction {
-    /// The word of the API.
+    /// Returns the name used in the API.
     pub fn name(self) -> &'static str {
         match self {
             FailureAction::Count => "Count",

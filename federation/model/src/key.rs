@@ -17,9 +17,9 @@ pub mod kinds {
     pub const NAMESPACE: &str = "namespaces";
     /// `v1 Secret`: its document is sealed before it is proposed.
     pub const SECRET: &str = "secrets";
-    /// `v1 Event`.
+    /// The kind `v1 Event`.
     pub const EVENT: &str = "events";
-    /// `batch/v1 Job`.
+    /// The kind `batch/v1 Job`.
     pub const JOB: &str = "jobs.batch";
     /// `jobset.x-k8s.io JobSet`: jobs that start and end together.
     pub const JOB_SET: &str = "jobsets.jobset.x-k8s.io";
@@ -47,11 +47,11 @@ pub mod kinds {
     pub const LEADER_WORKER_SET: &str = "leaderworkersets.leaderworkerset.x-k8s.io";
     /// `muster.sh Cluster`: a member.
     pub const CLUSTER: &str = "clusters.muster.sh";
-    /// `muster.sh Placement`.
+    /// `muster.sh Placement`: placement options for jobs.
     pub const PLACEMENT: &str = "placements.muster.sh";
-    /// `muster.sh Dataset`.
+    /// `muster.sh Dataset`: data that jobs read.
     pub const DATASET: &str = "datasets.muster.sh";
-    /// `muster.sh PriceBook`.
+    /// `muster.sh PriceBook`: GPU and egress prices.
     pub const PRICE_BOOK: &str = "pricebooks.muster.sh";
     /// `muster.sh Run`: one attempt of a job.
     pub const RUN: &str = "runs.muster.sh";
@@ -61,9 +61,9 @@ pub mod kinds {
     pub const TERRAFORM_STATE: &str = "terraformstates.muster.sh";
     /// `muster.sh Fault`: one injected fault.
     pub const FAULT: &str = "faults.muster.sh";
-    /// `muster.sh GameDay`.
+    /// `muster.sh GameDay`: a planned series of faults.
     pub const GAME_DAY: &str = "gamedays.muster.sh";
-    /// Says, by being there, that no fault may be injected; never served.
+    /// The chaos emergency stop: no fault may be injected while it exists. Never served.
     pub const CHAOS_STOP: &str = "chaosstops.muster.sh";
     /// `muster.sh Transfer`: bytes of a dataset on their way to a member.
     pub const TRANSFER: &str = "transfers.muster.sh";
@@ -77,16 +77,16 @@ pub mod kinds {
     pub const SEALING: &str = "sealing.muster.sh";
 }
 
-/// The name of an object: unique over all objects of all time spans in which it exists.
+/// The name of an object, unique for as long as the object exists.
 ///
 /// Ordered by kind, namespace, name, so that a list of one kind, or of one kind in one namespace, is one range.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Key {
-    /// The kind.
+    /// The object's kind.
     pub kind: Kind,
     /// The namespace (= tenant); empty for kinds of cluster scope.
     pub namespace: Arc<str>,
-    /// The name.
+    /// The object's name.
     pub name: Arc<str>,
 }
 
@@ -145,7 +145,7 @@ impl Key {
         Key::new(kinds::GAME_DAY, "", name)
     }
 
-    /// The key of the lever that stops all chaos.
+    /// The key of the chaos emergency stop.
     pub fn chaos_stop() -> Key {
         Key::new(kinds::CHAOS_STOP, "", "stop")
     }

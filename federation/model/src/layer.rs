@@ -1,18 +1,18 @@
-//! What is at fault when a pod waits or has failed: one word for people, by what its member tells.
+//! Classifies why a pod waits or failed as a one-word layer, from its member's report.
 
-/// How the message of a pod begins whose program failed after a GPU did.
+/// Message prefix of a pod whose program failed after a GPU failure.
 pub const GPU_FAILED: &str = "GpuFailed: ";
 
-/// What is at fault, outermost first.
+/// The layer at fault, outermost first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Layer {
-    /// The cluster does not answer, or takes nothing now.
+    /// The cluster is unresponsive or currently rejects requests.
     Cluster,
-    /// What the agent may do there.
+    /// The agent's permissions on the cluster.
     Rights,
     /// A quota of the cluster, or a queue of its own that has not admitted the pod.
     Quota,
-    /// A rule of the cluster about what pods may be.
+    /// An admission policy of the cluster.
     Policy,
     /// A webhook of the cluster.
     Webhook,
@@ -20,21 +20,21 @@ pub enum Layer {
     Scheduling,
     /// The Node is gone, or its kubelet refused the pod.
     Node,
-    /// It had to make room, or its Node was drained; or a disruption budget keeps it from being moved.
+    /// The pod was evicted for room or by a Node drain, or a disruption budget blocks its move.
     Eviction,
-    /// Something more important took its place.
+    /// The pod was preempted by higher-priority work.
     Preemption,
-    /// Somebody deleted it there.
+    /// The pod was deleted on the cluster.
     Deletion,
-    /// What it names is not there.
+    /// An object that the pod references is missing.
     Configuration,
-    /// Its dataset is on its way.
+    /// The pod's dataset is still being transferred.
     Data,
-    /// Its image cannot be had.
+    /// The pod's image cannot be pulled.
     Image,
-    /// It used more memory than its limit.
+    /// The pod exceeded its memory limit.
     Memory,
-    /// A GPU that it may have had stopped working.
+    /// A GPU that the pod may have used failed.
     Gpu,
     /// The program could not be started.
     Start,
@@ -42,14 +42,14 @@ pub enum Layer {
     Program,
 }
 
-/// How a pod failed, in the words of its mirror.
+/// A pod's failure, as recorded in its mirror.
 #[derive(Clone, Copy, Debug)]
 pub struct PodFailed<'a> {
-    /// One word, as kubelets say it.
+    /// A one-word reason, as kubelets report it.
     pub reason: &'a str,
     /// One sentence, or empty.
     pub message: &'a str,
-    /// Its exit code, if anybody saw one.
+    /// The exit code, if known.
     pub exit_code: Option<i32>,
     /// The signal that ended it.
     pub signal: Option<i32>,
@@ -59,7 +59,7 @@ impl Layer {
     /// First word in the message of a pod that the cluster's own queue, such as Kueue, ended.
     pub const PREEMPTION_BY_QUEUE: &str = "PreemptionByQueue";
 
-    /// One word.
+    /// Returns the layer's one-word name.
     pub fn word(self) -> &'static str {
         match self {
             Layer::Cluster => "cluster",
@@ -82,7 +82,7 @@ impl Layer {
         }
     }
 
-    /// Whether it may be otherwise on another cluster.
+    /// Whether the problem might not occur on another cluster.
     pub fn is_of_one_cluster(self) -> bool {
         match self {
             Layer::Cluster
@@ -105,7 +105,7 @@ impl Layer {
         }
     }
 
-    /// What keeps a pod from running, by the reason that its member gives. `None` for what passes by itself.
+    /// Classifies a pod's waiting reason. Returns `None` for waits that resolve on their own.
     pub fn of_wait(reason: &str) -> Option<Layer> {
         Some(match reason {
             "ErrImagePull"
@@ -136,7 +136,7 @@ impl Layer {
         })
     }
 
-    /// What ended a pod that failed, with what says so. `None` for an end that the hub itself asked for.
+    /// Returns the layer and evidence for a pod's failure, or `None` if the hub requested the end.
     pub fn of_end(end: &PodFailed<'_>) -> Option<(Layer, String)> {
         let PodFailed { reason, message, .. } = *end;
         Some(match reason {
@@ -150,7 +150,7 @@ impl Layer {
             }
             "Error" if message.starts_with(GPU_FAILED) => (Layer::Gpu, said(&end.exit(), message)),
             "Error" => (Layer::Program, said(&end.exit(), message)),
-            // That of the job says nothing more.
+            // The job's own deadline comes without a message.
             "DeadlineExceeded" if !message.is_empty() => (Layer::Program, said(reason, message)),
             _ => return None,
         })
@@ -167,14 +167,14 @@ impl PodFailed<'_> {
     }
 }
 
-/// By the kubelet's word for what its Node cannot give, with which the message begins: the pod was bound to it in vain.
+/// Whether the message starts with a reason for which a kubelet rejects a bound pod.
 fn is_refused_by_kubelet(message: &str) -> bool {
     let word = message.split(':').next().unwrap_or_default();
     let words = ["UnexpectedAdmissionError", "TopologyAffinityError", "NodeAffinity", "NodeShutdown"];
     words.contains(&word) || word.starts_with("OutOf")
 }
 
-/// By the reason of Kubernetes' condition `DisruptionTarget`, with which the message begins.
+/// Classifies a message by its leading `DisruptionTarget` reason.
 fn disruption(message: &str) -> Layer {
     match message.split(':').next().unwrap_or_default() {
         "EvictionByEvictionAPI" | "TerminationByKubelet" | "DeletionByTaintManager" => Layer::Eviction,

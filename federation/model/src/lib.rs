@@ -1,9 +1,9 @@
-//! The language of the federation: what every other crate says and hears.
+//! The domain types that all other crates of the federation share.
 //!
 //! ```text
-//!  ids time money resources locality          words
-//!  key meta document spec status object       what is stored
-//!  command -> (core) -> answer + event        what is asked, and what became of it
+//!  ids time money resources locality          basic types
+//!  key meta document spec status object       stored data
+//!  command -> (core) -> answer + event        requests and their results
 //! ```
 //!
 //! Pure values: no clock, no I/O, no randomness, no hash maps, no floats. Nothing here is serialised; the wire and the

@@ -1,4 +1,4 @@
-//! Where things are.
+//! Locations: provider, region and zone.
 
 use std::fmt;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 /// A place: a provider (`aws`, `gcp`, `azure`, or `onprem`), a region (or site), and perhaps a zone in it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Location {
-    /// The provider.
+    /// The cloud provider, or `onprem`.
     pub provider: Arc<str>,
     /// The region of a cloud, or the site on premises.
     pub region: Arc<str>,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::{DocumentHash, Revision, TimeMs, Uid};
 
-/// What the hub knows about every object.
+/// The metadata that the hub keeps for every object.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Meta {
     /// Unique over all objects ever.
@@ -16,23 +16,23 @@ pub struct Meta {
     pub generation: u64,
     /// Rises with each change of the object: its `resourceVersion`.
     pub revision: Revision,
-    /// Set when someone asked to delete it and something still holds it.
+    /// Set while a requested deletion is pending.
     pub deletion: Option<Deletion>,
-    /// Who still holds it.
+    /// Finalizers that block the object's removal.
     pub finalizers: Vec<Arc<str>>,
-    /// Objects without which it has no reason to be.
+    /// The owner references, for garbage collection.
     pub owners: Vec<Owner>,
     /// The request that created it, if the client gave an idempotency key.
     pub idempotency: Option<DocumentHash>,
-    /// Which reading of the document made its typed part; of what apply makes without a document: the first.
+    /// The parser version that produced the typed spec. Objects without a document have the first version.
     pub typed_version: TypedVersion,
 }
 
-/// A version of the reading of documents: it rises when the same document would be read differently.
+/// The version of the document parser. It rises whenever the same document would parse differently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TypedVersion(pub u16);
 
-/// The first one is not hashed: digests of before objects said it stay what they were.
+/// Skips the first version, so that state digests from before this field stay valid.
 impl Hash for TypedVersion {
     fn hash<H: Hasher>(&self, state: &mut H) {
         if *self != TypedVersion::FIRST {
@@ -42,14 +42,14 @@ impl Hash for TypedVersion {
 }
 
 impl TypedVersion {
-    /// The first one.
+    /// The initial parser version.
     pub const FIRST: TypedVersion = TypedVersion(1);
 }
 
 /// A deletion under way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Deletion {
-    /// When it was asked for.
+    /// When the deletion was requested.
     pub at: TimeMs,
     /// How long its pods may take to end, in seconds.
     pub grace_s: u64,
@@ -62,9 +62,9 @@ pub struct Owner {
     pub api_version: Arc<str>,
     /// `kind` as the client wrote it.
     pub kind: Arc<str>,
-    /// Its name.
+    /// The owner's name.
     pub name: Arc<str>,
-    /// Its uid: what counts.
+    /// The owner's uid, by which it is matched.
     pub uid: Uid,
     /// Whether it manages the object.
     pub controller: bool,

@@ -11,17 +11,17 @@ use crate::DurationMs;
 pub struct MicroUsd(pub i64);
 
 impl MicroUsd {
-    /// This many times as much; saturates.
+    /// Multiplies by `count`, saturating.
     pub fn times(self, count: u64) -> MicroUsd {
         self.scaled(i128::from(count), 1)
     }
 
-    /// What this price per hour comes to over `duration`, rounded to the nearest micro-dollar.
+    /// Returns the cost of `duration` at this hourly price, rounded to the nearest micro-dollar.
     pub fn for_duration(self, duration: DurationMs) -> MicroUsd {
         self.scaled(i128::from(duration.0), i128::from(DurationMs::HOUR.0))
     }
 
-    /// What this price per GiB comes to for `bytes`, rounded to the nearest micro-dollar.
+    /// Returns the cost of `bytes` at this price per GiB, rounded to the nearest micro-dollar.
     pub fn for_bytes(self, bytes: u64) -> MicroUsd {
         self.scaled(i128::from(bytes), 1 << 30)
     }

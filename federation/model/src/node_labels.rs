@@ -6,28 +6,28 @@ use std::sync::Arc;
 
 use crate::{IndexSet, Requirement, Taint, TaintEffect};
 
-/// Before the effect and the key of a taint, which stands among the labels. No label has such a key.
+/// Key prefix of taints stored as labels, followed by effect and key. No real label has it.
 const TAINT: &str = "taint:";
 
-/// The key under which stand the namespaces that a member may use, if it may not use all. No label has such a key.
+/// Pseudo-label key for the namespaces that a restricted member may use. No real label has it.
 const NAMESPACE: &str = "namespace:";
 
 /// A label, and the Nodes that have it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeLabel {
-    /// Its key.
+    /// The label's key.
     pub key: Arc<str>,
-    /// Its value.
+    /// The label's value.
     pub value: Arc<str>,
     /// The positions of the Nodes in the member, as `0-3,7`.
     pub nodes: Arc<str>,
 }
 
-/// The labels of a member's Nodes, in order of key and value. None: it tells none, and its Nodes have those of the member.
+/// The labels of a member's Nodes, sorted by key and value. If it reports none, its Nodes have the member's labels.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeLabels(pub Arc<Vec<NodeLabel>>);
 
-/// Nothing is hashed where none are told: digests of before there were any stay what they were.
+/// Skips an empty list, so that state digests of older versions stay valid.
 impl Hash for NodeLabels {
     fn hash<H: Hasher>(&self, state: &mut H) {
         if self.are_told() {
@@ -37,12 +37,12 @@ impl Hash for NodeLabels {
 }
 
 impl NodeLabels {
-    /// Whether the member tells them.
+    /// Whether the member reports Node labels.
     pub fn are_told(&self) -> bool {
         !self.0.is_empty()
     }
 
-    /// The same labels of a member that may only use these namespaces; none: it may use all.
+    /// Adds the namespaces to which the member is restricted. An empty list means no restriction.
     #[must_use]
     pub fn with_namespaces(self, namespaces: &[String]) -> NodeLabels {
         if namespaces.is_empty() {
@@ -60,7 +60,7 @@ impl NodeLabels {
         NodeLabels(Arc::new(all))
     }
 
-    /// The namespaces that the member may use; none are told of one that may use all.
+    /// Returns the namespaces that the member may use; empty if it may use all.
     pub fn namespaces(&self) -> impl Iterator<Item = &Arc<str>> {
         self.of_key(NAMESPACE).map(|label| &label.value)
     }
@@ -75,7 +75,7 @@ impl NodeLabels {
         self.of_key(key).find(|label| IndexSet::has(&label.nodes, node)).map(|label| Arc::clone(&label.value))
     }
 
-    /// Those of `nodes` Nodes with a taint that is not tolerated; `None`: there is no such taint.
+    /// Returns the Nodes with an untolerated taint, or `None` if there is no such taint.
     pub fn tainted(&self, tolerates: impl Fn(&Taint) -> bool, nodes: u32) -> Option<BTreeSet<u32>> {
         let mut hostile = self.taints().filter(|(taint, _)| !tolerates(taint)).peekable();
         hostile.peek()?;
@@ -95,7 +95,7 @@ impl NodeLabels {
         self.of_key(key).next().is_some()
     }
 
-    /// The Nodes that share a value of a label, value by value.
+    /// Groups the Nodes by their value for this label.
     pub fn alike(&self, key: &str, nodes: u32) -> impl Iterator<Item = BTreeSet<u32>> {
         self.of_key(key).map(move |label| IndexSet::parse(&label.nodes, nodes).iter().collect())
     }
@@ -123,17 +123,17 @@ impl NodeLabels {
 }
 
 impl Taint {
-    /// The key and the value by which it stands among the labels of its Node.
+    /// Encodes the taint as the key and value of a pseudo-label.
     pub fn as_label(&self) -> (Arc<str>, Arc<str>) {
         (format!("{TAINT}{}:{}", self.effect.as_str(), self.key).into(), Arc::clone(&self.value))
     }
 
-    /// Whether this is the key of one.
+    /// Whether this label key encodes a taint.
     pub fn is_label(key: &str) -> bool {
         key.starts_with(TAINT)
     }
 
-    /// The taint that stands there, if it is one.
+    /// Decodes a taint from a pseudo-label, if it is one.
     pub fn of_label(key: &str, value: &Arc<str>) -> Option<Taint> {
         let (effect, key) = key.strip_prefix(TAINT)?.split_once(':')?;
         Some(Taint { key: key.into(), value: Arc::clone(value), effect: TaintEffect::parse(effect)? })

@@ -1,26 +1,26 @@
-//! The Nodes of a member by shape, and what is free on each. Eight free GPUs on eight Nodes are not one free eight-GPU
-//! Node, so free capacity is kept per Node and claims name the Node they take from.
+//! A member's Nodes by shape, and their free capacity. Eight free GPUs on eight Nodes are not one free eight-GPU Node,
+//! so capacity is tracked per Node and each claim names its Node.
 
 use crate::{GpuModel, Resources};
 
-/// Nodes that are alike.
+/// A group of identical Nodes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeShape {
     /// The GPU model, if the Nodes have GPUs.
     pub gpu_model: Option<GpuModel>,
-    /// What one Node can give to jobs.
+    /// The resources of one Node that jobs can use.
     pub allocatable: Resources,
     /// How many Nodes of this shape there are.
     pub nodes: u32,
-    /// How many pods one Node takes, whatever they ask for.
+    /// Maximum number of pods per Node, regardless of their requests.
     pub pods: PodRoom,
 }
 
-/// How many pods a Node takes, or has room for; none: as many as its resources hold.
+/// A Node's total or free pod slots. `None` means that only resources limit pods.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PodRoom(pub Option<u32>);
 
-/// Nothing is hashed where no number was told, so that digests of older states stay valid.
+/// Skips `None`, so that state digests of older versions stay valid.
 impl std::hash::Hash for PodRoom {
     fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
         if let PodRoom(Some(pods)) = self {
@@ -30,7 +30,7 @@ impl std::hash::Hash for PodRoom {
 }
 
 impl PodRoom {
-    /// What is left after so many pods came; `None` if they do not fit.
+    /// Subtracts `pods` slots, or returns `None` if there are too few.
     pub fn minus(self, pods: u32) -> Option<PodRoom> {
         match self.0 {
             Some(room) => room.checked_sub(pods).map(|left| PodRoom(Some(left))),
@@ -38,17 +38,17 @@ impl PodRoom {
         }
     }
 
-    /// What there is after so many pods went.
+    /// Adds `pods` freed slots.
     pub fn plus(self, pods: u32) -> PodRoom {
         PodRoom(self.0.map(|room| room.saturating_add(pods)))
     }
 
-    /// How many pods fit, of so many.
+    /// Caps `pods` at the number of slots.
     pub fn most(self, pods: u32) -> u32 {
         self.0.map_or(pods, |room| room.min(pods))
     }
 
-    /// Whether every number of pods that fits there fits here.
+    /// Whether `self` has at least as many slots as `other`.
     pub fn covers(self, other: PodRoom) -> bool {
         match (self.0, other.0) {
             (None, _) => true,
@@ -59,12 +59,12 @@ impl PodRoom {
 }
 
 impl NodeShape {
-    /// Whether its Nodes take pods: closed ones have nothing, which even a pod that asks for nothing needs more than.
+    /// Whether the Nodes accept pods. Closed Nodes have zero capacity and reject even pods without requests.
     pub fn takes_pods(&self) -> bool {
         self.allocatable != Resources::default() && self.pods != PodRoom(Some(0))
     }
 
-    /// Whether a Node of the other shape is no different.
+    /// Whether both shapes are equal apart from their Node count.
     fn is_like(&self, other: &NodeShape) -> bool {
         self.gpu_model == other.gpu_model && self.allocatable == other.allocatable && self.pods == other.pods
     }
@@ -76,17 +76,17 @@ impl NodeShape {
     }
 }
 
-/// Nodes that are alike now, from a position on.
+/// A range of consecutive Nodes with the same new shape.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct NodeRun {
-    /// Position of the first of them in the member.
+    /// Index of the first Node in the member.
     pub first: u32,
-    /// What they are, and how many.
+    /// The Nodes' shape and count.
     pub shape: NodeShape,
 }
 
 impl NodeRun {
-    /// These shapes with some Nodes as they are now. `None` if a run begins where no Node is and none would be.
+    /// Overlays `runs` on `shapes`. Returns `None` if a run would leave a gap after the last Node.
     pub fn over(shapes: &[NodeShape], runs: &[NodeRun]) -> Option<Vec<NodeShape>> {
         let mut all: Vec<&NodeShape> =
             shapes.iter().flat_map(|shape| std::iter::repeat_n(shape, shape.nodes as usize)).collect();
@@ -110,19 +110,19 @@ impl NodeRun {
     }
 }
 
-/// How the Nodes of a member differ from those that it had, position by position.
+/// The difference between a member's old and new Nodes, by index.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodesDiff {
-    /// Those that are otherwise, or new, in order.
+    /// The changed and added Nodes, in order.
     pub runs: Vec<NodeRun>,
-    /// How many it has less: they were the last ones.
+    /// The number of Nodes removed from the end.
     pub fewer: u32,
-    /// Whether one of them is gone, or has less to give than before.
+    /// Whether any Node was removed or lost capacity.
     pub is_loss: bool,
 }
 
 impl NodesDiff {
-    /// Compares what it had with what it has. Costs the number of shapes.
+    /// Compares the old shapes with the new ones. O(shapes)
     pub fn between(had: &[NodeShape], has: &[NodeShape]) -> NodesDiff {
         let mut diff = NodesDiff::default();
         let mut had = had.iter().map(|shape| (shape, shape.nodes));
@@ -153,7 +153,7 @@ impl NodesDiff {
         diff
     }
 
-    /// Whether all is as it was.
+    /// Whether nothing changed.
     pub fn is_empty(&self) -> bool {
         self.runs.is_empty() && self.fewer == 0
     }
@@ -168,14 +168,14 @@ impl NodesDiff {
     }
 }
 
-/// One Node: its shape and what is free on it.
+/// One Node's shape and free capacity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeFree {
     /// Position of its shape in [`Nodes::shapes`].
     pub shape: u16,
-    /// What is free.
+    /// The unclaimed resources.
     pub free: Resources,
-    /// How many more pods it takes.
+    /// The free pod slots.
     pub pods: PodRoom,
 }
 
@@ -196,7 +196,7 @@ pub struct PodClaim {
 pub struct Nodes {
     /// The shapes, as the member reported them.
     pub shapes: Vec<NodeShape>,
-    /// The Nodes.
+    /// The free capacity of each Node.
     pub free: Vec<NodeFree>,
 }
 
@@ -222,7 +222,7 @@ impl Nodes {
         self.take_pods(node, 0, amount)
     }
 
-    /// Takes what pods ask for together from a Node, and as many places for pods.
+    /// Takes `amount`, the pods' total request, and `pods` slots from a Node.
     #[must_use]
     pub fn take_pods(&mut self, node: u32, pods: u32, amount: &Resources) -> bool {
         let Some(node) = self.free.get_mut(node as usize) else { return false };
@@ -231,7 +231,7 @@ impl Nodes {
         true
     }
 
-    /// Gives `amount` back. A Node that went away meanwhile is passed over.
+    /// Frees `amount` on a Node, unless the Node no longer exists.
     pub fn give(&mut self, node: u32, amount: &Resources) {
         self.give_pods(node, 0, amount);
     }

@@ -1,4 +1,4 @@
-//! An object: what the user gave, what the hub decides on, and what became of it.
+//! Stored objects: the user's document, the hub's metadata and the typed status.
 
 use std::sync::Arc;
 
@@ -11,32 +11,32 @@ use crate::{
 /// One stored object.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Object {
-    /// Its name.
+    /// The object's key.
     pub key: Key,
-    /// What the hub decides on in any object.
+    /// The metadata that the hub manages.
     pub meta: Meta,
-    /// What the user gave.
+    /// The user's document.
     pub document: Document,
-    /// What is decided on and what is known, by kind. The API's `status` is rendered from it, never stored twice.
+    /// The typed spec and status. The API's `status` is rendered from it, not stored separately.
     pub status: Status,
 }
 
-/// What the edge read from a document: the part of an object that the hub decides on.
+/// The typed part of an object that the hub acts on, parsed from its document by the API layer.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Spec {
     /// A kind that the core does not look into.
     Opaque,
-    /// A tenant.
+    /// A namespace, which is a tenant.
     Namespace(NamespaceSpec),
-    /// A job.
+    /// A job of any work kind.
     Job(Arc<JobSpec>),
-    /// A member.
+    /// A member cluster.
     Cluster(ClusterSpec),
-    /// Options of jobs.
+    /// Placement options for jobs.
     Placement(Arc<PlacementSpec>),
-    /// A dataset.
+    /// A dataset that jobs read.
     Dataset(Arc<DatasetSpec>),
-    /// Prices.
+    /// A price book.
     PriceBook(Arc<PriceBookSpec>),
     /// A join token.
     JoinToken(JoinTokenSpec),
@@ -48,24 +48,24 @@ pub enum Spec {
     GameDay(Arc<GameDaySpec>),
 }
 
-/// What the hub holds of an object by kind: the spec as the edge read it, and what became of it.
+/// An object's typed state by kind: its parsed spec and its status.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Status {
     /// A kind that the core does not look into.
     Opaque,
-    /// A tenant.
+    /// A namespace, which is a tenant.
     Namespace(NamespaceSpec),
-    /// A job.
+    /// A job of any work kind.
     Job(Box<Job>),
-    /// A member.
+    /// A member cluster.
     Cluster(Box<Cluster>),
-    /// Options of jobs.
+    /// Placement options for jobs.
     Placement(Arc<PlacementSpec>),
-    /// A dataset.
+    /// A dataset and its copies.
     Dataset(Arc<Dataset>),
-    /// Prices.
+    /// A price book.
     PriceBook(Arc<PriceBookSpec>),
-    /// What happened to an object; made by apply, without a document.
+    /// A Kubernetes Event; made by apply, without a document.
     Event(Box<EventSpec>),
     /// One attempt of a job; made by apply, without a document.
     Run(Box<Run>),
@@ -77,11 +77,11 @@ pub enum Status {
     BurstPool(Box<BurstPool>),
     /// An injected fault; made by apply, without a document.
     Fault(Box<Fault>),
-    /// The lever that stops all chaos; made by apply, without a document.
+    /// The chaos emergency stop; made by apply, without a document.
     ChaosStop(ChaosStop),
     /// A game day.
     GameDay(Box<GameDay>),
-    /// Bytes of a dataset on their way; made by apply, without a document.
+    /// A dataset transfer; made by apply, without a document.
     Transfer(Arc<Transfer>),
 }
 
@@ -145,19 +145,19 @@ impl Object {
     }
 }
 
-/// No fault may be injected until this is taken away.
+/// The chaos emergency stop. No fault may be injected until it is removed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ChaosStop {
-    /// Who said so.
+    /// The principal that set the stop.
     pub by: Principal,
-    /// When.
+    /// When the stop was set.
     pub at: TimeMs,
 }
 
-/// What the hub decides on in a namespace.
+/// The namespace settings that the hub acts on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct NamespaceSpec {
-    /// What an hour of waiting is worth to this tenant; annotation `muster.sh/wait-cost-per-hour`.
+    /// The tenant's cost per hour of waiting, from the annotation `muster.sh/wait-cost-per-hour`.
     pub wait_cost_per_hour: MicroUsd,
 }
 
@@ -183,27 +183,27 @@ pub struct CredentialSpec {
     pub groups: Vec<Arc<str>>,
 }
 
-/// How grave an event is.
+/// The severity of an Event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum EventSeverity {
-    /// As it should be.
+    /// An expected occurrence.
     Normal,
-    /// Someone should look.
+    /// An occurrence that may need attention.
     Warning,
 }
 
-/// What happened to an object, told to people. Kubernetes' `Event`.
+/// A Kubernetes `Event` about an object.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct EventSpec {
-    /// What it is about.
+    /// The involved object's key.
     pub involved: Key,
-    /// Its uid.
+    /// The involved object's uid.
     pub involved_uid: Uid,
     /// One word: `Queued`, `Placed`, `Started`, `Completed`, `Failed`, ...
     pub reason: Arc<str>,
-    /// One sentence.
+    /// A one-sentence message.
     pub message: Arc<str>,
-    /// How grave it is.
+    /// The Event's severity.
     pub severity: EventSeverity,
     /// How often it happened.
     pub count: u32,
@@ -211,22 +211,22 @@ pub struct EventSpec {
     pub first: TimeMs,
     /// When it happened last.
     pub last: TimeMs,
-    /// Who says so: `muster`, or `member NAME`.
+    /// The reporting component: `muster`, or `member NAME`.
     pub source: Arc<str>,
 }
 
-/// One attempt of a job, for people and books. Kept while the job is there.
+/// The record of one attempt, for users and the ledger. Deleted with its job.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Run {
-    /// The job.
+    /// The job's key.
     pub job: Key,
-    /// Its uid.
+    /// The job's uid.
     pub job_uid: Uid,
-    /// The epoch.
+    /// The attempt's epoch.
     pub epoch: Epoch,
-    /// The member.
+    /// The attempt's member.
     pub cluster: MemberName,
-    /// How it stands.
+    /// The current phase.
     pub phase: RunPhase,
     /// When it was granted.
     pub start: TimeMs,
@@ -234,22 +234,22 @@ pub struct Run {
     pub end: Option<TimeMs>,
     /// The exit code that decided it.
     pub exit_code: Option<i32>,
-    /// What it cost, by line; while it runs the one-off lines only.
+    /// The cost lines. Only the one-off lines until the attempt ends.
     pub cost: Vec<CostLine>,
     /// GPU-milliseconds of work lost when it did not end by itself.
     pub lost_gpu_ms: u64,
 }
 
-/// How an attempt stands.
+/// The phase of a `Run`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum RunPhase {
     /// Granted, not reported.
     Granted,
-    /// Runs.
+    /// Reported as running.
     Running,
-    /// Completed.
+    /// The attempt completed successfully.
     Succeeded,
-    /// Failed.
+    /// The attempt failed by the job's rules.
     Failed,
     /// Stopped by the hub or with its member.
     Stopped,

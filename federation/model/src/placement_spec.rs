@@ -1,14 +1,14 @@
-//! What a job may ask of its place.
+//! The placement options of a job.
 
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use crate::{DurationMs, GpuModel, MicroUsd, Selector, TimeMs};
 
-/// How a job says what it asks of its place.
+/// The source of a job's placement options.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub enum PlacementChoice {
-    /// Not at all: the defaults of [`PlacementSpec`].
+    /// The defaults of [`PlacementSpec`].
     #[default]
     Default,
     /// By a `Placement` object of this name in the job's namespace, looked up at each planning.
@@ -22,7 +22,7 @@ pub enum PlacementChoice {
 pub struct PlacementSpec {
     /// Which members are allowed, by their labels.
     pub cluster_selector: Selector,
-    /// Which GPUs will do; empty: any model, as many as the pod template asks for.
+    /// The acceptable GPUs. By default any model, in the count that the pod template requests.
     pub gpus: GpuChoices,
     /// Names of `Dataset` objects in the job's namespace that the job reads.
     pub datasets: Vec<Arc<str>>,
@@ -36,7 +36,7 @@ pub struct PlacementSpec {
     pub deadline: Option<TimeMs>,
     /// Where and how often it saves its progress.
     pub checkpoint: Option<Checkpoint>,
-    /// What happens when the member goes out of contact; absent: `Fence` on spot members, `Keep` on others.
+    /// The policy for loss of contact with the member. Defaults to `Fence` on spot members and `Keep` on others.
     pub partition_policy: Option<PartitionPolicy>,
     /// Under `Fence`: how long a loss of contact may be before the attempt is ended. Default 10 minutes.
     pub fence_after: Option<DurationMs>,
@@ -66,10 +66,10 @@ impl Hash for PlacementSpec {
     }
 }
 
-/// GPU models that will do.
+/// The acceptable GPU models.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum GpuChoices {
-    /// Any model.
+    /// Any model is acceptable.
     #[default]
     Any,
     /// One of these; cost decides.
@@ -78,10 +78,10 @@ pub enum GpuChoices {
     Ordered(Vec<GpuChoice>),
 }
 
-/// A model and, if it differs from what the pod template asks for, how many of it per pod.
+/// An acceptable GPU model, with an optional override of the per-pod count.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct GpuChoice {
-    /// The model.
+    /// The GPU model.
     pub model: GpuModel,
     /// GPUs per pod; absent: as the pod template says.
     pub count: Option<u32>,
@@ -90,12 +90,12 @@ pub struct GpuChoice {
 /// Whether spot capacity may be used.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum SpotUse {
-    /// Never.
+    /// Never use spot.
     Never,
-    /// Where its price with the expected waste is the lowest.
+    /// Use spot where it is cheapest, including the expected waste.
     #[default]
     Prefer,
-    /// Only spot.
+    /// Use only spot.
     Require,
 }
 
@@ -104,13 +104,13 @@ pub enum SpotUse {
 pub struct Checkpoint {
     /// Path or object store URL.
     pub path: Arc<str>,
-    /// Time between two.
+    /// The time between checkpoints.
     pub interval: DurationMs,
-    /// Bytes of one.
+    /// The size of one checkpoint.
     pub size_bytes: u64,
 }
 
-/// What happens to an attempt when its member is out of contact.
+/// The policy for an attempt whose member is out of contact.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PartitionPolicy {
     /// Never start a second attempt until the first is known dead; nothing is killed.
@@ -134,7 +134,7 @@ impl PartitionPolicy {
 }
 
 impl PlacementSpec {
-    /// `fence_after` unless said otherwise.
+    /// The default for `fence_after`.
     pub const DEFAULT_FENCE_AFTER: DurationMs = DurationMs(600_000);
 
     /// `fence_after` of jobs without a policy on spot members: one hour. Pods get SIGTERM one grace period before the deadline,
@@ -143,8 +143,8 @@ impl PlacementSpec {
         DurationMs(grace.0.saturating_add(45 * 60_000)).max(DurationMs::HOUR)
     }
 
-    /// What `fence_after` must be greater than (guarantee S5): the deadline means dead, so grace, the kill budget of a
-    /// member (2 s) and three heartbeats (2 s each) have to fit before it.
+    /// Returns the value that `fence_after` must exceed (guarantee S5). Pods must be dead by the deadline, so the grace
+    /// period, the member's kill budget (2 s) and three heartbeats (2 s each) must fit before it.
     pub fn fence_floor(grace: DurationMs) -> DurationMs {
         DurationMs(grace.0.saturating_add(8_000))
     }

@@ -1,39 +1,39 @@
-//! A business "no": recorded, not an error of the log.
+//! Rejected commands. A rejection is an ordinary recorded result, not a log error.
 
 use std::sync::Arc;
 
 use crate::{Key, Revision, Uid};
 
-/// Why apply did not do what a command asked for.
+/// The reason why apply rejected a command.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Rejection {
     /// No such object.
     #[error("{0} not found")]
     NotFound(Key),
-    /// An object of this name is there.
+    /// An object with this name already exists.
     #[error("{0} already exists")]
     AlreadyExists(Key),
     /// The object changed since the client read it.
     #[error("{key} is at revision {}, not {}", found.0, expected.0)]
     Conflict {
-        /// The object.
+        /// The object's key.
         key: Key,
-        /// What the client had read.
+        /// The revision that the client read.
         expected: Revision,
-        /// What it is at.
+        /// The current revision.
         found: Revision,
     },
     /// Another object has this name now.
     #[error("{key} has uid {found}, not {expected}")]
     UidChanged {
-        /// The object.
+        /// The object's key.
         key: Key,
-        /// What the client meant.
+        /// The uid that the client expected.
         expected: Uid,
-        /// What is there.
+        /// The current uid.
         found: Uid,
     },
-    /// The namespace is not there.
+    /// The namespace does not exist.
     #[error("namespace {0:?} not found")]
     NamespaceMissing(Arc<str>),
     /// The namespace is being deleted.
@@ -45,9 +45,9 @@ pub enum Rejection {
     /// A field's value is not possible in the present state.
     #[error("{field}: {reason}")]
     Invalid {
-        /// The field.
+        /// The invalid field.
         field: &'static str,
-        /// Why.
+        /// The reason why the value is invalid.
         reason: Arc<str>,
     },
     /// The join token is unknown, used, expired, or for another member.
@@ -59,9 +59,9 @@ pub enum Rejection {
     /// An object or request would be beyond a limit.
     #[error("{what}: at most {limit}")]
     TooMany {
-        /// Of what.
+        /// The name of the limited quantity.
         what: &'static str,
-        /// The limit.
+        /// The allowed maximum.
         limit: u64,
     },
 }

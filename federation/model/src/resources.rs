@@ -1,4 +1,4 @@
-//! What a pod asks for and a Node has.
+//! Resource amounts for pod requests and Node capacity.
 
 use std::fmt;
 
@@ -28,7 +28,7 @@ impl Resources {
             && self.memory_bytes >= request.memory_bytes
     }
 
-    /// What is left after `request` is taken; `None` if it does not fit.
+    /// Subtracts `request`, or returns `None` if it does not fit.
     pub fn minus(&self, request: &Resources) -> Option<Resources> {
         Some(Resources {
             gpu_milli: self.gpu_milli.checked_sub(request.gpu_milli)?,
@@ -37,7 +37,7 @@ impl Resources {
         })
     }
 
-    /// The sum.
+    /// Adds `other` in each dimension.
     pub fn plus(&self, other: &Resources) -> Resources {
         Resources {
             gpu_milli: self.gpu_milli + other.gpu_milli,
@@ -46,7 +46,7 @@ impl Resources {
         }
     }
 
-    /// This many times as much; saturates.
+    /// Multiplies by `count`, saturating.
     pub fn times(&self, count: u64) -> Resources {
         Resources {
             gpu_milli: self.gpu_milli.saturating_mul(count),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Before the name of a resource in the key by which a Node tells how many it has of it. No label has such a key.
+/// Key prefix of the pseudo-label that holds a Node's count of a resource. No real label has it.
 const RESOURCE: &str = "resource:";
 
 /// One requirement on a label.
@@ -38,19 +38,19 @@ impl Selector {
     }
 }
 
-/// The key by which Nodes tell how many they have of a resource that is not counted.
+/// Returns the pseudo-label key under which Nodes report their count of an untracked resource.
 pub fn resource_label(resource: &str) -> Arc<str> {
     format!("{RESOURCE}{resource}").into()
 }
 
 impl Requirement {
-    /// A Node that has so many of a resource.
+    /// Requires a Node with at least `count` of a resource.
     pub fn has(resource: &str, count: u64) -> Requirement {
         let count = i64::try_from(count).unwrap_or(i64::MAX);
         Requirement::Above(resource_label(resource), count.saturating_sub(1))
     }
 
-    /// The resource that it is about, and how many of it one Node must have.
+    /// Returns the resource and its minimum count per Node, if this is a resource requirement.
     pub fn resource(&self) -> Option<(&str, i64)> {
         match self {
             Requirement::Above(key, than) => Some((key.strip_prefix(RESOURCE)?, than.saturating_add(1))),
@@ -58,7 +58,7 @@ impl Requirement {
         }
     }
 
-    /// The label that it is about.
+    /// Returns the label key.
     pub fn key(&self) -> &Arc<str> {
         match self {
             Requirement::In(key, _)
@@ -87,7 +87,8 @@ impl Requirement {
         }
     }
 
-    /// Who tells nothing of single Nodes tells nothing of their resources, and is not asked for them.
+    /// Whether the labels satisfy the requirement. Resource requirements always pass, since members without per-Node
+    /// labels report no such resources.
     fn holds(&self, labels: &BTreeMap<Arc<str>, Arc<str>>) -> bool {
         self.resource().is_some() || self.allows(labels.get(self.key()).map(|value| &**value))
     }

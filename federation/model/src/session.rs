@@ -1,4 +1,4 @@
-//! What a member and the hub say to each other over the member's one stream.
+//! The messages between a member and the hub on the member's single stream.
 //!
 //! ```text
 //!  member                                       hub (leader)
@@ -23,30 +23,30 @@ use crate::{
 pub enum ToHub {
     /// Opens a session. Counts as heartbeat 0.
     Hello(Hello),
-    /// Alive. Sequence numbers grow by one within a session.
+    /// A liveness signal. Sequence numbers grow by one within a session.
     Heartbeat {
-        /// Its number; answered by [`ToMember::Ack`].
+        /// The sequence number, answered by [`ToMember::Ack`].
         seq: u64,
-        /// What the member's clock says, so that the hub can tell whether both run alike. Absent from older agents.
+        /// The member's clock readings, for drift detection. Older agents omit them.
         clock: Option<BeatClock>,
     },
-    /// Transitions of attempts. Sent again, with the same content or newer, until taken.
+    /// Attempt transitions. Resent, with the same or newer content, until acknowledged.
     Reports {
-        /// Its number; answered by [`ToMember::ReportsTaken`].
+        /// The sequence number, answered by [`ToMember::ReportsTaken`].
         seq: u64,
         /// One for each attempt that changed.
         reports: Vec<AttemptReport>,
     },
     /// The capacity changed.
     Capacity(CapacityChange),
-    /// What it holds of datasets, and how transfers to it are: all of it, whenever it changed.
+    /// The member's dataset copies and incoming transfers, sent in full on every change.
     Data(DataReport),
 }
 
-/// The clock that the member counts grants by, CLOCK_BOOTTIME: at moments that the hub can place on its own.
+/// Readings of the member's grant clock (CLOCK_BOOTTIME), at moments that the hub can relate to its own clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BeatClock {
-    /// What it showed when the heartbeat was sent.
+    /// The clock reading when the heartbeat was sent.
     pub sent_ms: u64,
     /// The newest acknowledgement of this session.
     pub heard: Option<AckHeard>,
@@ -55,24 +55,24 @@ pub struct BeatClock {
 /// An acknowledgement that reached the member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AckHeard {
-    /// Its number.
+    /// The acknowledged sequence number.
     pub seq: u64,
-    /// What the member's clock showed when it came.
+    /// The member's clock reading on arrival.
     pub at_ms: u64,
 }
 
 /// The opening of a session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hello {
-    /// Who this agent is; a second one of the same member is refused while the first has the lease.
+    /// The agent's incarnation. A second one of the same member is refused while the first holds the lease.
     pub incarnation: Incarnation,
-    /// What it has.
+    /// The member's capacity.
     pub capacity: CapacityChange,
-    /// All attempts it knows of, ended ones that were not yet taken included. An attempt that is missing here was never
-    /// started by this incarnation, or its end was taken.
+    /// All attempts that the agent knows, including ended ones not yet acknowledged. A missing attempt was never
+    /// started by this incarnation, or its end was acknowledged.
     pub attempts: Vec<AttemptReport>,
-    /// The grants of all that may be alive, started or not, and of ended ones that were not yet taken. A hub that was
-    /// restored from a backup takes over those that are newer than it.
+    /// The grants of all attempts that may be alive, started or not, and of ended ones not yet acknowledged. A restored
+    /// hub adopts those newer than its backup.
     pub held: Vec<HeldAttempt>,
 }
 
@@ -81,21 +81,21 @@ pub struct Hello {
 pub enum ToMember {
     /// Heartbeat `seq` was received by a hub that was leader after it arrived. Renews these grants, and no other.
     Ack {
-        /// The heartbeat.
+        /// The heartbeat's sequence number.
         seq: u64,
         /// The epochs renewed.
         epochs: Vec<Epoch>,
     },
     /// Everything that the member shall run.
     Full {
-        /// The revision it is of.
+        /// The revision of the desired set.
         revision: Revision,
-        /// All attempts.
+        /// All desired attempts.
         attempts: Vec<Arc<DesiredAttempt>>,
     },
-    /// A change of it.
+    /// A change to the desired set.
     Delta {
-        /// The revision it is of.
+        /// The revision of the desired set after the change.
         revision: Revision,
         /// New or changed attempts.
         changed: Vec<Arc<DesiredAttempt>>,
@@ -104,17 +104,17 @@ pub enum ToMember {
     },
     /// The reports of this number are committed.
     ReportsTaken {
-        /// The number.
+        /// The reports' sequence number.
         seq: u64,
     },
     /// The hub closes the session.
     Close {
-        /// Why, for people.
+        /// A human-readable reason.
         reason: Arc<str>,
     },
     /// All transfers to the member that are open. Others are over.
     Transfers {
-        /// What to fetch.
+        /// One order per open transfer.
         orders: Vec<TransferOrder>,
     },
 }
@@ -122,27 +122,27 @@ pub enum ToMember {
 /// An attempt that a member shall run, or end.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DesiredAttempt {
-    /// The job.
+    /// The job's key.
     pub job: Key,
-    /// Its uid.
+    /// The job's uid.
     pub uid: Uid,
-    /// The epoch.
+    /// The attempt's epoch.
     pub epoch: Epoch,
-    /// What the hub read from the job.
+    /// The job's typed spec.
     pub spec: Arc<JobSpec>,
     /// The inside of the job's document (`"spec":{...}`), name and uid put back.
     pub body: Arc<str>,
-    /// Which Nodes, for which pods.
+    /// The pods' claims on Nodes.
     pub claims: Vec<PodClaim>,
     /// GPU model, if GPUs were asked for.
     pub gpu_model: Option<GpuModel>,
-    /// What one pod of each pod set takes, in the order of the job's pod sets.
+    /// The per-pod request of each pod set, in the job's order.
     pub requests: Vec<Resources>,
-    /// What happens out of contact.
+    /// The policy for loss of contact with the member.
     pub policy: GrantPolicy,
     /// Set when the attempt shall end.
     pub stop: Option<StopReason>,
-    /// Whether nobody is asked any more if it may be evicted: a drain's deadline has passed.
+    /// Whether a drain's deadline has passed, so that disruption budgets no longer delay the eviction.
     pub is_overdue: bool,
     /// Grace for its pods when they are stopped.
     pub grace: DurationMs,
@@ -152,10 +152,10 @@ pub struct DesiredAttempt {
     pub completed_indexes: Arc<str>,
     /// Failures by index that earlier attempts left.
     pub index_failures: IndexFailures,
-    /// How often its child jobs started anew in earlier attempts.
+    /// Restart counts of child jobs from earlier attempts.
     pub children: ChildProgress,
-    /// What is left of the active deadline; absent: no deadline. Counted by the member from when it received it.
+    /// The time left until the active deadline, if any. The member counts it from receipt.
     pub active_deadline_left: Option<DurationMs>,
-    /// Datasets whose files its pods read: none starts before they are here, whole.
+    /// Datasets that the pods read. No pod starts until full copies are present.
     pub data: Vec<DataUse>,
 }

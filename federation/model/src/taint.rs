@@ -1,20 +1,20 @@
-//! Taints of members and of Nodes, and what tolerates them, by Kubernetes' rules.
+//! Taints of members and Nodes, and tolerations, by Kubernetes' rules.
 
 use std::fmt;
 use std::sync::Arc;
 
-/// A taint.
+/// A taint on a member or Node.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Taint {
-    /// Key.
+    /// The taint's key.
     pub key: Arc<str>,
     /// Value; may be empty.
     pub value: Arc<str>,
-    /// What it does to jobs that do not tolerate it.
+    /// The effect on jobs that do not tolerate the taint.
     pub effect: TaintEffect,
 }
 
-/// What a taint does.
+/// The effect of a taint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum TaintEffect {
     /// Keeps new jobs away.
@@ -37,11 +37,11 @@ pub struct Toleration {
 }
 
 impl TaintEffect {
-    /// All there are.
+    /// All taint effects.
     pub const ALL: [TaintEffect; 3] =
         [TaintEffect::NoSchedule, TaintEffect::PreferNoSchedule, TaintEffect::NoExecute];
 
-    /// Its word in the Kubernetes API.
+    /// Returns the name used in the API.
     pub fn as_str(self) -> &'static str {
         match self {
             TaintEffect::NoSchedule => "NoSchedule",
@@ -50,7 +50,7 @@ impl TaintEffect {
         }
     }
 
-    /// The effect of this word, if there is one.
+    /// Parses the name used in the API.
     pub fn parse(word: &str) -> Option<TaintEffect> {
         TaintEffect::ALL.into_iter().find(|effect| effect.as_str() == word)
     }
@@ -65,7 +65,7 @@ impl Toleration {
     }
 }
 
-/// As kubectl writes it.
+/// Formats the taint as kubectl does.
 impl fmt::Display for Taint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let separator = if self.value.is_empty() { "" } else { "=" };

@@ -1,4 +1,4 @@
-//! Time as integers of milliseconds. Nobody here asks a clock: `now` is always an argument.
+//! Time as integer milliseconds. No code here reads a clock: `now` is always an argument.
 
 use std::fmt;
 
@@ -11,7 +11,7 @@ pub struct TimeMs(pub u64);
 pub struct DurationMs(pub u64);
 
 impl DurationMs {
-    /// This many seconds; the longest there is if they are too many.
+    /// Converts from seconds, saturating.
     pub const fn from_secs(seconds: u64) -> DurationMs {
         DurationMs(seconds.saturating_mul(1000))
     }
@@ -43,7 +43,7 @@ impl TimeMs {
         TimeMs(self.0.saturating_add(duration.0))
     }
 
-    /// How long ago `earlier` was; zero if it lies ahead.
+    /// Returns the time since `earlier`, or zero if that is in the future.
     pub fn since(self, earlier: TimeMs) -> DurationMs {
         DurationMs(self.0.saturating_sub(earlier.0))
     }

@@ -1,7 +1,7 @@
 //! Copies of datasets at members, and the transfers that make them.
 //!
-//! A dataset whose spec has a digest is *carried*: members hold its files, the hub knows which member holds which bytes,
-//! and a job starts only where a whole copy of the right content lies. A transfer brings what is missing to one member.
+//! A dataset whose spec has a digest is *carried*: members store its files, the hub tracks their copies, and a job
+//! starts only where a full copy with the right content exists. A transfer brings the missing bytes to one member.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -55,22 +55,22 @@ impl FromStr for ContentDigest {
 /// A dataset, and which members hold which bytes of it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Dataset {
-    /// As its document says.
+    /// The spec parsed from the document.
     pub spec: Arc<DatasetSpec>,
     /// Copies of this version and content, whole or in part.
     pub copies: BTreeMap<MemberName, DataCopy>,
 }
 
-/// What one member holds of one version of a dataset.
+/// One member's full or partial copy of a dataset version.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DataCopy {
-    /// The version.
+    /// The dataset version.
     pub version: Arc<str>,
-    /// The content that it is, or will be when nothing is missing.
+    /// The content digest of the copy once it is complete.
     pub digest: ContentDigest,
     /// Bytes of a whole copy.
     pub size_bytes: u64,
-    /// Bytes of it that are not there.
+    /// The bytes still missing.
     pub missing_bytes: u64,
     /// The folder, for agents of the same machine.
     pub folder: Arc<str>,
@@ -79,62 +79,62 @@ pub struct DataCopy {
 /// One version of a dataset that pods read.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DataUse {
-    /// Its name; it is in the job's namespace.
+    /// The dataset's name in the job's namespace.
     pub dataset: Arc<str>,
-    /// The version.
+    /// The dataset version.
     pub version: Arc<str>,
-    /// The content.
+    /// The content digest.
     pub digest: ContentDigest,
 }
 
 /// One version of a dataset that an assignment needs at its member.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DataNeed {
-    /// What.
+    /// The dataset's name, version and digest.
     pub data: DataUse,
-    /// How it gets there; `None`: it is there, or on its way.
+    /// The planned fetch; `None` if the data is present or in transit.
     pub fetch: Option<DataFetch>,
 }
 
 /// How the bytes that are missing get to a member.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DataFetch {
-    /// The member that they come from.
+    /// The source member.
     pub source: MemberName,
-    /// How many.
+    /// The number of bytes to fetch.
     pub bytes: u64,
-    /// What that costs; part of the assignment's one-off lines.
+    /// The egress cost, included in the assignment's one-off lines.
     pub egress: MicroUsd,
 }
 
 /// A transfer: the missing bytes of one version of a dataset, on their way to one member.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Transfer {
-    /// What.
+    /// The dataset's name, version and digest.
     pub data: DataUse,
-    /// From.
+    /// The sending member.
     pub source: MemberName,
-    /// To.
+    /// The receiving member.
     pub target: MemberName,
-    /// Where the source has it, for agents of the same machine.
+    /// The source's folder, for agents on the same machine.
     pub folder: Arc<str>,
     /// Bytes that were missing at the beginning.
     pub bytes: u64,
-    /// What moving them costs.
+    /// The egress cost of the missing bytes.
     pub egress: MicroUsd,
-    /// The job that it was begun for, in whose books the cost is.
+    /// The job that triggered the transfer and pays for it.
     pub job: Key,
     /// The job's attempt.
     pub epoch: Epoch,
     /// When it began.
     pub started: TimeMs,
-    /// What the target said last.
+    /// The target's last reported progress.
     pub progress: TransferProgress,
-    /// How it stands.
+    /// The current phase.
     pub phase: TransferPhase,
 }
 
-/// How far a transfer is, as the target counts it over all lives of its agent.
+/// A transfer's progress, counted by the target across agent restarts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct TransferProgress {
     /// Bytes not there yet.
@@ -145,35 +145,35 @@ pub struct TransferProgress {
     pub refetched_chunks: u32,
 }
 
-/// How a transfer stands.
+/// The phase of a transfer.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum TransferPhase {
-    /// Bytes move, or will.
+    /// The transfer is pending or in progress.
     Open,
     /// The target has a whole copy.
     Complete {
-        /// Since then.
+        /// The completion time.
         at: TimeMs,
     },
-    /// It was given up.
+    /// The transfer was abandoned.
     Failed {
-        /// When.
+        /// The failure time.
         at: TimeMs,
-        /// Why, and what would help.
+        /// The reason and a suggested remedy.
         reason: Arc<str>,
     },
 }
 
-/// What the hub wants of the target of a transfer.
+/// The hub's instruction to a transfer's target.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TransferOrder {
-    /// The transfer.
+    /// The transfer's key.
     pub transfer: Key,
-    /// Its uid.
+    /// The transfer's uid.
     pub uid: Uid,
-    /// What to fetch.
+    /// The dataset's name, version and digest.
     pub data: DataUse,
-    /// From whom.
+    /// The source member.
     pub source: MemberName,
     /// The source's folder.
     pub folder: Arc<str>,
@@ -181,57 +181,57 @@ pub struct TransferOrder {
     pub bytes_per_second: Option<u64>,
 }
 
-/// What a member has, and how its transfers are.
+/// A member's report of its dataset copies and transfers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DataReport {
-    /// Everything it holds, whole or in part, each dataset once.
+    /// All full and partial copies, one per dataset.
     pub copies: Vec<HeldCopy>,
-    /// Transfers to it.
+    /// The incoming transfers.
     pub transfers: Vec<TransferNews>,
 }
 
-/// What a member holds of one dataset.
+/// A member's copy of one dataset.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HeldCopy {
-    /// The dataset.
+    /// The dataset's key.
     pub dataset: Key,
-    /// The copy.
+    /// The copy's version and completeness.
     pub copy: DataCopy,
 }
 
-/// How a transfer is.
+/// A status update on a transfer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TransferNews {
-    /// The transfer.
+    /// The transfer's key.
     pub transfer: Key,
-    /// Its uid.
+    /// The transfer's uid.
     pub uid: Uid,
-    /// How far it is.
+    /// The progress so far.
     pub progress: TransferProgress,
-    /// Set when the target gave it up: why. That it is complete is seen by the copy.
+    /// The reason, if the target gave up. Completion is inferred from the reported copy.
     pub failed: Option<Arc<str>>,
 }
 
-/// A change of what a member has, to be committed.
+/// A change in a member's copies and transfers, to be committed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReportData {
-    /// The member.
+    /// The member's name.
     pub member: MemberName,
     /// Copies that are new or changed.
     pub copies: Vec<HeldCopy>,
-    /// Datasets of which it has nothing any more.
+    /// Datasets that the member no longer holds.
     pub gone: Vec<Key>,
-    /// News of transfers to it.
+    /// Status updates on incoming transfers.
     pub transfers: Vec<TransferNews>,
 }
 
 impl Dataset {
-    /// A dataset of which nobody is known to hold anything.
+    /// Creates a dataset without known copies.
     pub fn new(spec: &Arc<DatasetSpec>) -> Dataset {
         Dataset { spec: Arc::clone(spec), copies: BTreeMap::new() }
     }
 
-    /// The same dataset under another spec: copies of other content are none of it.
+    /// Returns the dataset with a new spec, dropping copies of another version or content.
     pub fn with_spec(&self, spec: &Arc<DatasetSpec>) -> Dataset {
         let spec = Arc::clone(spec);
         let is_of_it = |copy: &DataCopy| spec.digest == Some(copy.digest) && spec.version == copy.version;
@@ -268,17 +268,17 @@ impl DataCopy {
 }
 
 impl Transfer {
-    /// How long a failed one is kept: so long the same is not tried again.
+    /// How long a failed transfer is kept. It is not retried during that time.
     pub const FAILED_TTL: DurationMs = DurationMs::from_secs(120);
-    /// How long a complete one is kept for people.
+    /// How long a completed transfer stays visible.
     pub const COMPLETE_TTL: DurationMs = DurationMs::HOUR;
 
-    /// Whether bytes move, or will.
+    /// Whether the transfer is pending or in progress.
     pub fn is_open(&self) -> bool {
         self.phase == TransferPhase::Open
     }
 
-    /// When it goes; `None` while it is open.
+    /// Returns the expiry time, or `None` while the transfer is open.
     pub fn expires(&self) -> Option<TimeMs> {
         match self.phase {
             TransferPhase::Open => None,
@@ -287,12 +287,12 @@ impl Transfer {
         }
     }
 
-    /// Its dataset.
+    /// Returns the dataset's key.
     pub fn dataset(&self, namespace: &str) -> Key {
         Key::new(kinds::DATASET, namespace, &self.data.dataset)
     }
 
-    /// The part of its cost that was not spent: of bytes that were never fetched.
+    /// Returns the share of the cost for bytes that were never fetched.
     pub fn unspent(&self) -> MicroUsd {
         let left = self.bytes.saturating_sub(self.progress.fetched_bytes);
         if self.bytes == 0 {
