@@ -5,35 +5,35 @@ use std::sync::Arc;
 use muster_model::{AuditRecord, AuditVerb, Key, Principal, Revision, TimeMs, Uid};
 use sha2::{Digest, Sha256};
 
-/// Where a chain ends: all that the state keeps of it. The records are emitted as events.
+/// The head of a hash chain. The state keeps only this; the records are emitted as events.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ChainHead {
     /// Records so far.
     pub sequence: u64,
-    /// Hash of the last one.
+    /// Hash of the last record.
     pub hash: [u8; 32],
 }
 
-/// What a record says, before it is chained.
+/// The content of an audit record before it is chained.
 pub struct Request<'a> {
-    /// Who.
+    /// The sender of the request.
     pub principal: &'a Principal,
-    /// What.
+    /// The requested operation.
     pub verb: AuditVerb,
-    /// On what.
+    /// The key of the target object.
     pub key: &'a Key,
-    /// Which one.
+    /// The uid of the target object, if known.
     pub uid: Option<Uid>,
-    /// Why not.
+    /// The reason, if the request was refused.
     pub refused: Option<Arc<str>>,
-    /// How many denied requests alike it stands for.
+    /// The number of identical denied requests that the record covers.
     pub denied: u32,
-    /// More on it.
+    /// Additional detail about the request.
     pub detail: Arc<str>,
 }
 
 impl ChainHead {
-    /// The next record of the chain.
+    /// Appends a record to the chain and returns it.
     pub fn append(&mut self, request: Request<'_>, time: TimeMs, revision: Revision) -> AuditRecord {
         self.sequence += 1;
         let mut record = AuditRecord {
@@ -55,8 +55,8 @@ impl ChainHead {
     }
 }
 
-/// The hash that a record must have behind this one: SHA-256 over the previous hash and the fields in order, each text
-/// preceded by its length.
+/// Computes a record's chain hash: SHA-256 over the previous hash and the fields in order, with length-prefixed
+/// strings.
 pub fn audit_link(record: &AuditRecord, previous: [u8; 32]) -> [u8; 32] {
     let mut hash = Sha256::new();
     hash.update(previous);
@@ -75,7 +75,7 @@ pub fn audit_link(record: &AuditRecord, previous: [u8; 32]) -> [u8; 32] {
         hash.update((text.len() as u64).to_be_bytes());
         hash.update(text.as_bytes());
     }
-    // Ordinary records are hashed as they were before there were others.
+    // Skip unset fields, so that records of older versions keep their hashes.
     if record.denied > 0 {
         hash.update(record.denied.to_be_bytes());
     }

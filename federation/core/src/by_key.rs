@@ -1,7 +1,7 @@
 //! An object in a set that is ordered by key.
 //!
-//! A map would hold each key a second time, and a copied node of the map would copy the counts of all its texts. A set of
-//! these holds one pointer per object.
+//! A map would store each key twice, and copying a map node would update the reference counts of all its strings. This
+//! set holds one pointer per object.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;

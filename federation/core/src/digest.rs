@@ -1,5 +1,5 @@
-//! The digest of a state: the sum of a hash per object, so that it costs what changed. Two replicas that applied the same
-//! entries have the same digest; it is exchanged to find a replica that differs (S13).
+//! The state digest: a sum of per-object hashes, so it updates incrementally. Replicas that applied the same entries
+//! have the same digest, and compare it to detect divergence (S13).
 
 use std::hash::Hash;
 

@@ -1,4 +1,4 @@
-//! What the state derives from its objects, so that no step has to look at all of them.
+//! Indexes derived from the objects, so that no step has to scan them all.
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ pub const FOREGROUND: &str = "foregroundDeletion";
 /// Derived from the objects: rebuilt on restore, never in a snapshot.
 #[derive(Clone, Debug, Default)]
 pub struct Indexes {
-    /// Objects of each kind.
+    /// The number of objects of each kind.
     pub counts: OrdMap<Kind, u64>,
     /// Jobs that are not finished.
     pub live_jobs: OrdSet<ByKey>,
@@ -33,7 +33,7 @@ pub struct Indexes {
     pub reserved: OrdSet<Key>,
     /// Live attempts and held reservations by member.
     pub by_member: OrdSet<(MemberName, Key)>,
-    /// What goes at which time.
+    /// Objects by expiry time.
     pub expiry: OrdSet<(TimeMs, ByKey)>,
     /// Finished jobs without a TTL, by when they expire below [`KEEPS_LEVEL`].
     pub untimed: OrdSet<(TimeMs, ByKey)>,
@@ -41,15 +41,15 @@ pub struct Indexes {
     pub archived_expiry: OrdSet<(TimeMs, Key)>,
     /// Objects in memory that may be archived, by their end.
     pub finished: OrdSet<(TimeMs, ByKey)>,
-    /// The sum of their estimated sizes.
+    /// The estimated total size of the objects in `finished`.
     pub finished_bytes: u64,
-    /// Faults that are not over, by when they will be at the latest.
+    /// Open faults by expiry time.
     pub open_faults: OrdSet<(TimeMs, Key)>,
     /// Transfers that are open, by their target.
     pub open_transfers: OrdSet<(MemberName, Key)>,
-    /// Datasets by the members that hold something of them.
+    /// Datasets by the members that hold a full or partial copy.
     pub copies: OrdSet<(MemberName, Key)>,
-    /// Members that have not told what they run since a restore, and the age of jobs that this concerns.
+    /// Members that have not reported their attempts since a restore, by the latest creation time of affected jobs.
     pub awaited: OrdSet<(TimeMs, Key)>,
     /// Objects by the uid of each owner.
     pub dependents: OrdSet<(Uid, Key)>,
@@ -58,7 +58,7 @@ pub struct Indexes {
 }
 
 impl Indexes {
-    /// Takes an object in.
+    /// Adds an object to all indexes.
     pub fn add(&mut self, object: &Arc<Object>) {
         let key = &object.key;
         *self.counts.entry(key.kind.clone()).or_default() += 1;
@@ -103,7 +103,7 @@ impl Indexes {
         }
     }
 
-    /// Takes an object out.
+    /// Removes an object from all indexes.
     pub fn remove(&mut self, object: &Arc<Object>) {
         let key = &object.key;
         if let Some(count) = self.counts.get_mut(&key.kind) {
@@ -179,12 +179,12 @@ fn estimated_bytes(object: &Object) -> u64 {
     OBJECT_BYTES + (object.document.metadata.len() + object.document.body.len()) as u64
 }
 
-/// Whether it waits for its dependents to go.
+/// Whether the object waits for the deletion of its dependents.
 pub fn is_in_foreground_deletion(object: &Object) -> bool {
     object.meta.deletion.is_some() && object.meta.finalizers.iter().any(|f| &**f == FOREGROUND)
 }
 
-/// The members on which a job holds something: by its attempt, by its reservation.
+/// Returns the members on which a job has an attempt or a reservation.
 fn members_of(object: &Object) -> impl Iterator<Item = &MemberName> {
     let job = object.job();
     let attempt = job.and_then(|job| job.attempt.as_ref()).map(|attempt| &attempt.assignment.member);
@@ -199,12 +199,12 @@ fn awaited_until(object: &Object) -> Option<TimeMs> {
     object.cluster()?.status.awaited.0
 }
 
-/// The members that hold something of a dataset.
+/// Returns the members with a full or partial copy of a dataset.
 fn holders(object: &Object) -> impl Iterator<Item = &MemberName> {
     object.dataset().into_iter().flat_map(|dataset| dataset.copies.keys())
 }
 
-/// When an object goes, or changes, by time alone.
+/// Returns when an object, or a job's reservation, expires.
 pub fn expires_at(object: &Object) -> Option<TimeMs> {
     match &object.status {
         Status::Event(event) => Some(event.last.plus(EVENT_TTL)),

@@ -1,4 +1,4 @@
-//! Shared text and specs: what a million alike jobs have in common is held once.
+//! Interns strings and specs, so that similar jobs share one copy.
 
 use std::collections::BTreeMap;
 use std::hash::Hash;
@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use crate::digest::hash128;
 
-/// Counted, shared values by their hash. Sharing cannot be observed, only measured: so a clone, which is a frozen view that
-/// nothing is put into, starts without any, and the counts need not be copied each time a view is taken.
+/// Reference-counted values by hash. Sharing affects only memory use, so a clone (a read-only view) starts empty, which
+/// avoids copying the counts for each view.
 #[derive(Debug)]
 pub struct Pool<T: ?Sized> {
     values: BTreeMap<u128, (Arc<T>, u64)>,
@@ -26,7 +26,7 @@ impl<T: ?Sized> Default for Pool<T> {
 }
 
 impl<T: Eq + Hash + ?Sized> Pool<T> {
-    /// The shared copy of this value, counted once more. Two values of one hash are not shared.
+    /// Returns the shared copy of a value and increments its count. Values with colliding hashes are not shared.
     pub fn share(&mut self, value: &Arc<T>) -> Arc<T> {
         let hash = hash128(&value);
         match self.values.get_mut(&hash) {
@@ -42,7 +42,7 @@ impl<T: Eq + Hash + ?Sized> Pool<T> {
         }
     }
 
-    /// One use less of this value.
+    /// Decrements a value's count and drops the value at zero.
     pub fn release(&mut self, value: &Arc<T>) {
         let hash = hash128(&value);
         let Some((shared, count)) = self.values.get_mut(&hash) else { return };

@@ -1,4 +1,4 @@
-//! What must hold of a state at each index. Run by property tests and by the simulator after every step.
+//! State invariants that hold at every log index. Checked by property tests and by the simulator after every step.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,20 +16,20 @@ use crate::state::State;
 /// A promise that does not hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// Its number in the list of guarantees.
+    /// The promise's number in the list of guarantees.
     pub promise: &'static str,
-    /// What was seen.
+    /// A description of the observed violation.
     pub seen: String,
 }
 
-/// Checks everything that can be seen in one state. Costs the whole state: for tests and the simulator.
+/// Checks all invariants. Scans the whole state, so it is meant for tests and the simulator.
 pub fn check(state: &State) -> Vec<Violation> {
     let mut violations = check_jobs(state);
     check_derived(state, &mut |promise, seen| violations.push(Violation { promise, seen }));
     violations
 }
 
-/// The same without what is derived: jobs, members and revisions. A tenth of the cost.
+/// Checks jobs, members and revisions but not derived data, at a tenth of the cost of a full check.
 pub fn check_jobs(state: &State) -> Vec<Violation> {
     let mut violations = Vec::new();
     let mut fail = |promise, seen: String| violations.push(Violation { promise, seen });
@@ -71,7 +71,7 @@ fn check_job(key: &Key, job: &Job, fail: &mut impl FnMut(&'static str, String)) 
     }
 }
 
-/// S7: on each Node of each member, free and claimed make what was reported.
+/// S7: on every Node, free plus claimed resources equal the reported capacity.
 fn check_gpus(state: &State, fail: &mut impl FnMut(&'static str, String)) {
     let mut held = BTreeMap::<(MemberName, u32), (Resources, u32)>::new();
     for job in state.objects().filter_map(|object| object.job()) {
@@ -112,8 +112,8 @@ fn holding(job: &Job) -> impl Iterator<Item = &muster_model::Assignment> {
     job.attempt.iter().map(|attempt| &attempt.assignment).chain(reserved)
 }
 
-/// S23: no fault outlives its time, or is outside the plan of its game day. S24: a majority of replicas is under none. S11:
-/// who drains a member by a fault is an open fault.
+/// S23: no fault outlives its TTL or is outside its game day's plan. S24: a majority of replicas has no fault. S11:
+/// every open drain fault is among its member's drain owners.
 fn check_faults(state: &State, fail: &mut impl FnMut(&'static str, String)) {
     let mut silenced = BTreeSet::new();
     let mut spare = usize::MAX;
@@ -155,7 +155,7 @@ fn is_planned(state: &State, fault: &Fault) -> bool {
     })
 }
 
-/// S21: bytes of a dataset move only to where its spec allows it. An attempt that has not begun has its data, or it comes.
+/// S21: open transfers carry the dataset's current version, and only to locations that its spec allows.
 fn check_transfers(state: &State, fail: &mut impl FnMut(&'static str, String)) {
     for object in state.objects() {
         let Some(transfer) = object.transfer().filter(|transfer| transfer.is_open()) else { continue };
@@ -183,7 +183,7 @@ fn check_epochs(state: &State, fail: &mut impl FnMut(&'static str, String)) {
     }
 }
 
-/// What is derived is what would be derived anew.
+/// Checks that indexes and digest equal freshly computed ones.
 fn check_derived(state: &State, fail: &mut impl FnMut(&'static str, String)) {
     let mut fresh = Indexes::default();
     let mut digest = 0_u128;

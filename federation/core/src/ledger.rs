@@ -1,6 +1,6 @@
-//! The ledger: every attempt is booked once, when it is over, with what it cost. Each booking is bound to the one before by
-//! its hash, as audit records are, so that a book that misses one, holds one twice or was changed can be told from the
-//! state's head alone. What live attempts have cost so far is no booking: it is computed when someone asks.
+//! The ledger books each attempt once, with its cost, when it ends. Bookings are hash-chained like audit records, so
+//! the head in the state is enough to detect a missing, duplicated or altered one. The cost of live attempts is not
+//! booked but computed on demand.
 
 use muster_model::{
     Attempt, Booking, CostKind, CostLine, DurationMs, MicroUsd, Revision, Run, RunPhase, TimeMs,
@@ -9,18 +9,17 @@ use sha2::{Digest, Sha256};
 
 use crate::audit::ChainHead;
 
-/// What an attempt costs up to a moment.
+/// The cost of an attempt up to a given time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bill {
-    /// Its lines, compute first.
+    /// The cost lines, compute first.
     pub lines: Vec<CostLine>,
     /// GPU-milliseconds that the compute line pays for.
     pub gpu_ms: u64,
 }
 
 impl Bill {
-    /// The bill of an attempt that ended, or that is looked at, at this time. Compute counts from the start that its
-    /// member reported; one-off lines count from the grant.
+    /// Computes an attempt's bill up to `at`. Compute counts from the reported start, one-off lines from the grant.
     pub fn of(attempt: &Attempt, at: TimeMs) -> Bill {
         let ran = attempt.state.started().map_or(DurationMs(0), |since| at.since(since));
         let gpus_milli: u64 =
@@ -46,8 +45,8 @@ pub fn book(head: &mut ChainHead, run: Run, gpu_ms: u64, (time, revision): (Time
     booking
 }
 
-/// The hash that a booking must have behind this one: SHA-256 over the previous hash and the fields in order, each text
-/// preceded by its length.
+/// Computes a booking's chain hash: SHA-256 over the previous hash and the fields in order, with length-prefixed
+/// strings.
 pub fn booking_link(booking: &Booking, previous: [u8; 32]) -> [u8; 32] {
     let run = &booking.run;
     let mut hash = Sha256::new();

@@ -3,12 +3,12 @@
 //! ```text
 //!  Entry { time, command } --> State::apply --> Applied { answer, events }
 //!                                 |
-//!         objects + scalars  (what a snapshot holds, and what the digest covers)
+//!         objects + scalars  (stored in snapshots, covered by the digest)
 //!         indexes            (derived: rebuilt on restore)
 //! ```
 //!
-//! It holds for every replica: same entries, same bytes. So there is no clock, no I/O, no randomness, no hash map and no
-//! float here, apply never parses text, and it cannot fail on input: a business "no" is a [`muster_model::Rejection`].
+//! The same entries must give the same bytes on every replica. So this crate has no clock, I/O, randomness, hash maps
+//! or floats. Apply never parses text and cannot fail on input: a refused request is a [`muster_model::Rejection`].
 //!
 //! A `State` is made of persistent maps: a clone costs a few pointers, so readers, watches, lists and snapshots each hold
 //! a frozen state while apply goes on.

@@ -1,4 +1,4 @@
-//! The state: objects by key, a few scalars, and what is derived from them.
+//! The state: objects by key, a few scalars, and derived indexes.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ pub struct State {
     pub(crate) audit: ChainHead,
     pub(crate) ledger: ChainHead,
     pub(crate) feature_level: u32,
-    /// Whether it comes from a backup, and nothing was applied to it since.
+    /// Whether the state comes from a backup and no entry was applied since.
     pub(crate) restored: bool,
     pub(crate) garbage: OrdSet<Garbage>,
     pub(crate) indexes: Indexes,
@@ -36,7 +36,7 @@ pub struct State {
     objects_digest: u128,
 }
 
-/// What hangs on something that was deleted.
+/// Pending garbage collection after a deletion.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Garbage {
     /// The objects of a namespace that is being deleted.
@@ -58,33 +58,33 @@ pub struct Header {
     pub generation: u16,
     /// Audit records so far.
     pub audit_sequence: u64,
-    /// Hash of the last one.
+    /// Hash of the last audit record.
     pub audit_hash: [u8; 32],
-    /// Where the ledger ends.
+    /// The head of the ledger chain.
     pub ledger: ChainHead,
-    /// What every replica that votes can do.
+    /// The feature level that all voting replicas support.
     pub feature_level: u32,
-    /// Whether it comes from a backup, and nothing was applied to it since: the next entry opens it.
+    /// Whether the state comes from a backup and no entry was applied since. The next entry starts recovery.
     pub restored: bool,
-    /// Namespaces whose objects go.
+    /// Namespaces whose objects are to be deleted.
     pub garbage_namespaces: Vec<Arc<str>>,
-    /// Owners whose dependents go.
+    /// Owners whose dependents are to be deleted.
     pub garbage_dependents: Vec<Uid>,
-    /// Owners whose dependents stay without them.
+    /// Owners whose dependents are to be orphaned.
     pub garbage_orphans: Vec<Uid>,
-    /// The digest, to be found again after a restore.
+    /// The state digest, verified on restore.
     pub digest: u128,
 }
 
-/// A snapshot that is not what it says.
+/// A snapshot does not match its header.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RestoreError {
     /// Objects are missing, or changed.
     #[error("the snapshot's digest is {expected:032x}, its objects give {found:032x}")]
     DigestDiffers {
-        /// As the header says.
+        /// The digest in the header.
         expected: u128,
-        /// As found.
+        /// The digest of the restored state.
         found: u128,
     },
 }
@@ -105,17 +105,17 @@ impl State {
         self.time
     }
 
-    /// Where the audit chain ends.
+    /// Returns the head of the audit chain.
     pub fn audit(&self) -> ChainHead {
         self.audit
     }
 
-    /// Where the ledger ends.
+    /// Returns the head of the ledger chain.
     pub fn ledger(&self) -> ChainHead {
         self.ledger
     }
 
-    /// What every replica that votes can do: what needs more is not written. Rises, never falls.
+    /// Returns the feature level that all voters support. It never falls, and nothing above it is written.
     pub fn feature_level(&self) -> u32 {
         self.feature_level
     }
@@ -175,12 +175,12 @@ impl State {
         of_member(&self.indexes.open_transfers, member)
     }
 
-    /// Datasets of which a member holds something.
+    /// Returns the datasets of which a member has a full or partial copy.
     pub fn copies_at(&self, member: &MemberName) -> impl Iterator<Item = &Key> {
         of_member(&self.indexes.copies, member)
     }
 
-    /// What the hub wants of a member as the target of transfers.
+    /// Returns the orders for all open transfers to a member.
     pub fn transfer_orders(&self, member: &MemberName) -> Vec<TransferOrder> {
         let cluster = self.get(&Key::cluster(member.as_str())).and_then(|object| object.cluster());
         let bytes_per_second = cluster.and_then(|cluster| cluster.spec.transfer_bytes_per_second);
@@ -199,14 +199,14 @@ impl State {
         self.open_transfers_to(member).filter_map(order).collect()
     }
 
-    /// Faults that are not over, the one that ends first first.
+    /// Returns the open faults, earliest expiry first.
     pub fn open_faults(&self) -> impl Iterator<Item = &Arc<Object>> {
         self.indexes.open_faults.iter().filter_map(|(_, key)| self.get(key))
     }
 
-    /// What the hub wants of this host: faults that shall be in effect, and those whose end it has not heard of.
+    /// Returns a host's orders: faults that should be in effect, and those whose revert is unconfirmed.
     pub fn fault_orders(&self, host: &FaultTarget, now: TimeMs) -> Vec<FaultOrder> {
-        // By a replica's clock that is behind, more would be left of a fault than there is.
+        // A slow replica clock would overstate a fault's remaining time.
         let now = now.max(self.time);
         let order = |object: &Arc<Object>| {
             let fault = object.fault()?;
@@ -246,7 +246,7 @@ impl State {
         !self.keeps_jobs() && self.indexes.untimed.get_min().is_some_and(|(at, _)| *at <= now)
     }
 
-    /// Whether something hangs on deleted owners or namespaces.
+    /// Whether garbage collection is pending for deleted owners or namespaces.
     pub fn has_garbage(&self) -> bool {
         !self.garbage.is_empty()
     }
@@ -256,18 +256,18 @@ impl State {
         self.generation
     }
 
-    /// Whether it comes from a backup and nothing was applied to it yet: whatever comes first opens it.
+    /// Whether the state comes from a backup and no entry was applied yet. Any entry starts recovery.
     pub fn is_just_restored(&self) -> bool {
         self.restored
     }
 
-    /// A member of which the hub does not know what it runs since a restore, if there is one.
+    /// Returns a member that has not reported its attempts since a restore, if any.
     pub fn awaited(&self) -> Option<&Key> {
         self.indexes.awaited.get_max().map(|(_, member)| member)
     }
 
-    /// Whether this job may run somewhere without the hub's knowledge: it is as old as the backup that the hub was restored
-    /// from, and a member has not told yet what it runs.
+    /// Whether the job may be running without the hub's knowledge: it existed in the restored backup, and some member
+    /// has not yet reported its attempts.
     pub fn may_run_unknown(&self, job: &Object) -> bool {
         let awaited = self.indexes.awaited.get_max();
         awaited.is_some_and(|(until, _)| job.meta.created <= *until)
@@ -279,7 +279,7 @@ impl State {
         let garbage: Vec<_> = self.garbage.iter().collect();
         let scalars = (self.revision, self.time, self.generation, self.audit, self.ledger, garbage);
         let digest = self.objects_digest.wrapping_add(hash128(&scalars));
-        // Added, so that a hub that was never upgraded has the digest that it always had.
+        // Skip level 0, so that a hub that was never upgraded keeps its digest.
         if self.feature_level == 0 { digest } else { digest.wrapping_add(hash128(&self.feature_level)) }
     }
 
@@ -353,7 +353,7 @@ impl State {
         }
     }
 
-    /// Puts an object in place of what is there; indexes and digest follow. Gives back what was there.
+    /// Inserts or replaces an object, updates indexes and digest, and returns the previous object.
     pub(crate) fn insert(&mut self, object: &Arc<Object>) -> Option<Arc<Object>> {
         let resident = self.objects.insert(ByKey(Arc::clone(object)));
         let old = self.forget(&object.key, resident);
@@ -362,7 +362,7 @@ impl State {
         old
     }
 
-    /// Takes an object out; indexes and digest follow.
+    /// Removes an object and updates indexes and digest.
     pub(crate) fn take_out(&mut self, key: &Key) -> Option<Arc<Object>> {
         let resident = self.objects.remove(key);
         self.forget(key, resident)
@@ -402,7 +402,7 @@ impl State {
         }
     }
 
-    /// The object with its text and spec replaced by shared ones, each counted once more.
+    /// Interns the object's strings and spec, incrementing their counts.
     pub(crate) fn shared(&mut self, mut object: Object) -> Object {
         object.key.kind = Kind(self.texts.share(&object.key.kind.0));
         object.key.namespace = self.texts.share(&object.key.namespace);
@@ -415,7 +415,7 @@ impl State {
                 job.spec = self.specs.share(&job.spec);
                 job.completed_indexes = self.texts.share(&job.completed_indexes);
             }
-            // What is told of a thousand jobs is told in the same words.
+            // Events of many jobs have identical texts.
             Status::Event(event) => {
                 for text in [&mut event.reason, &mut event.message, &mut event.source] {
                     *text = self.texts.share(text);

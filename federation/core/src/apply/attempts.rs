@@ -1,5 +1,5 @@
-//! What members say of attempts. Only the member that holds the grant is heard, only the incarnation that ran it, only of
-//! the epoch that the job has (S6, S19); what an old attempt still says is passed over.
+//! Applies attempt reports. A report counts only if it comes from the member and incarnation that hold the grant, and
+//! has the job's current epoch (S6, S19). Reports of old attempts are ignored.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use super::Step;
 use super::exchange::held;
 use super::runs::RunEnd;
 
-/// How an attempt ended, and what was known when it did.
+/// The outcome, exit code and end time of an attempt.
 pub(super) struct Ending {
     pub outcome: AttemptOutcome,
     pub exit_code: Option<i32>,
@@ -21,7 +21,7 @@ pub(super) struct Ending {
 }
 
 impl Step<'_> {
-    /// Takes reports of a member.
+    /// Applies a member's attempt reports.
     pub(super) fn report(
         &mut self,
         member: &MemberName,
@@ -47,7 +47,7 @@ impl Step<'_> {
             ReportedState::Accepted => self.accepted(&object, incarnation, report),
             ReportedState::Running { since } => self.running(&object, incarnation, report, *since),
             ReportedState::Ended { outcome, exit_code, at } => {
-                // So short that its start was never reported by itself: it did run.
+                // A very short attempt has no separate start report, although it ran.
                 let ran = *outcome == AttemptOutcome::Succeeded || exit_code.is_some();
                 if ran && attempt.state.is_to_begin() {
                     self.tell_start(&object);
@@ -58,7 +58,7 @@ impl Step<'_> {
         }
     }
 
-    /// The member has the attempt: from here on only its word, or a passed deadline, ends it.
+    /// Records that the member accepted the attempt. From now on only its report, or a passed deadline, ends it.
     fn accepted(&mut self, object: &Object, incarnation: &Incarnation, report: &AttemptReport) {
         self.change_job(object, |job| {
             accept(job);
@@ -102,7 +102,7 @@ impl Step<'_> {
         }
     }
 
-    /// An attempt is over: its Nodes are free, its run is closed, and the job ends, waits again, or goes.
+    /// Ends an attempt: frees its Nodes, closes its run, and finishes, requeues or removes the job.
     pub(super) fn end(&mut self, object: &Object, ending: &Ending) {
         let Some(attempt) = object.job().and_then(|job| job.attempt.as_deref().cloned()) else { return };
         if object.job().is_some_and(|job| needs_no_other_place(job, &attempt, ending)) {
@@ -120,7 +120,7 @@ impl Step<'_> {
         }
     }
 
-    /// A job that failed because its attempt was ended from outside: its own rules ask for that.
+    /// Records an Event if the job's own rules failed it because its attempt was fenced or lost.
     fn tell_disruption(&mut self, object: &Object, ending: &Ending) {
         let by_rule = matches!(ending.outcome, AttemptOutcome::Fenced | AttemptOutcome::Lost);
         let Some(JobPhase::Finished(Finish { failure: Some(why), .. })) =
@@ -164,7 +164,7 @@ impl Step<'_> {
     }
 }
 
-/// The attempt may run from now on.
+/// Marks a granted attempt as accepted, which allows it to run.
 pub(super) fn accept(job: &mut Job) {
     if let Some(attempt) = job.attempt.as_mut().filter(|attempt| attempt.state == AttemptState::Granted) {
         attempt.state = AttemptState::Accepted;
@@ -197,7 +197,7 @@ fn finish(attempt: &Attempt, failure: Option<FinishReason>, now: TimeMs) -> Fini
     Finish { at: now, failure, member, because, granted_at: attempt.granted_at }
 }
 
-/// What becomes of a job when its attempt is over.
+/// Finishes or requeues a job whose attempt has ended.
 fn settle(job: &mut Job, attempt: &Attempt, ending: &Ending, now: TimeMs) {
     job.attempt = None;
     let seen_last = job.pods;
@@ -219,7 +219,7 @@ fn settle(job: &mut Job, attempt: &Attempt, ending: &Ending, now: TimeMs) {
     }
 }
 
-/// Whether the job is over with this end of its attempt: then it needs no other place, even while it is being moved.
+/// Whether this ending finishes the job, which then needs no new placement even if it is being moved.
 fn needs_no_other_place(job: &Job, attempt: &Attempt, ending: &Ending) -> bool {
     match ending.outcome {
         AttemptOutcome::Succeeded | AttemptOutcome::Failed(_) => true,
@@ -237,7 +237,7 @@ fn failed_by_disruption(rules: &JobRules, pods: &PodCounts) -> u32 {
     pods.failed.saturating_add(if counts { pods.active } else { 0 })
 }
 
-/// Why the job fails because an attempt ended from outside, if its rules ask for that.
+/// Returns the failure reason if the job's rules fail it for a disrupted attempt.
 fn disruption_failure(job: &Job, attempt: &Attempt, pods: &PodCounts) -> Option<FinishReason> {
     let found = job.spec.rules.disruption()?;
     match found.action {
@@ -252,7 +252,7 @@ fn disruption_failure(job: &Job, attempt: &Attempt, pods: &PodCounts) -> Option<
                 message: "Job has reached the specified backoff limit".into(),
             })
         }
-        // Which indexes were being worked on is not known here: they run again.
+        // The active indexes are unknown here, so they run again.
         FailureAction::FailIndex | FailureAction::Ignore => None,
     }
 }

@@ -1,4 +1,4 @@
-//! Burst pools: intents come, take their steps, and are booked. What is not a legal step is refused, whoever proposes it.
+//! Creates, advances and books the intents of burst pools. Illegal transitions are rejected, whoever proposes them.
 
 use std::sync::Arc;
 
@@ -11,11 +11,10 @@ use muster_model::{
 use super::Step;
 use crate::digest::hash128;
 
-/// Intents that are over and still shown.
+/// Maximum number of finished intents kept in a pool's status.
 const OVER_MAX: usize = 16;
 
 impl Step<'_> {
-    /// Does it.
     pub(super) fn burst(&mut self, command: &BurstCommand) -> Result<Answer, Rejection> {
         match command {
             BurstCommand::Request { pool, uid, hourly, because } => {
@@ -53,7 +52,7 @@ impl Step<'_> {
         Ok(Answer::Stored(object))
     }
 
-    /// Numbered by the pool and the revision that makes it, so that every replica gives the same number and none comes twice.
+    /// Creates an intent. Its ID derives from pool and revision, so it is unique and equal on all replicas.
     fn new_intent(&self, pool: &Object, hourly: MicroUsd, because: &Arc<str>) -> Intent {
         let id = IntentId(hash128(&(pool.meta.uid, self.next_revision())) as u64);
         Intent {
@@ -106,7 +105,7 @@ impl Step<'_> {
         Ok(Answer::Stored(object))
     }
 
-    /// The member's own object: it gets no new jobs from the first step towards its end, and goes with the last one.
+    /// Updates the intent's `Cluster`: drains it when teardown starts and deletes it when teardown ends.
     fn follow_member(&mut self, member: &MemberName, to: IntentPhase) {
         match to {
             IntentPhase::Draining | IntentPhase::Destroying => {
@@ -122,7 +121,7 @@ impl Step<'_> {
         }
     }
 
-    /// What is on its way out cannot join any more.
+    /// Deletes the join tokens of a member that is being removed, so that it cannot join.
     fn drop_join_tokens(&mut self, member: &MemberName) {
         let is_its = |object: &&Arc<Object>| match &object.status {
             Status::JoinToken(token) => token.member == *member,
@@ -203,7 +202,7 @@ impl Step<'_> {
         Ok((object, pool))
     }
 
-    /// Stores a pool that `change` changed; nothing if it did not.
+    /// Applies `change` to a pool and stores the pool if it changed.
     fn change_pool(&mut self, there: &Arc<Object>, change: impl FnOnce(&mut BurstPool)) -> Arc<Object> {
         let mut object = Object::clone(there);
         let Status::BurstPool(pool) = &mut object.status else { return Arc::clone(there) };
@@ -212,7 +211,7 @@ impl Step<'_> {
     }
 }
 
-/// Takes the step in the pool's books.
+/// Records an intent's transition, cost and failure in the pool's status.
 fn advance(pool: &mut BurstPool, step: &IntentStep, now: muster_model::TimeMs) {
     let status = &mut pool.status;
     let Some(intent) = status.intents.iter_mut().find(|intent| intent.id == step.intent) else { return };

@@ -1,11 +1,11 @@
-//! A member whose clock does not run as the hub's does: alarmed, and told when it is over.
+//! Raises and clears the alarm for a member whose clock drifts from the hub's.
 
 use muster_model::{Answer, ClockDrift, EventSeverity, Key, MemberName, Rejection};
 
 use super::Step;
 
 impl Step<'_> {
-    /// Raises the alarm, or ends it. A further figure of an alarm that is there changes nothing.
+    /// Raises or clears the alarm. A new measurement does not update an active alarm.
     pub(super) fn set_clock_drift(
         &mut self,
         member: &MemberName,

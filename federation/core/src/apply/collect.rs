@@ -1,4 +1,4 @@
-//! What goes by time, and what goes with something else. Bounded: each command removes at most its limit.
+//! Expiry and garbage collection. Each command removes at most its limit of objects.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use crate::index::{FOREGROUND, is_in_foreground_deletion};
 use crate::state::Garbage;
 
 impl Step<'_> {
-    /// Removes what has expired, and drops reservations that have.
+    /// Removes expired objects and drops expired reservations.
     pub(super) fn expire(&mut self, limit: u32) -> Answer {
         for _ in 0..limit {
             let Some((at, key)) = self.state.first_to_expire() else { break };
@@ -28,7 +28,7 @@ impl Step<'_> {
             Status::Job(_) => {
                 self.start_deletion(&object, Propagation::Background, None);
             }
-            // Over already: every entry ends those whose time is up before anything else.
+            // Already handled: every entry first ends the expired faults.
             Status::Fault(fault) if fault.is_open() => {}
             _ => {
                 self.remove(key);
@@ -36,7 +36,7 @@ impl Step<'_> {
         }
     }
 
-    /// Removes what hangs on deleted owners and namespaces.
+    /// Collects the dependents of deleted owners and the contents of deleted namespaces.
     pub(super) fn collect(&mut self, limit: u32) -> Answer {
         let mut left = limit as usize;
         while left > 0 {
@@ -54,7 +54,7 @@ impl Step<'_> {
         Answer::Done
     }
 
-    /// At most `limit` objects that hang on it and are not yet going.
+    /// Returns up to `limit` objects that remain to be collected for `garbage`.
     fn hangers(&self, garbage: &Garbage, limit: usize) -> Vec<Key> {
         let stays = |key: &&Key| self.state.find(key).is_some_and(|object| !object.is_being_deleted());
         match garbage {
@@ -88,7 +88,7 @@ impl Step<'_> {
         self.store(object);
     }
 
-    /// The owner itself, if nothing hangs on it any more.
+    /// Finishes deleting the owner or namespace once no object blocks it.
     fn finish_owner(&mut self, garbage: &Garbage) {
         match garbage {
             Garbage::Namespace(name) => {
@@ -113,7 +113,7 @@ impl Step<'_> {
         self.remove_if_free(&key);
     }
 
-    /// After an object went: its dependents, its waiting owner, its emptying namespace.
+    /// Queues collection for a removed object's dependents, waiting owners and terminating namespace.
     pub(super) fn wake_collection(&mut self, gone: &Object) {
         if self.has_dependents(gone.meta.uid)
             && !self.state.garbage.contains(&Garbage::Orphans(gone.meta.uid))

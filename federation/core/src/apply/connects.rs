@@ -1,4 +1,4 @@
-//! What is done to pods and Nodes of members: nothing changes but the audit chain.
+//! Audits operations on members' pods and Nodes. Only the audit chain changes.
 
 use std::sync::Arc;
 
@@ -7,12 +7,12 @@ use muster_model::{Answer, Connect, Event, Key};
 use super::Step;
 use crate::audit::Request;
 
-/// They are no objects of the state.
+/// Resource names for audit records; pods and Nodes are not stored in the state.
 const PODS: &str = "pods";
 const NODES: &str = "nodes";
 
 impl Step<'_> {
-    /// Records it.
+    /// Appends an audit record for the operation.
     pub(super) fn connect(&mut self, connect: &Connect) -> Answer {
         let resource = if connect.namespace.is_empty() { NODES } else { PODS };
         let request = Request {

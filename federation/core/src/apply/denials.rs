@@ -7,11 +7,11 @@ use muster_model::{Answer, Denial, Event, Key};
 use super::Step;
 use crate::audit::Request;
 
-/// What the record of a denied request says.
+/// The refusal text in the audit record of a denied request.
 const DENIED: &str = "denied by authorization";
 
 impl Step<'_> {
-    /// Records them, one record each.
+    /// Appends one audit record per denial.
     pub(super) fn deny(&mut self, denials: &[Denial]) -> Answer {
         for denial in denials {
             let key = Key { kind: denial.resource.clone(), namespace: "".into(), name: "".into() };

@@ -1,4 +1,4 @@
-//! Pods whose Nodes are closed get other places of their member while the rest of their attempt runs on (decision 0034).
+//! Moves claims from closed Nodes to other Nodes of the member while the attempt keeps running (decision 0034).
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use muster_model::{Assignment, AttemptState, EventSeverity, Exchange, PodClaim};
 use super::Step;
 
 impl Step<'_> {
-    /// Gives an attempt other places for closed ones, pod for pod.
+    /// Replaces an attempt's claims on closed Nodes, pod for pod.
     pub(super) fn exchange(&mut self, exchange: &Exchange) -> Result<(), &'static str> {
         let object = self.state.load(&exchange.job).ok_or("the job is gone")?;
         let attempt = object.job().and_then(|job| job.attempt.as_deref());
@@ -37,7 +37,7 @@ impl Step<'_> {
     }
 }
 
-/// Of the places that a member calls closed, those that the attempt has: it may not have heard of an exchange yet.
+/// Returns the claims reported as closed that the attempt still holds. The report may predate an exchange.
 pub(super) fn held(closed: &[PodClaim], claims: &[PodClaim]) -> Vec<PodClaim> {
     let has = |claim: &PodClaim| -> u32 {
         let same = claims.iter().filter(|one| (one.pod_set, one.node) == (claim.pod_set, claim.node));
@@ -47,7 +47,8 @@ pub(super) fn held(closed: &[PodClaim], claims: &[PodClaim]) -> Vec<PodClaim> {
     held.filter(|claim| claim.pods > 0).collect()
 }
 
-/// Closed places to be given up for as many new ones of the same pod sets, and those that are left. `None` if there are fewer.
+/// Splits the closed claims into those that `new` replaces, by pod set, and the rest. Returns `None` if too few are
+/// closed.
 fn split(closed: &[PodClaim], new: &[PodClaim]) -> Option<(Vec<PodClaim>, Vec<PodClaim>)> {
     let mut wanted = BTreeMap::<u16, u32>::new();
     new.iter().for_each(|claim| *wanted.entry(claim.pod_set).or_default() += claim.pods);
@@ -63,7 +64,7 @@ fn split(closed: &[PodClaim], new: &[PodClaim]) -> Option<(Vec<PodClaim>, Vec<Po
     wanted.values().all(|wanted| *wanted == 0).then_some((given_up, left))
 }
 
-/// Claims less some of them, with others; one for each pod set and Node.
+/// Returns `claims` minus `without` plus `with`, merged by pod set and Node.
 fn replaced(claims: &[PodClaim], without: &[PodClaim], with: &[PodClaim]) -> Vec<PodClaim> {
     let mut places = BTreeMap::<(u16, u32), u32>::new();
     for claim in claims.iter().chain(with) {

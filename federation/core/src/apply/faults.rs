@@ -1,7 +1,7 @@
-//! Faults on purpose: admitted before anything is injected, bounded, and over in time.
+//! Injected faults: admitted before injection, limited, and ended on time.
 //!
-//! Every entry first ends the faults whose time is up, so that at no index a fault outlives its time (S23), whoever leads
-//! and however long nobody did. Limits are checked here and nowhere else, against what is open now (S24).
+//! Every entry first ends the expired faults, so no fault outlives its TTL at any log index (S23), even after a long
+//! time without a leader. Limits are checked only here, against the currently open faults (S24).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,14 +14,14 @@ use muster_model::{
 
 use super::Step;
 
-/// The feature level from which jobs that have not left a member when it is drained no more stay there, and a suspension ends what
-/// was to be moved.
+/// From this feature level on, undraining a member keeps the jobs that have not left yet, and suspending a job
+/// overrides its pending eviction.
 pub(super) const STAYS_LEVEL: u32 = 9;
-/// Faults that may be open at one time.
+/// Maximum number of open faults.
 const FAULTS_MAX: usize = 64;
 
 impl Step<'_> {
-    /// Ends what has lasted its time. Before every command.
+    /// Ends expired faults. Runs before every command.
     pub(super) fn end_due_faults(&mut self) {
         while let Some((expires, key)) = self.state.indexes.open_faults.get_min().cloned() {
             if expires > self.time || muster_model::mutant!(faults_outlive_their_time) {
@@ -31,7 +31,7 @@ impl Step<'_> {
         }
     }
 
-    /// Admits a fault, or says which limit it would break, and audits it.
+    /// Admits a fault or rejects it with the violated limit, and audits the request.
     pub(super) fn start_fault(&mut self, start: &StartFault) -> Result<Answer, Rejection> {
         let key = Key::fault(&start.id);
         let admitted = self.admit(start, &key);
@@ -59,7 +59,7 @@ impl Step<'_> {
         }
     }
 
-    /// The lever that stops everything is not pulled.
+    /// Fails while the chaos emergency stop is set.
     pub(super) fn chaos_is_allowed(&self) -> Result<(), Rejection> {
         match self.state.get(&Key::chaos_stop()).map(|object| &object.status) {
             Some(Status::ChaosStop(stop)) => {
@@ -104,7 +104,7 @@ impl Step<'_> {
         }
     }
 
-    /// A majority of replicas is never under a fault, whoever asked for which of them.
+    /// Ensures that a majority of replicas stays free of faults, counting the faults of all owners.
     fn check_quorum(&self, start: &StartFault) -> Result<(), Rejection> {
         let FaultTarget::Replica(name) = &start.spec.target else { return Ok(()) };
         let mut silenced = self.silenced_replicas();
@@ -129,7 +129,7 @@ impl Step<'_> {
         self.state.open_faults().filter_map(|object| name(object.fault()?)).collect()
     }
 
-    /// A process that stands still or is down could not take another fault back in time.
+    /// Rejects overlapping faults on a host if one stops its process, which could then not revert the other in time.
     fn check_host(&self, start: &StartFault) -> Result<(), Rejection> {
         let spec = &start.spec;
         if !spec.kind.needs_host() {
@@ -172,7 +172,7 @@ impl Step<'_> {
         if kind.needs_host() {
             return Answer::Stored(object);
         }
-        // The state itself is the host of a drain.
+        // A drain needs no host: apply carries it out.
         if let Some(member) = start.spec.target.member() {
             self.set_drained(member, &start.id, true, None);
         }
@@ -194,7 +194,7 @@ impl Step<'_> {
         }
     }
 
-    /// What a host says of its fault. It may speak only of what is done to itself (S19).
+    /// Applies a host's fault report. A host may report only faults that target it (S19).
     pub(super) fn report_fault(&mut self, report: &ReportFault) -> Result<Answer, Rejection> {
         let ReportFault { id, uid, host, news } = report;
         let key = Key::fault(id);
@@ -235,7 +235,7 @@ impl Step<'_> {
         self.step_moved(&object);
     }
 
-    /// Ends an open fault: nothing of it may be begun from here on.
+    /// Ends an open fault, which may then no longer be injected.
     fn end_fault(&mut self, key: &Key, cause: FaultEndCause) {
         let Some((object, mut fault)) = self.fault_of(key) else { return };
         let active_since = match fault.phase {
@@ -243,7 +243,7 @@ impl Step<'_> {
             FaultPhase::Pending => None,
             FaultPhase::Active { since } => Some(since),
         };
-        // Nobody holds up what was never active, nor, once the state let go of it, a drain.
+        // A drain, or a fault that was never active, needs no confirmation from a host.
         let is_ours = active_since.is_none() || !fault.spec.kind.needs_host();
         let confirmed = is_ours.then_some(self.time);
         fault.phase = FaultPhase::Reverted(FaultEnd { at: self.time, active_since, cause, confirmed });
@@ -255,7 +255,7 @@ impl Step<'_> {
         self.step_moved(&object);
     }
 
-    /// The host's word that nothing is left. Its clock may be off, its word not before the beginning.
+    /// Records the host's confirmation of the revert. The time is clamped, since the host's clock may be wrong.
     fn confirm(&mut self, key: &Key, at: TimeMs) {
         let Some((object, mut fault)) = self.fault_of(key) else { return };
         let FaultPhase::Reverted(end) = &mut fault.phase else { return };
@@ -267,7 +267,7 @@ impl Step<'_> {
         }
     }
 
-    /// Ends one fault, or all and every run of a game day, and audits it.
+    /// Aborts one fault, or all faults and game day runs, and audits the request.
     pub(super) fn abort_faults(&mut self, abort: &AbortFaults) -> Result<Answer, Rejection> {
         let AbortFaults { id, stop, principal } = abort;
         let key = id.as_ref().map_or_else(Key::chaos_stop, |id| Key::fault(id));
@@ -292,7 +292,7 @@ impl Step<'_> {
         open.iter().for_each(|key| self.abort_fault(key));
     }
 
-    /// Asks for the end of a fault. One that its host has not begun, or that the state holds up, is over at once.
+    /// Requests the end of a fault. Pending faults and those without a host end immediately.
     pub(super) fn abort_fault(&mut self, key: &Key) {
         let Some((object, mut fault)) = self.fault_of(key) else { return };
         if !fault.is_wanted() {
@@ -315,14 +315,14 @@ impl Step<'_> {
         self.store(Object { key, meta, document: Document::default(), status: Status::ChaosStop(stop) });
     }
 
-    /// Faults are taken again, and that is audited.
+    /// Clears the chaos emergency stop and audits the request.
     pub(super) fn resume_chaos(&mut self, principal: &Principal) -> Result<Answer, Rejection> {
         let key = Key::chaos_stop();
         self.remove(&key);
         self.audit(principal, AuditVerb::Update, &key, Ok(Answer::Done))
     }
 
-    /// Drains a member by an owner's will, or lets go of it, and audits it.
+    /// Drains or undrains a member for one owner, and audits the request.
     pub(super) fn drain(&mut self, drain: &Drain) -> Result<Answer, Rejection> {
         let Drain { member, owner, on, deadline, principal } = drain;
         let key = Key::cluster(member.as_str());
@@ -338,8 +338,8 @@ impl Step<'_> {
         self.audit(principal, AuditVerb::Update, &key, result)
     }
 
-    /// Adds an owner to those who drain a member, or takes it away; the others stay (S11). With the last goes what was asked for:
-    /// jobs that have not left yet stay.
+    /// Adds or removes one drain owner and keeps the others (S11). Removing the last owner cancels the evictions of
+    /// jobs that have not left yet.
     fn set_drained(
         &mut self,
         member: &MemberName,
@@ -366,7 +366,7 @@ impl Step<'_> {
         Some(object)
     }
 
-    /// Says at the member what is done to it.
+    /// Records an Event about the fault on its target member.
     fn tell_fault(&mut self, object: &Object, reason: &str) {
         let Some(fault) = object.fault() else { return };
         let Some(member) = fault.spec.target.member() else { return };
@@ -386,7 +386,7 @@ impl Step<'_> {
     }
 }
 
-/// A field that cannot be so, and why.
+/// Builds the rejection for an invalid field.
 pub(super) fn invalid(field: &'static str, reason: impl Into<Arc<str>>) -> Rejection {
     Rejection::Invalid { field, reason: reason.into() }
 }

@@ -1,4 +1,4 @@
-//! Runs of game days: one at a time, by the plan that was agreed to, and always to an end with a report (L8).
+//! Game day runs: they never overlap, follow the approved plan, and always end with a report (L8).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,14 +14,14 @@ use super::Step;
 use super::faults::invalid;
 
 impl Step<'_> {
-    /// Begins a run, or says what is in the way, and audits it.
+    /// Starts a run or rejects it with a reason, and audits the request.
     pub(super) fn start_game_day(&mut self, start: &StartGameDay) -> Result<Answer, Rejection> {
         let key = Key::game_day(&start.day);
         let result = self.admit_day(start, &key).map(|by| self.begin_run(start, &key, by));
         self.audit(&start.principal, AuditVerb::Update, &key, result)
     }
 
-    /// Gives who agreed to the plan.
+    /// Checks that the run may start and returns the plan's approver.
     fn admit_day(&self, start: &StartGameDay, key: &Key) -> Result<Principal, Rejection> {
         let object = self.find(key)?;
         let day = object.game_day().ok_or_else(|| Rejection::NotFound(key.clone()))?;
@@ -51,7 +51,7 @@ impl Step<'_> {
         running.next().map(|object| object.key.clone())
     }
 
-    /// An agreement binds the hash of the plan: a target that went or came since is another plan.
+    /// Returns the approver. An approval is bound to the plan hash, so adding or removing a target voids it.
     fn agreed_by(&self, start: &StartGameDay, day: &GameDay) -> Result<Principal, Rejection> {
         let differs = |agreed: DocumentHash| {
             let why = format!(
@@ -103,7 +103,7 @@ impl Step<'_> {
         object.map_or(Answer::Done, Answer::Stored)
     }
 
-    /// No fault outside the approved plan (S23), nor beyond the game day's limits (S24).
+    /// Rejects faults outside the approved plan (S23) or beyond the game day's limits (S24).
     pub(super) fn check_step(
         &self,
         start: &StartFault,
@@ -156,7 +156,7 @@ impl Step<'_> {
         cluster.map_or(0, |c| c.status.nodes.gpus().iter().map(|(_, total, _)| total / 1000).sum())
     }
 
-    /// A fault of a run was admitted.
+    /// Records an admitted fault in its run's step.
     pub(super) fn step_admitted(&mut self, owner: &FaultOwner, id: &Arc<str>, expires: TimeMs) {
         let now = self.time;
         self.change_step(owner, |run, at| {
@@ -168,7 +168,7 @@ impl Step<'_> {
         });
     }
 
-    /// A fault of a run became active or was ended; the last one ends a run that is being stopped.
+    /// Records that a run's fault became active or ended. A stopping run ends with its last fault.
     pub(super) fn step_moved(&mut self, object: &Object) {
         let Some(fault) = object.fault() else { return };
         let (now, id) = (self.time, &object.key.name);
@@ -199,7 +199,7 @@ impl Step<'_> {
         });
     }
 
-    /// Takes what the probes of a run saw.
+    /// Records a run's probe samples.
     pub(super) fn probe_game_day(&mut self, probe: &ProbeGameDay) -> Answer {
         let now = self.time;
         self.change_day_run(&Key::game_day(&probe.day), Some(probe.run), |run| {
@@ -208,7 +208,7 @@ impl Step<'_> {
         Answer::Done
     }
 
-    /// Ends a run with this ruling once nothing of it is left, and audits it.
+    /// Ends a run with this ruling once its faults are over, and audits the request.
     pub(super) fn stop_game_day(&mut self, stop: &StopGameDay) -> Result<Answer, Rejection> {
         let StopGameDay { day, run, ruling, principal } = stop;
         let key = Key::game_day(day);
@@ -220,13 +220,13 @@ impl Step<'_> {
         Ok(self.state.get(&key).map_or(Answer::Done, |object| Answer::Stored(Arc::clone(object))))
     }
 
-    /// Ends every run, as somebody asked for.
+    /// Aborts all runs on behalf of `principal`.
     pub(super) fn abort_game_days(&mut self, principal: &Principal) {
         while let Some(key) = self.running_day() {
             let ruling =
                 Ruling { verdict: Verdict::Aborted, reason: format!("{principal} stopped all chaos").into() };
             self.stop_run(&key, None, &ruling);
-            // One whose hosts still have to take something back is still running.
+            // A run stays open until its hosts have reverted their faults.
             if self.running_day().as_ref() == Some(&key) {
                 return;
             }
@@ -273,7 +273,7 @@ impl Step<'_> {
         }
     }
 
-    /// Somebody agrees to a plan, and that is audited.
+    /// Stores and audits the approval of a plan.
     pub(super) fn approve_game_day(&mut self, approve: &ApproveGameDay) -> Result<Answer, Rejection> {
         let ApproveGameDay { day, approval } = approve;
         let key = Key::game_day(day);
@@ -282,7 +282,7 @@ impl Step<'_> {
         self.audit(&approval.by, AuditVerb::Update, &key, result)
     }
 
-    /// A time of the schedule passed without a run.
+    /// Records that a scheduled run was skipped.
     pub(super) fn skip_game_day(&mut self, skip: &SkipGameDay) -> Answer {
         let SkipGameDay { day, skipped } = skip;
         let key = Key::game_day(day);
@@ -307,7 +307,7 @@ impl Step<'_> {
         });
     }
 
-    /// Stores a game day changed by `change`, if it is there and the change changes it.
+    /// Applies `change` to a game day, if it exists, and stores it if it changed.
     fn change_day(&mut self, key: &Key, change: impl FnOnce(&mut GameDay)) -> Option<Arc<Object>> {
         let there = self.state.load(key)?;
         let mut object = Object::clone(&there);

@@ -1,5 +1,5 @@
-//! Attempts that are over without their member's word: fenced by their deadline, or declared lost. Apply compares no times
-//! here: whoever proposed it did the waiting.
+//! Ends attempts without a report from their member: fenced by deadline, or declared lost. Apply compares no times
+//! here; the proposer has done the waiting.
 
 use muster_model::{
     Answer, Attempt, AttemptOutcome, AttemptState, AuditVerb, Awaited, ClusterStatus, DeclareJobLost, Epoch,
@@ -10,7 +10,7 @@ use super::Step;
 use super::attempts::Ending;
 
 impl Step<'_> {
-    /// The leader waited long enough, or the job's policy needs no waiting.
+    /// Ends attempts for which the leader has waited long enough, or whose policy needs no wait.
     pub(super) fn fence(
         &mut self,
         member: &MemberName,
@@ -29,9 +29,9 @@ impl Step<'_> {
         Answer::Done
     }
 
-    /// An operator says that nothing of this member is alive. While it is in contact it can tell of itself: then only
-    /// attempts of its earlier incarnations are over, such as those that a restart of its machine left behind, and those
-    /// behind an API server that does not answer.
+    /// Ends a member's attempts because an operator declared it lost. A member in contact can report for itself, so
+    /// then this ends only attempts of earlier incarnations (for example from before a reboot) and those behind an
+    /// unresponsive API server.
     pub(super) fn declare_lost(
         &mut self,
         member: &MemberName,
@@ -54,7 +54,7 @@ impl Step<'_> {
             }
             self.end_without_word(member, &job, |_| true, &AttemptOutcome::Lost);
         }
-        // Whatever it ran when the hub was restored is over too.
+        // Attempts from before a restore are lost too, so stop waiting for the member's report.
         let told = self.change_member(member, |cluster| cluster.status.awaited = Awaited::default());
         Ok(Answer::Stored(told.unwrap_or(cluster)))
     }
@@ -92,7 +92,7 @@ impl Step<'_> {
     }
 }
 
-/// Whether an attempt may count as over for this reason, without a word of its member.
+/// Whether `reason` allows ending the attempt without a report from its member.
 fn is_right(reason: FenceReason, attempt: &Attempt) -> bool {
     let policy = attempt.assignment.policy.partition;
     match reason {

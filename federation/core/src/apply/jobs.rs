@@ -1,4 +1,4 @@
-//! The life of a job as far as its own spec moves it: created, suspended, resumed, deleted.
+//! Job transitions driven by the job's own spec: create, suspend, resume and delete.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub(super) fn forget_completed_ranks(job: &mut Job) {
     }
 }
 
-/// Asks for the end of the job's attempt, if it has one that nobody asked to end. A deletion goes before other reasons.
+/// Requests a stop of the job's attempt, unless it is already stopping. Deletion overrides other reasons.
 pub(super) fn stop(job: &mut Job, reason: StopReason, now: TimeMs) {
     let Some(attempt) = &mut job.attempt else { return };
     if reason == StopReason::Deleted || !matches!(attempt.state, AttemptState::Stopping { .. }) {
@@ -35,7 +35,7 @@ pub(super) fn stop(job: &mut Job, reason: StopReason, now: TimeMs) {
     }
 }
 
-/// A deleted job's attempt ends; its reservation goes.
+/// Requests a stop of a deleted job's attempt.
 pub(super) fn stop_for_deletion(object: &mut Object, now: TimeMs) {
     let Status::Job(job) = &mut object.status else { return };
     let already = matches!(
@@ -48,7 +48,7 @@ pub(super) fn stop_for_deletion(object: &mut Object, now: TimeMs) {
 }
 
 impl Step<'_> {
-    /// Tells people that a job was taken in.
+    /// Records the first Event of a new job.
     pub(super) fn tell_created_job(&mut self, object: &Object) {
         let Some(job) = object.job() else { return };
         match job.phase {
@@ -58,7 +58,7 @@ impl Step<'_> {
         }
     }
 
-    /// After a job's document was replaced: what its new spec asks of its phase.
+    /// Updates a job's phase to match its replaced spec.
     pub(super) fn follow_job_spec(&mut self, old: &Object, object: Arc<Object>) -> Arc<Object> {
         let Some(job) = object.job() else { return object };
         let Some(before) = old.job().filter(|_| !job.is_finished()) else { return object };
@@ -72,7 +72,7 @@ impl Step<'_> {
         match (before.spec.is_held(), job.spec.is_held()) {
             (false, true) => self.hold(&object),
             (true, false) => self.resume(&object),
-            // Made smaller while it waited, nothing may be left to do.
+            // A job that was scaled down while waiting may have no work left.
             _ => {
                 let object = self.change_job(&object, |job| job.complete_if_empty(now));
                 self.follow_size(before.spec.completion, object)
@@ -80,8 +80,8 @@ impl Step<'_> {
         }
     }
 
-    /// A job that got another size needs another place than the one reserved for it. Ranks that need each other all start anew: those
-    /// that run were told the old size.
+    /// Releases the reservation of a resized job. Interdependent ranks all restart, because they were started with the
+    /// old size.
     fn follow_size(&mut self, before: Completion, object: Arc<Object>) -> Arc<Object> {
         let is_resized = object.job().is_some_and(|job| job.spec.completion != before);
         if !is_resized || self.state.feature_level < WHOLE_GANGS_LEVEL || mutant!(resized_gangs_go_on) {
@@ -109,7 +109,7 @@ impl Step<'_> {
         let ends_moves = self.state.feature_level >= STAYS_LEVEL;
         let object = self.change_job(object, |job| {
             stop(job, StopReason::Suspended, now);
-            // What budgets hold back as a move they do not hold back now.
+            // Disruption budgets delay evictions, but must not delay a suspension.
             if let Some(AttemptState::Stopping { reason: reason @ StopReason::Evicted, .. }) =
                 job.attempt.as_mut().map(|attempt| &mut attempt.state).filter(|_| ends_moves)
             {
@@ -150,7 +150,7 @@ impl Step<'_> {
         object
     }
 
-    /// Stores a job changed by `change`. Gives the object as it is then; unchanged if there was nothing to change.
+    /// Applies `change` to a job, stores it if it changed, and returns the current object.
     pub(super) fn change_job(&mut self, object: &Object, change: impl FnOnce(&mut Job)) -> Arc<Object> {
         let mut object = self.state.load(&object.key).map_or_else(|| object.clone(), Arc::unwrap_or_clone);
         let Status::Job(job) = &mut object.status else { return Arc::new(object) };

@@ -1,4 +1,4 @@
-//! Members join, report what they have, come and go.
+//! Member joins, capacity reports, readiness and revocation.
 
 use std::sync::Arc;
 
@@ -30,7 +30,7 @@ impl Step<'_> {
         let now = self.time;
         let object = self.change_member(&join.member, |cluster| {
             cluster.status.joined_at = Some(now);
-            // Never earlier: whoever signed this one may have a slow clock, and what was revoked stays revoked (S20).
+            // Never move back: the signer's clock may be slow, and revoked certificates must stay revoked (S20).
             let from = &mut cluster.status.certificates_from;
             *from = join.certificate_from.max(*from);
         });
@@ -39,11 +39,11 @@ impl Step<'_> {
         Ok(Answer::Stored(object))
     }
 
-    /// A token is good once, for one name, for a while.
+    /// Consumes a join token, which is valid once, for one member, until it expires.
     fn take_token(&mut self, join: &Join) -> Result<(), Rejection> {
         let key = Key::new(kinds::JOIN_TOKEN, "", &format!("{:032x}", join.token.0));
         let refused = Rejection::TokenRefused;
-        // One that has expired is removed sooner or later, so that it cannot be told from one that never was.
+        // Expired tokens are eventually deleted and then look like unknown ones.
         let unknown = refused("it is unknown, was used already, or has expired");
         let object = self.state.load(&key).ok_or(unknown)?;
         let Status::JoinToken(token) = &object.status else { return Err(refused("it is not a join token")) };
@@ -74,7 +74,7 @@ impl Step<'_> {
         self.store(Object { key, meta, document: join.document.clone(), status });
     }
 
-    /// Takes what a member has. Claims that no longer fit are kept and remembered.
+    /// Applies a capacity report. Claims that no longer fit are kept, and the member is marked overcommitted.
     pub(super) fn change_capacity(&mut self, change: &CapacityChange) -> Result<Answer, Rejection> {
         let key = Key::cluster(change.member.as_str());
         let object = self.find(&key)?;
@@ -106,7 +106,7 @@ impl Step<'_> {
         object.map(Answer::Stored).ok_or(Rejection::NotFound(key))
     }
 
-    /// Takes what changed of a member's Nodes, if it is of the incarnation whose Nodes are known.
+    /// Applies a partial Node update, if it comes from the incarnation whose Nodes are stored.
     pub(super) fn change_nodes(&mut self, change: &NodesChange) -> Result<Answer, Rejection> {
         let key = Key::cluster(change.member.as_str());
         let object = self.find(&key)?;
@@ -126,7 +126,7 @@ impl Step<'_> {
         object.map(Answer::Stored).ok_or(Rejection::NotFound(key))
     }
 
-    /// A member's lease lapsed, or contact is back.
+    /// Records that a member's lease lapsed or that contact is back.
     pub(super) fn set_ready(&mut self, member: &MemberName, ready: bool) -> Result<Answer, Rejection> {
         let now = self.time;
         let before = self.find(&Key::cluster(member.as_str()))?;
@@ -161,7 +161,8 @@ impl Step<'_> {
         }
     }
 
-    /// Refuses every certificate of the member issued until now. Certificates tell whole seconds, so the next one counts.
+    /// Revokes all certificates issued to the member so far. Their times are whole seconds, so the cutoff is the next
+    /// second.
     pub(super) fn revoke(&mut self, member: &MemberName, principal: &Principal) -> Result<Answer, Rejection> {
         let key = Key::cluster(member.as_str());
         let from = TimeMs((self.time.0 / 1000 + 1) * 1000);

@@ -1,4 +1,5 @@
-//! One entry, applied. Every change goes through a [`Step`]: it gives the revision, moves the indexes and tells the event.
+//! Applies one entry. Every change goes through a [`Step`], which assigns the revision, updates the indexes and emits
+//! the event.
 
 mod attempts;
 mod burst;
@@ -31,7 +32,7 @@ use muster_model::{
 use crate::audit::Request;
 use crate::state::State;
 
-/// What became of an entry.
+/// The result of applying an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Applied {
     /// For the proposer.
@@ -41,7 +42,7 @@ pub struct Applied {
 }
 
 impl State {
-    /// Applies one entry. Costs what the entry changes; deletions of many objects are bounded by the `limit` in
+    /// Applies one entry, at a cost proportional to its changes. Bulk deletions are bounded by the `limit` in
     /// [`Command::Collect`] and [`Command::Expire`].
     pub fn apply(&mut self, entry: &Entry) -> Applied {
         let backup = std::mem::take(&mut self.restored).then_some(self.time);
@@ -120,7 +121,7 @@ impl Step<'_> {
         Revision(self.state.revision.0 + 1)
     }
 
-    /// Stores an object under a new revision and tells it.
+    /// Stores an object under a new revision and emits the change.
     fn store(&mut self, mut object: Object) -> Arc<Object> {
         let revision = self.next_revision();
         self.state.revision = revision;
@@ -136,7 +137,7 @@ impl Step<'_> {
         object
     }
 
-    /// Removes an object under a new revision and tells it; then whatever waited for its going is collected.
+    /// Removes an object under a new revision, emits the change and triggers dependent cleanup.
     fn remove(&mut self, key: &Key) -> Option<Arc<Object>> {
         let old = self.state.take_out(key)?;
         let revision = self.next_revision();
@@ -153,7 +154,7 @@ impl Step<'_> {
         Some(old)
     }
 
-    /// An object by key, or the rejection that it is not there.
+    /// Returns the object with this key, or `NotFound`.
     fn find(&self, key: &Key) -> Result<Arc<Object>, Rejection> {
         self.state.load(key).ok_or_else(|| Rejection::NotFound(key.clone()))
     }
@@ -176,7 +177,7 @@ impl Step<'_> {
         result
     }
 
-    /// The uid of the object a request was about: of the one that is there, or of the one it just removed.
+    /// Returns the uid of the request's object, even if the request just removed it.
     fn uid_for_audit(&self, key: &Key) -> Option<Uid> {
         let removed = || {
             self.events.iter().rev().find_map(|event| match event {

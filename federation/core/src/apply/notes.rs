@@ -1,4 +1,4 @@
-//! Events for people. One that happens again is counted, as Kubernetes' event correlator does; all go after an hour.
+//! Kubernetes Events. Repeats are counted, as in Kubernetes' event correlator, and all expire after an hour.
 
 use std::sync::Arc;
 
@@ -11,11 +11,11 @@ use super::Step;
 use crate::by_key::ByKey;
 use crate::digest::hash128;
 
-/// Events kept at most; past it, the oldest go first. About 0.6 kB each.
+/// Maximum number of Events, about 0.6 kB each. The oldest are deleted first.
 const EVENTS_MAX: u64 = 200_000;
 
 impl Step<'_> {
-    /// Tells something about an object by its key.
+    /// Records an Event for the object with this key.
     pub(super) fn note_object(
         &mut self,
         involved: &Key,
@@ -29,12 +29,12 @@ impl Step<'_> {
         Ok(Answer::Done)
     }
 
-    /// Tells something about an object.
+    /// Records an Event for an object.
     pub(super) fn note(&mut self, object: &Object, reason: &str, message: &str, severity: EventSeverity) {
         self.note_from(object, reason, message, severity, "muster");
     }
 
-    /// Tells something about an object that was just created: nothing was told of it before.
+    /// Records an Event for a new object, skipping the search for repeats.
     pub(super) fn note_created(&mut self, object: &Object, reason: &str, message: &str) {
         let first = self.first_event(object, (reason, message), EventSeverity::Normal, "muster");
         self.tell(object, None, Box::new(first));
@@ -56,14 +56,14 @@ impl Step<'_> {
         self.tell(object, again, event);
     }
 
-    /// Stores the event as one that happened once more: in place of `again`, or as a new one.
+    /// Increments the Event's count and stores it, replacing `again` if given.
     fn tell(&mut self, object: &Object, again: Option<Arc<Object>>, mut event: Box<EventSpec>) {
         event.count += 1;
         event.last = self.time;
         let (key, meta) = match again {
             Some(object) => (object.key.clone(), object.meta.clone()),
             None => {
-                // By revision: a list of an object's events is in the order in which they happened, whatever the second.
+                // Name by revision, so that an object's Events list in order even within one second.
                 let name = format!("{}.{:016x}", object.key.name, self.next_revision().0);
                 let hash = hash128(&(object.meta.uid, &*event.reason, &*event.message, &*event.source));
                 (Key::new(kinds::EVENT, namespace_of(object), &name), self.event_meta(hash))
@@ -73,7 +73,7 @@ impl Step<'_> {
         self.bound_events();
     }
 
-    /// The event that said the same of this object. An object has few: they go after an hour.
+    /// Finds an identical earlier Event of this object. There are few to scan, since they expire after an hour.
     fn told_before(
         &self,
         object: &Object,
@@ -114,7 +114,7 @@ impl Step<'_> {
         }
     }
 
-    /// A uid that every replica derives alike: from the event's content and the revision that makes it.
+    /// Builds an Event's metadata. The uid derives from content and revision, so all replicas agree on it.
     fn event_meta(&self, hash: u128) -> Meta {
         Meta {
             uid: Uid(hash128(&(hash, self.next_revision()))),
@@ -141,7 +141,7 @@ impl Step<'_> {
     }
 }
 
-/// Where the events of an object are: with it, or in `default`.
+/// Returns the namespace for an object's Events: its own, or `default`.
 fn namespace_of(object: &Object) -> &str {
     if object.key.namespace.is_empty() { "default" } else { &object.key.namespace }
 }

@@ -1,4 +1,4 @@
-//! Objects come, change and go, by Kubernetes' rules for uids, revisions, finalizers and owners.
+//! Creates, updates and deletes objects by Kubernetes' rules for uids, revisions, finalizers and owners.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ impl Step<'_> {
 
     fn create(&mut self, put: &Put, uid: Uid) -> Result<Answer, Rejection> {
         if let Some(there) = self.state.load(&put.key) {
-            // Its identity is drawn for each create: the same one is the same create, which came twice.
+            // Each create gets a fresh uid, so an equal uid means a retry.
             let retried = there.meta.uid == uid
                 || (put.idempotency.is_some() && there.meta.idempotency == put.idempotency);
             return if retried && !muster_model::mutant!(retry_not_idempotent) {
@@ -65,7 +65,7 @@ impl Step<'_> {
         object.meta.finalizers = put.finalizers.clone();
         object.meta.typed_version = TypedVersion(put.typed_version);
         object.status = status;
-        // A change that changes nothing stores nothing, as the real API server does.
+        // A no-op update stores nothing, as in kube-apiserver.
         if object == *there {
             return Ok(Answer::Stored(there));
         }
@@ -111,7 +111,7 @@ impl Step<'_> {
         }
     }
 
-    /// Marks the object as being deleted, ends what runs for it, and removes it if nothing holds it.
+    /// Marks the object as being deleted, stops its attempt, and removes it unless something blocks that.
     pub(super) fn start_deletion(
         &mut self,
         there: &Object,
@@ -190,7 +190,7 @@ impl Step<'_> {
         }
     }
 
-    /// What the hub holds of an object that is new.
+    /// Returns the initial status of a new object.
     fn first_status(&self, spec: &Spec) -> Status {
         match spec {
             Spec::Opaque => Status::Opaque,
@@ -212,7 +212,7 @@ impl Step<'_> {
         }
     }
 
-    /// What the hub holds of an object whose document changed: what became of it stays.
+    /// Returns the status of an updated object: the new spec with the existing progress.
     fn next_status(&self, there: &Object, spec: &Spec) -> Status {
         match (&there.status, spec) {
             (Status::Job(job), Spec::Job(spec)) => {
@@ -272,7 +272,7 @@ fn spec_changed(old: &Status, new: &Status) -> bool {
     }
 }
 
-/// A burst pool stays until its last member is gone: only the pool knows what there is to remove.
+/// Whether this is a burst pool with members left. It must outlive them, since only it records their resources.
 fn has_members(object: &Object) -> bool {
     object.burst_pool().is_some_and(|pool| pool.active().next().is_some())
 }

@@ -1,5 +1,5 @@
-//! A placement plan, checked assignment by assignment against the state as it is now. What no longer fits is rejected with a
-//! reason and planned again.
+//! Commits a placement plan, checking each assignment against the current state. Assignments that no longer fit are
+//! rejected with a reason and replanned.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use super::Step;
 use super::jobs::{WHOLE_GANGS_LEVEL, forget_completed_ranks};
 
 impl Step<'_> {
-    /// Evicts, then grants or reserves what still fits, and exchanges closed places.
+    /// Applies evictions, grants or reserves the assignments that still fit, and replaces claims on closed Nodes.
     pub(super) fn commit_plan(&mut self, plan: &Plan) -> Answer {
         for eviction in &plan.evictions {
             self.evict(eviction);
@@ -50,7 +50,8 @@ impl Step<'_> {
         self.note(&object, "Moved", &eviction.message, EventSeverity::Normal);
     }
 
-    /// A job that was to leave a member, and runs there still, stays. If its end has begun there it is placed again when that is told.
+    /// Cancels the eviction of a job that still runs on the member. If the member has already begun stopping it, the
+    /// job is placed again once the end is reported.
     pub(super) fn stay(&mut self, key: &Key, member: &MemberName) {
         let Some(object) = self.state.load(key) else { return };
         let Some(job) =
@@ -136,7 +137,7 @@ impl Step<'_> {
         attempt.is_some_and(|attempt| attempt.epoch == epoch)
     }
 
-    /// Gives a job whose claims are taken its grant under a new epoch.
+    /// Grants a job an attempt under a new epoch. Its claims must already be taken.
     pub(super) fn grant(&mut self, object: &Object, mut assignment: Assignment) {
         let epoch = Epoch::new(self.state.generation, self.next_revision());
         let fetches = self.data_to_fetch(&object.key, &mut assignment);
@@ -178,7 +179,7 @@ impl Step<'_> {
         self.state.get(&Key::cluster(member.as_str()))?.cluster()?.status.incarnation.clone()
     }
 
-    /// After an attempt ended: reservations that waited for nothing else are granted.
+    /// Grants the reservations whose blocking attempts have all ended.
     pub(super) fn grant_reserved(&mut self) {
         let reserved: Vec<Key> = self.state.indexes.reserved.iter().cloned().collect();
         for key in reserved {
@@ -204,7 +205,7 @@ impl Step<'_> {
         }
     }
 
-    /// Drops a job's reservation, if it has one: the job waits again, and what it held is free.
+    /// Drops a job's reservation, if any, frees its claims and requeues the job.
     pub(super) fn release_reservation(&mut self, object: &Object) {
         let Some(object) = self.state.load(&object.key) else { return };
         let Some(Job { phase: JobPhase::Reserved(reservation), .. }) = object.job() else { return };
@@ -237,7 +238,7 @@ impl Step<'_> {
         fits
     }
 
-    /// Gives the claims of an attempt or reservation back, after the job let go of it.
+    /// Frees the claims of an attempt or reservation that was already removed from its job.
     pub(super) fn give_claims(&mut self, assignment: &Assignment) {
         let overcommitted = self
             .state
@@ -258,13 +259,13 @@ impl Step<'_> {
         });
     }
 
-    /// What the jobs on a member hold of which Node.
+    /// Returns the per-Node claims of all jobs on a member.
     pub(super) fn held_on(&self, member: &MemberName) -> Vec<Taken> {
         let jobs = self.state.jobs_on(member).filter_map(|key| self.state.get(key)?.job());
         jobs.flat_map(|job| held_assignments(job, member).flat_map(claimed)).collect()
     }
 
-    /// Stores a member changed by `change`, if it is there and the change changes it.
+    /// Applies `change` to a member, if it exists, and stores it if it changed.
     pub(super) fn change_member(
         &mut self,
         member: &MemberName,
@@ -292,7 +293,7 @@ fn held_assignments<'a>(job: &'a Job, member: &'a MemberName) -> impl Iterator<I
     attempt.into_iter().chain(reserved).filter(move |assignment| assignment.member == *member)
 }
 
-/// Nodes made anew from the shapes, less what is held; claims that no longer fit are passed over and remembered.
+/// Recomputes free capacity from shapes and claims. Claims that no longer fit are skipped and set `overcommitted`.
 pub(super) fn recount(status: &mut ClusterStatus, held: &[Taken]) {
     let mut nodes = muster_model::Nodes::new(status.nodes.shapes.clone());
     let mut missing = false;
@@ -303,16 +304,16 @@ pub(super) fn recount(status: &mut ClusterStatus, held: &[Taken]) {
     status.overcommitted = missing;
 }
 
-/// What pods of an assignment take from one Node.
+/// The resources that pods of an assignment claim on one Node.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Taken {
     pub(crate) node: u32,
     pub(crate) pods: u32,
-    /// What they ask for together.
+    /// The sum of the pods' requests.
     pub(crate) amount: Resources,
 }
 
-/// What an assignment takes from which Node.
+/// Returns an assignment's claimed resources by Node.
 pub(crate) fn claimed(assignment: &Assignment) -> impl Iterator<Item = Taken> + '_ {
     let taken = |claim: &PodClaim| {
         let request = assignment.requests.get(usize::from(claim.pod_set)).copied().unwrap_or_default();

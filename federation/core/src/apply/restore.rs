@@ -1,9 +1,9 @@
-//! After a restore from a backup. What happened between the backup and the loss of the hub is known to the members only: each
-//! tells once all that it holds, and until all have, no job of the backup is placed anew.
+//! Recovery after a restore. Only members know the changes between the backup and the loss of the hub. Each reports its
+//! attempts once, and no job from the backup is placed again until all have reported.
 //!
 //! ```text
 //!  first entry   generation and revision rise above all that the lost hub gave out; every member is awaited
-//!  Adopt         what the member holds and is newer than the backup is taken over; what it does not hold is over there
+//!  Adopt         the member's attempts that are newer than the backup are adopted; those it does not hold are ended
 //! ```
 
 use std::sync::Arc;
@@ -22,12 +22,12 @@ use super::runs::RunEnd;
 
 /// Revisions that a hub may use up each millisecond, over its whole life, before a restored one could give out the same.
 const REVISIONS_A_MS: u64 = 16;
-/// A clock that is off by centuries does not use up the revisions: half of what fits an epoch.
+/// Caps the jump at half of an epoch's revision range, so that a clock centuries ahead cannot exhaust it.
 const MAX_JUMP: u64 = 1 << 47;
 
 impl Step<'_> {
-    /// The first entry after a restore from a backup of this time. Revisions jump to where no hub before can have been, so
-    /// that neither a `resourceVersion` nor an epoch means two things, however often the same backup is restored.
+    /// Runs at the first entry after a restore. Revisions jump past any that an earlier hub can have issued, so no
+    /// `resourceVersion` or epoch is reused, however often the same backup is restored.
     pub(super) fn reopen(&mut self, backup: TimeMs) {
         let state = &mut *self.state;
         if !muster_model::mutant!(generation_not_raised) {
@@ -61,7 +61,7 @@ impl Step<'_> {
         }
     }
 
-    /// Takes what a member has and holds. Told again, it changes nothing.
+    /// Adopts a member's capacity and attempts. Idempotent.
     pub(super) fn adopt(&mut self, adopt: &Adopt) -> Result<Answer, Rejection> {
         let Adopt { capacity, held } = adopt;
         let key = Key::cluster(capacity.member.as_str());
@@ -72,7 +72,7 @@ impl Step<'_> {
         if status.awaited.0.is_none() {
             return Ok(Answer::Stored(object));
         }
-        // Of what another folder's agent started this one knows nothing.
+        // An agent with another data folder does not know the previous agent's attempts.
         if !status.may_tell(&capacity.incarnation) {
             return Err(Rejection::OtherIncarnation);
         }
@@ -90,8 +90,8 @@ impl Step<'_> {
         Ok(Answer::Stored(object))
     }
 
-    /// Attempts of the backup that their own agent does not know: they ended since, or never began. How is not known, so none
-    /// of the job's rules about ends applies.
+    /// Ends the backup's attempts that their agent does not hold: they have ended or never started. The outcome is
+    /// unknown, so the job's completion and failure rules do not apply.
     fn end_what_is_not_held(&mut self, capacity: &CapacityChange, held: &[HeldAttempt]) {
         let CapacityChange { member, incarnation, .. } = capacity;
         let jobs: Vec<Key> = self.state.jobs_on(member).cloned().collect();
@@ -107,8 +107,8 @@ impl Step<'_> {
         }
     }
 
-    /// An attempt that is newer than what the backup knows of its job takes its place: the lost hub granted it, so whatever
-    /// was before it is over. Says whether it did.
+    /// Adopts an attempt that is newer than the job's attempt in the backup, and returns whether it did. The lost hub
+    /// granted it, so all earlier attempts have ended.
     fn take_over(&mut self, capacity: &CapacityChange, held: &HeldAttempt) -> bool {
         let Some(object) = self.state.get(&held.job).filter(|object| object.meta.uid == held.uid).cloned()
         else {
@@ -152,7 +152,7 @@ impl Step<'_> {
     }
 }
 
-/// One attempt takes another's place only after its end.
+/// Clears the job's attempt, which must end before another replaces it.
 fn end_attempt(job: &mut Job, now: TimeMs) {
     job.attempt = None;
     if job.phase == JobPhase::Active {
@@ -161,7 +161,7 @@ fn end_attempt(job: &mut Job, now: TimeMs) {
     }
 }
 
-/// Gives a job an attempt that runs already. What the backup says of the job holds: if it shall not run, it is ended.
+/// Attaches a running attempt to a job, and stops it if the restored job is suspended or deleted.
 fn give_attempt(job: &mut Job, attempt: Attempt, is_deleted: bool, now: TimeMs) {
     job.attempt = Some(Box::new(attempt));
     job.attempts += 1;

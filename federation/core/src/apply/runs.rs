@@ -1,4 +1,4 @@
-//! The `Run` of each attempt: opened at the grant, closed at the end, with what it cost.
+//! The `Run` of each attempt: opened at the grant, and closed with its cost at the end.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ pub(super) struct RunEnd {
 }
 
 impl RunEnd {
-    /// The end as the books see it: never after now.
+    /// Converts an ending for the ledger, capping its time at `now`.
     pub(super) fn of(ending: &Ending, now: TimeMs) -> RunEnd {
         let phase = match ending.outcome {
             AttemptOutcome::Succeeded => RunPhase::Succeeded,
@@ -81,7 +81,7 @@ impl Step<'_> {
         }
     }
 
-    /// The run's attempt was reported as running.
+    /// Marks the run of the job's current attempt as running.
     pub(super) fn mark_run_running(&mut self, object: &Object) {
         let Some(attempt) = object.job().and_then(|job| job.attempt.as_deref()) else { return };
         self.change_run(&Key::run(&object.key, attempt.epoch), |run| run.phase = RunPhase::Running);
@@ -122,7 +122,7 @@ impl Step<'_> {
         self.store(object);
     }
 
-    /// Old runs of a job that runs again and again go.
+    /// Deletes a job's oldest runs beyond `RUNS_MAX`.
     fn bound_runs(&mut self, job: &Object) {
         let start = (job.meta.uid, Key::new(kinds::RUN, "", ""));
         let runs =

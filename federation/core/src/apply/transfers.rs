@@ -1,4 +1,4 @@
-//! Datasets at members: who holds which bytes, and transfers of what is missing.
+//! Tracks members' copies of datasets and the transfers of missing data.
 //!
 //! ```text
 //!  grant --needs data--> open a transfer, or share the one that is open      the cost is booked once
@@ -6,7 +6,7 @@
 //!  failed, dataset changed, copy gone --> granted attempts that wait for it are evicted and placed again
 //! ```
 //!
-//! A transfer starts no attempt and ends none that runs: it decides only whether one that waits for its data goes on waiting.
+//! A transfer never starts an attempt or ends a running one. It only decides whether an attempt keeps waiting for data.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ pub(super) struct Fetch {
 }
 
 impl Step<'_> {
-    /// Whether the data of an assignment can still be had as it says. S21: regions are looked at again here.
+    /// Checks that an assignment's data is still available, and rechecks the allowed regions (S21).
     pub(super) fn check_data(&self, job: &Key, assignment: &Assignment) -> Result<(), &'static str> {
         for need in &assignment.data {
             let dataset = self.dataset(&job.namespace, &need.data.dataset).ok_or("a dataset is gone")?;
@@ -48,7 +48,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// What has to be moved for a grant that is about to be made. What is there or on its way already is not paid again.
+    /// Returns the transfers that a new grant needs. Data already present or in transit is not charged again.
     pub(super) fn data_to_fetch(&self, job: &Key, assignment: &mut Assignment) -> Vec<Fetch> {
         let target = assignment.member.clone();
         let mut fetches = Vec::new();
@@ -93,7 +93,7 @@ impl Step<'_> {
         }
     }
 
-    /// A transfer that follows another of the same name is not the same: news of the old one are not its own.
+    /// Builds metadata with a fresh uid, so that reports for an earlier transfer of the same name do not match.
     fn transfer_meta(&self, key: &Key) -> Meta {
         Meta {
             uid: Uid(hash128(&(key, self.next_revision()))),
@@ -108,7 +108,7 @@ impl Step<'_> {
         }
     }
 
-    /// What a member says that it holds, and how its transfers are. It can speak of itself only.
+    /// Applies a member's report of its copies and transfers. A member can report only its own.
     pub(super) fn report_data(&mut self, report: &ReportData) -> Answer {
         let ReportData { member, copies, gone, transfers } = report;
         copies.iter().for_each(|held| self.take_copy(member, held));
@@ -174,7 +174,7 @@ impl Step<'_> {
         }
     }
 
-    /// Gives a transfer up: what was not moved is not paid, and who waits for it is placed again.
+    /// Fails a transfer, refunds the bytes not moved, and requeues the jobs that wait for it.
     fn fail_transfer(&mut self, key: &Key, reason: &Arc<str>) {
         let at = self.time;
         let failed = |transfer: &mut Transfer| {
@@ -198,7 +198,7 @@ impl Step<'_> {
         }
     }
 
-    /// Attempts that have not begun and wait for a dataset that is neither at their member nor on its way.
+    /// Evicts unstarted attempts that wait for a dataset that is neither at their member nor in transit.
     fn release_waiting(&mut self, member: &MemberName, namespace: &str, name: &str) {
         let waiting: Vec<(Key, Epoch)> = self
             .state
@@ -227,8 +227,8 @@ impl Step<'_> {
         (here && attempt.state.is_to_begin() && !comes).then(|| (key.clone(), attempt.epoch))
     }
 
-    /// A dataset changed or went: transfers of what it is no more, or to where it may not be, end before another byte is
-    /// asked for.
+    /// Fails the transfers that a dataset's change or deletion made outdated or forbidden, before more bytes are
+    /// requested.
     pub(super) fn follow_dataset(&mut self, key: &Key) {
         if !key.is(kinds::DATASET) {
             return;
@@ -265,7 +265,7 @@ impl Step<'_> {
         }
     }
 
-    /// A member is gone, and what it held with it.
+    /// Drops a deleted member's copies and fails the transfers to it.
     pub(super) fn forget_copies(&mut self, cluster: &Key) {
         if !cluster.is(kinds::CLUSTER) {
             return;
@@ -313,7 +313,7 @@ impl Step<'_> {
         Some(self.store(Object { status, ..Object::clone(&there) }))
     }
 
-    /// Says at the dataset, and at the job that pays, what became of a transfer.
+    /// Records an Event about a transfer on the dataset and on the paying job.
     fn tell_transfer(&mut self, object: &Object, reason: &str, severity: EventSeverity) {
         let Some(transfer) = object.transfer() else { return };
         let Transfer { data, source, target, bytes, phase, .. } = &**transfer;
@@ -330,7 +330,7 @@ impl Step<'_> {
     }
 }
 
-/// Takes an amount off the egress line, and the line away when nothing is left of it.
+/// Subtracts an amount from the egress line, and removes the line at zero.
 fn spare(lines: &mut Vec<CostLine>, amount: MicroUsd) {
     if let Some(line) = lines.iter_mut().find(|line| line.kind == CostKind::Egress) {
         line.amount = MicroUsd(line.amount.0.saturating_sub(amount.0).max(0));

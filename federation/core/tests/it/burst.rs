@@ -9,7 +9,7 @@ use proptest::prelude::*;
 
 use crate::world::*;
 
-/// The arrows, written down a second time: a change of one of the two must be meant.
+/// The legal transitions, duplicated here so that an accidental change fails the test.
 const ARROWS: [(&str, &str); 10] = [
     ("Requested", "Applying"),
     ("Requested", "Gone"),
@@ -227,7 +227,7 @@ fn what_is_told_twice_is_stored_once_and_warned_of_once() {
     assert_eq!(warned.count(), 1);
 }
 
-/// Whether every change of every intent in a history is an arrow, and no more were active than allowed.
+/// Checks that all intent transitions are legal and that at most `max` intents were active.
 fn legal(
     histories: &BTreeMap<IntentId, Vec<IntentPhase>>,
     most_active: usize,
@@ -250,7 +250,7 @@ fn legal(
     Ok(())
 }
 
-/// Carries out random commands and gives what became of each intent.
+/// Applies random commands and checks each intent's history.
 fn history(moves: &[(u8, u8, u8, bool)]) -> Result<(), String> {
     const MAX: u32 = 3;
     let mut world = world_with_pool(MAX);

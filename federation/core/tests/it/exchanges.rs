@@ -1,4 +1,4 @@
-//! Places on closed Nodes are exchanged for others, and the books stay right.
+//! Claims on closed Nodes are replaced, and capacity accounting stays correct.
 
 use muster_core::check_invariants;
 use muster_model::*;
@@ -22,7 +22,7 @@ fn attempt(world: &World) -> &Attempt {
     world.job("j").and_then(|job| job.attempt.as_deref()).expect("it runs")
 }
 
-/// The member says which places are closed.
+/// Reports these claims as closed.
 fn report_closed(world: &mut World, closed: Vec<PodClaim>) {
     let object = world.state.get(&Key::job("default", "j")).expect("the job");
     let report = AttemptReport {
@@ -57,7 +57,7 @@ fn a_closed_place_goes_for_another_and_what_runs_stays() {
     assert_eq!(exchange(&mut world, epoch, vec![claim(1, 1)]).rejected, []);
     let now = attempt(&world);
     assert_eq!((now.epoch, &*now.assignment.claims, &*now.closed), (epoch, &[claim(1, 2)][..], &[][..]));
-    // A report that left before its member heard of it.
+    // A report sent before the member learned of the exchange.
     report_closed(&mut world, vec![claim(0, 1)]);
     assert_eq!(attempt(&world).closed, []);
     let done = ReportedState::Ended { outcome: AttemptOutcome::Succeeded, exit_code: Some(0), at: TimeMs(9) };

@@ -1,4 +1,4 @@
-//! Faults on purpose, step by step: what is admitted, who may say what, and how each ends.
+//! Injected faults: admission, permission to report, and the ways they end.
 
 use expect_test::{Expect, expect};
 use muster_model::*;
@@ -81,7 +81,7 @@ fn what_is_over_a_limit_is_refused_by_field() {
     start(&mut world, "o", 4, 0, &expect!["target: a is no Kubernetes cluster, which outage is for"]);
     world.ok(Command::SetReady { member: MemberName::new("b"), ready: false });
     start(&mut world, "p", 1, 1, &expect!["target: b is out of contact: nobody could inject it there"]);
-    // A drain needs nobody there.
+    // A drain needs no agent on the member.
     start(&mut world, "d", 0, 1, &expect!["active"]);
 }
 
@@ -209,7 +209,7 @@ fn attempt_of(world: &World) -> AttemptState {
 
 #[test]
 fn a_job_that_has_not_left_stays_when_nobody_drains_its_member_any_more() {
-    // Replicas of before would not do it.
+    // Replicas of older versions would not keep the job there.
     for (level, stays) in [(8, false), (9, true)] {
         let mut world = leaving(level);
         drain(&mut world, "petra", false);

@@ -33,7 +33,7 @@ fn whole(spec: &mut JobSpec) {
     spec.rules.gang_restart = true;
 }
 
-/// The same as a master and a worker, of which the master decides.
+/// An interdependent gang of a master and a worker, where the master decides success.
 fn master_and_worker(spec: &mut JobSpec) {
     whole(spec);
     let one = ChildSet {
@@ -76,7 +76,7 @@ fn suspend(world: &mut World, spec: &Arc<JobSpec>, suspend: bool) {
     world.ok(put(Key::job("default", "g"), PutMode::Replace(Precondition::default()), Spec::Job(spec)));
 }
 
-/// The completed ranks that the next attempt is told of, after one ended in this way with these completed.
+/// Ends an attempt with these completed ranks, and returns the completed ranks passed to the next attempt.
 fn left(level: u32, spec: &Arc<JobSpec>, completed: &str, way: Way) -> (String, u32) {
     let mut world = World::new();
     world.ok(Command::RaiseFeatureLevel { level });

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use crate::world::*;
 
-/// One random step; names are small numbers, so that steps meet.
+/// One random step. Names are small numbers, so that steps often hit the same object.
 #[derive(Clone, Debug)]
 pub enum Op {
     Create { job: u8, pods: u32, gpus: u64, suspend: bool },
@@ -62,7 +62,7 @@ pub fn op() -> impl Strategy<Value = Op> {
     ]
 }
 
-/// What is done on purpose.
+/// Generates fault, drain and game day operations.
 fn of_faults() -> impl Strategy<Value = Op> {
     let id = 0..6_u8;
     prop_oneof![
@@ -149,7 +149,7 @@ pub fn run(world: &mut World, op: &Op, uid: u128) {
     }
 }
 
-/// What is broken on purpose, and game days.
+/// Applies a fault, drain or game day operation.
 fn run_on_purpose(world: &mut World, op: &Op, uid: u128) {
     match op {
         Op::Fault { id, kind, target, ttl_ms } => {
@@ -180,14 +180,14 @@ fn run_on_purpose(world: &mut World, op: &Op, uid: u128) {
     }
 }
 
-/// The fault that is the nth of those the state has.
+/// Returns the nth stored fault, wrapping around.
 fn nth_fault(world: &World, n: u8) -> Option<Key> {
     let faults = world.state.list(&Kind::new(kinds::FAULT), None, None);
     let keys: Vec<Key> = faults.map(|object| object.key.clone()).collect();
     (!keys.is_empty()).then(|| keys[usize::from(n) % keys.len()].clone())
 }
 
-/// A host speaks of its fault; what is over stays over.
+/// Applies a host's report and checks that an ended fault does not reopen.
 fn host_says(world: &mut World, n: u8, injecting: bool) {
     let Some(key) = nth_fault(world, n) else { return };
     let Some(object) = world.state.get(&key).cloned() else { return };
@@ -201,7 +201,7 @@ fn host_says(world: &mut World, n: u8, injecting: bool) {
     assert!(fault.is_open() || after.is_none_or(|after| !after.is_open()), "what is over is not begun again");
 }
 
-/// Two owners' drains compose: the one leaves the other as it is (S11).
+/// Sets one owner's drain and checks that other owners' drains are unchanged (S11).
 fn drain(world: &mut World, name: &str, owner: &str, on: bool) {
     let drains = |world: &World| {
         let cluster = world.state.get(&Key::cluster(name)).and_then(|object| object.cluster());
@@ -210,7 +210,7 @@ fn drain(world: &mut World, name: &str, owner: &str, on: bool) {
     let member = MemberName::new(name);
     let principal = Principal::new("petra");
     let command = Drain { member, owner: owner.into(), on, deadline: None, principal };
-    // The time of the entry may end faults, which is no business of this one.
+    // Expire due faults first, so that their end is not attributed to this drain.
     world.apply(Command::Tick);
     world.now -= 10;
     let before: Vec<_> = drains(world).into_iter().filter(|found| **found != *owner).collect();
@@ -229,7 +229,7 @@ fn step_of_day(world: &mut World, step: u8, kind: u8, uid: u128) {
         None => fault_spec(kind, 0, 5_000),
     };
     if kind == 3 {
-        // Not what the plan says.
+        // Deviate from the plan.
         spec.ttl = DurationMs(9_999);
     }
     let owner = FaultOwner::GameDay { day: "d".into(), run: number, step: u32::from(step) };

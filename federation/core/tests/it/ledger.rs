@@ -1,5 +1,5 @@
-//! The ledger over random histories: every attempt is booked once, at what it cost, whatever became of its job, its `Run`
-//! and its namespace; and the same bookings come out of a replay, and of a restored snapshot.
+//! The ledger over random histories: each attempt is booked once at its cost, even if its job, `Run` or namespace is
+//! deleted. A replay and a restored snapshot give the same bookings.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use proptest::prelude::*;
 use crate::histories::{op, run};
 use crate::world::*;
 
-/// What the events of a world say.
+/// The bookings and audit records that a world emitted.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Emitted {
     bookings: Vec<Booking>,
@@ -52,7 +52,7 @@ impl Emitted {
     }
 }
 
-/// Attempts that may be alive, by job and epoch, with what they would cost if they ended now.
+/// Returns the current bill of each live attempt, by job and epoch.
 fn live(state: &State) -> BTreeMap<(Uid, Epoch), Bill> {
     let jobs = state.objects().filter_map(|object| Some((object, object.job()?)));
     jobs.filter_map(|(object, job)| {
@@ -73,7 +73,7 @@ proptest! {
             run(&mut world, op, 100 + i as u128);
             granted.extend(live(&world.state).into_keys());
         }
-        // A namespace goes with everything in it, while attempts still end.
+        // Delete a namespace and its contents while attempts are still stopping.
         world.apply(delete(Key::namespace("default"), Propagation::Background));
         for _ in 0..4 {
             world.apply(Command::Collect { limit: 100 });

@@ -1,4 +1,4 @@
-//! What changed of a member's Nodes, told without the rest of them.
+//! Partial updates of a member's Nodes.
 
 use muster_core::check_invariants;
 use muster_model::*;
@@ -78,7 +78,7 @@ fn places_for_pods_are_taken_and_given_back_with_what_they_ask_for() {
     assert_eq!((world.plan("two", "a").placed, nodes(&world).free[0].pods), (1, PodRoom(Some(0))));
     assert_eq!(world.plan("three", "a").placed, 0, "GPUs are free, and the kubelet takes no more pods");
     assert_eq!(check_invariants(&world.state), []);
-    // Pods of others came: what runs is more than the Node has left for us.
+    // Foreign pods arrived, so our running pods exceed the Node's remaining room.
     world.ok(some(incarnation(1), vec![NodeRun { first: 0, shape: limited(1) }]));
     assert!(world.state.get(&Key::cluster("a")).unwrap().cluster().unwrap().status.overcommitted);
     world.ok(whole(vec![limited(3)]));

@@ -1,4 +1,4 @@
-//! What rules about single pods, and a job without work, decide in the state.
+//! Pod failure policies and jobs without work.
 
 use std::sync::Arc;
 

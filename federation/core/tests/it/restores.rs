@@ -1,5 +1,4 @@
-//! After a restore from a backup: members tell what they hold, and no job gets a second attempt beside one that the backup does
-//! not know.
+//! After a restore, members report their attempts, and no job gets a second attempt beside one missing from the backup.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +9,6 @@ use proptest::prelude::*;
 use crate::histories::{Op, op, run};
 use crate::world::*;
 
-/// What a backup holds.
 struct Backup {
     header: Header,
     objects: Vec<Object>,
@@ -22,14 +20,14 @@ impl Backup {
         Backup { header: Header { restored: true, ..world.state.header() }, objects }
     }
 
-    /// A hub from it, at this time.
+    /// Restores a hub from the backup at time `now`.
     fn restore(&self, now: u64) -> World {
         let state = State::restore(&self.header, self.objects.iter().cloned()).expect("a whole backup");
         World { state, now, log: Vec::new(), pods: PodCounts::default() }
     }
 }
 
-/// What the members of a hub hold: the attempts that it knows to be alive.
+/// Returns the live attempts on a member, as the member would report them.
 fn held(world: &World, member: &str) -> Vec<HeldAttempt> {
     let attempt = |object: &std::sync::Arc<Object>| {
         let attempt = object.job()?.attempt.as_deref()?;
@@ -130,7 +128,7 @@ fn what_the_backup_says_of_a_job_holds() {
     assert!(matches!(state, AttemptState::Stopping { reason: StopReason::Suspended, .. }), "{state:?}");
 }
 
-/// The same backup restored twice, a minute apart: what the first one granted is not granted again by the second.
+/// Restores one backup repeatedly, a minute apart: no hub reuses an epoch of an earlier one.
 #[test]
 fn no_epoch_and_no_revision_is_given_out_twice() {
     let mut lost = World::new();
@@ -154,8 +152,8 @@ fn no_epoch_and_no_revision_is_given_out_twice() {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
 
-    /// Whatever happened before and after the backup, and in whatever order members tell: a job that runs gets no attempt
-    /// from the restored hub beside it (S4), and all that holds of a state holds of this one.
+    /// For any history around the backup and any order of member reports, the restored hub grants no second attempt to
+    /// a running job (S4), and all invariants hold.
     #[test]
     fn no_job_runs_twice_after_a_restore(
         before in proptest::collection::vec(op(), 1..40),
@@ -181,7 +179,7 @@ proptest! {
                 ready(&mut hub, member);
                 silent.retain(|other| other != member);
             }
-            // An operator who says that a member is dead takes its word from it.
+            // Declaring a member lost would waive its report.
             if !matches!(op, Op::Lost { .. }) {
                 run(&mut hub, op, 300 + i as u128);
             }

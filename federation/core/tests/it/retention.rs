@@ -17,7 +17,7 @@ fn finished(world: &mut World, name: &str, uid: u128, ttl_after_finished: Option
     assert!(world.job(name).is_some_and(Job::is_finished));
 }
 
-/// What a leader does when time has passed: it asks for expiry as long as something is due.
+/// Advances time and, like a leader, proposes expiry while anything is due.
 fn wait_days(world: &mut World, days: u64) {
     world.now += days * DAY_MS;
     while world.state.next_expiry().is_some_and(|at| at <= TimeMs(world.now)) {
@@ -39,7 +39,7 @@ fn a_finished_job_without_a_ttl_stays_until_somebody_deletes_it() {
     assert!(world.job("kept").is_some() && world.job("timed").is_some());
     wait_days(&mut world, 2);
     assert!(world.job("kept").is_some() && world.job("timed").is_none());
-    // An entry that an older leader proposed for another reason takes it no more either.
+    // An `Expire` that an older leader proposed for another object does not delete the job either.
     world.now += 1_000 * DAY_MS;
     world.ok(Command::Expire { limit: 100 });
     assert!(world.job("kept").is_some());
@@ -59,7 +59,7 @@ fn entries_below_the_level_delete_after_a_week_as_they_did() {
     finished(&mut world, "timed", 102, Some(DurationMs(7 * DAY_MS)));
     wait_days(&mut world, 6);
     assert!(world.job("early").is_none(), "a week after its end");
-    // The oldest go first, those with a TTL and those without in one order.
+    // The oldest are deleted first, with or without a TTL.
     world.now += 2 * DAY_MS;
     let mut gone = Vec::new();
     for _ in 0..20 {

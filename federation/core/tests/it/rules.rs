@@ -155,7 +155,7 @@ fn a_join_token_is_good_once_for_one_member() {
     assert!(matches!(answer, Answer::Rejected(Rejection::TokenRefused(_))), "{answer:?}");
 }
 
-/// S20: the replica that signs a later join may have a slow clock; what was revoked before stays revoked.
+/// S20: revoked certificates stay revoked, even if the replica that signs a later join has a slow clock.
 #[test]
 fn a_join_by_a_slow_clock_revives_no_revoked_certificate() {
     let mut world = World::new();
@@ -169,7 +169,7 @@ fn a_join_by_a_slow_clock_revives_no_revoked_certificate() {
         world.state.get(&Key::cluster("a")).and_then(|found| found.cluster()).map(|c| c.status.clone());
     let status = status.expect("the member");
     assert!(!status.admits_certificate(TimeMs(90_000)), "{:?}", status.certificates_from);
-    // What is issued from now on is good, whatever the clock of the replica that issues it says.
+    // New certificates are valid regardless of the issuing replica's clock.
     let (renewed, joined) = (status.renewed_from(TimeMs(90_123)), status.joined_from(TimeMs(90_123)));
     assert!(status.admits_certificate(renewed) && renewed < joined);
     assert_eq!(status.renewed_from(TimeMs(900_123)), TimeMs(900_000));
@@ -188,7 +188,7 @@ fn what_is_declared_lost_runs_again() {
     assert_eq!(world.free_gpus("a"), 16);
 }
 
-/// A member in contact tells of what it runs itself; what its machine ran before a restart nobody can tell of.
+/// A member in contact reports its own attempts, but cannot report those from before a reboot.
 #[test]
 fn of_a_member_in_contact_only_what_it_left_behind_is_declared_lost() {
     let mut world = World::new();

@@ -284,7 +284,7 @@ fn run(world: &mut World, op: &Op) {
     }
 }
 
-/// Who has not begun either has its data, or it comes, or the hub knows that it lies there in another version.
+/// Asserts that each unstarted attempt has its data or an open transfer, unless the dataset's version changed.
 fn nobody_waits_in_vain(world: &World) {
     let dataset = world.state.get(&corpus()).and_then(|object| object.dataset());
     for job in (0..4).filter_map(|job| world.job(&name(job))) {
@@ -306,7 +306,7 @@ proptest! {
     #[test]
     fn any_history_of_transfers_holds_what_is_promised(ops in proptest::collection::vec(op(), 1..50)) {
         let mut world = world();
-        // A member says again what it has when a dataset changes; nobody does here.
+        // Real members report their copies again when a dataset changes; this test does not.
         let mut spec_changed = false;
         for op in ops {
             run(&mut world, &op);

@@ -118,7 +118,7 @@ pub struct World {
     pub state: State,
     pub now: u64,
     pub log: Vec<Entry>,
-    /// What members report of pods.
+    /// The pod counts that members report.
     pub pods: PodCounts,
 }
 
@@ -218,7 +218,7 @@ impl World {
     }
 }
 
-/// By somebody's will.
+/// Returns a fault owner for the named principal.
 pub fn by(name: &str) -> FaultOwner {
     FaultOwner::Principal(Principal::new(name))
 }
@@ -254,7 +254,7 @@ pub fn game_day() -> GameDaySpec {
     GameDaySpec { limits, ..GameDaySpec::default() }
 }
 
-/// Its plan.
+/// Returns the plan for `game_day`.
 pub fn day_plan(world: &World) -> FaultPlan {
     let uid = |name: &str| world.state.get(&Key::cluster(name)).map_or(Uid(0), |object| object.meta.uid);
     let step = |kind, target, uid| {
