@@ -1,4 +1,4 @@
-//! What an amount rests on, with its figures. Kept as numbers and turned into text only when someone reads it.
+//! The inputs behind each cost amount. Stored as numbers and formatted only on demand.
 
 use std::fmt;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use muster_model::{DurationMs, GpuModel, HeldPrice, Location, MemberName, MicroU
 use crate::prices::Estimate;
 use crate::text::{Bytes, Day, Human, Milli, Speed};
 
-/// Where the expected duration of a job is from.
+/// The source of a job's expected duration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DurationSource {
     /// `expectedDuration` of its placement options.
@@ -29,21 +29,21 @@ impl fmt::Display for DurationSource {
     }
 }
 
-/// Where a figure is from, and how good it is.
+/// The source and freshness of a price.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Provenance {
-    /// Where the figure is from.
+    /// The source of the price.
     pub source: Arc<str>,
-    /// When it was true.
+    /// The date on which the price was valid.
     pub as_of: TimeMs,
-    /// Set if it is the last good one, since a newer one was refused.
+    /// Set if a newer price was rejected and this is the last good one.
     pub held: Option<HeldPrice>,
-    /// After how long it is stale.
+    /// The age at which the price becomes stale.
     pub max_age: DurationMs,
 }
 
 impl Provenance {
-    /// How old it is, and what is wrong with it, if anything is.
+    /// Describes the price's age, and whether it is stale or held.
     fn age(&self, now: TimeMs) -> String {
         let mut text = String::new();
         if self.as_of == TimeMs(0) {
@@ -71,7 +71,7 @@ impl fmt::Display for Provenance {
     }
 }
 
-/// What an amount rests on.
+/// The inputs from which a cost amount was computed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Basis {
     /// The job asks for no GPU; CPU and memory have no price of their own.
@@ -86,9 +86,7 @@ pub enum Basis {
         class: PriceClass,
         /// The job's expected duration.
         duration: DurationMs,
-        /// The model.
         model: GpuModel,
-        /// Where.
         place: Location,
     },
     /// GPU-hours at the place's price.
@@ -97,94 +95,82 @@ pub enum Basis {
         gpu_milli: u64,
         /// Per GPU and hour.
         price: MicroUsd,
-        /// How they are paid.
+        /// The member's price class.
         class: PriceClass,
         /// Where the price holds: a zone or a region.
         place: Location,
-        /// For how long.
+        /// The job's expected duration.
         duration: DurationMs,
-        /// Where that is from.
+        /// The source of `duration`.
         duration_source: DurationSource,
-        /// Where the price is from.
+        /// The source of the price.
         from_book: Provenance,
     },
     /// Work expected to be lost to interruptions.
     Waste {
         /// Interruptions per hour, in billionths.
         interruptions_nano_per_hour: u64,
-        /// Exposed for so long.
+        /// The time exposed to interruptions.
         duration: DurationMs,
-        /// Each loses so much on average.
+        /// The average work lost per interruption.
         lost: DurationMs,
-        /// And takes so long to restart.
+        /// The restart time per interruption.
         restart: DurationMs,
-        /// What an hour costs.
+        /// The job's hourly cost.
         hourly: MicroUsd,
     },
     /// A dataset that is there already.
     InPlace {
-        /// Its name.
         dataset: Arc<str>,
-        /// The region.
+        /// The region that holds the copy.
         place: Location,
     },
     /// Bytes that must be moved.
     Egress {
-        /// The dataset.
         dataset: Arc<str>,
         /// Bytes that are not there.
         bytes: u64,
-        /// Its size.
+        /// The dataset's full size in bytes.
         size: u64,
         /// The cheapest copy.
         from: Location,
-        /// To here.
         to: Location,
-        /// Per GiB.
         per_gib: MicroUsd,
-        /// Where the price is from.
+        /// The source of the price.
         from_book: Provenance,
     },
     /// Waiting for those bytes.
     TransferWait {
-        /// The dataset.
         dataset: Arc<str>,
-        /// Its size.
+        /// The bytes to transfer.
         bytes: u64,
         /// Megabits per second.
         mbps: u64,
-        /// How long that takes.
+        /// The expected transfer time.
         wait: DurationMs,
-        /// What an hour of waiting is worth to the namespace.
+        /// The namespace's cost per hour of waiting.
         per_hour: MicroUsd,
     },
     /// The member has a whole copy.
     AtMember {
-        /// The dataset.
         dataset: Arc<str>,
-        /// The version.
+        /// The version that the member holds.
         version: Arc<str>,
-        /// The member.
         member: MemberName,
     },
-    /// A transfer of it to the member is under way, paid by the job it was begun for.
+    /// A transfer to the member is in progress, paid by the job that triggered it.
     InFlight {
-        /// The dataset.
         dataset: Arc<str>,
-        /// The version.
         version: Arc<str>,
         /// Bytes that are not there yet.
         bytes: u64,
-        /// From whom.
         source: MemberName,
-        /// Who pays.
+        /// The job that pays for the transfer.
         job: Arc<str>,
     },
     /// Bytes that a transfer would bring from another member.
     Fetch {
-        /// The dataset.
         dataset: Arc<str>,
-        /// The version.
         version: Arc<str>,
         /// Bytes that are not there.
         bytes: u64,
@@ -192,31 +178,28 @@ pub enum Basis {
         size: u64,
         /// The member with the cheapest whole copy.
         source: MemberName,
-        /// Where that is.
+        /// The source member's location.
         from: Location,
-        /// To here.
         to: Location,
-        /// Per GiB, and where that is from; `None`: the same region, and no book prices it.
+        /// The price per GiB and its source; `None` for an unpriced route within a region.
         price: Option<(MicroUsd, Provenance)>,
     },
     /// Waiting for the bytes of a transfer.
     CarriageWait {
-        /// The dataset.
         dataset: Arc<str>,
         /// Bytes that are not there.
         bytes: u64,
-        /// How fast they come.
         bytes_per_second: u64,
-        /// What makes them no faster.
+        /// The factor that limits the speed.
         speed: SpeedSource,
-        /// How long that takes.
+        /// The expected transfer time.
         wait: DurationMs,
-        /// What an hour of waiting is worth to the namespace.
+        /// The namespace's cost per hour of waiting.
         per_hour: MicroUsd,
     },
 }
 
-/// Where the speed of a transfer is from.
+/// The source of a transfer's assumed speed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SpeedSource {
     /// The price book's figure for the route.
@@ -226,7 +209,7 @@ pub enum SpeedSource {
 }
 
 impl Basis {
-    /// The whole of it for people who look at it now: with the age of the price, and whether it is stale.
+    /// Formats the basis, with the price's age and staleness as of `now`.
     pub fn text(&self, now: TimeMs) -> String {
         match self {
             Basis::Compute { from_book, .. }
@@ -293,7 +276,7 @@ impl fmt::Display for Basis {
 }
 
 impl Basis {
-    /// Data that members carry.
+    /// Formats the variants for datasets that members carry.
     fn carried(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Basis::AtMember { dataset, version, member } => {
@@ -331,7 +314,7 @@ impl Basis {
     }
 }
 
-/// Bytes to be moved, of how many if a part is there.
+/// Displays the bytes to move, with the full size if a partial copy exists.
 struct Missing {
     bytes: u64,
     size: u64,

@@ -1,6 +1,6 @@
-//! What one more member of a burst pool would cost, and what the queue would gain by it.
+//! Estimates the price of one more burst pool member and its benefit to the queue.
 //!
-//! The member is imagined, empty, and asked by the same rules as those that are there: what is counted here is what the
+//! A hypothetical empty member is evaluated by the same rules as real ones, so the estimate counts the jobs that the
 //! next cycle would place on it.
 
 use muster_model::{
@@ -14,25 +14,25 @@ use crate::order::Class;
 use crate::rejected::Rejected;
 use crate::view::{Member, View};
 
-/// Classes of jobs that are looked at: past it the answer is a lower bound.
+/// Maximum number of job classes examined. Beyond it the result is a lower bound.
 const MAX_CLASSES: usize = 256;
-/// Jobs that are counted: nothing more is learned from further ones.
+/// Maximum number of jobs counted; more would add no information.
 const MAX_JOBS: u64 = 1_000;
 
-/// What the queue would gain by one more member of a pool.
+/// The queue's demand for one more member of a pool.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PoolDemand {
-    /// Jobs that wait and would fit it together, beyond those that the members on their way will take.
+    /// Waiting jobs that would fit the member together, excluding those that pending members will take.
     pub jobs: u64,
-    /// Those among them that no member could ever hold: they wait without end.
+    /// The number of those jobs that no existing member could ever hold.
     pub homeless: u64,
-    /// What an hour of waiting costs all of them together.
+    /// The jobs' total cost per hour of waiting.
     pub wait_cost_per_hour: MicroUsd,
-    /// The one that waits longest.
+    /// The job that has waited longest.
     pub first: Option<Key>,
 }
 
-/// What a member of this pool costs per hour.
+/// Returns the hourly price of one member of this pool.
 ///
 /// # Errors
 /// [`Rejected::NoPrice`] if a rented GPU has no price there.
@@ -56,8 +56,8 @@ pub fn pool_price(view: &View, pool: &BurstPoolSpec) -> Result<MicroUsd, Rejecte
     Ok(total)
 }
 
-/// What the queue would gain by one more member, while `coming` of the pool are on their way. Jobs count only when they
-/// were looked at and found no place. O(classes x members + jobs that fit).
+/// Computes the demand for one more member while `coming` others are being provisioned. Counts only jobs that the
+/// planner has tried and failed to place. O(classes x members + jobs that fit).
 pub fn pool_demand(view: &View, pool: &BurstPoolSpec, coming: usize, now: TimeMs) -> PoolDemand {
     let status = ClusterStatus {
         joined_at: Some(now),
@@ -74,7 +74,7 @@ pub fn pool_demand(view: &View, pool: &BurstPoolSpec, coming: usize, now: TimeMs
     PoolDemand { first: first.map(|position| position.job), ..demand }
 }
 
-/// Jobs put on imagined members, those on their way first.
+/// Packs jobs onto hypothetical members, pending ones first.
 struct Packing<'a> {
     view: &'a View,
     now: TimeMs,
@@ -109,7 +109,7 @@ impl Packing<'_> {
         }
     }
 
-    /// Puts a job on the first member with room; says how many there are behind it.
+    /// Puts a job on the first member with room, and returns the number of members after that one.
     fn put(&mut self, demand: &Demand, offer: &Offer) -> Option<usize> {
         let gpus = &offer.gpus;
         let last = self.room.len().checked_sub(1)?;
@@ -126,7 +126,7 @@ impl Packing<'_> {
         None
     }
 
-    /// Whether a member that is there could hold such a job some day.
+    /// Whether an existing member could ever hold such a job.
     fn has_home(&self, demand: &Demand) -> bool {
         let stays = |member: &Member| !member.cluster().status.draining;
         self.view.members().map(|(_, member)| member).filter(|member| stays(member)).any(|member| {

@@ -1,4 +1,4 @@
-//! Data that members carry: what is missing at a member, from whom it comes, what that costs and how long it takes.
+//! Plans how a carried dataset reaches a member: missing bytes, source, cost and duration.
 //!
 //! ```text
 //!  whole copy at the member ----> nothing to pay
@@ -19,14 +19,13 @@ use crate::prices::Prices;
 use crate::rejected::Rejected;
 use crate::view::View;
 
-/// A dataset that a job reads, with what the hub knows of it.
+/// A dataset that a job reads, with its copies and transfers.
 #[derive(Clone, Debug)]
 pub struct NeededData {
-    /// Its name.
     pub name: Arc<str>,
     /// Spec and copies.
     pub dataset: Arc<Dataset>,
-    /// Where its namespace's transfers of it go.
+    /// The dataset's transfers by target member.
     pub transfers: BTreeMap<MemberName, Arc<Transfer>>,
     /// Members with a whole copy that are in contact.
     pub sources: Vec<Source>,
@@ -35,9 +34,7 @@ pub struct NeededData {
 /// A member that bytes can come from.
 #[derive(Clone, Debug)]
 pub struct Source {
-    /// Its name.
     pub member: MemberName,
-    /// Where it is.
     pub place: Location,
     /// Bytes of its copy.
     pub size_bytes: u64,
@@ -45,9 +42,9 @@ pub struct Source {
 
 /// How a dataset gets to a member.
 pub struct Carriage {
-    /// What the assignment says of it.
+    /// The entry for the assignment.
     pub need: DataNeed,
-    /// What it costs, and what that rests on.
+    /// The egress cost and its basis.
     pub egress: (MicroUsd, Basis),
     /// The wait for its bytes, if there is one.
     pub wait: Option<Wait>,
@@ -55,17 +52,14 @@ pub struct Carriage {
 
 /// The wait for bytes.
 pub struct Wait {
-    /// How many.
     pub bytes: u64,
-    /// How long.
     pub wait: DurationMs,
-    /// How fast they come.
     pub bytes_per_second: u64,
-    /// Where that is from.
+    /// The source of the assumed speed.
     pub source: SpeedSource,
 }
 
-/// One way for the bytes.
+/// A candidate source with its price and speed.
 struct Route<'a> {
     source: &'a Source,
     price: Option<(MicroUsd, Provenance)>,
@@ -73,7 +67,7 @@ struct Route<'a> {
 }
 
 impl NeededData {
-    /// Looks up what a job of this namespace names.
+    /// Looks up a dataset by name in the job's namespace.
     pub fn new(view: &View, namespace: &str, name: &Arc<str>) -> Result<NeededData, Rejected> {
         let key = Key::new(kinds::DATASET, namespace, name);
         let dataset = view.dataset(&key).ok_or_else(|| Rejected::DatasetMissing(Arc::clone(name)))?;
@@ -94,7 +88,7 @@ impl NeededData {
         })
     }
 
-    /// What members are to carry; `None` if its copies are what its spec says they are.
+    /// Returns the version that members must carry, or `None` if the dataset has no digest.
     pub fn carried(&self) -> Option<DataUse> {
         let digest = self.dataset.spec.digest?;
         Some(DataUse {
@@ -104,7 +98,7 @@ impl NeededData {
         })
     }
 
-    /// How it gets to a member; `Err` if it cannot now.
+    /// Plans how the dataset reaches a member, or fails if it currently cannot.
     pub fn carriage(
         &self,
         data: DataUse,
@@ -187,7 +181,7 @@ impl NeededData {
     }
 }
 
-/// Within a region bytes cost nothing unless a book says otherwise; between regions a book must say what they cost.
+/// Finds the route from a source. Within a region it is free unless priced; between regions it needs a price.
 fn route<'a>(source: &'a Source, prices: &Prices, to: &ClusterSpec) -> Option<Route<'a>> {
     match prices.egress(&source.place, &to.location) {
         Some(figure) if figure.price.mbps > 0 => Some(Route {
@@ -202,7 +196,7 @@ fn route<'a>(source: &'a Source, prices: &Prices, to: &ClusterSpec) -> Option<Ro
     }
 }
 
-/// The slower of the route and the member's limit. Where nobody knows a speed, nobody knows how long it takes.
+/// Returns the transfer time at the lower of route speed and member limit, or `None` if both are unknown.
 fn wait(bytes: u64, route: Option<u64>, spec: &ClusterSpec) -> Option<Wait> {
     let limit = spec.transfer_bytes_per_second;
     let (bytes_per_second, source) = match (route, limit) {

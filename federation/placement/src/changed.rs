@@ -1,12 +1,12 @@
-//! What became of a member between two looks, as far as jobs may gain or lose a place by it.
+//! Detects changes of a member that affect which jobs fit it.
 
 use muster_model::{Cluster, Readiness, Resources};
 
 use crate::feasible::takes_jobs;
 use crate::view::Member;
 
-/// The most room on a Node where a job may fit that did not before; `None` if there is no such Node. What merely fills a
-/// member, or takes from it, does not count; a member that changed in another way is looked at as a whole.
+/// Returns the per-resource maximum of free room over the Nodes that gained room, or `None` if none did. New claims are
+/// no gain. If the member changed as a whole, all its Nodes count.
 pub(crate) fn gained_room(old: Option<&Member>, new: &Member) -> Option<Resources> {
     let after = new.cluster();
     let has = &after.status.nodes;
@@ -30,12 +30,12 @@ pub(crate) fn each_most(one: Resources, other: Resources) -> Resources {
     }
 }
 
-/// Whether all that a reservation rests on is as before: what is free apart.
+/// Whether everything that a reservation depends on is unchanged, apart from free capacity.
 pub(crate) fn holds_as_before(old: &Member, new: &Member) -> bool {
     takes_jobs(old).is_ok() == takes_jobs(new).is_ok() && has_as_before(old, new)
 }
 
-/// Whether it has what it had for jobs, whoever uses that.
+/// Whether the member's capacity and capabilities are unchanged, regardless of usage.
 pub(crate) fn has_as_before(old: &Member, new: &Member) -> bool {
     let (before, after) = (old.cluster(), new.cluster());
     before.spec == after.spec
@@ -47,7 +47,7 @@ pub(crate) fn has_as_before(old: &Member, new: &Member) -> bool {
         && before.status.node_labels == after.status.node_labels
 }
 
-/// Whether it may hold jobs that it could not before, whatever is free.
+/// Whether the member may now accept jobs that it could not before, regardless of free capacity.
 pub(crate) fn changed_as_a_whole(before: &Cluster, after: &Cluster) -> bool {
     let is_ready = |cluster: &Cluster| matches!(cluster.status.ready, Readiness::Ready { .. });
     before.spec != after.spec

@@ -1,4 +1,4 @@
-//! Attempts that miss places because Nodes are closed, and which of them are to be looked at.
+//! Tracks attempts with claims on closed Nodes, and which of them need replanning.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,16 +6,16 @@ use muster_model::{AttemptState, Key, MemberName, Object, PodClaim};
 
 use crate::running::attempt;
 
-/// Attempts with places on closed Nodes.
+/// Attempts with claims on closed Nodes.
 #[derive(Clone, Debug, Default)]
 pub struct ClosedPlaces {
     jobs: BTreeMap<Key, (MemberName, Vec<PodClaim>)>,
-    /// Those for which other places may be found: what they miss has changed, or their member gained room.
+    /// Jobs to replan, because their closed claims changed or their member gained room.
     open: BTreeSet<Key>,
 }
 
 impl ClosedPlaces {
-    /// Takes in what became of a job.
+    /// Records a job's change or deletion.
     pub fn set(&mut self, key: &Key, object: Option<&Object>) {
         let goes_on = object.filter(|object| object.meta.deletion.is_none()).and_then(attempt);
         let misses = goes_on.filter(|attempt| {
@@ -33,23 +33,23 @@ impl ClosedPlaces {
         }
     }
 
-    /// A member has gained room. O(attempts that miss places)
+    /// Marks the attempts on a member that gained room for replanning. O(attempts with closed claims)
     pub fn gained(&mut self, member: &MemberName) {
         let there = self.jobs.iter().filter(|(_, (of, _))| of == member);
         self.open.extend(there.map(|(key, _)| key.clone()));
     }
 
-    /// All are to be looked at again.
+    /// Marks all attempts for replanning.
     pub fn retry(&mut self) {
         self.open.extend(self.jobs.keys().cloned());
     }
 
-    /// Those to be looked at.
+    /// Returns the jobs that need replanning.
     pub fn open(&self) -> &BTreeSet<Key> {
         &self.open
     }
 
-    /// These were looked at.
+    /// Marks these jobs as examined.
     pub fn settle(&mut self, looked_at: &[Key]) {
         for key in looked_at {
             self.open.remove(key);

@@ -1,4 +1,4 @@
-//! What a job costs at a place, in money: compute, expected waste, egress, and the price of waiting for the bytes.
+//! Prices a job at a member: compute, expected waste, egress, and the cost of waiting for data.
 
 use std::sync::Arc;
 
@@ -13,32 +13,28 @@ use crate::demand::{Demand, GpuUse};
 use crate::prices::{Prices, Route};
 use crate::rejected::Rejected;
 
-/// How long a job takes to come back after an interruption, its last checkpoint read.
+/// The assumed restart time after an interruption, including reading the last checkpoint.
 pub const RESTART: DurationMs = DurationMs::from_secs(180);
 
-/// What a job costs at a place.
+/// A job's itemized cost at one member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Quote {
     /// Compute per hour, all pods together.
     pub hourly: MicroUsd,
-    /// The lines.
     pub lines: Vec<PricedLine>,
-    /// Their sum.
+    /// The sum of all lines.
     pub total: MicroUsd,
-    /// How long the missing bytes are under way.
+    /// The time needed to transfer the missing data.
     pub transfer: DurationMs,
-    /// Datasets whose files must lie at the member before a pod starts.
+    /// Datasets that must be present at the member before a pod starts.
     pub data: Vec<DataNeed>,
 }
 
 /// One line of a quote.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PricedLine {
-    /// What is paid.
     pub kind: CostKind,
-    /// How much.
     pub amount: MicroUsd,
-    /// What that rests on.
     pub basis: Basis,
 }
 
@@ -72,7 +68,7 @@ impl Quote {
             && !muster_model::mutant!(estimate_counts_as_price)
     }
 
-    /// What is booked once when the job starts there.
+    /// Returns the costs booked once when the job starts at this member.
     pub fn one_off(&self) -> Vec<CostLine> {
         let egress =
             self.lines.iter().filter(|line| line.kind == CostKind::Egress).map(|line| line.amount).sum();
@@ -141,7 +137,7 @@ impl Quote {
         self.add(CostKind::Waste, amount, basis);
     }
 
-    /// Data that members carry. What is under way already is paid by whoever it was begun for.
+    /// Adds the lines for a carried dataset. A transfer in progress is paid by the job that triggered it.
     fn add_carriage(&mut self, carriage: Carriage, demand: &Demand, needed: &NeededData) {
         let Carriage { need, egress: (amount, basis), wait } = carriage;
         self.data.push(need);

@@ -1,4 +1,4 @@
-//! What a job asks for, with everything it names looked up.
+//! A job's requirements, with its `Placement` and datasets resolved.
 
 use std::sync::Arc;
 
@@ -14,24 +14,24 @@ use crate::feasible::has_what_it_takes;
 use crate::rejected::Rejected;
 use crate::view::View;
 
-/// What a job asks for.
+/// A job's resolved requirements.
 #[derive(Clone, Debug)]
 pub struct Demand {
     /// The job's namespace.
     pub namespace: Arc<str>,
-    /// As its document says.
+    /// The spec parsed from the job's document.
     pub spec: Arc<JobSpec>,
-    /// Its placement options: named, inline, or the defaults.
+    /// The placement options: named, inline, or the defaults.
     pub options: Arc<PlacementSpec>,
     /// The datasets it reads.
     pub datasets: Vec<NeededData>,
-    /// How long it is expected to run.
+    /// The expected run time.
     pub duration: DurationMs,
-    /// Where that is from.
+    /// The source of `duration`.
     pub duration_source: DurationSource,
-    /// What an hour of waiting is worth to its namespace.
+    /// The namespace's cost per hour of waiting.
     pub wait_cost_per_hour: MicroUsd,
-    /// Whether it asks for a fence that it cannot get: it runs under `Keep`.
+    /// Whether the job requests `Fence` but cannot get it, and so runs under `Keep`.
     pub unfenced: bool,
 }
 
@@ -42,12 +42,12 @@ pub struct GpuUse {
     pub rank: u16,
     /// The model; `None` if no pod asks for GPUs.
     pub model: Option<GpuModel>,
-    /// What one pod of each pod set takes.
+    /// The per-pod request of each pod set.
     pub requests: Vec<Resources>,
 }
 
 impl Demand {
-    /// Looks up what a job of this namespace names.
+    /// Resolves the objects that a job references in its namespace.
     pub fn new(view: &View, namespace: &str, spec: &Arc<JobSpec>) -> Result<Demand, Rejected> {
         let options = match &spec.placement {
             PlacementChoice::Default => Arc::default(),
@@ -74,7 +74,8 @@ impl Demand {
         Ok(demand.fenced_if_possible(view))
     }
 
-    /// A job that asks for a fence waits for a member that can. Where none that has what it takes can, that would be for good.
+    /// Falls back to `Keep` if members are suitable but none of them can fence, since the job would otherwise wait
+    /// forever.
     fn fenced_if_possible(self, view: &View) -> Demand {
         let has_home = |demand: &Demand| view.members().any(|(_, member)| has_what_it_takes(demand, member));
         if self.options.partition_policy != Some(PartitionPolicy::Fence) || has_home(&self) {
@@ -103,7 +104,7 @@ impl Demand {
         }
     }
 
-    /// The ways to give it its GPUs with these models of a member, best choice first. Empty if none of the models will do.
+    /// Returns the GPU options among a member's models, best choice first. Empty if no model is acceptable.
     pub fn gpu_uses(&self, models: &[GpuModel], backend: Backend) -> Vec<GpuUse> {
         let asked = self.spec.pod_sets.iter().any(|set| set.request.gpu_milli > 0);
         match &self.options.gpus {
@@ -128,7 +129,7 @@ impl Demand {
         }
     }
 
-    /// The models it asks for by name, for people; empty if any will do.
+    /// Returns the explicitly requested models, for messages. Empty if any model is acceptable.
     pub fn models(&self) -> Vec<GpuModel> {
         match (&self.options.gpus, &self.spec.gpu_model) {
             (_, Some(model)) => vec![model.clone()],
@@ -147,7 +148,8 @@ impl Demand {
             || self.spec.constraints.requirements().any(names_it)
     }
 
-    /// Who is no cluster tells GPUs by product only: any of them may be of the vendor that is asked for.
+    /// Whether the job accepts this model. Members without Kubernetes report GPU products, not vendors, so any product
+    /// matches a vendor request there.
     fn selects(&self, model: &GpuModel, backend: Backend) -> bool {
         let is_told = backend == Backend::Kubernetes;
         self.spec
@@ -197,7 +199,7 @@ fn fence_after(options: &PlacementSpec) -> Option<DurationMs> {
     fences.then(|| options.fence_after.unwrap_or(PlacementSpec::DEFAULT_FENCE_AFTER))
 }
 
-/// A `Placement` is checked without knowing the jobs that name it: the grace of this one must fit too.
+/// Checks that the job's grace period fits `fenceAfter`, since a `Placement` is validated without its jobs.
 fn check_fence(spec: &JobSpec, options: &PlacementSpec) -> Result<(), Rejected> {
     let needed = PlacementSpec::fence_floor(spec.grace);
     match fence_after(options) {

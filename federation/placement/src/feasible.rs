@@ -1,5 +1,5 @@
-//! Which members will do for a job, and why the others will not. What no waiting can change is asked first, so that a
-//! job that can never run somewhere is not told to wait for it.
+//! Finds the feasible members for a job, with reasons for the others. Permanent obstacles are checked first, so that a
+//! job is never told to wait for a member that cannot run it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,21 +23,19 @@ use crate::view::Member;
 /// One way to run a job at a member, priced.
 #[derive(Clone, Debug)]
 pub struct Offer {
-    /// Which GPUs.
     pub gpus: GpuUse,
-    /// Among which Nodes; `None`: among all.
+    /// The allowed Nodes; `None` allows all.
     pub nodes: Option<Arc<BTreeSet<u32>>>,
     /// The part of these Nodes that each pod set may use; empty if all sets may use all of them.
     pub by_set: Vec<Arc<BTreeSet<u32>>>,
     /// The partition policy that the job gets there.
     pub policy: GrantPolicy,
-    /// Whether pods may come apart there that are to stay together if possible.
+    /// Whether pods that prefer one topology domain may be spread over several.
     pub apart: bool,
-    /// At what cost.
     pub quote: Quote,
 }
 
-/// A filter: passes, or says why not.
+/// A feasibility check that passes or returns a reason.
 type Filter = fn(&Demand, &Member) -> Result<(), Rejected>;
 
 /// Filters that waiting does not change, except for a member that has yet to join.
@@ -82,7 +80,7 @@ pub fn offers(
     }
 }
 
-/// Whether a member has what a job asks for, whatever that costs, and whoever has it now.
+/// Whether a member meets a job's requirements, ignoring cost and current usage.
 pub fn has_what_it_takes(demand: &Demand, member: &Member) -> bool {
     let Ok((uses, grounds)) = ways(demand, member) else { return false };
     let nodes = &member.cluster().status.nodes;
@@ -93,7 +91,7 @@ pub fn has_what_it_takes(demand: &Demand, member: &Member) -> bool {
     uses.iter().any(|gpus| grounds.iter().any(|ground| fits(gpus, ground)))
 }
 
-/// Which GPUs of a member a job may use, and among which of its Nodes.
+/// Returns the GPU options and Node subsets that a job may use on a member.
 fn ways(demand: &Demand, member: &Member) -> Result<(Vec<GpuUse>, Vec<Ground>), Rejected> {
     for filter in FILTERS {
         filter(demand, member)?;
@@ -124,7 +122,7 @@ pub fn takes_jobs(member: &Member) -> Result<(), Rejected> {
     }
 }
 
-/// The place of each pod on what is free, off `closed` Nodes, or what is missing.
+/// Fits all pods into the free capacity outside `closed` Nodes, or reports the shortfall.
 pub fn room(
     demand: &Demand,
     offer: &Offer,
@@ -136,7 +134,7 @@ pub fn room(
     fit.ok_or_else(|| busy(demand, offer, nodes))
 }
 
-/// A job's pods run this way.
+/// Builds the packer's input for a job and an offer.
 pub fn gang<'a>(demand: &'a Demand, offer: &'a Offer) -> Gang<'a> {
     let Offer { gpus, nodes, by_set, .. } = offer;
     Gang {
@@ -192,7 +190,7 @@ fn is_wanted(_: &Demand, member: &Member) -> Result<(), Rejected> {
     if member.is_being_deleted() { Err(Rejected::BeingDeleted) } else { Ok(()) }
 }
 
-/// Of a member that has said nothing yet nobody knows what it has.
+/// Rejects members that have not joined or not yet reported their capacity.
 fn has_joined(_: &Demand, member: &Member) -> Result<(), Rejected> {
     let status = &member.cluster().status;
     match status.joined_at {
@@ -245,7 +243,7 @@ fn tolerates_taints(demand: &Demand, member: &Member) -> Result<(), Rejected> {
     member.cluster().spec.taints.iter().find(hard).map_or(Ok(()), |taint| Err(Rejected::Taint(taint.clone())))
 }
 
-/// Taints that ask jobs to go elsewhere if they can.
+/// Counts the member's `PreferNoSchedule` taints that the job does not tolerate.
 pub fn soft_taints(demand: &Demand, member: &Member) -> u32 {
     let soft =
         |taint: &&Taint| taint.effect == TaintEffect::PreferNoSchedule && !demand.spec.tolerates(taint);
@@ -274,7 +272,7 @@ fn may_read_data(demand: &Demand, member: &Member) -> Result<(), Rejected> {
     }
 }
 
-/// Files of a dataset that is carried must get into the pods.
+/// Rejects members whose pods cannot read a carried dataset that the job needs.
 fn can_read_data(demand: &Demand, member: &Member) -> Result<(), Rejected> {
     let why = &member.cluster().status.data_refusal.0;
     match demand.datasets.iter().find(|needed| needed.dataset.spec.digest.is_some()) {
@@ -337,14 +335,14 @@ fn busy(demand: &Demand, offer: &Offer, nodes: &Nodes) -> Rejected {
     }
 }
 
-/// Free on suitable Nodes: the sum, and the most GPUs on one.
+/// Returns the total free resources of suitable Nodes, and the most free milli-GPUs on one.
 fn free_of(nodes: &Nodes, offer: &Offer) -> (Resources, u64) {
     suitable(nodes, offer).fold((Resources::default(), 0), |(sum, most), node| {
         (sum.plus(&node.free), most.max(node.free.gpu_milli))
     })
 }
 
-/// The Nodes that an offer is about. A job with GPUs is shown those with its model.
+/// Returns the offer's Nodes, limited to its GPU model if it has one.
 fn suitable<'a>(nodes: &'a Nodes, offer: &'a Offer) -> impl Iterator<Item = &'a NodeFree> {
     let model_of = move |shape: u16| nodes.shapes.get(usize::from(shape)).and_then(|s| s.gpu_model.as_ref());
     let wanted = offer.gpus.model.as_ref();
@@ -356,7 +354,7 @@ fn suitable<'a>(nodes: &'a Nodes, offer: &'a Offer) -> impl Iterator<Item = &'a 
     .map(|(_, node)| node)
 }
 
-/// Pods at a time.
+/// Returns the number of concurrent pods.
 pub fn pods(demand: &Demand) -> u32 {
     demand.spec.pod_sets.iter().fold(0, |sum: u32, set| sum.saturating_add(set.count))
 }

@@ -15,36 +15,36 @@ use crate::packer::{Packer, Share};
 use crate::room::Room;
 use crate::typical::Typical;
 
-/// What a gang asks for at one member.
+/// A gang's requirements at one member.
 #[derive(Clone, Copy, Debug)]
 pub struct Gang<'a> {
-    /// Its pod sets.
+    /// The spec with the pod sets.
     pub spec: &'a JobSpec,
     /// The GPU model that it would use.
     pub model: Option<&'a GpuModel>,
-    /// What one pod of each pod set takes.
+    /// The per-pod request of each pod set.
     pub requests: &'a [Resources],
-    /// The Nodes among which it goes; `None`: all.
+    /// The allowed Nodes; `None` allows all.
     pub only: Option<&'a BTreeSet<u32>>,
     /// The part of these Nodes that each pod set may use; empty if all sets may use all of them.
     pub by_set: &'a [Arc<BTreeSet<u32>>],
 }
 
-/// Where all pods of a gang go.
+/// The placement of all pods of a gang.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fit {
     /// In order of pod set and Node.
     pub claims: Vec<PodClaim>,
-    /// What the Nodes are worth less to typical jobs.
+    /// The value that the chosen Nodes lose for typical jobs.
     pub lost: u64,
     /// Thousandths of GPUs, then of CPU, that stay free on the Nodes taken from.
     pub left_in_pieces: (u64, u64),
-    /// How much of the member was taken before, in millionths.
+    /// The member's utilization before this fit, in millionths.
     pub taken: u32,
 }
 
-/// Places every pod of a job, each taking its pod set's element of `requests`, on what is free. `None` if not all fit.
-/// Claims are in order of pod set and Node. O(pod sets x Nodes), and log Nodes per Node taken.
+/// Fits all pods of a job into free capacity, with one element of `requests` per pod set. Returns claims sorted by pod
+/// set and Node, or `None` if not all fit. O(pod sets x Nodes), plus log Nodes per Node taken.
 pub fn fit(
     nodes: &Nodes,
     spec: &JobSpec,
@@ -57,7 +57,7 @@ pub fn fit(
         .map(|fit| fit.claims)
 }
 
-/// The same Nodes with nothing taken.
+/// Returns a copy of the Nodes without any claims.
 pub fn emptied(nodes: &Nodes) -> Nodes {
     Nodes::new(nodes.shapes.clone())
 }
@@ -74,7 +74,7 @@ impl Fit {
 }
 
 impl Packer {
-    /// Where all pods of a gang would go, off `closed` Nodes. Takes nothing.
+    /// Finds Nodes outside `closed` for all pods of a gang, without claiming them.
     pub fn fit(&mut self, gang: Gang<'_>, closed: &BTreeSet<u32>) -> Option<Fit> {
         let taken = self.taken(gang.requests.iter().any(|request| request.gpu_milli > 0));
         if let ([_], [request]) = (gang.spec.pod_sets.as_slice(), gang.requests) {
@@ -93,8 +93,8 @@ impl Packer {
         placed.map(|placed| Fit::of(placed, left.into_iter(), taken))
     }
 
-    /// Takes room for each pod set in turn, the one with the fewest Nodes and then the largest request first;
-    /// `before` tells what to restore.
+    /// Claims room for each pod set, ordered by fewest allowed Nodes, then largest request. Saves the rooms to restore
+    /// in `before`.
     fn fit_sets(
         &mut self,
         gang: Gang<'_>,
@@ -125,7 +125,7 @@ impl Packer {
         Some(all)
     }
 
-    /// Where the pods of one pod set would go, and at what cost.
+    /// Finds the claims for one pod set, with their costs.
     fn fit_set(
         &mut self,
         gang: Gang<'_>,
@@ -157,7 +157,7 @@ impl Packer {
         Some(claims)
     }
 
-    /// Nodes with room for at least one pod, by what they lose per pod if as many go there as fit; then the fullest.
+    /// Returns the Nodes with room for a pod, ordered by value lost per pod when filled, then fullest first.
     fn candidates(
         &mut self,
         (ask, count): (&Ask, u32),

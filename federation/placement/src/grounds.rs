@@ -1,5 +1,5 @@
-//! Among which Nodes of a member a job may go: those that its `nodeSelector` matches and whose taints it tolerates, and where its
-//! pods are to stay together, those that share a rack, a zone or whatever label it names, value by value.
+//! Computes the Node subsets of a member that a job may use: Nodes that match its `nodeSelector` and whose taints it
+//! tolerates. If pods are to stay together, there is one subset per rack, zone or other label value.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,18 +12,18 @@ use crate::feasible::pods;
 use crate::rejected::Rejected;
 use crate::view::Member;
 
-/// Nodes among which all pods of a job go.
+/// A subset of Nodes that must hold all pods of a job.
 #[derive(Clone, Debug, Default)]
 pub struct Ground {
-    /// `None`: all.
+    /// The allowed Nodes; `None` allows all.
     pub nodes: Option<Arc<BTreeSet<u32>>>,
     /// The part of these Nodes that each pod set may use; empty if all sets may use all of them.
     pub by_set: Vec<Arc<BTreeSet<u32>>>,
-    /// Whether pods may come apart there that are to stay together if possible.
+    /// Whether pods that prefer one topology domain may be spread over several.
     pub apart: bool,
 }
 
-/// Where a job may go within a member.
+/// Returns the Node subsets of a member that a job may use.
 pub fn grounds(demand: &Demand, member: &Member) -> Result<Vec<Ground>, Rejected> {
     let ClusterStatus { nodes, node_labels, .. } = &member.cluster().status;
     let whole = allowed_nodes(demand, member)?;
@@ -61,7 +61,7 @@ fn allowed_nodes(demand: &Demand, member: &Member) -> Result<Ground, Rejected> {
     Ok(Ground { nodes: Some(Arc::new(all)), by_set, apart: false })
 }
 
-/// Those of the Nodes, of all if there are none, whose taints the job tolerates.
+/// Removes the Nodes with untolerated taints from `nodes`, where `None` means all Nodes.
 fn without_tainted(
     demand: &Demand,
     labels: &NodeLabels,
@@ -82,7 +82,7 @@ fn hostile(demand: &Demand, labels: &NodeLabels, node: u32) -> Option<Taint> {
     labels.taints_of(node).find(|taint| !demand.spec.tolerates(taint))
 }
 
-/// The taint that keeps a job from Nodes with GPUs that would do, if one does.
+/// Returns a taint that keeps the job off Nodes with acceptable GPUs, if any.
 pub fn taint_on_gpus(demand: &Demand, member: &Member) -> Option<Taint> {
     let Cluster { spec, status } = member.cluster();
     let ClusterStatus { nodes, node_labels, .. } = status;
@@ -95,7 +95,7 @@ pub fn taint_on_gpus(demand: &Demand, member: &Member) -> Option<Taint> {
     hostile(demand, node_labels, tainted.into_iter().find(would_do)?)
 }
 
-/// The label of which all pods are to have one value, and whether they must. Nothing to ask of a single pod.
+/// Returns the label whose value all pods should share, and whether that is required. `None` for a single pod.
 pub fn one_value(demand: &Demand) -> Option<(&Arc<str>, bool)> {
     let several = pods(demand) > 1;
     demand.spec.node_selector.0.iter().filter(|_| several).find_map(|requirement| match requirement {

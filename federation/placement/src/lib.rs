@@ -7,10 +7,10 @@
 //!             \___________________________________________-> jobs that found no place
 //! ```
 //!
-//! Which Nodes of a member a job gets is decided by [`Packer`]: where typical jobs ([`Mix`], [`Typical`]) lose least.
+//! [`Packer`] picks a job's Nodes within a member, minimizing the value lost to typical jobs ([`Mix`], [`Typical`]).
 //!
-//! One file per stage. [`plan`] places what waits; [`explain`] says of one job, stored or not, where it could run, at
-//! what price, and why not elsewhere. Both ask the same stages, so that what is explained is what is done.
+//! Each stage has one file. [`plan`] places waiting jobs; [`explain`] reports where one job, stored or not, could run,
+//! at what price, and why not elsewhere. Both use the same stages, so explanations match decisions.
 //!
 //! Pure values: no clock, no I/O, no randomness, no hash maps, no floats; the same view gives the same plan.
 #![deny(clippy::float_arithmetic)]

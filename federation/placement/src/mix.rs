@@ -1,4 +1,4 @@
-//! What jobs typically ask of one Node: how often each request for GPUs was made, by all jobs that are stored.
+//! The workload mix: the frequency of each per-pod GPU request among all stored jobs.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,27 +9,26 @@ use crate::typical::Typical;
 
 /// Requests that [`Typical`] keeps at most.
 const MAX_KINDS: usize = 96;
-/// It keeps the most frequent ones that make up so many of a hundred.
+/// The percentage of pods that the kept, most frequent requests should cover.
 const COVERED_PERCENT: u64 = 98;
 
-/// What one pod asks of its Node.
+/// One pod's requirements on its Node.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ask {
-    /// How much.
     pub request: Resources,
-    /// The GPU models that will do, in order of name; empty: any.
+    /// The acceptable GPU models, sorted by name; empty accepts any.
     pub models: Vec<GpuModel>,
 }
 
 impl Ask {
-    /// Whether a Node with this model will do.
+    /// Whether a Node with this GPU model is acceptable.
     pub fn takes(&self, model: Option<&GpuModel>) -> bool {
         self.request.gpu_milli == 0
             || model.is_some_and(|model| self.models.is_empty() || self.models.contains(model))
     }
 }
 
-/// How many pods asked for what. Only requests for GPUs count: what is left of a Node's GPUs is what goes to waste.
+/// Pod counts by request. Only GPU requests count, because the waste to avoid is stranded GPUs.
 #[derive(Clone, Debug, Default)]
 pub struct Mix {
     pods: BTreeMap<Ask, u64>,
@@ -38,22 +37,22 @@ pub struct Mix {
 }
 
 impl Mix {
-    /// Counts so many pods more. O(log requests)
+    /// Adds `pods` to a request's count. O(log requests)
     pub fn add(&mut self, ask: &Ask, pods: u64) {
         self.change(ask, |count| count.saturating_add(pods));
     }
 
-    /// Counts so many pods less. O(log requests)
+    /// Subtracts `pods` from a request's count. O(log requests)
     pub fn remove(&mut self, ask: &Ask, pods: u64) {
         self.change(ask, |count| count.saturating_sub(pods));
     }
 
-    /// Counts the pods of a job more.
+    /// Adds a job's pods to the counts.
     pub fn add_job(&mut self, spec: &JobSpec) {
         asks(spec).for_each(|(ask, pods)| self.add(&ask, pods));
     }
 
-    /// Counts the pods of a job less.
+    /// Removes a job's pods from the counts.
     pub fn remove_job(&mut self, spec: &JobSpec) {
         asks(spec).for_each(|(ask, pods)| self.remove(&ask, pods));
     }
@@ -88,8 +87,8 @@ impl Mix {
     }
 }
 
-/// What the pods of a job ask for, and how many ask it. Options that a job names rather than carries may change under it,
-/// so that models are taken from its own document only.
+/// Returns each pod set's request and pod count. Models come only from the job's own document, because a named
+/// `Placement` can change independently.
 fn asks(spec: &JobSpec) -> impl Iterator<Item = (Ask, u64)> {
     let mut models: Vec<GpuModel> = match (&spec.gpu_model, &spec.placement) {
         (Some(model), _) => vec![model.clone()],

@@ -1,10 +1,10 @@
-//! Who is next: jobs that wait, oldest first, grouped by what they ask for.
+//! The queue: waiting jobs, oldest first, grouped by their requirements.
 //!
-//! Jobs of one namespace with the same spec form a *class*: where one finds no place, none does, until something is
-//! gained. So a cycle looks at one job per class, however many wait. A class is *open* until it was looked at; after that
-//! only a gain brings it up again, and a gain of room at a member only where a Node's room holds one of its pods: classes
-//! lie in *lanes* by the least that one of their pods asks for. So what a change costs does not depend on how many wait.
-//! Priority and fair share will go into [`Position`].
+//! Jobs with the same namespace and spec form a *class*: if one cannot be placed, none can until something is gained.
+//! So a cycle tries one job per class, however many wait. A class is *open* until tried, and is then retried only after
+//! a gain. Classes are bucketed into *lanes* by their smallest pod request, and room gained at a member retries only
+//! lanes whose pod fits a Node there. The cost of a change is thus independent of queue length. Priority and fair share
+//! will go into [`Position`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
@@ -15,17 +15,17 @@ use muster_model::{
 };
 use siphasher::sip128::{Hasher128, SipHasher13};
 
-/// Nothing says that it ends.
+/// The run time bound of a job without a deadline.
 const NEVER: DurationMs = DurationMs(u64::MAX);
-/// A bound beyond this counts as none.
+/// Run time bounds above this count as unbounded.
 const LONGEST: DurationMs = DurationMs::from_secs(1 << 30);
 
-/// A job's place in the order: the lesser goes first.
+/// A job's sort key in the queue; the smallest comes first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position {
     /// When it entered the queue.
     pub queued_at: TimeMs,
-    /// Its name, among those of the same moment.
+    /// The job's key, as a tie-breaker.
     pub job: Key,
 }
 
@@ -33,28 +33,25 @@ pub struct Position {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ClassId(u128);
 
-/// Jobs that ask for the same.
+/// Waiting jobs with the same namespace and spec.
 #[derive(Clone, Debug)]
 pub struct Class {
-    /// Their namespace.
     pub namespace: Arc<str>,
-    /// What they ask for.
     pub spec: Arc<JobSpec>,
-    /// The jobs.
     pub jobs: BTreeMap<Position, Uid>,
-    /// What may be said of all that ask for about the same.
+    /// The bucket shared with classes of similar requirements.
     pub lane: Lane,
     is_open: bool,
 }
 
-/// What decides, short of a look, whether a job may find room.
+/// A coarse summary of a job, used to rule out room without a full fit.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Lane {
-    /// The least that one of its pods asks for.
+    /// The minimum of each resource over the job's pods.
     pub least: Resources,
-    /// The GPU model that all its pods insist on.
+    /// The GPU model that all pods require.
     pub model: Option<GpuModel>,
-    /// It has ended this long after its start, rounded up, so that lanes are few. The most there is if nothing bounds it.
+    /// An upper bound on the run time, rounded up to keep lanes few. The maximum value if unbounded.
     pub ends_within: DurationMs,
 }
 
@@ -65,12 +62,12 @@ struct Waiting {
     class: Slot,
 }
 
-/// Where a waiting job waits.
+/// The part of the queue that holds a waiting job.
 #[derive(Clone, Debug)]
 enum Slot {
-    /// Among those that ask for the same.
+    /// The job waits in this class.
     Class(ClassId),
-    /// Nowhere: its last attempt may be alive on this member. It gets no second place before that one has ended.
+    /// The job is held, because its last attempt may be alive on this member. It is not placed until that has ended.
     Held(MemberName),
 }
 
@@ -80,22 +77,22 @@ pub struct Queue {
     waiting: BTreeMap<Key, Waiting>,
     order: BTreeSet<Position>,
     classes: BTreeMap<ClassId, Class>,
-    /// The first job of each class that is to be looked at.
+    /// The first job of each class that still has to be tried.
     open: BTreeMap<Position, ClassId>,
     /// The first job of each class, by lane.
     lanes: BTreeMap<Lane, BTreeMap<Position, ClassId>>,
-    /// The first job of each class that some member could hold, or that was not looked at for that.
+    /// The first job of each class that is not known to be unplaceable.
     firsts: BTreeMap<Position, ClassId>,
-    /// Classes that no member could hold, were it empty.
+    /// Unplaceable classes, which would not fit any member even if it were empty.
     hopeless: BTreeSet<ClassId>,
     /// The most room on one Node that was gained, by member.
     gains: BTreeMap<MemberName, Resources>,
-    /// Where the last cycle stopped looking at what the gains may be for.
+    /// The position at which the last cycle stopped retrying jobs for the gains.
     resume: Option<Position>,
 }
 
 impl Queue {
-    /// Takes a job in, in place of what was there under its name.
+    /// Inserts a job, replacing any entry with the same key.
     pub fn insert(
         &mut self,
         key: &Key,
@@ -173,7 +170,7 @@ impl Queue {
         self.classes.insert(id, class);
     }
 
-    /// Something was gained that may be for any job: prices, options, data. O(classes)
+    /// Reopens all classes after a change that may help any job: prices, options or data. O(classes)
     pub fn gain(&mut self) {
         self.hope();
         for (id, class) in &mut self.classes {
@@ -184,7 +181,7 @@ impl Queue {
         }
     }
 
-    /// A member has gained room; on one Node at most so much.
+    /// Records that a member gained room, up to `most` on one Node.
     pub fn gain_room(&mut self, member: &MemberName, most: Resources) {
         if self.classes.is_empty() {
             return;
@@ -195,11 +192,11 @@ impl Queue {
             cpu_milli: known.cpu_milli.max(most.cpu_milli),
             memory_bytes: known.memory_bytes.max(most.memory_bytes),
         };
-        // Those that had their turn come up again for this.
+        // Start over, so that classes already tried are retried for this gain.
         self.resume = None;
     }
 
-    /// No member could hold this class, were it empty.
+    /// Marks a class as unplaceable: it would not fit any member even if that were empty.
     pub fn give_up_hope(&mut self, id: ClassId) {
         if let Some(first) = self.classes.get(&id).and_then(Class::first) {
             self.firsts.remove(first);
@@ -207,7 +204,7 @@ impl Queue {
         }
     }
 
-    /// What members could hold may have changed. O(classes without hope)
+    /// Clears all unplaceable marks, since members may now hold other jobs. O(unplaceable classes)
     pub fn hope(&mut self) {
         for id in std::mem::take(&mut self.hopeless) {
             if let Some(first) = self.classes.get(&id).and_then(Class::first) {
@@ -216,17 +213,17 @@ impl Queue {
         }
     }
 
-    /// The first jobs of classes for which there is hope, oldest first.
+    /// Returns the first job of each class not marked unplaceable, oldest first.
     pub fn firsts(&self) -> impl Iterator<Item = (&Position, ClassId)> {
         self.firsts.iter().map(|(position, id)| (position, *id))
     }
 
-    /// Where a waiting job stands.
+    /// Returns a waiting job's sort key.
     pub fn position(&self, key: &Key) -> Option<&Position> {
         self.waiting.get(key).map(|waiting| &waiting.position)
     }
 
-    /// A class was looked at and found no place.
+    /// Marks a class as tried without success.
     pub fn settle(&mut self, id: ClassId) {
         self.change(id, |class| Some(Class { is_open: false, ..class? }));
     }
@@ -247,7 +244,7 @@ impl Queue {
         }
     }
 
-    /// A cycle is over; the next one goes on there with what the gains may be for.
+    /// Ends a cycle. The next one continues at `resume`; without it, the gains are cleared.
     pub fn cycle_done(&mut self, resume: Option<Position>) {
         if resume.is_none() {
             self.gains.clear();
@@ -255,7 +252,7 @@ impl Queue {
         self.resume = resume;
     }
 
-    /// Whether a cycle would look at anything.
+    /// Whether a cycle would have any class to try.
     pub fn wants_cycle(&self) -> bool {
         !self.open.is_empty() || (!self.gains.is_empty() && !self.classes.is_empty())
     }
@@ -277,7 +274,7 @@ impl Queue {
         &self.gains
     }
 
-    /// Lanes of which a pod may fit what was gained. O(lanes with no more GPUs than were gained)
+    /// Returns the lanes whose smallest pod may fit the gained room. O(lanes with no more GPUs than were gained)
     pub fn gained_lanes(&self) -> impl Iterator<Item = Lane> {
         let most = self.gains.values().map(|room| room.gpu_milli).max().unwrap_or_default();
         let least = Resources { gpu_milli: most, cpu_milli: u64::MAX, memory_bytes: u64::MAX };
@@ -298,7 +295,6 @@ impl Queue {
         Some((position.clone(), *id))
     }
 
-    /// The class of this id.
     pub fn class(&self, id: ClassId) -> Option<&Class> {
         self.classes.get(&id)
     }
@@ -321,8 +317,8 @@ impl Queue {
 }
 
 impl Lane {
-    /// Of jobs with this spec. They end within the active deadline and the grace for stopping, rounded up to one, or one and a
-    /// half, times a power of two of seconds.
+    /// Returns the lane of a spec. The time bound is active deadline plus grace, rounded up to 1 or 1.5 times a power
+    /// of two seconds.
     pub fn of(spec: &JobSpec) -> Lane {
         let rounded = |seconds: u64| {
             let power = seconds.max(2).next_power_of_two();
@@ -344,7 +340,7 @@ impl Class {
     }
 }
 
-/// The least of each that one pod asks for. Options may give GPUs that the pods do not ask for, or less.
+/// Returns the minimum of each resource over the job's pods. GPUs count as zero if options may override their number.
 fn least_request(spec: &JobSpec) -> Resources {
     let is_as_asked = match &spec.placement {
         PlacementChoice::Default => true,

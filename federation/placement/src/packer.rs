@@ -1,7 +1,7 @@
-//! The Nodes of one member while jobs are placed on them, and which of them a pod costs least on.
+//! Tracks one member's Nodes during placement and finds the cheapest Node for a pod.
 //!
-//! What a pod would cost on each Node is kept per request and found again only for the Nodes that changed since, so that a
-//! decision costs one look over the Nodes' costs and a few new ones.
+//! Per-Node costs are cached for each request and recomputed only for changed Nodes, so a decision takes one scan of
+//! the cache and a few updates.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,22 +12,22 @@ use crate::order::Lane;
 use crate::room::{Fraction, Room};
 use crate::typical::{Kinds, Typical};
 
-/// It does not fit there.
+/// The cost of a Node on which the pod does not fit.
 const NO_ROOM: u64 = u64::MAX;
 /// Low bits of a cost: milli-GPUs that stay free, so that of equal losses the fullest Node is taken.
 const IDLE_BITS: u32 = 20;
 const MOST_IDLE: u64 = (1 << IDLE_BITS) - 1;
 const MILLION: u64 = 1_000_000;
 
-/// The Nodes of one member, less what was given away.
+/// One member's Nodes, minus the room assigned so far.
 #[derive(Clone, Debug)]
 pub struct Packer {
     rooms: Vec<Room>,
     shape_of: Vec<u16>,
     shapes: Vec<Shape>,
-    /// All that the Nodes have, and what of it is free.
+    /// The total and the free resources of all Nodes.
     sums: (Resources, Resources),
-    /// What each Node is worth now, once someone asked.
+    /// Each Node's current value, computed lazily.
     worth: Vec<Option<u64>>,
     /// Nodes in the order in which they changed, and for each the length of this list after its last change.
     changes: Vec<u32>,
@@ -36,7 +36,7 @@ pub struct Packer {
     costs: Vec<Costs>,
 }
 
-/// What a Node's GPUs may be used for.
+/// A Node shape's GPU model and the typical pods that can use it.
 #[derive(Clone, Debug)]
 struct Shape {
     model: Option<GpuModel>,
@@ -44,25 +44,24 @@ struct Shape {
     is_open: bool,
 }
 
-/// What a pod of one request costs on each Node.
+/// The cached cost of one request on each Node.
 #[derive(Clone, Debug, Default)]
 struct Costs {
     by_node: Vec<u64>,
-    /// Changes taken in.
+    /// The number of Node changes already applied.
     seen: usize,
 }
 
-/// Pods that are alike, on one Node.
+/// Identical pods on one Node.
 #[derive(Clone, Copy, Debug)]
 pub struct Share<'a> {
-    /// What one asks for.
+    /// The request of one pod.
     pub request: &'a Resources,
-    /// How many.
     pub pods: u32,
 }
 
 impl Packer {
-    /// Of Nodes of which the sums are known. O(Nodes)
+    /// Creates a packer from each Node's total free resources. O(Nodes)
     pub fn new(nodes: &Nodes, typical: &Typical) -> Packer {
         let shape = |shape: &NodeShape| Shape {
             model: shape.gpu_model.clone(),
@@ -97,17 +96,17 @@ impl Packer {
         self.rooms.is_empty()
     }
 
-    /// What is free on a Node.
+    /// Returns a Node's free capacity.
     pub fn room(&self, node: u32) -> Option<&Room> {
         self.rooms.get(node as usize)
     }
 
-    /// The Node on which one pod costs least; of equal ones the fullest, then the first. `closed` ones are passed over.
+    /// Returns the cheapest Node for one pod outside `closed`. Ties go to the fullest Node, then the first.
     pub fn best(&mut self, ask: &Ask, closed: &BTreeSet<u32>) -> Option<u32> {
         self.best_among(ask, None, closed)
     }
 
-    /// The same of some Nodes only; `None`: of all.
+    /// Like `best`, but limited to the Nodes in `only`, if given.
     pub fn best_among(
         &mut self,
         ask: &Ask,
@@ -161,7 +160,7 @@ impl Packer {
         true
     }
 
-    /// How many pods like this fit on a Node, at most so many.
+    /// Returns how many of the share's pods fit on a Node.
     pub fn pods_on(&self, node: u32, share: Share<'_>) -> u32 {
         let Some(room) = self.rooms.get(node as usize) else { return 0 };
         let share = Share { pods: room.pods.most(share.pods), ..share };
@@ -176,7 +175,7 @@ impl Packer {
         u32::try_from(pods).unwrap_or(u32::MAX).min(share.pods)
     }
 
-    /// What pods on a Node cost: what it is worth less afterwards, then what stays idle. `None` if they do not fit.
+    /// Returns the cost of pods on a Node: its lost value, then its idle GPUs. `None` if they do not fit.
     pub fn cost(&mut self, node: u32, share: Share<'_>) -> Option<u64> {
         let before = self.worth_of(node)?;
         self.rooms[node as usize].pods.minus(share.pods)?;
@@ -203,18 +202,18 @@ impl Packer {
         fits.then(|| cost(before.saturating_sub(after), idle))
     }
 
-    /// What a Node is worth less: a cost without what stays idle.
+    /// Extracts the lost value from a cost, dropping the idle GPUs.
     pub fn loss(cost: u64) -> u64 {
         cost >> IDLE_BITS
     }
 
-    /// Whether the Node takes pods, and its GPUs are of a model that will do.
+    /// Whether the Node accepts pods and has an acceptable GPU model.
     pub fn suits(&self, node: u32, ask: &Ask) -> bool {
         let shape = self.shape_of.get(node as usize).and_then(|shape| self.shapes.get(usize::from(*shape)));
         shape.is_some_and(|shape| shape.is_open && ask.takes(shape.model.as_ref()))
     }
 
-    /// Whether some Node that is not `closed` has room for the least of a lane.
+    /// Whether some Node outside `closed` has room for a lane's smallest request.
     pub fn holds_anywhere(&self, lane: &Lane, closed: &BTreeSet<u32>) -> bool {
         let is_of_model = |node: u32| {
             let shape = self.shapes.get(usize::from(self.shape_of[node as usize]));
@@ -230,7 +229,7 @@ impl Packer {
         of(one) == of(other)
     }
 
-    /// Puts a Node back to what it was.
+    /// Resets a Node's free capacity to a saved value.
     pub fn restore(&mut self, node: u32, room: Room) {
         let free = self.sums.1.plus(&room.free());
         self.sums.1 = free.minus(&self.rooms[node as usize].free()).unwrap_or_default();
@@ -238,7 +237,7 @@ impl Packer {
         self.changed(node);
     }
 
-    /// How much is taken of all GPUs, or of all CPU for who asks for no GPU; in millionths.
+    /// Returns the utilization of GPUs if `of_gpus`, else of CPU, in millionths.
     pub fn taken(&self, of_gpus: bool) -> u32 {
         let amount = |sum: &Resources| if of_gpus { sum.gpu_milli } else { sum.cpu_milli };
         let (all, free) = (amount(&self.sums.0), amount(&self.sums.1));
@@ -252,7 +251,7 @@ impl Packer {
         self.changed_at[node as usize] = self.changes.len();
     }
 
-    /// Where the costs of a request are kept, brought up to date.
+    /// Refreshes a request's cached costs and returns their index.
     fn costs_of(&mut self, ask: &Ask) -> usize {
         let index = match self.asks.get(ask) {
             Some(index) => *index,
@@ -278,7 +277,7 @@ impl Packer {
         index
     }
 
-    /// Nodes next to each other are often alike.
+    /// Computes a request's cost on every Node, reusing it for identical neighbors.
     fn all_costs(&mut self, ask: &Ask) -> Vec<u64> {
         let mut costs: Vec<u64> = Vec::with_capacity(self.rooms.len());
         for node in 0..self.rooms.len() {
@@ -298,7 +297,7 @@ impl Packer {
         self.cost(node, Share { request: &ask.request, pods: 1 }).unwrap_or(NO_ROOM)
     }
 
-    /// The GPU for a pod's fraction after which the Node is worth most, and what it is worth then.
+    /// Picks the GPU for a pod's fraction that leaves the Node most valuable, and returns it with that value.
     fn best_fraction(&mut self, node: u32, request: &Resources) -> Option<(u64, Fraction)> {
         let kinds = &self.shapes.get(usize::from(*self.shape_of.get(node as usize)?))?.kinds;
         let room = &mut self.rooms[node as usize];
@@ -327,13 +326,13 @@ impl Packer {
     }
 }
 
-/// A loss, then what stays idle.
+/// Packs a cost that orders by loss, then by idle milli-GPUs.
 fn cost(loss: u64, idle_milli: u64) -> u64 {
     (loss << IDLE_BITS) | idle_milli.min(MOST_IDLE)
 }
 
 impl Share<'_> {
-    /// What is taken at a time, and how often: whole GPUs need no look at each GPU.
+    /// Returns the amount to take per step and the number of steps. Whole GPUs need only one step.
     fn steps(&self) -> (Resources, u32) {
         if self.request.gpu_milli.is_multiple_of(1000) {
             (self.request.times(self.pods.into()), 1)

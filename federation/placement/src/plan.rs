@@ -1,4 +1,5 @@
-//! The cycle: each waiting job, in order, gets the best place there is. And the explanation of one job by the same rules.
+//! The planning cycle, which gives each waiting job in order its best placement, and explains single jobs by the same
+//! rules.
 
 mod exchange;
 mod stuck;
@@ -25,38 +26,37 @@ use crate::typical::Typical;
 use crate::usage::Usage;
 use crate::view::{Member, View};
 
-/// Jobs that one cycle places at most; the next one goes on.
+/// Maximum number of jobs tried per cycle; the next cycle continues from there.
 const MAX_JOBS: usize = 1_000;
-/// Nodes that one cycle looks at before it places no further job, so that it never holds the leader up for long.
+/// A cycle stops placing jobs after examining this many Nodes, so that it never blocks the leader for long.
 const MAX_NODES_SEEN: usize = 2_000_000;
 /// Claims that one cycle makes at most, which bounds the log entry.
 const MAX_CLAIMS: usize = 10_000;
 
-/// What a cycle decided.
+/// The result of a planning cycle.
 #[derive(Clone, Debug, Default)]
 pub struct PlacementPlan {
     /// To be committed. Empty if no job found a place.
     pub plan: Plan,
-    /// Jobs that found no place, one for all that ask for the same; [`explain`] says why. A placed job says why in its
-    /// assignment.
+    /// Unplaced jobs, one per class; [`explain`] gives the reason. A placed job's reason is in its assignment.
     pub unplaced: Vec<(Key, Arc<JobSpec>)>,
     /// Classes that found no place.
     pub(crate) settled: Vec<ClassId>,
-    /// Those of them that no member could hold.
+    /// Classes that no member could ever hold.
     pub(crate) hopeless: Vec<ClassId>,
-    /// What it did to reservations.
+    /// The cycle's changes to reservations.
     pub(crate) reserved: Outcome,
-    /// Attempts that were looked at for places in exchange for closed ones.
+    /// Jobs that were examined for replacing claims on closed Nodes.
     pub(crate) exchanged: Vec<Key>,
-    /// When it was made, and the jobs for which another member was looked for, with the one that they leave.
+    /// The time of the cycle. `stuck` lists the stuck jobs examined then, each with the member it leaves, if any.
     pub(crate) at: TimeMs,
     pub(crate) stuck: Vec<(Key, Option<MemberName>)>,
-    /// Where the next cycle goes on, if this one had enough.
+    /// The position at which the next cycle continues, if this one reached a limit.
     pub(crate) resume: Option<Position>,
 }
 
-/// Places what waits. Tell [`View::note`] what came out. O((open classes + those a gain may be for) x members + jobs placed x
-/// places looked at).
+/// Places waiting jobs. Pass the result to [`View::note`]. O((open classes + classes that a gain may help) x members +
+/// jobs placed x places examined).
 pub fn plan(view: &View, now: TimeMs) -> PlacementPlan {
     let mut cycle = Cycle::new(view, now);
     cycle.kept.refresh();
@@ -86,12 +86,12 @@ pub fn explain(view: &View, job: &Key, spec: &Arc<JobSpec>, now: TimeMs) -> Plac
     Cycle::new(view, now).explain(job, spec)
 }
 
-/// A cycle under way: the view, less what it gave away.
+/// A cycle in progress: the view, minus the room assigned so far.
 struct Cycle<'a> {
     view: &'a View,
     now: TimeMs,
     typical: Typical,
-    /// Nodes looked at, less what this cycle gave away.
+    /// The Nodes of each examined member, minus this cycle's assignments.
     packers: BTreeMap<MemberName, Packer>,
     nodes_seen: usize,
     priced: BTreeMap<(ClassId, Scope), Option<Arc<Priced>>>,
@@ -99,13 +99,13 @@ struct Cycle<'a> {
     out: PlacementPlan,
 }
 
-/// Where a job stands: what decides on which reserved Nodes it may go.
+/// A job's position and lane, which determine the reserved Nodes it may use.
 struct Stand<'a> {
     position: &'a Position,
     lane: &'a Lane,
 }
 
-/// What a class asks for, and the places that take jobs now and may run it, best first.
+/// A class's requirements and its offers from members that accept jobs now, best first.
 struct Priced {
     demand: Demand,
     places: Vec<Place>,
@@ -132,8 +132,8 @@ impl<'a> Cycle<'a> {
         self.out
     }
 
-    /// Places the job if it can be; gives the number of claims. Where room was gained is asked first: most find none. One
-    /// that does is compared with all places, which its reason tells of.
+    /// Tries to place a job and returns the number of claims. Members that gained room are checked first, since most
+    /// jobs fail there. A job that fits is then compared across all members, as its explanation states.
     fn place(&mut self, head: &Head) -> Option<usize> {
         let class = self.view.queue().class(head.class)?;
         let stand = Stand { position: &head.position, lane: &class.lane };
@@ -172,7 +172,7 @@ impl<'a> Cycle<'a> {
         Some(Head { position: position.clone(), ..head.clone() })
     }
 
-    /// Whether a pod of a job in this lane, there or behind, may find room where some was gained.
+    /// Whether a pod of a job in this lane, at or after `position`, may fit a member that gained room.
     fn may_still_hold(&mut self, lane: &Lane, position: &Position) -> bool {
         let view = self.view;
         view.queue().gains().keys().any(|member| {
@@ -211,7 +211,7 @@ impl<'a> Cycle<'a> {
         is_behind
     }
 
-    /// The Nodes of a member, less what this cycle gave away.
+    /// Returns a member's Nodes, minus this cycle's assignments.
     fn nodes_left(&mut self, member: &MemberName) -> Option<Nodes> {
         let mut nodes = self.view.member(member)?.cluster().status.nodes.clone();
         let packer = self.packer(member)?;
@@ -222,7 +222,7 @@ impl<'a> Cycle<'a> {
         Some(nodes)
     }
 
-    /// A class that found no place before can find one only where room was gained.
+    /// Prices a job at the members in `scope`. A class that failed before can only fit where room was gained.
     fn price(&self, namespace: &str, spec: &Arc<JobSpec>, scope: Scope) -> Result<Priced, Rejected> {
         let demand = Demand::new(self.view, namespace, spec)?;
         let mut places = Vec::new();
@@ -246,7 +246,7 @@ impl<'a> Cycle<'a> {
         Ok(Priced { demand, places })
     }
 
-    /// The best place with room. Nodes are looked at only where the standing says that it is worth it.
+    /// Returns the best place with room. Nodes are examined only for places whose rank can still win.
     fn choose(&mut self, priced: &Priced, stand: &Stand<'_>) -> Option<(usize, Vec<PodClaim>)> {
         let mut best: Option<(Score, usize, Vec<PodClaim>)> = None;
         for (index, place) in priced.places.iter().enumerate() {
@@ -321,7 +321,7 @@ impl<'a> Cycle<'a> {
             }),
             None => Demand::new(self.view, &job.namespace, spec),
         };
-        // One that is not stored would be the last.
+        // A job that is not in the queue would come last.
         let last = Position { queued_at: self.now, job: job.clone() };
         let position = self.view.queue().position(job).unwrap_or(&last);
         let stand = Stand { position, lane: &Lane::of(spec) };
@@ -361,7 +361,7 @@ impl<'a> Cycle<'a> {
         }
     }
 
-    /// What is reserved for a job, and what it waits for there.
+    /// Returns a job's reservation and the running jobs that it waits for.
     fn reserved(&self, job: &Key) -> Option<Reserved> {
         let (member, reservation) = self.view.reservations().of_job(job)?;
         let running = self.kept.in_the_way(member, reservation);
@@ -387,7 +387,7 @@ impl<'a> Cycle<'a> {
             Err(reason) => return refused(name, reason),
         };
         let judged = offers.into_iter().map(|offer| self.judge(demand, stand, (name, member), offer));
-        // Of places that will do the best score; of others the one that waiting may open, then the best standing.
+        // Prefer the best feasible score; otherwise a temporary rejection, then the best rank.
         let Some(Judged { offer, score, rejected, .. }) = judged.min_by(|a, b| a.rank().cmp(&b.rank()))
         else {
             return refused(name, Rejected::GpuModel { wanted: demand.models(), has: Vec::new() });
@@ -418,7 +418,7 @@ impl<'a> Cycle<'a> {
                 could_ever_fit(demand, &offer, nodes).and_then(|()| takes_jobs(member)).and(Err(busy))
             }
         };
-        // Room that there is may be for someone else.
+        // The free room may be reserved for another job.
         let fit = fit.map_err(|reason| match self.kept.against(name, stand.position, stand.lane).next() {
             Some(other)
                 if matches!(reason, Rejected::Busy { .. })
@@ -434,7 +434,7 @@ impl<'a> Cycle<'a> {
     }
 }
 
-/// One way to run a job at a member, and whether it will do now.
+/// An offer and whether it is feasible now.
 struct Judged {
     offer: Offer,
     standing: Standing,

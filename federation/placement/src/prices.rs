@@ -74,7 +74,7 @@ impl Route {
 }
 
 impl Prices {
-    /// Takes a book in, or out. `false` if nothing changed.
+    /// Adds, replaces or removes a book. Returns `false` if nothing changed.
     pub fn set(&mut self, key: &Key, book: Option<Arc<PriceBookSpec>>) -> bool {
         if self.books.get(key) == book.as_ref() {
             return false;

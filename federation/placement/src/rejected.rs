@@ -1,4 +1,4 @@
-//! Why a member will not do for a job, and the smallest change that would make it do.
+//! Reasons why a member cannot run a job, and the smallest fix for each.
 
 mod fix;
 
@@ -13,21 +13,21 @@ use muster_model::{
 use crate::basis::class_text;
 use crate::text::{Human, Milli, count};
 
-/// Why a member, or any member, will not do. `Display` is the reason.
+/// The reason why one member, or every member, cannot run a job. `Display` gives the text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Rejected {
-    /// The job names a `Placement` that is not there.
+    /// The job's `Placement` does not exist.
     PlacementMissing(Arc<str>),
-    /// Its placement options name a `Dataset` that is not there.
+    /// A `Dataset` in the job's placement options does not exist.
     DatasetMissing(Arc<str>),
-    /// Its last attempt may still be alive.
+    /// The job's last attempt may still be alive.
     AttemptNotOver {
         /// The member that runs it.
         member: MemberName,
         /// Whether that member is drained, so that a disruption budget may hold the attempt back.
         is_drained: bool,
     },
-    /// It may run at a member that has not told what it runs since the hub was restored.
+    /// The job may be running on a member that has not reported its attempts since the hub was restored.
     NotTold(Arc<str>),
     /// The `Cluster` is being deleted.
     BeingDeleted,
@@ -37,7 +37,7 @@ pub enum Rejected {
     ClusterSelector(Requirement),
     /// Labels do not match the pod template's `nodeSelector`.
     NodeSelector(Requirement),
-    /// No Node has labels that match it.
+    /// No Node's labels match this requirement.
     NodeLabels(Requirement),
     /// No Node matches a term of the required affinity: one unmet requirement for each term.
     NodeAffinity(Vec<Requirement>),
@@ -47,49 +47,48 @@ pub enum Rejected {
     CannotMount(Arc<str>),
     /// A taint that the job does not tolerate.
     Taint(Taint),
-    /// The same of all Nodes that would do otherwise.
+    /// All otherwise suitable Nodes have a taint that the job does not tolerate.
     NodeTaint(Taint),
-    /// `spot: never`, and it is spot.
+    /// The job has `spot: never`, but the member is spot.
     SpotForbidden,
-    /// `spot: require`, and it is not.
+    /// The job has `spot: require`, but the member is not spot.
     SpotRequired(PriceClass),
-    /// `partitionPolicy: Fence`, which its backend cannot do, as it says why; it may say nothing.
+    /// The backend cannot enforce `partitionPolicy: Fence`. Holds the member's reason, which may be empty.
     CannotFence(Arc<str>),
-    /// Its pods cannot read datasets, as it says why.
+    /// The member's pods cannot read datasets. Holds the member's reason.
     CannotReadData(Arc<str>),
     /// `fenceAfter` of the `Placement` that the job names leaves no room for the job's grace.
     FenceTooShort {
-        /// As the `Placement` says.
+        /// The configured `fenceAfter`.
         after: DurationMs,
-        /// It must be greater than this.
+        /// The value that `fenceAfter` must exceed.
         needed: DurationMs,
     },
     /// A dataset may not be read there.
     Sovereignty {
-        /// The dataset.
         dataset: Arc<str>,
-        /// Where.
+        /// The member's region.
         place: Location,
-        /// Where it may be.
+        /// The dataset's allowed regions.
         allowed: Vec<Arc<str>>,
     },
-    /// None of its GPU models will do.
+    /// The member has no acceptable GPU model.
     GpuModel {
-        /// What would; empty: any.
+        /// The acceptable models; empty means any.
         wanted: Vec<GpuModel>,
-        /// What it has.
+        /// The member's models.
         has: Vec<GpuModel>,
     },
     /// No Node is large enough for one pod.
     NodeTooSmall {
         /// One pod's request.
         request: Resources,
-        /// The most of each that a suitable Node has.
+        /// The maximum of each resource over suitable Nodes.
         largest: Resources,
         /// The GPU model meant.
         model: Option<GpuModel>,
     },
-    /// Not all pods at a time, even if nothing else ran.
+    /// The gang would not fit even if the member were empty.
     GangTooLarge {
         /// Pods at a time.
         pods: u32,
@@ -97,62 +96,52 @@ pub enum Rejected {
         request: Resources,
         /// All suitable Nodes' capacity.
         total: Resources,
-        /// The label of which all pods are to have one value.
+        /// The label whose value all pods must share.
         one: Option<Arc<str>>,
     },
     /// No price for the model there.
     NoPrice {
-        /// The model.
         model: GpuModel,
-        /// Where.
         place: Location,
-        /// Paid how.
+        /// The kind of price that is missing.
         class: PriceClass,
     },
     /// A dataset has no copy anywhere.
     NoReplica(Arc<str>),
     /// No egress price from any copy to here.
     NoRoute {
-        /// The dataset.
         dataset: Arc<str>,
         /// One place that has it.
         from: Location,
-        /// Here.
         to: Location,
     },
     /// A carried dataset has no whole copy at any member in contact.
     NoCopy {
-        /// The dataset.
         dataset: Arc<str>,
-        /// The version.
+        /// The version that the job needs.
         version: Arc<str>,
     },
-    /// Bringing a dataset here was given up.
+    /// A dataset transfer to the member failed.
     TransferFailed {
-        /// The dataset.
         dataset: Arc<str>,
-        /// From whom.
         source: MemberName,
-        /// Why.
         reason: Arc<str>,
         /// When it is tried again.
         again: TimeMs,
     },
-    /// Above `maxHourlyCost`.
+    /// The hourly cost exceeds `maxHourlyCost`.
     TooExpensive {
-        /// Per hour.
         hourly: MicroUsd,
-        /// At most.
+        /// The job's `maxHourlyCost`.
         max: MicroUsd,
     },
-    /// It would be done after the deadline.
+    /// The job would finish after its deadline.
     TooLate {
-        /// Done at the earliest.
+        /// The earliest finish time.
         done: TimeMs,
-        /// The deadline.
         deadline: TimeMs,
     },
-    /// Cordoned.
+    /// The member is cordoned.
     Cordoned,
     /// The member is drained.
     Drained {
@@ -161,7 +150,7 @@ pub enum Rejected {
         /// The owners of the drains; none if its burst pool is removing it.
         owners: Vec<Arc<str>>,
     },
-    /// Never heard of since it joined, or out of contact since then.
+    /// The member is out of contact since this time, or has had no contact since it joined (`None`).
     NotReady(Option<TimeMs>),
     /// Not enough is free now.
     Busy {
@@ -176,29 +165,29 @@ pub enum Rejected {
         /// One pod's largest request of GPUs.
         pod_gpu_milli: u64,
     },
-    /// Its agent has no rights in the job's namespace.
+    /// The member's agent has no permissions in the job's namespace.
     Namespace {
-        /// The job's.
+        /// The job's namespace.
         namespace: Arc<str>,
-        /// Those that it may use.
+        /// The namespaces that the agent may use.
         allowed: Vec<Arc<str>>,
     },
-    /// Its Nodes take fewer pods now, whatever these ask for.
+    /// The Nodes have too few free pod slots, regardless of requests.
     PodLimit {
         /// Pods at a time.
         pods: u32,
-        /// How many more all suitable Nodes take together.
+        /// The total free pod slots of suitable Nodes.
         room: u64,
     },
-    /// None of the Nodes that would do takes pods now.
+    /// No suitable Node accepts pods now.
     NodesClosed,
-    /// It would fit what is free, which is reserved for a job that has waited longer.
+    /// The job would fit, but the room is reserved for a job that has waited longer.
     Reserved {
-        /// That job.
+        /// The job that holds the reservation.
         job: Key,
-        /// Nodes that are reserved for it.
+        /// The number of reserved Nodes.
         nodes: usize,
-        /// When it can start there at the latest, if that is known.
+        /// The latest time at which that job can start there, if known.
         ends: Option<TimeMs>,
     },
 }
@@ -223,8 +212,8 @@ impl Rejected {
         )
     }
 
-    /// How much would have to change for the cluster to take the job: hardware least likely, an option most. The more,
-    /// the closer.
+    /// Ranks how close the cluster is to accepting the job; higher is closer. Missing hardware ranks low, a job option
+    /// high.
     pub fn depth(&self) -> u8 {
         match self {
             Rejected::PlacementMissing(_)

@@ -1,5 +1,5 @@
-//! What placement says of one job: where it could run, at what price, and why not elsewhere. The data of `muster plan`
-//! and of `muster why`.
+//! The placement report for one job: where it could run, at what price, and why not elsewhere. Used by `muster plan`
+//! and `muster why`.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::text::count;
 /// Whether a job can be placed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verdict {
-    /// It has a place now.
+    /// The job can be placed now.
     Now,
     /// Some cluster could hold it, later.
     Wait,
@@ -23,7 +23,7 @@ pub enum Verdict {
 }
 
 impl Verdict {
-    /// Its name in the API.
+    /// Returns the name used in the API.
     pub fn as_str(self) -> &'static str {
         match self {
             Verdict::Now => "now",
@@ -33,27 +33,26 @@ impl Verdict {
     }
 }
 
-/// What becomes of `partitionPolicy: Fence` where no cluster can.
+/// Message suffix for a job with `partitionPolicy: Fence` that no cluster can fence.
 const UNFENCED: &str = "; under partitionPolicy Keep, since no cluster that may run it can fence";
 
-/// What placement says of one job.
+/// The explanation of one job's placement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlacementReport {
-    /// The job.
     pub job: Key,
     /// Whether it can be placed.
     pub verdict: Verdict,
-    /// Where it would go now.
+    /// The member that the job would get now.
     pub chosen: Option<MemberName>,
-    /// The revision that this is of.
+    /// The state revision that the report is based on.
     pub revision: Revision,
-    /// What keeps the job from any cluster, such as a missing `Placement`.
+    /// An obstacle that applies to all clusters, such as a missing `Placement`.
     pub obstacle: Option<Rejected>,
     /// The part of the job's own spec that keeps it out of the queue.
     pub hold: Option<Hold>,
-    /// Whether it asks for a fence that it cannot get: it runs under `Keep`.
+    /// Whether the job requests `Fence` but cannot get it, and so runs under `Keep`.
     pub unfenced: bool,
-    /// What is reserved for it, once it has waited long.
+    /// The Nodes reserved for the job after a long wait.
     pub reserved: Option<Reserved>,
     /// The clusters: those that can take it now, best first, then the others by name.
     pub clusters: Vec<ClusterReport>,
@@ -62,30 +61,28 @@ pub struct PlacementReport {
 /// Nodes that are reserved for a job.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reserved {
-    /// Where.
     pub member: MemberName,
-    /// How many.
+    /// The number of reserved Nodes.
     pub nodes: usize,
-    /// Since then.
+    /// When the reservation was made.
     pub since: TimeMs,
     /// The jobs that still run on them.
     pub waits_for: Vec<Key>,
-    /// When these have ended at the latest, if that is known.
+    /// The latest end time of those jobs, if known.
     pub ends: Option<TimeMs>,
 }
 
-/// What placement says of one job at one cluster.
+/// The evaluation of one job at one cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterReport {
-    /// The cluster.
     pub name: MemberName,
     /// The GPU model it would use.
     pub gpu_model: Option<GpuModel>,
-    /// What it costs; absent where a rule forbids it before a price is asked.
+    /// The job's cost; absent if the cluster was rejected before pricing.
     pub quote: Option<Quote>,
     /// The partition policy that the job would get; absent together with the price.
     pub policy: Option<GrantPolicy>,
-    /// Why not; `None` if it can take the job now.
+    /// The reason for rejection; `None` if the cluster can take the job now.
     pub rejected: Option<Rejected>,
 }
 
@@ -97,7 +94,7 @@ impl ClusterReport {
 }
 
 impl PlacementReport {
-    /// One sentence: where it goes, or what it waits for.
+    /// Returns one sentence with the chosen member or the reason for waiting.
     pub fn summary(&self) -> String {
         match &self.hold {
             Some(hold) if self.verdict == Verdict::Never => format!("{hold}; also, {}", self.outlook()),
@@ -207,7 +204,8 @@ pub fn kind_text(kind: CostKind) -> &'static str {
     }
 }
 
-/// Why this place, for the job's history: `lowest total of 3 clusters: $9.60; onprem-a is cheaper and has no room now`.
+/// Explains a placement for the job's history: `lowest total of 3 clusters: $9.60; onprem-a is cheaper and has no room
+/// now`.
 pub fn because(total: &Quote, considered: usize, cheaper: &[&MemberName], unfenced: bool) -> Arc<str> {
     let mut text = match considered {
         1 => format!("the only cluster that may run it: ${}", total.total),

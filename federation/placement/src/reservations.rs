@@ -1,4 +1,4 @@
-//! Nodes that are reserved for jobs that have waited long: on one member for one job, and never for all that wait.
+//! Node reservations for long-waiting jobs. Each is for one job on one member, and their number is limited.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,44 +11,42 @@ use crate::usage::NodeUsage;
 
 /// A job has waited this long before Nodes are reserved for it.
 pub const RESERVE_AFTER: DurationMs = DurationMs::from_secs(300);
-/// Reservations at a time. Only the oldest jobs, as many of those that ask for different things, get one.
+/// Maximum number of reservations. Only the first jobs of this many oldest classes are eligible.
 pub const MAX_RESERVATIONS: usize = 32;
-/// What may come between a job's bound and the end of its last process.
+/// The margin between a job's time bound and the end of its last process.
 const MARGIN: DurationMs = DurationMs::from_secs(60);
 
-/// Nodes of a member that are reserved for a job: what comes free on them is for nobody behind it in the queue, except for
-/// jobs that end before it could start there, and jobs without GPUs that fit beside it.
+/// Nodes of a member reserved for a job. Later jobs in the queue may not use them, unless they end before it could
+/// start there, or need no GPUs and fit beside it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeReservation {
     /// The job, and where it stands in the queue.
     pub position: Position,
-    /// What it asks for.
     pub class: ClassId,
     /// The GPUs it would use there.
     pub gpus: GpuUse,
-    /// The Nodes.
     pub nodes: BTreeSet<u32>,
     /// The share of each Node that the job will take.
     pub needs: NodeUsage,
-    /// Since then.
+    /// When the reservation was made.
     pub since: TimeMs,
-    /// When what runs on them has ended at the latest. `None` if nothing bounds that.
+    /// The latest end time of the jobs in the way; `None` if unbounded.
     pub ends: Option<TimeMs>,
-    /// When it is asked whether other Nodes come free sooner.
+    /// The next time to check whether other Nodes would be free sooner.
     pub look_at: TimeMs,
-    /// The job would be too late from then on.
+    /// The time from which the job would miss its deadline.
     pub lapses_at: Option<TimeMs>,
     /// The member's Nodes when these were chosen.
     pub shapes: Vec<NodeShape>,
 }
 
 impl NodeReservation {
-    /// Whether it has to be looked at because of the time.
+    /// Whether the reservation needs a timed review.
     pub fn is_due(&self, now: TimeMs) -> bool {
         self.lapses_at.is_some_and(|at| at <= now) || self.may_move(now)
     }
 
-    /// Whether other Nodes may be asked for: nothing says when these come free, or they should have.
+    /// Whether to search for other Nodes: a review is due, and the end time of these is unknown or overdue.
     pub fn may_move(&self, now: TimeMs) -> bool {
         self.look_at <= now && self.ends.is_none_or(|ends| ends < now)
     }
@@ -59,7 +57,7 @@ impl NodeReservation {
         *position <= self.position || self.ends.is_some_and(|ends| over <= ends)
     }
 
-    /// Whether it leaves others at least what that one does.
+    /// Whether this reservation may admit jobs that `other` kept out.
     fn is_looser_than(&self, other: &NodeReservation) -> bool {
         let is_later = self.ends.is_some_and(|ends| other.ends.is_none_or(|before| ends > before));
         is_later
@@ -73,68 +71,67 @@ impl NodeReservation {
 #[derive(Clone, Debug, Default)]
 pub struct Reservations {
     by_member: BTreeMap<MemberName, Arc<NodeReservation>>,
-    /// Members where something changed that a reservation rests on.
+    /// Members whose reservation needs a review because its inputs changed.
     changed: BTreeSet<MemberName>,
-    /// Up to here all that wait long were considered, and nothing has changed for them since.
+    /// All long-waiting jobs up to this position were considered, and nothing has changed for them since.
     considered: Option<Position>,
 }
 
 impl Reservations {
-    /// By member.
     pub fn by_member(&self) -> &BTreeMap<MemberName, Arc<NodeReservation>> {
         &self.by_member
     }
 
-    /// The one for this job.
+    /// Returns a job's reservation and its member.
     pub fn of_job(&self, job: &Key) -> Option<(&MemberName, &Arc<NodeReservation>)> {
         self.by_member.iter().find(|(_, reservation)| reservation.position.job == *job)
     }
 
-    /// Whether this class has one.
+    /// Whether this class has a reservation.
     pub fn has(&self, class: ClassId) -> bool {
         self.by_member.values().any(|reservation| reservation.class == class)
     }
 
-    /// Up to which position jobs were considered.
+    /// Returns the position up to which jobs were considered.
     pub fn considered(&self) -> Option<&Position> {
         self.considered.as_ref()
     }
 
-    /// Jobs up to here were considered.
+    /// Marks the jobs up to `until` as considered.
     pub fn consider(&mut self, until: Option<Position>) {
         self.considered = self.considered.take().max(until);
     }
 
-    /// All have to be considered anew.
+    /// Marks all jobs as not yet considered.
     pub fn reconsider(&mut self) {
         self.considered = None;
     }
 
-    /// Something that the reservation at this member rests on has changed.
+    /// Marks a member's reservation for review.
     pub fn touch(&mut self, member: &MemberName) {
         if self.by_member.contains_key(member) {
             self.changed.insert(member.clone());
         }
     }
 
-    /// Something that all of them rest on has changed.
+    /// Marks all reservations for review.
     pub fn touch_all(&mut self) {
         self.changed.extend(self.by_member.keys().cloned());
         self.reconsider();
     }
 
-    /// Whether this one has to be looked at.
+    /// Whether a member's reservation needs a review.
     pub fn is_due(&self, member: &MemberName, now: TimeMs) -> bool {
         let due = |reservation: &Arc<NodeReservation>| reservation.is_due(now);
         self.changed.contains(member) || self.by_member.get(member).is_some_and(due)
     }
 
-    /// Whether any of them has.
+    /// Whether any reservation needs a review.
     pub fn any_due(&self, now: TimeMs) -> bool {
         !self.changed.is_empty() || self.by_member.values().any(|reservation| reservation.is_due(now))
     }
 
-    /// Reserves, or releases. `true` if others may use Nodes that they might not before.
+    /// Sets or releases a member's reservation. Returns `true` if other jobs may have gained access to Nodes.
     pub fn set(&mut self, member: &MemberName, reservation: Option<Arc<NodeReservation>>) -> bool {
         self.changed.remove(member);
         if reservation.is_none() && muster_model::mutant!(reservation_never_released) {
@@ -151,7 +148,7 @@ impl Reservations {
     }
 }
 
-/// What of a Node is taken.
+/// Returns a Node's used resources.
 pub fn taken(shape: &NodeShape, free: &Resources) -> Resources {
     let all = shape.allocatable;
     Resources {

@@ -1,9 +1,9 @@
-//! Reservations in a cycle: which Nodes are closed to whom, and which Nodes a job gets reserved.
+//! Enforces and creates Node reservations during a cycle.
 //!
-//! A job that has waited for [`RESERVE_AFTER`](crate::reservations::RESERVE_AFTER) and finds no place gets Nodes of the
-//! cheapest member without a reservation that could hold it: those with the least on them. Who stands behind it in the queue
-//! gets no room there, so what runs there only becomes less, and once that has ended the job starts. Nodes stay reserved
-//! until then, unless nothing bounds what runs on them and others have come to be emptier.
+//! A job still unplaced after [`RESERVE_AFTER`](crate::reservations::RESERVE_AFTER) reserves the least loaded Nodes of
+//! the cheapest member that could hold it and has no reservation. Later jobs in the queue get no room there, so the
+//! Nodes drain and the job starts. They stay reserved until then, unless the run time of their jobs is unbounded and
+//! other Nodes have become emptier.
 //!
 //! Jobs without GPUs may still use a Node that is reserved for its GPUs, as long as all of them together leave the waiting job
 //! its CPU, memory and pods there.
@@ -25,24 +25,24 @@ use crate::typical::Typical;
 use crate::usage::{NodeUsage, Usage, takes_gpus};
 use crate::view::View;
 
-/// Other Nodes are asked for at most this often.
+/// The minimum interval between searches for better Nodes.
 const LOOK_EVERY: DurationMs = DurationMs::from_secs(60);
 
-/// The reservations that are in effect in a cycle. One that is released or moved stays in effect until the next, in which
-/// all whom it kept out have their turn in order.
+/// The active reservations of a cycle. A released or moved one stays active until the next cycle, so that the jobs it
+/// blocked get their turn in order.
 pub struct Kept<'a> {
     view: &'a View,
     now: TimeMs,
     by_member: BTreeMap<MemberName, Vec<Arc<NodeReservation>>>,
     /// The usage of jobs without GPUs that this cycle placed.
     placed: BTreeMap<MemberName, NodeUsage>,
-    /// The last that may get one.
+    /// The last queue position that is eligible for a reservation.
     window_end: Option<Position>,
     changes: Vec<(MemberName, Option<Arc<NodeReservation>>)>,
 }
 
 impl<'a> Kept<'a> {
-    /// As they are.
+    /// Starts from the view's current reservations.
     pub fn new(view: &'a View, now: TimeMs) -> Kept<'a> {
         let all = view.reservations().by_member().iter();
         let by_member = all.map(|(member, one)| (member.clone(), vec![Arc::clone(one)])).collect();
@@ -51,7 +51,7 @@ impl<'a> Kept<'a> {
         Kept { view, now, by_member, placed: BTreeMap::new(), window_end, changes: Vec::new() }
     }
 
-    /// Looks again at those that something has changed for.
+    /// Reviews the reservations that are due.
     pub fn refresh(&mut self) {
         for (member, old) in self.view.reservations().by_member() {
             if !self.view.reservations().is_due(member, self.now) {
@@ -138,7 +138,8 @@ impl<'a> Kept<'a> {
         there.filter(move |reservation| !reservation.admits(position, lane, self.now))
     }
 
-    /// Whether a job that found no place may get Nodes reserved. Not while one is released: its job goes before those behind.
+    /// Whether an unplaced job may reserve Nodes. Never in a cycle that released a reservation, whose job has priority
+    /// over later ones.
     pub fn may_reserve(&self, head: &Head) -> bool {
         let is_released = self.changes.iter().any(|(_, reservation)| reservation.is_none());
         let is_new = self.view.reservations().considered().is_none_or(|until| *until < head.position);
@@ -155,7 +156,7 @@ impl<'a> Kept<'a> {
         self.by_member.contains_key(member)
     }
 
-    /// Reserves some of these Nodes of a member, if they could hold the job were they empty.
+    /// Reserves Nodes of a member, if they could hold the job once empty.
     pub fn reserve(
         &mut self,
         head: &Head,
@@ -184,7 +185,7 @@ impl<'a> Kept<'a> {
         true
     }
 
-    /// What changed, and up to where all were considered in a cycle that stopped there.
+    /// Returns the changes, and the last position considered by a cycle that stopped at `resume`.
     pub fn outcome(self, resume: Option<&Position>) -> Outcome {
         let firsts = self.view.queue().firsts().take(MAX_RESERVATIONS).map(|(position, _)| position);
         let considered = firsts.filter(|position| {
@@ -194,7 +195,8 @@ impl<'a> Kept<'a> {
         Outcome { considered: considered.last().cloned(), changes: self.changes }
     }
 
-    /// The same Nodes if they will still do. `None` if the member cannot hold the job any more.
+    /// Renews a reservation, on the same Nodes if they still suit. Returns `None` if the member can no longer hold the
+    /// job.
     fn refreshed(&self, member: &MemberName, old: &NodeReservation) -> Option<NodeReservation> {
         let class = self.view.queue().class(old.class)?;
         class.jobs.get(&old.position)?;
@@ -242,16 +244,16 @@ impl<'a> Kept<'a> {
     }
 }
 
-/// What a cycle did to reservations.
+/// A cycle's changes to reservations.
 #[derive(Clone, Debug, Default)]
 pub struct Outcome {
-    /// Up to here all that wait long were considered.
+    /// All long-waiting jobs up to this position were considered.
     pub considered: Option<Position>,
-    /// What each member's reservation is now.
+    /// The new reservation of each affected member; `None` releases it.
     pub changes: Vec<(MemberName, Option<Arc<NodeReservation>>)>,
 }
 
-/// Of the sets of Nodes that could hold a gang, were they empty, one whose busiest Node has least on it. O(Nodes x log Nodes)
+/// Finds Nodes that could hold a gang once empty, minimizing the load of the busiest. O(Nodes x log Nodes)
 fn emptiest(nodes: &Nodes, gang: Gang<'_>) -> Option<(BTreeSet<u32>, NodeUsage)> {
     let mut order: Vec<u32> = (0..nodes.free.len() as u32).collect();
     order.sort_by_cached_key(|node| (load(nodes, *node), *node));
@@ -277,7 +279,7 @@ fn fits_on(nodes: &Nodes, gang: Gang<'_>, some: &BTreeSet<u32>) -> bool {
     Packer::new(&emptied(nodes), &Typical::default()).fit(gang, &others).is_some()
 }
 
-/// What is taken of the Node of which most is.
+/// Returns the highest load among these Nodes.
 fn busiest(nodes: &Nodes, some: &BTreeSet<u32>) -> Option<Resources> {
     some.iter().map(|node| load(nodes, *node)).max()
 }
@@ -287,7 +289,7 @@ fn load(nodes: &Nodes, node: u32) -> Resources {
     shape.map(|shape| taken(shape, &nodes.free[node as usize].free)).unwrap_or_default()
 }
 
-/// From when on a job would be done after its deadline.
+/// Returns the earliest start time at which a job would miss its deadline.
 fn lapses_at(demand: &Demand, offer: &Offer) -> Option<TimeMs> {
     let needs = offer.quote.transfer.0.saturating_add(demand.duration.0);
     demand.options.deadline.map(|deadline| TimeMs(deadline.0.saturating_sub(needs).saturating_add(1)))

@@ -1,35 +1,35 @@
-//! What is free on one Node, GPU by GPU.
+//! The free capacity of one Node, tracked per GPU.
 
 use muster_model::{NodeFree, PodRoom, Resources};
 
-/// What is free on one Node. Whole GPUs are never shared; a fraction of a GPU lies on one GPU.
+/// The free capacity of one Node. Whole GPUs are never shared, and a fraction never spans GPUs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Room {
     /// Thousandths of CPU cores.
     pub cpu_milli: u64,
     /// Bytes of memory.
     pub memory_bytes: u64,
-    /// GPUs that nobody uses.
+    /// The number of unused GPUs.
     pub whole: u64,
-    /// Thousandths that are free on each GPU that someone uses.
+    /// The free thousandths of each partly used GPU.
     pub parts: Vec<u64>,
     /// How many more pods the Node takes.
     pub pods: PodRoom,
 }
 
-/// Where a pod's fraction of a GPU goes.
+/// The GPU that serves a pod's fractional request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fraction {
-    /// It asks for none.
+    /// The pod requests no fraction.
     None,
-    /// To a GPU that nobody uses.
+    /// An unused GPU.
     Whole,
-    /// To the GPU at this position of [`Room::parts`].
+    /// The GPU at this index of [`Room::parts`].
     Part(usize),
 }
 
 impl Room {
-    /// Of a Node of which the sum is known. What is not a whole GPU is taken to be on one GPU.
+    /// Converts a Node's free totals, assuming that any fractional remainder is on one GPU.
     pub fn of(node: &NodeFree) -> Room {
         let free = &node.free;
         let rest = free.gpu_milli % 1000;
@@ -42,7 +42,7 @@ impl Room {
         }
     }
 
-    /// The sum.
+    /// Returns the total free resources.
     pub fn free(&self) -> Resources {
         Resources { gpu_milli: self.gpu_milli(), cpu_milli: self.cpu_milli, memory_bytes: self.memory_bytes }
     }
@@ -62,8 +62,8 @@ impl Room {
         self.whole * 1000 + self.parts.iter().sum::<u64>()
     }
 
-    /// The places for a pod's fraction of a GPU that differ, one after the other: first those on GPUs in use. For whole GPUs
-    /// there is one way. `None` if it does not fit, or after the last.
+    /// Returns the next distinct GPU choice for a pod's fraction, partly used GPUs first. Whole GPUs have one choice.
+    /// Returns `None` after the last, or if the pod does not fit.
     pub fn next_fraction(&self, request: &Resources, last: Option<Fraction>) -> Option<Fraction> {
         let (whole, rest) = (request.gpu_milli / 1000, request.gpu_milli % 1000);
         let fits = self.cpu_milli >= request.cpu_milli
@@ -81,7 +81,7 @@ impl Room {
         part.or((self.whole > whole).then_some(Fraction::Whole))
     }
 
-    /// Takes what a pod asks for; it must fit there. A GPU of which nothing is left stays, with nothing.
+    /// Subtracts a pod's request, which must fit. A fully used GPU stays in `parts` as zero.
     pub fn take(&mut self, request: &Resources, fraction: Fraction) {
         self.cpu_milli -= request.cpu_milli;
         self.memory_bytes -= request.memory_bytes;

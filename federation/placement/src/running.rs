@@ -16,7 +16,7 @@ pub struct Running {
 }
 
 impl Running {
-    /// Takes in what became of a job. Gives the attempts that changed: the one it had and the one it has.
+    /// Records a job's change or deletion. Returns the old and the new object, each only if it has an attempt.
     pub fn set(&mut self, key: &Key, object: Option<&Arc<Object>>) -> [Option<Arc<Object>>; 2] {
         let had = self.members.remove(key).and_then(|member| self.remove(&member, key));
         let has = object.filter(|object| attempt(object).is_some());
@@ -79,7 +79,7 @@ pub fn touches(attempt: &Attempt, nodes: &BTreeSet<u32>) -> bool {
     attempt.assignment.claims.iter().any(|claim| nodes.contains(&claim.node))
 }
 
-/// When a job's attempt is over at the latest. `None` if nothing bounds it.
+/// Returns the latest end time of a job's attempt, or `None` if unbounded.
 pub fn ends_at(job: &Job) -> Option<TimeMs> {
     let began = job.start_time.or(job.attempt.as_ref().map(|attempt| attempt.granted_at))?;
     let bound: DurationMs = job.spec.active_deadline?;

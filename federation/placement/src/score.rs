@@ -1,36 +1,36 @@
-//! Which of the places that will do is best. Fields in order of weight; the name last, so that no two are equal.
+//! Ranks feasible placements. Fields are in order of priority, with the member's name as the final tie-breaker.
 
 use muster_model::{MemberName, MicroUsd, PriceClass};
 
-/// What a place is worth before anyone looks at its Nodes. The lesser is the better.
+/// The rank of a placement before its Nodes are examined. Lower is better.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Standing {
     /// Position among the job's ordered GPU choices.
     pub choice: u16,
     /// Whether the GPUs have no price there. Such places come after all places with a price.
     pub estimated: bool,
-    /// What it costs in all.
+    /// The job's total cost.
     pub total: MicroUsd,
-    /// Taints that ask jobs to go elsewhere if they can.
+    /// The number of untolerated `PreferNoSchedule` taints.
     pub soft_taints: u32,
     /// Owned before rented before spot.
     pub class: PriceClass,
-    /// Whether pods may come apart that are to stay together if possible.
+    /// Whether pods that prefer one topology domain may be spread over several.
     pub apart: bool,
 }
 
-/// What a place is worth with the Nodes the gang would take. The lesser is the better.
+/// The rank of a placement, including the Nodes that the gang would take. Lower is better.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Score {
-    /// Before the Nodes.
+    /// The part of the rank that is independent of Nodes.
     pub standing: Standing,
-    /// What the Nodes taken from are worth less to typical jobs.
+    /// The value that the chosen Nodes lose for typical jobs.
     pub lost: u64,
-    /// Thousandths of GPUs, then of CPU, left in pieces on the Nodes taken from.
+    /// Thousandths of GPUs, then of CPU, that stay free on the chosen Nodes.
     pub left_in_pieces: (u64, u64),
-    /// Owned members share the load, in proportion to what they have: how much is taken, in millionths. Rented ones are filled one
-    /// after the other, so that the last can be given back: how much is not.
+    /// In millionths: the used share of an owned member, which balances load by capacity; or the free share of a rented
+    /// one, which fills them in turn so that the last can be released.
     pub load: u32,
-    /// The member.
+    /// The final tie-breaker.
     pub member: MemberName,
 }

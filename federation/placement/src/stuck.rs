@@ -1,35 +1,35 @@
-//! Attempts that their members do not get to run, when another place is looked for, and where a job was tried in vain.
+//! Tracks attempts that their member cannot start: when to search for another member, and which members already failed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use muster_model::{Attempt, AttemptState, DurationMs, Epoch, Job, Key, Layer, MemberName, Object, TimeMs};
 
-/// A member has so long to get a job to run before another one is looked for.
+/// The time that a member gets to start a job before another member is tried.
 const PATIENCE: DurationMs = DurationMs::from_secs(60);
-/// Between two looks.
+/// The interval between searches for another member.
 const LOOK_AGAIN: DurationMs = DurationMs::from_secs(10);
-/// For so long a job does not come back from elsewhere to a member that did not get it to run.
+/// How long a stuck job is not moved back to a member that failed to start it.
 const IN_VAIN_FOR: DurationMs = DurationMs::from_secs(600);
 
 /// Jobs whose pods wait for something that another member may have.
 #[derive(Clone, Debug, Default)]
 pub struct Stuck {
     jobs: BTreeMap<Key, Case>,
-    /// When each is to be looked at.
+    /// Jobs by the time of their next search.
     looks: BTreeSet<(TimeMs, Key)>,
 }
 
-/// One job.
+/// The state of one stuck job.
 #[derive(Clone, Debug, Default)]
 struct Case {
-    /// The attempt that waits, and when another place is looked for next.
+    /// The stuck attempt and the time of the next search.
     waits: Option<(Epoch, TimeMs)>,
-    /// Members that did not get it to run, and when it left them.
+    /// Members that failed to start the job, and when it left them.
     in_vain: BTreeMap<MemberName, TimeMs>,
 }
 
 impl Stuck {
-    /// Takes in what became of a job.
+    /// Records a job's change or deletion.
     pub fn set(&mut self, key: &Key, object: Option<&Object>) {
         let job = object.filter(|object| object.meta.deletion.is_none()).and_then(Object::job);
         let attempt = job.and_then(|job| job.attempt.as_deref());
@@ -47,23 +47,23 @@ impl Stuck {
         self.look(key, look);
     }
 
-    /// Whether another place is to be looked for now.
+    /// Whether any job is due for a search for another member.
     pub fn any_due(&self, now: TimeMs) -> bool {
         self.looks.first().is_some_and(|(at, _)| *at <= now)
     }
 
-    /// The jobs for which another place is to be looked for now.
+    /// Returns the jobs that are due for a search for another member.
     pub fn due(&self, now: TimeMs) -> impl Iterator<Item = &Key> {
         self.looks.iter().take_while(move |(at, _)| *at <= now).map(|(_, key)| key)
     }
 
-    /// Whether a member did not get this job to run, a while ago at most.
+    /// Whether this member recently failed to start the job.
     pub fn was_in_vain(&self, key: &Key, member: &MemberName, now: TimeMs) -> bool {
         let left = self.jobs.get(key).and_then(|case| case.in_vain.get(member));
         left.is_some_and(|left| now.since(*left) < IN_VAIN_FOR)
     }
 
-    /// Another place was looked for; if there was one, the job leaves this member.
+    /// Records a search and schedules the next. `leaves` is the member that the job leaves, if another was found.
     pub fn looked(&mut self, key: &Key, leaves: Option<&MemberName>, now: TimeMs) {
         let Some(case) = self.jobs.get_mut(key) else { return };
         if let Some(member) = leaves {
@@ -93,7 +93,7 @@ impl Stuck {
     }
 }
 
-/// Whether nothing of an attempt runs that is of use, for a reason that lies with its member.
+/// Whether an attempt does no useful work, for a reason specific to its member.
 fn is_stuck(job: &Job, attempt: &Attempt) -> bool {
     let lies_there = |reason: &str| Layer::of_wait(reason).is_some_and(Layer::is_of_one_cluster);
     let is_of_no_use = match attempt.state {
@@ -104,7 +104,7 @@ fn is_stuck(job: &Job, attempt: &Attempt) -> bool {
     is_of_no_use && attempt.waiting.as_ref().is_some_and(|waiting| lies_there(&waiting.reason))
 }
 
-/// Since when it waits, by the later of two clocks.
+/// Returns the start of the wait: the later of the grant time and the member's reported time.
 fn since(attempt: &Attempt) -> TimeMs {
     attempt.waiting.as_ref().map_or(attempt.granted_at, |waiting| waiting.since.max(attempt.granted_at))
 }

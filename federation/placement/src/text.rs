@@ -1,4 +1,4 @@
-//! How durations, bytes and counts read in reports.
+//! Formats durations, bytes and counts for reports.
 
 use std::fmt;
 

@@ -1,5 +1,6 @@
-//! Whose turn it is in a cycle: the oldest of the first jobs of open classes, of classes that a gain may be for, of the
-//! classes that just had a job placed, and of those that wait so long that Nodes may be reserved for them. Looked up as the cycle goes, so that classes it does not come to cost nothing.
+//! The order of jobs in a cycle: oldest first, among the first jobs of open classes, classes that a gain may help,
+//! classes that just had a job placed, and classes eligible for a reservation. Evaluated lazily, so classes that the
+//! cycle does not reach cost nothing.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -8,41 +9,39 @@ use crate::order::{ClassId, Lane, Position, Queue};
 /// A job whose turn it is.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Head {
-    /// Where it stands in the queue.
     pub position: Position,
-    /// What it asks for.
     pub class: ClassId,
-    /// Where it may find a place.
+    /// The members to try.
     pub scope: Scope,
 }
 
-/// Where a job may find a place.
+/// The members on which a job is tried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Scope {
-    /// Its class was not looked at yet.
+    /// All members: the class was not tried yet.
     Everywhere,
-    /// Its class found no place before: only where room was gained.
+    /// Only members that gained room: the class failed before.
     Gained,
-    /// Nowhere, its class found no place. Nodes may be reserved for it.
+    /// No member: the class failed before, but may reserve Nodes.
     Nowhere,
 }
 
-/// Whose turn it is.
+/// Yields the jobs of a cycle in order.
 pub struct Turns {
     /// The next open class, and those that had a job placed.
     heads: BTreeSet<Head>,
-    /// How far open classes were taken.
+    /// The position of the last open class added to `heads`.
     open_until: Option<Position>,
-    /// Lanes by their next class; those that nothing is left for are gone.
+    /// Lanes by their next class. Lanes without remaining room are dropped.
     lanes: BTreeMap<(Position, ClassId), Lane>,
-    /// Those that wait for long.
+    /// Long-waiting classes that may reserve Nodes.
     long: VecDeque<(Position, ClassId)>,
     /// Classes that had a turn.
     seen: BTreeSet<ClassId>,
 }
 
 impl Turns {
-    /// Of a queue, and those of it that wait for long, oldest first.
+    /// Creates the order for a queue. `long` lists its long-waiting classes, oldest first.
     pub fn new(queue: &Queue, long: impl Iterator<Item = (Position, ClassId)>) -> Turns {
         let first = |lane: Lane| Some((queue.next_in_lane(&lane, None)?, lane));
         let lanes = queue.gained_lanes().filter_map(first).collect();
@@ -52,7 +51,7 @@ impl Turns {
         turns
     }
 
-    /// The next one. A lane is given up once nothing is left for those at a position and behind.
+    /// Returns the next job. Drops a lane once no room is left for its jobs from the current position on.
     pub fn next(
         &mut self,
         queue: &Queue,
@@ -60,7 +59,7 @@ impl Turns {
     ) -> Option<Head> {
         loop {
             let found = self.next_found();
-            // Of equal ones a look at places goes first.
+            // On a tie, placing comes before reserving.
             let from_long = match (self.long.front(), &found) {
                 (Some((position, _)), Some(found)) => position < found,
                 (long, None) => long.is_some(),
@@ -80,7 +79,7 @@ impl Turns {
         }
     }
 
-    /// The position of the next one that may find a place.
+    /// Returns the position of the next job that may be placed.
     fn next_found(&self) -> Option<Position> {
         let lane = self.lanes.keys().next().map(|(position, _)| position);
         let head = self.heads.first().map(|head| &head.position);
@@ -94,7 +93,7 @@ impl Turns {
         }
     }
 
-    /// A job of a class was placed; this is its next one.
+    /// Adds the next job of a class that just had one placed.
     pub fn placed(&mut self, next: Option<Head>) {
         self.heads.extend(next);
     }
@@ -108,7 +107,7 @@ impl Turns {
         Some(head)
     }
 
-    /// Takes the open class after the last one in.
+    /// Adds the next open class to `heads`.
     fn next_open(&mut self, queue: &Queue) {
         let Some((position, class)) = queue.next_open(self.open_until.as_ref()) else { return };
         self.open_until = Some(position.clone());

@@ -1,14 +1,13 @@
-//! What a Node is worth to the jobs that are typical: the fragmentation rule.
+//! The fragmentation rule: a Node's value to typical jobs.
 //!
-//! A Node's free GPUs are worth what typical pods could use of them. For each kind of pod that is the mean of two answers:
-//! all GPUs that are free enough, if a single pod fits (what Fragmentation Gradient Descent counts: Weng et al., ATC'23);
-//! and so many of them as CPU and memory reach for. A placement costs what the Node is worth less afterwards, and goes
-//! where it costs least. So pods with much CPU go where CPU is left over, whole Nodes stay whole while whole Nodes are
-//! asked for, and fractions of GPUs fill up.
+//! The value of a Node's free GPUs is the amount that typical pods could use. Per kind of pod, it is the mean of two
+//! measures: all sufficiently free GPUs, if one pod fits (as in Fragmentation Gradient Descent: Weng et al., ATC'23),
+//! and the part of them that free CPU and memory can support. A pod goes to the Node that loses the least value. So
+//! CPU-heavy pods go where CPU is spare, whole Nodes stay whole while they are in demand, and partly used GPUs fill up.
 //!
-//! Each kind weighs by the number of its pods and the cube root of its GPUs: by number alone the few large ones would be
-//! forgotten, by GPUs alone they would keep whole Nodes empty. On Alibaba's trace of 2023 (`cargo xtask bench openb`) the
-//! second answer and the root were found to place more than the first answer alone.
+//! Each kind is weighted by its pod count times the cube root of its GPUs. Count alone would neglect the few large
+//! pods; GPUs alone would keep whole Nodes empty for them. On Alibaba's 2023 trace (`cargo xtask bench openb`), the
+//! second measure and the root placed more than the first measure alone.
 
 use muster_model::{GpuModel, Resources};
 
@@ -26,7 +25,7 @@ pub struct Typical {
     kinds: Vec<(Ask, Kind)>,
 }
 
-/// Those of them that may use the GPUs of one model.
+/// The typical kinds of pods that may use one GPU model.
 #[derive(Clone, Debug, Default)]
 pub struct Kinds(Vec<Kind>);
 
@@ -39,14 +38,14 @@ struct Kind {
     cpu_milli: u64,
     memory_bytes: u64,
     weight: u64,
-    /// Milli-GPUs that a milli-CPU reaches for, in units of 2^-20.
+    /// Milli-GPUs supported per milli-CPU, in units of 2^-20.
     per_cpu: u64,
-    /// The same of a MiB of memory.
+    /// Milli-GPUs supported per MiB of memory, in units of 2^-20.
     per_mib: u64,
 }
 
 impl Typical {
-    /// Requests for GPUs, and how many pods made each.
+    /// Builds the kinds from GPU requests and their pod counts.
     pub fn new<'a>(frequent: impl Iterator<Item = (&'a Ask, u64)>) -> Typical {
         let counted: Vec<(&Ask, u128)> = frequent
             .filter(|(ask, _)| ask.request.gpu_milli > 0)
@@ -67,7 +66,7 @@ impl Typical {
 }
 
 impl Kinds {
-    /// What the free GPUs of a Node are worth, below 2^43. O(kinds x GPUs in use)
+    /// Returns the value of a Node's free GPUs, below 2^43. O(kinds x GPUs in use)
     pub fn worth(&self, room: &Room) -> u64 {
         let mib = room.memory_bytes >> 20;
         self.0.iter().fold(0, |sum, kind| sum + kind.weight * kind.usable(room, mib))
@@ -160,7 +159,7 @@ mod tests {
     fn gpus_are_worth_what_pods_can_use_of_them() {
         let whole = kinds(&[(ask(1000, 10, 10), 1)]);
         let worth = |room: &Room| whole.worth(room) >> 20;
-        // Twice the mean, in milli-GPUs: all of it; what CPU or memory reach for; nothing.
+        // Twice the mean, in milli-GPUs: fully usable, limited by CPU or memory, and unusable.
         assert_eq!(worth(&room(8, &[], 80, 80)), 16_000);
         assert_eq!(worth(&room(8, &[], 40, 80)), 12_000);
         assert_eq!(worth(&room(8, &[], 80, 20)), 10_000);

@@ -1,4 +1,4 @@
-//! What placement knows: members, the queue, and what jobs name, kept up to date by events.
+//! The planner's input: members, the queue and the objects that jobs reference, kept current by events.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::reservations::{MAX_RESERVATIONS, NodeReservation, RESERVE_AFTER, Rese
 use crate::running::{Running, attempt, touches};
 use crate::stuck::Stuck;
 
-/// What placement knows. A change costs what changed.
+/// The planner's view of the state, updated incrementally.
 #[derive(Clone, Debug, Default)]
 pub struct View {
     revision: Revision,
@@ -35,7 +35,8 @@ pub struct View {
     reservations: Reservations,
     closed: ClosedPlaces,
     stuck: Stuck,
-    /// Members that have not told what they run since the hub was restored, and how old a job is that may run there.
+    /// Members that have not reported their attempts since a restore, with the latest creation time of jobs that may
+    /// run there.
     awaited: BTreeMap<MemberName, TimeMs>,
 }
 
@@ -44,7 +45,7 @@ pub struct View {
 pub struct Member(Arc<Object>);
 
 impl Member {
-    /// A member that is not there, and would be like this.
+    /// Creates a hypothetical member.
     pub(crate) fn imagined(cluster: Cluster) -> Member {
         let meta = Meta {
             uid: Uid(0),
@@ -66,17 +67,15 @@ impl Member {
         self.0.cluster().expect("only clusters are taken in")
     }
 
-    /// Its name.
     pub fn name(&self) -> MemberName {
         MemberName(Arc::clone(&self.0.key.name))
     }
 
-    /// Whether it is in contact.
     pub fn is_in_contact(&self) -> bool {
         matches!(self.cluster().status.ready, Readiness::Ready { .. })
     }
 
-    /// Whether someone asked to delete it.
+    /// Whether the member's deletion was requested.
     pub fn is_being_deleted(&self) -> bool {
         self.0.meta.deletion.is_some()
     }
@@ -94,7 +93,7 @@ impl View {
         view
     }
 
-    /// Takes in what happened.
+    /// Applies an event to the view.
     pub fn update(&mut self, event: &Event) {
         if let Event::Changed { key, old, new, revision } = event {
             self.revision = self.revision.max(*revision);
@@ -103,7 +102,7 @@ impl View {
         }
     }
 
-    /// Remembers which jobs a plan found no place for, so that they are not looked at again before something is gained.
+    /// Records the jobs that a plan could not place, so that they are not retried before a gain.
     pub fn note(&mut self, plan: &PlacementPlan) {
         for id in &plan.settled {
             self.queue.settle(*id);
@@ -122,8 +121,8 @@ impl View {
         }
     }
 
-    /// Apply refused to place this job: it is not looked at again before something is gained, or [`View::retry`]. Nothing
-    /// stays reserved for it until then, since nobody knows whether it could start there.
+    /// Records that apply rejected this job's placement. It is not retried before a gain or [`View::retry`], and loses
+    /// its reservation until then, since it may be unable to start there.
     pub fn refused(&mut self, job: &Key) {
         if let Some(id) = self.queue.class_of_job(job) {
             self.queue.settle(id);
@@ -135,12 +134,12 @@ impl View {
         }
     }
 
-    /// Takes jobs in anew, once no member is awaited any more.
+    /// Requeues held jobs once no member is awaited after a restore.
     pub fn release<'a>(&mut self, jobs: impl Iterator<Item = &'a Arc<Object>>) {
         jobs.for_each(|job| self.set_job(&job.key, Some(job)));
     }
 
-    /// Whether this member has not told what it runs since the hub was restored.
+    /// Whether this member has yet to report its attempts after a restore.
     pub(crate) fn is_awaited(&self, member: &MemberName) -> bool {
         self.awaited.contains_key(member)
     }
@@ -151,7 +150,7 @@ impl View {
         Some(member).filter(|_| !muster_model::mutant!(placed_before_members_told))
     }
 
-    /// Looks at all waiting jobs again.
+    /// Marks all waiting jobs for another try.
     pub fn retry(&mut self) {
         self.queue.gain();
         self.reservations.reconsider();
@@ -167,7 +166,7 @@ impl View {
             || self.candidates(now).next().is_some()
     }
 
-    /// The revision of the last change taken in.
+    /// Returns the revision of the last applied change.
     pub fn revision(&self) -> Revision {
         self.revision
     }
@@ -299,7 +298,7 @@ impl View {
         }
     }
 
-    /// Progress of bytes opens no place: a whole copy does, or another spec.
+    /// Updates a dataset. Only a change of its spec or full copies counts as a gain; partial progress does not.
     fn set_dataset(&mut self, key: &Key, dataset: Option<&Arc<Dataset>>) {
         let old = match dataset {
             Some(dataset) => self.datasets.insert(key.clone(), Arc::clone(dataset)),
@@ -310,7 +309,7 @@ impl View {
         self.gained_if(|_| !same);
     }
 
-    /// The end of a transfer changes what is possible; that it goes on does not.
+    /// Updates a transfer. Only its end counts as a gain; progress does not.
     fn set_transfer(&mut self, key: &Key, transfer: Option<&Arc<Transfer>>) {
         let Some((dataset, target)) = key.name.split_once(':') else { return };
         let dataset = Key::new(kinds::DATASET, &key.namespace, dataset);
@@ -325,7 +324,7 @@ impl View {
         self.gained_if(|_| transfer.is_none_or(|transfer| !transfer.is_open()));
     }
 
-    /// Keeps count of what the stored jobs ask for, those that run or are over too: they tell what will be asked.
+    /// Updates the workload mix. Running and finished jobs count too, since they predict future requests.
     fn count(&mut self, old: Option<&Object>, new: Option<&Object>) {
         let spec = |object: Option<&Object>| object.and_then(Object::job).map(|job| Arc::clone(&job.spec));
         let (old, new) = (spec(old), spec(new));
@@ -347,7 +346,7 @@ impl View {
         }
     }
 
-    /// A job being deleted is placed no more.
+    /// Records a job's change. A job that is being deleted leaves the queue.
     fn set_job(&mut self, key: &Key, object: Option<&Arc<Object>>) {
         let wanted = object.filter(|object| object.meta.deletion.is_none());
         match wanted.and_then(|object| Some((object, object.job()?))) {
@@ -372,7 +371,7 @@ impl View {
         self.release_of(key);
     }
 
-    /// What is reserved for a job that does not wait any more, or for something else, is released.
+    /// Releases the reservation of a job that no longer waits in the same class and position.
     fn release_of(&mut self, key: &Key) {
         let Some((member, reservation)) = self.reservations.of_job(key) else { return };
         let waits = self.queue.class_of_job(key) == Some(reservation.class)
@@ -393,14 +392,14 @@ impl View {
             if self.members.remove(&name).is_some_and(|old| old.cluster().status.can_fence) {
                 self.look_for_fences();
             }
-            // Bytes come from it no more.
+            // The member is no longer a data source.
             self.reservations.touch_all();
             return self.reserve(&name, None);
         };
         let new = Member(Arc::clone(object));
         let old = self.members.insert(name.clone(), new);
         let (old, new) = (old.as_ref(), &self.members[&name]);
-        // Bytes may come from it again, to any member, or no more.
+        // A change in contact adds or removes the member as a data source for all members.
         let was_in_contact = old.is_some_and(Member::is_in_contact);
         let is_back = new.is_in_contact() && !was_in_contact;
         let is_source = new.is_in_contact() != was_in_contact
@@ -430,7 +429,8 @@ impl View {
         }
     }
 
-    /// A member that can fence changed: jobs that ask for a fence may get one now, or none any more, wherever they go.
+    /// Retries the queue after a member that can fence changed, since jobs that request `Fence` may gain or lose it on
+    /// any member.
     fn look_for_fences(&mut self) {
         let asks = |class: &Class| {
             let options = match &class.spec.placement {
@@ -448,7 +448,7 @@ impl View {
     }
 }
 
-/// Puts a value in or takes it out. `false` if nothing changed.
+/// Inserts or removes a value. Returns `false` if nothing changed.
 fn replace<K: Ord + Clone, V: PartialEq>(map: &mut BTreeMap<K, V>, key: &K, value: Option<V>) -> bool {
     if map.get(key) == value.as_ref() {
         return false;
@@ -460,7 +460,7 @@ fn replace<K: Ord + Clone, V: PartialEq>(map: &mut BTreeMap<K, V>, key: &K, valu
     true
 }
 
-/// The members that bytes of a dataset can come from.
+/// Returns the members with a full copy of a dataset.
 fn holders(dataset: &Dataset) -> impl Iterator<Item = &MemberName> {
     dataset.copies.iter().filter(|(_, copy)| copy.is_whole()).map(|(member, _)| member)
 }

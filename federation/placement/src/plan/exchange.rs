@@ -1,4 +1,4 @@
-//! Other places of the same member for pods whose Nodes are closed, while the rest of their attempt runs on.
+//! Finds other Nodes of the same member for pods on closed Nodes, while the rest of the attempt keeps running.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::order::{Lane, Position};
 use crate::view::Member;
 
 impl Cycle<'_> {
-    /// Comes before the queue: what an attempt was given once it does not wait for again.
+    /// Replaces claims on closed Nodes. Runs before the queue, so that an attempt does not wait twice for its capacity.
     pub(super) fn exchange_closed(&mut self) {
         let open: Vec<Key> = self.view.closed().open().iter().take(MAX_JOBS).cloned().collect();
         for key in &open {
@@ -29,7 +29,7 @@ impl Cycle<'_> {
         takes_jobs(member).ok()?;
         let position = Position { queued_at: job.queued_at, job: key.clone() };
         let mut missing = what_is_missing(job, attempt, member);
-        // Pods that need not start together take what there is; for the others it is looked again then.
+        // These pods need not start together: place some now, and the rest in a later cycle.
         while missing.pod_sets.iter().any(|set| set.count > 0) {
             let lane = Lane::of(&missing);
             let spec = Arc::new(missing);
@@ -44,7 +44,7 @@ impl Cycle<'_> {
         None
     }
 
-    /// Where these pods go that take what the others of the attempt take.
+    /// Fits the displaced pods, with the attempt's GPU model and requests.
     fn fit_missing(
         &mut self,
         spec: &Arc<JobSpec>,
@@ -72,8 +72,8 @@ impl Cycle<'_> {
     }
 }
 
-/// The pods that miss a place, as a job of their own. Where all pods are to share a label's value, it is the value that the others
-/// have.
+/// Builds a job spec for the displaced pods. If all pods must share a label value, it is pinned to that of the
+/// remaining pods.
 fn what_is_missing(job: &Job, attempt: &Attempt, member: &Member) -> JobSpec {
     let mut spec = JobSpec::clone(&job.spec);
     for (number, set) in (0..).zip(&mut spec.pod_sets) {

@@ -1,4 +1,4 @@
-//! Another member for jobs that the one they were given to does not get to run.
+//! Moves jobs to another member when their current one cannot start them.
 
 use muster_model::{
     Assignment, Attempt, DurationMs, Eviction, GrantPolicy, Key, MemberName, Object, PartitionPolicy,
@@ -7,11 +7,11 @@ use muster_model::{
 use super::{Cycle, Scope, Stand};
 use crate::order::{Lane, Position};
 
-/// Jobs that one cycle looks at.
+/// Maximum number of stuck jobs examined per cycle.
 const MAX_JOBS: usize = 100;
 
 impl Cycle<'_> {
-    /// Comes before the queue: these jobs had their turn, and got nothing for it.
+    /// Moves stuck jobs. Runs before the queue, since these jobs have already waited their turn.
     pub(super) fn move_stuck(&mut self) {
         let due: Vec<Key> = self.view.stuck().due(self.now).take(MAX_JOBS).cloned().collect();
         for key in due {
@@ -20,7 +20,7 @@ impl Cycle<'_> {
         }
     }
 
-    /// Gives a job to a member that has room for it now, and was not tried before. The one that it leaves, if there is such a place.
+    /// Moves a job to a member that has room now and was not tried recently. Returns the member it leaves, if it moves.
     fn move_on(&mut self, key: &Key) -> Option<MemberName> {
         let view = self.view;
         let object = view.running().object(key)?;
@@ -48,7 +48,7 @@ impl Cycle<'_> {
         Some(from.clone())
     }
 
-    /// Has a job whose fence is forbidden where it is, and that nobody else has room for, run there without one.
+    /// Regrants a job in place under `Keep` if its member forbids the fence and no other member has room.
     fn stay_unfenced(&mut self, object: &Object, attempt: &Attempt) {
         let Some(waiting) = attempt.waiting.as_ref().filter(|waiting| &*waiting.reason == "FenceForbidden")
         else {

@@ -1,4 +1,4 @@
-//! Data that members carry: what a place costs that lacks it, shares a transfer of it, or must not have it.
+//! Pricing of carried datasets at members that lack them, share a transfer, or may not hold them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Attempts that go on get other places of their member for those on closed Nodes.
+//! Running attempts get other Nodes of their member for claims on closed Nodes.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use muster_placement::plan;
 
 use crate::fixture::{NOW, World, world};
 
-/// A world of these lines whose job `j` runs, and now misses its places on these Nodes.
+/// Builds a world in which job `j` runs and these of its Nodes are closed.
 fn missing(text: &str, closed: &[u32]) -> World {
     let mut world = world(text);
     world.apply(&plan(&world.view, NOW).plan);
@@ -24,7 +24,7 @@ fn close(world: &mut World, nodes: &[u32]) {
     world.put(Key::job("default", "j"), Status::Job(Box::new(job)), false);
 }
 
-/// The new places, as Nodes and pods.
+/// Plans and returns the new claims as Nodes and pod counts.
 fn exchanged(world: &mut World) -> Vec<(u32, u32)> {
     let found = plan(&world.view, NOW);
     world.view.note(&found);

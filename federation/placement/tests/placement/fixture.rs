@@ -20,7 +20,7 @@ use std::sync::Arc;
 use muster_model::*;
 use muster_placement::{PlacementReport, View, explain};
 
-/// 2026-11-20T10:44:05Z.
+/// The fixture's current time: 2026-11-20T10:44:05Z.
 pub const NOW: TimeMs = TimeMs(1_795_171_445_000);
 
 /// Everything stored, by key, and the view of it.
@@ -31,7 +31,7 @@ pub struct World {
     pub revision: u64,
 }
 
-/// A world of these lines.
+/// Builds a world from fixture lines.
 pub fn world(text: &str) -> World {
     let mut world = World::default();
     for line in text.lines().map(str::trim).filter(|line| !line.is_empty()) {
@@ -41,7 +41,7 @@ pub fn world(text: &str) -> World {
 }
 
 impl World {
-    /// Takes in one line.
+    /// Applies one fixture line.
     pub fn line(&mut self, line: &str) {
         let words: Vec<&str> = line.split_whitespace().collect();
         let (key, status) = match words[0] {
@@ -61,7 +61,7 @@ impl World {
         self.put(key, status, deleting);
     }
 
-    /// Stores a status and tells the view.
+    /// Stores a status and updates the view.
     pub fn put(&mut self, key: Key, status: Status, deleting: bool) {
         self.revision += 1;
         let old = self.objects.get(&key).cloned();
@@ -83,7 +83,7 @@ impl World {
         self.view.update(&Event::Changed { key, old, new: Some(new), revision });
     }
 
-    /// Removes an object and tells the view.
+    /// Removes an object and updates the view.
     pub fn remove(&mut self, key: &Key) {
         self.revision += 1;
         let old = self.objects.remove(key);
@@ -103,12 +103,12 @@ impl World {
         explain(&self.view, &Key::job("default", name), &self.job(name).spec, NOW)
     }
 
-    /// Does what apply does with assignments, and grants them; fails where apply would refuse.
+    /// Grants a plan's assignments like the state machine, and panics where that would reject one.
     pub fn apply(&mut self, plan: &Plan) {
         self.apply_at(plan, NOW);
     }
 
-    /// The same at another time.
+    /// Like `apply`, at time `now`.
     pub fn apply_at(&mut self, plan: &Plan, now: TimeMs) {
         for (key, uid, assignment) in &plan.assignments {
             let object = Arc::clone(&self.objects[key]);
@@ -216,7 +216,7 @@ fn cluster(words: &[&str]) -> Status {
     Status::Cluster(Box::new(Cluster { spec, status }))
 }
 
-/// In the order of their lines, which is that of keys and values.
+/// Parses a Node label. Fixtures must list them sorted by key and value.
 fn node_label((key, value): (Arc<str>, Arc<str>)) -> NodeLabel {
     let (value, nodes) = value.rsplit_once(':').expect("K=V:POSITIONS");
     NodeLabel { key, value: value.into(), nodes: nodes.into() }
@@ -292,7 +292,7 @@ fn dataset(words: &[&str]) -> Status {
     }))))
 }
 
-/// `part:PROVIDER/REGION=GIB`.
+/// Parses a partial replica: `part:PROVIDER/REGION=GIB`.
 fn part((region, gib): &(Arc<str>, Arc<str>)) -> PartialReplica {
     PartialReplica { place: place(region), held_bytes: gib.parse::<u64>().expect("GiB") << 30 }
 }
@@ -406,7 +406,7 @@ fn job(words: &[&str], revision: u64) -> Status {
     Status::Job(Box::new(queued(spec, revision)))
 }
 
-/// A job of this spec that waits; the lesser the order, the longer.
+/// Creates a queued job; a lower `order` has waited longer.
 pub fn queued(spec: JobSpec, order: u64) -> Job {
     Job::new(&Arc::new(spec), TimeMs(NOW.0 - 100_000 + order))
 }

@@ -1,4 +1,4 @@
-//! What placement promises: explanations as golden texts, and rules over random fleets.
+//! Placement tests: golden explanations, and properties over random fleets.
 
 mod carried;
 mod constraints;

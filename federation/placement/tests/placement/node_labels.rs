@@ -21,7 +21,7 @@ fn nodes(job: &str) -> Vec<u32> {
 
 #[test]
 fn a_job_goes_to_nodes_that_have_what_is_not_counted() {
-    // Who tells nothing of its Nodes is not asked.
+    // Members without Node labels are not checked for the resource.
     check(
         "member k onPrem onprem/paris 2*8xA100 nodes:resource:rdma/hca=4:1
          member p onPrem onprem/berlin 2*8xA100

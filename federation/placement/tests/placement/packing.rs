@@ -1,4 +1,4 @@
-//! Rules of the packer over random Nodes and pods: never over capacity, and costs that are kept are costs that are true.
+//! Packer properties over random Nodes and pods: capacity is never exceeded, and cached costs are correct.
 
 use std::collections::BTreeSet;
 
@@ -51,8 +51,7 @@ fn one(ask: &Ask) -> Share<'_> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 256, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// The Nodes themselves refuse what is beyond them: every place that is found is free, and no GPU is shared beyond
-    /// its thousandths.
+    /// Every chosen Node has room, as checked independently by `Nodes`, and no GPU is oversubscribed.
     #[test]
     fn never_over_capacity(nodes in nodes(), asks in prop::collection::vec(ask(), 1..60)) {
         let mut packer = Packer::new(&nodes, &mix(&asks).typical());
@@ -74,7 +73,7 @@ proptest! {
         prop_assert_eq!(u64::from(packer.taken(false)), (all - free) * 1_000_000 / all);
     }
 
-    /// A packer that saw every change chooses as one does that sees the Nodes for the first time.
+    /// An incrementally updated packer chooses the same Node as a fresh one.
     #[test]
     fn costs_that_are_kept_are_true(nodes in nodes(), asks in prop::collection::vec(ask(), 1..40)) {
         let typical = mix(&asks).typical();
@@ -95,7 +94,7 @@ proptest! {
         }
     }
 
-    /// It finds a place wherever there is one, but on closed Nodes.
+    /// The packer finds a Node exactly when an open one has room.
     #[test]
     fn a_place_is_found_exactly_where_there_is_one(nodes in nodes(), asks in prop::collection::vec(ask(), 1..40), closed in 0..4_u32) {
         let mut packer = Packer::new(&nodes, &mix(&asks).typical());
@@ -115,7 +114,7 @@ proptest! {
         }
     }
 
-    /// What went away is as if it had never been.
+    /// Removed requests leave no trace in the mix.
     #[test]
     fn a_mix_forgets(asks in prop::collection::vec(ask(), 0..20), gone in prop::collection::vec(ask(), 0..20)) {
         let plain = mix(&asks);

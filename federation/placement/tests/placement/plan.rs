@@ -1,4 +1,4 @@
-//! What one cycle does.
+//! Tests of a single planning cycle.
 
 use expect_test::{Expect, expect};
 use muster_model::*;
@@ -48,7 +48,7 @@ fn oldest_first_each_to_the_cheapest_place_with_room() {
     );
 }
 
-/// Where nothing else differs: a cluster of one's own that stands idle helps nobody, a rented one can be given back.
+/// Other things being equal, an idle owned cluster is wasted, while an idle rented one can be released.
 #[test]
 fn owned_clusters_share_the_load_and_rented_ones_are_filled_one_after_the_other() {
     let placed = |class: &str| -> String {
@@ -231,7 +231,7 @@ fn positions_count_from_one_and_a_deleted_job_waits_no_more() {
     assert_eq!(view.position(&Key::job("default", "c")), Some(2));
 }
 
-/// A gain at a member brings up only jobs that may fit what was gained, in order of the queue.
+/// A gain at a member retries only the jobs that may fit the gained room, in queue order.
 #[test]
 fn room_goes_to_the_oldest_job_that_fits_it() {
     let mut world = world(

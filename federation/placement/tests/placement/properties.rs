@@ -76,7 +76,7 @@ fn room_by_force(nodes: &Nodes, spec: &JobSpec, model: Option<&GpuModel>) -> boo
 proptest! {
     #![proptest_config(ProptestConfig { cases: 256, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// `World::apply` fails on any claim beyond what is free.
+    /// `World::apply` panics on any claim beyond free capacity.
     #[test]
     fn whole_gangs_within_capacity_and_nothing_left_to_do(text in fleet()) {
         let mut world = world(&text);
@@ -116,7 +116,7 @@ proptest! {
         }
     }
 
-    /// What `muster plan` says of the first job in the queue is what the cycle does with it.
+    /// `muster plan` and the cycle agree on the first job in the queue.
     #[test]
     fn explanation_and_plan_agree(text in fleet()) {
         let world = world(&text);

@@ -1,4 +1,4 @@
-//! What is planned after a change is what a planner would decide that looks at all that waits.
+//! Incremental planning gives the same result as replanning all waiting jobs.
 
 use std::collections::BTreeMap;
 
@@ -9,8 +9,8 @@ use proptest::test_runner::{TestCaseResult, TestError, TestRunner};
 
 use crate::fixture::{NOW, World};
 
-/// Jobs of one pod set: whether they fit does not depend on the order in which Nodes are tried. Of several pod sets it may,
-/// see `fit`: such a gang may be found a place later than by a planner that tries all again and again.
+/// Jobs with one pod set, whose fit does not depend on Node order. With several pod sets it may (see `fit`), so
+/// incremental planning may place such a gang later than full replanning.
 const JOBS: [&str; 14] = [
     "1x1",
     "1x8",
@@ -34,7 +34,7 @@ const MEMBERS: [&str; 5] = [
     "onPrem onprem/berlin 3*2xL4 nofence",
     "onPrem onprem/lab 1*4xA100 unheard",
 ];
-/// What is stored beside members and jobs, one after the other under the same keys.
+/// Objects other than members and jobs, which replace each other if their keys match.
 const OTHERS: [&str; 8] = [
     "price aws/us-east-1 L4 2.5 spot=0.25",
     "price aws/us-east-1 A100 4.5 spot=1.25",
@@ -46,22 +46,22 @@ const OTHERS: [&str; 8] = [
     "dataset set 10 onprem/berlin allowed=onprem/berlin",
 ];
 
-/// Something that happens.
+/// One random change to the world.
 #[derive(Clone, Copy, Debug)]
 enum Change {
-    /// A job that has just come, or that waits for ten minutes.
+    /// Submits a job that is new or has waited ten minutes.
     Submit {
         kind: usize,
         is_old: bool,
     },
-    /// The job that is the nth is gone, whatever it does.
+    /// Deletes the nth job, in any phase.
     Delete(usize),
-    /// The attempt that is the nth is over; its job waits again if it is to be retried.
+    /// Ends the nth attempt, and requeues its job if `retry` is set.
     End {
         nth: usize,
         retry: bool,
     },
-    /// The job that runs as the nth waits again, its attempt not over yet.
+    /// Requeues the nth running job while its attempt is still alive.
     Suspend(usize),
     Join {
         slot: usize,
@@ -79,7 +79,7 @@ enum Change {
     },
 }
 
-/// What is said of a member.
+/// A change to a member's spec or status.
 #[derive(Clone, Copy, Debug)]
 enum Mark {
     Cordon(bool),
@@ -116,7 +116,7 @@ fn changes() -> impl Strategy<Value = Vec<Change>> {
     prop::collection::vec(change, 1..50)
 }
 
-/// A world in which things happen.
+/// A world with a clock, to which changes are applied.
 #[derive(Clone, Default)]
 struct History {
     world: World,
@@ -188,7 +188,7 @@ impl History {
         self.world.put(key, Status::Job(Box::new(job)), false);
     }
 
-    /// Gives back what a job's attempt holds, if its member is still there.
+    /// Frees the claims of a job's attempt, if its member still exists.
     fn give_back(&mut self, key: &Key) {
         let Some(attempt) = self.world.job(&key.name).attempt.clone() else { return };
         let assignment = attempt.assignment;
@@ -227,7 +227,7 @@ impl History {
         Err("the planner does not come to rest".to_owned())
     }
 
-    /// Where each job runs, or what is reserved for it.
+    /// Returns each job's assignment or reservation.
     fn places(&self) -> BTreeMap<&Key, String> {
         let jobs = self.world.objects.values().filter_map(|object| Some((&object.key, object.job()?)));
         let place = |(key, job): (_, &Job)| match &job.attempt {
@@ -260,7 +260,7 @@ fn set(cluster: &mut Cluster, mark: Mark) {
     }
 }
 
-/// After each change both planners come to rest, at the same.
+/// Checks that both planners converge to the same result after each change.
 fn agree(changes: &[Change]) -> TestCaseResult {
     let mut by_change = History { now: NOW, ..History::default() };
     for change in changes {

@@ -1,4 +1,4 @@
-//! Who has waited long gets Nodes reserved: it starts in bounded time, and nothing stays reserved for nobody.
+//! Long-waiting jobs get reserved Nodes and start in bounded time, and no reservation is leaked.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +25,7 @@ fn come_to_rest(world: &mut World, now: TimeMs) {
     panic!("the planner does not come to rest");
 }
 
-/// The job is over, and gone.
+/// Frees a job's claims and removes it.
 fn end(world: &mut World, name: &str) {
     let key = Key::job("default", name);
     if let Some(attempt) = world.job(name).attempt.clone() {
@@ -137,7 +137,7 @@ fn nothing_stays_reserved_for_who_is_refused() {
     assert!(world.explain("gang").reserved.is_some(), "it is first again");
 }
 
-/// Reservations are the leader's. The next one knows only what is stored.
+/// Reservations exist only in the leader's memory; a new leader rebuilds them from stored objects.
 #[test]
 fn a_new_leader_reserves_the_same_nodes() {
     let mut world = world(
@@ -201,14 +201,14 @@ fn other_nodes_are_reserved_if_nobody_knows_when_these_come_free() {
     assert!(runs(&world, "late"), "on the Node that was reserved before");
 }
 
-/// One gang, and small jobs without end that each ask for one GPU.
+/// One gang and an endless stream of single-GPU jobs.
 #[derive(Clone, Copy, Debug)]
 struct Stream {
     nodes: u64,
     gang: u64,
     /// Minutes that a small job runs at most.
     longest: u64,
-    /// Every so many small jobs say how long they run at most.
+    /// Every nth small job has an active deadline.
     bounded_every: u64,
     seed: u64,
 }
@@ -232,8 +232,8 @@ impl Stream {
         1 + mixed % self.longest
     }
 
-    /// A minute after the other, with always more small jobs than room. The gang is there from the 5th minute on, runs for
-    /// ten, and must have started once those have that were before it in the queue, two for each GPU, and all have ended.
+    /// Simulates minute by minute, always with more small jobs than room. The gang arrives in minute 5 and runs for
+    /// ten. It must start once the jobs ahead of it, two per GPU, have all run and ended.
     fn plays(&self) -> TestCaseResult {
         let mut world = world(&format!("member m onPrem onprem/berlin {}*8xA100", self.nodes));
         let (mut ends, mut submitted) = (BTreeMap::new(), 0_u64);

@@ -1,4 +1,4 @@
-//! Jobs that their member does not get to run go on to others, each in its turn.
+//! Jobs that their member cannot start move to the other members in turn.
 
 use muster_model::*;
 use muster_placement::plan;
@@ -13,7 +13,7 @@ fn at(seconds: u64) -> TimeMs {
     NOW.plus(DurationMs::from_secs(seconds))
 }
 
-/// The job waits at its member for this reason, since then.
+/// Marks the job as waiting at its member for `reason`.
 fn waits(world: &mut World, reason: &str, since: u64) {
     let mut job = world.job("j").clone();
     let attempt = job.attempt.as_mut().expect("it was granted");
@@ -22,7 +22,7 @@ fn waits(world: &mut World, reason: &str, since: u64) {
     world.put(Key::job("default", "j"), Status::Job(Box::new(job)), false);
 }
 
-/// What becomes of the job at this time: the member that it goes on to.
+/// Plans at this time and returns the member that the job moves to, if any.
 fn moves(world: &mut World, seconds: u64) -> Option<String> {
     if !world.view.wants_plan(at(seconds)) {
         return None;
@@ -32,7 +32,7 @@ fn moves(world: &mut World, seconds: u64) -> Option<String> {
     let eviction = found.plan.evictions.first()?;
     let to = found.plan.assignments[0].2.member.to_string();
     assert!(eviction.message.contains("no Node has room"), "{}", eviction.message);
-    // What apply does: the attempt ends, and the job is granted there.
+    // Imitate apply: end the attempt and grant the job on the new member.
     let mut job = world.job("j").clone();
     let attempt = job.attempt.take().expect("it has one");
     let mut cluster = world.cluster(attempt.assignment.member.as_str()).clone();
