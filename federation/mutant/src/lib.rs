@@ -1,6 +1,6 @@
 //! Deliberate bugs: `mutant!(NAME)` is the literal `false` unless built with `--cfg mutants`.
 //!
-//! A package of its own, so that `consensus`, which does not speak the model's language, has them too.
+//! This is a separate package so that `consensus`, which does not depend on the model, can use it.
 
 #[cfg(mutants)]
 pub mod mutants;

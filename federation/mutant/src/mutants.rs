@@ -1,21 +1,21 @@
-//! Which deliberate bug is switched on; compiled only with `--cfg mutants`. Asked in the innermost loops of a simulation, so
-//! that it is one load of a number.
+//! Selects the active deliberate bug; compiled only with `--cfg mutants`. The check runs in a simulation's innermost
+//! loops, so it is a single atomic load.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 static CHOSEN: AtomicU64 = AtomicU64::new(0);
 
-/// Switches this one on for the whole process, or none.
+/// Enables the named mutant for the whole process, or none.
 pub fn choose(name: Option<&str>) {
     CHOSEN.store(name.map_or(0, hash), Ordering::SeqCst);
 }
 
-/// Whether the one whose name has this hash is switched on.
+/// Whether the mutant with this name hash is enabled.
 pub fn is_on(hash: u64) -> bool {
     CHOSEN.load(Ordering::Relaxed) == hash
 }
 
-/// Fowler, Noll and Vo's hash, 64 bits, variant 1a.
+/// Computes the 64-bit FNV-1a hash.
 pub const fn hash(name: &str) -> u64 {
     let bytes = name.as_bytes();
     let mut hash = 0xcbf2_9ce4_8422_2325_u64;
