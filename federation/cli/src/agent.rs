@@ -22,86 +22,88 @@ use crate::verbs::{parse_duration, screen, typed_yaml};
 /// Run the agent of one member cluster
 #[derive(Args)]
 pub struct AgentArgs {
-    /// Its name in the federation
+    /// Name of the member in the federation
     #[arg(long)]
     name: String,
-    /// Where the hub is joined, for the first start: https://HOST:PORT; several are separated by commas
+    /// Hub URL to join on the first start: https://HOST:PORT; separate several with commas
     #[arg(long, value_name = "URL")]
     join: Option<String>,
-    /// The one-time token; better by environment, where other users do not see it
+    /// One-time join token; prefer the environment variable, which other users cannot see
     #[arg(long, env = "MUSTER_JOIN_TOKEN", hide_env_values = true)]
     token: Option<String>,
     /// How long to try to join while no hub answers
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     join_patience: Option<Duration>,
-    /// What the hub's authority is known by: sha256:HEX
+    /// Fingerprint of the hub's certificate authority: sha256:HEX
     #[arg(long, value_name = "PIN")]
     ca_pin: Option<String>,
-    /// Where its state lies [default: ~/.local/share/muster/agent/NAME]
+    /// State folder [default: ~/.local/share/muster/agent/NAME]
     #[arg(long, value_name = "DIR")]
     state: Option<PathBuf>,
-    /// What the member is and has: one entry of a members file, as YAML or JSON
+    /// Description of the member and its resources: one entry of a members file, as YAML or JSON
     #[arg(long, value_name = "FILE")]
     members_entry: Option<PathBuf>,
-    /// Where the cluster of a kubernetes member is described [default: KUBECONFIG, ~/.kube/config, or the cluster it runs in]
+    /// Kubeconfig for the cluster of a kubernetes member [default: KUBECONFIG, ~/.kube/config, or the cluster it runs
+    /// in]
     #[arg(long, value_name = "FILE")]
     kubeconfig: Option<PathBuf>,
-    /// Namespaces of its cluster that jobs may use, where the agent has no rights in others; several are separated by commas
+    /// Namespaces that jobs may use, if the agent has no rights in the others; separate several with commas
     #[arg(long, value_name = "NAMESPACE", value_delimiter = ',')]
     namespaces: Vec<String>,
     /// Agent ports of the hub, HOST:PORT; those learned at the join if not given
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     hub: Vec<String>,
-    /// This agent's Pod, where several agents of the member share the state folder: one works at a time, by a Lease in their namespace
+    /// Name of this agent's Pod, if several agents share the state folder; a Lease in their namespace elects the active
+    /// one
     #[arg(long, value_name = "POD", conflicts_with = "detach")]
     replica: Option<String>,
-    /// Go on in the background
+    /// Run in the background
     #[arg(long)]
     detach: bool,
-    /// Where to write the process's id
+    /// File to write the process id to
     #[arg(long, value_name = "FILE")]
     pid_file: Option<PathBuf>,
-    /// End when standard input ends
+    /// Exit when standard input closes
     #[arg(long, hide = true)]
     with_parent: bool,
-    /// Stop what an earlier agent of this folder left running, and end
+    /// Stop the pods that an earlier agent of this folder left running, then exit
     #[arg(long, hide = true)]
     farewell: bool,
 }
 
-/// Hold one pod
+/// Supervise one pod
 #[derive(Args)]
 pub struct ShimArgs {
     /// The pod's folder
     #[arg(long)]
     pub dir: PathBuf,
-    /// Run one more command in a pod that runs
+    /// Run an additional command in a running pod
     #[arg(long)]
     pub enter: bool,
 }
 
-/// The shim of one pod, or a command beside it.
+/// Runs the shim of one pod, or an additional command in that pod.
 pub fn shim(args: &ShimArgs) -> ExitCode {
     let part = if args.enter { muster_member_agent::shim::enter } else { muster_member_agent::shim::run };
     part(&args.dir)
 }
 
-/// Hold the fence deadline of one Pod
+/// Enforce the fence deadline of one Pod
 #[derive(Args)]
 pub struct FenceArgs {
-    /// Say by the exit code whether the Pod has a deadline, and end
+    /// Report through the exit code whether the Pod has a deadline, then exit
     #[arg(long)]
     is_ready: bool,
     /// The Pod's id
     #[arg(long, value_parser = pod_id, required_unless_present = "is_ready")]
     pod: Option<PodId>,
-    /// Where the agent answers, IP:PORT
+    /// Address of the agent, IP:PORT
     #[arg(long, required_unless_present = "is_ready")]
     agent: Option<SocketAddr>,
     /// Milliseconds between SIGTERM and SIGKILL
     #[arg(long, default_value_t = 0)]
     grace_ms: u64,
-    /// The Pod's own
+    /// Fence key of this Pod
     #[arg(long, env = "MUSTER_FENCE_KEY", hide_env_values = true, required_unless_present = "is_ready")]
     key: Option<String>,
 }
@@ -110,7 +112,7 @@ fn pod_id(text: &str) -> Result<PodId, String> {
     PodId::parse(text).ok_or_else(|| "lower-case letters, digits and '-' are allowed".to_owned())
 }
 
-/// The sidecar of a fenced Pod. It has no runtime.
+/// Runs the sidecar of a fenced Pod, without an async runtime.
 pub fn fence(args: FenceArgs) -> ExitCode {
     let folder = PathBuf::from(fence::FOLDER);
     let FenceArgs { pod: Some(pod), agent: Some(agent), key: Some(key), is_ready: false, grace_ms } = args
@@ -128,7 +130,7 @@ pub fn fence(args: FenceArgs) -> ExitCode {
     }
 }
 
-/// Runs it until it is told to end.
+/// Runs the agent until shutdown.
 pub async fn run(args: AgentArgs) -> anyhow::Result<Exit> {
     if args.detach {
         return detach(&args);
@@ -145,13 +147,14 @@ pub async fn run(args: AgentArgs) -> anyhow::Result<Exit> {
     let config = config(&args)?;
     tokio::select! {
         ended = muster_member_agent::run(config, cancel) => ended.map_err(with_code)?,
-        // Dropped, not stopped: what runs goes on under its shims and is adopted by the next agent.
+        // Drop the agent without stopping its pods: they keep running under their shims, and the next agent adopts
+        // them.
         () = parent::parent_gone(args.with_parent) => {}
     }
     Ok(Exit::Done)
 }
 
-/// Gives a start that failed its exit code.
+/// Attaches the matching exit code to a startup error.
 fn with_code(error: anyhow::Error) -> anyhow::Error {
     if error.is::<UnusableFolder>() {
         return Failure::state(format!("agent: {error:#}")).into();
@@ -184,7 +187,7 @@ fn config(args: &AgentArgs) -> anyhow::Result<AgentConfig> {
         (Some(_), Some(_), None) => {
             return Err(Failure::usage("--ca-pin is needed to join; `muster cluster join` prints it").into());
         }
-        // Without a token the agent is started again: it has an identity, or says that it has none.
+        // No token means a restart: the agent uses its stored identity, or reports that it has none.
         _ => None,
     };
     let exe = std::env::current_exe().context("this executable's own path")?;
@@ -194,8 +197,8 @@ fn config(args: &AgentArgs) -> anyhow::Result<AgentConfig> {
     }
     let context = entry.as_ref().and_then(|entry| entry.context.clone());
     let is_cluster = entry.as_ref().is_some_and(|entry| entry.backend == "kubernetes");
-    // A cluster goes on without its agent, which may be replaced at any time; a federation that goes as a whole takes its
-    // jobs along.
+    // A cluster's Pods outlive its agent, which may be replaced at any time. Stopping a whole federation stops its jobs
+    // too.
     let on_shutdown =
         if is_cluster && !args.with_parent { OnShutdown::LeavePods } else { OnShutdown::StopPods };
     Ok(AgentConfig {
@@ -217,7 +220,7 @@ fn config(args: &AgentArgs) -> anyhow::Result<AgentConfig> {
     })
 }
 
-/// One entry of a members file, in a file of its own.
+/// Reads a file that holds one entry of a members file.
 pub fn read_entry(path: &std::path::Path) -> Result<MemberEntry, Failure> {
     let bad = |reason: String| Failure::input(format!("--members-entry {}: {reason}", path.display()));
     let text = std::fs::read_to_string(path).map_err(|error| bad(error.to_string()))?;
@@ -232,7 +235,7 @@ fn default_state(name: &str) -> anyhow::Result<PathBuf> {
 /// Starts the same command again in a session of its own, with the token in its environment and its log in the state folder.
 fn detach(args: &AgentArgs) -> anyhow::Result<Exit> {
     use std::os::unix::process::CommandExt;
-    // What is wrong with the command line is said here, not in a log.
+    // Report command line errors here, before output goes to the log.
     let state = config(args)?.state;
     let unusable = |error: std::io::Error| {
         Failure::state(format!("state folder {}: {error}; choose another with --state", state.display()))

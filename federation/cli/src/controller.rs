@@ -16,30 +16,30 @@ use crate::parent;
 pub struct ControllerArgs {
     #[command(flatten)]
     replica: ReplicaArgs,
-    /// End when standard input ends
+    /// Exit when standard input closes
     #[arg(long, hide = true)]
     with_parent: bool,
 }
 
-/// Which replica, and what its configuration leaves open.
+/// Configuration file of a replica, and flags that override it.
 #[derive(Args)]
 pub struct ReplicaArgs {
     /// Configuration, as JSON
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
-    /// Which of its replicas this is [default: as the configuration says]
+    /// Name of this replica [default: from the configuration]
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// Address of this machine on which all ports are opened [default: as the configuration says]
+    /// Address of this machine on which all ports are opened [default: from the configuration]
     #[arg(long, value_name = "ADDRESS")]
     listen: Option<IpAddr>,
-    /// Keys that Secrets and the certificate authority are sealed with [default: as the configuration says]
+    /// Key file for sealing Secrets and the certificate authority [default: from the configuration]
     #[arg(long, value_name = "FILE")]
     secrets_key: Option<PathBuf>,
 }
 
 impl ReplicaArgs {
-    /// The whole configuration.
+    /// Reads the configuration, applies the overrides and validates the result.
     pub fn read(&self) -> Result<ControllerConfig, Failure> {
         let bad = |error: &dyn std::fmt::Display| {
             Failure::input(format!("--config {}: {error}", self.config.display()))
@@ -64,7 +64,7 @@ impl ReplicaArgs {
         Ok(config)
     }
 
-    /// The arguments by which another process reads the same.
+    /// Returns the arguments that give another process the same configuration.
     fn into_words(self) -> Vec<OsString> {
         let mut words = vec!["--config".into(), self.config.into_os_string()];
         let listen = self.listen.map(|address| address.to_string().into());
@@ -79,7 +79,7 @@ impl ReplicaArgs {
     }
 }
 
-/// Runs it until it is told to end.
+/// Runs the replica until shutdown.
 pub async fn run(args: ControllerArgs) -> anyhow::Result<Exit> {
     parent::start_log();
     let config = args.replica.read()?;
@@ -96,7 +96,7 @@ pub async fn run(args: ControllerArgs) -> anyhow::Result<Exit> {
     Ok(Exit::Done)
 }
 
-/// Gives a start that failed its exit code.
+/// Attaches the matching exit code to a startup error.
 fn with_code(error: anyhow::Error) -> anyhow::Error {
     match error.downcast_ref() {
         Some(StartError::Folder(_)) => Failure::state(format!("controller: {error:#}")).into(),

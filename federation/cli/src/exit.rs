@@ -1,5 +1,5 @@
-//! Exit codes, by interfaces: 0 done; 1 a negative answer; 64 usage; 65 bad input file; 69 hub unreachable; 70 internal;
-//! 73 state folder unusable; 75 port taken; 77 refused credential.
+//! Exit codes, part of the public interface: 0 done; 1 a negative answer; 64 usage; 65 bad input file; 69 hub
+//! unreachable; 70 internal; 73 state folder unusable; 75 port taken; 77 refused credential.
 
 use std::process::ExitCode;
 
@@ -10,13 +10,13 @@ use crate::verbs::screen::warn;
 /// How a command ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exit {
-    /// Done.
+    /// The command succeeded.
     Done,
     /// The answer is no: not found, would wait, refused.
     No,
-    /// The answer is never (`plan`).
+    /// A job can never start (`plan`).
     Never,
-    /// As the command that was run (`exec`).
+    /// Exit code of the remote command (`exec`).
     Code(u8),
 }
 
@@ -41,12 +41,12 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// The same failure, with what it is about in front.
+    /// Prefixes the message with its subject.
     pub fn about(self, what: &str) -> Failure {
         Failure { message: format!("{what}: {}", self.message), ..self }
     }
 
-    /// Whether the hub did not answer, so that asking it more is of no use.
+    /// Whether the hub was unreachable, in which case further requests are pointless.
     pub fn is_unreachable(&self) -> bool {
         self.code == 69
     }
@@ -64,11 +64,11 @@ macro_rules! failures {
 }
 
 failures! {
-    /// The hub said no.
+    /// The hub gave a negative answer.
     negative = 1;
-    /// A flag or argument makes no sense.
+    /// A flag or argument is invalid.
     usage = 64;
-    /// A file that was given is not what it should be.
+    /// An input file is invalid.
     input = 65;
     /// The hub cannot be reached.
     unreachable = 69;
@@ -80,14 +80,14 @@ failures! {
     credential = 77;
 }
 
-/// Prints an error with its causes, and gives its code.
+/// Prints an error with its causes and returns its exit code.
 pub fn report(error: &anyhow::Error) -> ExitCode {
     let code =
         error.chain().find_map(|cause| cause.downcast_ref::<Failure>()).map_or(70, |failure| failure.code);
     let mut causes: Vec<String> = error.chain().map(ToString::to_string).collect();
     causes.dedup();
     let text = causes.join(": ");
-    // Some causes are text by now.
+    // Match on the message, because some causes were already converted to strings.
     let full = std::io::Error::from(Errno::ENOSPC).to_string();
     let advice = if text.contains(&full) { "; free some, and try again" } else { "" };
     warn(&format!("muster: {text}{advice}"));
@@ -118,7 +118,7 @@ mod tests {
             (Failure::port("x"), 75),
             (Failure::credential("x"), 77),
         ] {
-            // What was added on the way changes no code.
+            // Added context does not change the exit code.
             let about = failure.about("job train");
             assert_eq!(about.to_string(), "job train: x");
             let error = Err::<(), _>(about).context("apply").unwrap_err();

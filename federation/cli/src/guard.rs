@@ -1,4 +1,4 @@
-//! `muster guard`: holds an agent or a replica still until a fault is over. Started by what it holds.
+//! `muster guard`: keeps an agent or a replica paused until a fault ends. Started by the process that it pauses.
 
 use std::path::PathBuf;
 
@@ -9,7 +9,7 @@ use crate::controller::ReplicaArgs;
 use crate::exit::Exit;
 use crate::parent;
 
-/// Hold a process still
+/// Keep a process paused
 #[derive(Args)]
 pub struct GuardArgs {
     #[command(subcommand)]
@@ -18,9 +18,9 @@ pub struct GuardArgs {
 
 #[derive(Subcommand)]
 enum Of {
-    /// An agent
+    /// Pause an agent
     Agent {
-        /// Its state folder
+        /// State folder of the agent
         #[arg(long)]
         state: PathBuf,
         /// Agent ports of the hub
@@ -29,7 +29,7 @@ enum Of {
         #[command(flatten)]
         fault: FaultArgs,
     },
-    /// A replica
+    /// Pause a replica
     Replica {
         #[command(flatten)]
         replica: ReplicaArgs,
@@ -43,13 +43,13 @@ struct FaultArgs {
     /// Folder of the process's faults
     #[arg(long)]
     faults: PathBuf,
-    /// The fault
+    /// Id of the fault
     #[arg(long)]
     fault: String,
-    /// The process
+    /// Id of the process to pause
     #[arg(long)]
     pid: i32,
-    /// When it started, in clock ticks since boot
+    /// Start time of the process, in clock ticks since boot
     #[arg(long)]
     start_ticks: u64,
 }
@@ -61,7 +61,7 @@ impl FaultArgs {
     }
 }
 
-/// Runs it until the fault is over.
+/// Runs the guard until the fault ends.
 pub async fn run(args: GuardArgs) -> anyhow::Result<Exit> {
     parent::start_log();
     match args.of {

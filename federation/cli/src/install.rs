@@ -5,7 +5,7 @@
 //!  DIR/kubeconfig                   --> whoever has it administers that hub
 //! ```
 //!
-//! The folder is what makes it the same hub: with it the command prints the same once more, for another image or address.
+//! The folder holds the hub's identity. Rerun the command with it to print the same hub with another image or address.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -24,16 +24,16 @@ use crate::verbs::kubeconfig::{Person, kubeconfig_of};
 use crate::verbs::output::to_yaml;
 use crate::verbs::screen::{print, warn};
 
-/// Everything but what is the hub's own.
+/// Manifests common to all hubs, without the ConfigMap and Secret.
 const MANIFESTS: &str = include_str!("../../../deploy/hub/hub.yaml");
-/// How members outside of the cluster reach the first replica.
+/// Service through which members outside the cluster reach the first replica.
 const OUTSIDE: &str = include_str!("../../../deploy/hub/members.yaml");
-/// The lines of them that flags change.
+/// Manifest lines that flags replace.
 const IMAGE: &str = "image: muster\n";
 const REPLICAS: &str = "replicas: 3\n";
-/// What the Service and the StatefulSet are called, and the replicas after them.
+/// Name of the Service and the StatefulSet, and prefix of the replica names.
 const NAME: &str = "muster-hub";
-/// What people reach it by inside of the cluster.
+/// DNS name of the hub for users inside the cluster.
 const SERVICE: &str = "muster.muster-system.svc";
 
 /// Print the manifests of a hub inside of a Kubernetes cluster, for `kubectl apply -f -`
@@ -51,7 +51,7 @@ pub struct InstallArgs {
     /// Replicas of the hub
     #[arg(long, value_name = "N", default_value = "3", value_parser = ["1", "3", "5"])]
     replicas: String,
-    /// Where keys and kubeconfig are kept: without them it is another hub [default: ~/.local/share/muster/hub]
+    /// Folder for keys and kubeconfig; a new folder creates a different hub [default: ~/.local/share/muster/hub]
     #[arg(long, value_name = "DIR")]
     state: Option<PathBuf>,
     /// Print values for the Helm chart `deploy/charts/muster-hub` instead of manifests
@@ -59,7 +59,7 @@ pub struct InstallArgs {
     values: bool,
 }
 
-/// Prints them, and says where the kubeconfig is.
+/// Prints the manifests or Helm values, and the path of the kubeconfig.
 pub fn run(args: &InstallArgs) -> anyhow::Result<Exit> {
     let replicas: usize = args.replicas.parse().expect("clap allows 1, 3 and 5");
     let outside = &args.members_address;
@@ -107,7 +107,7 @@ pub fn run(args: &InstallArgs) -> anyhow::Result<Exit> {
         true => hub.values()?,
         false => hub.manifests(),
     })?;
-    // Manifests are all that a pipe may get.
+    // Use stderr, because stdout must contain only manifests.
     warn(&format!("kubeconfig of this hub: {}", kubeconfig.display()));
     if args.address.is_none() {
         warn(
@@ -151,7 +151,7 @@ fn config(
     })
 }
 
-/// What the manifests of one hub are made of.
+/// Inputs for the manifests of one hub.
 struct Hub<'a> {
     image: &'a str,
     replicas: usize,
@@ -168,7 +168,7 @@ impl Hub<'_> {
             "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata,
             "data": {"config.json": self.config.to_string()},
         });
-        // Immutable: what these keys sealed is lost with them, so no other hub's are put in their place.
+        // Immutable, so that another hub's keys cannot replace these: sealed data would be lost with them.
         let secret = json!({
             "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "immutable": true,
             "data": {

@@ -28,7 +28,7 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Run a federation on this machine: a hub, its members, everything real but the GPUs you do not have
+    /// Run a federation on this machine: a real hub and members, simulating only the GPUs you do not have
     Up(up::UpArgs),
     /// Run one replica of the hub
     Controller(controller::ControllerArgs),
@@ -36,30 +36,30 @@ enum Command {
     Install(install::InstallArgs),
     /// Run the agent of one member cluster
     Agent(agent::AgentArgs),
-    /// Hold one pod (started by the agent)
+    /// Supervise one pod (started by the agent)
     #[command(hide = true)]
     Shim(agent::ShimArgs),
-    /// Hold the fence deadline of one Pod (started by the agent, in that Pod)
+    /// Enforce the fence deadline of one Pod (started by the agent, in that Pod)
     #[command(hide = true)]
     Fence(agent::FenceArgs),
-    /// Hold an agent or a replica still while a fault lasts (started by what it holds)
+    /// Keep an agent or a replica paused during a fault (started by that process)
     #[command(hide = true)]
     Guard(guard::GuardArgs),
     #[command(flatten)]
     Client(verbs::Verb),
 }
 
-/// The whole program.
+/// Entry point of the executable.
 pub fn main() -> ExitCode {
     let cli = Cli::try_parse().unwrap_or_else(|error| exit::usage(&error));
     let command = match cli.command {
-        // These live beside each pod: they have no runtime and no TLS.
+        // These commands run once per pod, so they start without an async runtime or TLS.
         Command::Shim(args) => return agent::shim(&args),
         Command::Fence(args) => return agent::fence(args),
         command => command,
     };
     if matches!(command, Command::Agent(_)) {
-        // Until it is known what kind of member it is the agent of.
+        // Disable huge pages until the member's backend is known.
         muster_member_agent::backend::huge_pages(false);
     }
     rustls::crypto::aws_lc_rs::default_provider()

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-/// Replicas allocate and free many small texts on several threads: a quarter of their time was spent in the C library's
+/// Replicas allocate many small strings on several threads, and spent a quarter of their time in the C library's
 /// allocator.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

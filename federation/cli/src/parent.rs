@@ -1,4 +1,4 @@
-//! Children of `muster up` end with it: each holds a pipe from it as standard input and goes when that closes.
+//! Children of `muster up` exit with it: their standard input is a pipe from the parent, and they exit when it closes.
 
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
@@ -19,13 +19,13 @@ pub fn shutdown_token() -> anyhow::Result<CancellationToken> {
     Ok(token)
 }
 
-/// Returns when the parent is gone: standard input, a pipe from it, ends. Never without a parent.
+/// Returns when the parent's pipe on standard input closes. Never returns if `with_parent` is false.
 pub async fn parent_gone(with_parent: bool) {
     if !with_parent {
         return std::future::pending().await;
     }
     let (sender, ended) = tokio::sync::oneshot::channel::<()>();
-    // A thread of its own: one of tokio's would hold the runtime open.
+    // Use a plain thread, because a tokio blocking thread would stall the runtime's shutdown.
     std::thread::spawn(move || {
         let _ = std::io::copy(&mut std::io::stdin().lock(), &mut std::io::sink());
         drop(sender);
@@ -33,7 +33,7 @@ pub async fn parent_gone(with_parent: bool) {
     let _ = ended.await;
 }
 
-/// Logs of a child process: text to stderr, level by `MUSTER_LOG` (default `info`).
+/// Sets up text logging to stderr, with the level from `MUSTER_LOG` (default `info`).
 pub fn start_log() {
     let filter = tracing_subscriber::EnvFilter::try_from_env("MUSTER_LOG")
         .unwrap_or_else(|_| tracing_subscriber::EnvFilter::new("info"));

@@ -16,12 +16,12 @@ use tokio_tungstenite::tungstenite::protocol::Role;
 use super::kubeconfig::Target;
 use crate::exit::Failure;
 
-/// How long a connection may take.
+/// Timeout for establishing a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a whole answer may take: longer than the hub itself gives a request.
+/// Timeout for a complete response; longer than the hub's own request timeout.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(75);
 
-/// The hub's API.
+/// Client for the hub's API.
 #[derive(Clone)]
 pub struct Api {
     server: http::Uri,
@@ -32,18 +32,16 @@ pub struct Api {
     pub namespace: String,
 }
 
-/// A whole answer.
+/// A fully read HTTP response.
 pub struct Reply {
-    /// Status.
     pub status: StatusCode,
     /// Warnings of the server.
     pub warnings: Vec<String>,
-    /// Body.
     pub body: Bytes,
 }
 
 impl Api {
-    /// Connects to nothing yet; checks what the target says.
+    /// Validates the target and builds a client, without connecting.
     pub fn new(target: &Target) -> Result<Api, Failure> {
         let bad = |reason: String| Failure::input(format!("kubeconfig: {reason}"));
         let server: http::Uri =
@@ -81,18 +79,18 @@ impl Api {
         Ok(Api { server, token, client, idempotency_key: None, namespace: target.namespace.clone() })
     }
 
-    /// The same way for one write that may have to be repeated: under its key the hub does it once.
+    /// Returns a client for one write that may be retried; the hub executes it once per key.
     pub fn with_idempotency_key(&self, key: &str) -> Api {
         Api { idempotency_key: Some(key.to_owned()), ..self.clone() }
     }
 
-    /// One request and its whole answer.
+    /// Sends a JSON request and reads the whole response.
     pub async fn request(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Reply, Failure> {
         let body = body.map(|body| ("application/json", Bytes::from(body.to_string())));
         self.request_as(method, path, "application/json", body).await
     }
 
-    /// One request with a body of another type.
+    /// Sends a request with explicit content types and reads the whole response.
     pub async fn request_as(
         &self,
         method: Method,
@@ -109,7 +107,7 @@ impl Api {
         tokio::time::timeout(ANSWER_TIMEOUT, answer).await.map_err(late)?
     }
 
-    /// One request; the body of the answer is read by the caller as it comes.
+    /// Sends a request and returns the response with a streaming body.
     pub async fn send(
         &self,
         method: Method,
@@ -127,7 +125,7 @@ impl Api {
         request.send().await.map(Into::into).map_err(|error| self.failure(&error))
     }
 
-    /// Asks for a WebSocket that speaks `protocol`: the connection, or the whole refusal.
+    /// Opens a WebSocket with the subprotocol `protocol`. Returns the connection, or the response that refused it.
     pub async fn upgrade(
         &self,
         path: &str,
@@ -186,7 +184,7 @@ fn cause(error: &dyn std::error::Error) -> String {
     error.source().map_or_else(|| error.to_string(), cause)
 }
 
-/// A whole answer from one that is read as it comes.
+/// Reads a streaming response to its end.
 pub async fn collect(response: http::Response<Body>) -> Result<Reply, Failure> {
     let (head, body) = response.into_parts();
     let body = body
@@ -202,7 +200,7 @@ pub async fn collect(response: http::Response<Body>) -> Result<Reply, Failure> {
 }
 
 impl Reply {
-    /// The body as JSON, if the answer is a success; else the Status's message, as a failure with its code.
+    /// Parses the body of a successful response as JSON. Any other response becomes a failure with the Status message.
     pub fn json(&self) -> Result<Value, Failure> {
         if self.status.is_success() {
             return serde_json::from_slice(&self.body)
@@ -211,7 +209,7 @@ impl Reply {
         Err(self.failure())
     }
 
-    /// What a refusal says.
+    /// Converts an error response into a failure with the matching exit code.
     pub fn failure(&self) -> Failure {
         let status: Value = serde_json::from_slice(&self.body).unwrap_or_default();
         let message = status["message"].as_str().map_or_else(|| self.status.to_string(), str::to_owned);

@@ -1,4 +1,4 @@
-//! The part of a kubeconfig that we need: where the hub is, whom to trust, who we are.
+//! The parts of a kubeconfig that the CLI needs: hub address, certificate authority and credentials.
 
 use std::path::PathBuf;
 
@@ -20,7 +20,7 @@ pub struct Kubeconfig {
     clusters: Vec<Named<ClusterEntry>>,
     #[serde(default, deserialize_with = "null_is_empty")]
     users: Vec<Named<UserEntry>>,
-    /// What relative paths in it start from.
+    /// Base folder for relative paths in the file.
     #[serde(skip)]
     folder: PathBuf,
 }
@@ -67,23 +67,23 @@ struct UserEntry {
 /// One context, ready to connect.
 #[derive(Clone, Debug)]
 pub struct Target {
-    /// Base URL.
+    /// Base URL of the hub.
     pub server: String,
     /// The authority's certificate, in PEM.
     pub ca: Vec<u8>,
     /// Client certificate and key, in PEM.
     pub identity: Option<(Vec<u8>, Vec<u8>)>,
-    /// Bearer token.
+    /// Bearer token for the `Authorization` header.
     pub token: Option<String>,
     /// The namespace to use unless another is named.
     pub namespace: String,
 }
 
 impl Kubeconfig {
-    /// The file that `--kubeconfig`, `KUBECONFIG` or `~/.kube/config` names.
+    /// Loads the file named by `--kubeconfig` or `KUBECONFIG`, else `~/.kube/config`.
     pub fn find(flag: Option<PathBuf>) -> Result<Kubeconfig, Failure> {
         let environment = std::env::var_os("KUBECONFIG").filter(|value| !value.is_empty());
-        // Of a list the first file that is there counts; kubectl would merge them.
+        // Use the first existing file of the list; kubectl would merge them.
         let environment =
             environment.and_then(|list| std::env::split_paths(&list).find(|path| path.exists()));
         let home = || std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".kube/config"));
@@ -104,12 +104,12 @@ impl Kubeconfig {
         Ok(kubeconfig)
     }
 
-    /// A kubeconfig from its text.
+    /// Parses a kubeconfig from YAML.
     pub fn parse(text: &str) -> Result<Kubeconfig, String> {
         serde_saphyr::from_str(text).map_err(|error| yaml_error(&error))
     }
 
-    /// The context of this name, or the current one.
+    /// Resolves the named context, or the current one.
     pub fn target(&self, context: Option<&str>) -> Result<Target, Failure> {
         let name = context.unwrap_or(&self.current_context);
         if name.is_empty() {
@@ -139,7 +139,7 @@ impl Kubeconfig {
         })
     }
 
-    /// What is given inline, or else in a file.
+    /// Returns the decoded inline data if present, else the content of the file.
     fn either(&self, inline: Option<&str>, file: Option<&PathBuf>) -> Result<Option<Vec<u8>>, Failure> {
         if let Some(text) = inline {
             let decoded = BASE64_STANDARD.decode(text.trim());

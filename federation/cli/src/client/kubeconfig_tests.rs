@@ -1,6 +1,6 @@
 use super::*;
 
-/// As `kubectl config` writes it, with fields that are not needed here.
+/// A kubeconfig as `kubectl config` writes it, including fields that the CLI ignores.
 const KUBECTL: &str = r#"
 apiVersion: v1
 clusters:

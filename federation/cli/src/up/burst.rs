@@ -1,4 +1,4 @@
-//! Members that burst pools made on this machine: they belong to no process of `muster up`, and end with it all the same.
+//! Local members created by burst pools. They are not children of `muster up`, but must stop with it.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-/// Between two looks.
+/// Poll interval while waiting for an agent to exit.
 const LOOK: Duration = Duration::from_millis(20);
 
 /// Stops every agent below the folder: its jobs end as on any member that stops, and its state stays.
@@ -24,7 +24,8 @@ pub async fn stop_members(root: &Path, patience: Duration) {
     }
 }
 
-/// The agents below the folder that run: `ROOT/POOL/INTENT/agent.pid`, if the process has that folder as an argument.
+/// Finds running agents through `ROOT/POOL/INTENT/agent.pid`. A process counts only if it has that folder as an
+/// argument.
 fn agents(root: &Path) -> impl Iterator<Item = Pid> {
     let below =
         |folder: PathBuf| std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());

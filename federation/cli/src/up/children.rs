@@ -1,4 +1,4 @@
-//! The children: each a process with a pipe from us as standard input, so that it ends when we do, however we end.
+//! Child processes. Each has a pipe from `muster up` as standard input, so that it exits however the parent ends.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -21,16 +21,16 @@ use super::layout::{Layout, controller_name};
 use super::state_file::{ProcessEntry, Role, StateFile, write_by_rename};
 use crate::verbs::screen::warn;
 
-/// First wait before a second start in a row.
+/// Initial delay between repeated restarts.
 const BACKOFF_FIRST: Duration = Duration::from_millis(100);
-/// Longest wait.
+/// Maximum delay between restarts.
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
-/// After so long a life the next death counts as the first.
+/// Uptime after which a child's restart backoff is reset.
 const HEALTHY_AFTER: Duration = Duration::from_secs(5);
 
 const UP_JSON: &str = "up.json";
 
-/// Every child's process group, for the end that does not wait.
+/// Process groups of all children, for an immediate shutdown.
 static PIDS: Mutex<Vec<u32>> = Mutex::new(Vec::new());
 
 /// Kills every child at once.
@@ -40,7 +40,7 @@ pub fn kill_all_now() {
     }
 }
 
-/// All children.
+/// Supervisor of all child processes.
 pub struct Children {
     table: Arc<Table>,
     exe: PathBuf,
@@ -49,11 +49,11 @@ pub struct Children {
     stops: BTreeMap<Role, CancellationToken>,
 }
 
-/// What everyone may see of the children; each change is published.
+/// Public state of the children; each change is written to `up.json`.
 struct Table {
     path: PathBuf,
     file: Mutex<StateFile>,
-    /// What went wrong last, by what it is about: it is said once for as long as it stays the same.
+    /// Last error per subject, so that a repeated error is printed only once.
     troubles: Mutex<BTreeMap<String, String>>,
 }
 
@@ -66,7 +66,7 @@ struct Plan {
 }
 
 impl Children {
-    /// No child yet.
+    /// Creates the supervisor without starting any child.
     pub fn new(layout: &Layout, cancel: &CancellationToken) -> anyhow::Result<Children> {
         let file = StateFile {
             version: 1,
@@ -77,7 +77,7 @@ impl Children {
             front: format!("https://{}", layout.ports.front),
             processes: Vec::new(),
         };
-        // A file of an earlier run would say that it is ready.
+        // Stale files from an earlier run would signal readiness.
         for stale in [layout.dir.join("up.json"), layout.kubeconfig()] {
             if stale.exists() {
                 fs::remove_file(stale)?;
@@ -128,13 +128,13 @@ impl Children {
         Ok(())
     }
 
-    /// Writes `up.json`; from now on every change does.
+    /// Writes `up.json`; later changes rewrite it.
     pub fn publish(&self, ready: bool) -> anyhow::Result<()> {
         self.table.file.lock().ready = ready;
         self.table.write()
     }
 
-    /// Waits for what should never happen: that a keeper ends by itself.
+    /// Returns an error if a supervisor task ends on its own, which should never happen.
     pub async fn watch(&mut self) -> anyhow::Error {
         let (ended, _, _) = futures::future::select_all(self.tasks.iter_mut().map(|(_, task)| task)).await;
         anyhow::anyhow!("a supervisor task ended: {ended:?}")
@@ -239,7 +239,7 @@ impl Keeper {
         }
     }
 
-    /// An agent that died before it could stop its pods, or before it could be told to, has left them running.
+    /// Stops the pods left running by an agent that died before it could stop them.
     async fn stop_what_is_left(&self) {
         match self.spawn(&["--farewell"]) {
             Ok(mut child) => {
@@ -269,7 +269,7 @@ impl Keeper {
             .stdin(Stdio::piped())
             .stdout(log.try_clone()?)
             .stderr(log)
-            // Ctrl-C in the terminal is ours to hear, not theirs.
+            // Ctrl-C in the terminal must reach only the parent.
             .process_group(0);
         let child = command.spawn().context("cannot start")?;
         let pid = child.id().unwrap_or_default();
@@ -283,16 +283,16 @@ impl Keeper {
         self.table.change(&self.plan.entry.name, |entry| entry.pid = 0);
     }
 
-    /// Waits for its end; asks for it when we stop. Whether it ended because it was asked, and in good order.
+    /// Waits for the child to exit, sending SIGTERM on shutdown. Returns whether it exited successfully on request.
     async fn live(&self, child: &mut Child) -> bool {
         let (pid, born) = (child.id().unwrap_or_default(), Instant::now());
-        // Waiting would close it, and so tell the child that we are gone.
+        // `wait` would close the pipe, which the child takes as the parent's exit.
         let _pipe = child.stdin.take();
         let (ended, was_asked) = tokio::select! {
             ended = child.wait() => (ended, false),
             () = self.stop.cancelled() => {
                 signal_child(pid, Signal::SIGTERM);
-                // One that is paused would not hear it.
+                // A paused child would not handle SIGTERM.
                 signal_child(pid, Signal::SIGCONT);
                 (child.wait().await, true)
             }
@@ -315,8 +315,8 @@ impl Keeper {
     }
 }
 
-/// Adds a child's end to its log, and says to look there. On a full disk the child could not write there either, and nobody else
-/// knows why it ended.
+/// Appends a child's exit status to its log and returns a hint to read it. If the write fails, returns that error: on a
+/// full disk the child could not log the cause either.
 fn where_it_says_why(log: &Path, end: &str) -> String {
     let written =
         fs::OpenOptions::new().append(true).open(log).and_then(|mut log| log.write_all(end.as_bytes()));
@@ -326,14 +326,14 @@ fn where_it_says_why(log: &Path, end: &str) -> String {
     }
 }
 
-/// What helps against it.
+/// Returns a hint for fixing an I/O error, or an empty string.
 fn advice(error: &std::io::Error) -> &'static str {
     if error.kind() == ErrorKind::StorageFull { "; free some, and it goes on" } else { "" }
 }
 
 fn signal_child(pid: u32, signal: Signal) {
     if let Ok(pid @ 1..) = i32::try_from(pid) {
-        // It may be gone already.
+        // The child may have exited already.
         let _ = kill(Pid::from_raw(pid), signal);
     }
 }
@@ -367,7 +367,8 @@ fn agents(layout: &Layout) -> impl Iterator<Item = Plan> + '_ {
     let hubs: Vec<String> = layout.ports.replicas.iter().map(|ports| ports.agents.to_string()).collect();
     let hubs = hubs.join(",");
     let pin = layout.ca_pin();
-    // The allocator takes pages of 2 MiB before `main` begins. Others have pods that would inherit it.
+    // The allocator takes 2 MiB pages before `main` begins. Only agents of clusters get this variable; the pods of
+    // other agents would inherit it.
     let small_pages = vec![("MIMALLOC_ALLOW_THP".to_owned(), "0".to_owned())];
     layout.members.iter().map(move |member| {
         let dir = layout.member_dir(&member.name);

@@ -46,7 +46,7 @@ impl Unusable {
         names.filter(|name| self.0.iter().all(|member| member.name != *name)).collect()
     }
 
-    /// Waits until one of the clusters works, and returns its member's name. The kubeconfig is read anew each time.
+    /// Waits until one of the clusters works, and returns its member's name. Each check rereads the kubeconfig.
     pub async fn recovered(&self) -> String {
         if self.0.is_empty() {
             return std::future::pending().await;

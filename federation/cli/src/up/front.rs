@@ -1,4 +1,4 @@
-//! The front port: passes TCP, without looking into it, to a ready replica, the leader first. TLS is end to end.
+//! The front port: a TCP proxy to a ready replica, preferring the leader. TLS is end to end.
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
@@ -16,13 +16,13 @@ use tokio_util::sync::CancellationToken;
 
 use super::ports::ReplicaPorts;
 
-/// Between two looks at who leads.
+/// Poll interval for finding the leader.
 const LOOK: Duration = Duration::from_millis(100);
-/// How long a look or a connection on this machine may take.
+/// Timeout for a local health check or connection attempt.
 const PATIENCE: Duration = Duration::from_millis(500);
-/// How long a greeting may stay without an answer while there are other replicas.
+/// Time to wait for a reply to the TLS ClientHello before trying another replica.
 const ANSWER: Duration = Duration::from_secs(1);
-/// More than any greeting of TLS.
+/// Upper bound on the size of a TLS ClientHello.
 const GREETING_MAX: usize = 16 << 10;
 /// How long a connection waits for any replica to take it.
 const NO_REPLICA: Duration = Duration::from_secs(5);
@@ -37,7 +37,7 @@ impl Front {
         TcpListener::from_std(bound).map(Front)
     }
 
-    /// Passes connections until it is cancelled.
+    /// Forwards connections until cancelled.
     pub async fn serve(self, replicas: Vec<ReplicaPorts>, cancel: CancellationToken) {
         let order = Arc::new(Mutex::new(replicas.iter().map(|ports| ports.api).collect::<Vec<_>>()));
         tokio::spawn(keep_order(replicas, Arc::clone(&order), cancel.clone()));
@@ -78,8 +78,9 @@ async fn pass(mut client: TcpStream, order: Arc<Mutex<Vec<SocketAddr>>>, cancel:
     }
 }
 
-/// A connection to a replica that answers the client's greeting; `None` if this one does not. One that stands still is connected
-/// to all the same, by its kernel. A greeting of TLS asks for nothing yet, so that the next replica may get it too.
+/// Connects to a replica; returns `None` unless it answers the client's TLS ClientHello. Connecting proves nothing,
+/// because the kernel accepts for a paused process. A ClientHello carries no request, so it can be replayed to the next
+/// replica.
 async fn answers(
     target: SocketAddr,
     client: &mut TcpStream,
@@ -133,7 +134,7 @@ async fn rank(ops: SocketAddr) -> u8 {
     }
 }
 
-/// A look at an ops port: whether the answer was a success, and its text.
+/// Sends a GET to an ops port. Returns whether the status was a success, and the body.
 pub async fn get(ops: SocketAddr, path: &str) -> Option<(bool, String)> {
     let look = async {
         let tcp = TcpStream::connect(ops).await.ok()?;

@@ -1,10 +1,10 @@
-//! What a federation is known by and what it keeps secret: sealing keys, certificate authorities, and the administrator's
-//! certificate. Whatever has expired since the last start is made anew: nobody has to be there.
+//! Keys and certificates of a federation: sealing keys, certificate authorities, and the administrator's certificate.
+//! Anything that expired since the last start is renewed automatically.
 //!
 //! ```text
-//!  DIR/keys/secrets.key                       made once; everything else is worth nothing without it
+//!  DIR/keys/secrets.key                       created once; sealed data is unreadable without it
 //!  DIR/controllers/NAME/authority.sealed      authorities and their keys, sealed with it; kept by each replica
-//!  DIR/pki/ca.crt, admin.crt, admin.key       whom the hub is trusted by, and the administrator
+//!  DIR/pki/ca.crt, admin.crt, admin.key       trusted authorities, and the administrator's credential
 //! ```
 
 use std::fs;
@@ -32,18 +32,18 @@ pub struct Identity {
     shown: Mutex<Arc<Shown>>,
 }
 
-/// What clients see.
+/// Certificates that clients need.
 pub struct Shown {
     /// The certificates of all authorities that are trusted, in PEM.
     pub trusted: String,
-    /// What the issuing one is known by.
+    /// Pin of the issuing authority.
     pub ca_pin: String,
     /// The administrator's certificate.
     pub admin: Issued,
 }
 
 impl Identity {
-    /// Makes what is missing or has expired. `replicas` are the folders of the replicas.
+    /// Creates missing keys and certificates and renews expired ones. `replicas` are the folders of the replicas.
     pub fn prepare(
         dir: &Path,
         key_file: Option<PathBuf>,
@@ -67,7 +67,7 @@ impl Identity {
         for folder in replicas {
             private_dir(&folder)?;
             let copy = folder.join(COPY);
-            // One that was left behind by a rotation could not speak to the others.
+            // A replica that missed a rotation could not connect to the others.
             let is_newest = copy.exists()
                 && AuthoritySet::read(&copy, &vault, cluster_id).is_ok_and(|own| own.since() >= set.since());
             if !is_newest {
@@ -75,20 +75,20 @@ impl Identity {
                     .map_err(|error| Failure::state(error.to_string()))?;
             }
         }
-        // Every replica has a sealed copy: the key that earlier versions left here in the open has no more use.
+        // Every replica has a sealed copy, so remove the plaintext key that older versions left here.
         let _ = fs::remove_file(pki.join("ca.key"));
         let source = Source { pki, copies: all_replicas(dir), vault, cluster_id };
         let shown = source.shown(&set, now)?;
         Ok(Identity { key_file, source, shown: Mutex::new(Arc::new(shown)) })
     }
 
-    /// What is shown now.
+    /// Returns the current certificates for clients.
     pub fn shown(&self) -> Arc<Shown> {
         Arc::clone(&self.shown.lock())
     }
 
-    /// Looks whether the hub's authorities changed, or half of the administrator's certificate's life is over. Says whether
-    /// there is something new to show.
+    /// Reloads the hub's authorities and renews the administrator's certificate after half its lifetime. Returns
+    /// whether either changed.
     pub fn follow(&self) -> anyhow::Result<bool> {
         self.source.vault.follow_file();
         let Some(set) = newest(&self.source.copies, &self.source.vault, self.source.cluster_id)? else {
@@ -101,7 +101,7 @@ impl Identity {
     }
 }
 
-/// Where it comes from.
+/// Files and keys from which the certificates are loaded.
 struct Source {
     pki: PathBuf,
     copies: Vec<PathBuf>,
@@ -122,7 +122,7 @@ impl Source {
     }
 }
 
-/// The copies of all replicas that there ever were in this folder.
+/// Returns the paths of the sealed authorities of all current and former replicas in this folder.
 fn all_replicas(dir: &Path) -> Vec<PathBuf> {
     let folders = fs::read_dir(dir.join("controllers")).into_iter().flatten().flatten();
     folders.map(|folder| folder.path().join(COPY)).filter(|copy| copy.exists()).collect()
@@ -132,7 +132,7 @@ fn own_key_file(dir: &Path) -> PathBuf {
     dir.join("keys/secrets.key")
 }
 
-/// The sealing keys. They are made for a new federation only: an old one that lost them is not made to forget.
+/// Opens the sealing keys. Only a new federation gets new keys; in an existing one, missing keys are an error.
 fn vault(dir: &Path, given: Option<&Path>, is_old: bool) -> anyhow::Result<Vault> {
     let own = own_key_file(dir);
     if given.is_none() && !is_old && !own.exists() {
@@ -152,7 +152,7 @@ fn newest(copies: &[PathBuf], vault: &Vault, cluster_id: u128) -> anyhow::Result
     Ok(sets.into_iter().max_by_key(AuthoritySet::since))
 }
 
-/// The authority of a new federation, or the one that an earlier version left in the open.
+/// Generates the authority of a new federation, or loads the plaintext one that an older version left.
 fn founding(pki: &Path, now: TimeMs) -> anyhow::Result<AuthoritySet> {
     let (certificate, key) = (pki.join("ca.crt"), pki.join("ca.key"));
     if !key.exists() {
@@ -162,7 +162,8 @@ fn founding(pki: &Path, now: TimeMs) -> anyhow::Result<AuthoritySet> {
     Ok(AuthoritySet::of(Issued { certificate: read(&certificate)?, key: read(&key)? }, now))
 }
 
-/// The administrator's certificate: the one that is there if half of its life is left and the authority still issues.
+/// Returns the stored administrator certificate if half its lifetime is left and its authority still issues; else
+/// issues a new one.
 fn admin(pki: &Path, authority: &Authority, now: TimeMs) -> anyhow::Result<Issued> {
     let (certificate, key) = (pki.join("admin.crt"), pki.join("admin.key"));
     let there = fs::read_to_string(&certificate).and_then(|text| Ok((text, fs::read_to_string(&key)?)));
@@ -172,7 +173,7 @@ fn admin(pki: &Path, authority: &Authority, now: TimeMs) -> anyhow::Result<Issue
         return Ok(Issued { certificate, key });
     }
     let issued = authority.issue_user("muster-admin", &["system:masters"], now)?;
-    // The key first: a certificate without its key is never left.
+    // Write the key first, so that a certificate never exists without its key.
     write_by_rename(&key, issued.key.as_bytes(), 0o600)?;
     write_by_rename(&certificate, issued.certificate.as_bytes(), 0o600)?;
     Ok(issued)

@@ -1,4 +1,4 @@
-//! Where everything of a federation lies, on which ports, under which certificates.
+//! Files, ports and certificates of a local federation.
 
 use std::fs;
 use std::io::{IsTerminal, Write};
@@ -21,13 +21,10 @@ use super::state_file::write_by_rename;
 use crate::client::Target;
 use crate::exit::Failure;
 
-/// A federation's folder, made ready.
+/// The prepared state folder of a federation.
 pub struct Layout {
-    /// The folder.
     pub dir: PathBuf,
-    /// The ports.
     pub ports: Ports,
-    /// The members.
     pub members: Vec<MemberEntry>,
     /// Keys, authorities, and the administrator's certificate.
     identity: Identity,
@@ -35,23 +32,21 @@ pub struct Layout {
     _lock: fs::File,
 }
 
-/// What is asked of a folder.
+/// Settings for preparing a state folder.
 pub struct Wanted {
-    /// The folder.
     pub dir: PathBuf,
-    /// Replicas.
+    /// Number of replicas.
     pub controllers: usize,
     /// Where the hub listens.
     pub listen: IpAddr,
     /// First port; 0 for free ones.
     pub port_base: u16,
-    /// Members.
     pub members: Vec<MemberEntry>,
-    /// Keys from elsewhere.
+    /// Key file to use instead of the folder's own.
     pub secrets_key: Option<PathBuf>,
 }
 
-/// Throws a state folder away, after asking.
+/// Deletes a state folder after confirmation.
 pub fn reset(dir: &Path, yes: bool) -> Result<(), Failure> {
     if !dir.exists() {
         return Ok(());
@@ -62,7 +57,7 @@ pub fn reset(dir: &Path, yes: bool) -> Result<(), Failure> {
             dir.display()
         )));
     }
-    // Held until it is gone: never the folder of a federation that runs.
+    // Hold the lock during the deletion, so that a running federation's folder is never removed.
     let _lock = lock(dir)?;
     if !yes && !agreed(dir) {
         return Err(Failure::usage("--reset: not without your yes; give --yes to skip the question"));
@@ -82,7 +77,7 @@ fn agreed(dir: &Path) -> bool {
 }
 
 impl Layout {
-    /// Makes what is missing in the folder: identity, keys, certificates, configurations.
+    /// Creates any missing identity, keys, certificates and configurations in the folder.
     pub fn prepare(wanted: Wanted) -> anyhow::Result<(Layout, Front)> {
         let Wanted { dir, controllers, listen, port_base, members, secrets_key } = wanted;
         private_dir(&dir)?;
@@ -164,7 +159,7 @@ impl Layout {
         self.dir.join("kubeconfig")
     }
 
-    /// The way to the hub as the administrator, through the front.
+    /// Returns the administrator's connection settings for the front port.
     pub fn target(&self) -> Target {
         let shown = self.identity.shown();
         Target {
@@ -179,12 +174,12 @@ impl Layout {
         }
     }
 
-    /// What the hub is known by to an agent that joins.
+    /// Returns the pin with which a joining agent verifies the hub.
     pub fn ca_pin(&self) -> String {
         self.identity.shown().ca_pin.clone()
     }
 
-    /// Rewrites the kubeconfig if there is something new to show.
+    /// Rewrites the kubeconfig if the certificates changed.
     pub fn follow_identity(&self) -> anyhow::Result<()> {
         if self.identity.follow()? { self.publish_kubeconfig() } else { Ok(()) }
     }
@@ -234,7 +229,7 @@ pub fn private_dir(path: &Path) -> Result<(), Failure> {
     made.map_err(|error| Failure::state(format!("cannot make {}: {error}", path.display())))
 }
 
-/// Only one command may use a folder.
+/// Locks a folder, so that only one command uses it.
 pub fn lock(dir: &Path) -> Result<fs::File, Failure> {
     let path = dir.join("lock");
     let file = fs::OpenOptions::new().create(true).truncate(false).write(true).open(&path);
@@ -248,7 +243,7 @@ pub fn lock(dir: &Path) -> Result<fs::File, Failure> {
     Ok(file)
 }
 
-/// The text of a file, made if it is not there.
+/// Reads a file, first creating it with `make` if it is missing.
 pub fn keep(path: &Path, make: impl FnOnce() -> anyhow::Result<String>) -> anyhow::Result<String> {
     if !path.exists() {
         write_by_rename(path, make()?.as_bytes(), 0o600)

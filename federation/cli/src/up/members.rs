@@ -1,4 +1,4 @@
-//! The members file: who the members are and what they have.
+//! The members file, which lists the members and their resources.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -15,11 +15,10 @@ use super::defaults;
 use crate::exit::Failure;
 use crate::verbs::typed_yaml;
 
-/// For who wrote something else.
+/// Hint shown for a file that cannot be parsed.
 const SHAPE: &str = "it must be `members:` with a list of entries such as \
                      `- {name: a, location: {provider: onprem, region: berlin}, priceClass: onPrem}`";
 
-/// The file.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct MembersFile {
@@ -30,12 +29,11 @@ struct MembersFile {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct MemberEntry {
-    /// Its name.
     pub name: String,
-    /// Where it is. Nodes of a `kubernetes` member tell it, if they are in a cloud; others need it.
+    /// Location of the member. Required, except for `kubernetes` members, whose Nodes report it if they are in a cloud.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub location: Option<LocationEntry>,
-    /// `onPrem`, `onDemand` or `spot`; there if the location is.
+    /// `onPrem`, `onDemand` or `spot`; given together with the location.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub price_class: Option<String>,
     /// `process`, `simulated` or `kubernetes`.
@@ -47,25 +45,22 @@ pub struct MemberEntry {
     /// How fenced Pods of a `kubernetes` member reach its agent; none: it keeps no fence deadlines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fence: Option<FenceEntry>,
-    /// The volume, as a Pod's spec has it, by which Nodes of a `kubernetes` member see the folder `datasets` of its agent; none: its
-    /// Pods cannot read datasets.
+    /// Volume, in Pod spec syntax, through which Nodes of a `kubernetes` member reach the agent's `datasets` folder.
+    /// Without it, Pods cannot read datasets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dataset_volume: Option<Value>,
     /// Bytes per second that transfers of datasets may bring in, as a quantity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transfer_limit: Option<String>,
-    /// Labels.
     #[serde(default)]
     pub labels: BTreeMap<String, String>,
-    /// Taints.
     #[serde(default)]
     pub taints: Vec<TaintEntry>,
-    /// Nodes.
     #[serde(default)]
     pub nodes: Vec<NodeEntry>,
 }
 
-/// A place.
+/// Location of a member.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LocationEntry {
@@ -73,12 +68,11 @@ pub struct LocationEntry {
     pub provider: String,
     /// Region or site.
     pub region: String,
-    /// Zone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
 }
 
-/// What fence deadlines on a cluster need.
+/// Settings for fence deadlines on a Kubernetes cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FenceEntry {
@@ -88,30 +82,27 @@ pub struct FenceEntry {
     pub image: String,
 }
 
-/// A taint.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TaintEntry {
-    /// Key.
     pub key: String,
-    /// Value.
     #[serde(default)]
     pub value: String,
     /// `NoSchedule`, `PreferNoSchedule`, `NoExecute`.
     pub effect: String,
 }
 
-/// Nodes that are alike.
+/// A group of identical Nodes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NodeEntry {
-    /// How many.
+    /// Number of Nodes.
     pub count: u32,
-    /// CPU of each, as a quantity.
+    /// CPU per Node, as a quantity.
     pub cpu: String,
-    /// Memory of each, as a quantity.
+    /// Memory per Node, as a quantity.
     pub memory: String,
-    /// GPUs of each.
+    /// GPUs per Node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gpu: Option<GpuEntry>,
 }
@@ -122,12 +113,12 @@ pub struct NodeEntry {
 pub struct GpuEntry {
     /// Model, as GPU feature discovery labels it.
     pub model: String,
-    /// How many.
+    /// Number of GPUs.
     pub count: u32,
 }
 
 impl MemberEntry {
-    /// The entry as the agent takes it.
+    /// Converts the entry to the agent's type.
     pub fn to_agent(&self) -> Result<muster_member_agent::MemberEntry, Failure> {
         let nodes = self.nodes.iter().enumerate().map(|(i, node)| node.shape(i));
         Ok(muster_member_agent::MemberEntry {
@@ -137,13 +128,13 @@ impl MemberEntry {
         })
     }
 
-    /// What Pods get that their templates do not say.
+    /// Returns the settings added to Pods beyond their templates.
     pub fn extras(&self) -> PodExtras {
         let fence = self.fence.clone().map(|FenceEntry { address, image }| FenceConfig { address, image });
         PodExtras { fence, dataset_volume: self.dataset_volume.clone(), namespaces: Vec::new() }
     }
 
-    /// Without a place it is a site of its own name.
+    /// Builds the cluster spec. A member without a location is an on-premises site named after the member.
     fn spec(&self) -> Result<ClusterSpec, Failure> {
         let location = match &self.location {
             None => Location::region("onprem", &self.name),
@@ -185,7 +176,7 @@ impl MemberEntry {
         })
     }
 
-    /// A cluster that `muster up --kube` was told of.
+    /// Creates the entry for a context given to `muster up --kube`.
     pub fn of_context(context: &str) -> MemberEntry {
         let label = |c: char| if c.is_ascii_lowercase() || c.is_ascii_digit() { c } else { '-' };
         let name: String = context.to_ascii_lowercase().chars().map(label).take(63).collect();
@@ -205,7 +196,7 @@ impl MemberEntry {
         }
     }
 
-    /// A cluster with its agent inside, whose Pods reach it by its Service.
+    /// Creates the entry for an in-cluster agent, which Pods reach through its Service.
     pub fn in_cluster(name: &str, image: &str) -> MemberEntry {
         let address = "muster-fence.muster-system.svc:7460".to_owned();
         let fence = Some(FenceEntry { address, image: image.to_owned() });
@@ -250,7 +241,7 @@ fn process() -> String {
     "process".to_owned()
 }
 
-/// The members of a file and those of contexts; without both the default ones.
+/// Loads the members from a file and from contexts, or the default members if neither is given.
 pub fn load(path: Option<&Path>, contexts: &[String]) -> Result<Vec<MemberEntry>, Failure> {
     let mut members = if path.is_none() && !contexts.is_empty() { Vec::new() } else { from_file(path)? };
     members.extend(contexts.iter().map(|context| MemberEntry::of_context(context)));

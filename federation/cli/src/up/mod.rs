@@ -2,10 +2,10 @@
 //! and a front port that passes connections to a ready replica.
 //!
 //! ```text
-//!  layout      where everything lies in DIR, and ports
+//!  layout      files in DIR, and ports
 //!  identity    sealing keys, authorities, the administrator's certificate
 //!  contexts    clusters that cannot be used yet
-//!  children    start, watch, start again
+//!  children    start, watch, restart
 //!  front       TCP pass-through, the leader first
 //!  settle      wait until a leader is there and every member is Ready; first prices and datasets
 //! ```
@@ -40,50 +40,51 @@ pub use members::MemberEntry;
 pub use restore::restore;
 pub use state_file::write_by_rename;
 
-/// Grace of running attempts when the federation is stopped.
+/// Grace period for running attempts when the federation is stopped.
 const MEMBERS_GOODBYE: Duration = Duration::from_secs(8);
-/// Grace of the replicas after that.
+/// Grace period for the replicas, after the members have stopped.
 const HUB_GOODBYE: Duration = Duration::from_secs(2);
-/// How long until a federation that does not become ready says what is missing.
+/// Time to wait for readiness before reporting the missing parts.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Between two looks at the authorities of the hub.
+/// Poll interval for changes to the hub's authorities.
 const IDENTITY_LOOK: Duration = Duration::from_secs(1);
 
 /// Run a federation on this machine
 #[derive(Args)]
 pub struct UpArgs {
-    /// Where its state lies; an earlier one is continued [default: ~/.local/share/muster/up]
+    /// State folder; an existing federation is resumed [default: ~/.local/share/muster/up]
     #[arg(long, value_name = "DIR")]
     state: Option<PathBuf>,
-    /// Throw away the state first
+    /// Delete the existing state first
     #[arg(long)]
     reset: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
     /// Replicas of the hub
     #[arg(long, value_name = "1|3|5", default_value = "3", value_parser = ["1", "3", "5"])]
     controllers: String,
-    /// The members; two sites and two spot regions if not given
+    /// Members file; two sites and two spot regions if not given
     #[arg(long, value_name = "FILE")]
     members: Option<PathBuf>,
-    /// Existing Kubernetes clusters that are to be members, by contexts of your kubeconfig; alone if --members is not given
+    /// Kubeconfig contexts of existing clusters to add as members; the only members if --members is not given
     #[arg(long, value_name = "CONTEXT", value_delimiter = ',')]
     kube: Vec<String>,
     /// First port; the front listens here. 0 takes free ports
     #[arg(long, value_name = "PORT", default_value_t = 7440)]
     port_base: u16,
-    /// Where users and members reach the hub: an address of this machine. By default only this machine does
+    /// Address of this machine at which users and members reach the hub. The default allows only local access
     #[arg(long, value_name = "ADDRESS", default_value_t = Ipv4Addr::LOCALHOST.into())]
     listen: IpAddr,
-    /// Keys that Secrets and the certificate authority are sealed with [default: DIR/keys/secrets.key, made at the first start]
+    /// Key file for sealing Secrets and the certificate authority [default: DIR/keys/secrets.key, created on the first
+    /// start]
     #[arg(long, value_name = "FILE")]
     secrets_key: Option<PathBuf>,
     /// Run three jobs that show cost against locality
     #[arg(long)]
     example: bool,
-    /// How to print
+    /// Output format of the startup summary
     #[arg(short, long, value_enum, default_value_t = Output::Text)]
     output: Output,
 }
@@ -239,7 +240,7 @@ fn announce(layout: &layout::Layout, took: Duration, output: Output) {
     }
 }
 
-/// The folder that the flag names, or the one of this name in the user's data.
+/// Returns the folder from the flag, or `muster/NAME` in the user's data folder.
 pub fn state_dir(flag: Option<&PathBuf>, name: &str) -> anyhow::Result<PathBuf> {
     if let Some(dir) = flag {
         return Ok(std::path::absolute(dir)?);
@@ -269,7 +270,7 @@ fn stop_signals() -> anyhow::Result<CancellationToken> {
     Ok(token)
 }
 
-/// Members first, while the hub can still hear that their attempts were stopped; then the hub.
+/// Stops the members first, so that they can still report their stopped attempts, then the hub.
 async fn shut_down(children: &mut children::Children, layout: &layout::Layout) {
     let root = layout.burst_root();
     tokio::join!(
@@ -277,7 +278,7 @@ async fn shut_down(children: &mut children::Children, layout: &layout::Layout) {
         burst::stop_members(&root, MEMBERS_GOODBYE)
     );
     children.stop_role(state_file::Role::Controller, HUB_GOODBYE).await;
-    // One that Terraform was about to start while the hub was told to stop.
+    // Stop any member that Terraform started while the hub was shutting down.
     burst::stop_members(&root, MEMBERS_GOODBYE).await;
     if let Err(error) = children.publish(false) {
         warn(&format!("muster: {error:#}"));

@@ -1,21 +1,21 @@
-//! Where the hub listens on this machine: one block of ports, counted from a base.
+//! Local ports of the hub: one block, counted from a base port.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 
 use super::front::Front;
 use crate::exit::Failure;
 
-/// Ports that a block takes.
+/// Number of ports in a block.
 const BLOCK: u16 = 40;
-/// Where free blocks are drawn: below what systems give to outgoing connections, so that none of those takes the port of a
-/// replica that is down for a moment; and below the node ports of Kubernetes.
+/// Range for randomly chosen blocks. It is below the Kubernetes node ports, and below the ephemeral ports so that no
+/// outgoing connection takes the port of a restarting replica.
 const FREE_BLOCKS: std::ops::Range<u16> = 10_000 / BLOCK..30_000 / BLOCK;
-/// Blocks that are tried.
+/// Maximum number of random blocks to try.
 const DRAWS: usize = 100;
 
 /// All ports. Health and metrics, which are open to everybody, stay on loopback.
 pub struct Ports {
-    /// Where users and members are told to go.
+    /// Address advertised to users and members.
     pub front: SocketAddr,
     /// One set per replica.
     pub replicas: Vec<ReplicaPorts>,
@@ -24,18 +24,16 @@ pub struct Ports {
 /// Ports of one replica.
 #[derive(Clone, Copy)]
 pub struct ReplicaPorts {
-    /// API.
     pub api: SocketAddr,
-    /// Agents.
     pub agents: SocketAddr,
-    /// Raft.
     pub raft: SocketAddr,
     /// Health and metrics.
     pub ops: SocketAddr,
 }
 
 impl Ports {
-    /// The block from this port on, or a free one for 0. The front listens from now on: no other `muster up` takes the block.
+    /// Takes the block at `base`, or a free one for 0. Binds the front port, so that no other `muster up` takes the
+    /// block.
     pub fn choose(listen: IpAddr, base: u16, controllers: usize) -> Result<(Ports, Front), Failure> {
         if listen.is_unspecified() {
             let help = "is no address to be reached at: give the one by which members reach this machine";
@@ -98,7 +96,7 @@ fn bind(address: SocketAddr) -> Result<TcpListener, Failure> {
 mod tests {
     use super::*;
 
-    /// What Linux gives to outgoing connections unless told otherwise.
+    /// Default ephemeral port range of Linux.
     const OUTGOING: std::ops::Range<u16> = 32_768..61_000;
 
     #[tokio::test]
@@ -112,7 +110,7 @@ mod tests {
                 assert!(!OUTGOING.contains(&address.port()), "{address}");
             }
         }
-        // None of its replicas runs yet.
+        // The block is reserved although no replica runs yet.
         assert!(Ports::choose(local, base, 3).is_err(), "the block is taken");
         drop(front);
         assert!(Ports::choose(local, base, 3).is_ok(), "the block is free again");

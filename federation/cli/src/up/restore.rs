@@ -1,5 +1,5 @@
-//! The folder of `muster up` from a backup: its replicas, its federation's id, and its keys. Everything else is made by the next
-//! start. What members keep there stays: they go on with it.
+//! Restores the folder of `muster up` from a backup: replicas, federation id and keys. The next start creates the rest.
+//! Existing member state is kept and reused.
 
 use std::fs;
 use std::path::Path;
@@ -11,7 +11,7 @@ use super::layout::{controller_name, lock, private_dir};
 use super::state_file::write_by_rename;
 use crate::exit::Failure;
 
-/// Makes the replicas' folders. They appear together: a start that found some of them would found an empty hub.
+/// Creates all replica folders atomically, because a start with only some of them would bootstrap an empty hub.
 pub fn restore(
     backup: &Backup,
     dir: &Path,

@@ -1,4 +1,4 @@
-//! From started processes to a federation that can be used: a leader, first objects, members that are Ready.
+//! Startup steps after the processes run: wait for a leader, create the first objects, wait until members are Ready.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use super::state_file::write_by_rename;
 use crate::client::Api;
 use crate::verbs::documents;
 
-/// Between two looks.
+/// Poll interval during startup.
 const LOOK: Duration = Duration::from_millis(20);
 /// How long the example jobs may take together.
 const EXAMPLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -36,7 +36,7 @@ pub async fn until_leader(layout: &Layout) -> anyhow::Result<()> {
     }
 }
 
-/// The administrator's token, and in a new federation the first prices and datasets.
+/// Creates the administrator's token and the default prices and datasets in a new federation.
 pub async fn found(layout: &Layout) -> anyhow::Result<()> {
     let api = Api::new(&layout.target())?;
     if !layout.token_file().exists() {
@@ -51,7 +51,7 @@ pub async fn found(layout: &Layout) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Creates an object; one that is there already stays as it is.
+/// Creates an object unless it exists.
 async fn create(api: &Api, document: &Value) -> anyhow::Result<()> {
     let path = crate::verbs::collection_path(document, &api.namespace)?;
     let reply = api.request(Method::POST, &path, Some(document)).await?;
@@ -62,7 +62,7 @@ async fn create(api: &Api, document: &Value) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A join token for each of these members that has not joined.
+/// Creates a join token for each of these members that has not joined.
 pub async fn join_tokens(layout: &Layout, names: &[String]) -> anyhow::Result<BTreeMap<String, String>> {
     let api = Api::new(&layout.target())?;
     let mut tokens = BTreeMap::new();
@@ -106,7 +106,7 @@ async fn not_ready(names: &[String], api: &Api) -> anyhow::Result<Vec<String>> {
     Ok(names.iter().filter(|name| !ready.contains(&name.as_str())).cloned().collect())
 }
 
-/// What a federation that did not become ready lacks.
+/// Describes why the federation is not ready.
 pub async fn missing(layout: &Layout, names: &[String]) -> String {
     let look = async {
         let api = Api::new(&layout.target())?;
@@ -118,7 +118,7 @@ pub async fn missing(layout: &Layout, names: &[String]) -> String {
     }
 }
 
-/// Runs the example jobs to their end and says where each went and why.
+/// Runs the example jobs to completion and prints where each was placed and why.
 pub async fn run_example(layout: &Layout, talk: bool) -> anyhow::Result<()> {
     let api = Api::new(&layout.target())?;
     let jobs = documents(defaults::EXAMPLE)?;

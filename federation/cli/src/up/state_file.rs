@@ -1,11 +1,11 @@
-//! `DIR/up.json`: what runs where, for people and scripts. Written by rename, so that a reader never sees half of it.
+//! `DIR/up.json`: the running processes and their addresses, for users and scripts. Written atomically by rename.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 
-/// What a process is.
+/// Role of a child process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
@@ -15,47 +15,42 @@ pub enum Role {
     Agent,
 }
 
-/// The file.
+/// Content of `up.json`.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StateFile {
-    /// Of this shape: 1.
+    /// Version of the file format: 1.
     pub version: u32,
     /// Whether a leader is there and every member was Ready once.
     pub ready: bool,
     /// When `up` was started, RFC 3339.
     pub started_at: String,
-    /// The process of `up`.
+    /// Process id of `up`.
     pub pid: u32,
     /// The administrator's kubeconfig.
     pub kubeconfig: PathBuf,
     /// URL of the front port.
     pub front: String,
-    /// The children.
     pub processes: Vec<ProcessEntry>,
 }
 
-/// One child.
+/// A child process of `muster up`.
 #[derive(Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ProcessEntry {
-    /// What it is.
     pub role: Role,
-    /// Its name.
     pub name: String,
-    /// Its process, or 0 between two lives.
+    /// Process id, or 0 while the child is not running.
     pub pid: u32,
-    /// How often it was started again.
+    /// Number of restarts.
     pub restarts: u64,
-    /// Its folder.
     pub data_dir: PathBuf,
-    /// Its log.
     pub log: PathBuf,
-    /// Its ports.
+    /// Listening addresses by port name.
     pub addresses: BTreeMap<String, String>,
 }
 
-/// Writes a file in one step: all of it or nothing.
+/// Writes a file atomically.
 pub fn write_by_rename(path: &Path, text: &[u8], mode: u32) -> std::io::Result<()> {
     use std::io::Write;
     use std::os::unix::fs::OpenOptionsExt;

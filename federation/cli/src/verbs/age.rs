@@ -1,8 +1,8 @@
-//! Times as ages.
+//! Formats timestamps as ages.
 
 use muster_model::TimeMs;
 
-/// How long ago an RFC 3339 time was, as kubectl writes it: `42s`, `5m`, `3h`, `12d`. What is no time stays as it is.
+/// Formats the age of an RFC 3339 time like kubectl: `42s`, `5m`, `3h`, `12d`. Other text is returned unchanged.
 pub fn since(text: &str, now: TimeMs) -> String {
     let Ok(time) = text.parse::<jiff::Timestamp>() else { return text.to_owned() };
     let then = TimeMs(u64::try_from(time.as_millisecond()).unwrap_or_default());

@@ -1,4 +1,4 @@
-//! `muster apply`: the hub's objects become what a file says.
+//! `muster apply`: creates or updates the hub's objects to match a file.
 
 use std::path::PathBuf;
 
@@ -21,7 +21,7 @@ pub struct ApplyArgs {
     /// File with objects, YAML or JSON; `-` reads standard input
     #[arg(short, long, value_name = "FILE", required = true)]
     filename: Vec<PathBuf>,
-    /// Only ask the hub what would happen
+    /// Let the hub check the changes without storing them
     #[arg(long, value_enum, default_value_t = DryRun::None)]
     dry_run: DryRun,
     /// Print the objects instead of a line each
@@ -44,14 +44,14 @@ enum Output {
     Name,
 }
 
-/// What became of an object.
+/// Result of applying one object.
 struct Applied {
     verb: &'static str,
     object: Value,
 }
 
-/// Applies each object in turn. One that fails does not keep the others back; an unreachable hub does, and so does a kind that
-/// the hub does not serve: a job must not start without the rest of its chart.
+/// Applies each object in turn and continues after a failure. Aborts if the hub is unreachable or does not serve one of
+/// the kinds: a job must not start without the rest of its chart.
 pub async fn run(args: ApplyArgs) -> anyhow::Result<Exit> {
     let mut objects = Vec::new();
     for file in &args.filename {
@@ -85,7 +85,7 @@ pub async fn run(args: ApplyArgs) -> anyhow::Result<Exit> {
     failed.map_or(Ok(Exit::Done), |failure| Err(failure.into()))
 }
 
-/// A failure that says which object it is about; the hub's own words mostly do.
+/// Prefixes a failure with the object's kind and name, unless the hub's message already names it.
 fn about(failure: Failure, object: &Value) -> Failure {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let name = text(&object["metadata"]["name"]);
@@ -122,7 +122,7 @@ async fn apply(api: &Api, kinds: &Kinds, object: &Value, args: &ApplyArgs) -> Re
     if created.status != StatusCode::CONFLICT {
         return Ok(Applied { verb: "created", object: created.json()? });
     }
-    // Somebody was faster.
+    // Another client created the object first.
     let found = api.request(Method::GET, &target.path, None).await?.json()?;
     target.change(object, &text, &found).await
 }
@@ -151,7 +151,7 @@ impl Target<'_> {
                 "muster: warning: {name} was not made by apply; what the file leaves out stays as it is"
             );
         }
-        // The same application in another spelling is no reason to write.
+        // Keep an annotation that differs only in formatting, to avoid a needless write.
         let text = merge::last_applied_text_of(current)
             .filter(|_| original == serde_json::from_str(text).ok())
             .unwrap_or(text);

@@ -1,10 +1,10 @@
-//! A question before something that cannot be undone.
+//! Confirmation prompt for irreversible actions.
 
 use std::io::{IsTerminal, Write};
 
 use crate::exit::Failure;
 
-/// Asks; an error unless the answer is yes. Without a terminal nobody can answer, so `--yes` must be given.
+/// Asks for confirmation and fails unless the answer is yes. Without a terminal, `--yes` is required.
 pub fn sure(question: &str, yes: bool) -> Result<(), Failure> {
     if yes {
         return Ok(());

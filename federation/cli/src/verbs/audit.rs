@@ -1,4 +1,4 @@
-//! `muster audit`: who changed what, and whether the records are whole on every replica.
+//! `muster audit`: shows audit records and verifies them on every replica.
 
 use std::time::Duration;
 
@@ -14,9 +14,9 @@ use super::url::with_query;
 use crate::client::Api;
 use crate::exit::Exit;
 
-/// Between two looks for new records.
+/// Poll interval for new records.
 const FOLLOW_EVERY: Duration = Duration::from_millis(500);
-/// Records of one answer while following.
+/// Maximum records per response while following.
 const FOLLOW_MAX: u32 = 1_000;
 
 /// Arguments of `muster audit`.
@@ -48,13 +48,13 @@ struct VerifyArgs {
 
 #[derive(Args)]
 struct TailArgs {
-    /// Go on with new records as they come
+    /// Keep printing new records
     #[arg(short, long)]
     follow: bool,
-    /// How many records to begin with
+    /// Number of recent records to print first
     #[arg(long, value_name = "N", default_value_t = 20)]
     last: u32,
-    /// How to print them; json is one record a line with --follow
+    /// Output format; with --follow, json prints one record per line
     #[arg(short, long, value_enum)]
     output: Option<TableFormat>,
     #[command(flatten)]
@@ -134,7 +134,7 @@ async fn tail(args: TailArgs) -> anyhow::Result<Exit> {
             "/muster/v1/audit",
             [("after", Some(after.to_string())), ("limit", Some(FOLLOW_MAX.to_string()))],
         );
-        // A hub that is between two leaders is asked again.
+        // Retry, since the hub may be electing a leader.
         let answer = match api.request(Method::GET, &path, None).await.and_then(|reply| reply.json()) {
             Ok(answer) => answer,
             Err(failure) if failure.is_unreachable() => continue,
@@ -147,7 +147,7 @@ async fn tail(args: TailArgs) -> anyhow::Result<Exit> {
     }
 }
 
-/// The last records in one answer. The hub sends them a page at a time.
+/// Fetches the last `count` records page by page and merges them into one response.
 async fn last_records(api: &Api, count: u64) -> anyhow::Result<Value> {
     let head = ask(api, [("last", 0), ("limit", 0)]).await?["head"].as_u64().unwrap_or_default();
     let sequence = |record: &Value| record["sequence"].as_u64().unwrap_or(head);
@@ -166,7 +166,7 @@ async fn ask(api: &Api, query: [(&str, u64); 2]) -> anyhow::Result<Value> {
     Ok(api.request(Method::GET, &path, None).await?.json()?)
 }
 
-/// Prints records so that columns stay where they were.
+/// Prints records with stable column widths.
 struct Printer {
     wide: bool,
     widths: Widths,

@@ -1,4 +1,4 @@
-//! `muster backup`: the hub's state as a file, while it runs.
+//! `muster backup`: saves the state of a running hub to a file.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, IsTerminal, Write};
@@ -21,20 +21,20 @@ use crate::exit::{Exit, Failure};
     after_help = "What is sealed stays sealed: keep the hub's key file (keys/secrets.key) in another place. `muster restore` makes a new hub from both."
 )]
 pub struct BackupArgs {
-    /// Where to; `-` for standard output
+    /// File to write; `-` for standard output
     file: PathBuf,
     #[command(flatten)]
     hub: HubArgs,
 }
 
-/// Takes one.
+/// Takes a backup.
 pub async fn run(args: BackupArgs) -> anyhow::Result<Exit> {
     let api = args.hub.api()?;
     if args.file.as_os_str() == "-" {
         copy(&api, &mut io::stdout()).await?;
         return Ok(Exit::Done);
     }
-    // By rename, so that the file is a whole backup or the one of before.
+    // Write by rename, so that a failed backup leaves the previous file intact.
     let mut name = args.file.clone().into_os_string();
     name.push(".partial");
     let partial = PathBuf::from(name);
@@ -66,7 +66,7 @@ async fn take(api: &Api, partial: &Path, file: &Path) -> Result<Label, Failure> 
     Ok(label)
 }
 
-/// Writes down what the hub sends, and checks that it is whole.
+/// Streams the backup from the hub to `out` and checks that it is complete.
 async fn copy(api: &Api, out: &mut dyn Write) -> Result<Label, Failure> {
     let broken = |why: &dyn std::fmt::Display| {
         Failure::unreachable(format!("the backup broke off: {why}; take it again"))
@@ -91,7 +91,7 @@ async fn copy(api: &Api, out: &mut dyn Write) -> Result<Label, Failure> {
     check.finish().map_err(|error| broken(&error))
 }
 
-/// A bar where a person sees it.
+/// Returns a progress bar, hidden unless stderr is a terminal.
 fn progress(bytes: u64) -> ProgressBar {
     if !io::stderr().is_terminal() {
         return ProgressBar::hidden();

@@ -1,4 +1,4 @@
-//! `muster burst`: members that Terraform makes: what there is, why, and away with it.
+//! `muster burst`: lists, explains and destroys members created by Terraform.
 
 use clap::{Args, Subcommand};
 use http::{Method, StatusCode};
@@ -14,7 +14,7 @@ use super::url::escape;
 use crate::client::Reply;
 use crate::exit::{Exit, Failure};
 
-/// Where the pools are.
+/// API path of the burst pools.
 const POOLS: &str = "/apis/muster.sh/v1alpha1/burstpools";
 
 /// Arguments of `muster burst`.
@@ -28,7 +28,7 @@ pub struct BurstArgs {
 enum BurstVerb {
     /// Show all pools and their members
     List(ListArgs),
-    /// Say what a pool would do now, and why
+    /// Explain a pool's next action
     Why(WhyArgs),
     /// Drain and remove members of a pool
     Destroy(DestroyArgs),
@@ -45,7 +45,7 @@ struct ListArgs {
 
 #[derive(Args)]
 struct WhyArgs {
-    /// The pool
+    /// Name of the pool
     #[arg(value_name = "POOL")]
     pool: String,
     /// Print the hub's answer
@@ -57,13 +57,13 @@ struct WhyArgs {
 
 #[derive(Args)]
 struct DestroyArgs {
-    /// The pool
+    /// Name of the pool
     #[arg(value_name = "POOL")]
     pool: String,
-    /// One member of it; all if not given
+    /// Member to remove; all members of the pool if not given
     #[arg(value_name = "MEMBER")]
     member: Option<String>,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
     /// Print the hub's answer

@@ -13,10 +13,10 @@ use super::screen;
 use crate::client::Api;
 use crate::exit::{Exit, Failure};
 
-/// Between two looks at a rotation.
+/// Poll interval during a rotation.
 const LOOK: Duration = Duration::from_millis(500);
 
-/// Failed looks until it is given up.
+/// Number of failed polls before giving up.
 const PATIENCE: u32 = 20;
 
 /// Arguments of `muster ca`.
@@ -28,9 +28,9 @@ pub struct CaArgs {
 
 #[derive(Subcommand)]
 enum CaVerb {
-    /// Show the authorities that are trusted, and who still has to move
+    /// Show the trusted authorities, and the replicas and members that a rotation waits for
     Status(StatusArgs),
-    /// Replace the authority: everybody trusts a new one, gets a certificate of it, and the old one is dropped
+    /// Replace the authority: trust a new one, reissue all certificates, then drop the old one
     Rotate(RotateArgs),
 }
 
@@ -45,10 +45,10 @@ struct StatusArgs {
 
 #[derive(Args)]
 struct RotateArgs {
-    /// Go on with a rotation without those that it waits for; members among them must join again
+    /// Continue a rotation without waiting for stragglers; members left behind must join again
     #[arg(long)]
     leave_behind: bool,
-    /// Do not wait for its end; the hub goes on by itself
+    /// Do not wait for the rotation to finish; the hub continues it
     #[arg(long)]
     no_wait: bool,
     #[command(flatten)]
@@ -88,7 +88,7 @@ async fn rotate(args: &RotateArgs) -> anyhow::Result<Exit> {
     loop {
         let answer = match ask(&api).await {
             Ok(answer) => answer,
-            // The certificate that was good at the beginning is not at the end: a kubeconfig that is kept up to date is.
+            // The rotation invalidates the client certificate, so reload the kubeconfig, which may have been updated.
             Err(_) if patience > 0 => {
                 patience -= 1;
                 tokio::time::sleep(LOOK).await;

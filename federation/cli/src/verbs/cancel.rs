@@ -14,14 +14,14 @@ pub struct CancelArgs {
     /// JOB, job/JOB, jobset/JOB, or NAMESPACE/JOB
     #[arg(required = true, value_name = "JOB")]
     jobs: Vec<String>,
-    /// Do not wait until they are gone
+    /// Do not wait until the jobs are deleted
     #[arg(long)]
     no_wait: bool,
     #[command(flatten)]
     hub: HubArgs,
 }
 
-/// Deletes the jobs; their processes get SIGTERM and their grace.
+/// Deletes the jobs; their processes get SIGTERM and their grace period.
 pub async fn run(args: CancelArgs) -> anyhow::Result<Exit> {
     let api = args.hub.api()?;
     let kinds = Kinds::ask(&api).await?;

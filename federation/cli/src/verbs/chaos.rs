@@ -1,4 +1,4 @@
-//! `muster chaos`: faults on purpose, each with an owner and an end.
+//! `muster chaos`: injects faults, each with an owner and an expiry time.
 
 use clap::{Args, Subcommand};
 use http::{Method, StatusCode};
@@ -12,7 +12,7 @@ use super::url::escape;
 use crate::client::{Api, Reply};
 use crate::exit::{Exit, Failure};
 
-/// What is printed of a fault, by interface; `list` and `abort` add the state.
+/// Printed fields of a fault, part of the public interface; `list` and `abort` add the state.
 const FIELDS: [&str; 5] = ["id", "kind", "target", "owner", "expiresAt"];
 
 /// Arguments of `muster chaos`.
@@ -24,15 +24,15 @@ pub struct ChaosArgs {
 
 #[derive(Subcommand)]
 enum ChaosVerb {
-    /// Give a member no new jobs and move what runs there, as `kubectl drain` does
+    /// Give a member no new jobs and move its running jobs, as `kubectl drain` does
     Drain(InjectArgs),
-    /// Cut a member's agent off from the hub; what it runs goes on
+    /// Disconnect a member's agent from the hub; its jobs keep running
     Partition(InjectArgs),
     /// Kill a member's agent or a replica, and keep it down
     Kill(InjectArgs),
-    /// Make a member's agent or a replica stand still
+    /// Pause a member's agent or a replica
     Pause(InjectArgs),
-    /// Keep the agent of a Kubernetes cluster from its API server; what runs there goes on
+    /// Disconnect the agent of a Kubernetes cluster from its API server; its jobs keep running
     Outage(InjectArgs),
     /// Give one Node of a Kubernetes cluster no new pods and evict those there, as `kubectl drain` does
     NodeDrain(InjectArgs),
@@ -46,7 +46,7 @@ enum ChaosVerb {
     Abort(AbortArgs),
     /// End all faults and refuse new ones
     Stop(PlainArgs),
-    /// Take faults again after a stop
+    /// Accept faults again after a stop
     Resume(PlainArgs),
 }
 
@@ -55,7 +55,7 @@ struct InjectArgs {
     /// A member or replica; member/NAME or replica/NAME where both have the name
     #[arg(value_name = "MEMBER|REPLICA")]
     target: String,
-    /// How long it lasts at most, such as 60s
+    /// Maximum duration of the fault, such as 60s
     #[arg(long, value_name = "DURATION")]
     r#for: String,
     #[command(flatten)]
@@ -64,7 +64,7 @@ struct InjectArgs {
 
 #[derive(Args)]
 struct ListArgs {
-    /// Print what the hub says
+    /// Print the hub's answer
     #[arg(short, long, value_enum)]
     output: Option<DataFormat>,
     #[command(flatten)]
@@ -73,7 +73,7 @@ struct ListArgs {
 
 #[derive(Args)]
 struct AbortArgs {
-    /// The fault
+    /// Id of the fault
     #[arg(value_name = "ID", required_unless_present = "all")]
     id: Option<String>,
     /// All faults, and every run of a game day
@@ -161,7 +161,7 @@ async fn abort(args: &AbortArgs) -> anyhow::Result<Exit> {
     Ok(Exit::Done)
 }
 
-/// What is printed of a fault.
+/// Selects the printed fields of a fault.
 fn fields(fault: &Value, with_state: bool) -> Value {
     let wanted = FIELDS.iter().copied().chain(with_state.then_some("state"));
     Value::Object(wanted.map(|name| (name.to_owned(), fault[name].clone())).collect::<Map<_, _>>())
@@ -177,12 +177,12 @@ fn table(faults: &[Value], stopped: bool) -> String {
     format!("{head}{}", grid(&heads, &rows))
 }
 
-/// Asks the hub to do something.
+/// Sends a POST to the hub and returns its JSON response.
 pub async fn post(api: &Api, path: &str, body: &Value) -> Result<Value, Failure> {
     granted(&api.request(Method::POST, path, Some(body)).await?)
 }
 
-/// The answer; a limit that stands in the way is a negative answer, not a bad file.
+/// Parses a response. A 422 means that a limit forbids the request, so it is a negative answer rather than bad input.
 pub fn granted(reply: &Reply) -> Result<Value, Failure> {
     match reply.status {
         StatusCode::UNPROCESSABLE_ENTITY => Err(Failure::negative(reply.failure().to_string())),

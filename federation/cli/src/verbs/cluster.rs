@@ -1,4 +1,4 @@
-//! `muster cluster`: members join, are kept from new jobs, and are given up.
+//! `muster cluster`: joins, cordons, drains, taints and revokes members, or declares them lost.
 
 use std::time::Duration;
 
@@ -15,9 +15,9 @@ use super::{ask, emptied, join, screen};
 use crate::client::{Api, Reply};
 use crate::exit::{Exit, Failure};
 
-/// Where the Cluster objects are.
+/// API path of the Cluster objects.
 const CLUSTERS: &str = "/apis/muster.sh/v1alpha1/clusters";
-/// How often a change is tried again when somebody else changed the object meanwhile.
+/// Maximum number of attempts when an update conflicts.
 const TRIES: usize = 8;
 
 /// Arguments of `muster cluster`.
@@ -29,27 +29,27 @@ pub struct ClusterArgs {
 
 #[derive(Subcommand)]
 enum ClusterVerb {
-    /// Print the one line that makes a machine the member NAME, or the manifests that make a cluster it
+    /// Print the command that joins a machine as member NAME, or the manifests that join a cluster
     Join(join::JoinArgs),
-    /// Give a member no new jobs; what runs there goes on
+    /// Give a member no new jobs; running jobs continue
     Cordon(Members),
     /// Give a member jobs again
     Uncordon(Members),
-    /// Give a member no new jobs and move what runs there, until the same owner lets go of it
+    /// Give a member no new jobs and move its running jobs, until the same owner undrains it
     Drain(DrainAndWaitArgs),
-    /// Let go of a member; other owners' drains and its cordon stay
+    /// End a drain of a member; other owners' drains and its cordon remain
     Undrain(DrainArgs),
     /// Set taints (KEY=VALUE:EFFECT) or remove them (with `-` at the end)
     Taint(TaintArgs),
     /// Refuse a member's certificates from now on; it must join again
     Revoke(Members),
-    /// Say that nothing runs on a member any more, so that its jobs may start elsewhere
+    /// Declare that nothing runs on a member any more, so that its jobs may start elsewhere
     DeclareLost(LostArgs),
 }
 
 #[derive(Args)]
 struct Members {
-    /// The members
+    /// Names of the members
     #[arg(required = true, value_name = "NAME")]
     names: Vec<String>,
     #[command(flatten)]
@@ -58,7 +58,7 @@ struct Members {
 
 #[derive(Args)]
 struct DrainArgs {
-    /// In whose name; the user's if not given
+    /// Owner of the drain; the current user if not given
     #[arg(long, value_name = "NAME")]
     owner: Option<String>,
     #[command(flatten)]
@@ -73,7 +73,7 @@ struct DrainAndWaitArgs {
     /// How long to wait for each member [default: as long as it takes]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, requires = "wait")]
     timeout: Option<Duration>,
-    /// How long disruption budgets may hold back what runs there [default: as long as they want]
+    /// How long disruption budgets may delay the drain [default: no limit]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     deadline: Option<Duration>,
     #[command(flatten)]
@@ -82,13 +82,13 @@ struct DrainAndWaitArgs {
 
 #[derive(Args)]
 struct TaintArgs {
-    /// The member
+    /// Name of the member
     #[arg(value_name = "NAME")]
     name: String,
     /// KEY=VALUE:EFFECT, KEY:EFFECT, KEY:EFFECT-, KEY-
     #[arg(required = true, value_name = "TAINT", allow_hyphen_values = true)]
     taints: Vec<Change>,
-    /// Change the value of a taint that is there
+    /// Change the value of an existing taint
     #[arg(long)]
     overwrite: bool,
     #[command(flatten)]
@@ -97,10 +97,10 @@ struct TaintArgs {
 
 #[derive(Args)]
 struct LostArgs {
-    /// The member
+    /// Name of the member
     #[arg(value_name = "NAME")]
     name: String,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
@@ -219,7 +219,7 @@ async fn order(api: &Api, name: &str, verb: &str) -> Result<Value, Failure> {
     reply.json()
 }
 
-/// Refuses what the hub refused; a member that is not there is said so by name.
+/// Converts an error response into a failure; a 404 names the unknown member.
 fn known(reply: &Reply, name: &str) -> Result<(), Failure> {
     match reply.status {
         StatusCode::NOT_FOUND => Err(unknown(name)),
@@ -235,7 +235,7 @@ fn say(name: &str, word: &str) -> std::io::Result<()> {
     screen::print(&format!("cluster.muster.sh/{name} {word}\n"))
 }
 
-/// Changes the spec of a member by what `edit` makes of it: a patch, or nothing. Says whether anything was changed.
+/// Applies the patch that `edit` returns for a member's spec, if any. Returns whether it patched.
 async fn change(
     api: &Api,
     name: &str,
@@ -247,7 +247,7 @@ async fn change(
         known(&reply, name)?;
         let cluster = reply.json()?;
         let Some(spec) = edit(&cluster["spec"])? else { return Ok(false) };
-        // With the version: what was read must still be what is there.
+        // Include the resourceVersion, so that a concurrent change causes a conflict.
         let patch =
             json!({"metadata": {"resourceVersion": cluster["metadata"]["resourceVersion"]}, "spec": spec});
         let body = ("application/merge-patch+json", Bytes::from(patch.to_string()));

@@ -1,4 +1,4 @@
-//! `muster completion`: what a shell needs to complete commands and flags.
+//! `muster completion`: generates shell completion scripts.
 
 use clap::{Args, CommandFactory};
 use clap_complete::Shell;
@@ -10,7 +10,7 @@ use crate::exit::Exit;
 /// Arguments of `muster completion`.
 #[derive(Args)]
 pub struct CompletionArgs {
-    /// The shell
+    /// Shell to generate the script for
     #[arg(value_enum)]
     shell: Shell,
 }

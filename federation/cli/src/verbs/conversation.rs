@@ -11,30 +11,30 @@ use tokio_tungstenite::tungstenite::{Bytes, Error, Message};
 use super::terminal;
 use crate::exit::Failure;
 
-/// The version that is spoken.
+/// Version of the channel protocol in use.
 pub const PROTOCOL: &str = "v5.channel.k8s.io";
-/// The most bytes of one message.
+/// Maximum payload of one message.
 const PART_BYTES: usize = 32 << 10;
 
 /// A connection to a command.
 pub type Socket = WebSocketStream<Upgraded>;
 
-/// What of this process is connected.
+/// Selects how the local streams are connected to the command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Connected {
-    /// Standard input.
+    /// Whether standard input is forwarded.
     pub stdin: bool,
-    /// As a terminal.
+    /// Whether the session uses a terminal.
     pub tty: bool,
 }
 
-/// Carries the conversation to its end; gives the command's exit code.
+/// Relays the streams until the command ends, and returns its exit code.
 pub async fn hold(socket: Socket, connected: Connected) -> Result<u8, Failure> {
     let (mut to_hub, mut from_hub) = socket.split();
     let speaking = async {
         let spoken = speak(&mut to_hub, connected).await;
         if spoken.is_ok() {
-            // Nothing more is said; the command may go on.
+            // There is no more input, but the command may keep running.
             std::future::pending::<()>().await;
         }
     };
@@ -110,7 +110,7 @@ fn lost(reason: &str) -> Failure {
     ))
 }
 
-/// What the last message says.
+/// Extracts the exit code from the final Status message.
 fn outcome(status: &[u8]) -> Result<u8, Failure> {
     let status: Value = serde_json::from_slice(status).unwrap_or_default();
     if status["status"] == "Success" {

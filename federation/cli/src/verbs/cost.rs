@@ -1,5 +1,5 @@
-//! `muster cost`: what attempts cost, added up. Attempts that are over are taken from the ledger, each once; those that are
-//! alive count with what they have cost up to now.
+//! `muster cost`: sums the cost of attempts. Finished attempts come from the ledger, each once; live ones count with
+//! their cost so far.
 
 use clap::Args;
 use http::Method;
@@ -17,20 +17,20 @@ use crate::exit::{Exit, Failure};
 /// Arguments of `muster cost`.
 #[derive(Args)]
 pub struct CostArgs {
-    /// namespace, cluster, job, run, label or label=KEY
+    /// Group by namespace, cluster, job, run, label or label=KEY
     #[arg(long, value_name = "WHAT", default_value = "namespace")]
     by: String,
     /// Attempts that ended within this time, such as 30d or 12h, or since an RFC 3339 time; live ones always count
     #[arg(long, value_name = "DURATION|TIME", default_value = "30d")]
     since: String,
-    /// How to print it: exact amounts as data
+    /// Output format; json and yaml show exact amounts
     #[arg(short, long, value_enum)]
     output: Option<TableFormat>,
     #[command(flatten)]
     hub: HubArgs,
 }
 
-/// Asks and prints.
+/// Fetches and prints the cost report.
 pub async fn run(args: CostArgs) -> anyhow::Result<Exit> {
     let by = args.by.replacen('=', ":", 1);
     let since = time_since(&args.since, muster_controller::now())?.to_string();
@@ -41,7 +41,7 @@ pub async fn run(args: CostArgs) -> anyhow::Result<Exit> {
     Ok(Exit::Done)
 }
 
-/// The time that `--since` means.
+/// Parses `--since` into a point in time.
 pub fn time_since(text: &str, now: TimeMs) -> Result<TimeMs, Failure> {
     if let Ok(DurationMs(ms)) = muster_controller::parse_duration(text) {
         return Ok(TimeMs(now.0.saturating_sub(ms)));
@@ -82,7 +82,7 @@ fn table(answer: &Value, wide: bool, paint: Paint) -> String {
     let more = ["COMPUTE", "EGRESS", "WASTE", "TRANSFER", "QUEUE", "LOST GPU H", "OF IT OPEN"];
     header.extend(wide.then_some(more).into_iter().flatten());
     let mut out = grid(&header, &rows);
-    // A job with two labels counts under both: their sum says nothing.
+    // A job with two labels counts under both, so a total would be meaningless.
     if by != "label" {
         let total = paint.tone(Tone::Strong, &dollars(&text(&answer["total"])));
         out.push_str(&format!("\n{total} since {}\n", text(&answer["since"])));

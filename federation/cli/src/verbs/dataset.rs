@@ -1,4 +1,4 @@
-//! `muster dataset digest`: what a folder's files are, for `spec.digest` of a Dataset. Nothing is asked of the hub.
+//! `muster dataset digest`: computes `spec.digest` of a Dataset from a folder, without contacting the hub.
 
 use std::path::PathBuf;
 
@@ -27,7 +27,7 @@ enum DatasetCommand {
 struct DigestArgs {
     /// The folder of one version
     folder: PathBuf,
-    /// Print data instead of two lines
+    /// Print JSON or YAML instead of two lines
     #[arg(short, long)]
     output: Option<DataFormat>,
 }

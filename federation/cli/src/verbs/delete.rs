@@ -1,4 +1,4 @@
-//! `muster delete`: objects go, and the command ends when they are gone.
+//! `muster delete`: deletes objects and waits until they are gone.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -26,22 +26,22 @@ pub struct DeleteArgs {
     /// File that names the objects; `-` reads standard input
     #[arg(short, long, value_name = "FILE")]
     filename: Vec<PathBuf>,
-    /// Those with these labels
+    /// Delete the objects with these labels
     #[arg(short = 'l', long, value_name = "SELECTOR", conflicts_with_all = ["filename", "all"])]
     selector: Option<String>,
-    /// All of the kind in the namespace
+    /// Delete all objects of the kind in the namespace
     #[arg(long, conflicts_with = "filename")]
     all: bool,
-    /// Whether to wait until they are gone
+    /// Whether to wait until the objects are gone
     #[arg(long, default_value_t = true, action = clap::ArgAction::Set, num_args = 0..=1, default_missing_value = "true")]
     wait: bool,
     /// How long to wait [default: as long as it takes]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     timeout: Option<Duration>,
-    /// What becomes of the objects that belong to them
+    /// How to handle dependent objects
     #[arg(long, value_enum, default_value_t = Cascade::Background)]
     cascade: Cascade,
-    /// Be content if an object is not there
+    /// Treat a missing object as success
     #[arg(long)]
     ignore_not_found: bool,
     /// Print only KIND/NAME
@@ -63,13 +63,10 @@ enum NameOnly {
     Name,
 }
 
-/// What is to go.
+/// An object to delete.
 pub struct Doomed {
-    /// Its kind.
     pub kind: ServedKind,
-    /// Its namespace.
     pub namespace: String,
-    /// Its name.
     pub name: String,
 }
 
@@ -77,15 +74,15 @@ pub struct Doomed {
 pub struct Deletion {
     /// `Background`, `Foreground` or `Orphan`.
     pub propagation: &'static str,
-    /// Whether an object that is not there is no failure.
+    /// Whether a missing object counts as success.
     pub ignore_not_found: bool,
     /// Whether to wait, and how long.
     pub wait: Option<Option<Duration>>,
-    /// What is printed behind the name; `None` prints the name alone.
+    /// Word printed after the name; `None` prints the name alone.
     pub word: Option<&'static str>,
 }
 
-/// Deletes.
+/// Deletes the selected objects.
 pub async fn run(args: DeleteArgs) -> anyhow::Result<Exit> {
     let api = args.hub.api()?;
     let kinds = Kinds::ask(&api).await?;
@@ -137,7 +134,7 @@ async fn selected(api: &Api, kind: &ServedKind, selector: Option<&str>) -> Resul
         .collect())
 }
 
-/// The objects of served kinds, and the failure for the first other one, which does not keep the rest from being deleted.
+/// Returns the objects of served kinds, and a failure for the first unserved one. The rest are still deleted.
 fn of_files(api: &Api, kinds: &Kinds, args: &DeleteArgs) -> anyhow::Result<(Vec<Doomed>, Option<Failure>)> {
     let (mut doomed, mut unserved) = (Vec::new(), None);
     for file in &args.filename {
@@ -156,7 +153,7 @@ fn of_files(api: &Api, kinds: &Kinds, args: &DeleteArgs) -> anyhow::Result<(Vec<
 }
 
 impl Deletion {
-    /// Deletes each. One that fails does not keep the others; an unreachable hub does.
+    /// Deletes each object. Continues after a failure, unless the hub is unreachable.
     pub async fn of(&self, api: &Api, doomed: &[Doomed]) -> anyhow::Result<Exit> {
         if doomed.is_empty() {
             eprintln!("nothing to delete");
@@ -196,7 +193,7 @@ impl Deletion {
     }
 }
 
-/// The uid in the answer, which is a Status when the object has gone already, else the object.
+/// Returns the uid from a delete response, which is a Status if the object is already gone, else the object.
 fn uid(answer: &Value) -> Option<String> {
     let uid = answer["details"]["uid"].as_str().or(answer["metadata"]["uid"].as_str());
     uid.map(str::to_owned)

@@ -1,4 +1,4 @@
-//! `muster describe`: the story of an object: what was asked, how it stands, what happened.
+//! `muster describe`: prints an object's spec, status and events.
 
 use clap::Args;
 use http::Method;
@@ -50,7 +50,7 @@ pub async fn run(args: DescribeArgs) -> anyhow::Result<Exit> {
     Ok(Exit::Done)
 }
 
-/// All that the object itself says.
+/// Formats the object's own fields.
 fn story(object: &Value) -> Result<String, Failure> {
     let metadata = &object["metadata"];
     let text = |value: &Value| harmless(value.as_str().unwrap_or_default());
@@ -147,7 +147,7 @@ fn event_table(mut events: Vec<Value>, now: jiff::Timestamp) -> String {
         let stated = fields.iter().find_map(|field| event[*field].as_str());
         stated.or(event["metadata"]["creationTimestamp"].as_str())?.parse().ok()
     };
-    // Of one second the hub's own order decides.
+    // Events within the same second are ordered by revision.
     let revision = |event: &Value| {
         event["metadata"]["resourceVersion"].as_str().and_then(|version| version.parse::<u64>().ok())
     };
@@ -166,7 +166,7 @@ fn event_table(mut events: Vec<Value>, now: jiff::Timestamp) -> String {
     format!("Events:\n{}", indent(&grid(&["TYPE", "REASON", "AGE", "MESSAGE"], &rows)))
 }
 
-/// Seconds in the two largest units that matter.
+/// Formats an age in a single unit: seconds, minutes, hours or days.
 fn age(seconds: i64) -> String {
     match seconds.max(0) {
         s @ ..120 => format!("{s}s"),

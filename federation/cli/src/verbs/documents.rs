@@ -1,4 +1,4 @@
-//! What `-f` names: objects in YAML or JSON, one after the other.
+//! Reads the YAML or JSON documents given with `-f`.
 
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -11,13 +11,13 @@ use serde_saphyr::DuplicateKeyPolicy;
 
 use crate::exit::Failure;
 
-/// Memory for the aliases of one file.
+/// Memory limit for expanding the YAML aliases of one file.
 const COPIES_MAX_MIB: usize = 512;
 /// Kinds without a namespace, for paths that are made without asking the hub which kinds it serves.
 const CLUSTER_SCOPED: [&str; 3] = ["Namespace", "Cluster", "PriceBook"];
 
-/// The objects of a text: several YAML documents or JSON values, anchors resolved, Lists taken apart. Each has an
-/// `apiVersion` and a `kind`.
+/// Parses YAML documents or JSON values, resolving anchors and flattening Lists. Each object has an `apiVersion` and a
+/// `kind`.
 pub fn documents(text: &str) -> anyhow::Result<Vec<Value>> {
     let text = text.trim_start_matches('\u{feff}');
     let mut objects = Vec::new();
@@ -27,7 +27,7 @@ pub fn documents(text: &str) -> anyhow::Result<Vec<Value>> {
     Ok(objects)
 }
 
-/// The objects of a file; `-` is standard input. An empty file is refused: nothing to do is never what was meant.
+/// Reads the objects of a file; `-` is standard input. An empty file is rejected as a mistake.
 pub fn read(path: &Path) -> anyhow::Result<Vec<Value>> {
     let name = path.display();
     let bytes = if path.as_os_str() == "-" {
@@ -86,7 +86,7 @@ fn plural(kind: &str) -> String {
 }
 
 fn parse(text: &str) -> anyhow::Result<Vec<Value>> {
-    // JSON first: its escapes of characters beyond 16 bits are not YAML. What is no JSON may still be YAML in braces.
+    // Try JSON first, because its surrogate pair escapes are not valid YAML. Invalid JSON may still be flow-style YAML.
     if text.trim_start().starts_with(['{', '['])
         && let Ok(values) = serde_json::Deserializer::from_str(text).into_iter().collect()
     {
@@ -103,7 +103,7 @@ pub fn typed_yaml<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     serde_saphyr::from_str_with_options(text, options).map_err(|error| yaml_error(&error))
 }
 
-/// What is wrong with a YAML text and where, in one line: without a part of it, which may be a key.
+/// Formats a YAML error and its position on one line. Omits the source snippet, which may contain a secret key.
 pub fn yaml_error(error: &serde_saphyr::Error) -> String {
     // The parser's advice on duplicate keys is for programmers.
     let advice = ", set DuplicateKeyPolicy in Options if acceptable";
@@ -147,7 +147,7 @@ fn identity<'a>(document: &'a Value, place: &str) -> Result<(&'a str, &'a str), 
     Ok((field("apiVersion", "batch/v1")?, field("kind", "Job")?))
 }
 
-/// The objects by the namespace they are meant for, in the order in which the namespaces appear first.
+/// Groups objects by namespace, in order of first appearance.
 pub fn by_namespace(objects: Vec<Value>, default_namespace: &str) -> Vec<(String, Vec<Value>)> {
     let mut order: Vec<String> = Vec::new();
     let mut groups: BTreeMap<String, Vec<Value>> = BTreeMap::new();

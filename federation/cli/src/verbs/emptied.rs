@@ -1,4 +1,4 @@
-//! Waiting until nothing runs on members any more that are drained.
+//! Waits until drained members run no more jobs.
 
 use std::time::{Duration, Instant};
 
@@ -11,15 +11,15 @@ use super::url::with_query;
 use crate::client::Api;
 use crate::exit::Failure;
 
-/// Between two looks.
+/// Poll interval during a drain.
 const LOOK: Duration = Duration::from_millis(500);
-/// Attempts that are over.
+/// Phases of finished attempts.
 const OVER: [&str; 5] = ["Succeeded", "Failed", "Stopped", "Fenced", "Lost"];
 
-/// Waits until a member is empty. On a terminal a line says what is left, and who wants it to stay.
+/// Waits until a member is empty. On a terminal, shows the remaining jobs and why they are blocked.
 ///
 /// # Errors
-/// Something is left after `timeout`.
+/// Jobs remain after `timeout`.
 pub async fn wait(api: &Api, member: &str, timeout: Option<Duration>) -> Result<(), Failure> {
     let begun = Instant::now();
     let line = ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr());
@@ -53,7 +53,7 @@ pub async fn wait(api: &Api, member: &str, timeout: Option<Duration>) -> Result<
     }
 }
 
-/// Jobs with an attempt there that is not over.
+/// Lists the jobs with an unfinished attempt on the member.
 async fn jobs_on(api: &Api, member: &str) -> Result<Vec<String>, Failure> {
     let fields: Vec<String> = std::iter::once(format!("spec.cluster={member}"))
         .chain(OVER.iter().map(|phase| format!("status.phase!={phase}")))
@@ -62,7 +62,7 @@ async fn jobs_on(api: &Api, member: &str) -> Result<Vec<String>, Failure> {
     Ok(runs.iter().map(|run| named(run, &run["spec"]["job"])).collect())
 }
 
-/// Pods there that cannot go now, and why.
+/// Lists the member's pods that cannot be evicted now, with reasons.
 async fn who_stays(api: &Api, member: &str) -> Result<Vec<String>, Failure> {
     let on_member = ("labelSelector", format!("muster.sh/cluster={member}"));
     let pods = list(api, "/api/v1/pods", on_member).await?;
@@ -83,7 +83,7 @@ fn named(object: &Value, name: &Value) -> String {
     format!("{}/{}", text(&object["metadata"]["namespace"]), text(name))
 }
 
-/// One line: how many jobs, and the first that cannot go.
+/// Formats the number of remaining jobs and the first blocked pod as one line.
 fn left(jobs: &[String], stays: &[String]) -> String {
     let jobs = match jobs {
         [job] => format!("job {job} is left"),

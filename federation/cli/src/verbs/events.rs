@@ -1,4 +1,4 @@
-//! `muster events`: what happened to an object, or in a namespace, also long after it is gone.
+//! `muster events`: event history of an object or a namespace, including deleted objects.
 
 use clap::Args;
 use http::Method;
@@ -17,23 +17,23 @@ use crate::exit::Exit;
 /// Arguments of `muster events`.
 #[derive(Args)]
 pub struct EventsArgs {
-    /// What they are about, by name; all of the namespace unless given
+    /// Name of the object; all objects in the namespace if not given
     #[arg(value_name = "NAME")]
     name: Option<String>,
     /// How far back, such as 24h, or an RFC 3339 time; history keeps two weeks
     #[arg(long, value_name = "DURATION|TIME", default_value = "24h")]
     since: String,
-    /// Those of all namespaces
+    /// Show events of all namespaces
     #[arg(short = 'A', long)]
     all_namespaces: bool,
-    /// How to print them
+    /// Output format of the events
     #[arg(short, long, value_enum)]
     output: Option<TableFormat>,
     #[command(flatten)]
     hub: HubArgs,
 }
 
-/// Asks and prints.
+/// Fetches and prints the events.
 pub async fn run(args: EventsArgs) -> anyhow::Result<Exit> {
     let api = args.hub.api()?;
     let now = muster_controller::now();

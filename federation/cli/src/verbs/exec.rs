@@ -1,4 +1,4 @@
-//! `muster exec` and `muster attach`: a command beside a pod's own, over a WebSocket.
+//! `muster exec` and `muster attach`: run a command in a pod, or attach to it, over a WebSocket.
 
 use clap::Args;
 use http::Method;
@@ -17,7 +17,7 @@ use crate::exit::{Exit, Failure};
 pub struct ExecArgs {
     #[command(flatten)]
     connect: ConnectArgs,
-    /// What to run
+    /// Command to run
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<String>,
 }
@@ -37,7 +37,7 @@ struct ConnectArgs {
     /// Connect standard input
     #[arg(short = 'i', long)]
     stdin: bool,
-    /// As a terminal
+    /// Allocate a terminal
     #[arg(short, long)]
     tty: bool,
     /// Container; else the one that kubectl.kubernetes.io/default-container names, or the first
@@ -52,7 +52,7 @@ pub async fn exec(args: ExecArgs) -> anyhow::Result<Exit> {
     run(args.connect, "exec", &args.command).await
 }
 
-/// Shows what a pod writes from now on; with `-i` writes to its standard input.
+/// Streams a pod's output from now on; with `-i` also writes to its standard input.
 pub async fn attach(args: AttachArgs) -> anyhow::Result<Exit> {
     run(args.connect, "attach", &[]).await
 }
@@ -87,13 +87,13 @@ fn pod_path(namespace: &str, pod: &str) -> String {
     format!("/api/v1/namespaces/{}/pods/{}", escape(namespace), escape(pod))
 }
 
-/// The container that is meant, if somebody says which.
+/// Returns the container named by the flag or by the default-container annotation.
 fn container(pod: &Value, wanted: Option<&str>) -> Option<String> {
     let annotated = pod["metadata"]["annotations"]["kubectl.kubernetes.io/default-container"].as_str();
     wanted.or(annotated).map(str::to_owned)
 }
 
-/// What a pod says of a container; null if it does not know it.
+/// Returns the spec of the named or first container; null if there is none.
 fn streams_of(pod: &Value, container: Option<&str>) -> Value {
     let containers = pod["spec"]["containers"].as_array().map(Vec::as_slice).unwrap_or_default();
     let is_it = |item: &&Value| container.is_none_or(|name| item["name"] == name);
@@ -114,7 +114,7 @@ fn path(pod: &str, how: &str, container: Option<String>, stdin: bool, tty: bool)
     )
 }
 
-/// The pod that is meant.
+/// Resolves the argument to a pod name.
 async fn pod(api: &Api, what: &str) -> Result<String, Failure> {
     let (kind, name) = match what.split_once('/') {
         None => return Ok(what.to_owned()),
@@ -141,7 +141,7 @@ async fn pod(api: &Api, what: &str) -> Result<String, Failure> {
     })
 }
 
-/// The first pod of a list that runs, by name.
+/// Returns the running pod whose name sorts first.
 fn running(list: &Value) -> Option<String> {
     let items = list["items"].as_array()?;
     let running = items.iter().filter(|pod| pod["status"]["phase"] == "Running");

@@ -1,4 +1,4 @@
-//! Following the log of a job: every pod it has and will have, until the job has ended.
+//! Follows the logs of all current and future pods of a job, until the job ends.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use super::{screen, stream};
 use crate::client::Api;
 use crate::exit::{Exit, Failure};
 
-/// Between two looks at a job's pods.
+/// Poll interval for a job's pods.
 const LOOK: Duration = Duration::from_millis(300);
 
 /// Follows one job.
@@ -30,7 +30,7 @@ pub struct Follower<'a> {
 }
 
 impl<'a> Follower<'a> {
-    /// With a prefix, lines of several pods may mix and each says whose it is. Else one pod is shown after the other.
+    /// Creates a follower. With a prefix, lines of several pods may interleave; without one, pods are shown in turn.
     pub fn new(api: &'a Api, part: &'a LogPart, job: &'a Value, prefix: Prefix) -> Follower<'a> {
         let text = |field: &str| job["metadata"][field].as_str().unwrap_or_default();
         let kind = WORK.into_iter().find(|kind| job["kind"] == kind.kind).unwrap_or(WORK[0]);
@@ -50,7 +50,7 @@ impl<'a> Follower<'a> {
     pub async fn run(mut self) -> anyhow::Result<Exit> {
         let mut told = false;
         loop {
-            // The end is looked at first: pods of an ended job are all there, so the look at them that follows is the last.
+            // Check for the end before listing pods: an ended job gets no new pods, so that list is final.
             let ended = self.has_ended().await?;
             self.start_new().await?;
             if self.seen.is_empty() && !ended && !told {
@@ -91,7 +91,7 @@ impl<'a> Follower<'a> {
         let found = pods(self.api, self.part, self.uid).await?;
         for pod in found.into_iter().filter(|pod| pod.has_started) {
             if self.prefix == Prefix::Nothing && !self.streams.is_empty() {
-                // In turn: the next look finds it again.
+                // Pods are shown in turn; the next poll finds this one again.
                 return Ok(());
             }
             if !self.seen.insert(pod.name.clone()) {
@@ -115,7 +115,7 @@ impl<'a> Follower<'a> {
     }
 }
 
-/// Copies a log to standard output as it comes, whole lines only when they have a prefix.
+/// Streams a log to standard output. With a prefix, writes only whole lines.
 pub async fn copy(api: &Api, path: &str, prefix: Option<&str>) -> Result<(), Failure> {
     let mut body = stream::open(api, path, "*/*").await?.map_err(|refusal| refusal.failure())?;
     let mut lines = Prefixed::new(prefix);
@@ -157,7 +157,7 @@ impl<'a> Prefixed<'a> {
             .collect()
     }
 
-    /// A last line without an end.
+    /// Flushes a last line that has no newline.
     fn finish(&mut self) -> Vec<u8> {
         if self.partial.is_empty() { Vec::new() } else { self.take(b"\n") }
     }

@@ -16,9 +16,9 @@ use super::url::escape;
 use crate::client::Api;
 use crate::exit::{Exit, Failure};
 
-/// Where the GameDay objects are.
+/// API path of the GameDay objects.
 const GAME_DAYS: &str = "/apis/muster.sh/v1alpha1/gamedays";
-/// Between two looks at a run that is waited for.
+/// Poll interval while waiting for a run.
 const LOOK: Duration = Duration::from_millis(500);
 
 /// Arguments of `muster gameday`.
@@ -30,13 +30,13 @@ pub struct GameDayArgs {
 
 #[derive(Subcommand)]
 enum GameDayVerb {
-    /// Dry run: who would be hit, what it would do, and the plan's hash
+    /// Dry run: show the targets, the effects and the plan's hash
     Plan(PlanArgs),
-    /// Run a plan that was looked at; without its hash only the dry run is printed
+    /// Run a reviewed plan; without its hash only the dry run is printed
     Run(RunArgs),
-    /// Agree that a plan may run by its schedule
+    /// Approve a plan to run on its schedule
     Approve(ApproveArgs),
-    /// End the run under way and take everything back
+    /// Stop the current run and revert its faults
     Abort(NameArgs),
     /// Print the report of the last run
     Report(ReportArgs),
@@ -67,7 +67,7 @@ struct RunArgs {
     /// Hash of the plan, as the dry run printed it
     #[arg(long, value_name = "HASH")]
     plan_hash: Option<String>,
-    /// Wait for its end and print the report; exit 0 only if it passed
+    /// Wait for the run to end and print the report; exit 0 only if it passed
     #[arg(long)]
     wait: bool,
 }
@@ -88,10 +88,10 @@ struct ApproveArgs {
 struct ReportArgs {
     #[command(flatten)]
     day: NameArgs,
-    /// How to print it
+    /// Output format of the report
     #[arg(short, long, value_enum, default_value_t = ReportFormat::Text)]
     output: ReportFormat,
-    /// Write it to a file
+    /// Write the report to a file
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
 }
@@ -146,13 +146,13 @@ async fn begin(args: &RunArgs) -> anyhow::Result<Exit> {
     Ok(if ended["verdict"] == "Passed" { Exit::Done } else { Exit::No })
 }
 
-/// The report, once no run is under way.
+/// Waits until no run is in progress and returns the report.
 async fn wait_for_end(api: &Api, name: &str) -> Result<Value, Failure> {
     loop {
         match status(api, name).await {
             Ok(status) if status["phase"] == "Idle" => return Ok(status["report"].clone()),
             Ok(_) => {}
-            // A game day may well take the hub away for a while.
+            // A game day may make the hub unreachable for a while.
             Err(failure) if failure.is_unreachable() => {}
             Err(failure) => return Err(failure),
         }

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::grid::grid;
 
-/// A dry run.
+/// Formats the result of a dry run.
 pub fn plan_text(answer: &Value) -> String {
     let name = word(answer, "gameDay");
     let mut out = String::new();
@@ -38,7 +38,7 @@ pub fn plan_text(answer: &Value) -> String {
     out
 }
 
-/// A report.
+/// Formats the report of a run.
 pub fn report_text(name: &str, report: &Value) -> String {
     let mut out = format!(
         "gameday/{name} run {}: {}: {}\nfrom {} to {} ({}), plan {} approved by {}, seed {}\n\n",

@@ -31,10 +31,10 @@ pub struct GetArgs {
     /// Only objects with these fields, such as `metadata.name=a`
     #[arg(long, value_name = "SELECTOR")]
     field_selector: Option<String>,
-    /// Stay and print what changes
+    /// Keep running and print changes
     #[arg(short, long)]
     watch: bool,
-    /// How to print
+    /// Output format of the objects
     #[arg(short, long, value_enum)]
     output: Option<Format>,
     /// Leave out the header
@@ -47,26 +47,23 @@ pub struct GetArgs {
 /// Which objects are asked for, and how they are shown.
 #[derive(Clone)]
 pub struct Listing {
-    /// The kind.
     pub kind: ServedKind,
     /// One object; `None` for all.
     pub name: Option<String>,
     /// Namespace; `None` for all.
     pub namespace: Option<String>,
-    /// Labels.
+    /// Label selector of the request.
     pub selector: Option<String>,
-    /// Fields.
     pub field_selector: Option<String>,
-    /// How to print.
     pub output: Option<Format>,
     /// Whether a table has a header.
     pub headers: bool,
-    /// Which columns.
+    /// Optional columns to show.
     pub show: Show,
 }
 
 impl Listing {
-    /// The path of what is asked for, with more parameters.
+    /// Returns the request path with the selectors and the parameters in `more`.
     pub fn path<'a>(&self, more: impl IntoIterator<Item = (&'a str, Option<String>)>) -> String {
         let collection = self.kind.collection(self.namespace.as_deref());
         let path =
@@ -75,7 +72,7 @@ impl Listing {
         with_query(&path, own.into_iter().chain(more))
     }
 
-    /// What the hub is asked to answer with.
+    /// Returns the `Accept` header for the output format.
     pub fn accept(&self) -> &'static str {
         if self.is_table() { ACCEPT } else { "application/json" }
     }
@@ -86,7 +83,7 @@ impl Listing {
     }
 }
 
-/// Prints what is asked for.
+/// Prints the requested objects.
 pub async fn run(args: GetArgs) -> anyhow::Result<Exit> {
     let api = args.hub.api()?;
     let kinds = Kinds::ask(&api).await?;
@@ -128,7 +125,7 @@ fn listings(args: &GetArgs, api: &Api, picks: Vec<Pick>) -> Result<Vec<Listing>,
     Ok(picks.into_iter().map(listing).collect())
 }
 
-/// Tables, one per kind. An object that is not there does not hide the others.
+/// Prints one table per kind. A missing object does not hide the others.
 async fn tables(api: &Api, listings: &[Listing]) -> anyhow::Result<Exit> {
     let mut failed: Option<Failure> = None;
     let mut printed = false;
@@ -167,7 +164,7 @@ async fn tables(api: &Api, listings: &[Listing]) -> anyhow::Result<Exit> {
     Ok(Exit::Done)
 }
 
-/// What is said instead of an empty table.
+/// Returns the message printed instead of an empty table.
 pub fn nothing(listing: &Listing) -> String {
     let selected = listing.selector.is_some() || listing.field_selector.is_some();
     let such = if selected { "match" } else { "are there" };
@@ -188,7 +185,7 @@ fn table_text(server: &ServerTable, mut rows: Vec<Vec<String>>, headers: bool) -
     lines.iter().map(|line| widths.line(line)).collect()
 }
 
-/// Colours the column that says how an object is.
+/// Colours the status columns.
 pub fn paint_status(server: &ServerTable, rows: &mut [Vec<String>]) {
     let paint = Paint::stdout();
     for position in ["STATUS", "PHASE", "READY"].into_iter().filter_map(|title| server.position(title)) {

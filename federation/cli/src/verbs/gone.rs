@@ -8,20 +8,20 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use crate::client::Api;
 use crate::exit::Failure;
 
-/// Between two looks.
+/// Poll interval while waiting for a deletion.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// An object that was told to go.
+/// An object whose deletion was requested.
 pub struct Leaving {
-    /// Where it is.
+    /// API path of the object.
     pub path: String,
-    /// Its uid: another object of the same name is not it.
+    /// Distinguishes the object from a later one of the same name.
     pub uid: String,
-    /// What people call it.
+    /// Name shown to the user.
     pub name: String,
 }
 
-/// Waits until each is gone. On a terminal a line says what is waited for.
+/// Waits until all objects are gone. On a terminal, shows the pending object.
 pub async fn wait(api: &Api, leaving: &[Leaving], timeout: Option<Duration>) -> Result<(), Failure> {
     let begun = Instant::now();
     let bar = ProgressBar::with_draw_target(Some(leaving.len() as u64), ProgressDrawTarget::stderr());

@@ -8,7 +8,7 @@ const GAP: usize = 3;
 pub struct Widths(Vec<usize>);
 
 impl Widths {
-    /// Makes room for a row.
+    /// Widens the columns to fit a row.
     pub fn fit(&mut self, row: &[String]) {
         self.0.resize(self.0.len().max(row.len()), 0);
         for (width, cell) in self.0.iter_mut().zip(row) {
@@ -16,7 +16,7 @@ impl Widths {
         }
     }
 
-    /// A row as a line.
+    /// Formats a row as an aligned line.
     pub fn line(&self, row: &[String]) -> String {
         let mut line = String::new();
         for (i, cell) in row.iter().enumerate() {
@@ -30,7 +30,7 @@ impl Widths {
     }
 }
 
-/// Rows under a header.
+/// Formats rows as a table with a header.
 pub fn grid(header: &[&str], rows: &[Vec<String>]) -> String {
     let header: Vec<String> = header.iter().map(|title| (*title).to_owned()).collect();
     let all = || std::iter::once(&header).chain(rows);
@@ -55,7 +55,7 @@ pub fn pairs(pairs: &[(&str, String)]) -> String {
     out
 }
 
-/// Columns that a text takes; colour codes take none.
+/// Returns the display width of a text, ignoring colour codes.
 fn length(text: &str) -> usize {
     let mut columns = 0;
     let mut in_code = false;

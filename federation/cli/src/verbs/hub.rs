@@ -1,4 +1,4 @@
-//! Which hub, and as whom: the flags that every client verb has.
+//! Flags shared by all client verbs that select the hub and the credentials.
 
 use std::path::PathBuf;
 
@@ -11,10 +11,10 @@ use crate::exit::Failure;
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = "Hub")]
 pub struct HubArgs {
-    /// File that says where the hub is [default: $KUBECONFIG, then ~/.kube/config]
+    /// Kubeconfig of the hub [default: $KUBECONFIG, then ~/.kube/config]
     #[arg(long, value_name = "FILE")]
     kubeconfig: Option<PathBuf>,
-    /// Context of that file [default: its current one]
+    /// Kubeconfig context [default: the current context]
     #[arg(long, value_name = "NAME")]
     context: Option<String>,
     /// Namespace [default: the context's]
@@ -28,7 +28,7 @@ impl HubArgs {
         Api::new(&self.target()?)
     }
 
-    /// Where the hub is and as whom it is asked.
+    /// Resolves the hub's address and the credentials.
     pub fn target(&self) -> Result<Target, Failure> {
         let kubeconfig = Kubeconfig::find(self.kubeconfig.clone())?;
         let mut target = kubeconfig.target(self.context.as_deref())?;

@@ -1,4 +1,4 @@
-//! `muster inspect`: what a replica's folder holds. Reads files, talks to nobody.
+//! `muster inspect`: reads a replica's data folder offline.
 
 use std::path::PathBuf;
 
@@ -21,7 +21,7 @@ pub struct InspectArgs {
 
 #[derive(Subcommand)]
 enum InspectVerb {
-    /// Read the log of a replica that is down: its files, where it stands, its last entries, and what does not check out
+    /// Read the log of a stopped replica: its files, position, last entries, and any corruption
     #[command(
         after_help = "Exit code: 0 if a replica would start from it, 1 if it would refuse it, 73 if it cannot be read."
     )]
@@ -34,10 +34,10 @@ enum InspectVerb {
 struct LogArgs {
     /// The replica's data folder (`dataDir` in up.json)
     folder: PathBuf,
-    /// Show so many of the last entries
+    /// Number of last entries to show
     #[arg(long, default_value_t = 10)]
     last: usize,
-    /// Print it as data
+    /// Print as JSON or YAML
     #[arg(short, long, value_enum)]
     output: Option<DataFormat>,
 }
@@ -46,12 +46,12 @@ struct LogArgs {
 struct SnapshotArgs {
     /// The replica's data folder (`dataDir` in up.json), or a file from `muster backup`
     folder: PathBuf,
-    /// Print it as data
+    /// Print as JSON or YAML
     #[arg(short, long, value_enum)]
     output: Option<DataFormat>,
 }
 
-/// Reads and prints.
+/// Reads a log or snapshot and prints a report.
 pub fn run(args: InspectArgs) -> anyhow::Result<Exit> {
     match args.verb {
         InspectVerb::Log(args) => {

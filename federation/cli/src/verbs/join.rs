@@ -1,5 +1,5 @@
-//! `muster cluster join`: the one line to paste on a machine that is to become a member, or the manifests that run the agent in a
-//! cluster of its own.
+//! `muster cluster join`: prints the command that joins a machine, or the manifests that run the agent inside a
+//! cluster.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -17,25 +17,25 @@ use crate::agent::read_entry;
 use crate::exit::{Exit, Failure};
 use crate::up::MemberEntry;
 
-/// What the agent may do.
+/// RBAC manifests of the agent.
 const RBAC: &str = include_str!("../../../../deploy/agent/rbac.yaml");
-/// How Pods reach it.
+/// Manifest of the Service through which Pods reach the agent.
 const FENCE: &str = include_str!("../../../../deploy/agent/fence.yaml");
-/// The role and its binding by which it may work for jobs.
+/// Name of the role and binding that let the agent run jobs.
 const JOBS_ROLE: &str = "muster-agent-jobs";
 const AGENT: &str = include_str!("../../../../deploy/agent/agent.yaml");
 /// The volume that several agents share.
 const CLAIM: &str = "muster-agent";
-/// The line of them that names the image.
+/// Manifest line that names the image.
 const IMAGE: &str = "image: muster\n";
 
 /// Arguments of `muster cluster join`.
 #[derive(Args)]
 pub struct JoinArgs {
-    /// The name that the member is to have
+    /// Name of the new member
     #[arg(value_name = "NAME")]
     name: String,
-    /// Print manifests for `kubectl apply -f -` on the cluster that is to be the member; an image with `muster` on its PATH
+    /// Print manifests for `kubectl apply -f -` on the joining cluster; IMAGE needs `muster` on its PATH
     #[arg(long, value_name = "IMAGE")]
     kubernetes: Option<String>,
     /// With --kubernetes: the member's entry of a members file, as YAML or JSON [default: on premises, at a site of its name]
@@ -44,21 +44,21 @@ pub struct JoinArgs {
     /// With --kubernetes: print values for the Helm chart `deploy/charts/muster-agent` instead of manifests
     #[arg(long, requires = "kubernetes")]
     values: bool,
-    /// With --kubernetes: agents, of which one works and the others take over; they share a volume (ReadWriteMany)
+    /// With --kubernetes: number of agents, one active and the others on standby; they share a volume (ReadWriteMany)
     #[arg(long, value_name = "N", requires = "kubernetes", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=5))]
     replicas: u8,
-    /// With --kubernetes: the namespaces that jobs may use there, which have to be there; only in them may the agent make Pods and read or
-    /// change Secrets [default: all]
+    /// With --kubernetes: existing namespaces that jobs may use; the agent may create Pods and read or change Secrets
+    /// only in these [default: all]
     #[arg(long, value_name = "NAMESPACE", requires = "kubernetes", value_delimiter = ',')]
     namespaces: Vec<String>,
-    /// How long the line is of use
+    /// How long the join token is valid
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = parse_duration)]
     ttl: Duration,
     #[command(flatten)]
     hub: HubArgs,
 }
 
-/// Makes a token and prints what uses it.
+/// Creates a join token and prints the command, manifests or Helm values that use it.
 pub async fn run(args: JoinArgs) -> anyhow::Result<Exit> {
     let entry = match (&args.members_entry, &args.kubernetes) {
         (Some(file), _) => {
@@ -84,7 +84,7 @@ pub async fn run(args: JoinArgs) -> anyhow::Result<Exit> {
     Ok(Exit::Done)
 }
 
-/// Whether an entry is that of an agent inside of its cluster.
+/// Checks that an entry is valid for an in-cluster agent.
 fn fits(entry: &MemberEntry, name: &str) -> Result<(), String> {
     if entry.name != name {
         return Err(format!("name: it is {:?}, and the member that joins is {name:?}", entry.name));
@@ -103,13 +103,13 @@ struct Agents<'a> {
     name: &'a str,
     image: &'a str,
     replicas: u8,
-    /// Where jobs may be; empty: everywhere.
+    /// Namespaces that jobs may use; empty for all.
     namespaces: &'a [String],
     entry: &'a MemberEntry,
 }
 
 impl Agents<'_> {
-    /// What the agent may do, how Pods reach it, and the agent itself.
+    /// Renders the RBAC, fence and agent manifests.
     fn manifests(&self) -> Result<String, Failure> {
         let agent = match (self.replicas, self.namespaces) {
             (1, []) => AGENT.to_owned(),
@@ -120,8 +120,8 @@ impl Agents<'_> {
         Ok(all.replace(IMAGE, &format!("image: {}\n", json!(self.image))))
     }
 
-    /// What the agent does for jobs it may do in their namespaces only, where those are named. The Helm chart says the same in its
-    /// language.
+    /// Renders the RBAC manifests. If namespaces are given, the jobs role is bound only in those. The Helm chart does
+    /// the same.
     fn rights(&self) -> Result<String, Failure> {
         if self.namespaces.is_empty() {
             return Ok(RBAC.to_owned());
@@ -143,7 +143,7 @@ impl Agents<'_> {
         Ok(documents.join("---\n"))
     }
 
-    /// The agent that is told of its namespaces, and has others beside it.
+    /// Renders the agent's manifest with its namespaces and number of replicas.
     fn changed(&self) -> Result<String, Failure> {
         let mut set = read(AGENT);
         if !self.namespaces.is_empty() {
@@ -154,13 +154,13 @@ impl Agents<'_> {
     }
 }
 
-/// One of the manifests that are built in.
+/// Parses a built-in manifest.
 fn read(text: &str) -> Value {
     serde_saphyr::from_str(text).expect("a test reads the manifests that are built in")
 }
 
-/// Several agents instead of one: on one volume, each with the name of its Pod, by which they take turns. The Helm chart says the
-/// same in its language.
+/// Renders several agents that share one volume and use their Pod names for leader election. The Helm chart does the
+/// same.
 fn replicated(mut set: Value, replicas: u8) -> Result<String, Failure> {
     let mut claim = set["spec"]["volumeClaimTemplates"][0].take();
     set["spec"].as_object_mut().expect("a spec").remove("volumeClaimTemplates");
@@ -185,7 +185,7 @@ fn push(list: &mut Value, item: Value) {
     list.as_array_mut().expect("a list").push(item);
 }
 
-/// How a member finds the hub, and is let in.
+/// Address and credentials for joining the hub.
 struct Way<'a> {
     url: &'a str,
     token: &'a str,
@@ -209,7 +209,8 @@ impl Way<'_> {
         format!("muster agent --join {url} --name {name} --token {token} --ca-pin {pin}\n")
     }
 
-    /// The Secret holds the token: who reads it in time may join under this name.
+    /// Renders the manifests and the Secret with the token. Anyone who reads a still valid token can join under this
+    /// name.
     fn manifests(&self, agents: &Agents<'_>) -> Result<String, Failure> {
         self.check_reach()?;
         let secret = json!({
@@ -224,7 +225,7 @@ impl Way<'_> {
         Ok(format!("{}---\n{secret}\n", agents.manifests()?))
     }
 
-    /// The same Secret as the chart makes it.
+    /// Renders the Helm values, from which the chart creates the same Secret.
     fn values(&self, agents: &Agents<'_>) -> Result<String, Failure> {
         self.check_reach()?;
         let join = json!({
@@ -237,7 +238,7 @@ impl Way<'_> {
         to_yaml(&values)
     }
 
-    /// Refuses a hub that only its own machine reaches.
+    /// Rejects a hub URL that is reachable only over loopback.
     fn check_reach(&self) -> Result<(), Failure> {
         let url = self.url.parse::<Uri>().ok();
         let host = url.as_ref().and_then(Uri::host).map(|host| host.trim_matches(['[', ']']));

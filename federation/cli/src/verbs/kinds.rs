@@ -1,4 +1,4 @@
-//! The kinds that the hub serves, and the words that mean them.
+//! Discovery of the kinds that the hub serves, and lookup by name.
 
 use http::Method;
 use serde_json::Value;
@@ -7,7 +7,7 @@ use super::url::escape;
 use crate::client::Api;
 use crate::exit::Failure;
 
-/// Both halves of discovery in one answer each (KEP-3352).
+/// `Accept` header for aggregated discovery: one response each for `/api` and `/apis` (KEP-3352).
 const AGGREGATED: &str = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
 
 /// A kind that the hub serves.
@@ -15,13 +15,12 @@ const AGGREGATED: &str = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGrou
 pub struct ServedKind {
     /// Group; empty for core.
     pub group: String,
-    /// Version.
     pub version: String,
-    /// `Job`.
+    /// Kind name, such as `Job`.
     pub kind: String,
-    /// `jobs`.
+    /// Plural name, such as `jobs`.
     pub plural: String,
-    /// `job`.
+    /// Singular name, such as `job`.
     pub singular: String,
     /// `cm` for ConfigMap.
     pub short_names: Vec<String>,
@@ -29,12 +28,12 @@ pub struct ServedKind {
     pub categories: Vec<String>,
     /// Whether objects are in namespaces.
     pub namespaced: bool,
-    /// What can be done.
+    /// Supported API verbs.
     pub verbs: Vec<String>,
 }
 
 impl ServedKind {
-    /// `batch/v1`.
+    /// Returns the `apiVersion`, such as `batch/v1`.
     pub fn api_version(&self) -> String {
         if self.group.is_empty() { self.version.clone() } else { format!("{}/{}", self.group, self.version) }
     }
@@ -83,19 +82,19 @@ impl ServedKind {
 pub struct Kinds(Vec<ServedKind>);
 
 impl Kinds {
-    /// Asks the hub.
+    /// Fetches the kinds through API discovery.
     pub async fn ask(api: &Api) -> Result<Kinds, Failure> {
         let (core, named) = tokio::try_join!(discover(api, "/api"), discover(api, "/apis"))?;
         Ok(Kinds(read(&core).chain(read(&named)).collect()))
     }
 
-    /// The kind that a word means.
+    /// Looks up a kind by any of its names.
     pub fn named(&self, word: &str) -> Result<&ServedKind, Failure> {
         let lower = word.to_lowercase();
         self.0.iter().find(|kind| kind.is_meant(&lower)).ok_or_else(|| self.unknown(word))
     }
 
-    /// The kinds that a list of words means, categories too: `jobs,pods`, `all`.
+    /// Resolves a comma-separated list of kinds and categories: `jobs,pods`, `all`.
     pub fn all_named(&self, words: &str) -> Result<Vec<&ServedKind>, Failure> {
         let mut found: Vec<&ServedKind> = Vec::new();
         for word in words.split(',').filter(|word| !word.is_empty()) {

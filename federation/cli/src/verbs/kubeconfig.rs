@@ -1,4 +1,4 @@
-//! `muster kubeconfig`: a fresh certificate for whoever asks. The key is made here and goes nowhere.
+//! `muster kubeconfig`: gets a new certificate for the caller. The key is generated locally and never sent.
 
 use std::path::PathBuf;
 
@@ -17,7 +17,7 @@ use crate::up::write_by_rename;
 /// Arguments of `muster kubeconfig`.
 #[derive(Args)]
 pub struct KubeconfigArgs {
-    /// Where to write it, readable by you only [default: standard output]
+    /// File to write, readable only by you [default: standard output]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     #[command(flatten)]
@@ -57,17 +57,17 @@ fn kubeconfig(target: &crate::client::Target, made: &Value, key: &str) -> Result
     Ok(kubeconfig_of(&target.server, &target.namespace, field("certificateAuthority")?, &person))
 }
 
-/// Who uses a kubeconfig.
+/// The user of a kubeconfig, with credentials.
 pub struct Person<'a> {
     /// The user's name.
     pub user: &'a str,
     /// The certificate, in PEM.
     pub certificate: &'a str,
-    /// Its key, in PEM.
+    /// The private key, in PEM.
     pub key: &'a str,
 }
 
-/// The way to a hub that is trusted by these authorities, in PEM. JSON is YAML: every client reads it.
+/// Builds a kubeconfig that trusts `authorities` (PEM). JSON is valid YAML, so every client reads it.
 pub fn kubeconfig_of(server: &str, namespace: &str, authorities: &str, person: &Person<'_>) -> Value {
     let Person { user, certificate, key } = person;
     json!({

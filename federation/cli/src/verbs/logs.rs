@@ -19,22 +19,22 @@ pub struct LogsArgs {
     /// job/NAME, jobset/NAME, or POD
     #[arg(value_name = "job/NAME|POD")]
     what: String,
-    /// Stay until it ends; a job's next pods are followed too
+    /// Stream the log until it ends, including a job's later pods
     #[arg(short, long)]
     follow: bool,
     /// Only the last lines
     #[arg(long, value_name = "LINES")]
     tail: Option<u64>,
-    /// Only what is newer, such as 90s, 10m or 1h
+    /// Only lines newer than this, such as 90s, 10m or 1h
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     since: Option<Duration>,
-    /// The time before each line
+    /// Prefix each line with its timestamp
     #[arg(long)]
     timestamps: bool,
     /// Container, if there are several
     #[arg(short, long, value_name = "NAME")]
     container: Option<String>,
-    /// The pod's name before each line
+    /// Prefix each line with the pod's name
     #[arg(long)]
     prefix: bool,
     /// Every rank of an Indexed job, in their order, with the rank before each line
@@ -44,7 +44,7 @@ pub struct LogsArgs {
     hub: HubArgs,
 }
 
-/// What stands before each line.
+/// Prefix of each log line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Prefix {
     /// Nothing: one pod is shown after the other.
@@ -56,12 +56,12 @@ pub enum Prefix {
 }
 
 impl Prefix {
-    /// Several pods are told apart.
+    /// Defaults to the pod name as prefix if there are several pods.
     fn if_several(self, several: bool) -> Prefix {
         if several && self == Prefix::Nothing { Prefix::Pod } else { self }
     }
 
-    /// Of a pod's lines.
+    /// Returns the prefix for a pod's lines.
     pub fn of(self, pod: &JobPod) -> Option<String> {
         match (self, pod.rank) {
             (Prefix::Nothing, _) => None,
@@ -71,7 +71,7 @@ impl Prefix {
     }
 }
 
-/// `90s`, `10m`, `1h30m`, `2d`.
+/// Parses a duration such as `90s`, `10m`, `1h30m` or `2d`.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let wrong = || format!("{text:?} is no duration; write it as 90s, 10m or 1h");
     let mut seconds = 0_u64;
@@ -94,12 +94,12 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
     if seconds == 0 { Err(wrong()) } else { Ok(Duration::from_secs(seconds)) }
 }
 
-/// Which part of a log is wanted.
+/// Options of a log request.
 #[derive(Clone, Debug, Default)]
 pub struct LogPart {
     namespace: String,
     container: Option<String>,
-    /// Whether to stay until the pod ends.
+    /// Whether to stream until the pod ends.
     pub follow: bool,
     tail_lines: Option<u64>,
     since: Option<Duration>,
@@ -216,7 +216,7 @@ async fn job(
     Ok(Exit::Done)
 }
 
-/// One rank after the other. A rank without a log says so, and the others are shown.
+/// Prints the log of each rank in turn. A missing log is reported and does not hide the others.
 async fn ranks(api: &Api, part: &LogPart, pods: &[JobPod]) -> anyhow::Result<Exit> {
     let mut missing = 0;
     for pod in pods {
@@ -235,13 +235,12 @@ async fn ranks(api: &Api, part: &LogPart, pods: &[JobPod]) -> anyhow::Result<Exi
 /// A pod of a job.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JobPod {
-    /// Its name.
     pub name: String,
-    /// Its completion index, of an Indexed job.
+    /// Completion index, in an Indexed job.
     rank: Option<u32>,
-    /// Whether it has, or can have, written something.
+    /// Whether the pod is past `Pending` and so may have a log.
     pub has_started: bool,
-    /// What is sorted by: retries come after what they retry.
+    /// Sort key (creation time, name), which puts retries after the pods they replace.
     order: (String, String),
 }
 

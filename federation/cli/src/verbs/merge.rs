@@ -1,5 +1,5 @@
-//! What `apply` sends: the JSON merge patch (RFC 7386) that brings an object to what a file says, without touching what
-//! others set. Three documents decide: what was applied last, what the file says now, what the hub has.
+//! Three-way merge for `apply`. Computes the JSON merge patch (RFC 7386) that makes an object match a file and keeps
+//! fields set by others, from the last applied document, the file and the live object.
 //!
 //! ```text
 //!  in the file, different on the hub          set
@@ -9,11 +9,11 @@
 
 use serde_json::{Map, Value};
 
-/// Holds what was applied last. kubectl reads and writes the same annotation, so that both can take turns.
+/// Annotation with the last applied document. kubectl uses the same one, so both tools can manage an object.
 pub const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
-/// The document as it is applied: in its namespace, also where the file leaves that to `-n`. Else a namespace applied last
-/// time would seem to have been removed.
+/// Fills in the namespace if the file leaves it to `-n`. Otherwise a previously applied namespace would seem to have
+/// been removed.
 pub fn placed(document: &Value, namespace: Option<&str>) -> Value {
     let mut document = document.clone();
     if let (Some(namespace), Some(metadata)) = (namespace, document["metadata"].as_object_mut()) {
@@ -32,7 +32,7 @@ pub fn last_applied_text(document: &Value) -> String {
             annotations.remove(LAST_APPLIED);
         }
     }
-    // Go's encoder escapes these, and they can only stand in strings.
+    // Go's encoder escapes these characters, which can only occur in strings.
     let mut text = document.to_string();
     for (plain, escaped) in [
         ("<", "\\u003c"),
@@ -47,19 +47,19 @@ pub fn last_applied_text(document: &Value) -> String {
     text
 }
 
-/// The document with the annotation that says it was applied.
+/// Returns the document with the last-applied annotation set.
 pub fn annotated(document: &Value, text: &str) -> Value {
     let mut document = document.clone();
     document["metadata"]["annotations"][LAST_APPLIED] = text.into();
     document
 }
 
-/// The annotation of the hub's object.
+/// Returns the last-applied annotation of the live object.
 pub fn last_applied_text_of(current: &Value) -> Option<&str> {
     current["metadata"]["annotations"][LAST_APPLIED].as_str()
 }
 
-/// What the hub's object says was applied last.
+/// Parses the last-applied annotation of the live object.
 pub fn last_applied(current: &Value) -> Option<Value> {
     serde_json::from_str(last_applied_text_of(current)?).ok()
 }
@@ -94,7 +94,7 @@ fn fields(
 
 fn change(before: Option<&Value>, wanted: &Value, current: Option<&Value>) -> Option<Value> {
     match (wanted, current) {
-        // `creationTimestamp: null`, as generators write it, asks for nothing; a null in place of what was applied does.
+        // A null removes only a previously applied value; `creationTimestamp: null` from generators is ignored.
         (Value::Null, Some(_)) => before.filter(|before| !before.is_null()).map(|_| Value::Null),
         (Value::Null, None) => None,
         (Value::Object(wanted), Some(Value::Object(current))) => {
@@ -103,7 +103,8 @@ fn change(before: Option<&Value>, wanted: &Value, current: Option<&Value>) -> Op
         }
         (Value::Array(wanted), Some(Value::Array(current))) => {
             let before = before.and_then(Value::as_array);
-            // A merge patch can only replace a whole list, which would also send back what the hub defaulted in it.
+            // A merge patch can only replace a whole list, including the hub's defaults in it, so send it only if it
+            // changed.
             (!is_list_as_wanted(before, wanted, current)).then(|| Value::Array(wanted.clone()))
         }
         (wanted, Some(current)) if wanted == current => None,
@@ -111,12 +112,12 @@ fn change(before: Option<&Value>, wanted: &Value, current: Option<&Value>) -> Op
     }
 }
 
-/// Whether a list needs no change: its items hold all that is wanted, and beyond that only what the hub added.
+/// Whether a list needs no change: its items have all wanted fields, plus only fields added by the hub.
 fn is_list_as_wanted(before: Option<&Vec<Value>>, wanted: &[Value], current: &[Value]) -> bool {
     if wanted.len() != current.len() {
         return false;
     }
-    // Items are compared by their place; without knowing which item was which, only equal lists are certain.
+    // Items are compared by position. If they cannot be matched to the last applied list, require equality.
     let Some(before) = before.filter(|before| before.len() == wanted.len()) else { return wanted == current };
     let same = |i: usize| change(Some(&before[i]), &wanted[i], Some(&current[i])).is_none();
     (0..wanted.len()).all(same)

@@ -1,11 +1,11 @@
-//! Client verbs: what people ask of a hub. Each file is one verb; the others are what verbs share.
+//! Client verbs, one per file, and their shared helpers.
 //!
 //! ```text
 //!  arguments --hub--> Api --kinds (discovery)--> paths --request--> answer --grid|output--> text
 //! ```
 //!
-//! Nothing is decided here: the hub answers, this prints. Columns, prices and reasons are the server's; what is computed
-//! here is only the difference that `apply` sends.
+//! Verbs only print the hub's responses: columns, prices and reasons come from the server. Only the patch that `apply`
+//! sends is computed here.
 
 mod age;
 mod apply;

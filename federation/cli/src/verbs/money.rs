@@ -1,7 +1,7 @@
 //! Amounts of money in tables.
 
-/// An exact decimal text in USD as `$12.35`. What is more than nothing and less than a cent is `<$0.01`, never `$0.00`:
-/// a price that looks like none misleads. What is no amount stays as it is.
+/// Formats an exact decimal USD amount as `$12.35`. A nonzero amount that rounds to zero is `<$0.01`, so that it does
+/// not look free. Other text is returned unchanged.
 pub fn dollars(amount: &str) -> String {
     let (sign, digits) = amount.strip_prefix('-').map_or(("", amount), |digits| ("-", digits));
     let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));

@@ -19,7 +19,7 @@ pub enum Format {
     Name,
 }
 
-/// How an answer that is no object is printed.
+/// Output format for responses that are not API objects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum DataFormat {
     /// The hub's answer, as JSON
@@ -38,7 +38,7 @@ impl DataFormat {
     }
 }
 
-/// How an answer is printed that is a table for people.
+/// Output format for responses shown as a table by default.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum TableFormat {
     /// The hub's answer, as JSON
@@ -50,7 +50,7 @@ pub enum TableFormat {
 }
 
 impl TableFormat {
-    /// The answer as data, or as the table that `table` makes: with all columns if it is told so.
+    /// Renders the response as JSON or YAML, or calls `table`, whose argument selects wide output.
     pub fn render(
         format: Option<TableFormat>,
         answer: &Value,
@@ -65,12 +65,12 @@ impl TableFormat {
     }
 }
 
-/// Indented JSON.
+/// Formats a value as indented JSON.
 pub fn to_json(value: &Value) -> String {
     format!("{value:#}\n")
 }
 
-/// Block YAML.
+/// Formats a value as block-style YAML.
 pub fn to_yaml(value: &Value) -> Result<String, Failure> {
     let mut options = serde_saphyr::SerializerOptions::default();
     // Long lines stay one line: wrapped text is hard to search and to compare.
@@ -83,12 +83,12 @@ pub fn to_yaml(value: &Value) -> Result<String, Failure> {
         .map_err(|error| Failure::negative(format!("-o yaml: {error}")))
 }
 
-/// `job.batch/NAME`.
+/// Returns the qualified name, such as `job.batch/NAME`.
 pub fn full_name(kind: &ServedKind, object: &Value) -> String {
     format!("{}/{}", kind.qualified(), object["metadata"]["name"].as_str().unwrap_or_default())
 }
 
-/// Gives items of an API list the kind and version that the list says once.
+/// Takes the items of an API list and fills in their `kind` and `apiVersion`.
 pub fn items(kind: &ServedKind, list: &mut Value) -> Vec<Value> {
     let items = list["items"].as_array_mut().map(std::mem::take).unwrap_or_default();
     let named = items.into_iter().map(|mut item| {
@@ -101,7 +101,7 @@ pub fn items(kind: &ServedKind, list: &mut Value) -> Vec<Value> {
     named.collect()
 }
 
-/// Several objects as one.
+/// Wraps objects in a `List`.
 pub fn list_of(items: Vec<Value>) -> Value {
     let mut list = json!({"apiVersion": "v1", "kind": "List", "metadata": {"resourceVersion": ""}});
     list["items"] = Value::Array(items);

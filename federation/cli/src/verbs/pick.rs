@@ -1,4 +1,4 @@
-//! Which objects are meant: `KIND NAME...` or `KIND/NAME...`.
+//! Parses object arguments: `KIND NAME...` or `KIND/NAME...`.
 
 use super::kinds::{Kinds, ServedKind};
 use super::url::escape;
@@ -7,14 +7,13 @@ use crate::exit::Failure;
 /// A kind, and perhaps one object of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pick {
-    /// The kind.
     pub kind: ServedKind,
     /// The object; `None` for all.
     pub name: Option<String>,
 }
 
 impl Pick {
-    /// The objects that words mean.
+    /// Parses arguments into kinds and names.
     pub fn parse(kinds: &Kinds, words: &[String]) -> Result<Vec<Pick>, Failure> {
         if words.iter().any(|word| word.contains('/')) {
             return words.iter().map(|word| pair(kinds, word)).collect();
@@ -33,21 +32,21 @@ impl Pick {
     }
 }
 
-/// A kind of which the hub places objects as jobs.
+/// A kind whose objects the hub places as jobs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WorkKind {
-    /// As `kind` in documents.
+    /// Value of `kind` in documents.
     pub kind: &'static str,
-    /// Where its objects are, before the namespace.
+    /// API path prefix, up to the namespace.
     pub api: &'static str,
-    /// Path segment.
+    /// Resource name in API paths.
     pub plural: &'static str,
-    /// The label by which its pods name it.
+    /// Pod label that holds the job's name.
     pub pods_label: &'static str,
     words: [&'static str; 4],
 }
 
-/// All of them, jobs first.
+/// All work kinds, with Job first.
 pub const WORK: [WorkKind; 5] = [
     WorkKind {
         kind: "Job",
@@ -87,30 +86,28 @@ pub const WORK: [WorkKind; 5] = [
 ];
 
 impl WorkKind {
-    /// The one that people mean by a word such as `job`.
+    /// Looks up a work kind by a name such as `job`.
     pub fn named(word: &str) -> Option<WorkKind> {
         WORK.into_iter().find(|kind| kind.words.contains(&word))
     }
 
-    /// As the hub's `Kinds` have it.
+    /// Returns the group-qualified plural, for lookup in `Kinds`.
     pub fn qualified(self) -> &'static str {
         self.words[3]
     }
 }
 
-/// Which job is meant by `JOB`, `job/JOB`, `jobset/JOB`, or `NAMESPACE/JOB` as the hub writes it.
+/// A job reference: `JOB`, `job/JOB`, `jobset/JOB`, or `NAMESPACE/JOB` as the hub prints it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JobName {
-    /// Its kind; a Job unless a word says otherwise.
+    /// The kind; Job by default.
     pub kind: WorkKind,
-    /// Namespace.
     pub namespace: String,
-    /// Name.
     pub name: String,
 }
 
 impl JobName {
-    /// Reads a word; without a namespace in it, the given one is meant.
+    /// Parses a job reference, using `default_namespace` if it names none.
     pub fn parse(word: &str, default_namespace: &str) -> JobName {
         let (first, name) = word.split_once('/').unwrap_or((default_namespace, word));
         let kind = WorkKind::named(first).filter(|_| word.contains('/'));

@@ -16,10 +16,10 @@ use crate::exit::{Exit, Failure};
 
 /// Annotation that names a job's Placement.
 const PLACEMENT: &str = "muster.sh/placement";
-/// Annotation that holds one.
+/// Annotation that holds an inline Placement spec.
 const PLACEMENT_SPEC: &str = "muster.sh/placement-spec";
 
-/// What the exit codes mean, for `--help`.
+/// Description of the exit codes, for `--help`.
 pub const EXIT_CODES: &str =
     "Exit code: 0 if every job can start now, 1 if one would wait, 2 if one can never start.";
 
@@ -64,8 +64,8 @@ pub async fn run(args: PlanArgs) -> anyhow::Result<Exit> {
     Ok(exit)
 }
 
-/// The jobs. One that names a Placement of the same files carries it inline, so that both can be planned before either is
-/// applied.
+/// Returns the jobs, inlining each referenced Placement from the same files, so that both can be planned before either
+/// is applied.
 fn with_placements(objects: Vec<Value>, default_namespace: &str) -> Vec<Value> {
     let place =
         |object: &Value| object["metadata"]["namespace"].as_str().unwrap_or(default_namespace).to_owned();
@@ -86,7 +86,7 @@ fn with_placements(objects: Vec<Value>, default_namespace: &str) -> Vec<Value> {
     jobs
 }
 
-/// The exit of the job that is worst off. A verdict that is not known counts as waiting: it is no yes.
+/// Returns the exit code for the worst verdict. An unknown verdict counts as waiting.
 fn worst(jobs: &[Value]) -> Exit {
     let exits = jobs.iter().map(|job| match job["verdict"].as_str() {
         Some("now") => Exit::Done,

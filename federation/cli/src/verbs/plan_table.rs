@@ -1,4 +1,4 @@
-//! The price table of `muster plan`: clusters in the hub's order, the chosen one marked, each amount with what it rests on.
+//! The price table of `muster plan`: clusters in the hub's order, the chosen one marked, each amount with its basis.
 
 use comfy_table::{Attribute, Cell, CellAlignment, Color, ContentArrangement, Table};
 use serde_json::Value;
@@ -9,17 +9,16 @@ use super::screen::{Paint, Tone, harmless};
 /// Columns with amounts.
 const AMOUNTS: [usize; 2] = [2, 4];
 
-/// What is printed on.
+/// Width and colour settings of the output.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Page {
     /// Columns; `None` never wraps.
     pub width: Option<u16>,
-    /// Colours.
     pub paint: Paint,
 }
 
 impl Page {
-    /// Standard output: as wide as the terminal, or endless for another program.
+    /// Returns the settings for standard output: the terminal's width, or no limit for a pipe.
     pub fn stdout() -> Page {
         Page { width: Table::new().width(), paint: Paint::stdout() }
     }
@@ -133,7 +132,7 @@ fn policy(cluster: &Value) -> Option<String> {
     Some(format!("{}: {meaning}", harmless(policy)))
 }
 
-/// The kind of a line in words.
+/// Returns the display name of a cost line's kind.
 fn kind(kind: &str) -> &str {
     match kind {
         "transferWait" => "transfer wait",

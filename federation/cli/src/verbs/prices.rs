@@ -26,9 +26,9 @@ use crate::client::Api;
 use crate::exit::{Exit, Failure};
 
 const BOOKS: &str = "/apis/muster.sh/v1alpha1/pricebooks";
-/// How often a book that someone else changes is read again.
+/// Maximum number of attempts when an update of the book conflicts.
 const TRIES: u32 = 5;
-/// Lines of a table of changes; the rest is counted.
+/// Maximum rows in a table of changes; the rest are only counted.
 const ROWS_MAX: usize = 200;
 
 /// Arguments of `muster prices`.
@@ -40,7 +40,7 @@ pub struct PricesArgs {
 
 #[derive(Subcommand)]
 enum PricesCommand {
-    /// Take prices from files into a PriceBook
+    /// Import prices from files into a PriceBook
     #[command(after_help = EXIT_CODES)]
     Import(Box<ImportArgs>),
 }
@@ -66,25 +66,26 @@ struct ImportArgs {
     /// The provider of rows that name none, such as onprem or lambda
     #[arg(long, value_name = "NAME", value_parser = name)]
     provider: Option<String>,
-    /// The PriceBook, made if it is not there [default: --provider, else the list's cloud, else own]
+    /// The PriceBook, created if missing [default: --provider, else the list's cloud, else own]
     #[arg(long, value_name = "NAME")]
     book: Option<String>,
-    /// The day of figures that name none [default: the one in the file's name, as prices-2026-07.csv, else its last change]
+    /// Date for undated prices [default: the date in the file's name, as in prices-2026-07.csv, else its modification
+    /// time]
     #[arg(long, value_name = "DATE")]
     as_of: Option<String>,
-    /// Where the figures are from [default: the file's name]
+    /// Source of the prices [default: the file's name]
     #[arg(long, value_name = "TEXT")]
     source: Option<String>,
     /// The region of rows that name none
     #[arg(long, value_name = "REGION", value_parser = name)]
     region: Option<String>,
-    /// Take figures of these regions only
+    /// Import prices of these regions only
     #[arg(long, value_name = "REGION,...", value_delimiter = ',')]
     only: Vec<String>,
-    /// Refuse figures older than this; plans call them stale once they are
+    /// Refuse prices older than this; plans mark imported prices as stale at this age
     #[arg(long, value_name = "DURATION", default_value = "90d")]
     max_age: String,
-    /// Refuse figures more than so many times above or below the last good one
+    /// Refuse prices that differ from the last good one by more than this factor
     #[arg(long, value_name = "TIMES", default_value = "3")]
     max_jump: String,
     /// The GPU models that OpenCost's default.json prices
@@ -99,13 +100,13 @@ struct ImportArgs {
     /// The order in dates such as 12/1/2026 [default: as the file's other dates show]
     #[arg(long, value_name = "ORDER", value_parser = ["dmy", "mdy"])]
     date_order: Option<String>,
-    /// Take the good lines even if others are refused
+    /// Import the valid lines even if others are refused
     #[arg(long)]
     partial: bool,
     /// Store nothing; show the changes, waiting jobs that would go elsewhere, and running jobs above their cap
     #[arg(long)]
     dry_run: bool,
-    /// How to print it
+    /// Output format of the changes
     #[arg(short, long, value_enum)]
     output: Option<TableFormat>,
     #[command(flatten)]
@@ -229,7 +230,7 @@ fn options(args: &ImportArgs, now: TimeMs) -> Result<ImportOptions, Failure> {
     })
 }
 
-/// A bar where a person sees it.
+/// Returns a progress bar, hidden unless stderr is a terminal.
 fn progress(bytes: u64) -> ProgressBar {
     if !std::io::stderr().is_terminal() {
         return ProgressBar::hidden();
@@ -247,7 +248,7 @@ fn progress(bytes: u64) -> ProgressBar {
     bar
 }
 
-/// Imports into the book as it is, and again if someone else changed it meanwhile.
+/// Merges the prices into the current book and stores it, retrying on conflict.
 async fn store(api: &Api, name: &str, list: &PriceList, dry_run: bool) -> Result<Import, Failure> {
     let path = format!("{BOOKS}/{}", escape(name));
     for _ in 0..TRIES {
@@ -286,7 +287,7 @@ fn too_large() -> Failure {
     )
 }
 
-/// An Event on the book, so that `kubectl describe` tells it. The import is done, whether it can be told or not.
+/// Records an Event on the book for `kubectl describe`. A failure here does not fail the import.
 async fn tell(api: &Api, name: &str, book: &Value, done: &Import) {
     let now = muster_controller::now();
     let (kind, reason) =

@@ -1,4 +1,4 @@
-//! `muster queue`: what waits, in which place, why, and since when.
+//! `muster queue`: lists waiting jobs with their position, reason and age.
 
 use clap::Args;
 use http::Method;
@@ -18,14 +18,14 @@ pub struct QueueArgs {
     /// How many jobs to explain, at most 200
     #[arg(long, value_name = "N", default_value_t = 20)]
     limit: u32,
-    /// How to print it
+    /// Output format of the queue
     #[arg(short, long, value_enum)]
     output: Option<TableFormat>,
     #[command(flatten)]
     hub: HubArgs,
 }
 
-/// Asks the leader and prints what waits.
+/// Fetches the queue from the leader and prints it.
 pub async fn run(args: QueueArgs) -> anyhow::Result<Exit> {
     let api = args.hub.api()?;
     let path = with_query("/muster/v1/queue", [("limit", Some(args.limit.to_string()))]);

@@ -1,4 +1,4 @@
-//! `muster replicas`: who leads, and how far the others are.
+//! `muster replicas`: shows the leader and each replica's progress.
 
 use clap::Args;
 use http::Method;
@@ -25,7 +25,7 @@ pub struct ReplicasArgs {
     hub: HubArgs,
 }
 
-/// Asks and prints.
+/// Fetches and prints the replicas' status.
 pub async fn run(args: ReplicasArgs) -> anyhow::Result<Exit> {
     let answer = ask(&args.hub.api()?).await?;
     let text = match args.output {
@@ -39,12 +39,12 @@ pub async fn run(args: ReplicasArgs) -> anyhow::Result<Exit> {
     Ok(Exit::Done)
 }
 
-/// How the replicas stand.
+/// Fetches the status of all replicas.
 pub async fn ask(api: &Api) -> Result<Value, Failure> {
     api.request(Method::GET, "/muster/v1/replicas", None).await?.json()
 }
 
-/// Who leads.
+/// Returns a line that names the leader and its term.
 pub fn headline(answer: &Value) -> String {
     let term = answer["term"].as_u64().map(|term| format!(" in term {term}")).unwrap_or_default();
     match answer["leader"].as_str() {

@@ -1,4 +1,4 @@
-//! `muster restore`: data folders of a new hub from a backup. Talks to nobody.
+//! `muster restore`: creates the data folders of a new hub from a backup, offline.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -17,23 +17,23 @@ use crate::up;
     after_help = "The lost hub must not run any more: its members follow whichever they reach. Members find the restored hub at the old addresses and go on with what they run."
 )]
 pub struct RestoreArgs {
-    /// The backup
+    /// Backup file to restore
     file: PathBuf,
     /// The folder for `muster up --state`: all replicas of a hub on this machine
     #[arg(long, value_name = "DIR", required_unless_present = "config", conflicts_with = "config")]
     state: Option<PathBuf>,
-    /// Replicas of that hub; give `muster up` the same
+    /// Number of replicas; pass the same number to `muster up`
     #[arg(long, value_name = "1|3|5", default_value = "3", value_parser = ["1", "3", "5"], conflicts_with = "config")]
     controllers: String,
     /// The configuration of one replica (`muster controller --config`): restore all of them before you start the first
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// The key file of the lost hub [default: DIR/keys/secrets.key, or as the configuration says]
+    /// The key file of the lost hub [default: DIR/keys/secrets.key, or from the configuration]
     #[arg(long, value_name = "FILE")]
     secrets_key: Option<PathBuf>,
 }
 
-/// Makes the folders.
+/// Creates the data folders from the backup.
 pub fn run(args: &RestoreArgs) -> anyhow::Result<Exit> {
     let backup = Backup::read(&args.file).map_err(|error| Failure::input(format!("{error:#}")))?;
     let unusable = |error: anyhow::Error| Failure::state(format!("{error:#}"));

@@ -1,19 +1,19 @@
-//! Standard output: text, and colours where a person sees them.
+//! Text output, with colours on a terminal.
 
 use std::io::{ErrorKind, IsTerminal, Write};
 
-/// Prints text. A reader that went away (`| head`) ends the process quietly: nobody is left to tell.
+/// Prints text. Exits quietly if the pipe is closed (`| head`).
 pub fn print(text: &str) -> std::io::Result<()> {
     print_bytes(text.as_bytes())
 }
 
-/// A line to whoever still reads, from what goes on without them.
+/// Prints a line and ignores write errors, for commands that must outlive their reader.
 pub fn say(line: &str) {
-    // Nobody reads, or the disk is full: neither is a reason to end.
+    // Neither a closed pipe nor a full disk is a reason to exit.
     let _ = writeln!(std::io::stdout(), "{line}");
 }
 
-/// The same about what went wrong.
+/// Prints a line to standard error and ignores write errors.
 pub fn warn(line: &str) {
     let _ = writeln!(std::io::stderr(), "{line}");
 }
@@ -27,7 +27,8 @@ pub fn print_bytes(bytes: &[u8]) -> std::io::Result<()> {
     }
 }
 
-/// Text of others without what a terminal would obey: control characters as `^[`, lines and tabs left.
+/// Escapes control characters in untrusted text (as `^[`), so that a terminal does not interpret them. Keeps newlines
+/// and tabs.
 pub fn harmless(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
@@ -41,16 +42,16 @@ pub fn harmless(text: &str) -> String {
     out
 }
 
-/// What a piece of text means to the reader.
+/// Semantic style of a piece of text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tone {
-    /// The answer, a headline.
+    /// A result or headline, shown in bold.
     Strong,
-    /// Good.
+    /// Success, shown in green.
     Good,
-    /// Wants attention.
+    /// A warning, shown in yellow.
     Warn,
-    /// Bad.
+    /// A failure, shown in red.
     Bad,
 }
 
@@ -73,7 +74,7 @@ impl Paint {
         self.on
     }
 
-    /// The text in its tone.
+    /// Wraps the text in the escape codes of a tone, if colours are on.
     pub fn tone(self, tone: Tone, text: &str) -> String {
         if !self.on || text.is_empty() {
             return text.to_owned();
@@ -87,7 +88,7 @@ impl Paint {
         format!("\x1b[{code}m{text}\x1b[0m")
     }
 
-    /// A phase, status or role in its tone.
+    /// Colours a phase, status or role by its meaning.
     pub fn word(self, word: &str) -> String {
         match word {
             "Complete" | "Running" | "Succeeded" | "Ready" | "leader" | "now" => self.tone(Tone::Good, word),

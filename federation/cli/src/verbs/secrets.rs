@@ -14,7 +14,7 @@ use super::screen;
 use crate::client::Api;
 use crate::exit::{Exit, Failure};
 
-/// Between two looks at a rotation.
+/// Poll interval during a rotation.
 const LOOK: Duration = Duration::from_millis(200);
 
 /// Arguments of `muster secrets`.
@@ -28,9 +28,9 @@ pub struct SecretsArgs {
 enum SecretsVerb {
     /// Add a new random key to a key file; distribute the file to every replica, then rotate
     AddKey(AddKeyArgs),
-    /// Show the keys, what is sealed with each, and which may be removed
+    /// Show the keys, how many objects each seals, and which keys may be removed
     Status(StatusArgs),
-    /// Seal with another key from now on, and everything that is there anew
+    /// Switch to another key and reseal all existing objects
     Rotate(RotateArgs),
 }
 
@@ -55,7 +55,7 @@ struct RotateArgs {
     /// The key [default: the last one in the key file]
     #[arg(long, value_name = "KEY-ID")]
     to: Option<String>,
-    /// Do not wait until everything is sealed anew
+    /// Do not wait until everything is resealed
     #[arg(long)]
     no_wait: bool,
     #[command(flatten)]
@@ -119,7 +119,7 @@ fn total(answer: &Value) -> u64 {
     counts(answer).map(|(_, count)| count).sum()
 }
 
-/// What is sealed with another key than the current one.
+/// Counts the objects sealed with a key other than the current one.
 fn left(answer: &Value) -> u64 {
     counts(answer).filter(|(id, _)| answer["current"] != *id).map(|(_, count)| count).sum()
 }
@@ -136,7 +136,7 @@ fn ending(answer: &Value) -> String {
     format!("key {current} seals all {} objects\n{}", total(answer), removable(answer))
 }
 
-/// Which keys may go.
+/// Formats one line per key that can be removed.
 fn removable(answer: &Value) -> String {
     let unused = answer["unused"].as_array().map(Vec::as_slice).unwrap_or_default();
     let lines = unused.iter().filter_map(Value::as_str).map(|id| {

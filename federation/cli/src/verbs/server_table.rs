@@ -4,21 +4,21 @@ use serde_json::Value;
 
 use super::screen::harmless;
 
-/// Asks for a Table, and takes objects from a server that has none.
+/// `Accept` header that requests a Table, with plain objects as the fallback.
 pub const ACCEPT: &str = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json";
 
-/// Which columns are shown beside the server's.
+/// Display options for a server Table.
 #[derive(Clone, Debug, Default)]
 pub struct Show {
-    /// Columns of lower priority.
+    /// Whether to show columns of lower priority.
     pub wide: bool,
-    /// The namespace, first.
+    /// Whether to show the namespace as the first column.
     pub namespace: bool,
-    /// Before each name, such as `job.batch/`; empty for nothing.
+    /// Prefix for each name, such as `job.batch/`; may be empty.
     pub prefix: String,
 }
 
-/// A Table, read.
+/// The parsed columns of a server Table.
 #[derive(Clone, Debug, Default)]
 pub struct ServerTable {
     columns: Vec<Column>,
@@ -33,7 +33,7 @@ struct Column {
 }
 
 impl ServerTable {
-    /// The columns that a Table brings.
+    /// Reads the column definitions of a Table.
     pub fn new(table: &Value, show: Show) -> ServerTable {
         let definitions = table["columnDefinitions"].as_array().map(Vec::as_slice).unwrap_or_default();
         let shown = definitions
@@ -48,7 +48,7 @@ impl ServerTable {
         ServerTable { columns: columns.collect(), show }
     }
 
-    /// The titles.
+    /// Returns the column titles.
     pub fn header(&self) -> Vec<String> {
         let namespace = self.show.namespace.then(|| "NAMESPACE".to_owned());
         namespace.into_iter().chain(self.columns.iter().map(|column| column.title.clone())).collect()
@@ -60,7 +60,7 @@ impl ServerTable {
         rows.iter().map(|row| self.row(row)).collect()
     }
 
-    /// Where a column stands among those shown.
+    /// Returns the index of a column among those shown.
     pub fn position(&self, title: &str) -> Option<usize> {
         self.header().iter().position(|shown| shown == title)
     }

@@ -16,21 +16,21 @@ use super::top::silent_members;
 use crate::client::Api;
 use crate::exit::{Exit, Failure};
 
-/// The order in which a job passes through these; others come behind.
+/// Job statuses in lifecycle order; other statuses sort last.
 const WORDS: [&str; 8] =
     ["Suspended", "Queued", "Reserved", "Starting", "Running", "Stopping", "Complete", "Failed"];
 
 /// Arguments of `muster status`.
 #[derive(Args)]
 pub struct StatusArgs {
-    /// Print it as data
+    /// Print as JSON or YAML
     #[arg(short, long, value_enum)]
     output: Option<DataFormat>,
     #[command(flatten)]
     hub: HubArgs,
 }
 
-/// Asks and prints. A hub without a leader still says how its replicas stand, which is what one wants to know then.
+/// Fetches and prints the status. Without a leader it still prints the replicas, which matter most then.
 pub async fn run(args: StatusArgs) -> anyhow::Result<Exit> {
     let api = args.hub.api()?;
     let paint = Paint::stdout();
@@ -63,7 +63,7 @@ async fn clusters(api: &Api) -> Result<Vec<Value>, Failure> {
     Ok(list["items"].as_array_mut().map(std::mem::take).unwrap_or_default())
 }
 
-/// Jobs of all namespaces by the word in their `STATUS` column: the hub's own words, and a fraction of the bytes.
+/// Counts jobs of all namespaces by `STATUS`. A Table has the hub's own wording and is much smaller than the objects.
 async fn jobs(api: &Api) -> Result<BTreeMap<String, u64>, Failure> {
     let table =
         api.request_as(Method::GET, "/apis/batch/v1/jobs?includeObject=None", ACCEPT, None).await?.json()?;

@@ -1,4 +1,4 @@
-//! Answers that are read as they come.
+//! Streaming responses.
 
 use http::Method;
 use http_body_util::BodyExt;
@@ -7,7 +7,7 @@ use reqwest::Body;
 use crate::client::{Api, Reply};
 use crate::exit::Failure;
 
-/// Asks for a stream: its body, or the whole refusal.
+/// Opens a stream. Returns its body, or the complete error response.
 pub async fn open(api: &Api, path: &str, accept: &str) -> Result<Result<Body, Reply>, Failure> {
     let (head, body) = api.send(Method::GET, path, accept, None).await?.into_parts();
     if head.status.is_success() {
@@ -17,19 +17,18 @@ pub async fn open(api: &Api, path: &str, accept: &str) -> Result<Result<Body, Re
     Ok(Err(Reply { status: head.status, warnings: Vec::new(), body }))
 }
 
-/// Lines of a body as they come.
+/// Splits a streaming body into lines.
 pub struct Lines {
     body: Body,
     buffer: Vec<u8>,
 }
 
 impl Lines {
-    /// The lines of a body.
     pub fn new(body: Body) -> Lines {
         Lines { body, buffer: Vec::new() }
     }
 
-    /// The next whole line; `None` at the end, also where the connection broke: a watch goes on from both alike.
+    /// Returns the next whole line, or `None` if the stream ended or broke; a watch resumes in both cases.
     pub async fn next(&mut self) -> Option<Vec<u8>> {
         loop {
             if let Some(end) = self.buffer.iter().position(|byte| *byte == b'\n') {

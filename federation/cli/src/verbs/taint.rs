@@ -10,20 +10,17 @@ use crate::exit::Failure;
 /// One change of a member's taints.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// Set it.
+    /// Sets a taint.
     Set {
-        /// Key.
         key: String,
         /// Value; may be empty.
         value: String,
-        /// Effect.
         effect: String,
     },
-    /// Remove it: of one effect, or of all.
+    /// Removes the taints with a key.
     Remove {
-        /// Key.
         key: String,
-        /// Effect.
+        /// Effect to remove; `None` for all.
         effect: Option<String>,
     },
 }
@@ -57,12 +54,12 @@ impl FromStr for Change {
 }
 
 impl Change {
-    /// Whether it takes something away.
+    /// Whether the change removes a taint.
     pub fn is_removal(&self) -> bool {
         matches!(self, Change::Remove { .. })
     }
 
-    /// Makes the change.
+    /// Applies the change to a list of taints.
     pub fn apply(&self, taints: &mut Vec<Value>, overwrite: bool) -> Result<(), Failure> {
         match self {
             Change::Set { key, value, effect } => {

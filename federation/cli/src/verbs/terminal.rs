@@ -7,7 +7,7 @@ use nix::sys::termios::{SetArg, Termios, cfmakeraw, tcgetattr, tcsetattr};
 
 use crate::exit::Failure;
 
-/// Whether standard input is one.
+/// Whether standard input is a terminal.
 pub fn is_terminal() -> bool {
     std::io::stdin().is_terminal()
 }
@@ -20,11 +20,11 @@ pub fn size() -> Option<(u16, u16)> {
     (answer == 0 && size.ws_col > 0).then_some((size.ws_col, size.ws_row))
 }
 
-/// Standard input's terminal, that hands on every key as it is. Dropped, it is what it was.
+/// Keeps standard input's terminal in raw mode and restores its settings on drop.
 pub struct RawTerminal(Termios);
 
 impl RawTerminal {
-    /// From here on keys mean nothing here.
+    /// Switches the terminal to raw mode.
     pub fn enter() -> Result<RawTerminal, Failure> {
         let failed = |error: nix::Error| Failure::usage(format!("-t: the terminal cannot be used: {error}"));
         let before = tcgetattr(std::io::stdin()).map_err(failed)?;
@@ -37,7 +37,7 @@ impl RawTerminal {
 
 impl Drop for RawTerminal {
     fn drop(&mut self) {
-        // A terminal that is gone needs nothing.
+        // A closed terminal needs no restoring.
         let _gone = tcsetattr(std::io::stdin(), SetArg::TCSANOW, &self.0);
     }
 }

@@ -14,14 +14,14 @@ use crate::exit::Exit;
 /// Arguments of `muster top`.
 #[derive(Args)]
 pub struct TopArgs {
-    /// How to print it
+    /// Output format of the member list
     #[arg(short, long, value_enum)]
     output: Option<TableFormat>,
     #[command(flatten)]
     hub: HubArgs,
 }
 
-/// Asks and prints.
+/// Fetches and prints the members' usage.
 pub async fn run(args: TopArgs) -> anyhow::Result<Exit> {
     let answer = args.hub.api()?.request(Method::GET, "/muster/v1/top", None).await?.json()?;
     screen::print(&TableFormat::render(args.output, &answer, |wide| table(&answer, wide, Paint::stdout()))?)?;

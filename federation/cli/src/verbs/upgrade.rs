@@ -1,4 +1,4 @@
-//! `muster upgrade`: what is left to do after every replica has a new version.
+//! `muster upgrade`: completes an upgrade after every replica runs the new version.
 
 use clap::{Args, Subcommand};
 use http::Method;
@@ -18,9 +18,9 @@ pub struct UpgradeArgs {
 
 #[derive(Subcommand)]
 enum UpgradeVerb {
-    /// Show whether all replicas have a new version, and when its additions are switched on
+    /// Show whether all replicas run the new version, and when its features are enabled
     Status(UpgradeVerbArgs),
-    /// Switch on what the new version adds; no replica can go back to the older one afterwards
+    /// Enable the new version's features; no replica can be downgraded afterwards
     Finish(UpgradeVerbArgs),
 }
 

@@ -1,6 +1,6 @@
 //! Paths and queries.
 
-/// A path segment or query value with everything escaped that could mean something else there.
+/// Percent-encodes a path segment or query value.
 pub fn escape(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for byte in text.bytes() {
@@ -12,7 +12,7 @@ pub fn escape(text: &str) -> String {
     out
 }
 
-/// A path with those parameters that have a value.
+/// Appends the parameters that have a value as a query string.
 pub fn with_query<'a>(path: &str, parameters: impl IntoIterator<Item = (&'a str, Option<String>)>) -> String {
     let given =
         parameters.into_iter().filter_map(|(name, value)| Some(format!("{name}={}", escape(&value?))));

@@ -1,4 +1,4 @@
-//! The client verbs and who runs them.
+//! The client verbs and their dispatch.
 
 use clap::Subcommand;
 
@@ -9,20 +9,20 @@ use super::{
 };
 use crate::exit::Exit;
 
-/// What a client asks of a hub.
+/// Subcommands for clients of a hub.
 #[derive(Subcommand)]
 pub enum Verb {
-    /// Create what a file describes, or change what is there to match it
+    /// Create or update objects to match a file
     Apply(apply::ApplyArgs),
     /// List objects, or show some by name
     Get(get::GetArgs),
-    /// Tell the story of an object: what was asked, how it stands, what happened
+    /// Show an object's spec, status and events
     Describe(describe::DescribeArgs),
     /// Print the log of a job or pod
     Logs(logs::LogsArgs),
     /// Run a command in a pod
     Exec(exec::ExecArgs),
-    /// Show what a pod writes from now on
+    /// Stream a pod's output from now on
     Attach(exec::AttachArgs),
     /// Delete objects and wait until they are gone
     Delete(delete::DeleteArgs),
@@ -30,28 +30,28 @@ pub enum Verb {
     Cancel(cancel::CancelArgs),
     /// Release a job, or all jobs of a silent member, that you know no longer run
     DeclareLost(lost::LostArgs),
-    /// Say where a job would run and what it would cost, without running it
+    /// Show where a job would run and at what price, without running it
     #[command(after_help = plan::EXIT_CODES)]
     Plan(plan::PlanArgs),
-    /// Say why a job is where it is, or why it waits and what would help
+    /// Explain a job's placement, or why it waits and how to fix that
     Why(why::WhyArgs),
-    /// Show what waits, in order, and why
+    /// Show waiting jobs in order, with reasons
     Queue(queue::QueueArgs),
-    /// Show members: GPUs by model, jobs, and what they cost per hour
+    /// Show members: GPUs by model, jobs, and cost per hour
     Top(top::TopArgs),
-    /// Show what attempts cost, added up
+    /// Show the total cost of attempts
     Cost(cost::CostArgs),
-    /// Show what happened, also to what is gone
+    /// Show events, including those of deleted objects
     Events(events::EventsArgs),
     /// Show who changed what, and check that no record is missing or changed
     Audit(audit::AuditArgs),
-    /// Take prices from files into a PriceBook
+    /// Import prices from files into a PriceBook
     Prices(prices::PricesArgs),
-    /// Look at the files of a dataset
+    /// Inspect the files of a dataset
     Dataset(dataset::DatasetArgs),
     /// Show the hub's replicas
     Replicas(replicas::ReplicasArgs),
-    /// Finish an upgrade of the hub, or see how far it is
+    /// Finish an upgrade of the hub, or show its progress
     Upgrade(upgrade::UpgradeArgs),
     /// Save the hub's whole state to a file, while it runs
     Backup(backup::BackupArgs),
@@ -61,18 +61,18 @@ pub enum Verb {
     Inspect(inspect::InspectArgs),
     /// Show hub, members and queue on one screen
     Status(status::StatusArgs),
-    /// Join and look after member clusters
+    /// Join and manage member clusters
     Cluster(cluster::ClusterArgs),
-    /// Members that Terraform makes when the queue justifies their price
+    /// Manage members that Terraform creates when the queue justifies their price
     Burst(burst::BurstArgs),
-    /// Break things on purpose, for a while
+    /// Inject faults for a limited time
     Chaos(chaos::ChaosArgs),
-    /// Rehearse, run and judge game days
+    /// Plan, run and evaluate game days
     #[command(name = "gameday")]
     GameDay(gameday::GameDayArgs),
-    /// Look after the keys that Secrets are sealed with
+    /// Manage the keys that seal Secrets
     Secrets(secrets::SecretsArgs),
-    /// Look after the authority that certificates come from
+    /// Manage the certificate authority
     Ca(ca::CaArgs),
     /// Print a kubeconfig with a fresh certificate of yours
     Kubeconfig(kubeconfig::KubeconfigArgs),

@@ -1,4 +1,4 @@
-//! What the hub warns of beside its answer.
+//! `Warning` headers in the hub's responses.
 
 use crate::client::Reply;
 

@@ -1,4 +1,4 @@
-//! `muster get -w`: what is there, then what changes, until Ctrl-C.
+//! `muster get -w`: lists objects, then prints changes until Ctrl-C.
 
 use http::{Method, StatusCode};
 use serde_json::Value;
@@ -27,9 +27,9 @@ pub async fn run(api: &Api, listing: &Listing) -> anyhow::Result<Exit> {
 /// How one request for a watch ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Ended {
-    /// The server closed it: go on where it stopped.
+    /// The server closed the watch: resume from the last version.
     ByTime,
-    /// The server no longer has what came after: list again.
+    /// The resourceVersion has expired: list again.
     TooOld,
 }
 
@@ -86,7 +86,7 @@ fn version_of(object: &Value) -> Option<String> {
     of(&object["rows"][0]["object"]).or_else(|| of(object))
 }
 
-/// Prints objects in the format that was asked for, and remembers what a table looks like.
+/// Prints objects in the requested format, keeping table columns stable between updates.
 struct Printer<'a> {
     listing: &'a Listing,
     server: Option<ServerTable>,
@@ -117,7 +117,7 @@ impl Printer<'_> {
         Ok(screen::print(&text)?)
     }
 
-    /// Rows of a Table; the first one that has any brings the columns and the header.
+    /// Formats the rows of a Table. The first non-empty Table defines the columns and the header.
     fn table(&mut self, table: &Value) -> String {
         if table["rows"].as_array().is_none_or(Vec::is_empty) {
             return String::new();

@@ -1,4 +1,4 @@
-//! `muster why`: one screen that says where a job is, or what it waits for and what would help.
+//! `muster why`: explains where a job runs, or why it waits and how to fix that.
 
 use clap::Args;
 use http::Method;
@@ -24,7 +24,7 @@ pub struct WhyArgs {
     hub: HubArgs,
 }
 
-/// Asks the leader and prints what it says.
+/// Fetches the explanation from the leader and prints it.
 pub async fn run(args: WhyArgs) -> anyhow::Result<Exit> {
     let api = args.hub.api()?;
     let path = JobName::parse(&args.job, &api.namespace).path("why");
@@ -73,7 +73,7 @@ fn render(answer: &Value, paint: Paint) -> String {
     out
 }
 
-/// One pod goes by its name, several by their number.
+/// Formats a row with the pod's name, or with a count if it covers several pods.
 fn pod_row(line: &Value) -> Vec<String> {
     let text = |name: &str| harmless(line[name].as_str().unwrap_or_default());
     let pods = match line["pods"].as_u64() {
