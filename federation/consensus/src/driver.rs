@@ -5,9 +5,9 @@
 //!                                                   --> apply --> publish the view --> answers
 //! ```
 //!
-//! A turn takes a batch of inputs and repeats this until there is nothing left to do. It never sleeps, reads no
-//! clock and starts no thread: a snapshot is handed out as a [`SnapshotJob`] to be run elsewhere.
-//! Any error is final: the driver refuses every later turn, and what was in flight ends as unknown.
+//! A turn takes a batch of inputs and repeats these steps until no work is left. It never sleeps, reads a clock or
+//! starts a thread: a snapshot is returned as a [`SnapshotJob`] to be run elsewhere. Any error is fatal: the driver
+//! refuses all later turns, and requests in flight end as unknown.
 
 mod compaction;
 mod effects;
@@ -43,7 +43,7 @@ pub struct Driver<L: LogStore, M: StateMachine> {
     machine: M,
     compaction: Compaction,
     transfer: Transfer<L::Snapshots>,
-    /// Requests for a change of membership, to tell their answers from the state machine's.
+    /// Pending membership changes, to distinguish their answers from the state machine's.
     changes: BTreeMap<Token, ()>,
     position: (Role, u64, Option<ReplicaId>),
     applied: u64,
@@ -53,11 +53,11 @@ pub struct Driver<L: LogStore, M: StateMachine> {
 }
 
 impl<L: LogStore, M: StateMachine> Driver<L, M> {
-    /// Load the store, found the group if the store is fresh and `config.bootstrap` says so, and bring the state
-    /// machine to the last snapshot. `machine` must be in the state with which every replica starts.
+    /// Loads the store, bootstraps the group if the store is fresh and `config.bootstrap` is set, and restores the last
+    /// snapshot. `machine` must be in the initial state common to all replicas.
     ///
     /// # Errors
-    /// The store, the snapshot or the settings do not check out.
+    /// The store, the snapshot or the settings are invalid.
     pub fn open(config: &DriverConfig, mut store: L, mut machine: M) -> Result<Self, DriverError> {
         let restored = load(config, &mut store)?;
         let snapshots = store.snapshots();
@@ -82,8 +82,8 @@ impl<L: LogStore, M: StateMachine> Driver<L, M> {
         })
     }
 
-    /// One turn: take all inputs, do everything that follows from them. Messages go to `outbox` in the order and at
-    /// the moment in which they may leave; answers and events are added to `effects`, also when the turn fails.
+    /// Runs one turn over all inputs. Messages go to `outbox` in order, as soon as they are safe to send. Answers and
+    /// events are added to `effects`, even if the turn fails.
     ///
     /// # Errors
     /// The store, the state machine or a snapshot failed, or an earlier turn did. The driver has stopped; answers for
@@ -112,12 +112,12 @@ impl<L: LogStore, M: StateMachine> Driver<L, M> {
         effects.answers.extend(reads.into_iter().map(|(token, outcome)| Answer::Read { token, outcome }));
     }
 
-    /// Where the replica stands.
+    /// Returns the replica's status.
     pub fn status(&self) -> Status {
         self.replica.status()
     }
 
-    /// Role, term, and the leader it knows.
+    /// Returns the role, the term and the known leader.
     pub fn position(&self) -> (Role, u64, Option<ReplicaId>) {
         self.replica.position()
     }
@@ -132,7 +132,7 @@ impl<L: LogStore, M: StateMachine> Driver<L, M> {
         &self.replica
     }
 
-    /// The store, for checks on what is durable.
+    /// Returns the store, for checks on durable state.
     pub fn store(&self) -> &L {
         &self.store
     }
@@ -229,7 +229,7 @@ impl<L: LogStore, M: StateMachine> Driver<L, M> {
         }
     }
 
-    /// Do one round of work in its order. When a step fails, what the round has decided is answered all the same.
+    /// Processes one round of outputs in order. Requests decided in this round are answered even if a step fails.
     fn work(
         &mut self,
         mut outputs: Outputs,
@@ -353,8 +353,8 @@ fn load<L: LogStore>(config: &DriverConfig, store: &mut L) -> Result<Restored, D
     Ok(restored)
 }
 
-/// Bring the state machine to a snapshot. The content is checked as a whole before the machine sees it: a machine
-/// need not defend itself against damage.
+/// Restores the state machine from a snapshot. The whole content is verified first, so the machine need not handle
+/// corruption.
 fn restore<S: SnapshotStore, M: StateMachine>(
     meta: &SnapshotMeta,
     snapshots: &S,

@@ -1,4 +1,4 @@
-//! What the log is made of, and the unit in which it is made durable.
+//! Log entries, and the batch in which they are made durable.
 
 use bytes::Bytes;
 
@@ -14,7 +14,7 @@ pub struct LogPosition {
     pub term: u64,
 }
 
-/// What an entry is for.
+/// The type of a log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EntryKind {
     /// A payload for the state machine; empty for the entry with which a leader begins its term.
@@ -30,13 +30,11 @@ pub struct LogEntry {
     pub index: u64,
     /// Term of the leader that wrote it.
     pub term: u64,
-    /// What it is for.
     pub kind: EntryKind,
-    /// The payload.
     pub bytes: Bytes,
 }
 
-/// What a replica must never forget besides its log (Raft, figure 2), and the commit index as a hint.
+/// Persistent state of a replica besides its log (Raft, figure 2), and the commit index as a hint.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct HardState {
     /// Latest term seen.
@@ -61,20 +59,20 @@ pub enum SnapshotWrite {
 /// Order of effect: snapshot, entries, compaction, hard state.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Batch {
-    /// Always whole, so that a batch never depends on an older one.
+    /// The complete hard state, so that a batch never depends on an older one.
     pub hard_state: HardState,
-    /// Replace everything from the index of the first one on. Contiguous.
+    /// Contiguous entries that replace the log from their first index on.
     pub entries: Vec<LogEntry>,
     /// The new snapshot record, if it changed.
     pub snapshot: Option<SnapshotWrite>,
-    /// Entries up to and including this one may go.
+    /// Entries up to and including this one may be deleted.
     pub compacted: Option<LogPosition>,
 }
 
-/// What a store gives back when it is opened.
+/// Durable state loaded when a store is opened.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Restored {
-    /// How often this store has been opened: makes names of requests unique over restarts.
+    /// Number of times this store was opened; makes request ids unique across restarts.
     pub incarnation: u64,
     /// The last durable hard state.
     pub hard_state: HardState,
@@ -87,7 +85,7 @@ pub struct Restored {
 }
 
 impl LogEntry {
-    /// Where the entry stands.
+    /// Returns the entry's index and term.
     pub fn position(&self) -> LogPosition {
         LogPosition { index: self.index, term: self.term }
     }
@@ -96,8 +94,8 @@ impl LogEntry {
 impl Batch {
     /// The first batch of a new group: every founding replica writes the same one.
     ///
-    /// It stands at index 1, so that a replica that joins later cannot be fed from index 1 without learning who the
-    /// founders were.
+    /// The batch is a snapshot at index 1, so that a replica that joins later cannot replay the log without learning
+    /// the initial membership.
     pub fn bootstrap(membership: Membership) -> Self {
         let snapshot = SnapshotMeta { index: 1, term: 1, membership, content: None };
         Self {

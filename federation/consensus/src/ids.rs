@@ -1,4 +1,4 @@
-//! Names of a replica, of a federation, and of a request inside one process.
+//! Identifiers of a replica, a federation, and a request within one process.
 
 use std::fmt;
 use std::num::NonZeroU64;
@@ -11,16 +11,14 @@ pub struct ReplicaId(NonZeroU64);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterId(pub u128);
 
-/// What the caller uses to recognise the answer to its request. Unique among the requests in flight on one replica.
+/// Caller-chosen id that matches an answer to its request. Unique among the requests in flight on one replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Token(pub u64);
 
-/// Whom a data folder belongs to.
+/// The owner of a data folder.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Identity {
-    /// The federation.
     pub cluster: ClusterId,
-    /// The replica.
     pub replica: ReplicaId,
 }
 

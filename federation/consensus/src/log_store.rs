@@ -1,4 +1,4 @@
-//! The durable log behind a trait, and what can go wrong with it.
+//! The trait for the durable log, and its errors.
 //!
 //! ```text
 //! Batch { hard state, entries, snapshot record, compaction } --persist--> one write, one fsync
@@ -6,9 +6,9 @@
 //!
 //! Contract, checked by the suite in `tests/it/contract.rs` for every implementation:
 //! - a batch is durable as a whole when `persist` returned `Ok`, and visible as a whole or not at all after a crash;
-//! - after any error the store takes nothing more: a failed fsync is never retried, since the kernel may have
-//!   dropped what it could not write;
-//! - what was damaged is found by `open` or `load` and refused by name, never repaired by guessing.
+//! - after any error the store accepts no more writes: a failed fsync is never retried, since the kernel may have
+//!   dropped the unwritten data;
+//! - `open` or `load` detects corruption and fails with a specific error; it never guesses at a repair.
 
 mod disk;
 mod format;
@@ -36,31 +36,31 @@ use crate::snapshot::SnapshotStore;
 
 /// A durable log. One per replica, owned by its driver.
 pub trait LogStore: Send + 'static {
-    /// Where snapshot content lies.
+    /// Store for snapshot content.
     type Snapshots: SnapshotStore;
 
-    /// Whom the store belongs to.
+    /// Returns the owner of the store.
     fn identity(&self) -> Identity;
 
-    /// Everything that is durable. Called once, before the first `persist`; counts the start.
+    /// Loads all durable state and increments the start counter. Called once, before the first `persist`.
     ///
     /// # Errors
-    /// Anything that does not check out, by name.
+    /// The stored data is invalid; the error names the cause.
     fn load(&mut self) -> Result<Restored, StoreError>;
 
     /// Make a batch durable: all of it, with one fsync. Every error is final for this store.
     ///
     /// # Errors
-    /// The disk refused, is full, or lies; the caller stops.
+    /// The disk failed, is full, or misbehaves; the caller must stop.
     fn persist(&mut self, batch: &Batch) -> Result<(), StoreError>;
 
     /// Durable entries, for inspection. Those outside of the log are left out.
     ///
     /// # Errors
-    /// The disk refused, or an entry does not check out.
+    /// The read failed, or an entry is corrupt.
     fn entries(&self, range: Range<u64>) -> Result<Vec<LogEntry>, StoreError>;
 
-    /// Where snapshot content lies.
+    /// Returns the store for snapshot content.
     fn snapshots(&self) -> Arc<Self::Snapshots>;
 }
 
@@ -74,62 +74,56 @@ pub enum StoreError {
         /// The file or folder.
         file: String,
     },
-    /// The operating system refused.
+    /// An I/O operation failed.
     #[error("{file}: could not {operation}")]
     Io {
         /// The file or folder.
         file: String,
-        /// What was tried.
+        /// The operation that failed.
         operation: &'static str,
-        /// Its reason.
         #[source]
         source: io::Error,
     },
-    /// What is stored does not check out.
+    /// The stored data is corrupt.
     #[error(
         "{file}: damaged at {place}: {reason}; when all other replicas run and agree (`muster replicas`), move this \
          replica's folder away: it gets everything from them"
     )]
     Corrupt {
-        /// The file.
         file: String,
         /// Key or offset.
         place: String,
-        /// What does not fit.
+        /// The check that failed.
         reason: String,
     },
     /// The folder is not that of a replica.
     #[error("{folder}: holds no log; name the data folder of a replica (`dataDir` in up.json)")]
     NoLog {
-        /// The folder.
         folder: String,
     },
     /// The store holds a log already.
     #[error("there is a log of {owner} already; move it away first")]
     NotFresh {
-        /// Whose it is.
+        /// Owner of the existing log.
         owner: Identity,
     },
     /// The folder is another replica's.
     #[error("{file}: belongs to {found}, not to {expected}; use that replica's own data folder")]
     WrongOwner {
-        /// The file.
         file: String,
-        /// Who owns it.
+        /// The owner recorded in the file.
         found: Identity,
-        /// Who opened it.
+        /// The replica that tried to open the file.
         expected: Identity,
     },
     /// Another process has the folder open.
     #[error("{file}: is in use by another process; stop that one first")]
     InUse {
-        /// The file.
         file: String,
     },
-    /// A newer version wrote it.
+    /// A newer version wrote the file.
     #[error("{file}: has format {found}, this version knows up to {known}; use the newer version")]
     UnknownFormat {
-        /// The file.
         file: String,
         /// The format found.
         found: u32,
@@ -139,7 +133,6 @@ pub enum StoreError {
     /// An earlier error was final.
     #[error("{file}: not used any more after an earlier error; restart this replica")]
     Stopped {
-        /// The file.
         file: String,
     },
 }

@@ -1,4 +1,4 @@
-//! Who votes and who only follows, and the single steps in which that changes.
+//! Voters and learners of a group, and single-step membership changes.
 //!
 //! ```text
 //! (nobody) --AddLearner--> learner --Promote (caught up)--> voter --Remove--> (gone)
@@ -13,16 +13,16 @@ use crate::ids::ReplicaId;
 /// The replicas of a group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Membership {
-    /// Those whose votes and acknowledgements count.
+    /// Replicas whose votes and acknowledgements count.
     pub voters: BTreeSet<ReplicaId>,
-    /// Those that receive the log only.
+    /// Replicas that only receive the log.
     pub learners: BTreeSet<ReplicaId>,
 }
 
-/// One step of change.
+/// A single-step membership change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MembershipChange {
-    /// Begin to feed a new replica.
+    /// Start replicating to a new replica.
     AddLearner(ReplicaId),
     /// Let a learner that has caught up vote.
     Promote(ReplicaId),
@@ -48,7 +48,7 @@ impl Membership {
 }
 
 impl MembershipChange {
-    /// The replica it is about.
+    /// Returns the affected replica.
     pub fn replica(self) -> ReplicaId {
         match self {
             Self::AddLearner(id) | Self::Promote(id) | Self::Remove(id) => id,

@@ -1,4 +1,4 @@
-//! One raft replica without clock, disk, network or thread: inputs in, what to do out.
+//! A sans-IO raft replica: it turns inputs into outputs without clock, disk, network or thread.
 //!
 //! ```text
 //! tick, receive, propose, read, change, transfer --> [ raft::RawNode + LogView ] --> take_outputs
@@ -9,9 +9,8 @@
 //! - do everything in [`Outputs`], in the order of its fields, before the next input;
 //! - call [`Replica::persisted`] when, and only when, the batch is durable; if it cannot be made durable, stop.
 //!
-//! The replica never proposes unless it leads, checks every peer message before raft sees it, and draws election
-//! timeouts from its seed. What must not happen in raft while entries are not yet durable (to campaign, to win) is
-//! put off until they are.
+//! The replica proposes only as leader, validates every peer message before raft sees it, and draws election timeouts
+//! from its seed. Campaigning and winning an election are postponed until all entries are durable, as raft requires.
 
 mod convert;
 mod election;
@@ -50,7 +49,7 @@ use crate::ids::{ReplicaId, Token};
 use crate::snapshot::SnapshotMeta;
 use crate::wire;
 
-/// Why a replica could not be made from what was stored.
+/// Error creating a replica from stored state and settings.
 #[derive(Debug, thiserror::Error)]
 #[error("raft refused what was stored or configured: {0}")]
 pub struct ReplicaError(String);
@@ -73,13 +72,13 @@ pub struct Replica {
     ended_reads: Vec<(Token, ReadOutcome)>,
     /// Inputs that must wait until the log is durable.
     postponed: Vec<Postponed>,
-    /// The ready whose batch the caller is writing.
+    /// Number of the raft `Ready` whose batch the caller is writing.
     writing: Option<u64>,
-    /// The index of the snapshot in that batch.
+    /// Index of the snapshot in the batch being written.
     installing: Option<u64>,
-    /// A snapshot of our own to note in the next batch.
+    /// A local snapshot to record in the next batch.
     recorded: Option<SnapshotMeta>,
-    /// The message behind an offer, kept until its content is here.
+    /// The raft message of a snapshot offer, held until the content has arrived.
     offered: Option<Message>,
     /// Followers to which a snapshot was offered, and when the offer is repeated.
     offering: BTreeMap<ReplicaId, u64>,
@@ -91,8 +90,8 @@ enum Postponed {
 }
 
 impl Replica {
-    /// A replica as it was when `restored` became durable. `restored.snapshot` must be in the state machine already;
-    /// later entries are given out again once they are known to be committed.
+    /// Creates a replica from durable state. The state machine must already hold `restored.snapshot`; later entries are
+    /// output again once they are known to be committed.
     ///
     /// # Errors
     /// Settings or stored state that raft refuses.
@@ -143,7 +142,7 @@ impl Replica {
         }
     }
 
-    /// A raft message from a peer, as the transport identified it.
+    /// Handles a raft message; `from` is the sender as identified by the transport.
     ///
     /// # Errors
     /// The message is refused and has changed nothing. [`PeerError::BeyondLog`] of a heartbeat: this replica lost entries that
@@ -211,7 +210,7 @@ impl Replica {
         }
     }
 
-    /// All requests end now, because the replica stops.
+    /// Ends all requests in flight because the replica stops.
     pub fn stop(&mut self) -> Outputs {
         let never_tried = self.proposals.take_waiting().into_iter();
         let refusal = Settled::Refused(Refusal::NotLeader { leader: None });
@@ -240,7 +239,7 @@ impl Replica {
         (ready || !outputs.settled.is_empty() || !outputs.reads.is_empty()).then_some(outputs)
     }
 
-    /// Where the replica stands.
+    /// Returns the replica's status.
     pub fn status(&self) -> Status {
         let raft = &self.node.raft;
         Status {
@@ -257,13 +256,13 @@ impl Replica {
         }
     }
 
-    /// Role, term, and the leader it knows: what of [`Self::status`] is asked for at each turn.
+    /// Returns role, term and known leader: the part of [`Self::status`] needed on every turn.
     pub fn position(&self) -> (Role, u64, Option<ReplicaId>) {
         let raft = &self.node.raft;
         (self.role(), raft.term, ReplicaId::new(raft.leader_id))
     }
 
-    /// How far its log reaches: what of [`Self::status`] checks ask for at each turn.
+    /// Returns the extent of the log: the part of [`Self::status`] that checkers need on every turn.
     pub fn log_extent(&self) -> LogExtent {
         let raft = &self.node.raft;
         LogExtent {
@@ -292,7 +291,8 @@ impl Replica {
         self.node.raft.state == StateRole::Leader
     }
 
-    /// A replica must not ask for votes, or count them, with entries that are not durable. A leader does not do so.
+    /// Whether requesting or counting votes is safe, which requires all entries to be durable. Always true for a
+    /// leader, which does neither.
     fn may_campaign(&self) -> bool {
         let log = &self.node.raft.raft_log;
         self.is_leader() || log.persisted == log.last_index()
@@ -443,7 +443,7 @@ fn raft_config(id: ReplicaId, config: &ReplicaConfig, applied: u64) -> Config {
         max_inflight_msgs: max_inflight_messages,
         max_uncommitted_size: max_uncommitted_bytes as u64,
         max_committed_size_per_ready: max_apply_bytes,
-        // Followers hear of commits by `work_on_proposals`.
+        // `work_on_proposals` broadcasts the commit index.
         skip_bcast_commit: true,
         ..Config::default()
     }

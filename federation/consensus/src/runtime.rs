@@ -5,8 +5,8 @@
 //!                               answers <-----------------------+---> status (watch), snapshot threads
 //! ```
 //!
-//! The loop waits for the inbox or the next tick, whichever comes first; it neither polls nor sleeps. All that lies
-//! in the inbox goes into one turn.
+//! The loop waits for the inbox or the next tick, whichever comes first; it neither polls nor sleeps. Queued inputs are
+//! batched into one turn.
 
 mod handle;
 mod waiters;
@@ -45,10 +45,10 @@ pub struct RuntimeConfig {
     pub handover: Duration,
 }
 
-/// What the thread publishes.
+/// Status published by the driver thread.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RuntimeStatus {
-    /// Where the replica stands.
+    /// Raft status of the replica.
     pub replica: Status,
     /// False once the thread has ended, or is about to.
     pub running: bool,
@@ -156,7 +156,7 @@ impl<L: LogStore, M: StateMachine> Loop<L, M> {
         self.driver.stop(&mut effects);
         self.waiters.answer(effects.answers);
         self.status.send_modify(|status| status.running = false);
-        // The caller may open the folder again as soon as it hears of the end.
+        // The caller may reopen the folder as soon as it is notified.
         drop(self);
         let _ = ended.send(result);
     }
@@ -167,8 +167,8 @@ impl<L: LogStore, M: StateMachine> Loop<L, M> {
             let begun = Instant::now();
             let mut effects = Effects::default();
             let turn = self.driver.handle(inputs.drain(..), &mut *self.outbox, &mut effects);
-            // Whoever gets an answer finds a status at least as new: a round that another leader confirmed is not taken for
-            // one of an own leadership that has ended.
+            // Publish before answering, so that callers see a status at least as new as their answer. Otherwise a round
+            // confirmed by another leader could be credited to this replica's ended leadership.
             self.publish(begun, &effects.events);
             self.waiters.answer(std::mem::take(&mut effects.answers));
             turn?;
@@ -180,7 +180,7 @@ impl<L: LogStore, M: StateMachine> Loop<L, M> {
         Ok(())
     }
 
-    /// Wait for work and take all there is. False when nobody is left to work for.
+    /// Waits for input and drains the inbox up to the turn limit. Returns false when all handles are dropped.
     fn gather(&mut self, inputs: &mut Vec<Input>) -> bool {
         let wait = self.next_tick.saturating_duration_since(Instant::now());
         match self.inbox.recv_timeout(wait) {
@@ -199,8 +199,8 @@ impl<L: LogStore, M: StateMachine> Loop<L, M> {
         true
     }
 
-    /// One tick per turn at most: after a pause of the process, ticks that were missed are not made up for, or a
-    /// follower would campaign before it has read what lies in its inbox.
+    /// Adds at most one tick per turn. Ticks missed during a pause are skipped; otherwise a follower would campaign
+    /// before reading its inbox.
     fn tick_if_due(&mut self, inputs: &mut Vec<Input>) {
         let now = Instant::now();
         if now >= self.next_tick {
@@ -280,7 +280,7 @@ impl<L: LogStore, M: StateMachine> Loop<L, M> {
     }
 }
 
-/// Some refusals mean that a promise of raft is broken somewhere; the rest is noise of a network.
+/// Logs a refused message: as a warning if a raft guarantee may be broken, else at debug level as network noise.
 fn note_refusal(from: ReplicaId, error: &PeerError) {
     match error {
         PeerError::BeyondLog { .. } => {

@@ -5,8 +5,8 @@
 //! peer -------------------- chunk by chunk, resumable -------------> SnapshotWriter --finish--> content by hash
 //! ```
 //!
-//! Content is named by its SHA-256, so what came over the network or lay on a disk is checked as a whole before it
-//! is used. The record (`SnapshotMeta`) is written to the log store only after the content is durable.
+//! Content is named by its SHA-256, so data from the network or disk is verified in full before use. The record
+//! (`SnapshotMeta`) is written to the log store only after the content is durable.
 
 mod files;
 mod memory;
@@ -34,26 +34,24 @@ pub struct ContentHash(pub [u8; 32]);
 /// A snapshot's content: name and size.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SnapshotContent {
-    /// Its name.
     pub hash: ContentHash,
-    /// Its size in bytes.
     pub size_bytes: u64,
 }
 
 /// The record of a snapshot.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SnapshotMeta {
-    /// The last entry in it; 0 for "no snapshot".
+    /// Index of the snapshot's last entry; 0 for "no snapshot".
     pub index: u64,
-    /// That entry's term.
+    /// Term of the entry at `index`.
     pub term: u64,
-    /// Who was in the group at that entry.
+    /// Membership as of `index`.
     pub membership: Membership,
     /// `None` for the state a machine starts with: a group's first record.
     pub content: Option<SnapshotContent>,
 }
 
-/// Where content lies. Shared by the driver and the thread that writes a snapshot.
+/// Store for snapshot content, shared by the driver and the thread that writes a snapshot.
 pub trait SnapshotStore: Send + Sync + 'static {
     /// Writes one piece of content.
     type Writer: SnapshotWriter;
@@ -61,22 +59,23 @@ pub trait SnapshotStore: Send + Sync + 'static {
     /// Begin content whose hash is not known yet.
     ///
     /// # Errors
-    /// The disk refused.
+    /// An I/O operation failed.
     fn create(&self) -> Result<Self::Writer, StoreError>;
 
     /// Begin or resume content that a peer announced.
     ///
     /// # Errors
-    /// The disk refused.
+    /// An I/O operation failed.
     fn stage(&self, hash: &ContentHash) -> Result<Self::Writer, StoreError>;
 
     /// At most [`CHUNK_BYTES`] from `offset`; empty at the end, `None` if the content is not here.
     ///
     /// # Errors
-    /// The disk refused.
+    /// An I/O operation failed.
     fn read_chunk(&self, hash: &ContentHash, offset: u64) -> Result<Option<Bytes>, StoreError>;
 
-    /// Whether finished content is known to be as it was, so that it need not be hashed: memory knows who changed it.
+    /// Whether finished content is known to be unchanged, so that hashing can be skipped. The in-memory store tracks
+    /// this.
     fn vouches_for(&self, _hash: &ContentHash) -> bool {
         false
     }
@@ -84,33 +83,33 @@ pub trait SnapshotStore: Send + Sync + 'static {
     /// Where content is or would be, for error messages.
     fn locate(&self, hash: &ContentHash) -> String;
 
-    /// Forget all finished content but this.
+    /// Deletes all finished content except `keep`.
     ///
     /// # Errors
-    /// The disk refused.
+    /// An I/O operation failed.
     fn retain(&self, keep: &[ContentHash]) -> Result<(), StoreError>;
 }
 
 /// Content being written.
 pub trait SnapshotWriter: Send {
-    /// How many bytes are there already.
+    /// Returns the number of bytes written so far.
     fn written_bytes(&self) -> u64;
 
-    /// Add a part.
+    /// Appends a chunk.
     ///
     /// # Errors
-    /// The disk refused.
+    /// An I/O operation failed.
     fn append(&mut self, chunk: &[u8]) -> Result<(), StoreError>;
 
     /// Make the content durable under its hash. When a hash was announced and does not match, everything written is
     /// discarded.
     ///
     /// # Errors
-    /// The disk refused, or the content is not what was announced.
+    /// An I/O operation failed, or the content does not match the announced hash.
     fn finish(self) -> Result<SnapshotContent, StoreError>;
 }
 
-/// Reads content from begin to end. Whoever reads it has checked it before, by [`verify`].
+/// Reads content sequentially. The caller must first check it with [`verify`].
 pub(crate) struct SnapshotReader<'a, S> {
     store: &'a S,
     hash: ContentHash,
@@ -118,11 +117,11 @@ pub(crate) struct SnapshotReader<'a, S> {
     offset: u64,
 }
 
-/// Cuts what a state machine writes into chunks.
+/// Splits a state machine's output into chunks.
 pub(crate) struct ChunkedWrite<W> {
     writer: W,
     buffer: Vec<u8>,
-    /// Kept whole, since `io::Error` would hide which file failed.
+    /// The store's original error, kept because `io::Error` would hide which file failed.
     failure: Option<StoreError>,
 }
 
@@ -155,7 +154,7 @@ impl<'a, S: SnapshotStore> SnapshotReader<'a, S> {
         Self { store, hash, chunk: Bytes::new(), offset: 0 }
     }
 
-    /// Sees to it that there is something to read, unless it is the end.
+    /// Loads the next chunk if the current one is used up.
     fn fill(&mut self) -> io::Result<()> {
         if self.chunk.is_empty() {
             let chunk = self.store.read_chunk(&self.hash, self.offset).map_err(io::Error::other)?;
@@ -175,7 +174,7 @@ impl<S: SnapshotStore> Read for SnapshotReader<'_, S> {
         Ok(part.len())
     }
 
-    /// Chunk by chunk: by default it would be asked for small parts.
+    /// Reads whole chunks; the default implementation would request small parts.
     fn read_to_end(&mut self, out: &mut Vec<u8>) -> io::Result<usize> {
         let before = out.len();
         loop {

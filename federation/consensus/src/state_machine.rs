@@ -1,17 +1,17 @@
-//! What the log is for: the side that the caller implements.
+//! The state machine traits that the caller implements.
 
 use std::io::{self, Read, Write};
 
 use bytes::Bytes;
 
-/// Why a state machine cannot go on. The driver stops: another replica may know better.
+/// A fatal state machine error. The driver stops; another replica may be able to continue.
 pub type MachineError = Box<dyn std::error::Error + Send + Sync>;
 
 /// A deterministic machine that follows the log.
 ///
 /// The same log gives the same state on every replica: `apply` must use nothing but its arguments and the state.
 pub trait StateMachine: 'static {
-    /// What `apply` tells the proposer. A business "no" is an answer, not an error.
+    /// Result of `apply` for the proposer. A business rejection is an answer, not an error.
     type Answer: Send + 'static;
     /// A view of the state that another thread can serialise while this one goes on.
     type Frozen: FrozenState;
@@ -34,7 +34,7 @@ pub trait StateMachine: 'static {
     /// entry in it.
     ///
     /// # Errors
-    /// The bytes do not make a state: the driver stops with this reason.
+    /// The bytes are not a valid state; the driver stops with this error.
     fn restore(&mut self, index: u64, reader: &mut dyn Read) -> Result<(), MachineError>;
 }
 
@@ -43,6 +43,6 @@ pub trait FrozenState: Send + 'static {
     /// Write everything. The same state must give the same bytes.
     ///
     /// # Errors
-    /// Only what `out` returned.
+    /// Writing to `out` failed.
     fn write_to(self, out: &mut dyn Write) -> io::Result<()>;
 }

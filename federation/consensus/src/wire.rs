@@ -1,4 +1,4 @@
-//! How peers talk: one kind byte, then the body. The transport carries these bytes and never looks inside.
+//! Wire format between peers: one kind byte, then the body. The transport treats it as opaque.
 //!
 //! ```text
 //! 1 raft     | protobuf of the raft library's message
@@ -24,7 +24,7 @@ const GONE: u8 = 4;
 /// A message between two replicas, split by kind.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum PeerMessage {
-    /// For the replica, still encoded.
+    /// A raft message, still encoded.
     Raft(Bytes),
     /// A follower asks for the next part of a snapshot.
     ChunkRequest { hash: ContentHash, offset: u64 },
@@ -35,7 +35,7 @@ pub(crate) enum PeerMessage {
 }
 
 impl PeerMessage {
-    /// Split what a peer sent.
+    /// Decodes a frame from a peer.
     pub(crate) fn decode(mut frame: Bytes) -> Result<Self, PeerError> {
         let kind = frame.try_get_u8().map_err(|_| PeerError::Undecodable("the message is empty"))?;
         match kind {
@@ -50,7 +50,7 @@ impl PeerMessage {
         }
     }
 
-    /// The bytes for the transport.
+    /// Encodes the message as a frame.
     pub(crate) fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(64);
         match self {
@@ -81,7 +81,7 @@ impl PeerMessage {
 
 /// Encode a raft message straight into its frame: the hot path, without a second copy of the entries.
 pub(crate) fn encode_raft(message: &Message) -> Bytes {
-    // Sizes are worked out once and kept in the message; into a buffer that fits nothing is copied twice.
+    // The message caches its computed sizes, and a buffer of the exact size avoids a second copy.
     let mut out = vec![0; message.compute_size() as usize + 1];
     out[0] = RAFT;
     let written = message.write_to_with_cached_sizes(&mut CodedOutputStream::bytes(&mut out[1..]));

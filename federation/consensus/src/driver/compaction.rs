@@ -1,4 +1,4 @@
-//! When to take a snapshot, and what follows when it is written.
+//! Triggers snapshots and compacts the log once they are written.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use crate::membership::Membership;
 use crate::snapshot::{ChunkedWrite, SnapshotContent, SnapshotMeta, SnapshotStore};
 use crate::state_machine::{FrozenState, StateMachine};
 
-/// Counts what was applied since the last snapshot.
+/// Counts the entries and bytes applied since the last snapshot.
 pub(super) struct Compaction {
     policy: CompactionPolicy,
     bytes: u64,
@@ -26,7 +26,7 @@ pub struct SnapshotJob<S, F> {
     membership: Membership,
 }
 
-/// A snapshot job's end.
+/// Result of a snapshot job.
 #[derive(Debug)]
 pub struct SnapshotWritten {
     index: u64,
@@ -56,12 +56,12 @@ impl Compaction {
 }
 
 impl<S: SnapshotStore, F: FrozenState> SnapshotJob<S, F> {
-    /// The last entry in it.
+    /// Returns the index of the snapshot's last entry.
     pub fn index(&self) -> u64 {
         self.index
     }
 
-    /// Write it, durably. Takes as long as the state is large.
+    /// Writes the snapshot durably, in time proportional to the size of the state.
     pub fn run(self) -> SnapshotWritten {
         let Self { snapshots, frozen, index, term, membership } = self;
         SnapshotWritten { index, term, membership, content: write(&*snapshots, frozen) }
@@ -79,7 +79,7 @@ fn write<S: SnapshotStore, F: FrozenState>(snapshots: &S, frozen: F) -> Result<S
 }
 
 impl<L: LogStore, M: StateMachine> Driver<L, M> {
-    /// Freeze the state if it is time.
+    /// Freezes the state and creates a snapshot job if one is due.
     pub(super) fn consider_snapshot(&mut self, effects: &mut Effects<L, M>) {
         let last_size = self.replica.snapshot_meta().content.map_or(0, |content| content.size_bytes);
         let due = self.compaction.due(last_size) || self.replica.wants_snapshot();
@@ -98,7 +98,7 @@ impl<L: LogStore, M: StateMachine> Driver<L, M> {
         });
     }
 
-    /// A job ended: note its snapshot, cut the log behind it.
+    /// Records the snapshot of a finished job and compacts the log.
     pub(super) fn take_snapshot(&mut self, written: SnapshotWritten, effects: &mut Effects<L, M>) {
         self.compaction.running = false;
         let SnapshotWritten { index, term, membership, content } = written;
@@ -114,7 +114,7 @@ impl<L: LogStore, M: StateMachine> Driver<L, M> {
         }
     }
 
-    /// Remove content that nobody needs once the present record is durable: not the present one, and not being sent.
+    /// Removes old snapshot content once the current record is durable, except content that is being sent.
     pub(super) fn drop_old_snapshots(&mut self, effects: &mut Effects<L, M>) {
         let present = self.replica.snapshot_meta().content;
         if self.kept == present {

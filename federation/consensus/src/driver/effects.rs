@@ -1,4 +1,4 @@
-//! What goes into a turn of the driver and what comes out.
+//! Inputs and outputs of a driver turn.
 
 use bytes::Bytes;
 
@@ -9,43 +9,40 @@ use crate::membership::{Membership, MembershipChange};
 use crate::replica::{Outbound, PeerError, ReadOutcome, Refusal, ReplicaError, Role, Settled};
 use crate::state_machine::{MachineError, StateMachine};
 
-/// What a driver is told.
+/// An input to the driver.
 #[derive(Debug)]
 pub enum Input {
     /// One tick of the clock passed.
     Tick,
-    /// A peer sent this. `from` is who the connection is, not who the message says.
+    /// A message from a peer. `from` is the identity of the connection, not the sender named in the message.
     Peer {
-        /// Who.
         from: ReplicaId,
-        /// What.
         bytes: Bytes,
     },
     /// Append an entry.
     Propose {
-        /// Names the answer.
+        /// Identifies the request in its answer.
         token: Token,
         /// The payload, not empty.
         bytes: Bytes,
     },
-    /// Tell when the state may be read.
+    /// Request a linearizable read; answered when the state may be read.
     Read {
-        /// Names the answer.
+        /// Identifies the request in its answer.
         token: Token,
     },
     /// Change the group by one step.
     ChangeMembership {
-        /// Names the answer.
+        /// Identifies the request in its answer.
         token: Token,
-        /// The step.
         change: MembershipChange,
     },
-    /// Hand leadership over, to the voter that is furthest if none is named. Nothing happens unless this one leads.
+    /// Transfer leadership. Ignored unless this replica leads.
     TransferLeadership {
-        /// To whom.
+        /// The successor; `None` picks the most up-to-date voter.
         to: Option<ReplicaId>,
     },
-    /// Keep this replica from leading, or let it again.
+    /// Prevent this replica from leading, or allow it again.
     HoldBack {
         /// Whether it is kept from leading.
         held: bool,
@@ -54,7 +51,8 @@ pub enum Input {
     SnapshotWritten(SnapshotWritten),
 }
 
-/// Where messages go. Called during a turn, in order: the leader's appends before its own fsync, promises after.
+/// Sink for outgoing messages. Called during a turn, in order: the leader's appends before its own fsync, messages that
+/// promise durability after it.
 pub trait Outbox {
     /// Take a message; may drop it. Must not block.
     fn send(&mut self, message: Outbound);
@@ -66,38 +64,32 @@ impl Outbox for Vec<Outbound> {
     }
 }
 
-/// What a turn brought about, besides messages.
+/// Results of a turn, other than messages.
 pub struct Effects<L: LogStore, M: StateMachine> {
-    /// Ends of requests, each exactly once.
+    /// Outcomes of requests, each exactly once.
     pub answers: Vec<Answer<M::Answer>>,
-    /// What happened, for logs, metrics and checks.
+    /// Events for logs, metrics and checks.
     pub events: Vec<Event>,
-    /// A snapshot to write on another thread; its end goes back as [`Input::SnapshotWritten`].
+    /// A snapshot to write on another thread; its result is passed back as [`Input::SnapshotWritten`].
     pub snapshot_job: Option<SnapshotJob<L::Snapshots, M::Frozen>>,
 }
 
-/// The end of a request.
+/// The outcome of a request.
 #[derive(Debug)]
 pub enum Answer<A> {
-    /// Of a proposal.
+    /// Outcome of a proposal.
     Proposal {
-        /// Which.
         token: Token,
-        /// How.
         outcome: Outcome<A>,
     },
-    /// Of a change of membership.
+    /// Outcome of a membership change.
     Membership {
-        /// Which.
         token: Token,
-        /// How.
         outcome: Outcome<Membership>,
     },
-    /// Of a read.
+    /// Outcome of a read.
     Read {
-        /// Which.
         token: Token,
-        /// How.
         outcome: ReadOutcome,
     },
 }
@@ -107,20 +99,20 @@ pub enum Answer<A> {
 pub enum Outcome<A> {
     /// Durable on a quorum and applied here.
     Committed {
-        /// Where in the log.
+        /// Log index of the entry.
         index: u64,
-        /// What the state machine said.
+        /// The state machine's answer.
         answer: A,
     },
-    /// Not done, and never will be.
+    /// The proposal was refused and will never commit.
     Refused(Refusal),
-    /// Another entry took its place: not done, and never will be.
+    /// Another entry took the proposal's index, so it will never commit.
     Superseded,
-    /// It may or may not be done. Read before trying again.
+    /// The proposal may or may not commit. Read before retrying.
     Unknown,
 }
 
-/// What happened.
+/// An event reported by the driver.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Event {
@@ -135,33 +127,29 @@ pub enum Event {
     },
     /// The group changed.
     MembershipChanged {
-        /// By which entry.
+        /// Index of the entry that made the change.
         index: u64,
-        /// To this.
+        /// The new membership.
         membership: Membership,
     },
     /// A snapshot of this replica is durable.
     SnapshotRecorded {
-        /// Its last entry.
+        /// Index of the snapshot's last entry.
         index: u64,
-        /// Its size.
         size_bytes: u64,
     },
     /// A snapshot could not be written; it is tried again later.
     SnapshotFailed {
-        /// Why.
         reason: String,
     },
     /// A snapshot of another replica replaced the state.
     SnapshotInstalled {
-        /// Its last entry.
+        /// Index of the snapshot's last entry.
         index: u64,
     },
     /// A message from a peer was refused.
     PeerRefused {
-        /// Whose.
         from: ReplicaId,
-        /// Why.
         error: PeerError,
     },
 }
@@ -173,24 +161,20 @@ pub enum DriverError {
     /// The log store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// Raft refused what was stored.
+    /// Raft rejected the stored state.
     #[error(transparent)]
     Replica(#[from] ReplicaError),
     /// The state machine does not understand an entry.
     #[error("entry {index} cannot be applied; start a version that knows it")]
     Apply {
-        /// Which.
         index: u64,
-        /// Its reason.
         #[source]
         source: MachineError,
     },
     /// The state machine cannot read a snapshot whose content is sound.
     #[error("the snapshot at index {index} cannot be read; start a version that knows it")]
     Restore {
-        /// Which.
         index: u64,
-        /// Its reason.
         #[source]
         source: MachineError,
     },

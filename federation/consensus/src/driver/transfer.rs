@@ -18,7 +18,7 @@ use crate::snapshot::{ContentHash, SnapshotContent, SnapshotMeta, SnapshotStore,
 use crate::state_machine::StateMachine;
 use crate::wire::PeerMessage;
 
-/// How often a request is repeated before the transfer is dropped; the leader offers again.
+/// Maximum retries of a chunk request before the transfer is dropped; the leader then offers it again.
 const MAX_REPEATS: u32 = 10;
 
 /// How long content that was asked for is kept, in units of the offer's timeout.
@@ -55,7 +55,7 @@ impl<S: SnapshotStore> Transfer<S> {
         }
     }
 
-    /// Begin, or go on with, the transfer of what is offered. Returns its record if all of it is here.
+    /// Starts or resumes the transfer of an offered snapshot. Returns its record if the content is complete.
     pub(super) fn begin<L, M>(
         &mut self,
         offer: SnapshotOffer,
@@ -82,7 +82,7 @@ impl<S: SnapshotStore> Transfer<S> {
         }
     }
 
-    /// A chunk came. Returns the snapshot's record if it was the last one.
+    /// Handles a received chunk. Returns the snapshot's record if it was the last one.
     pub(super) fn chunk<L, M>(
         &mut self,
         from: ReplicaId,
@@ -114,12 +114,13 @@ impl<S: SnapshotStore> Transfer<S> {
         self.go_on(outbox, effects)
     }
 
-    /// The sender has it no more. What is here stays, for the case that another one offers it.
+    /// Ends a transfer whose sender no longer has the snapshot. Received chunks are kept in case another replica offers
+    /// it.
     pub(super) fn gone(&mut self, hash: ContentHash) {
         self.incoming.take_if(|incoming| incoming.content.hash == hash);
     }
 
-    /// Answer a request.
+    /// Answers a chunk request.
     pub(super) fn serve<L, M>(
         &mut self,
         hash: ContentHash,
@@ -193,7 +194,7 @@ impl<W: SnapshotWriter> Incoming<W> {
     }
 }
 
-/// A transfer that failed is told and dropped: the leader offers the snapshot again.
+/// Reports and drops a failed transfer; the leader offers the snapshot again.
 fn fail<T, L: LogStore, M: StateMachine>(effects: &mut Effects<L, M>, error: &StoreError) -> Option<T> {
     effects.events.push(Event::SnapshotFailed { reason: error.to_string() });
     None

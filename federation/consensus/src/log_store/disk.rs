@@ -5,22 +5,22 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 
-/// What a log store asks of the disk.
+/// Disk operations that a log store needs.
 pub trait Disk: Debug + Send {
     /// Writes bytes at an offset.
     ///
     /// # Errors
-    /// The disk refused or is full.
+    /// The write failed or the disk is full.
     fn write(&mut self, file: &File, offset: u64, bytes: &[u8]) -> io::Result<()>;
 
-    /// Makes durable what was written to a file.
+    /// Makes all earlier writes to a file durable.
     ///
     /// # Errors
-    /// It may or may not be durable, and never will be known to be.
+    /// The sync failed; whether the data is durable can never be known.
     fn sync(&mut self, file: &File) -> io::Result<()>;
 }
 
-/// The operating system's.
+/// The real file system.
 #[derive(Debug, Default)]
 pub struct RealDisk;
 

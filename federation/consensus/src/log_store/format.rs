@@ -1,7 +1,7 @@
 //! The bytes of the stored log, format 2. A durable format: change it only together with the version number.
 //!
 //! ```text
-//! segment   header (64) | record | record | ... | what was there before, or zeros
+//! segment   header (64) | record | record | ... | stale bytes, or zeros
 //! header    magic (8) | format (4) | cluster (16) | replica (8) | first sequence (8) | size (8) | crc32c (4) | zeros
 //! record    length of the body (4) | crc32c (4) | sequence (8) | body | zeros up to a multiple of 8
 //! body      term | vote | commit | compacted index, term | last index | starts         (8 each)
@@ -9,8 +9,8 @@
 //!           entries (4) | index of the first (8) | of each: term (8) | kind (1) | length (4) | payload
 //! ```
 //!
-//! Numbers are little endian. A record's crc covers the segment's first sequence, its own sequence and the body: what lies
-//! in a segment that is used again, or in another place than its own, never checks out.
+//! Numbers are little endian. A record's crc covers the segment's first sequence, its own sequence and the body, so
+//! stale records in a reused segment and misplaced records fail the check.
 
 use bytes::{Buf, BufMut, Bytes};
 
@@ -32,28 +32,28 @@ const ENTRY_HEAD: usize = 13;
 /// Why stored bytes were refused.
 pub(crate) type Damage = &'static str;
 
-/// How a segment begins.
+/// Header of a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Header {
     pub owner: Identity,
-    /// Sequence of its first record.
+    /// Sequence of the segment's first record.
     pub first: u64,
     /// Bytes of the whole file.
     pub size: u64,
 }
 
-/// What every record says, whatever else it brings.
+/// State included in every record.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct State {
     pub hard_state: HardState,
     pub compacted: LogPosition,
-    /// The log ends here: entries that vanished are found.
+    /// Last index of the log, used to detect missing entries.
     pub last_index: u64,
     /// How often the store was opened.
     pub starts: u64,
 }
 
-/// One batch.
+/// The stored form of one batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Record {
     pub state: State,
@@ -61,27 +61,27 @@ pub(crate) struct Record {
     pub entries: Vec<LogEntry>,
 }
 
-/// Where a record lies: part of what its checksum covers.
+/// Position of a record, which its checksum covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Place {
     /// The segment's first sequence.
     pub segment: u64,
-    /// The record's own.
+    /// The record's sequence.
     pub sequence: u64,
 }
 
-/// What stands where a record may begin.
+/// Result of reading at a possible record offset.
 #[derive(Debug)]
 pub(crate) enum Found {
-    /// This record, in so many bytes.
+    /// A valid record and its length in bytes.
     Record(Record, usize),
     /// Nothing was written here.
     Nothing,
-    /// No record of this place.
+    /// The bytes are not a valid record for this position.
     Damage(Damage),
 }
 
-/// The first bytes of a segment.
+/// Encodes a segment header.
 pub(crate) fn write_header(header: &Header) -> [u8; HEADER] {
     let mut bytes = Vec::with_capacity(HEADER);
     bytes.put_slice(MAGIC);
@@ -161,13 +161,14 @@ pub(crate) fn write_record(
     out.resize(start + (out.len() - start).next_multiple_of(8), 0);
 }
 
-/// How long a record of these entries is at most, whatever its snapshot says of a group of usual size.
+/// Returns an upper bound on the size of a record with these entries, allowing for the snapshot record of a group of
+/// usual size.
 pub(crate) fn record_bound(entries: &[LogEntry]) -> usize {
     let payload: usize = entries.iter().map(|entry| ENTRY_HEAD + entry.bytes.len()).sum();
     payload + 4_096
 }
 
-/// Looks for the record of a place.
+/// Decodes the record expected at `place`.
 pub(crate) fn read_record(bytes: &[u8], place: Place) -> Found {
     let mut head = bytes;
     let (Ok(body_length), Ok(crc), Ok(sequence)) =
@@ -193,7 +194,7 @@ pub(crate) fn read_record(bytes: &[u8], place: Place) -> Found {
     }
 }
 
-/// Whether a record of this segment that is newer than `after` begins here. For telling a torn end from damage.
+/// Whether a record of this segment newer than `after` begins here. Distinguishes a torn tail from corruption.
 pub(crate) fn is_later_record(bytes: &[u8], segment: u64, after: u64) -> bool {
     let Some(sequence) = bytes.get(8..16).map(|mut number| number.get_u64_le()) else { return false };
     sequence > after && matches!(read_record(bytes, Place { segment, sequence }), Found::Record(..))

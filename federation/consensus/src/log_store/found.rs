@@ -1,4 +1,4 @@
-//! A log that begins with a state from elsewhere: that of a new group which goes on from a backup.
+//! Bootstraps a log from existing state, for a new group restored from a backup.
 
 use std::io::Write;
 
@@ -7,11 +7,11 @@ use crate::entry::{Batch, SnapshotWrite};
 use crate::membership::Membership;
 use crate::snapshot::{ChunkedWrite, SnapshotContent, SnapshotMeta, SnapshotStore};
 
-/// Founds a replica whose group begins with the state that `write` writes, in a store that is fresh. Every founder must be
-/// given the same members and the same state: it stands at index 1 of all of them, as if a snapshot had been taken there.
+/// Bootstraps a fresh store with the state that `write` produces. All founders must get the same members and state,
+/// which becomes their snapshot at index 1.
 ///
 /// # Errors
-/// There is a log already, the disk refused, or `write` failed: then the store is of no use.
+/// A log already exists, or the disk or `write` failed. The store is then unusable.
 pub fn found<L: LogStore>(
     store: &mut L,
     founders: Membership,

@@ -1,4 +1,4 @@
-//! Reads a log that no replica has open, and changes nothing of it.
+//! Read-only inspection of a log that no replica has open.
 
 use std::path::{Path, PathBuf};
 
@@ -10,61 +10,58 @@ use crate::entry::{HardState, LogEntry, LogPosition};
 use crate::ids::Identity;
 use crate::snapshot::{SnapshotFiles, SnapshotMeta};
 
-/// What a folder with a log holds.
+/// Result of inspecting a log folder.
 #[derive(Debug)]
 pub struct Inspection {
-    /// Whose it is.
     pub owner: Identity,
-    /// Its files, oldest first, each read up to the first place that does not check out.
+    /// Segment files, oldest first, each read up to its first invalid record.
     pub segments: Vec<SegmentSummary>,
-    /// What a replica would start from, or why it would refuse the folder.
+    /// The log that a replica would load, or the error with which it would refuse the folder.
     pub log: Result<LogSummary, StoreError>,
 }
 
-/// One file.
+/// Summary of one segment file.
 #[derive(Debug)]
 pub struct SegmentSummary {
-    /// Where it is.
     pub file: PathBuf,
-    /// Its size in bytes.
     pub size_bytes: u64,
-    /// Up to where it is written.
+    /// End offset of the last valid record.
     pub used_bytes: u64,
-    /// Number of its first batch.
+    /// Number of the segment's first batch.
     pub first_batch: u64,
-    /// Number of its last batch; one less than the first if it has none.
+    /// Number of the segment's last batch; `first_batch - 1` if it is empty.
     pub last_batch: u64,
-    /// First and last log index in it.
+    /// First and last log index in the segment.
     pub entries: Option<(u64, u64)>,
-    /// What stands behind the last batch and is no batch: a torn write, or damage.
+    /// Describes invalid bytes after the last batch: a torn write or corruption.
     pub behind: Option<&'static str>,
 }
 
-/// A log that checks out.
+/// Summary of a valid log.
 #[derive(Debug)]
 pub struct LogSummary {
     /// Term, vote, commit.
     pub hard_state: HardState,
-    /// The last entry that is no longer there.
+    /// The last entry removed by compaction.
     pub compacted: LogPosition,
     /// The newest snapshot.
     pub snapshot: SnapshotMeta,
-    /// How often it was opened.
+    /// Number of times the log was opened.
     pub starts: u64,
-    /// What it holds, in order.
+    /// The log's entries, in order.
     pub entries: Vec<LogEntry>,
 }
 
-/// Whether the log in a folder, if there is one that can be read, is this replica's. Nothing else is looked at.
+/// Checks only that the folder's log, if there is a readable one, belongs to `expected`.
 ///
 /// # Errors
-/// It belongs to somebody else.
+/// The log has a different owner.
 pub fn check_owner(folder: &Path, expected: Identity) -> Result<(), StoreError> {
     match Segment::owner_of(folder) {
         Ok(Some((file, found))) if found != expected => {
             Err(StoreError::WrongOwner { file: file.display().to_string(), found, expected })
         }
-        // Whatever else is wrong is told when the log is opened.
+        // Other errors are reported when the log is opened.
         _ => Ok(()),
     }
 }

@@ -1,9 +1,8 @@
 //! The commit mark: a tiny file beside the log that holds the number of the last batch whose fsync succeeded.
 //!
-//! After a crash the last batch of a log may not check out. The log cannot know whether it was torn (never acknowledged) or
-//! damaged later (acknowledged, and lost). The mark can: it is written after the fsync, so a log older than the mark has
-//! lost something.
-//! It costs one small write and no fsync; if power is lost it may lag, never lead.
+//! After a crash the last batch may be invalid. The log alone cannot show whether it was torn (never acknowledged) or
+//! corrupted later (acknowledged and lost). The mark is written after the fsync, so a log that ends before the mark has
+//! lost data. It costs one small write and no fsync; after a power loss it may lag, but is never ahead.
 //!
 //! ```text
 //! offset 0    slot for even numbers: magic (8) | sequence (8) | crc32c (4)
@@ -28,7 +27,7 @@ pub(crate) struct CommitMark {
 }
 
 impl CommitMark {
-    /// Make the mark of a new log, at 0, durable.
+    /// Durably creates the mark of a new log, at 0.
     pub(crate) fn create(path: &Path) -> Result<Self, StoreError> {
         let open = OpenOptions::new().read(true).write(true).create(true).truncate(true).open(path);
         let file = open.map_err(|e| StoreError::io(path.display(), "create", e))?;
@@ -44,7 +43,7 @@ impl CommitMark {
         Ok(Self { file, path: path.to_owned() })
     }
 
-    /// Keep other processes out of the folder, until this one ends or lets go.
+    /// Locks the folder against other processes until the mark is dropped or the process exits.
     pub(crate) fn lock(&self) -> Result<(), StoreError> {
         match self.file.try_lock() {
             Ok(()) => Ok(()),

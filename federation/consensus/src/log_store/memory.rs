@@ -1,7 +1,7 @@
-//! A simulated disk: what was not synced is lost in a crash, and it can be told to fail, or to rot.
+//! A simulated disk that loses unsynced data in a crash and can inject failures and bit rot.
 //!
 //! ```text
-//! persist(batch) --> unsynced --sync--> durable <--flip_log(), flip_snapshot(): a bit that nobody wrote
+//! persist(batch) --> unsynced --sync--> durable <--flip_log(), flip_snapshot(): bit rot
 //!                        |                 ^
 //!                      crash() drops it    open() starts from here, load() checks each entry
 //! ```
@@ -25,19 +25,19 @@ pub struct MemoryDisk {
     snapshots: Arc<MemorySnapshots>,
 }
 
-/// What the next `persist` does wrong.
+/// A fault injected into the next `persist`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DiskFault {
     /// No space: nothing is written.
     Full,
     /// Written, but the fsync fails: the batch is unsynced, and may or may not survive.
     FailedSync,
-    /// The fsync says yes and does nothing: the batch is lost in a crash. Breaks raft's assumption; for checking
-    /// that the checkers notice.
+    /// The fsync reports success without syncing, so a crash loses the batch. Violates raft's assumptions; used to test
+    /// the checkers.
     LyingSync,
 }
 
-/// The log store of one process life on a [`MemoryDisk`].
+/// The log store that one run of a process opens on a [`MemoryDisk`].
 #[derive(Debug)]
 pub struct MemoryLogStore {
     disk: MemoryDisk,
@@ -52,7 +52,7 @@ struct DiskState {
     syncs: u64,
 }
 
-/// The content of a log, as batches make it.
+/// Log content that results from applying batches.
 #[derive(Debug, Clone, Default)]
 struct Image {
     incarnation: u64,
@@ -62,11 +62,11 @@ struct Image {
     entries: VecDeque<Stored>,
 }
 
-/// An entry as it lies on the disk.
+/// A stored entry with its checksum.
 #[derive(Debug, Clone)]
 struct Stored {
     entry: LogEntry,
-    /// What it had when it was written.
+    /// Checksum computed when the entry was written.
     checksum: u32,
 }
 
@@ -76,19 +76,19 @@ impl MemoryDisk {
         Self { identity, state: Arc::default(), snapshots: Arc::default() }
     }
 
-    /// Open the store, as a starting process does. Only what is durable is there; what is not is lost for good.
+    /// Opens the store like a starting process, discarding unsynced batches.
     pub fn open(&self) -> MemoryLogStore {
         self.lock().unsynced.clear();
         MemoryLogStore { disk: self.clone(), stopped: false }
     }
 
-    /// Lose power: what is not synced is gone. Drop the old store and open a new one.
+    /// Simulates a power loss, which discards unsynced data. Afterwards, drop the old store and open a new one.
     pub fn crash(&self) {
         self.lock().unsynced.clear();
         self.snapshots.crash();
     }
 
-    /// Kill the process only: the kernel still writes what was handed to it.
+    /// Simulates killing only the process: the kernel still flushes pending writes.
     pub fn settle(&self) {
         self.lock().sync();
     }
@@ -98,13 +98,13 @@ impl MemoryDisk {
         self.lock().fault = Some(fault);
     }
 
-    /// Take an injected fault back.
+    /// Clears an injected fault.
     pub fn repair(&self) {
         self.lock().fault = None;
     }
 
-    /// Flip a bit of a durable entry, chosen by `pick`: as old disks do, unnoticed until somebody reads it. False if there
-    /// is nothing to flip.
+    /// Simulates bit rot in the durable entry chosen by `pick`, unnoticed until it is read. Returns false if there is
+    /// nothing to flip.
     pub fn flip_log(&self, pick: u64) -> bool {
         let mut state = self.lock();
         let with_content = state.durable.entries.iter_mut().filter(|stored| !stored.entry.bytes.is_empty());
@@ -121,13 +121,13 @@ impl MemoryDisk {
         content.is_some_and(|content| self.snapshots.change(&content.hash, |bytes| flipped(bytes, pick)))
     }
 
-    /// An empty disk in its place, as an operator who moved the folder away leaves it.
+    /// Empties the disk, as if an operator had moved the folder away.
     pub fn wipe(&self) {
         *self.lock() = DiskState::default();
         self.snapshots.replace_by(&MemorySnapshots::default());
     }
 
-    /// What is durable now, on a disk of its own: a copy of the folder.
+    /// Copies the durable state to a new disk.
     pub fn copy(&self) -> MemoryDisk {
         let durable = self.lock().durable.clone();
         let snapshots = MemorySnapshots::default();
@@ -140,7 +140,7 @@ impl MemoryDisk {
         }
     }
 
-    /// A copy made before takes the place of what is there.
+    /// Replaces the disk's content with an earlier copy.
     pub fn restore(&self, copy: &MemoryDisk) {
         let durable = copy.lock().durable.clone();
         *self.lock() = DiskState { durable, ..DiskState::default() };

@@ -1,4 +1,4 @@
-//! One file of the log: what it is called, how it is made, and what can be read from it.
+//! One segment file of the log: naming, creation and reading.
 
 use std::fs::{self, File, OpenOptions};
 use std::path::{Path, PathBuf};
@@ -21,17 +21,17 @@ pub(super) struct Segment {
     pub header: Header,
 }
 
-/// What a segment holds.
+/// Result of reading a segment.
 #[derive(Debug)]
 pub(super) struct Content {
     pub records: Vec<Record>,
     /// Sequence of the last record; one less than the segment's first if there is none.
     pub last: u64,
-    /// Where the next record goes.
+    /// Offset of the next record.
     pub end: u64,
-    /// What stands there, if it is something.
+    /// Why the bytes at `end` are invalid, if any were written there.
     pub damage: Option<Damage>,
-    /// Whether a newer record stands behind that.
+    /// Whether a newer record exists after `end`.
     pub goes_on: bool,
 }
 
@@ -50,7 +50,7 @@ impl Segment {
         found.into_iter().map(|(first, path)| Segment::open(path, first, owner)).collect()
     }
 
-    /// The first segment of a folder and whose it is. None if there is none.
+    /// Returns the path and owner of a folder's first segment, if there is one.
     pub(super) fn owner_of(folder: &Path) -> Result<Option<(PathBuf, Identity)>, StoreError> {
         let failed = |error| StoreError::io(folder.display(), "read the folder", error);
         let paths = fs::read_dir(folder).map_err(failed)?.flatten().map(|entry| entry.path());
@@ -96,7 +96,7 @@ impl Segment {
         Ok(Segment { path, header })
     }
 
-    /// Makes a segment of this size under its final name, durable, from a file that is no longer needed if there is one.
+    /// Durably creates a segment under its final name, reusing the `spare` file if given.
     pub(super) fn make(
         folder: &Path,
         header: Header,
@@ -122,7 +122,7 @@ impl Segment {
         Ok((Segment { path, header }, file))
     }
 
-    /// Everything that checks out, up to the first place where nothing does.
+    /// Reads all records up to the first invalid or missing one.
     pub(super) fn read(&self) -> Result<Content, StoreError> {
         let bytes = read(&self.path)?;
         let segment = self.header.first;
@@ -161,7 +161,7 @@ impl Segment {
     }
 }
 
-/// Blocks that hold zeros are written in place: an fsync need not tell the file system of new ones.
+/// Fills the file with zeros, so that later writes are in place and an fsync need not record new blocks.
 fn fill(file: &File, size: u64, disk: &mut dyn Disk) -> std::io::Result<()> {
     let zeros = vec![0; ZEROS];
     let mut at = 0;

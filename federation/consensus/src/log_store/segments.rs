@@ -1,17 +1,16 @@
 //! The log on disk, in segments that are written once from front to back.
 //!
 //! ```text
-//! FOLDER/log.00000000000000000001   batches 1..: one write and one fsync each, into blocks that are there already
-//! FOLDER/log.00000000000000004711   ...; the oldest goes when a snapshot covers its entries, and is used again
-//! FOLDER/log.spare-N                segments that wait to be used again
+//! FOLDER/log.00000000000000000001   batches 1..: one write and one fsync each, into preallocated blocks
+//! FOLDER/log.00000000000000004711   ...; the oldest is recycled once a snapshot covers its entries
+//! FOLDER/log.spare-N                segments kept for reuse
 //! FOLDER/log.mark                   number of the last durable batch; locked by the process that has the log open
 //! FOLDER/snapshots/                 content by hash
 //! ```
 //!
-//! Each segment begins with a record of all that its older neighbours said, entries apart. Opening reads and checks
-//! everything: checksums, that batches follow each other over all segments, that entries are contiguous and end where the
-//! last batch says, and the mark. Behind the last batch there may be one that was torn, and nothing newer. What does not
-//! check out is refused.
+//! Each segment begins with a record of the state so far, without entries. Opening verifies the whole log: checksums,
+//! consecutive batches across segments, contiguous entries that end at the recorded last index, and the mark. The last
+//! batch may be followed by one torn batch, but nothing newer. A log that fails a check is refused.
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
@@ -35,7 +34,7 @@ const SNAPSHOTS: &str = "snapshots";
 /// Segments that are kept to be used again: as many as one compaction frees.
 const SPARES: usize = 4;
 
-/// Where the log lies and whose it is.
+/// Location, owner and segment size of a log.
 #[derive(Debug, Clone)]
 pub struct SegmentOptions {
     /// The replica's data folder; made if it is missing.
@@ -53,9 +52,9 @@ pub struct SegmentLogStore {
     disk: Box<dyn Disk>,
     mark: CommitMark,
     snapshots: Arc<SnapshotFiles>,
-    /// Oldest first; the last one is written.
+    /// Segments, oldest first; writes go to the last one.
     segments: VecDeque<Held>,
-    /// The file of the last one, and where the next record goes. None before `load`.
+    /// Open file and write offset of the last segment. `None` before `load`.
     tail: Option<Tail>,
     sequence: u64,
     state: State,
@@ -67,7 +66,7 @@ pub struct SegmentLogStore {
 #[derive(Debug)]
 struct Held {
     segment: Segment,
-    /// The highest index of any entry in it.
+    /// Highest entry index in the segment.
     highest: u64,
 }
 
@@ -88,15 +87,15 @@ impl SegmentLogStore {
     /// Open the log in a folder, or make a new one in an empty folder.
     ///
     /// # Errors
-    /// The disk refused, another process or replica owns the folder, or what is there does not check out.
+    /// An I/O operation failed, another process or replica owns the folder, or the log is corrupt.
     pub fn open(options: &SegmentOptions) -> Result<Self, StoreError> {
         Self::open_with(options, Box::new(RealDisk))
     }
 
-    /// The same over another disk: for tests that inject faults below the log.
+    /// Opens the log on the given disk, for tests that inject I/O faults.
     ///
     /// # Errors
-    /// As [`Self::open`].
+    /// See the errors of [`Self::open`].
     pub fn open_with(options: &SegmentOptions, disk: Box<dyn Disk>) -> Result<Self, StoreError> {
         let folder = &options.folder;
         fs::create_dir_all(folder).map_err(|e| StoreError::io(folder.display(), "create the folder", e))?;
@@ -108,7 +107,7 @@ impl SegmentLogStore {
         Self::existing(options, disk, segments, SnapshotFiles::open)
     }
 
-    /// The log in a folder, of which nothing is changed. `snapshots` is called once no other process has it open.
+    /// Opens an existing log without changing it. `snapshots` is called after the lock is acquired.
     pub(super) fn existing(
         options: &SegmentOptions,
         disk: Box<dyn Disk>,
@@ -143,12 +142,12 @@ impl SegmentLogStore {
         })
     }
 
-    /// What the last batch that was read says, and of which snapshot.
+    /// Returns the state and snapshot record as of the last batch read.
     pub(super) fn known(&self) -> (State, SnapshotMeta) {
         (self.state, self.snapshot.clone())
     }
 
-    /// Reads all segments; `entries` is what they leave.
+    /// Replays all segments and returns the resulting entries.
     pub(super) fn read_all(&mut self) -> Result<Vec<LogEntry>, StoreError> {
         let mut entries = Vec::new();
         let count = self.segments.len();
@@ -172,7 +171,7 @@ impl SegmentLogStore {
         Ok(entries)
     }
 
-    /// A segment ends where the next one begins, the last one with what was marked as durable, or after it.
+    /// Checks that a segment ends where the next begins, and that the last segment reaches the commit mark.
     fn check_end(
         &self,
         segment: &Segment,
@@ -267,8 +266,8 @@ impl SegmentLogStore {
         Ok(())
     }
 
-    /// Begins a segment if the last one has no room for these entries. It begins with what is known so far, in the same
-    /// write as the batch that needs the room.
+    /// Starts a new segment if these entries do not fit into the last one. Its first record repeats the current state
+    /// and is written together with the new batch.
     fn make_room(&mut self, entries: &[LogEntry]) -> Result<(), StoreError> {
         let needed = format::record_bound(entries) as u64;
         if let (Some(held), Some(tail)) = (self.segments.back(), &self.tail)
@@ -292,7 +291,7 @@ impl SegmentLogStore {
         Ok(())
     }
 
-    /// A segment of this size that is no longer needed.
+    /// Finds a spare segment of this size.
     fn spare(&self, size: u64) -> Option<PathBuf> {
         let spares = (0..SPARES).map(|number| self.spare_path(number));
         spares.into_iter().find(|path| fs::metadata(path).is_ok_and(|metadata| metadata.len() == size))
@@ -302,8 +301,8 @@ impl SegmentLogStore {
         self.options.folder.join(format!("log.spare-{number}"))
     }
 
-    /// Lets go of the oldest segments whose entries are all compacted. They must be gone for good before they are used
-    /// again: what they hold would be read as the log.
+    /// Recycles or deletes the oldest fully compacted segments. Their removal must be durable before reuse, or their
+    /// content would be read as part of the log.
     fn let_go(&mut self) -> Result<(), StoreError> {
         let mut gone = false;
         while self.segments.len() > 1 && self.segments[0].highest <= self.state.compacted.index {

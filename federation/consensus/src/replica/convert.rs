@@ -1,4 +1,4 @@
-//! Between the raft library's messages and this crate's own types.
+//! Conversions between the raft library's messages and this crate's types.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use protobuf::Message as _;
@@ -47,7 +47,8 @@ pub(crate) fn conf_state(membership: &Membership) -> ConfState {
     }
 }
 
-/// `None` for what this crate never makes: joint configurations, id 0, a voter that is also a learner.
+/// Converts a raft configuration. Returns `None` for forms that this crate never creates: joint configurations, id 0, a
+/// voter that is also a learner.
 pub(crate) fn membership(state: &ConfState) -> Option<Membership> {
     let simple = state.voters_outgoing.is_empty() && state.learners_next.is_empty() && !state.auto_leave;
     let voters: Option<Vec<_>> = state.voters.iter().map(|id| ReplicaId::new(*id)).collect();
@@ -71,7 +72,7 @@ pub(crate) fn conf_change(change: MembershipChange) -> ConfChange {
     out
 }
 
-/// `None` for bytes that are no change, or one about nobody.
+/// Decodes a membership change. Returns `None` for invalid bytes or replica id 0.
 pub(crate) fn parse_conf_change(bytes: &Bytes) -> Option<ConfChange> {
     let change = ConfChange::parse_from_bytes(bytes).ok()?;
     (change.node_id != 0).then_some(change)

@@ -11,7 +11,7 @@ pub(crate) struct ElectionClock {
     timing: Timing,
     seen: Option<(u64, StateRole)>,
     timeout_ticks: usize,
-    /// While this lasts and no leader was heard, timeouts are short: a group that restarts as a whole is quick.
+    /// Remaining ticks with short timeouts, so that a whole group restarts quickly. Set to 0 once a leader is known.
     startup_ticks_left: u64,
 }
 
@@ -70,7 +70,7 @@ impl SplitMix64 {
         mixed ^ (mixed >> 31)
     }
 
-    /// From `low` up to but not including `high`; `low` if that is empty.
+    /// Draws a number in `low..high`; `low` if the range is empty.
     fn within(&mut self, low: usize, high: usize) -> usize {
         let span = high.saturating_sub(low).max(1) as u64;
         low + usize::try_from(self.next() % span).expect("smaller than a usize")

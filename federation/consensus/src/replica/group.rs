@@ -9,13 +9,13 @@ use crate::ids::{ReplicaId, Token};
 use crate::membership::{Membership, MembershipChange};
 
 impl Replica {
-    /// Propose one step of change of the group. Its end is in a later output, exactly once.
+    /// Proposes a membership change. Its outcome appears exactly once in a later output.
     pub fn change(&mut self, token: Token, change: MembershipChange) {
         if let Some(refusal) = self.refuse_change(change) {
             self.settled.push((token, Settled::Refused(refusal)));
             return;
         }
-        // What was proposed before comes before.
+        // Append earlier proposals first, to keep the order.
         self.flush_proposals();
         let mut entry = Entry::default();
         entry.set_entry_type(EntryType::EntryConfChange);
@@ -23,7 +23,8 @@ impl Replica {
         self.propose_entries(vec![token], vec![entry]);
     }
 
-    /// Hand leadership over, to the voter that is furthest if none is named. Only a leader can. Returns to whom.
+    /// Transfers leadership, by default to the most up-to-date voter, and returns the target. Does nothing unless this
+    /// replica leads.
     pub fn transfer(&mut self, to: Option<ReplicaId>) -> Option<ReplicaId> {
         if !self.is_leader() {
             return None;
@@ -35,8 +36,8 @@ impl Replica {
         Some(to)
     }
 
-    /// Keep this replica from leading, or let it again: for one whose clock cannot be trusted. It goes on voting and
-    /// following; if it leads, it hands over.
+    /// Sets whether this replica is barred from leading, as when its clock cannot be trusted. It still votes and
+    /// follows; a leader hands over.
     pub fn hold_back(&mut self, held: bool) {
         self.held_back = held;
         if held {
@@ -59,7 +60,7 @@ impl Replica {
         }
     }
 
-    /// Apply a committed change. One that cannot be applied is skipped, alike on every replica.
+    /// Applies a committed membership change. Every replica skips an invalid one in the same way.
     pub(super) fn change_membership(&mut self, bytes: &Bytes) -> Membership {
         match convert::parse_conf_change(bytes) {
             Some(change) => {

@@ -1,11 +1,11 @@
-//! What a replica must never believe. Reached only by deliberate bugs, which checks have to catch.
+//! Wrong replica behaviour, reached only by deliberate bugs that the checks must catch.
 
 use raft::eraftpb::{Message, MessageType};
 
 use super::Replica;
 
 impl Replica {
-    /// Counts an entry as held by everybody as soon as it is held here.
+    /// Treats entries as acknowledged by all voters as soon as the leader has them.
     pub(super) fn believe_all(&mut self) {
         if !self.is_leader() {
             return;

@@ -1,4 +1,4 @@
-//! The log as the raft library sees it: in memory, bounded by compaction, a copy of what is or becomes durable.
+//! The log as the raft library sees it: an in-memory copy of the durable and pending entries, bounded by compaction.
 //!
 //! Reads never touch a disk, so a step never blocks and cannot fail on storage.
 
@@ -52,7 +52,7 @@ impl LogView {
         self.snapshot = meta;
     }
 
-    /// A snapshot of this replica's own state.
+    /// Records a snapshot of this replica's own state.
     pub(crate) fn record(&mut self, meta: SnapshotMeta) {
         self.snapshot = meta;
         self.snapshot_wanted.set(false);
@@ -88,7 +88,7 @@ impl LogView {
         self.entries.iter().map(convert::log_entry)
     }
 
-    /// Payload bytes of the entries after `index`, from the end, until `stop` says so; the index where it did.
+    /// Walks backwards from index `from` until `stop` returns true, and returns the index reached.
     pub(crate) fn walk_back(&self, from: u64, mut stop: impl FnMut(&Entry) -> bool) -> u64 {
         let kept = self.entries.iter().rev().skip_while(|entry| entry.index > from);
         let mut index = from;

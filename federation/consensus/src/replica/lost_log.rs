@@ -6,12 +6,12 @@
 //!    |-------------------------------------->|  takes the leader, not the index
 //!    |        rejection: my log ends at 1    |
 //!    |<--------------------------------------|
-//!    | forgets what was acknowledged, probes |
+//!    | resets the match index, probes        |
 //!    | entries from 2, or a snapshot         |
 //!    |-------------------------------------->|
 //! ```
 //!
-//! Left to itself, the raft library takes such a rejection for an old one, and panics on such a heartbeat.
+//! Without this module, the raft library ignores such a rejection as stale, and panics on such a heartbeat.
 
 use raft::Raft;
 use raft::eraftpb::{Message, MessageType};
@@ -21,13 +21,14 @@ use super::log_view::LogView;
 use super::peer_error::PeerError;
 use crate::ids::ReplicaId;
 
-/// Whether a heartbeat names entries that this replica does not have. A leader names at most what was acknowledged.
+/// Whether a heartbeat's commit index is beyond this replica's log. A leader never sends more than the acknowledged
+/// index.
 pub(super) fn is_beyond(raft: &Raft<LogView>, heartbeat: &Message) -> bool {
     heartbeat.term >= raft.term && heartbeat.commit > raft.raft_log.last_index()
 }
 
 impl Replica {
-    /// At the follower: the heartbeat counts as a sign of life, and is answered with where the log ends.
+    /// On the follower: accepts the heartbeat without its commit index, and replies with the last index of the log.
     pub(super) fn ask_for_lost_entries(
         &mut self,
         leader: ReplicaId,
@@ -46,8 +47,8 @@ impl Replica {
         Ok(PeerError::BeyondLog { index, last })
     }
 
-    /// At the leader, after a rejection: if the follower's log ends before what it once acknowledged, nothing of that counts
-    /// any more. A rejection that was only late costs a round of probing.
+    /// On the leader, after a rejection: resets the follower's progress if its log ends before its acknowledged index.
+    /// A merely delayed rejection costs one round of probing.
     pub(super) fn start_over_with(&mut self, follower: u64, ends_at: u64) {
         if !self.is_leader() {
             return;

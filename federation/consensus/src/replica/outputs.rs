@@ -1,4 +1,4 @@
-//! What a replica wants done, and how requests end.
+//! Outputs of a replica, and outcomes of requests.
 
 use bytes::Bytes;
 
@@ -7,18 +7,18 @@ use crate::ids::{ReplicaId, Token};
 use crate::membership::Membership;
 use crate::snapshot::SnapshotMeta;
 
-/// One round of work. The order of the fields is the order of doing.
+/// One round of work, to be done in the order of the fields.
 #[derive(Debug, Default)]
 pub struct Outputs {
-    /// Send at once.
+    /// Messages to send immediately.
     pub messages: Vec<Outbound>,
     /// Make durable, then call [`crate::Replica::persisted`].
     pub persist: Option<Batch>,
-    /// Send only after that.
+    /// Messages to send only after `persist` is durable.
     pub after_persist: Vec<Outbound>,
     /// Replace the state by this snapshot, whose content is in the store.
     pub install: Option<SnapshotMeta>,
-    /// Apply, in order.
+    /// Entries to apply, in order.
     pub committed: Vec<Committed>,
     /// Requests that ended without an answer of the state machine.
     pub settled: Vec<(Token, Settled)>,
@@ -29,61 +29,56 @@ pub struct Outputs {
 /// A message for a peer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outbound {
-    /// To whom.
     pub to: ReplicaId,
-    /// What, for [`crate::Input::Peer`] over there.
+    /// Encoded message, passed to the peer as [`crate::Input::Peer`].
     pub bytes: Bytes,
 }
 
 /// A committed entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Committed {
-    /// Its index.
     pub index: u64,
-    /// Its term.
     pub term: u64,
-    /// What it holds.
     pub payload: Payload,
-    /// The request it came from, if that was made here.
+    /// Token of the request, if the entry was proposed on this replica.
     pub token: Option<Token>,
 }
 
-/// What a committed entry holds.
+/// Content of a committed entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Payload {
     /// The first entry of a leader's term.
     Empty,
-    /// For the state machine.
+    /// A payload for the state machine.
     Bytes(Bytes),
-    /// The group from here on.
+    /// The membership from this entry on.
     Membership(Membership),
 }
 
-/// The end of a proposal or change that was not committed here.
+/// Outcome of a proposal or membership change that was not committed here.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Settled {
-    /// Not done, and never will be.
+    /// The request was refused and will never commit.
     Refused(Refusal),
-    /// Another entry was committed in its place: not done, and never will be.
+    /// Another entry was committed at the request's index, so it will never commit.
     Superseded,
-    /// It may or may not be done: leadership was lost and the outcome was not seen here.
+    /// The request may or may not commit: leadership was lost before the outcome was seen.
     Unknown,
 }
 
-/// Why a request was not taken.
+/// Why a request was refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// Ask the leader.
+    /// This replica is not the leader.
     #[error("this replica is not the leader; ask {}", .leader.map_or("again when there is one".to_owned(), |id| format!("replica {id}")))]
     NotLeader {
-        /// Who it is, if known.
+        /// The leader, if known.
         leader: Option<ReplicaId>,
     },
     /// Leadership is being handed over.
     #[error("leadership is being handed over to replica {to}; ask it in a moment")]
     HandingOver {
-        /// To whom.
         to: ReplicaId,
     },
     /// Too much is in flight.
@@ -95,23 +90,20 @@ pub enum Refusal {
     /// The payload is too large.
     #[error("the proposal has {bytes} bytes, at most {max} are taken; split it")]
     TooLarge {
-        /// Its size.
         bytes: usize,
-        /// The limit.
         max: usize,
     },
     /// Another change of membership is under way.
     #[error("another change of membership is under way; try again when it is applied")]
     ChangeInProgress,
-    /// The change makes no sense for the group as it is.
+    /// The change is invalid for the current membership.
     #[error("{0}")]
     ImpossibleChange(&'static str),
     /// The learner lags too much to vote.
     #[error("replica {replica} lags {entries} entries behind; wait until it has caught up")]
     NotCaughtUp {
-        /// Who.
         replica: ReplicaId,
-        /// How much.
+        /// The learner's lag, in entries.
         entries: u64,
     },
 }
@@ -131,16 +123,15 @@ pub enum ReadOutcome {
 /// A leader offers a snapshot. Fetch its content, then call [`crate::Replica::snapshot_arrived`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SnapshotOffer {
-    /// Who has it.
+    /// The replica that serves the content.
     pub from: ReplicaId,
-    /// Its record.
     pub meta: SnapshotMeta,
 }
 
-/// What a replica is in its group.
+/// Role of a replica in its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
-    /// Leads.
+    /// Leads the group.
     Leader,
     /// Follows and votes.
     Follower,
@@ -153,34 +144,31 @@ pub enum Role {
 /// How far a replica's log reaches. It changes whenever the log does.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LogExtent {
-    /// Its term.
+    /// The replica's current term.
     pub term: u64,
-    /// The commit index it knows.
+    /// Highest index known to be committed.
     pub committed: u64,
-    /// The last entry in its snapshot.
+    /// Index of the snapshot's last entry.
     pub snapshot_index: u64,
-    /// The last entry in its log.
+    /// Position of the log's last entry.
     pub last: LogPosition,
 }
 
-/// Where a replica stands.
+/// Current raft state of a replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Status {
-    /// Its name.
     pub id: ReplicaId,
-    /// What it is.
     pub role: Role,
-    /// Its term.
     pub term: u64,
-    /// The leader it knows.
+    /// The leader, if known.
     pub leader: Option<ReplicaId>,
-    /// The commit index it knows.
+    /// Highest index known to be committed.
     pub committed: u64,
-    /// The last entry it applied.
+    /// Index of the last applied entry.
     pub applied: u64,
-    /// The end of its log.
+    /// Index of the log's last entry.
     pub last_index: u64,
-    /// The last entry in its snapshot.
+    /// Index of the snapshot's last entry.
     pub snapshot_index: u64,
     /// The group as of `applied`.
     pub membership: Membership,

@@ -1,4 +1,4 @@
-//! Proposals in flight, from the log position they were given to their one end.
+//! Tracks proposals in flight by log position until their outcome is decided.
 //!
 //! ```text
 //! proposed at (index, term) --+-- that index committed with that term -> committed
@@ -7,8 +7,8 @@
 //!                             +-- or skipped by a snapshot           -> unknown
 //! ```
 //!
-//! That another leader overwrote the entry here proves nothing: a later one may still have it and commit it. Only
-//! a commit at the same index decides.
+//! An entry that another leader overwrote here may still be committed by a later leader. Only a commit at the same
+//! index decides the outcome.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ struct Proposal {
     gives_up_at: Option<u64>,
 }
 
-/// What a commit decided.
+/// Proposals decided by one commit.
 pub(crate) struct Decided {
     pub committed: Option<Token>,
     pub superseded: Vec<Token>,

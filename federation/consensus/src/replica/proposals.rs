@@ -1,4 +1,4 @@
-//! From a proposal to its place in the log, and how followers hear that it is committed.
+//! Batches proposals into appends, and announces commits to followers.
 //!
 //! ```text
 //! propose --> waiting --> [ a round: one append, one message to each follower ] --> committed
@@ -6,8 +6,8 @@
 //!                +---- while two rounds are under way, the next one gathers <----------+
 //! ```
 //!
-//! One client alone never waits. Many share rounds: each costs every replica an fsync, messages and the waking of threads.
-//! Followers hear of a new commit index with the entries of the next round, or at once if there is none.
+//! A single client never waits. Concurrent clients share rounds, because each round costs every replica an fsync,
+//! messages and thread wakeups. A new commit index is sent with the next round, or immediately if there is none.
 
 use std::collections::VecDeque;
 
@@ -18,10 +18,10 @@ use super::{Refusal, Replica, Settled};
 use crate::entry::LogPosition;
 use crate::ids::{ReplicaId, Token};
 
-/// Rounds under way. With one, the leader's disk rests while followers write; with more, they become small.
+/// Maximum rounds in flight. With one, the leader's disk idles while followers write; with more, rounds become small.
 const ROUNDS_MAX: usize = 2;
 
-/// What a leader was asked to append, and how far that is.
+/// A leader's waiting proposals and rounds in flight.
 #[derive(Default)]
 pub(super) struct Proposals {
     waiting: Vec<(Token, Bytes)>,
@@ -37,7 +37,7 @@ impl Proposals {
         self.waiting.len()
     }
 
-    /// Leadership was won or lost: what is under way is no longer waited for.
+    /// Stops tracking the rounds in flight after leadership was won or lost.
     pub(super) fn forget_rounds(&mut self) {
         self.rounds.clear();
     }
@@ -49,7 +49,7 @@ impl Proposals {
 }
 
 impl Replica {
-    /// Propose an entry. Its end is in a later output, exactly once.
+    /// Proposes an entry. Its outcome appears exactly once in a later output.
     pub fn propose(&mut self, token: Token, bytes: Bytes) {
         if let Some(refusal) = self.refuse_proposal(bytes.len()) {
             self.settled.push((token, Settled::Refused(refusal)));
@@ -59,7 +59,7 @@ impl Replica {
         self.proposals.waiting.push((token, bytes));
     }
 
-    /// Begin a round with what waits, if it is time for one, and see that followers hear of what is committed.
+    /// Starts a round with the waiting proposals if one is due, and broadcasts a new commit index.
     pub(super) fn work_on_proposals(&mut self) {
         let committed = self.node.raft.raft_log.committed;
         let rounds = &mut self.proposals.rounds;
@@ -75,7 +75,7 @@ impl Replica {
         self.proposals.announced = committed;
     }
 
-    /// Hand all that waits to raft as one message, or refuse it if this replica does not lead.
+    /// Passes all waiting proposals to raft as one message, or refuses them if this replica does not lead.
     pub(super) fn flush_proposals(&mut self) {
         if self.proposals.waiting.is_empty() {
             return;

@@ -3,12 +3,12 @@
 //!
 //! ```text
 //! read -> waiting --start--> round (asks the leader) --confirmed--> waiting for apply --> answered
-//!            ^                  | retry after a timeout: the raft library drops requests without a word
+//!            ^                  | retry after a timeout: the raft library drops requests silently
 //!            +------------------+
 //! ```
 //!
-//! All reads that wait share one round. A round's name holds the start counter, so that an answer from before a
-//! restart never fits a round of now.
+//! All waiting reads share one round. A round's name includes the start counter, so that a response from before a
+//! restart never matches a current round.
 
 use std::collections::BTreeMap;
 
@@ -60,7 +60,7 @@ impl Reads {
         self.waiting.push(Read { token, gives_up_at: now + self.timeout_ticks });
     }
 
-    /// Whether there is a reason and room for a round.
+    /// Whether reads are waiting and another round is allowed.
     pub(crate) fn wants_round(&self) -> bool {
         !self.waiting.is_empty() && self.rounds.len() < MAX_ROUNDS
     }
@@ -77,7 +77,7 @@ impl Reads {
         name
     }
 
-    /// The leader was confirmed for a round. One that was retried meanwhile is not known any more.
+    /// Marks a round as confirmed. Ignores rounds that were retried in the meantime.
     pub(crate) fn confirm(&mut self, name: &[u8], index: u64) {
         let round = RoundName::try_from(name).ok().and_then(|name| self.rounds.remove(&name));
         if let Some(round) = round {
@@ -98,7 +98,7 @@ impl Reads {
         released
     }
 
-    /// Another leader: ask again at once.
+    /// Requeues all rounds, so that a new leader is asked immediately.
     pub(crate) fn ask_again(&mut self) {
         for round in std::mem::take(&mut self.rounds).into_values() {
             self.waiting.extend(round.reads);

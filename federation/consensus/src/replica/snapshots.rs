@@ -16,7 +16,7 @@ impl Replica {
     /// The content of an offered snapshot is durable: let raft install it.
     ///
     /// # Errors
-    /// The offer does not stand any more.
+    /// The offer is no longer valid.
     pub fn snapshot_arrived(&mut self, meta: &SnapshotMeta) -> Result<(), PeerError> {
         let fitting =
             self.offered.take_if(|held| convert::snapshot_meta(held.get_snapshot()).as_ref() == Some(meta));
@@ -37,7 +37,7 @@ impl Replica {
         self.recorded = Some(meta);
     }
 
-    /// A follower asks for parts of a snapshot: the transfer lives.
+    /// Postpones repeating an offer, because the follower is requesting chunks.
     pub fn snapshot_requested(&mut self, by: ReplicaId) {
         if let Some(repeat_at) = self.offering.get_mut(&by) {
             *repeat_at = self.ticks + self.timing.snapshot_timeout_ticks;
@@ -61,7 +61,7 @@ impl Replica {
         self.log().snapshot_meta()
     }
 
-    /// Where to cut the log when a snapshot of `index` is there and this much shall stay behind it.
+    /// Returns the compaction index that keeps at most `keep_entries` and `keep_bytes` behind a snapshot at `index`.
     pub fn cut_behind(&self, index: u64, keep_entries: u64, keep_bytes: u64) -> u64 {
         let (mut entries, mut bytes) = (0, 0);
         self.log().walk_back(index, |entry| {

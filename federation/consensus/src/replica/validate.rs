@@ -1,5 +1,5 @@
-//! Checks on messages from peers. The raft library panics on what a correct peer never sends; whatever passes here
-//! it takes without a panic. The fuzz tests in `tests/it/fuzz.rs` hold this to its word.
+//! Validation of peer messages. The raft library panics on messages that a correct peer never sends; a message that
+//! passes these checks causes no panic. The fuzz tests in `tests/it/fuzz.rs` verify this.
 
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 use raft::{Raft, StateRole};

@@ -13,19 +13,19 @@ use crate::ids::ReplicaId;
 use crate::membership::{Membership, MembershipChange};
 use crate::replica::{ReadOutcome, Refusal};
 
-/// Talks to a driver's thread. The thread ends when the last handle is dropped.
+/// Handle to a driver's thread. The thread ends when the last handle is dropped.
 pub struct Handle<A> {
     inbox: Sender<Request<A>>,
     gauges: Arc<Gauges>,
     status: watch::Receiver<RuntimeStatus>,
 }
 
-/// Tells when, and why, a driver's thread has ended. By then its store is closed.
+/// Reports when and why a driver's thread has ended. By then its store is closed.
 #[derive(Debug)]
 pub struct Stopped(oneshot::Receiver<Result<(), DriverError>>);
 
-/// What waits in the inbox. Requests and peer messages have bounds of their own, so that a flood of requests never
-/// keeps heartbeats out.
+/// Inbox occupancy. Requests and peer messages have separate limits, so that a flood of requests never blocks
+/// heartbeats.
 pub(super) struct Gauges {
     requests: AtomicUsize,
     peer_bytes: AtomicUsize,
@@ -83,7 +83,7 @@ impl<A> Handle<A> {
         Self { inbox, gauges, status }
     }
 
-    /// Append an entry and wait for its end. Cancelling the wait does not take the proposal back.
+    /// Proposes an entry and waits for the outcome. Cancelling the wait does not withdraw the proposal.
     pub async fn propose(&self, bytes: Bytes) -> Outcome<A> {
         let (reply, answer) = oneshot::channel();
         self.request(Request::Propose { bytes, reply }, answer).await
@@ -104,18 +104,18 @@ impl<A> Handle<A> {
         answer.await.unwrap_or(ReadOutcome::TimedOut)
     }
 
-    /// Hand in a message that the transport received from `from`, as the connection identifies it. False if the
-    /// inbox is full or the thread has ended; raft repeats what matters.
+    /// Delivers a message from the peer that the connection identifies as `from`. Returns false if the inbox is full or
+    /// the thread has ended; raft retransmits as needed.
     pub fn deliver(&self, from: ReplicaId, bytes: Bytes) -> bool {
         self.gauges.admit_peer(bytes.len()) && self.inbox.send(Request::Peer { from, bytes }).is_ok()
     }
 
-    /// Hand leadership over, to the voter that is furthest if none is named. Watch the status for the result.
+    /// Transfers leadership, by default to the most up-to-date voter. Watch the status for the result.
     pub fn transfer_leadership(&self, to: Option<ReplicaId>) {
         let _ = self.inbox.send(Request::Transfer { to });
     }
 
-    /// Keep this replica from leading, or let it again: for one whose clock cannot be trusted. It goes on voting.
+    /// Sets whether this replica is barred from leading, as when its clock cannot be trusted. It still votes.
     pub fn hold_back(&self, held: bool) {
         let _ = self.inbox.send(Request::HoldBack { held });
     }
@@ -125,7 +125,7 @@ impl<A> Handle<A> {
         let _ = self.inbox.send(Request::Shutdown);
     }
 
-    /// Where the replica stands, now and at every change.
+    /// Returns a watch on the replica's status.
     pub fn status(&self) -> watch::Receiver<RuntimeStatus> {
         self.status.clone()
     }
@@ -150,7 +150,7 @@ impl Stopped {
     /// Wait for the end of the thread.
     ///
     /// # Errors
-    /// Why the driver failed, if it did.
+    /// The driver failed.
     pub async fn wait(self) -> Result<(), DriverError> {
         self.0.await.unwrap_or(Err(DriverError::Stopped))
     }

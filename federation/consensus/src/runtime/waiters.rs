@@ -1,4 +1,4 @@
-//! Who waits for which answer.
+//! Reply channels of pending requests, by token.
 
 use std::collections::BTreeMap;
 
@@ -39,7 +39,7 @@ impl<A> Waiters<A> {
         self.add(Waiter::Read(reply))
     }
 
-    /// Give the answers out. A waiter that went away is no error.
+    /// Sends each answer to its waiter, ignoring dropped receivers.
     pub(super) fn answer(&mut self, answers: Vec<Answer<A>>) {
         for answer in answers {
             match answer {

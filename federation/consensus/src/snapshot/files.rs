@@ -48,11 +48,11 @@ impl std::fmt::Debug for DebugDigest {
 }
 
 impl SnapshotFiles {
-    /// Content in `folder`, which is made if it is missing. Half-written content of an earlier process is removed,
-    /// announced content is kept for resuming.
+    /// Opens `folder`, creating it if needed. Removes unfinished local snapshots and keeps partial transfers for
+    /// resuming.
     ///
     /// # Errors
-    /// The disk refused.
+    /// An I/O operation failed.
     pub fn open(folder: impl Into<PathBuf>) -> Result<Self, StoreError> {
         let folder = folder.into();
         fs::create_dir_all(&folder).map_err(|e| StoreError::io(folder.display(), "create the folder", e))?;
@@ -65,7 +65,7 @@ impl SnapshotFiles {
         Ok(files)
     }
 
-    /// Content in a folder of which nothing is changed.
+    /// Opens a folder without changing it.
     pub(crate) fn existing(folder: impl Into<PathBuf>) -> Self {
         Self { folder: folder.into(), created: AtomicU64::new(0) }
     }
@@ -98,7 +98,7 @@ impl SnapshotStore for SnapshotFiles {
 
     fn stage(&self, hash: &ContentHash) -> Result<FileWriter, StoreError> {
         let path = self.folder.join(format!("{hash}.partial"));
-        // Only one transfer runs at a time: what an earlier one left of other content is never resumed.
+        // Only one transfer runs at a time, so partial files of other snapshots are never resumed.
         for other in self.list()?.iter().filter(|other| **other != path && is_staged(other)) {
             remove(other)?;
         }
@@ -145,7 +145,7 @@ impl FileWriter {
         Self { file, path, announced, digest, written_bytes: 0 }
     }
 
-    /// Hash what an earlier transfer left.
+    /// Hashes the bytes that an earlier transfer wrote.
     fn resume(&mut self) -> Result<(), StoreError> {
         let mut chunk = vec![0; CHUNK_BYTES];
         loop {

@@ -19,7 +19,7 @@ pub struct MemorySnapshots {
 struct Content {
     finished: BTreeMap<ContentHash, Bytes>,
     staged: BTreeMap<ContentHash, Vec<u8>>,
-    /// Finished content that was changed behind its name.
+    /// Finished content that was modified after it was hashed.
     changed: BTreeSet<ContentHash>,
 }
 
@@ -32,7 +32,7 @@ pub struct MemoryWriter {
 }
 
 impl MemorySnapshots {
-    /// Drop what was not finished, as a crash may.
+    /// Discards unfinished content, as a crash may.
     pub fn crash(&self) {
         self.lock().staged.clear();
     }
@@ -42,7 +42,7 @@ impl MemorySnapshots {
         self.lock().finished.keys().copied().collect()
     }
 
-    /// Changes finished content behind its name. False if it is not there.
+    /// Modifies finished content without updating its hash. Returns false if it is missing.
     pub(crate) fn change(&self, hash: &ContentHash, change: impl FnOnce(&[u8]) -> Bytes) -> bool {
         let mut content = self.lock();
         let Some(bytes) = content.finished.get_mut(hash) else { return false };
@@ -51,7 +51,7 @@ impl MemorySnapshots {
         true
     }
 
-    /// Takes over what another one has, and forgets what was here.
+    /// Replaces all content with the finished content of `other`.
     pub(crate) fn replace_by(&self, other: &MemorySnapshots) {
         let Content { finished, changed, .. } = &*other.lock();
         let (finished, changed) = (finished.clone(), changed.clone());

@@ -101,7 +101,7 @@ pub fn snapshot(index: u64, term: u64) -> SnapshotMeta {
     SnapshotMeta { index, term, membership: Membership::of_voters([replica(1)]), content: None }
 }
 
-/// What must be there, apart from the number of starts.
+/// Returns the expected state after these batches, apart from the number of starts.
 pub fn model(batches: &[Batch]) -> Restored {
     let mut model = Restored {
         incarnation: 0,
@@ -270,7 +270,7 @@ macro_rules! contract {
 contract!(memory, MemoryDisk);
 contract!(on_disk, OnDisk);
 
-/// Sound sequences: contiguous, compacting only what is committed and in a snapshot.
+/// Generates valid batch sequences: contiguous, compacting only committed entries covered by a snapshot.
 fn batches() -> impl Strategy<Value = Vec<Batch>> {
     let step = (0..10_u8, 1..6_u64, 0..4_u64);
     proptest::collection::vec(step, 0..12).prop_map(|steps| {

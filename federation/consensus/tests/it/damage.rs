@@ -1,4 +1,5 @@
-//! What damage, torn writes and lost files do to the log on disk: refused by name, or nothing is missing.
+//! Corruption, torn writes and lost files: the log on disk is either complete or refused with an error that names the
+//! file.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -51,7 +52,7 @@ fn refuses_or_shows_all(folder: &Path, expected: &Restored, what: &str) -> bool 
     }
 }
 
-/// Copies of a folder to damage, one after the other, in memory where there is some.
+/// Scratch copies of a log's files, to be damaged one at a time.
 struct Copies {
     folder: TempDir,
     log: Vec<u8>,
@@ -72,7 +73,7 @@ impl Copies {
     }
 }
 
-/// Each byte of a small log, one after the other; only what pads a record may change without harm.
+/// Flips a bit in each nonzero byte of a small log in turn; only padding may change unnoticed.
 fn flipped_bits_are_found(clean: bool) {
     let (original, expected) = small_log(clean);
     let copies = Copies::of(&original);
@@ -138,7 +139,7 @@ fn a_log_older_than_its_mark_is_refused() {
     assert!(error.to_string().contains("was durable"), "{error}");
 }
 
-/// The last batch torn at every byte: only what is before it arrived, or only what is behind it.
+/// Tears the last batch at every byte, keeping only the part before or only the part after it.
 #[test]
 fn a_torn_batch_is_there_as_a_whole_or_not_at_all() {
     let (subject, mut store) = written::<OnDisk>(&[append(1..=3, 1)]);
@@ -158,7 +159,7 @@ fn a_torn_batch_is_there_as_a_whole_or_not_at_all() {
             let mut store = SegmentLogStore::open(&SegmentOptions::new(folder, identity(1))).unwrap();
             let found = load(&mut store);
             assert!(found == old || found == new, "torn, {kept:?} of {length} bytes arrived: {found:?}");
-            // Whatever is left of it is no obstacle.
+            // The remains of the torn batch do not affect later writes.
             store.persist(&append(4..=4, 3)).unwrap();
             drop(store);
             let mut store =
@@ -168,8 +169,7 @@ fn a_torn_batch_is_there_as_a_whole_or_not_at_all() {
     }
 }
 
-/// Fills segment after segment, compacting behind: what is stored stays as it should be, files stay few, and a log that goes
-/// on in several of them is checked in all of them.
+/// Fills and compacts many segments. The content stays correct, files stay few, and every segment is verified.
 #[test]
 fn segments_come_and_go() {
     let subject = OnDisk::fresh();

@@ -1,4 +1,4 @@
-//! A disk below the log that holds back what is not synced and fails on command.
+//! A test disk that buffers unsynced writes and fails on command.
 
 use std::fs::File;
 use std::io;
@@ -25,7 +25,7 @@ pub enum Fault {
     FailedSync,
 }
 
-/// Bytes written to a file, on their way.
+/// A write that is not synced yet.
 #[derive(Debug)]
 pub struct Change {
     file: File,
@@ -43,7 +43,7 @@ impl FaultyDisk {
         self.0.lock().unwrap().fault = Some(fault);
     }
 
-    /// Cut the power: the store that is dropped next leaves no trace. Returns what was not synced, in order.
+    /// Cuts the power, so that dropping the store writes nothing. Returns the unsynced writes, in order.
     pub fn cut_power(&self) -> Vec<Change> {
         let mut control = self.0.lock().unwrap();
         control.dead = true;

@@ -1,5 +1,4 @@
-//! Hostile peers: random bytes, and sound messages with something changed. They may be refused or believed, but
-//! never make a replica panic.
+//! Hostile peers: random bytes and mutated valid messages. A replica may refuse or accept them, but must never panic.
 
 use bytes::Bytes;
 use muster_consensus::log_store::LogStore;
@@ -34,7 +33,7 @@ const TYPES: [MessageType; 19] = [
     MessageType::MsgRequestPreVoteResponse,
 ];
 
-/// Bits of the frame.
+/// Flips random bits of a frame and sometimes truncates it.
 fn flip(random: &mut Random, frame: &Bytes) -> Bytes {
     let mut bytes = frame.to_vec();
     for _ in 0..=random.below(4) {
@@ -47,7 +46,7 @@ fn flip(random: &mut Random, frame: &Bytes) -> Bytes {
     bytes.into()
 }
 
-/// Fields of a raft message; other kinds get flipped bits.
+/// Mutates fields of a raft message; other kinds get flipped bits.
 fn change_fields(random: &mut Random, frame: &Bytes) -> Bytes {
     if frame[0] != 1 {
         return flip(random, frame);
@@ -198,7 +197,7 @@ impl Tried {
         Tried { world, leader, follower, third: 6 - leader - follower, term, last }
     }
 
-    /// Why a message made by `make` is refused; `None` if it is taken.
+    /// Returns the error for the message that `make` builds; `None` if it is accepted.
     fn refusal(&mut self, to: u64, from: u64, make: impl Fn(&mut Message)) -> Option<PeerError> {
         let mut message = Message::default();
         (message.from, message.to, message.term) = (from, to, self.term);
@@ -218,7 +217,7 @@ fn heartbeat(message: &mut Message) {
     message.set_msg_type(MessageType::MsgHeartbeat);
 }
 
-/// Each check by an example, so that removing it is noticed.
+/// One example per check, so that removing a check fails the test.
 #[test]
 fn unsound_heartbeats_are_refused_for_the_right_reason() {
     let mut tried = Tried::new();

@@ -109,7 +109,7 @@ fn a_proposal_that_lost_is_superseded() {
     assert_eq!(world.answers[&lost], Outcome::Superseded);
 }
 
-/// The same, but the old leader never hears of the outcome.
+/// A partitioned leader that never learns the outcome reports its proposal as unknown.
 #[test]
 fn a_proposal_whose_end_is_not_seen_is_unknown() {
     let mut world = World::new(4, 3);
@@ -121,7 +121,7 @@ fn a_proposal_whose_end_is_not_seen_is_unknown() {
     assert_eq!(world.answers[&token], Outcome::Unknown);
 }
 
-/// After a failed fsync nothing more is written, and what was in flight is unknown.
+/// After a failed fsync nothing more is written, and proposals in flight end as unknown.
 #[test]
 fn a_failed_fsync_stops_the_driver() {
     let mut world = World::new(5, 1);
@@ -180,7 +180,7 @@ fn a_deposed_leader_answers_no_read() {
     assert_eq!(world.reads[&read], ReadOutcome::TimedOut);
 }
 
-/// Raft drops read requests without a word; the retry hides it.
+/// Raft drops read requests silently; retries compensate.
 #[test]
 fn lost_read_requests_are_repeated() {
     let mut world = World::new(9, 3);
@@ -278,8 +278,7 @@ fn a_replica_that_is_held_back_does_not_lead() {
     world.heal();
 }
 
-/// Nothing else goes to the followers that could tell them: they apply it within two ways of the network, not with the next
-/// heartbeat.
+/// Without further traffic, followers apply a commit within two network hops instead of waiting for the next heartbeat.
 #[test]
 fn followers_hear_of_a_commit_at_once() {
     let mut world = World::new(15, 3);
@@ -296,7 +295,7 @@ fn followers_hear_of_a_commit_at_once() {
     }
 }
 
-/// What is proposed while two rounds are under way goes to the followers as one; large proposals do not wait for it.
+/// Proposals made while two rounds are in flight are batched into one round; large proposals do not wait.
 #[test]
 fn many_proposals_share_rounds() {
     for (bytes, messages) in [(10, 2 * 2), (600 << 10, 6 * 2)] {
@@ -339,8 +338,8 @@ fn a_leader_removed_by_its_predecessor_steps_down() {
     assert!(world.ledger(leader).entries.iter().any(|(_, bytes)| bytes == "after the removal"));
 }
 
-/// Its folder was replaced by an empty one: it gets everything again, with or without anything new to replicate, in a long
-/// absence or none, from the log or from a snapshot. Nothing but its own answers tells the leader.
+/// A follower with a wiped folder recovers from the log or a snapshot, with or without new entries or a long absence.
+/// The leader learns of the loss only from its responses.
 #[test]
 fn a_follower_that_lost_its_log_gets_it_again() {
     for (seed, proposals, absence, meanwhile) in [

@@ -11,7 +11,7 @@ pub struct Ledger {
     pub entries: Vec<(u64, Bytes)>,
     pub published: u64,
     pub restored: u64,
-    /// Takes nonsense: for tests with hostile peers.
+    /// Skips the ordering assertions, for tests with hostile peers.
     pub lenient: bool,
 }
 

@@ -1,6 +1,6 @@
-//! Random schedules of drops, delays, partitions, crashes and failing disks. Checked after every turn: election
-//! safety and that what is committed never changes. Checked in the end: logs match, every acknowledged proposal is
-//! everywhere, nothing that was refused or superseded is anywhere.
+//! Random schedules of drops, delays, partitions, crashes and failing disks. Checked after every turn: election safety,
+//! and committed entries never change. Checked at the end: logs match, all replicas have every acknowledged proposal,
+//! and none has a refused or superseded one.
 
 use std::collections::BTreeSet;
 
@@ -77,7 +77,7 @@ impl Run {
         }
     }
 
-    /// Ask for a change until it is done or makes no sense.
+    /// Retries a membership change until it commits or is refused as impossible.
     fn carry_out(&mut self, change: MembershipChange) {
         for _ in 0..200 {
             let leader = self.world.elect();
@@ -211,7 +211,7 @@ fn the_same_seed_gives_the_same_trace() {
     assert_ne!(trace(1), trace(2));
 }
 
-/// The checkers must see what a disk that lies can do: acknowledged entries vanish.
+/// A disk that fakes its fsync must visibly lose acknowledged entries.
 #[test]
 fn a_lying_disk_is_noticed() {
     let lost = (0..20).any(|seed| {

@@ -201,7 +201,7 @@ fn a_damaged_or_missing_snapshot_file_is_refused_by_name() {
     assert!(error.contains(file.to_str().unwrap()) && error.contains("missing"), "{error}");
 }
 
-/// Sound in itself, and another one than the log goes on from.
+/// The older snapshot is valid in itself, but is not the one that the log refers to.
 #[test]
 fn an_older_snapshot_in_the_place_of_the_last_is_refused_by_name() {
     let folder = TempDir::new().unwrap();
@@ -218,7 +218,7 @@ fn an_older_snapshot_in_the_place_of_the_last_is_refused_by_name() {
     assert!(error.contains(last.to_str().unwrap()) && error.contains("have the hash"), "{error}");
 }
 
-/// The one that is kept.
+/// Returns the path of the only snapshot file.
 fn only_snapshot(folder: &TempDir) -> std::path::PathBuf {
     let files = fs::read_dir(folder.path().join("snapshots")).unwrap().map(|file| file.unwrap().path());
     let mut kept = files.filter(|path| path.extension().is_some_and(|extension| extension == "snap"));

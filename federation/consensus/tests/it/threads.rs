@@ -39,7 +39,7 @@ impl StateMachine for Shared {
 
 type Handles = Arc<Mutex<BTreeMap<u64, Handle<usize>>>>;
 
-/// Delivers by a call.
+/// An outbox that delivers messages by function call.
 struct Wire {
     from: u64,
     handles: Handles,
@@ -87,7 +87,7 @@ impl Hub {
         self.stopped.insert(id, stopped);
     }
 
-    /// Drop a replica as it is, without a word to the others.
+    /// Drops a replica without notifying the others.
     async fn kill(&mut self, id: u64) {
         self.handles.lock().unwrap().remove(&id);
         self.stopped.remove(&id).unwrap().wait().await.unwrap();

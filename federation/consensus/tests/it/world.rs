@@ -26,7 +26,7 @@ pub struct World {
     pub reads: BTreeMap<Token, ReadOutcome>,
     pub events: Vec<(u64, Event)>,
     pub sent_messages: u64,
-    /// Makes what a hostile peer sends of a message. With it, only panics count: raft promises nothing then.
+    /// Mutates messages like a hostile peer. If set, only panics count as failures, since raft guarantees nothing then.
     pub hostile: Option<fn(&mut Random, &Bytes) -> Bytes>,
     random: Random,
     flying: BTreeMap<(u64, u64), (u64, u64, Bytes)>,
@@ -45,7 +45,7 @@ pub struct Node {
     next_tick: u64,
 }
 
-/// Per mille of messages.
+/// Network faults; rates are per mille of messages.
 #[derive(Clone, Copy, Default)]
 pub struct Faults {
     pub dropped: u64,
@@ -73,7 +73,7 @@ impl Random {
     }
 }
 
-/// Virtual milliseconds.
+/// Tick length in virtual milliseconds.
 const TICK: u64 = 50;
 
 pub fn small_config(seed: u64, voters: u64) -> DriverConfig {
@@ -126,7 +126,7 @@ impl World {
         self.start(id);
     }
 
-    /// A replica that was not among the founders.
+    /// Adds a replica that was not among the founders.
     pub fn join(&mut self, id: u64) {
         self.config.bootstrap = None;
         self.add(id);
@@ -139,7 +139,7 @@ impl World {
         self.check(id);
     }
 
-    /// Lose power: what was not synced is lost, requests in flight have no end.
+    /// Simulates a power loss: unsynced data is lost and requests in flight get no answer.
     pub fn crash(&mut self, id: u64) {
         let node = self.nodes.get_mut(&id).unwrap();
         node.driver = None;
@@ -147,7 +147,7 @@ impl World {
         node.disk.crash();
     }
 
-    /// While it is down: its folder is replaced by an empty one.
+    /// Replaces the disk of a stopped replica with an empty one.
     pub fn wipe(&mut self, id: u64) {
         self.nodes.get_mut(&id).unwrap().disk = MemoryDisk::new(identity(id));
     }
@@ -273,7 +273,7 @@ impl World {
         self.trace
     }
 
-    /// Take all faults back and start what is down.
+    /// Clears all faults and starts the stopped replicas.
     pub fn mend(&mut self) {
         self.cut.clear();
         self.faults = Faults { max_delay: 3, ..Faults::default() };
@@ -283,7 +283,7 @@ impl World {
         down.into_iter().for_each(|id| self.start(id));
     }
 
-    /// Heal everything and let it settle: all replicas hold the same.
+    /// Clears all faults and runs until all replicas agree.
     pub fn heal(&mut self) {
         self.mend();
         let leader = self.elect();
