@@ -10,38 +10,38 @@ use muster_model::{MemberName, TimeMs};
 
 use crate::config::Config;
 
-/// Which members were in contact, who is silent since when, and whether that is too many at once.
+/// Tracks silent members and detects when too many fall silent at once.
 #[derive(Clone, Debug, Default)]
 pub struct Breaker {
-    /// Members that were in contact under this leader, or at its election; a member that was out of contact before says
-    /// nothing about the hub. `Some`: silent since then.
+    /// Members in contact under this leader or at its election, with the time at which each fell silent. Members lost
+    /// earlier are no evidence about the hub.
     fleet: BTreeMap<MemberName, Option<TimeMs>>,
     open: bool,
-    /// Open, and so few are silent that it would close: since when.
+    /// Time since which the open breaker has seen few enough silent members to close.
     calm: Option<TimeMs>,
 }
 
 impl Breaker {
-    /// A member is in contact.
+    /// Marks a member as in contact.
     pub fn joins(&mut self, member: &MemberName) {
         self.fleet.insert(member.clone(), None);
     }
 
-    /// It is no member any more.
+    /// Forgets a removed member.
     pub fn leaves(&mut self, member: &MemberName) {
         self.fleet.remove(member);
     }
 
-    /// A member is silent.
+    /// Records when a member fell silent.
     pub fn fell_silent(&mut self, member: &MemberName, now: TimeMs) {
         if let Some(silent) = self.fleet.get_mut(member) {
             silent.get_or_insert(now);
         }
     }
 
-    /// Judges anew. Opens when too many fell silent within the window. Closes when no more than that share has been silent
-    /// at all for as long as it takes the others to come back: when a hub thaws, its members say hello one after the other,
-    /// and the last ones are no more lost than the first ones were.
+    /// Opens the breaker if too many members fell silent within the window. Closes it once the total silent share has
+    /// stayed within the limit for `breaker_calm`: after a hub outage members reconnect one by one, and the last must
+    /// not count as lost.
     pub fn judge(&mut self, now: TimeMs, config: &Config) {
         let members = self.fleet.len();
         let too_many = |silent: usize| silent as u64 * 100 > members as u64 * config.breaker_share_percent;

@@ -1,12 +1,12 @@
-//! Burst pools: when one more member is worth its price, and when one that is there goes.
+//! Burst pools: decides when another member is worth its price, and when to remove one.
 //!
 //! ```text
 //!  queue (jobs that found no place) --pool_demand--> worth its price, for a while --> Request
 //!  Requested -> Applying      Joining -> Ready | too late      Ready, idle -> Draining -> Destroying
 //! ```
 //!
-//! Everything here is proposed and checked again by apply. What Terraform does (`Applying`, `Destroying`) is carried out
-//! and ended at the leader's edge. One proposal per pool is under way. Clocks begin anew with each leader.
+//! Every decision is a proposal that apply checks again. The leader's edge runs and completes the Terraform phases
+//! (`Applying`, `Destroying`). Each pool has at most one proposal in flight. Timers restart with each leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use crate::input::Outcome;
 use crate::outbox::{Outbox, Purpose};
 use crate::planner::Planner;
 
-/// All pools, as this leader follows them.
+/// The leader's tracking state for all burst pools.
 #[derive(Clone, Debug, Default)]
 pub struct BurstDesk {
     pools: BTreeMap<Key, PoolDesk>,
@@ -32,53 +32,52 @@ pub struct BurstDesk {
     used: BTreeSet<MemberName>,
 }
 
-/// One pool, as this leader follows it.
+/// The leader's tracking state for one burst pool.
 #[derive(Clone, Debug, Default)]
 struct PoolDesk {
     under_way: bool,
     retry_at: Option<TimeMs>,
-    /// Since when the queue justifies one more member without a break.
+    /// Time since which the queue has continuously justified another member.
     justified_since: Option<TimeMs>,
-    /// Since when each intent is in its phase, or idle, by this leader's clock.
+    /// Time at which each intent began joining or became idle, by this leader's clock.
     clocks: BTreeMap<(IntentId, Watched), TimeMs>,
-    /// Intents that this leader saw before they were ready: of these it knows whether they were ever used.
+    /// Intents that this leader saw before they were ready, so that it knows whether they were ever used.
     fresh: BTreeSet<IntentId>,
 }
 
-/// What is timed of an intent.
+/// The intent state that a timer measures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Watched {
     Joining,
     Idle,
 }
 
-/// What the queue says to a pool now, and what the pool says to it.
+/// A pool's current price, demand and scale-up decision.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PoolOutlook {
-    /// What a member costs per hour; why not known, if it is not.
+    /// Hourly price of a member, or the reason why there is none.
     pub hourly: Result<MicroUsd, Rejected>,
-    /// What the queue would gain by one more.
+    /// The queue's benefit from another member.
     pub demand: PoolDemand,
-    /// Why one more is wanted, or why not.
+    /// Whether another member is wanted, and why.
     pub verdict: Verdict,
 }
 
 /// Whether one more member is wanted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It is, for this reason.
+    /// Another member is wanted, for this reason.
     Wanted(Arc<str>),
-    /// It is not: why, and what would change that.
+    /// No further member is wanted.
     NotWanted {
-        /// Why.
         reason: String,
-        /// The next step, for people.
+        /// Suggested next step for the user.
         fix: Option<String>,
     },
 }
 
 impl BurstDesk {
-    /// A pool came, changed or went.
+    /// Handles a created, updated or deleted pool.
     pub fn pool_changed(&mut self, key: &Key, is_there: bool) {
         if is_there {
             self.pools.entry(key.clone()).or_default();
@@ -87,14 +86,14 @@ impl BurstDesk {
         }
     }
 
-    /// A job has a place on this member.
+    /// Records that a job was placed on this member.
     pub fn job_placed(&mut self, member: &MemberName) {
         if !self.pools.is_empty() {
             self.used.insert(member.clone());
         }
     }
 
-    /// A proposal came to its end.
+    /// Handles the outcome of a pool's proposal; a failure delays the next one.
     pub fn done(&mut self, pool: &Key, outcome: &Outcome, now: TimeMs, config: &Config) {
         let Some(desk) = self.pools.get_mut(pool) else { return };
         desk.under_way = false;
@@ -103,7 +102,7 @@ impl BurstDesk {
         desk.retry_at = is_in_vain.then(|| now.plus(config.retry));
     }
 
-    /// Proposes what is due.
+    /// Proposes the next due command of each pool.
     pub fn run(
         &mut self,
         state: &State,
@@ -133,7 +132,7 @@ impl BurstDesk {
         }
     }
 
-    /// What is to be said of a pool.
+    /// Returns a pool's current price, demand and scale-up decision.
     pub fn outlook(&self, object: &Object, view: &View, now: TimeMs, config: &Config) -> PoolOutlook {
         match object.burst_pool() {
             Some(pool) => outlook(object, pool, view, (now, config)),
@@ -146,7 +145,7 @@ impl BurstDesk {
     }
 }
 
-/// One pool, looked at once.
+/// Inputs for one evaluation of a pool.
 struct Look<'a> {
     key: &'a Key,
     object: &'a Object,
@@ -158,7 +157,7 @@ struct Look<'a> {
 }
 
 impl Look<'_> {
-    /// Whether nobody wants this intent any more.
+    /// Whether the intent is marked unwanted or its pool is being deleted.
     fn is_unwanted(&self, intent: &Intent) -> bool {
         intent.unwanted || self.object.meta.deletion.is_some()
     }
@@ -185,7 +184,7 @@ impl Look<'_> {
 }
 
 impl PoolDesk {
-    /// Starts and stops the clocks.
+    /// Starts and stops the intents' timers.
     fn watch(&mut self, look: &Look<'_>) {
         let active: BTreeMap<IntentId, &Intent> =
             look.pool.active().map(|intent| (intent.id, intent)).collect();
@@ -213,7 +212,7 @@ impl PoolDesk {
         self.clocks.get(&(intent.id, what)).map_or(DurationMs(0), |since| now.since(*since))
     }
 
-    /// The first step that is due of an intent.
+    /// Returns the first intent transition that is due.
     fn next_step(&self, look: &Look<'_>) -> Option<BurstCommand> {
         look.pool.active().find_map(|intent| match intent.phase {
             IntentPhase::Requested if look.is_unwanted(intent) => {
@@ -244,7 +243,7 @@ impl PoolDesk {
         late.then(|| look.step(intent, IntentPhase::Destroying, Some(why())))
     }
 
-    /// A member goes when it is not wanted, when its object is gone, or when it was idle for long enough.
+    /// Returns the step that drains a member if it is unwanted, its Cluster was deleted, or it was idle long enough.
     fn drained_why(&self, look: &Look<'_>, intent: &Intent) -> Option<BurstCommand> {
         let drain = |failure| Some(look.step(intent, IntentPhase::Draining, failure));
         if look.is_unwanted(intent) {
@@ -264,7 +263,7 @@ impl PoolDesk {
         drain((!was_used && spec.min == 0).then(|| "no job ran on it while it was there".to_owned()))
     }
 
-    /// What is to be told of the price, or one more member, if it is wanted for long enough.
+    /// Returns an update of the price condition, or a request for another member once demand has lasted long enough.
     fn more(&mut self, look: &Look<'_>, planner: &Planner) -> Option<BurstCommand> {
         if !planner.is_settled(look.now) {
             return None;
@@ -287,7 +286,7 @@ impl PoolDesk {
     }
 }
 
-/// Whether the leader's edge said that it can run Terraform.
+/// Whether the leader's edge reported that it can run Terraform.
 fn can_run(pool: &BurstPool) -> bool {
     pool.condition(PoolConditionKind::Terraform).is_some_and(|condition| condition.holds)
 }
@@ -305,7 +304,7 @@ fn outlook(object: &Object, pool: &BurstPool, view: &View, (now, config): (TimeM
     PoolOutlook { hourly, demand, verdict }
 }
 
-/// What keeps the pool from one more member whatever the queue says.
+/// Returns the reason, if any, why the pool cannot grow regardless of demand.
 fn refusal(
     object: &Object,
     pool: &BurstPool,
@@ -354,8 +353,8 @@ fn refusal(
     None
 }
 
-/// Whether what waits is worth the price. What no member could ever hold waits without end: it is worth any price that the
-/// pool's owner allows.
+/// Decides whether the waiting jobs justify the price. Jobs that fit no member would wait forever, so they justify any
+/// price that the pool's owner allows.
 fn judge(pool: &BurstPool, demand: &PoolDemand, hourly: MicroUsd) -> Verdict {
     let active = pool.active().count();
     if active < pool.spec.min as usize {
@@ -385,7 +384,7 @@ fn judge(pool: &BurstPool, demand: &PoolDemand, hourly: MicroUsd) -> Verdict {
     )
 }
 
-/// What is to be told of the price, if it is not what was told last.
+/// Returns the price condition if it differs from the committed one.
 fn price_news(pool: &BurstPool, hourly: &Result<MicroUsd, Rejected>, now: TimeMs) -> Option<PoolCondition> {
     let cap = pool.spec.price_cap;
     let (holds, reason, message) = match hourly {
@@ -410,7 +409,7 @@ fn price_news(pool: &BurstPool, hourly: &Result<MicroUsd, Rejected>, now: TimeMs
     (!is_told).then_some(condition)
 }
 
-/// How long a pool waits after so many members in a row that came to nothing.
+/// Returns a pool's backoff after `failures` consecutive failed members.
 fn backoff(failures: u32, config: &Config) -> DurationMs {
     let doublings = failures.saturating_sub(1).min(16);
     DurationMs((config.burst_backoff.0 << doublings).min(config.burst_backoff_max.0))

@@ -1,4 +1,4 @@
-//! What a member has: committed when it differs from what is, at most once a second, losses at once.
+//! Commits changes of a member's capacity: at most once a second, but losses immediately.
 
 use muster_model::{
     CapacityChange, ClusterStatus, Command, NodeLabels, NodeRun, NodeShape, NodesChange, NodesDiff, PodRoom,
@@ -9,16 +9,16 @@ use crate::config::Config;
 
 /// The feature level from which labels of Nodes are committed.
 const LABELS_LEVEL: u32 = 8;
-/// The feature level from which it is committed why a member can run nothing.
+/// The feature level from which the reason why a member can run nothing is committed.
 const TROUBLE_LEVEL: u32 = 10;
-/// The feature level from which it is committed why a member's pods cannot read datasets.
+/// The feature level from which the reason why a member's pods cannot read datasets is committed.
 const DATA_LEVEL: u32 = 11;
-/// The feature level from which it is committed how many pods a Node takes.
+/// The feature level from which pod limits of Nodes are committed.
 const PODS_LEVEL: u32 = 12;
 /// The feature level from which single Nodes are committed.
 const NODES_LEVEL: u32 = 10;
 
-/// What a member said it has.
+/// Tracks a member's reported capacity until it is committed.
 #[derive(Clone, Debug, Default)]
 pub struct CapacityDesk {
     wanted: Option<CapacityChange>,
@@ -27,7 +27,7 @@ pub struct CapacityDesk {
 }
 
 impl CapacityDesk {
-    /// The member said what it has.
+    /// Records a capacity report.
     pub fn arrived(&mut self, change: CapacityChange) {
         self.wanted = Some(change);
     }
@@ -37,8 +37,8 @@ impl CapacityDesk {
         self.wanted.is_none()
     }
 
-    /// What to propose now, given what is committed: where only Nodes are otherwise, those. What the feature level does not hold yet
-    /// waits for it.
+    /// Returns the command to propose now, as a diff if only Nodes changed. Fields above the current feature level wait
+    /// until it rises.
     pub fn next(
         &mut self,
         (committed, level): (&ClusterStatus, u32),
@@ -85,7 +85,7 @@ impl CapacityDesk {
         })
     }
 
-    /// The proposal came to its end; if it was committed, what it said is compared with the state again.
+    /// Handles the end of a proposal. A refused report is dropped; otherwise it is compared with the state again.
     pub fn done(&mut self, refused: bool) {
         self.under_way = false;
         if refused {
@@ -94,12 +94,12 @@ impl CapacityDesk {
     }
 }
 
-/// As members of before tell their Nodes: without a limit of pods.
+/// Clears the pod limits of Nodes, as in reports from older members.
 pub fn forget_pod_room(shapes: &mut [NodeShape]) {
     shapes.iter_mut().for_each(|shape| shape.pods = PodRoom::default());
 }
 
-/// While taints cannot be held nobody could tell which jobs may go to such Nodes: none does.
+/// Closes tainted Nodes to all jobs. Until taints can be committed, placement cannot check which jobs tolerate them.
 fn close_tainted(change: &mut CapacityChange) {
     let nodes = change.shapes.iter().map(|shape| shape.nodes).sum();
     let closed =
@@ -121,8 +121,8 @@ fn is_committed_but_for_nodes(wanted: &CapacityChange, committed: &ClusterStatus
         && committed.data_refusal.0 == wanted.data_refusal
 }
 
-/// Whether something is committed that is not there any more, Nodes apart: each second more is a second in which a job may be
-/// placed on it. Another incarnation counts as loss of the first.
+/// Whether the member lost a committed capability, Nodes aside. Losses are urgent because placement may still rely on
+/// them. A new incarnation counts as loss of the old one.
 fn is_loss(wanted: &CapacityChange, committed: &ClusterStatus) -> bool {
     committed.incarnation.as_ref() != Some(&wanted.incarnation) || (committed.can_fence && !wanted.can_fence)
 }

@@ -1,28 +1,30 @@
-//! Whose time of day may lead: the leader's stamps every entry, and what expires in the state expires by it.
+//! Decides whether a replica's wall clock is good enough to lead. The leader's clock stamps every entry and drives all
+//! expiry in the state.
 //!
 //! ```text
 //!  answers of the other replicas: ahead by 5.1 s, by 4.9 s     more than a half of all say that this clock is off
-//!                                 ahead by 5.1 s, silent       nobody knows which one is: what was found before stays
+//!                                 ahead by 5.1 s, silent       undecided: the previous verdict stays
 //!                                 ahead by 5.1 s, by 0.1 s     a majority, this one included, agrees
 //! ```
 //!
-//! A replica whose clock is off does not campaign, and hands over if it leads; it goes on voting. No clock in here.
+//! A replica whose clock is off does not campaign, and hands over if it leads; it still votes. This module reads no
+//! clock.
 
 use muster_model::mutant;
 
-/// Further from the majority's a clock may not be, in milliseconds.
+/// Maximum offset from the majority's clock, in milliseconds.
 pub const CLOCK_LIMIT_MS: u64 = 2_000;
 
-/// What the clock of another replica showed.
+/// A measurement of another replica's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClockSample {
-    /// Milliseconds that it is ahead of this replica's; below zero if it is behind.
+    /// Milliseconds by which the other clock is ahead; negative if it is behind.
     pub ahead_ms: i64,
-    /// By so much the figure may be wrong: half of the time that the answer took.
+    /// Error bound: half of the round-trip time.
     pub error_ms: u64,
 }
 
-/// How this replica's clock stands to the others'.
+/// Compares this replica's clock with the others.
 #[derive(Clone, Debug)]
 pub struct Clocks {
     replicas: usize,
@@ -31,12 +33,12 @@ pub struct Clocks {
 }
 
 impl Clocks {
-    /// In a hub of so many replicas, this one included. Until something else is found its clock is trusted.
+    /// Creates the comparison for a hub of `replicas`, including this one. The local clock is trusted initially.
     pub fn new(replicas: usize) -> Clocks {
         Clocks { replicas, off_ms: None, may_lead: true }
     }
 
-    /// Takes a round of answers, one of each other replica that gave one.
+    /// Evaluates one round of samples, one per replica that answered.
     pub fn compare(&mut self, others: &[ClockSample]) {
         let mut ahead: Vec<i64> = others.iter().map(ClockSample::at_least).collect();
         let majority = self.replicas / 2 + 1;
@@ -67,7 +69,7 @@ impl Clocks {
 }
 
 impl ClockSample {
-    /// What is certain of the difference.
+    /// Returns the offset, reduced in magnitude by the error bound.
     fn at_least(&self) -> i64 {
         let certain = self.ahead_ms.unsigned_abs().saturating_sub(self.error_ms);
         i64::try_from(certain).unwrap_or(i64::MAX) * self.ahead_ms.signum()

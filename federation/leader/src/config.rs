@@ -1,46 +1,46 @@
-//! How long things may take.
+//! Timeouts, intervals and limits of the leader.
 
 use muster_model::{DurationMs, Silence};
 
-/// How long things may take. Members count with the same heartbeat and lease.
+/// Timeouts, intervals and limits of the leader. Members use the same heartbeat and lease durations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Config {
     /// Members send a heartbeat this often.
     pub heartbeat: DurationMs,
-    /// A member silent for so long is not ready: it gets no new jobs.
+    /// Silence after which a member is not ready and gets no new jobs.
     pub suspect_after: DurationMs,
-    /// A member silent for so long holds no lease: another incarnation may take its name, and attempts under
+    /// Silence after which a member loses its lease: another incarnation may take its name, and attempts under
     /// `DuplicateOk` are replaced.
     pub lease: DurationMs,
-    /// How much slower or faster than true any clock may run, in millionths.
+    /// Maximum drift of any clock from true time, in ppm.
     pub clock_drift_ppm: u64,
     /// Added to every wait for a fence deadline.
     pub fence_margin: DurationMs,
-    /// A round that is not done by then is started anew: raft drops some reads silently.
+    /// Timeout after which a ReadIndex round is restarted, because raft drops some reads silently.
     pub read_timeout: DurationMs,
-    /// The breaker looks at members that fell silent within this time.
+    /// Window within which the breaker counts members that fell silent.
     pub breaker_window: DurationMs,
-    /// The breaker opens when more than this share of members fell silent, in hundredths.
+    /// The breaker opens when more than this percentage of members fell silent.
     pub breaker_share_percent: u64,
-    /// The breaker closes when so few have been silent for this long.
+    /// The breaker closes when the silent share has stayed within the limit for this long.
     pub breaker_calm: DurationMs,
-    /// The breaker does not judge fleets below this size.
+    /// The breaker never opens for fleets below this size.
     pub breaker_min_members: usize,
     /// Capacity that did not shrink is committed at most this often per member.
     pub capacity_interval: DurationMs,
-    /// Jobs that apply refused to place, and proposals that came to nothing, are tried again after this.
+    /// Delay before retrying failed proposals and jobs that apply refused to place.
     pub retry: DurationMs,
-    /// A session that has not said hello by then is closed. An agent that starts looks at what runs before it says hello.
+    /// Timeout for a session's hello. A starting agent inspects its running pods before it sends the hello.
     pub hello_timeout: DurationMs,
     /// Objects that one housekeeping entry removes at most.
     pub housekeeping_limit: u32,
-    /// Burst pools are looked at this often.
+    /// Interval between evaluations of burst pools.
     pub burst_look: DurationMs,
-    /// A queue must justify one more member for so long before it is asked for.
+    /// Time for which the queue must justify another member before it is requested.
     pub burst_settle: DurationMs,
-    /// After a member that came to nothing its pool waits so long, and twice as long after each further one.
+    /// A pool's backoff after a failed member; doubles with each further failure.
     pub burst_backoff: DurationMs,
-    /// At most so long.
+    /// Upper limit of a pool's backoff.
     pub burst_backoff_max: DurationMs,
 }
 

@@ -1,5 +1,5 @@
-//! Datasets at members: what they say is committed when it differs from what is, at most once a second, ends at once; and
-//! each is told which transfers to it are open.
+//! Commits changes of members' dataset copies and transfers, at most once a second, but completions, losses and
+//! failures immediately. Sends each member its open transfers.
 
 use std::collections::BTreeSet;
 
@@ -15,23 +15,23 @@ use crate::leader::Leader;
 use crate::outbox::Purpose;
 use crate::session::{Progress, Session};
 
-/// Copies and transfers of one member that are taken at most; what is over it is not there for the hub.
+/// Maximum copies, and maximum transfers, in one member's report; the hub ignores the rest.
 const MAX_ITEMS: usize = 10_000;
 
-/// What a member said of its data.
+/// Tracks a member's latest data report.
 #[derive(Clone, Debug, Default)]
 pub struct DataDesk {
     latest: Option<DataReport>,
-    /// Whether it was not compared with the state since one of the two changed.
+    /// Whether the report or the state changed since they were last compared.
     changed: bool,
     proposed: Option<TimeMs>,
     under_way: bool,
-    /// The transfers that the member was told of.
+    /// The transfers last sent to the member.
     told: Vec<TransferOrder>,
 }
 
 impl DataDesk {
-    /// The member said what it has.
+    /// Records a data report.
     pub fn arrived(&mut self, mut report: DataReport) {
         report.copies.truncate(MAX_ITEMS);
         report.transfers.truncate(MAX_ITEMS);
@@ -39,7 +39,7 @@ impl DataDesk {
         self.changed = true;
     }
 
-    /// A dataset or transfer changed.
+    /// Schedules a new comparison after a dataset or transfer changed.
     pub fn look_again(&mut self) {
         self.changed = self.latest.is_some();
     }
@@ -49,7 +49,7 @@ impl DataDesk {
         !self.changed
     }
 
-    /// What to propose now.
+    /// Returns the changes to propose now, if any.
     pub fn next(
         &mut self,
         state: &State,
@@ -74,14 +74,14 @@ impl DataDesk {
         Some(report)
     }
 
-    /// The proposal came to its end; what it said is compared with the state again.
+    /// Handles the end of a proposal; the report is compared with the state again.
     pub fn done(&mut self) {
         self.under_way = false;
         self.changed = true;
     }
 }
 
-/// A whole copy, the loss of one, and the end of a transfer decide what may run.
+/// Whether the report is urgent: a complete copy, a lost copy or a failed transfer affects which jobs can run.
 fn matters_at_once(report: &ReportData) -> bool {
     report.copies.iter().any(|held| held.copy.is_whole())
         || !report.gone.is_empty()
@@ -112,7 +112,7 @@ fn difference(report: &DataReport, state: &State, member: &MemberName) -> Report
     }
 }
 
-/// News of an open transfer to this member that the state does not have.
+/// Whether `news` changes the committed state of an open transfer to this member.
 fn is_told_anew(news: &TransferNews, state: &State, member: &MemberName) -> bool {
     let there = state.get(&news.transfer).filter(|object| object.meta.uid == news.uid);
     let Some(transfer) = there.and_then(|object| object.transfer()) else { return false };
@@ -135,7 +135,7 @@ impl Leader {
         self.propose_for(id);
     }
 
-    /// Tells a member which transfers to it are open, if that is not what it was told.
+    /// Sends a member its open transfers if they changed.
     pub(crate) fn tell_transfers(&mut self, member: &MemberName) {
         let Some(id) = self.sessions.of_member(member) else { return };
         let orders = self.state.transfer_orders(member);
@@ -154,7 +154,7 @@ impl Leader {
         }
     }
 
-    /// A dataset changed: what members said of it is looked at again.
+    /// Schedules all data reports for a new comparison after a dataset changed.
     pub(crate) fn dataset_changed(&mut self) {
         for id in self.sessions.accepted() {
             if let Some(greeted) = self.sessions.get_mut(id).and_then(Session::greeted) {
@@ -163,7 +163,7 @@ impl Leader {
         }
     }
 
-    /// What a live session says of its data, if it is news.
+    /// Proposes a live session's data report if it differs from the state.
     pub(crate) fn propose_data(&mut self, id: SessionId, member: &MemberName) {
         let Some(greeted) = self.sessions.get_mut(id).and_then(Session::greeted) else { return };
         if let Some(report) = greeted.data.next(&self.state, member, self.now, &self.config) {

@@ -1,4 +1,4 @@
-//! What a member shall run: read from the state, and compared with what the member was told.
+//! A member's desired attempts: derived from the state and compared with those already sent.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,11 +8,11 @@ use muster_model::{
     StopReason, TimeMs,
 };
 
-/// What a session was told.
+/// The attempts already sent to a session.
 #[derive(Clone, Debug, Default)]
 pub struct Told(BTreeMap<Epoch, ToldAttempt>);
 
-/// What it was told of one attempt: what may change while it runs.
+/// The mutable fields of an attempt, as last sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct ToldAttempt {
     spec: Arc<JobSpec>,
@@ -24,7 +24,8 @@ struct ToldAttempt {
 }
 
 impl Told {
-    /// The attempt as it shall be, if the member has to be told. `is_overdue`: what is to leave the member is not held back.
+    /// Returns the desired attempt if it is new or changed. `is_overdue`: the drain deadline has passed, so evictions
+    /// may not be delayed.
     pub fn tell(&mut self, object: &Object, is_overdue: bool, now: TimeMs) -> Option<Arc<DesiredAttempt>> {
         let job = object.job()?;
         let attempt = job.attempt.as_deref()?;
@@ -44,14 +45,14 @@ impl Told {
         Some(Arc::new(DesiredAttempt { is_overdue, ..desired(object, job, attempt, now) }))
     }
 
-    /// The attempt is over. Whether the member has to be told.
+    /// Forgets a finished attempt. Returns whether the member must be notified.
     pub fn forget(&mut self, epoch: Epoch) -> bool {
         self.0.remove(&epoch).is_some()
     }
 }
 
-/// An attempt as the member gets it. What earlier attempts left is exact until the member reports for the first time;
-/// after that the member goes by what it knows.
+/// Builds the attempt to send to the member. Counts from earlier attempts are exact until the member's first report;
+/// after that it uses its own.
 fn desired(object: &Object, job: &Job, attempt: &Attempt, now: TimeMs) -> DesiredAttempt {
     let uid = object.meta.uid;
     let left = |deadline: DurationMs| {
@@ -87,7 +88,7 @@ fn stop_of(attempt: &Attempt) -> Option<StopReason> {
     }
 }
 
-/// A deletion brings its own grace.
+/// Returns the deletion's grace period if the job is being deleted, else the spec's.
 fn grace_of(object: &Object, job: &Job) -> DurationMs {
     object.meta.deletion.map_or(job.spec.grace, |deletion| DurationMs(deletion.grace_s.saturating_mul(1000)))
 }

@@ -1,4 +1,4 @@
-//! Members that are drained: what runs there is moved, as `kubectl drain` moves pods, a few attempts per entry.
+//! Evicts attempts from drained members, as `kubectl drain` evicts pods, in batches of limited size.
 
 use std::collections::BTreeMap;
 
@@ -23,17 +23,17 @@ pub struct Drains {
     retry_at: Option<TimeMs>,
 }
 
-/// One member.
+/// Drain state of one member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Drained {
-    /// From then on nobody is asked whether something may leave.
+    /// Time after which disruption budgets no longer delay evictions.
     deadline: Option<TimeMs>,
-    /// Whether the member was told so.
+    /// Whether the member was notified that the deadline passed.
     is_told: bool,
 }
 
 impl Drains {
-    /// What became of a member.
+    /// Updates the drain state from a member's Cluster; `None` if it was deleted.
     pub fn set(&mut self, member: &MemberName, cluster: Option<&Cluster>) {
         let Some(cluster) = cluster.filter(|cluster| !cluster.status.drains.is_empty()) else {
             self.changed |= self.members.remove(member).is_some();
@@ -52,12 +52,12 @@ impl Drains {
         self.changed |= !self.members.is_empty();
     }
 
-    /// Whether what leaves this member is not held back any more.
+    /// Whether the member's drain deadline has passed.
     pub fn is_overdue(&self, member: &MemberName, now: TimeMs) -> bool {
         self.members.get(member).is_some_and(|drained| drained.is_overdue(now))
     }
 
-    /// Members whose deadline has passed since this was asked last.
+    /// Returns the members whose deadline has passed since the last call.
     pub fn newly_overdue(&mut self, now: TimeMs) -> Vec<MemberName> {
         let new = self.members.iter_mut().filter(|(_, drained)| !drained.is_told && drained.is_overdue(now));
         new.map(|(member, drained)| {
@@ -83,7 +83,7 @@ impl Drains {
         }
     }
 
-    /// Evictions came to their end.
+    /// Handles the end of an eviction proposal; an unknown outcome is retried.
     pub fn done(&mut self, is_known: bool, now: TimeMs, config: &Config) {
         self.under_way = false;
         if !is_known {
@@ -98,8 +98,8 @@ impl Drained {
     }
 }
 
-/// The attempts on a member that nobody asked to end. Those that write checkpoints go first: they have something to do in their
-/// grace.
+/// Returns evictions for the member's attempts that are not yet stopping. Jobs that write checkpoints come first, since
+/// they need their grace period.
 fn evictions(state: &State, member: &MemberName) -> Vec<Eviction> {
     let message = format!("{member} is drained");
     let jobs = state.jobs_on(member).filter_map(|key| Some((state.get(key)?, state.get(key)?.job()?)));

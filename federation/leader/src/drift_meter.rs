@@ -1,4 +1,4 @@
-//! How much faster or slower one clock runs than another, from messages between them that take nobody knows how long.
+//! Measures the drift between two clocks from messages with unknown delays.
 //!
 //! ```text
 //!  member's clock  --m1-------a1------------------m2-------a2-->
@@ -12,41 +12,39 @@
 
 use std::collections::VecDeque;
 
-/// Moments within so long of the hub's time are one span: of them the two that took least are kept.
+/// Length of a span in hub time. Each span keeps the fastest message in each direction.
 const SPAN_MS: u64 = 10_000;
-/// Spans further back than this are forgotten: a clock that is set right is believed again.
+/// Older spans are dropped, so that a corrected clock is trusted again.
 const WINDOW_MS: u64 = 20 * 60 * 1_000;
-/// So many spans are kept; of the older half every second one goes when there are more.
+/// Maximum number of spans; beyond it, every second span of the older half is dropped.
 const SPANS_MAX: usize = 24;
 
 const MILLION: i128 = 1_000_000;
 
-/// The same moment as far as a message tells, by both clocks, in milliseconds.
+/// Readings of both clocks for one message, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Moment {
-    /// The member's.
     pub member_ms: u64,
-    /// The hub's.
     pub hub_ms: u64,
 }
 
-/// How much faster the member's clock runs than the hub's, in millionths; below zero: slower.
+/// Drift of the member's clock against the hub's, in ppm; negative if it is slower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Drift {
-    /// Not less than this.
+    /// Lower bound of the drift.
     pub at_least_ppm: i64,
-    /// Not more than this.
+    /// Upper bound of the drift.
     pub at_most_ppm: i64,
 }
 
-/// What is certain about a clock and a bound.
+/// Result of comparing a clock's drift with a bound.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// Nothing: it was not watched for long enough.
+    /// The clock was not observed long enough.
     Unknown,
-    /// It runs within the bound.
+    /// The drift is within the bound.
     Within,
-    /// It does not; the least figure that explains what was seen.
+    /// The drift exceeds the bound. Holds the smallest drift, in ppm, that explains the samples.
     Beyond(i64),
 }
 
@@ -57,7 +55,7 @@ pub struct DriftMeter {
     spans: VecDeque<Span>,
 }
 
-/// Of moments near to each other the ones that say most.
+/// The most informative samples of one time span.
 #[derive(Clone, Copy, Debug)]
 struct Span {
     began_ms: u64,
@@ -68,7 +66,7 @@ struct Span {
 }
 
 impl DriftMeter {
-    /// A heartbeat that was sent at the member's time arrived at the hub's.
+    /// Records a heartbeat: the member's send time and the hub's receive time.
     pub fn arrived(&mut self, moment: Moment) {
         let span = self.span_at(moment.hub_ms);
         if span.up.is_none_or(|best| moment.lag() < best.lag()) {
@@ -76,7 +74,7 @@ impl DriftMeter {
         }
     }
 
-    /// An acknowledgement that was sent at the hub's time had arrived by the member's.
+    /// Records an acknowledgement: the hub's send time and the member's receive time.
     pub fn acknowledged(&mut self, moment: Moment) {
         let Some(span) = self.spans.back_mut() else { return };
         if span.down.is_none_or(|best| moment.lag() > best.lag()) {
@@ -84,8 +82,7 @@ impl DriftMeter {
         }
     }
 
-    /// What is certain of the newest time that is long enough to tell: what a clock did before it was set right does not
-    /// count against it for long.
+    /// Returns the verdict of the most recent conclusive interval, so that a corrected clock is soon trusted again.
     pub fn verdict(&self, bound_ppm: i64) -> Verdict {
         for (low, high) in self.bounds() {
             match (low, high) {
@@ -98,14 +95,14 @@ impl DriftMeter {
         Verdict::Unknown
     }
 
-    /// The narrowest figure there is.
+    /// Returns the narrowest known drift interval.
     pub fn drift(&self) -> Option<Drift> {
         let both = self.bounds().filter_map(|(low, high)| Some((low?, high?)));
         let drifts = both.map(|(low, high)| Drift { at_least_ppm: low, at_most_ppm: high });
         drifts.min_by_key(|drift| drift.at_most_ppm.saturating_sub(drift.at_least_ppm))
     }
 
-    /// What each earlier span says together with the newest one, the latest first.
+    /// Yields the drift bounds between each earlier span and the newest one, latest first.
     fn bounds(&self) -> impl Iterator<Item = (Option<i64>, Option<i64>)> {
         let newest = self.spans.back().copied();
         self.spans.iter().rev().skip(1).filter_map(move |early| {
@@ -138,7 +135,8 @@ impl DriftMeter {
 }
 
 impl Moment {
-    /// By how much the hub's clock is ahead; of heartbeats the least says most, of acknowledgements the most.
+    /// Returns hub time minus member time. The best heartbeat has the smallest lag, the best acknowledgement the
+    /// largest.
     fn lag(self) -> i128 {
         i128::from(self.hub_ms) - i128::from(self.member_ms)
     }
@@ -150,8 +148,8 @@ impl Moment {
     }
 }
 
-/// From an acknowledgement that arrived early to a heartbeat that was sent late. Readings are cut to whole milliseconds, so
-/// each difference may be one off.
+/// Returns the lower drift bound from an acknowledgement and a later heartbeat. Readings are truncated to milliseconds,
+/// so each difference may be off by one.
 fn at_least_ppm(down: Moment, up: Moment) -> Option<i64> {
     let (member_ms, hub_ms) = up.since(down);
     let (member_ms, hub_ms) = (member_ms - 1, hub_ms + 1);
@@ -159,7 +157,7 @@ fn at_least_ppm(down: Moment, up: Moment) -> Option<i64> {
     ppm.map(clamped)
 }
 
-/// From a heartbeat that was sent early to an acknowledgement that arrived late.
+/// Returns the upper drift bound from a heartbeat and a later acknowledgement.
 fn at_most_ppm(up: Moment, down: Moment) -> Option<i64> {
     let (member_ms, hub_ms) = down.since(up);
     let (member_ms, hub_ms) = (member_ms + 1, hub_ms - 1);

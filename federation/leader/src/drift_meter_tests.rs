@@ -2,13 +2,13 @@ use super::*;
 
 const BOUND: i64 = 400;
 
-/// Two clocks and a network between them; what it does is drawn from a seed.
+/// Two clocks and a network with seeded random delays.
 struct Pair {
     meter: DriftMeter,
     /// Microseconds, by a true clock.
     now_us: u64,
     ppm: i64,
-    /// What the member's clock is behind by, in microseconds.
+    /// Lag of the member's clock, in microseconds.
     behind_us: u64,
     random: u64,
 }
@@ -35,7 +35,7 @@ impl Pair {
         self.now_us / 1_000
     }
 
-    /// Heartbeats every two seconds, with delays of up to so many microseconds either way.
+    /// Sends heartbeats every two seconds, with delays of up to `delay_us` each way.
     fn run(&mut self, seconds: u64, delay_us: u64) {
         let mut heard = None;
         for _ in 0..seconds / 2 {

@@ -1,8 +1,7 @@
-//! Whose clock cannot be believed: members that drift beyond the bound are alarmed, and nothing of theirs is replaced because
-//! time passed (S5).
+//! Clock drift alarms. Attempts of a member that drifts beyond the bound are never replaced on a timeout (S5).
 //!
-//! The bound is of each clock, [`Config::clock_drift_ppm`]: two that keep it differ by twice as much, which is what the wait
-//! for a fence deadline allows for. Which of the two is wrong nobody can tell here.
+//! [`Config::clock_drift_ppm`] bounds each clock, so two good clocks may differ by twice as much; the wait for a fence
+//! deadline allows for that. The measurement cannot show which of the two is wrong.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +17,7 @@ use crate::session::Session;
 
 /// The feature level at which alarms are written.
 const ALARM_LEVEL: u32 = 1;
-/// Acknowledgements that are remembered of a session: a heartbeat names one of the last few.
+/// Acknowledgements kept per session; a heartbeat refers to one of the last few.
 const ACKS_MAX: usize = 16;
 
 /// When the latest heartbeats of a session were acknowledged.
@@ -29,13 +28,13 @@ pub struct Acks(BTreeMap<u64, TimeMs>);
 #[derive(Clone, Debug, Default)]
 pub struct DriftDesk {
     members: BTreeMap<MemberName, Watched>,
-    /// Those found beyond the bound, committed or not yet.
+    /// Members whose drift exceeds the bound, whether or not that is committed.
     beyond: BTreeSet<MemberName>,
-    /// Those of which a change is being committed.
+    /// Members with a drift proposal in flight.
     telling: BTreeSet<MemberName>,
 }
 
-/// A member's clock. It begins anew with each boot of its machine.
+/// Drift measurement of one member, reset when its machine reboots.
 #[derive(Clone, Debug)]
 struct Watched {
     boot: u128,
@@ -43,7 +42,7 @@ struct Watched {
 }
 
 impl Acks {
-    /// A heartbeat is acknowledged now.
+    /// Records when a heartbeat was acknowledged.
     pub fn sent(&mut self, seq: u64, now: TimeMs) {
         self.0.insert(seq, now);
         while self.0.len() > ACKS_MAX {
@@ -53,30 +52,30 @@ impl Acks {
 }
 
 impl DriftDesk {
-    /// Whether nothing of a member may be replaced because time passed.
+    /// Whether clock drift forbids replacing the member's attempts on a timeout.
     pub fn holds(&self, member: &MemberName, state: &State) -> bool {
         let is_alarmed = || committed(member, state).is_some_and(|alarmed| alarmed);
         (self.beyond.contains(member) || is_alarmed()) && !mutant!(drift_holds_nothing)
     }
 
-    /// It is no member any more.
+    /// Forgets a removed member.
     pub fn leaves(&mut self, member: &MemberName) {
         self.members.remove(member);
         self.beyond.remove(member);
         self.telling.remove(member);
     }
 
-    /// What was found of a member is committed, or came to nothing: its next heartbeat tells.
+    /// Handles the end of a drift proposal. The member's next heartbeat retries it if needed.
     pub fn told(&mut self, member: &MemberName) {
         self.telling.remove(member);
     }
 
-    /// How clocks run, as far as that is known.
+    /// Returns the measured drift of each member that has one.
     pub fn measured(&self) -> impl Iterator<Item = (&MemberName, Drift)> {
         self.members.iter().filter_map(|(member, watched)| Some((member, watched.meter.drift()?)))
     }
 
-    /// Takes in a heartbeat that arrived now, and the acknowledgement that it names.
+    /// Records a heartbeat and the acknowledgement that it refers to, and returns the verdict.
     fn compare(
         &mut self,
         member: &MemberName,
@@ -110,7 +109,7 @@ impl Watched {
 }
 
 impl Leader {
-    /// A heartbeat says what the member's clock shows.
+    /// Evaluates the clock reading in a heartbeat, and proposes raising or clearing the alarm.
     pub(crate) fn compare_clock(&mut self, id: SessionId, member: &MemberName, clock: BeatClock) {
         let Some(greeted) = self.sessions.get_mut(id).and_then(Session::greeted) else { return };
         let Incarnation { boot, .. } = greeted.incarnation;
@@ -124,7 +123,7 @@ impl Leader {
             Verdict::Within if alarmed => None,
             Verdict::Beyond(_) | Verdict::Within | Verdict::Unknown => return,
         };
-        // Before, it is held all the same, and told when every replica can read it.
+        // Below this level replacement is still blocked; the alarm is committed once every replica can read it.
         if self.state.feature_level() >= ALARM_LEVEL && self.drifts.telling.insert(member.clone()) {
             let command = Command::SetClockDrift { member: member.clone(), ppm };
             self.out.propose(Purpose::Drift(member.clone()), command);
@@ -132,13 +131,13 @@ impl Leader {
     }
 }
 
-/// Whether a member is alarmed by the state. None if it is not there.
+/// Whether the member has a committed drift alarm. `None` if the member does not exist.
 fn committed(member: &MemberName, state: &State) -> Option<bool> {
     let cluster = state.get(&Key::cluster(member.as_str()))?.cluster()?;
     Some(cluster.status.clock_drift.is_some())
 }
 
-/// What two clocks may differ by that keep the bound both.
+/// Returns the maximum relative drift of two clocks that are both within the bound.
 fn bound_ppm(config: &Config) -> i64 {
     i64::try_from(config.clock_drift_ppm.saturating_mul(2)).unwrap_or(i64::MAX)
 }

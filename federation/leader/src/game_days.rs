@@ -1,8 +1,8 @@
-//! The game-day timer: begins runs when their time comes, steps when theirs does, asks the probes, and stops a run when a
-//! probe fails or says nothing.
+//! The game-day timer: starts runs and steps on schedule, samples the probes, and stops a run when a probe fails or is
+//! silent.
 //!
-//! Nothing of it has to outlive the leader: the next one reads the run from the state and goes on. Times of schedules come
-//! from the edge, which knows zones; one that passed while nobody led is not made up for.
+//! The timer has no durable state: the next leader resumes the run from the committed state. Schedule times come from
+//! the edge, which handles time zones; times that pass without a leader are skipped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,18 +20,18 @@ use crate::input::Outcome;
 use crate::outbox::{Outbox, Purpose};
 use crate::probes::Probes;
 
-/// Between two samples of a run's probes.
+/// Interval between samples of a run's probes.
 const PROBE_EVERY: DurationMs = DurationMs::from_secs(1);
-/// A probe that said nothing for so long counts as failing.
+/// Time without a sample after which a probe counts as failing.
 const PROBE_PATIENCE: DurationMs = DurationMs::from_secs(15);
-/// Before what came to nothing is asked again.
+/// Delay before a failed proposal is retried.
 const RETRY: DurationMs = DurationMs::from_secs(1);
-/// How long the probes must hold after the last fault was taken back.
+/// How long the probes must hold after the last fault was reverted.
 const SETTLE: DurationMs = DurationMs::from_secs(2);
-/// Beyond the limit of a run's duration: for faults that are admitted late, and their end.
+/// Slack on a run's duration limit, for faults that are admitted late and for their end.
 const DURATION_SLACK: DurationMs = DurationMs::from_secs(10);
 
-/// What the edge knows and the state does not.
+/// Facts from the edge that are not in the committed state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ChaosFacts {
     /// Voting replicas of the hub.
@@ -45,13 +45,11 @@ pub struct ChaosFacts {
 /// A game day's plan as it is now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DayPlan {
-    /// Its steps.
     pub plan: FaultPlan,
-    /// Its hash.
     pub hash: DocumentHash,
-    /// Of the game day's object.
+    /// Uid of the GameDay object.
     pub uid: Uid,
-    /// Whether it may run; else the first reason why not.
+    /// `Ok` if the plan may run, else the first reason why not.
     pub verdict: Result<(), PlanError>,
 }
 
@@ -62,28 +60,28 @@ pub struct GameDays {
     next: BTreeMap<Arc<str>, TimeMs>,
     /// The game day that has a run under way.
     running: Option<Arc<str>>,
-    /// Since when this leader looks at that run.
+    /// Time at which this leader began tracking the run.
     since: TimeMs,
     probes: Probes,
     sampled_at: TimeMs,
     /// Proposals under way.
     open: BTreeSet<Asked>,
-    /// Nothing is asked before then: what was asked last came to nothing.
+    /// Earliest time for the next proposal after a failed one.
     not_before: TimeMs,
 }
 
-/// What was asked of apply.
+/// Purpose of a game-day proposal.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Asked {
-    /// To begin a run by schedule, whose time this was.
+    /// Start the run scheduled for this time.
     Start(Arc<str>, TimeMs),
-    /// To admit a step's fault.
+    /// Admit a step's fault.
     Step(Arc<str>, u32, u32),
-    /// To take samples.
+    /// Record probe samples.
     Probe,
-    /// To stop a run.
+    /// Stop a run.
     Stop,
-    /// To note that a time passed without a run.
+    /// Record that a scheduled run was skipped.
     Skip,
 }
 
@@ -105,7 +103,7 @@ impl GameDays {
         }
     }
 
-    /// Takes in what happened.
+    /// Updates the timer and probes from an applied event.
     pub fn update(&mut self, event: &Event, state: &State, now: TimeMs) {
         self.probes.update(event);
         let Event::Changed { key, new, .. } = event else { return };
@@ -124,17 +122,17 @@ impl GameDays {
         }
     }
 
-    /// What members report, for the probe that looks for jobs that run twice.
+    /// Returns the probes, which need members' reports to detect double runs.
     pub fn probes(&mut self) -> &mut Probes {
         &mut self.probes
     }
 
-    /// Whether jobs shall be submitted to see if that works.
+    /// Whether the current run needs test submissions for its `SubmitWorks` probe.
     pub fn wants_submissions(&self, state: &State) -> bool {
         self.run_of(state).is_some_and(|(day, _)| day.spec.probes.contains(&ProbeKind::SubmitWorks))
     }
 
-    /// Takes in what the edge knows. Times that have come are acted on first.
+    /// Handles new facts from the edge. Due runs start before the schedule times are replaced.
     pub fn facts(&mut self, facts: ChaosFacts, state: &State, now: TimeMs, out: &mut Outbox) {
         self.replicas = facts.replicas;
         let due: Vec<_> =
@@ -159,7 +157,7 @@ impl GameDays {
         }))
     }
 
-    /// A time of a schedule has come.
+    /// Starts a scheduled run, or records why it is skipped.
     fn begin(&mut self, name: &Arc<str>, at: TimeMs, state: &State, out: &mut Outbox) {
         let Some(day) = state.get(&Key::game_day(name)).and_then(|object| object.game_day()) else { return };
         let Some(planned) = self.plan(name, state) else { return };
@@ -199,7 +197,7 @@ impl GameDays {
         out.propose(Purpose::GameDay(asked), command);
     }
 
-    /// What apply said.
+    /// Handles the outcome of a game-day proposal.
     pub fn done(
         &mut self,
         asked: &Asked,
@@ -234,7 +232,7 @@ impl GameDays {
         day.status.run.as_deref().map(|run| (day, run))
     }
 
-    /// Whatever is due of the run under way.
+    /// Advances the current run: stops it, or starts due steps and samples the probes.
     pub fn run(&mut self, state: &State, now: TimeMs, out: &mut Outbox) {
         let Some((day, run)) = self.run_of(state) else { return };
         if run.phase != GameDayPhase::Running || now < self.not_before {
@@ -280,7 +278,7 @@ impl GameDays {
 
     fn begin_steps(&mut self, run: &GameDayRun, now: TimeMs, out: &mut Outbox) {
         let Some(day) = self.running.clone() else { return };
-        // Without them the quorum is not known.
+        // The quorum is unknown without the list of replicas.
         if self.replicas.is_empty() {
             return;
         }
@@ -318,20 +316,20 @@ impl GameDays {
     }
 }
 
-/// The name of a step's fault. Faults stay for a day, and a game day that is made anew counts its runs from 1 again: so the
-/// name ends with a part of the time when the run began.
+/// Returns the id of a step's fault. It includes part of the run's start time, because faults are kept for a day and a
+/// recreated game day numbers its runs from 1 again.
 fn fault_id(day: &str, run: &GameDayRun, step: u32) -> Arc<str> {
     format!("{day}-{}-{step}-{:06x}", run.number, run.started.0 & 0xff_ffff).into()
 }
 
-/// The uid of a step's fault: the same whoever proposes it.
+/// Returns the uid of a step's fault, which is the same on every leader.
 fn step_uid(run: &GameDayRun, step: u32) -> Uid {
     let mixed =
         run.hash.0 ^ (u128::from(run.started.0) << 64) ^ (u128::from(run.number) << 32) ^ u128::from(step);
     Uid(mixed & !(0xf << 76 | 0x3 << 62) | 0x4 << 76 | 0x2 << 62)
 }
 
-/// The fleet as the state has it.
+/// Builds the fleet from the committed state.
 fn fleet(state: &State, replicas: &[Arc<str>]) -> Fleet {
     let members = state.list(&Kind::new(kinds::CLUSTER), None, None).filter_map(|object| {
         let cluster = object.cluster()?;

@@ -11,20 +11,19 @@ use crate::config::Config;
 /// A grant: one live attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Grant {
-    /// The job.
     pub job: Key,
-    /// What happens out of contact.
+    /// Policy for when the member is out of contact.
     pub policy: GrantPolicy,
-    /// Whom it was granted to. Only that incarnation is told to run it, and only its contact renews it.
+    /// Holder of the grant. Only this incarnation is sent the attempt and can renew it.
     pub incarnation: Option<Incarnation>,
-    /// From when its deadline counts: when the heartbeat arrived whose acknowledgement named it last; else when this
-    /// leader saw it granted, or became leader.
+    /// Time from which the deadline counts: the arrival of the last heartbeat that renewed the grant, else when this
+    /// leader saw it granted or was elected.
     renewed: TimeMs,
-    /// Its lapse was proposed: no acknowledgement names it any more, whatever becomes of the proposal.
+    /// Whether the lapse was proposed. The grant is then never renewed again, even if the proposal fails.
     lapsing: bool,
 }
 
-/// All grants.
+/// All grants, indexed by member, job and deadline.
 #[derive(Clone, Debug, Default)]
 pub struct Grants {
     by_member: BTreeMap<MemberName, BTreeMap<Epoch, Grant>>,
@@ -38,7 +37,7 @@ pub struct Grants {
 }
 
 impl Grants {
-    /// Takes in a job's live attempt, or that it has none. Gives the grants that may have changed.
+    /// Records a job's live attempt, or that it has none. Returns the grants that may have changed.
     pub fn set(
         &mut self,
         job: &Key,
@@ -80,7 +79,7 @@ impl Grants {
         self.by_member.get(member)?.get(&epoch)
     }
 
-    /// The epochs that an acknowledgement to this incarnation names, which renews them as of when its heartbeat arrived.
+    /// Renews this incarnation's grants as of the heartbeat's arrival. Returns the epochs for the acknowledgement.
     pub fn renew(
         &mut self,
         member: &MemberName,
@@ -108,7 +107,7 @@ impl Grants {
         renewed
     }
 
-    /// Attempts whose deadline has passed by now, by member; those of members that `waits` names stay. Each is given once.
+    /// Removes and returns expired attempts by member, except for members for which `waits` is true.
     pub fn take_due(
         &mut self,
         now: TimeMs,
@@ -141,12 +140,12 @@ impl Grants {
         epochs.filter_map(|epoch| Some((self.get(member, epoch)?.job.clone(), epoch))).collect()
     }
 
-    /// Members that have something to accept.
+    /// Returns the members with unaccepted attempts.
     pub fn undecided(&self) -> BTreeSet<MemberName> {
         self.unaccepted.iter().map(|(member, _)| member.clone()).collect()
     }
 
-    /// From now on no acknowledgement names this attempt. Gives its job.
+    /// Stops renewing an attempt and returns its job.
     pub fn lapse(&mut self, member: &MemberName, epoch: Epoch) -> Option<Key> {
         let grant = self.get_mut(member, epoch)?;
         grant.lapsing = true;
@@ -194,23 +193,23 @@ impl Grants {
 }
 
 impl Grant {
-    /// Whether this incarnation may run it.
+    /// Whether this incarnation may run the attempt.
     pub fn is_for(&self, incarnation: &Incarnation) -> bool {
         self.incarnation.as_ref().is_none_or(|holder| holder == incarnation)
     }
 
-    /// Whether this incarnation shall run it. Not once its lapse was proposed: a member that has not started it yet must
-    /// not start it beside the next one.
+    /// Whether this incarnation should run the attempt. False once the lapse was proposed, so that a member cannot
+    /// start it alongside its replacement.
     pub fn is_wanted_of(&self, incarnation: &Incarnation) -> bool {
         self.is_for(incarnation) && !self.lapsing
     }
 
-    /// Whether its lapse was proposed.
+    /// Whether the grant's lapse was proposed.
     pub fn is_lapsing(&self) -> bool {
         self.lapsing
     }
 
-    /// When it may count as dead, under `Fence`.
+    /// Returns when an attempt under `Fence` may count as dead.
     fn due(&self, config: &Config) -> Option<TimeMs> {
         let fences = self.policy.partition == PartitionPolicy::Fence;
         fences.then(|| self.renewed.plus(config.fence_wait(self.policy.fence_after)))

@@ -1,4 +1,4 @@
-//! How a stream becomes a session: opened, hello, acknowledged; and what is acknowledged after that.
+//! The session handshake (open, hello, acknowledgement) and the handling of later messages.
 
 use std::sync::Arc;
 
@@ -23,7 +23,8 @@ use crate::session::{Adoption, Greeted, Progress, Session, Stage};
 const HELLO_SEQ: u64 = 0;
 
 impl Leader {
-    /// A stream is there. Its certificate is good as such; here it must be newer than the member's last revocation.
+    /// Registers a new stream. Its certificate is already verified, but must also be newer than the member's last
+    /// revocation.
     pub(crate) fn session_opened(&mut self, id: SessionId, member: MemberName, certificate_from: TimeMs) {
         match self.cluster(&member).map(|cluster| &cluster.status) {
             Some(status) if status.joined_at.is_some() && status.admits_certificate(certificate_from) => {
@@ -43,13 +44,13 @@ impl Leader {
         self.session_closed(id);
     }
 
-    /// A stream is gone. The lease runs on.
+    /// Forgets a closed stream. The lease stays valid.
     pub(crate) fn session_closed(&mut self, id: SessionId) {
         self.sessions.remove(id);
         self.rounds.forget(id);
     }
 
-    /// A message arrived.
+    /// Dispatches a message from a member.
     pub(crate) fn message_arrived(&mut self, id: SessionId, message: ToHub) {
         let Some(session) = self.sessions.get(id) else { return };
         let member = session.member.clone();
@@ -93,7 +94,7 @@ impl Leader {
         self.days.probes().reported(member, &hello.attempts, &self.state);
         let adoption = match self.is_awaited(member) {
             true => {
-                // What an older replica may not know is told like every change of it.
+                // Omit fields that an older replica may not know; they follow as an ordinary capacity change.
                 let (node_labels, trouble, data_refusal) = (NodeLabels::default(), "".into(), "".into());
                 let mut capacity =
                     CapacityChange { node_labels, trouble, data_refusal, ..hello.capacity.clone() };
@@ -149,7 +150,7 @@ impl Leader {
         self.propose_for(id);
     }
 
-    /// A round vouches for this heartbeat: whoever sent it spoke to the leader. Renews its grants.
+    /// Acknowledges a heartbeat and renews its grants, after a ReadIndex round confirmed leadership.
     pub(crate) fn acknowledge(&mut self, beat: &Beat) {
         let Some(greeted) = self.sessions.get_mut(beat.session).and_then(Session::greeted) else { return };
         let incarnation = greeted.incarnation.clone();
@@ -159,8 +160,8 @@ impl Leader {
         self.welcome(beat.session, &beat.member);
     }
 
-    /// The hello, or a later heartbeat, was acknowledged. A restored hub first takes over what the member holds: what it does not
-    /// know would be ended.
+    /// Makes a session live after its hello or a later heartbeat was acknowledged. A restored hub first adopts the
+    /// member's attempts, because unknown ones would be stopped.
     fn welcome(&mut self, id: SessionId, member: &MemberName) {
         let is_awaited = self.is_awaited(member);
         let Some(greeted) = self.sessions.get_mut(id).and_then(Session::greeted) else { return };
@@ -175,7 +176,7 @@ impl Leader {
         self.say_ready(member);
     }
 
-    /// What a member holds was taken over, or not. An unknown outcome is proposed again with the next heartbeat.
+    /// Handles the outcome of an `Adopt` proposal. An unknown outcome is retried on the next heartbeat.
     pub(crate) fn adoption_done(&mut self, id: SessionId, outcome: &Outcome) {
         let Some(member) = self.sessions.get(id).map(|session| session.member.clone()) else { return };
         match outcome {
@@ -185,13 +186,13 @@ impl Leader {
         }
     }
 
-    /// Whether it is not known what a member runs, since the hub was restored from a backup.
+    /// Whether a hub restored from a backup has yet to learn this member's attempts.
     pub(crate) fn is_awaited(&self, member: &MemberName) -> bool {
         let awaited = self.cluster(member).is_some_and(|cluster| cluster.status.awaited.0.is_some());
         awaited || self.state.is_just_restored()
     }
 
-    /// The hello was acknowledged: from here on the member has its desired set.
+    /// Marks the session live and sends the member its full desired set.
     fn go_live(&mut self, id: SessionId, member: &MemberName, incarnation: &Incarnation, known: &[Epoch]) {
         let mut told = Told::default();
         let attempts = self.full_set(member, incarnation, &mut told);
@@ -222,7 +223,7 @@ impl Leader {
         theirs.filter_map(|(_, grant)| told.tell(self.state.get(&grant.job)?, is_overdue, self.now)).collect()
     }
 
-    /// Proposes what a live session has to say: first what it has, so that grants know whom they are made to.
+    /// Proposes a live session's pending updates. Capacity comes first, so that grants name the right incarnation.
     pub(crate) fn propose_for(&mut self, id: SessionId) {
         let Some(session) = self.sessions.get_mut(id) else { return };
         let member = session.member.clone();
@@ -253,7 +254,7 @@ impl Leader {
         self.propose_data(id, &member);
     }
 
-    /// Reports of a session are committed, or there was nothing in them to commit.
+    /// Confirms to the member that its reports are committed, or needed no commit.
     pub(crate) fn reports_taken(&mut self, id: SessionId) {
         let Some(greeted) = self.sessions.get_mut(id).and_then(Session::greeted) else { return };
         for (session, seq) in greeted.reports.taken() {
@@ -261,7 +262,7 @@ impl Leader {
         }
     }
 
-    /// Contact is back: the member may get jobs.
+    /// Proposes that a member back in contact is ready for jobs.
     fn say_ready(&mut self, member: &MemberName) {
         let ready = self.cluster(member).map(|cluster| cluster.status.ready);
         let is_ready = matches!(ready, None | Some(Readiness::Ready { .. }));

@@ -1,28 +1,26 @@
-//! Who holds the lock of a state. A run of the hub is known by its credential's user name, which says of which intent and of
-//! which leader it is: so a lock that a dead run left behind is told from one that somebody holds.
+//! Holder of a Terraform state lock. The user name of a run's credential encodes its intent and leader, which
+//! distinguishes a stale lock from a live one.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// What user names of runs begin with. No user can be given such a name.
+/// Prefix of the user names of runs. No user can be given such a name.
 pub(crate) const PREFIX: &str = "system:burst:";
 
 /// One run of the hub: `system:burst:POOL:MEMBER:TERM.RUN`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Holder {
-    /// The pool.
     pub pool: String,
     /// The member that is made or removed; also the name of its state.
     pub member: String,
     /// The leader's term.
     pub term: u64,
-    /// The leader's number of the run.
+    /// Number that the leader gave the run.
     pub run: u64,
 }
 
 impl Holder {
-    /// Whether this run is the one that goes on where `other` ended. A leader starts one run of an intent at a time, and
-    /// only one leads in a term.
+    /// Whether this run succeeds `other`. A leader starts one run per intent at a time, and each term has one leader.
     pub fn follows(&self, other: &Holder) -> bool {
         (&self.pool, &self.member) == (&other.pool, &other.member)
             && (self.term, self.run) > (other.term, other.run)

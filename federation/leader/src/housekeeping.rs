@@ -10,25 +10,25 @@ use crate::outbox::{Outbox, Purpose};
 /// restored after a long time raises its level within seconds, and keeps them.
 const LEVEL_PATIENCE: DurationMs = DurationMs::from_secs(60);
 
-/// What is under way.
+/// Tracks expiry and garbage collection proposals.
 #[derive(Clone, Debug, Default)]
 pub struct Housekeeping {
     expire: Chore,
     collect: Chore,
-    /// When this leader first found such jobs due.
+    /// When this leader first found finished jobs without a TTL due for deletion.
     held_since: Option<TimeMs>,
 }
 
-/// One kind of entry.
+/// Proposal state of one housekeeping command.
 #[derive(Clone, Copy, Debug, Default)]
 struct Chore {
     under_way: bool,
-    /// When it was proposed last, and the revision then: where it changed nothing, it waits before it tries again.
+    /// Time and revision of the last proposal. If the revision is unchanged, the next one is delayed.
     last: Option<(TimeMs, Revision)>,
 }
 
 impl Housekeeping {
-    /// Proposes what is due.
+    /// Proposes expiry and garbage collection when due.
     pub fn run(&mut self, state: &State, now: TimeMs, config: &Config, out: &mut Outbox) {
         let limit = config.housekeeping_limit;
         let expired = state.next_expiry().is_some_and(|at| at <= now) && !self.waits_for_level(state, now);
@@ -44,12 +44,12 @@ impl Housekeeping {
         state.would_delete_kept_jobs(now) && now.since(*self.held_since.get_or_insert(now)) < LEVEL_PATIENCE
     }
 
-    /// An expiry came to its end.
+    /// Marks the `Expire` proposal as finished.
     pub fn expire_done(&mut self) {
         self.expire.under_way = false;
     }
 
-    /// A collection came to its end.
+    /// Marks the `Collect` proposal as finished.
     pub fn collect_done(&mut self) {
         self.collect.under_way = false;
     }

@@ -1,4 +1,4 @@
-//! What a leader hears and does.
+//! Inputs and actions of the leader.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use muster_model::{Answer, Command, Event, MemberName, TimeMs, ToHub, ToMember};
 
 use crate::game_days::ChaosFacts;
 
-/// One stream of one member, numbered by the edge; a later one has the greater number, and none has one that was used.
+/// Id of a member's stream, assigned by the edge. Ids increase and are never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SessionId(pub u64);
 
@@ -19,91 +19,77 @@ pub struct RoundId(pub u64);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ProposalId(pub u64);
 
-/// What a leader hears.
+/// An input to the leader.
 #[derive(Clone, Debug)]
 pub enum Input {
     /// Entries were applied.
     StateChanged {
-        /// The state after them.
+        /// The state after the entries.
         state: Arc<State>,
-        /// What happened, in order.
+        /// Events of the entries, in order.
         events: Vec<Event>,
     },
-    /// A member opened a stream. Its certificate named it and is of this hub.
+    /// A member opened a stream with a certificate that this hub issued to it.
     SessionOpened {
-        /// Who.
         member: MemberName,
-        /// The stream.
         session: SessionId,
         /// When the certificate was issued.
         certificate_from: TimeMs,
     },
     /// A message arrived.
     FromMember {
-        /// On this stream.
         session: SessionId,
-        /// What it says.
         message: ToHub,
     },
     /// A stream is gone.
     SessionClosed {
-        /// Which.
         session: SessionId,
     },
     /// This replica was leader when the round began or later, and the state given last has reached its read index.
     ReadDone {
-        /// Which.
         round: RoundId,
     },
-    /// A proposal came to its end.
+    /// A proposal has finished.
     ProposalDone {
-        /// Which.
         id: ProposalId,
-        /// What became of it.
         outcome: Outcome,
     },
-    /// What the edge knows of chaos: about once a second.
+    /// Facts for game days, sent by the edge about once a second.
     ChaosFacts(ChaosFacts),
     /// Time passed. At least ten times a second.
     Tick,
 }
 
-/// What became of a proposal.
+/// Outcome of a proposal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It was committed and applied.
+    /// The proposal was committed and applied.
     Answered(Answer),
-    /// It was refused or superseded, or nobody knows.
+    /// The proposal was refused or superseded, or its fate is unknown.
     Unknown,
 }
 
-/// What a leader does.
+/// An action that the driver performs for the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Put this into the log; answer with [`Input::ProposalDone`].
     Propose {
-        /// Its number.
         id: ProposalId,
-        /// What.
         command: Command,
     },
     /// Begin a ReadIndex round; answer with [`Input::ReadDone`], or not at all.
     StartRead {
-        /// Its number.
         round: RoundId,
     },
     /// Send a message.
     Send {
-        /// On this stream.
         session: SessionId,
-        /// What.
         message: ToMember,
     },
-    /// Tell the member why, and end the stream.
+    /// Send the member the reason and close the stream.
     Close {
-        /// Which.
         session: SessionId,
-        /// Why, for people.
+        /// Human-readable reason for closing.
         reason: Arc<str>,
     },
 }

@@ -1,4 +1,4 @@
-//! The leader: what it knows, and what each input does.
+//! The leader's state and its handling of each input.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,7 +28,7 @@ use crate::planner::Planner;
 use crate::rounds::Rounds;
 use crate::session::{Session, Sessions};
 
-/// What only a leader decides. Made at the election, dropped with it.
+/// State and decisions of the leader. Created at the election and dropped when leadership ends.
 #[derive(Clone, Debug)]
 pub struct Leader {
     pub(crate) config: Config,
@@ -36,23 +36,23 @@ pub struct Leader {
     /// The latest time given. Never goes back, whatever the driver does.
     pub(crate) now: TimeMs,
     pub(crate) state: Arc<State>,
-    /// Whether the first proposal of the term was applied: before, the state may lack what earlier leaders committed.
+    /// Whether the term's first proposal was applied. Until then the state may lack entries of earlier leaders.
     progress: Progress,
     pub(crate) out: Outbox,
     pub(crate) rounds: Rounds,
     pub(crate) sessions: Sessions,
-    /// Members that have joined, and whether they are ready as committed: asked of each at every tick.
+    /// Committed readiness of each joined member; read on every tick.
     pub(crate) members: BTreeMap<MemberName, bool>,
-    /// Those that hold a lease.
+    /// Leases by member.
     pub(crate) leases: BTreeMap<MemberName, Lease>,
     pub(crate) breaker: Breaker,
-    /// Changes of readiness under way, or not to be proposed again before then.
+    /// Readiness changes by member: `None` while in flight, else the earliest retry time.
     pub(crate) readiness: BTreeMap<MemberName, Option<TimeMs>>,
     pub(crate) grants: Grants,
     pub(crate) fences: FenceRetries,
-    /// Members that unaccepted attempts are being taken back from.
+    /// Members whose unaccepted attempts are being withdrawn.
     pub(crate) withdrawing: BTreeSet<MemberName>,
-    /// How the members' clocks run.
+    /// Clock drift of the members.
     pub(crate) drifts: DriftDesk,
     planner: Planner,
     burst: BurstDesk,
@@ -64,7 +64,7 @@ pub struct Leader {
 /// How far the leader is into its term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Progress {
-    /// The first proposal is not made, or came to nothing and is made again then.
+    /// The term's first proposal is due at `propose_at`, initially or after a failure.
     Elected {
         propose_at: TimeMs,
     },
@@ -73,7 +73,8 @@ enum Progress {
 }
 
 impl Leader {
-    /// A leader of this term. All clocks start now: each member keeps its lease, each attempt its full time (L2).
+    /// Creates the leader of a term. All timers start now: each member keeps its lease, each attempt its full time
+    /// (L2).
     pub fn new(term: u64, state: &Arc<State>, now: TimeMs, config: Config) -> Leader {
         let mut leader = Leader {
             config,
@@ -104,7 +105,7 @@ impl Leader {
         leader
     }
 
-    /// Takes one input; gives what to do, in order.
+    /// Handles one input and returns the resulting actions, in order.
     pub fn step(&mut self, input: Input, now: TimeMs) -> Vec<Action> {
         self.now = self.now.max(now);
         if matches!(self.progress, Progress::Elected { propose_at } if propose_at <= self.now) {
@@ -136,17 +137,18 @@ impl Leader {
         self.out.take()
     }
 
-    /// The term it leads in.
+    /// Returns the leader's term.
     pub fn term(&self) -> u64 {
         self.term
     }
 
-    /// Where a job of this spec could run now, at what price, and why not elsewhere. The job need not be stored.
+    /// Explains where a job with this spec could run now, at which price, and why not elsewhere. The job need not be
+    /// stored.
     pub fn explain(&self, job: &Key, spec: &Arc<JobSpec>, now: TimeMs) -> PlacementReport {
         explain(&self.planner.view, job, spec, now)
     }
 
-    /// The same of a stored job. None if it is not there.
+    /// Explains the placement of a stored job. `None` if it does not exist.
     pub fn explain_stored(&self, job: &Key, now: TimeMs) -> Option<PlacementReport> {
         let spec = &self.state.get(job)?.job()?.spec;
         Some(self.explain(job, spec, now))
@@ -167,7 +169,7 @@ impl Leader {
         self.planner.view.waiting()
     }
 
-    /// What the queue says to a burst pool now, and what the pool says to it. None if it is not there.
+    /// Returns a burst pool's price, demand and scale-up decision. `None` if it does not exist.
     pub fn pool_outlook(&self, pool: &Key) -> Option<PoolOutlook> {
         let object = self.state.get(pool)?;
         Some(self.burst.outlook(object, &self.planner.view, self.now, &self.config))
@@ -178,12 +180,12 @@ impl Leader {
         self.leases.get(member).map(|lease| lease.times(&self.config))
     }
 
-    /// The accepted session of a member: where its logs are asked for.
+    /// Returns a member's accepted session, over which its logs are requested.
     pub fn session_of(&self, member: &MemberName) -> Option<SessionId> {
         self.sessions.of_member(member)
     }
 
-    /// How the members' clocks run against this one, as far as that is known.
+    /// Returns the measured drift of members' clocks against the leader's.
     pub fn drifts(&self) -> impl Iterator<Item = (&MemberName, Drift)> {
         self.drifts.measured()
     }
@@ -198,12 +200,12 @@ impl Leader {
         self.days.plan(day, &self.state)
     }
 
-    /// Whether a run wants to know if jobs can be submitted.
+    /// Whether a game-day run needs test submissions.
     pub fn wants_submissions(&self) -> bool {
         self.days.wants_submissions(&self.state)
     }
 
-    /// Takes over what an earlier leader granted.
+    /// Starts tracking a member, pool or grant that existed before the election.
     fn inherit(&mut self, object: &Arc<Object>) {
         if let Some(cluster) = object.cluster() {
             self.inherit_member(object, cluster);
@@ -311,7 +313,7 @@ impl Leader {
         self.members.insert(member, is_ready(cluster));
     }
 
-    /// Tells live sessions what changed of their desired sets, one message each.
+    /// Sends each live session the changes to its desired set, in one message.
     fn tell_changes(&mut self, touched: &BTreeSet<(MemberName, Epoch)>) {
         let mut members: BTreeMap<&MemberName, Vec<Epoch>> = BTreeMap::new();
         for (member, epoch) in touched {
@@ -364,7 +366,7 @@ impl Leader {
                 self.fences.again_at(self.now.plus(self.config.retry), member, epochs);
             }
             Purpose::Fence(..) => {}
-            // What came to nothing is proposed again at the next tick.
+            // Failed proposals are retried on the next tick.
             Purpose::Withdraw(member) => drop(self.withdrawing.remove(&member)),
             Purpose::Reports(id) => self.reports_done(id, is_known),
             Purpose::Capacity(id) => self.capacity_done(id, outcome),
@@ -384,7 +386,7 @@ impl Leader {
             self.reports_taken(id);
             self.propose_for(id);
         } else if let Some(greeted) = self.sessions.get_mut(id).and_then(Session::greeted) {
-            // Proposed again at the next tick: at once might be in vain again, without end.
+            // Retry on the next tick; an immediate retry could fail in an endless loop.
             greeted.reports.failed();
         }
     }
@@ -416,7 +418,7 @@ impl Leader {
         }
     }
 
-    /// What may be due after any input.
+    /// Runs the work that may be due after any input.
     fn follow_up(&mut self) {
         if self.rounds.wants_round(self.now, self.config.read_timeout) {
             let round = self.out.start_read();

@@ -7,18 +7,19 @@ use crate::config::Config;
 /// A lease. Dropped when it lapses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lease {
-    /// Who holds it; `None` right after an election for a member that was out of contact: anyone may take it.
+    /// Holder of the lease. `None` after an election if the member was out of contact; any incarnation may then take
+    /// it.
     pub incarnation: Option<Incarnation>,
-    /// When the hub heard from it last, or became leader.
+    /// Time of the last contact with the member, or of this leader's election.
     pub heard: TimeMs,
 }
 
-/// A lease for people: the status of a `Cluster`.
+/// Lease times shown in the status of a `Cluster`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaseTimes {
-    /// When it was renewed last.
+    /// Time of the last renewal.
     pub renewed: TimeMs,
-    /// When it lapses unless it is renewed.
+    /// Time at which the lease lapses unless renewed.
     pub expires: TimeMs,
 }
 
@@ -28,17 +29,17 @@ impl Lease {
         now.since(self.heard) >= config.suspect_after
     }
 
-    /// Whether it has lapsed.
+    /// Whether the lease has lapsed.
     pub fn is_lapsed(&self, now: TimeMs, config: &Config) -> bool {
         now.since(self.heard) >= config.lease
     }
 
-    /// Whether this incarnation may hold it: nobody else does.
+    /// Whether this incarnation may take the lease, because no other holds it.
     pub fn admits(&self, incarnation: &Incarnation, now: TimeMs, config: &Config) -> bool {
         self.is_lapsed(now, config) || self.incarnation.as_ref().is_none_or(|holder| holder == incarnation)
     }
 
-    /// For people.
+    /// Returns the renewal and expiry times for display.
     pub fn times(&self, config: &Config) -> LeaseTimes {
         LeaseTimes { renewed: self.heard, expires: self.heard.plus(config.lease) }
     }

@@ -1,27 +1,27 @@
-//! What only a leader decides: liveness of members, planning, expiry.
+//! Decisions that only the leader makes: liveness of members, planning, expiry.
 //!
 //! ```text
 //!  Input: state and events, sessions, messages, reads and proposals done, ticks
 //!    -> Leader::step(input, now)
 //!         rounds        which heartbeats a ReadIndex round may acknowledge
-//!         leases        who is in contact; breaker: is it the fleet or the hub
-//!         drifts        whose clock cannot be believed
+//!         leases        members in contact; breaker: is the fleet or the hub at fault
+//!         drifts        members with untrustworthy clocks
 //!         grants        when an attempt under Fence may count as dead
-//!         desired       what each member shall run, and what it was told
-//!         drains, game_days, probes                    what is moved, broken on purpose, and looked at meanwhile
-//!         reports, capacity, planner, burst, housekeeping    what is proposed
+//!         desired       attempts that each member should run, and those already sent
+//!         drains, game_days, probes                    evictions, injected faults and their checks
+//!         reports, capacity, planner, burst, housekeeping    proposals
 //!    -> Vec<Action>: propose, start a read, send, close
 //! ```
 //!
-//! [`Clocks`] is beside it, in every replica: whether its time of day may lead at all. So is [`RunDesk`], beside the leader
-//! only: which runs of Terraform its edge starts for burst pools.
+//! Two deciders run alongside the leader. [`Clocks`], on every replica, decides whether its wall clock is good enough
+//! to lead. [`RunDesk`], on the leader only, decides which Terraform runs the edge starts for burst pools.
 //!
-//! Pure: no clock, no I/O, no randomness. All of it dies with leadership: whatever must outlive it goes through the log.
-//! A new leader starts every clock anew, so that a hub that blinked touches nobody's job.
+//! Pure: no clock, no I/O, no randomness. All state is dropped with leadership; anything durable goes through the log.
+//! A new leader restarts every timer, so that a brief hub outage affects no job.
 //!
-//! What the driver owes it:
+//! The driver must guarantee:
 //! - `now` comes from a clock that never goes back and does not stand still while the machine sleeps;
-//! - every entry applied after the state given to [`Leader::new`] is told, in order;
+//! - every entry applied after the state given to [`Leader::new`] is delivered, in order;
 //! - the events of an entry, with the state after it, come before that entry's `ProposalDone`;
 //! - `ReadDone` comes only when the state given last has reached the round's read index;
 //! - proposals enter the log in the order given.

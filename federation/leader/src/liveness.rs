@@ -1,4 +1,4 @@
-//! What silence leads to: not ready, lease lapsed, attempts counted as over.
+//! Handles silent members: marks them not ready, lapses their leases and fences their attempts.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::outbox::Purpose;
 use crate::reports::ACCEPT_LEVEL;
 
 impl Leader {
-    /// A member was heard.
+    /// Records contact with a member.
     pub(crate) fn heard(&mut self, member: &MemberName) {
         if let Some(lease) = self.leases.get_mut(member) {
             lease.heard = lease.heard.max(self.now);
@@ -18,7 +18,7 @@ impl Leader {
         self.breaker.joins(member);
     }
 
-    /// Looks at all clocks. O(members + attempts due + attempts under `DuplicateOk`).
+    /// Checks all timers. O(members + attempts due + attempts under `DuplicateOk`).
     pub(crate) fn watch(&mut self) {
         self.watch_leases();
         self.watch_nodes();
@@ -48,7 +48,8 @@ impl Leader {
         }
     }
 
-    /// A member that can start nothing now says that its Nodes take nothing, and accepts nothing.
+    /// Withdraws unaccepted attempts from Nodes that take no pods. A member that can start nothing reports its Nodes
+    /// that way and accepts nothing.
     fn watch_nodes(&mut self) {
         for member in self.grants.undecided() {
             let state = Arc::clone(&self.state);
@@ -74,8 +75,8 @@ impl Leader {
         }
     }
 
-    /// Takes back such jobs of a member as it never said that it has. Whichever comes first in the log holds, this or its word; it
-    /// starts nothing before its word is committed. What ran when the hub was restored may run on without one.
+    /// Withdraws attempts that the member never accepted. The first of withdrawal and acceptance in the log wins; the
+    /// member starts nothing before its acceptance is committed. Attempts from before a restore may run without one.
     fn withdraw_unaccepted(&mut self, member: &MemberName, is_meant: impl Fn(&Key) -> bool) {
         if self.state.feature_level() < ACCEPT_LEVEL || self.is_awaited(member) {
             return;
@@ -90,7 +91,8 @@ impl Leader {
         self.out.propose(Purpose::Withdraw(member.clone()), command);
     }
 
-    /// The member's own count ran out before: it has dropped the session, and starts nothing without a new hello.
+    /// Drops a lapsed lease. The member's own timer expired earlier, so it has dropped the session and starts nothing
+    /// without a new hello.
     fn lease_lapsed(&mut self, member: &MemberName) {
         if self.leases.remove(member).is_none() {
             return;
@@ -100,8 +102,8 @@ impl Leader {
         }
     }
 
-    /// Attempts under `Fence` whose deadline passed long enough ago that no process of them is left, by a clock that can be
-    /// believed.
+    /// Fences attempts under `Fence` whose deadline passed long enough ago that no process is left. Skips members with
+    /// clock drift.
     fn fence_due(&mut self) {
         let (state, drifts) = (&self.state, &self.drifts);
         let due = self.grants.take_due(self.now, |member| drifts.holds(member, state));
@@ -115,7 +117,7 @@ impl Leader {
         }
     }
 
-    /// Attempts under `DuplicateOk` whose incarnation holds no lease.
+    /// Fences attempts under `DuplicateOk` whose incarnation holds no lease.
     fn replace_duplicates(&mut self) {
         for (member, epochs) in self.grants.replaceable() {
             if self.drifts.holds(&member, &self.state) {
@@ -135,7 +137,8 @@ impl Leader {
         }
     }
 
-    /// Takes for over what a hello does not name. Reached only by a deliberate bug: absence is not death.
+    /// Fences attempts missing from a hello. Reached only by a deliberate bug: absence does not prove that an attempt
+    /// ended.
     pub(crate) fn bury_absent(&mut self, member: &MemberName, known: &[Epoch]) {
         let absent = self.grants.of(member).map(|(epoch, _)| epoch).filter(|epoch| !known.contains(epoch));
         let absent: Vec<Epoch> = absent.collect();
@@ -150,7 +153,7 @@ impl Leader {
         }
     }
 
-    /// From here on no acknowledgement names these attempts.
+    /// Proposes fencing these attempts and stops renewing them.
     fn propose_fence(&mut self, member: &MemberName, epochs: &[Epoch], reason: FenceReason) {
         let attempts: Vec<_> =
             epochs.iter().filter_map(|epoch| Some((self.grants.lapse(member, *epoch)?, *epoch))).collect();
@@ -162,7 +165,7 @@ impl Leader {
         self.out.propose(Purpose::Fence(member.clone(), epochs), command);
     }
 
-    /// One change of readiness under way per member.
+    /// Proposes a readiness change, with at most one in flight per member.
     pub(crate) fn propose_ready(&mut self, member: &MemberName, ready: bool) {
         let may = self.readiness.get(member).is_none_or(|gate| gate.is_some_and(|at| at <= self.now));
         if may {

@@ -1,4 +1,4 @@
-//! Actions under way to the driver, and what each proposal was for.
+//! Actions queued for the driver, and the purpose of each open proposal.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,42 +8,42 @@ use muster_model::{Command, Epoch, Key, MemberName, ToMember};
 use crate::game_days::Asked;
 use crate::input::{Action, ProposalId, RoundId, SessionId};
 
-/// What a proposal was for.
+/// Purpose of a proposal, used to route its outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// The first of this leader: once it is applied, the state is no older than the term.
+    /// The leader's first proposal. Once it is applied, the state includes all earlier terms.
     Opening,
     /// A placement plan.
     Plan,
-    /// Removing what expired.
+    /// Removal of expired objects.
     Expire,
-    /// Removing what hangs on what is gone.
+    /// Garbage collection of the dependents of deleted objects.
     Collect,
-    /// What a session reported.
+    /// A session's attempt reports.
     Reports(SessionId),
-    /// What the member of a session has.
+    /// A session's capacity report.
     Capacity(SessionId),
     /// Whether a member is ready.
     Ready(MemberName),
     /// Attempts that count as over.
     Fence(MemberName, Vec<Epoch>),
-    /// Taking back what a silent member never accepted.
+    /// Withdrawal of attempts that a member never accepted.
     Withdraw(MemberName),
-    /// Something of a burst pool.
+    /// A command for a burst pool.
     Burst(Key),
-    /// Moving what runs on drained members.
+    /// Evictions from drained members.
     Evict,
-    /// Something of a game day.
+    /// A command for a game day.
     GameDay(Asked),
-    /// What the member of a session holds of datasets.
+    /// A session's dataset report.
     Data(SessionId),
-    /// What the member of a session holds, after a restore from a backup.
+    /// Adoption of a member's attempts after a restore from a backup.
     Adopt(SessionId),
-    /// Whether the clock of a member can be believed.
+    /// A change of a member's clock drift alarm.
     Drift(MemberName),
 }
 
-/// Actions under way.
+/// Queued actions and open proposals.
 #[derive(Clone, Debug, Default)]
 pub struct Outbox {
     actions: Vec<Action>,
@@ -79,12 +79,12 @@ impl Outbox {
         self.actions.push(Action::Close { session, reason: reason.into() });
     }
 
-    /// What a proposal was for, once.
+    /// Removes a finished proposal and returns its purpose.
     pub fn done(&mut self, id: ProposalId) -> Option<Purpose> {
         self.open.remove(&id)
     }
 
-    /// The actions so far.
+    /// Takes all queued actions.
     pub fn take(&mut self) -> Vec<Action> {
         std::mem::take(&mut self.actions)
     }

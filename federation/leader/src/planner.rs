@@ -1,4 +1,4 @@
-//! When to plan: as soon as something may find a place, one placement plan under way at a time.
+//! Triggers planning as soon as a job may fit, with one placement plan in flight at a time.
 
 use muster_core::State;
 use muster_model::{Answer, Command, Event, TimeMs};
@@ -8,13 +8,12 @@ use crate::config::Config;
 use crate::input::Outcome;
 use crate::outbox::{Outbox, Purpose};
 
-/// The planner.
 #[derive(Clone, Debug)]
 pub struct Planner {
-    /// What placement knows.
+    /// The placement view of the state.
     pub view: View,
     under_way: bool,
-    /// Jobs that apply refused are tried again then, even if nothing was gained.
+    /// Time at which jobs that apply refused are retried, even without new capacity.
     retry_at: Option<TimeMs>,
 }
 
@@ -24,12 +23,12 @@ impl Planner {
         Planner { view, under_way: false, retry_at: None }
     }
 
-    /// Takes in what happened.
+    /// Updates the view from an applied event.
     pub fn update(&mut self, event: &Event) {
         self.view.update(event);
     }
 
-    /// No member is awaited any more since a restore: jobs of the backup may be placed.
+    /// Releases the backup's jobs for placement once a restored hub awaits no more members.
     pub fn release(&mut self, state: &State) {
         self.view.release(state.live_jobs().filter_map(|job| state.get(job)));
     }
@@ -53,13 +52,13 @@ impl Planner {
         }
     }
 
-    /// Whether every job that waits was looked at and found no place.
+    /// Whether every waiting job was evaluated and could not be placed.
     pub fn is_settled(&self, now: TimeMs) -> bool {
         !self.under_way && !self.view.wants_plan(now)
     }
 
-    /// A plan came to its end. What apply refused waits for a gain, or a while: the view and the state agree by now, so
-    /// trying at once would be refused again.
+    /// Handles the outcome of a plan. Refused jobs wait for new capacity or the retry delay: view and state agree by
+    /// now, so an immediate retry would be refused again.
     pub fn done(&mut self, outcome: &Outcome, now: TimeMs, config: &Config) {
         self.under_way = false;
         let Outcome::Answered(Answer::Planned(answer)) = outcome else {

@@ -1,4 +1,4 @@
-//! The probes of a game day that a leader can ask itself, and the last word of the one that its edge asks.
+//! Game-day probes that the leader evaluates itself, and the latest result of the edge's submission probe.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,27 +9,27 @@ use muster_model::{
     ProbeSample, ReportedState, kinds,
 };
 
-/// What the probes have seen since the run began, or since this leader looks at it.
+/// Probe observations since the run began or this leader took it over.
 #[derive(Clone, Debug)]
 pub struct Probes {
-    /// Jobs that there must be: counted when it began, and by each event since.
+    /// Expected number of jobs: the initial count, adjusted by each event.
     jobs_told: u64,
-    /// Jobs that there are.
+    /// Number of jobs in the state.
     jobs_stored: u64,
     /// Attempts that ran beside another one of the same job.
     doubles: BTreeMap<(Key, Epoch), MemberName>,
-    /// What came of the last submission.
+    /// Result of the last test submission.
     submitted: Option<Result<(), Arc<str>>>,
 }
 
 impl Probes {
-    /// Nothing seen yet.
+    /// Creates probes that start from the current job count.
     pub fn new(state: &State) -> Probes {
         let jobs = jobs(state);
         Probes { jobs_told: jobs, jobs_stored: jobs, doubles: BTreeMap::new(), submitted: None }
     }
 
-    /// Takes in what happened.
+    /// Updates the expected job count from an event.
     pub fn update(&mut self, event: &Event) {
         let Event::Changed { key, old, new, .. } = event else { return };
         if key.work().is_some() {
@@ -38,13 +38,12 @@ impl Probes {
         }
     }
 
-    /// The state after the events given so far.
+    /// Counts the stored jobs; `state` must reflect the events passed so far.
     pub fn stored(&mut self, state: &State) {
         self.jobs_stored = jobs(state);
     }
 
-    /// What a member says of its attempts. One that runs while another of the same job does is a double run (S4), unless
-    /// the job allows it.
+    /// Checks a member's reports for double runs (S4): two running attempts of a job that does not allow it.
     pub fn reported(&mut self, member: &MemberName, reports: &[AttemptReport], state: &State) {
         for report in reports {
             let key = (report.job.clone(), report.epoch);
@@ -58,12 +57,12 @@ impl Probes {
         }
     }
 
-    /// A job was submitted, or could not be.
+    /// Records the result of a test submission.
     pub fn submitted(&mut self, outcome: Result<(), Arc<str>>) {
         self.submitted = Some(outcome);
     }
 
-    /// What a probe says now; nothing if it has nothing to say.
+    /// Returns a probe's current sample, if it has one.
     pub fn sample(&mut self, kind: ProbeKind) -> Option<ProbeSample> {
         let outcome = match kind {
             ProbeKind::NoLostJob if self.jobs_told == self.jobs_stored => Ok(()),
@@ -76,7 +75,7 @@ impl Probes {
                     Err(format!("{job} runs on {member} under epoch {} and elsewhere", epoch.0).into())
                 }
             },
-            // Said once: the next sample needs another submission.
+            // Consume the result: the next sample needs another submission.
             ProbeKind::SubmitWorks => self.submitted.take()?,
         };
         let holds = outcome.is_ok();

@@ -1,5 +1,5 @@
-//! What members report of attempts: one entry under way per session, everything that arrives meanwhile goes into the next.
-//! A member is told that a report was taken only once it is committed.
+//! Batches members' attempt reports. Each session has one entry in flight; later reports go into the next. A report is
+//! confirmed to the member only once it is committed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,13 +8,13 @@ use muster_model::{AttemptReport, Epoch, Key, ReportedState, TimeMs};
 
 use crate::input::SessionId;
 
-/// The feature level at which it is written that a member accepted an attempt.
+/// The feature level from which a member's acceptance of an attempt is committed.
 pub const ACCEPT_LEVEL: u32 = 3;
-/// The feature level at which it is written what keeps pods from running.
+/// The feature level from which the reasons why pods wait are committed.
 const WAITING_LEVEL: u32 = 7;
-/// The feature level at which pods get other places while the rest of their attempt runs on.
+/// The feature level from which pods can be placed again while the rest of their attempt keeps running.
 const EXCHANGE_LEVEL: u32 = 10;
-/// Attempts whose reports may wait at most; beyond that the member has to send again.
+/// Maximum number of attempts with queued reports; beyond it the member has to resend.
 const MAX_WAITING: usize = 10_000;
 
 /// Reports of one session.
@@ -32,7 +32,7 @@ struct Batch {
 }
 
 impl ReportDesk {
-    /// A message with reports arrived. One that is known already changes nothing but its content.
+    /// Queues a message's reports. A resent message only updates the content.
     pub fn arrived(&mut self, session: SessionId, seq: u64, reports: Vec<AttemptReport>) {
         if self.waiting.reports.len() + reports.len() > MAX_WAITING {
             return;
@@ -48,8 +48,8 @@ impl ReportDesk {
         self.waiting.messages.is_empty()
     }
 
-    /// Reports to be proposed, if none are under way. Those of attempts that the hub does not know are passed over: it
-    /// has applied all that was committed before the session's hello was acknowledged, so they are of the past.
+    /// Returns the next batch to propose, unless one is in flight. Reports of unknown attempts are dropped as stale:
+    /// the hub has applied everything committed before it acknowledged the session's hello.
     pub fn next(&mut self, state: &State, now: TimeMs) -> Option<Vec<AttemptReport>> {
         if self.under_way.is_some() || self.waiting.messages.is_empty() {
             return None;
@@ -70,12 +70,12 @@ impl ReportDesk {
         Some(reports)
     }
 
-    /// The entry was applied: the messages that are taken.
+    /// Finishes the applied batch and returns the messages to confirm.
     pub fn taken(&mut self) -> BTreeSet<(SessionId, u64)> {
         self.under_way.take().map(|batch| batch.messages).unwrap_or_default()
     }
 
-    /// The entry came to nothing: its reports wait again, behind newer ones of the same attempts.
+    /// Requeues a failed batch; newer reports of the same attempts take precedence.
     pub fn failed(&mut self) {
         let Some(failed) = self.under_way.take() else { return };
         let newer = std::mem::replace(&mut self.waiting, failed);
@@ -85,7 +85,7 @@ impl ReportDesk {
 }
 
 impl Batch {
-    /// The newest report of an attempt holds; but nothing comes after an end.
+    /// Keeps the newest report of an attempt, but never replaces an `Ended` one.
     fn take(&mut self, report: AttemptReport) {
         let slot = (report.job.clone(), report.epoch);
         let ended =
@@ -96,7 +96,7 @@ impl Batch {
     }
 }
 
-/// Replicas that know of no acceptance are told what follows from it.
+/// Rewrites `Accepted` as `Running` for replicas that do not support acceptance.
 fn say_running(report: &mut AttemptReport, now: TimeMs) {
     if report.state == ReportedState::Accepted {
         report.state = ReportedState::Running { since: now };

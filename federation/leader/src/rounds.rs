@@ -1,5 +1,5 @@
-//! Which heartbeats may be acknowledged when. One ReadIndex round at a time serves all members; those that arrive while it
-//! is under way wait for the next, since a round vouches only for what arrived before it began (architecture section 5).
+//! Decides when heartbeats may be acknowledged. One ReadIndex round at a time serves all members. A round covers only
+//! heartbeats that arrived before it began, so later ones wait for the next (architecture section 5).
 
 use std::collections::BTreeMap;
 
@@ -10,24 +10,21 @@ use crate::input::{RoundId, SessionId};
 /// A heartbeat that arrived. The hello is number 0.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Beat {
-    /// Whose.
     pub member: MemberName,
-    /// On this stream.
     pub session: SessionId,
-    /// Its number.
     pub seq: u64,
-    /// When it arrived.
+    /// Arrival time at the hub.
     pub received: TimeMs,
 }
 
-/// The round under way, and who waits for the next.
+/// The round in flight and the heartbeats waiting for the next.
 #[derive(Clone, Debug, Default)]
 pub struct Rounds {
     current: Option<Round>,
     waiting: BTreeMap<Slot, Beat>,
 }
 
-/// One heartbeat of a session waits, the newest; and its hello in any case, before it.
+/// Queue key: each session has one slot for its hello (`false`, sorted first) and one for its newest heartbeat.
 type Slot = (SessionId, bool);
 
 #[derive(Clone, Debug)]
@@ -38,18 +35,18 @@ struct Round {
 }
 
 impl Rounds {
-    /// A heartbeat arrived. Of one session the newest is acknowledged, and the hello in any case.
+    /// Queues a heartbeat, replacing the session's previous one but never its hello.
     pub fn arrived(&mut self, beat: Beat) {
         self.waiting.insert((beat.session, beat.seq > 0), beat);
     }
 
-    /// A stream is gone: nobody is left to acknowledge to.
+    /// Drops the waiting heartbeats of a closed stream.
     pub fn forget(&mut self, session: SessionId) {
         self.waiting.remove(&(session, false));
         self.waiting.remove(&(session, true));
     }
 
-    /// Whether a round has to be started. One that takes too long is given up; whom it was for waits again.
+    /// Whether a round must be started. Abandons a timed-out round and requeues its heartbeats.
     pub fn wants_round(&mut self, now: TimeMs, timeout: DurationMs) -> bool {
         if let Some(late) = self.current.take_if(|round| now.since(round.began) >= timeout) {
             for (slot, beat) in late.beats {
@@ -59,12 +56,12 @@ impl Rounds {
         self.current.is_none() && !self.waiting.is_empty()
     }
 
-    /// A round begins now for all that wait.
+    /// Starts a round for all waiting heartbeats.
     pub fn begin(&mut self, id: RoundId, now: TimeMs) {
         self.current = Some(Round { id, began: now, beats: std::mem::take(&mut self.waiting) });
     }
 
-    /// A round is done: the heartbeats it vouches for. None if it was given up.
+    /// Returns the heartbeats that a finished round confirms; empty if it was abandoned.
     pub fn done(&mut self, id: RoundId) -> Vec<Beat> {
         self.current
             .take_if(|round| round.id == id)

@@ -1,12 +1,13 @@
-//! Runs of Terraform for burst pools: which of them the leader's edge starts, when one is tried again, and what its end means.
+//! Decides which Terraform runs the leader's edge starts for burst pools, when to retry them, and how their results
+//! advance intents.
 //!
 //! ```text
 //!  committed intents, whether Terraform is there, ends of runs --step--> actions, done by the edge one after the other
 //! ```
 //!
-//! Level-triggered: each look starts a run for every intent that is being made or removed and has none, after one sweep of its
-//! pool. Pure: runs are carried out by whoever has this desk, who kills them and drops it when leadership is lost. What is
-//! proposed has to be in the state of the next step, or to have come to nothing.
+//! Level-triggered: after one sweep of a pool, each pass starts a run for every intent that is being created or removed
+//! and has none. Pure: the caller executes the runs; when leadership is lost it kills them and drops the desk. Each
+//! proposal must be in the state of the next step, or have failed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,15 +20,15 @@ use muster_model::{
 
 use crate::holder::PREFIX;
 
-/// Between two looks for Terraform while it is missing.
+/// Interval between checks for Terraform while it is missing.
 const LOOK_FOR_TERRAFORM_MS: u64 = 10_000;
-/// How often making a member is tried before it is given up.
+/// Maximum number of attempts to create a member.
 const APPLY_TRIES: u32 = 3;
-/// Between two tries of a run: the first time, and at most.
+/// Initial and maximum delay between retries of a run.
 const RETRY_MS: u64 = 1_000;
 const RETRY_MAX_MS: u64 = 60_000;
 
-/// What the desk hears.
+/// An input to `RunDesk`.
 #[derive(Clone, Debug)]
 pub enum RunInput {
     /// Leadership began; the state has everything that earlier leaders committed.
@@ -38,9 +39,8 @@ pub enum RunInput {
     Found(Result<String, String>),
     /// A run is over.
     Ended {
-        /// What it was.
+        /// The order that started the run.
         order: Box<RunOrder>,
-        /// How it ended.
         end: RunEnd,
     },
 }
@@ -48,53 +48,52 @@ pub enum RunInput {
 /// How a run ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RunEnd {
-    /// It did what it should.
+    /// The run succeeded.
     Done,
-    /// It did not, for this reason.
+    /// The run failed for this reason.
     Failed(String),
-    /// It was killed: whoever leads next goes on.
+    /// The run was killed; the next leader continues the work.
     Cancelled,
 }
 
-/// What is to be done, in this order.
+/// An action for the edge; actions must be performed in order.
 #[derive(Clone, Debug)]
 pub enum RunAction {
     /// Remove the credential of an earlier leader's run: whatever is left of that run can write nothing.
     DropCredential(Key),
-    /// Look for Terraform, and tell what was found.
+    /// Look for Terraform and report the result.
     LookForTerraform,
-    /// Start a run, and tell its end.
+    /// Start a run and report how it ends.
     Start(Box<RunOrder>),
-    /// Propose it.
+    /// Propose a burst command.
     Propose(BurstCommand),
 }
 
 /// A run that is to be started.
 #[derive(Clone, Debug)]
 pub struct RunOrder {
-    /// This leader's number of it.
+    /// Number that this leader gave the run.
     pub number: u64,
-    /// The pool.
+    /// Key of the pool.
     pub key: Key,
-    /// As it is now.
+    /// The pool's state when the run was ordered.
     pub pool: BurstPool,
-    /// What is to be done.
     pub work: RunWork,
 }
 
-/// What a run does.
+/// The task of a Terraform run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RunWork {
-    /// Removes what has the pool's tag and belongs to no intent: see [`strays`].
+    /// Removes resources that have the pool's tag but belong to no intent: see [`strays`].
     Sweep,
     /// Makes the member of an intent.
     Make(Intent),
-    /// Removes it.
+    /// Removes the member of an intent.
     Remove(Intent),
 }
 
 impl RunWork {
-    /// The intent, if it is for one.
+    /// Returns the intent, or `None` for a sweep.
     pub fn intent(&self) -> Option<&Intent> {
         match self {
             RunWork::Sweep => None,
@@ -104,7 +103,7 @@ impl RunWork {
 }
 
 impl RunOrder {
-    /// What everything is tagged with that it makes: the same in all runs for one intent, so that the next one finds it.
+    /// Returns the tag for the run's resources. All runs of an intent share it, so that a later run finds them.
     pub fn tag(&self) -> IntentId {
         let intent = self.work.intent().map_or(IntentId(0), |intent| intent.id);
         let anew = muster_model::mutant!(burst_run_tags_anew);
@@ -116,9 +115,9 @@ impl RunOrder {
     }
 }
 
-/// What belongs to no intent, of all that was found to have the pool's tag. The state has to be read after that: an intent is
-/// committed before anything of it is made, and one that is over is never made again. A leader that stood still while others
-/// led would else remove what they made.
+/// Returns the tags that belong to no active intent. Read `state` after listing the tags: an intent is committed before
+/// its resources exist, and a finished one is never recreated. Otherwise a paused leader could remove its successors'
+/// resources.
 pub fn strays(state: &State, pool: &Key, tagged: &[IntentId]) -> Vec<IntentId> {
     let pool = state.get(pool).and_then(|object| object.burst_pool());
     let is_known = |tag: &IntentId| pool.is_some_and(|pool| pool.active().any(|intent| intent.id == *tag));
@@ -128,15 +127,15 @@ pub fn strays(state: &State, pool: &Key, tagged: &[IntentId]) -> Vec<IntentId> {
 /// An intent, or the sweep of a pool: one run at a time.
 type Slot = (Key, Option<IntentId>);
 
-/// One leadership's runs.
+/// Tracks the Terraform runs of one leadership.
 #[derive(Clone, Debug, Default)]
 pub struct RunDesk {
-    /// Where logs of runs are, for people.
+    /// Folder of the run logs, for messages to users.
     logs: Arc<str>,
     busy: BTreeSet<Slot>,
     /// Pools that were swept.
     swept: BTreeSet<Key>,
-    /// Failed tries, and when the next one may be.
+    /// Number of failures and earliest retry time, by intent.
     tries: BTreeMap<IntentId, (u32, TimeMs)>,
     last_run: u64,
     found: Option<Result<String, String>>,
@@ -150,7 +149,7 @@ impl RunDesk {
         RunDesk { logs: logs.into(), ..RunDesk::default() }
     }
 
-    /// Takes in what happened, and gives what is to be done.
+    /// Handles one input and returns the resulting actions.
     pub fn step(&mut self, input: RunInput, state: &State, now: TimeMs) -> Vec<RunAction> {
         match input {
             RunInput::Begin => self.drop_old_credentials(state),
@@ -158,7 +157,7 @@ impl RunDesk {
             RunInput::Found(found) => self.found = Some(found),
             RunInput::Ended { order, end } => {
                 self.ended(&order, end, now);
-                // What it led to has to be committed before anything else is looked at.
+                // The resulting step must be committed before the next pass.
                 return std::mem::take(&mut self.out);
             }
         }
@@ -193,7 +192,7 @@ impl RunDesk {
         }
     }
 
-    /// Says whether Terraform can be run here, if that is news.
+    /// Proposes the pool's Terraform condition if it changed.
     fn tell(&mut self, key: &Key, pool: &BurstPool) {
         let is_stuck = |intent: &&Intent| {
             intent.phase == IntentPhase::Destroying
@@ -226,7 +225,7 @@ impl RunDesk {
         }
     }
 
-    /// Starts what is due: first of all one sweep of the pool, then a run per intent.
+    /// Starts due runs: first one sweep of the pool, then a run per intent.
     fn start_runs(&mut self, key: &Key, pool: &BurstPool, now: TimeMs) {
         if self.swept.insert(key.clone()) {
             return self.start(key, pool, RunWork::Sweep);
@@ -255,7 +254,7 @@ impl RunDesk {
         self.out.push(RunAction::Start(Box::new(order)));
     }
 
-    /// A run is over: the intent takes its step, or the run is tried again. A sweep that failed is left to the next leader.
+    /// Handles a finished run: advances the intent or schedules a retry. A failed sweep is left to the next leader.
     fn ended(&mut self, order: &RunOrder, end: RunEnd, now: TimeMs) {
         self.busy.remove(&order.slot());
         let Some(intent) = order.work.intent() else { return };

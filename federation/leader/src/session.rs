@@ -1,4 +1,4 @@
-//! The streams of members: from opened, over hello, to live.
+//! Member sessions and their stages: opened, hello received, live.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,23 +11,21 @@ use crate::drifts::Acks;
 use crate::input::SessionId;
 use crate::reports::ReportDesk;
 
-/// One stream.
+/// One stream from a member.
 #[derive(Clone, Debug)]
 pub struct Session {
-    /// Whose.
     pub member: MemberName,
-    /// When its certificate was issued.
+    /// Issue time of the member's certificate.
     pub certificate_from: TimeMs,
-    /// How far it is.
     pub stage: Stage,
 }
 
-/// How far a stream is.
+/// Handshake stage of a stream.
 #[derive(Clone, Debug)]
 pub enum Stage {
-    /// Nothing was said yet.
+    /// No hello has arrived yet.
     Opened {
-        /// Since then.
+        /// Time at which the stream was opened.
         at: TimeMs,
     },
     /// The hello was accepted: this incarnation holds the lease.
@@ -37,15 +35,15 @@ pub enum Stage {
 /// A stream whose hello was accepted.
 #[derive(Clone, Debug)]
 pub struct Greeted {
-    /// Who speaks.
+    /// Incarnation of the connected agent.
     pub incarnation: Incarnation,
-    /// What it reported.
+    /// Pending attempt reports.
     pub reports: ReportDesk,
-    /// What it has.
+    /// Pending capacity report.
     pub capacity: CapacityDesk,
-    /// What it holds of datasets.
+    /// Latest dataset report.
     pub data: DataDesk,
-    /// When its latest heartbeats were acknowledged.
+    /// Acknowledgement times of the latest heartbeats.
     pub acks: Acks,
     /// Whether the hello was acknowledged.
     pub progress: Progress,
@@ -54,28 +52,29 @@ pub struct Greeted {
 /// Whether the hello was acknowledged.
 #[derive(Clone, Debug)]
 pub enum Progress {
-    /// Not yet: nothing is sent and nothing it said is used, since this leader may have been deposed, or be behind.
+    /// The hello is not acknowledged yet. Nothing is sent and no report is used, since this leader may be deposed or
+    /// behind.
     Hello {
-        /// The attempts that the member said it knows of.
+        /// The attempts listed in the hello.
         known: Vec<Epoch>,
-        /// What a restored hub has to take over first.
+        /// State that a restored hub must adopt first.
         adoption: Adoption,
     },
-    /// Yes. It has its desired set, and gets changes of it.
+    /// The hello was acknowledged. The member has its desired set and receives deltas.
     Live(Told),
 }
 
-/// What a hub that was restored from a backup takes over from a member, before it tells it what to run.
+/// State that a hub restored from a backup adopts from a member before sending its desired set.
 #[derive(Clone, Debug)]
 pub enum Adoption {
-    /// Nothing: the hub knows what runs there.
+    /// The hub already knows the member's attempts.
     Needless,
-    /// This.
+    /// This command must be committed first.
     Wanted(Box<Adopt>),
 }
 
 impl Session {
-    /// The stream after its hello.
+    /// Returns the session's state if its hello was accepted.
     pub fn greeted(&mut self) -> Option<&mut Greeted> {
         match &mut self.stage {
             Stage::Opened { .. } => None,
@@ -92,7 +91,7 @@ impl Session {
 }
 
 impl Greeted {
-    /// What it was told, once its hello was acknowledged.
+    /// Returns the attempts sent so far, once the hello was acknowledged.
     pub fn told(&mut self) -> Option<&mut Told> {
         match &mut self.progress {
             Progress::Hello { .. } => None,
@@ -101,7 +100,7 @@ impl Greeted {
     }
 }
 
-/// All streams.
+/// All open streams, indexed by id and member.
 #[derive(Clone, Debug, Default)]
 pub struct Sessions {
     all: BTreeMap<SessionId, Session>,
@@ -112,20 +111,20 @@ pub struct Sessions {
 }
 
 impl Sessions {
-    /// A stream was opened.
+    /// Registers a new stream.
     pub fn open(&mut self, id: SessionId, session: Session) {
         self.by_member.entry(session.member.clone()).or_default().insert(id);
         self.all.insert(id, session);
     }
 
-    /// A stream said hello. Gives the one it replaces.
+    /// Accepts a stream's hello. Returns the stream that it replaces.
     pub fn greet(&mut self, id: SessionId, greeted: Greeted) -> Option<SessionId> {
         let session = self.all.get_mut(&id)?;
         session.stage = Stage::Greeted(Box::new(greeted));
         self.of_member.insert(session.member.clone(), id).filter(|old| *old != id)
     }
 
-    /// A stream is gone.
+    /// Removes a closed stream.
     pub fn remove(&mut self, id: SessionId) {
         let Some(session) = self.all.remove(&id) else { return };
         if let Some(ids) = self.by_member.get_mut(&session.member) {
@@ -139,12 +138,10 @@ impl Sessions {
         }
     }
 
-    /// A stream.
     pub fn get(&self, id: SessionId) -> Option<&Session> {
         self.all.get(&id)
     }
 
-    /// A stream.
     pub fn get_mut(&mut self, id: SessionId) -> Option<&mut Session> {
         self.all.get_mut(&id)
     }
@@ -159,18 +156,18 @@ impl Sessions {
         self.by_member.get(member).into_iter().flatten().copied().collect()
     }
 
-    /// Accepted streams.
+    /// Returns the streams whose hello was accepted.
     pub fn accepted(&self) -> Vec<SessionId> {
         self.of_member.values().copied().collect()
     }
 
-    /// Accepted streams that may have something to propose. Nearly all have nothing nearly always.
+    /// Returns the accepted streams that may have something to propose; usually very few.
     pub fn busy(&self) -> Vec<SessionId> {
         let is_busy = |id: &&SessionId| self.all.get(id).is_some_and(|session| !session.is_idle());
         self.of_member.values().filter(is_busy).copied().collect()
     }
 
-    /// Streams that have said nothing since this time or longer.
+    /// Returns the streams opened at or before `time` that have sent no hello.
     pub fn silent_since(&self, time: TimeMs) -> Vec<SessionId> {
         let silent = |session: &Session| matches!(session.stage, Stage::Opened { at } if at <= time);
         self.all.iter().filter(|(_, session)| silent(session)).map(|(id, _)| *id).collect()

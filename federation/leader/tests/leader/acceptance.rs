@@ -1,4 +1,4 @@
-//! What a member never said that it has is taken back when it falls silent; what it accepted is not.
+//! Unaccepted attempts are withdrawn when their member falls silent; accepted ones are not.
 
 use muster_model::{
     AttemptReport, AttemptState, Command, FenceReason, PartitionPolicy, ReportedState, Resources, ToHub,
@@ -6,7 +6,7 @@ use muster_model::{
 
 use crate::hub::{Hub, capacity, show};
 
-/// A hub of this feature level, whose member `a` was told to run job `j`.
+/// Creates a hub at this feature level that has sent job `j` to member `a`.
 fn hub(level: u32) -> Hub {
     let mut hub = Hub::of_level(level, &["a"]);
     hub.connect(1, "a");
@@ -38,7 +38,7 @@ fn an_attempt_that_a_silent_member_never_accepted_is_taken_back() {
     let before = hub.leader.waiting();
     hub.commit();
     assert_eq!((before, hub.leader.waiting()), (0, 1), "the job waits again");
-    // Its late word changes nothing.
+    // A late acceptance changes nothing.
     tell(&mut hub, word);
     assert_ne!(state(&hub), Some(AttemptState::Accepted));
 }

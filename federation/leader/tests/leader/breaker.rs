@@ -52,7 +52,7 @@ fn most_of_the_fleet_silent_replaces_nothing_until_it_is_back() {
     assert!(replaced > 0, "still two are silent of five: they, and not the hub, are at fault");
 }
 
-/// As when a frozen hub thaws: everybody was silent, and comes back one by one.
+/// After a hub pause, all members were silent and reconnect one by one.
 #[test]
 fn whoever_comes_back_last_is_not_replaced() {
     let mut hub = hub();

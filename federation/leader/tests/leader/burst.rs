@@ -1,4 +1,4 @@
-//! Burst pools: when a member is asked for, and when it goes.
+//! Burst pools: when a member is requested and when it is removed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -98,7 +98,7 @@ impl Hub {
         self.burst_pool().status.intents.last().map(|intent| intent.phase)
     }
 
-    /// The edge's part: Terraform is done.
+    /// Simulates the edge reporting a finished Terraform run.
     fn edge(&mut self, to: IntentPhase) {
         let intent = self.burst_pool().status.intents.last().cloned().expect("an intent");
         let step = IntentStep { pool: pool_key(), intent: intent.id, from: intent.phase, to, failure: None };

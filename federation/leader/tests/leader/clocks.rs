@@ -1,4 +1,4 @@
-//! Whose time of day may lead.
+//! Tests for the rule that a replica with a wrong wall clock may not lead.
 
 use muster_leader::{CLOCK_LIMIT_MS, ClockSample, Clocks};
 
@@ -20,13 +20,13 @@ fn a_clock_that_a_majority_contradicts_may_not_lead() {
         (3, &[-5_000, -4_900][..], (Some(4_890), false)),
         (3, &[5_000, 4_900], (Some(-4_890), false)),
         (5, &[-3_000, -3_000, -3_000, 0], (Some(2_990), false)),
-        // Exactly at the limit, and what an answer took may explain the rest.
+        // Exactly at the limit once the measurement error is subtracted.
         (3, &[2_010, 2_010], (Some(-2_000), true)),
         (3, &[2_011, 2_011], (Some(-2_001), false)),
         // The other one is off, not this one.
         (3, &[5_000, 40], (Some(-30), true)),
         (5, &[9_000, -9_000, 0, 15], (Some(0), true)),
-        // Of a pair nobody knows which one is right.
+        // With only two clocks, it is unknown which one is right.
         (3, &[5_000], (None, true)),
         (3, &[5_000, -5_000], (None, true)),
         (3, &[], (None, true)),

@@ -1,4 +1,4 @@
-//! What members hold of datasets is committed when it is news; each target is told its open transfers.
+//! Changes of members' dataset copies are committed; each target is sent its open transfers.
 
 use std::sync::Arc;
 
@@ -36,7 +36,7 @@ fn holds(missing_bytes: u64) -> DataReport {
     DataReport { copies: vec![HeldCopy { dataset: corpus(), copy }], transfers: vec![] }
 }
 
-/// What was proposed of data, and which transfers were told.
+/// Formats the data proposals and transfer messages among the actions.
 fn news(actions: &[muster_leader::Action]) -> String {
     let lines = show(actions);
     let of_data = |line: &&str| line.contains("ReportData") || line.contains("transfers");
@@ -65,7 +65,7 @@ fn hub() -> Hub {
 /// A job on `b` whose data comes from `a`.
 fn place(hub: &mut Hub) -> Vec<muster_leader::Action> {
     hub.create_job("j", PartitionPolicy::Keep);
-    // Taken off the member that the planner chose, so that its data has a way to go.
+    // Evict the job from the member that the planner chose, so that its data needs a transfer.
     let key = Key::job("default", "j");
     let attempt = hub.job("j").attempt.clone().expect("the planner placed it");
     let uid = hub.state.get(&key).expect("the job").meta.uid;

@@ -1,4 +1,4 @@
-//! What a member is told to run.
+//! Tests for the desired set sent to members.
 
 use std::sync::Arc;
 

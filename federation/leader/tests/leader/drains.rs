@@ -1,4 +1,4 @@
-//! Members that are drained: what moves, in which order, and until when it may be held back.
+//! Drained members: which attempts are evicted, in which order, and how long evictions may be delayed.
 
 use std::sync::Arc;
 
@@ -41,7 +41,7 @@ fn what_runs_on_a_drained_member_moves() {
     assert!(moved.is_some_and(|moved| moved != member), "it runs on the other one");
 }
 
-/// Whether the member was told to end the job, and for each time whether it may be held back.
+/// Returns, for each eviction sent to the member, whether it may still be delayed.
 fn told(actions: &[Action]) -> Vec<bool> {
     let deltas = actions.iter().filter_map(|action| match action {
         Action::Send { message: ToMember::Delta { changed, .. }, .. } => Some(changed),

@@ -1,11 +1,11 @@
-//! Members whose clocks do not run as the hub's does: alarmed, and not replaced by time.
+//! Members with drifting clocks raise an alarm, and their attempts are not replaced on a timeout.
 
 use expect_test::expect;
 use muster_model::{AckHeard, BeatClock, ClockDrift, Key, PartitionPolicy, TimeMs, ToHub};
 
 use crate::hub::{Hub, START, show};
 
-/// What the hub waits for an attempt under `Fence`, in milliseconds.
+/// The hub's wait for an attempt under `Fence`, in milliseconds.
 const WAIT: u64 = 62_025;
 
 /// A member whose clock runs at its own speed, on a network that takes no time.
@@ -32,7 +32,7 @@ impl Clocked {
         u64::try_from(7_000_000 + at + at * self.ppm / 1_000_000).unwrap()
     }
 
-    /// Heartbeats for so long, each acknowledged; what the last of them led to.
+    /// Sends and acknowledges heartbeats for `seconds`. Returns the actions caused by the last one.
     fn run(&mut self, seconds: u64) -> String {
         let mut last = Vec::new();
         for _ in 0..seconds / 2 {
@@ -56,7 +56,7 @@ impl Clocked {
         self.hub.job("j").attempt.is_some()
     }
 
-    /// Nothing is heard for so long.
+    /// Lets `ms` pass without heartbeats.
     fn falls_silent(&mut self, ms: u64) {
         self.hub.wait(ms);
         self.hub.commit();
@@ -97,7 +97,7 @@ fn nothing_of_an_alarmed_member_is_replaced_by_time() {
         assert!(member.alarm().is_some());
         member.falls_silent(10 * WAIT);
         assert!(member.runs(), "{policy:?}: by whose clock would it be dead?");
-        // Another leader knows of it from the state.
+        // A new leader reads the alarm from the state.
         member.hub = Hub::elected(muster_core::State::clone(&member.hub.state), member.hub.at);
         member.falls_silent(10 * WAIT);
         assert!(member.runs(), "{policy:?}: under the next leader");

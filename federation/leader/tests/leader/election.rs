@@ -1,4 +1,4 @@
-//! A new leader starts every clock anew and trusts nothing before it has caught up.
+//! A new leader restarts every timer and trusts nothing before it has caught up.
 
 use std::sync::Arc;
 

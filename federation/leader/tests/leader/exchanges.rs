@@ -1,11 +1,11 @@
-//! What a member tells of closed places comes back to it as other ones.
+//! Claims that a member reports as closed are exchanged for others.
 
 use muster_leader::Action;
 use muster_model::*;
 
 use crate::hub::{Hub, running};
 
-/// A member of two Nodes with one job, which misses its place on the first of them.
+/// Creates a member with two Nodes and one job, whose claim on the first Node is reported as closed.
 fn hub(level: u32) -> (Hub, Vec<Action>) {
     let mut hub = Hub::of_level(level, &["a"]);
     hub.connect(1, "a");

@@ -1,4 +1,4 @@
-//! When an attempt counts as over without its member's word.
+//! Tests for when an attempt counts as ended without a report from its member.
 
 use expect_test::expect;
 use muster_leader::Action;
@@ -75,7 +75,7 @@ fn no_acknowledgement_names_an_attempt_whose_lapse_was_proposed() {
         to 2: ack 2 renews 1
     "#]]
     .assert_eq(&show(&hub.read_done()));
-    // The proposal comes to nothing: the attempt still is over for this leader, and the lapse is proposed again.
+    // The proposal fails. This leader still treats the attempt as ended and proposes the lapse again.
     hub.lose_proposals();
     expect![[r#"
         to 2: ack 3 renews 1

@@ -1,4 +1,4 @@
-//! Game days as the leader runs them: what is proposed when, and what stops a run.
+//! Game days on the leader: timing of proposals, and reasons for stopping a run.
 
 use std::sync::Arc;
 
@@ -44,7 +44,7 @@ fn status(hub: &Hub, name: &str) -> GameDayStatus {
     day.expect("the game day").status.clone()
 }
 
-/// Approves what the plan is now.
+/// Approves the current plan.
 fn approve(hub: &mut Hub, name: &str) {
     let planned = hub.leader.day_plan(name).expect("the game day").expect("a plan");
     let approval =
@@ -52,7 +52,7 @@ fn approve(hub: &mut Hub, name: &str) {
     hub.apply(Command::ApproveGameDay(ApproveGameDay { day: name.into(), approval }));
 }
 
-/// So many seconds of a run: ticks, facts, and what follows from them.
+/// Advances a run by `count` seconds, with ticks, facts and commits.
 fn seconds(hub: &mut Hub, count: u64, submitted: Option<&Result<(), Arc<str>>>) {
     for _ in 0..count {
         hub.wait(1_000);

@@ -1,4 +1,4 @@
-//! What time alone removes, and when planning starts.
+//! Tests for expiry and for the start of planning.
 
 use expect_test::expect;
 use muster_core::State;
@@ -44,7 +44,7 @@ fn a_hub_that_was_down_for_long_raises_its_level_before_it_deletes_by_age() {
     assert!(is_there(&upgraded), "kept for good");
     let now = TimeMs(START + upgraded.at);
     assert!(upgraded.state.next_expiry().is_none_or(|at| at > now), "what else was due has gone");
-    // With a replica that cannot do it, all goes on as before.
+    // If a replica does not support the higher level, the job is still deleted.
     let mut mixed = after_eight_days();
     mixed.wait(59_000);
     mixed.commit();

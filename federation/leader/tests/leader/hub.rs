@@ -8,7 +8,7 @@ use muster_core::State;
 use muster_leader::{Action, Config, Input, Leader, Outcome, ProposalId, RoundId, SessionId};
 use muster_model::*;
 
-/// 2026-11-20T10:44:05Z.
+/// Start time of the tests: 2026-11-20T10:44:05Z.
 pub const START: u64 = 1_795_171_445_000;
 
 pub struct Hub {
@@ -27,7 +27,7 @@ impl Hub {
         Hub::of_level(1, members)
     }
 
-    /// The same whose replicas can do so much.
+    /// Like `new`, at the given feature level.
     pub fn of_level(level: u32, members: &[&str]) -> Hub {
         let mut state = State::new(1);
         apply(&mut state, 0, Command::RaiseFeatureLevel { level });
@@ -77,7 +77,7 @@ impl Hub {
         actions
     }
 
-    /// Commits what is proposed, and what follows from it, until nothing is open.
+    /// Commits proposals, including follow-up ones, until none is open.
     pub fn commit(&mut self) -> Vec<Action> {
         let mut actions = Vec::new();
         while let Some((id, command)) = self.open.pop_first() {
@@ -92,14 +92,14 @@ impl Hub {
         actions
     }
 
-    /// Everything proposed comes to nothing.
+    /// Fails all open proposals with an unknown outcome.
     pub fn lose_proposals(&mut self) -> Vec<Action> {
         let lost: Vec<_> = std::mem::take(&mut self.open).into_keys().collect();
         let done = |id| Input::ProposalDone { id, outcome: Outcome::Unknown };
         lost.into_iter().flat_map(|id| self.step(done(id))).collect()
     }
 
-    /// An entry that someone else proposed.
+    /// Applies an entry that someone else proposed.
     pub fn apply(&mut self, command: Command) -> (Answer, Vec<Action>) {
         let mut state = State::clone(&self.state);
         let applied = state.apply(&Entry { time: TimeMs(START + self.at), command });
@@ -121,7 +121,7 @@ impl Hub {
         self.say(session, ToHub::Heartbeat { seq, clock: None })
     }
 
-    /// The oldest round that is not done, is.
+    /// Completes the oldest open round.
     pub fn read_done(&mut self) -> Vec<Action> {
         let round = self.rounds.remove(0);
         self.step(Input::ReadDone { round })
@@ -133,7 +133,7 @@ impl Hub {
         self.read_done()
     }
 
-    /// A member's session, live; the hub's answer to its hello.
+    /// Opens a live session and returns the hub's response to the hello.
     pub fn connect(&mut self, session: u64, member: &str) -> Vec<Action> {
         self.connect_as(session, member, 1, vec![])
     }
@@ -273,7 +273,7 @@ pub fn hello(member: &str, folder: u128, attempts: Vec<AttemptReport>) -> ToHub 
     hello_with(member, folder, attempts, vec![])
 }
 
-/// One that names the grants too.
+/// Builds a hello that also lists the held grants.
 pub fn hello_with(member: &str, folder: u128, attempts: Vec<AttemptReport>, held: Vec<HeldAttempt>) -> ToHub {
     let capacity = capacity(member, folder, 2);
     ToHub::Hello(Hello { incarnation: incarnation(folder), capacity, attempts, held })

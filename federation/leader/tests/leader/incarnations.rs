@@ -44,7 +44,7 @@ fn a_second_incarnation_makes_the_first_one_s_attempts_unknown_not_gone() {
     "#]]
     .assert_eq(&show(&hub.connect_as(2, "a", 2, vec![])));
     hub.commit();
-    // What was granted to the first is neither started by the second nor renewed by it.
+    // The second incarnation neither starts nor renews the grants of the first.
     hub.create_job("new", PartitionPolicy::Keep);
     expect![[r#"
         to 2: ack 1 renews 1

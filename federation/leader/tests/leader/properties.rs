@@ -53,7 +53,7 @@ fn op() -> impl Strategy<Value = Op> {
     ]
 }
 
-/// What an onlooker knows of rounds and heartbeats.
+/// An independent record of rounds and heartbeats.
 #[derive(Default)]
 struct Witness {
     clock: u64,

@@ -109,7 +109,7 @@ fn of_many_nodes_only_those_that_changed_are_committed() {
     .assert_eq(&show(&hub.say(1, ToHub::Capacity(capacity("a", 1, 1)))));
 }
 
-/// A new hub knows what all its replicas can do after a second; a job that came before went to whatever Node it liked.
+/// A new hub takes a second to raise its feature level; jobs that arrived earlier used to ignore taints.
 #[test]
 fn nobody_goes_to_tainted_nodes_before_taints_can_be_held() {
     let mut hub = Hub::of_level(1, &["a"]);

@@ -1,4 +1,4 @@
-//! A hub that was restored from a backup asks before it tells.
+//! A restored hub adopts a member's attempts before sending its desired set.
 
 use expect_test::expect;
 use muster_core::{Header, State};

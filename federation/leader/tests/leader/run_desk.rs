@@ -1,4 +1,4 @@
-//! Runs of Terraform: what each look starts, and what each end of a run leads to.
+//! Terraform runs: which runs each pass starts, and the effect of each result.
 
 use expect_test::{Expect, expect};
 use muster_core::State;
@@ -23,7 +23,7 @@ impl Edge {
         Edge { state, desk: RunDesk::new("/logs"), now: 0, runs: Vec::new() }
     }
 
-    /// The desk hears something, and what it proposes is committed.
+    /// Passes an input to the desk and commits its proposals.
     fn step(&mut self, input: RunInput) -> String {
         let actions = self.desk.step(input, &self.state, TimeMs(self.now));
         let lines: Vec<String> = actions.into_iter().map(|action| self.follow(action)).collect();

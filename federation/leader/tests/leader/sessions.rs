@@ -1,4 +1,4 @@
-//! Who may speak.
+//! Tests for the admission of sessions.
 
 use expect_test::expect;
 use muster_leader::{Input, SessionId};
