@@ -1,4 +1,4 @@
-//! When a fault is over, by clocks of this machine: a jump or a reboot can only shorten it.
+//! Fault deadlines, measured by this machine's clocks. A clock jump or a reboot can only shorten a fault.
 
 use std::io;
 
@@ -11,25 +11,25 @@ use serde::{Deserialize, Serialize};
 pub struct Moment {
     /// The kernel's random id of this boot.
     pub boot_id: String,
-    /// CLOCK_BOOTTIME.
+    /// Milliseconds on CLOCK_BOOTTIME.
     pub boot_ms: u64,
     /// CLOCK_REALTIME, since 1970.
     pub real_ms: u64,
 }
 
-/// When a fault is over, as it lies on disk.
+/// The deadline of a fault, as stored on disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Deadline {
-    /// The boot in which `boot_ms` means something.
+    /// The boot that `boot_ms` refers to.
     pub boot_id: String,
-    /// On CLOCK_BOOTTIME.
+    /// The deadline on CLOCK_BOOTTIME.
     pub boot_ms: u64,
-    /// On CLOCK_REALTIME, since 1970.
+    /// The deadline on CLOCK_REALTIME, since 1970.
     pub real_ms: u64,
 }
 
 impl Moment {
-    /// Now.
+    /// Reads the boot id and both clocks.
     ///
     /// # Errors
     /// `/proc` cannot be read.
@@ -38,7 +38,7 @@ impl Moment {
         Ok(Moment::in_boot(boot_id))
     }
 
-    /// Later in the life of the same process, which is in the same boot.
+    /// Reads the clocks again and reuses the boot id, which cannot change within a process.
     pub fn again(&self) -> Moment {
         Moment::in_boot(self.boot_id.clone())
     }
@@ -51,7 +51,7 @@ impl Moment {
         }
     }
 
-    /// The time of day.
+    /// Returns the wall-clock time.
     pub fn time(&self) -> TimeMs {
         TimeMs(self.real_ms)
     }
@@ -64,7 +64,8 @@ fn read_ms(clock: ClockId) -> u64 {
 }
 
 impl Deadline {
-    /// So long after `now`, and not after `expires` if this machine's time of day is ahead of the hub's.
+    /// Returns the deadline `left` after `now`. A future `expires` caps it, in case this machine's clock is ahead of
+    /// the hub's.
     pub fn after(now: &Moment, left: DurationMs, expires: TimeMs) -> Deadline {
         let left_ms = if expires.0 > now.real_ms { left.0.min(expires.0 - now.real_ms) } else { left.0 };
         Deadline {
@@ -74,7 +75,7 @@ impl Deadline {
         }
     }
 
-    /// Whether it has passed on either clock. A reboot ends it: the time of day alone may be set back.
+    /// Whether the deadline has passed on either clock. A reboot also counts, since the wall clock may be set back.
     pub fn is_over(&self, now: &Moment) -> bool {
         now.boot_id != self.boot_id || now.real_ms >= self.real_ms || now.boot_ms >= self.boot_ms
     }

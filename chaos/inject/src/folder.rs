@@ -1,4 +1,4 @@
-//! The faults of one host on disk: one file each, whole or not there, synced before and after.
+//! Stores the faults of one host on disk: one file each, written atomically and synced before and after the rename.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use crate::clock::Moment;
 use crate::record::FaultRecord;
 
-/// The end of a record's file name.
+/// File name suffix of a record.
 const SUFFIX: &str = ".fault.json";
 
 /// The folder could not be used.
@@ -26,25 +26,24 @@ pub struct FaultFolder {
 }
 
 impl FaultFolder {
-    /// The folder `faults` in a state folder; made if it is not there.
+    /// Opens the `faults` folder in a state folder, creating it if needed.
     ///
     /// # Errors
-    /// It cannot be made.
+    /// The folder cannot be created.
     pub fn open(state: &Path) -> Result<FaultFolder, FolderError> {
         FaultFolder::at(&state.join("faults"))
     }
 
-    /// This folder; made if it is not there.
+    /// Opens the folder at `path`, creating it if needed.
     ///
     /// # Errors
-    /// It cannot be made.
+    /// The folder cannot be created.
     pub fn at(path: &Path) -> Result<FaultFolder, FolderError> {
         let folder = FaultFolder { path: path.to_owned() };
         fs::create_dir_all(path).map_err(|error| folder.error(error))?;
         Ok(folder)
     }
 
-    /// Where it is.
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -52,7 +51,7 @@ impl FaultFolder {
     /// Writes a record; when this returns it is on disk.
     ///
     /// # Errors
-    /// It may not be on disk: nothing may be injected.
+    /// The record may not be on disk, so the fault must not be injected.
     pub fn store(&self, record: &FaultRecord) -> Result<(), FolderError> {
         let write = || {
             let temporary = self.path.join(format!("{}.tmp", record.id));
@@ -65,10 +64,10 @@ impl FaultFolder {
         write().map_err(|error| self.error(error))
     }
 
-    /// Removes a record; one that is not there is removed already.
+    /// Removes a record. A missing record is not an error.
     ///
     /// # Errors
-    /// It may still be on disk.
+    /// The record may still be on disk.
     pub fn remove(&self, id: &str) -> Result<(), FolderError> {
         let removed = match fs::remove_file(self.file(id)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -77,16 +76,16 @@ impl FaultFolder {
         removed.map_err(|error| self.error(error))
     }
 
-    /// One record.
+    /// Returns the record of the fault `id`, if any.
     ///
     /// # Errors
-    /// It cannot be read.
+    /// The folder cannot be read.
     pub fn get(&self, id: &str) -> Result<Option<FaultRecord>, FolderError> {
         Ok(self.all()?.into_iter().find(|record| record.id == id))
     }
 
-    /// All records. One that cannot be understood is taken away with a warning: what it meant is nobody's guess, and a fault
-    /// that nobody holds up is not in effect.
+    /// Returns all records. An unreadable record is deleted with a warning: its meaning is unknown, and a fault is only
+    /// in effect while something maintains it.
     ///
     /// # Errors
     /// The folder cannot be read.
@@ -109,7 +108,7 @@ impl FaultFolder {
         Ok(records)
     }
 
-    /// Records that should have been taken back so long ago and were not: must be empty.
+    /// Returns the faults that are still in effect `slack_ms` after their deadline. There must be none.
     ///
     /// # Errors
     /// The folder cannot be read.

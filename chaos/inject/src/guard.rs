@@ -1,4 +1,4 @@
-//! The guard: a process of its own that makes another one stand still and lets it go in time.
+//! The guard: a separate process that pauses its target and resumes it on time.
 
 use std::ffi::OsString;
 use std::os::fd::OwnedFd;
@@ -15,36 +15,35 @@ use crate::link::FaultLink;
 use crate::process::Target;
 use crate::record::FaultRecord;
 
-/// Between two looks at the clock and the process.
+/// Interval for checking the clock and the target process.
 const LOOK: Duration = Duration::from_millis(50);
-/// Between two questions to the hub.
+/// Interval for polling the hub.
 const ASK: Duration = Duration::from_millis(500);
 
 /// How to start a guard: this program and these arguments, then those of [`GuardArgs`].
 #[derive(Clone, Debug)]
 pub struct GuardCommand {
-    /// The program.
     pub program: PathBuf,
-    /// What comes before the fault's own arguments.
+    /// Arguments that precede those of the fault.
     pub args: Vec<OsString>,
 }
 
-/// What a guard guards.
+/// The fault and the process that a guard is responsible for.
 #[derive(Clone, Debug)]
 pub struct GuardArgs {
     /// The folder of the host's records.
     pub folder: PathBuf,
-    /// The fault.
+    /// The fault's name.
     pub id: String,
-    /// The process.
+    /// The process to pause.
     pub target: Target,
 }
 
 impl GuardCommand {
-    /// Starts one for the calling process. `held` becomes its standard input.
+    /// Starts a guard for the calling process. `held` becomes its standard input.
     ///
     /// # Errors
-    /// It cannot be started.
+    /// The guard cannot be started.
     pub fn spawn(&self, args: &GuardArgs, held: OwnedFd) -> std::io::Result<Child> {
         Command::new(&self.program)
             .args(&self.args)
@@ -54,17 +53,17 @@ impl GuardCommand {
             .args(["--pid", &args.target.pid.to_string()])
             .args(["--start-ticks", &args.target.start_ticks.to_string()])
             .stdin(Stdio::from(held))
-            // What is done to our group is not done to it.
+            // Signals to our process group must not reach the guard.
             .process_group(0)
             .spawn()
     }
 }
 
-/// Makes the process stand still until the fault is over: its time is up, the hub says so, the process is gone or was
-/// asked to end, or the guard itself is.
+/// Pauses the target until the deadline passes, the hub ends the fault, the target exits, or the target or the guard is
+/// asked to terminate.
 ///
 /// # Errors
-/// The record or the process cannot be had; then nothing was done.
+/// The record cannot be read or the process cannot be stopped. Nothing was injected then.
 pub async fn guard<L: FaultLink>(args: GuardArgs, link: L) -> std::io::Result<()> {
     let folder = FaultFolder::at(&args.folder).map_err(std::io::Error::other)?;
     let record = folder.get(&args.id).map_err(std::io::Error::other)?;
@@ -93,12 +92,12 @@ pub async fn guard<L: FaultLink>(args: GuardArgs, link: L) -> std::io::Result<()
     Ok(())
 }
 
-/// Whether what a guard holds has been held for its time.
+/// Whether the pause has reached its deadline.
 pub fn is_due(record: &FaultRecord, now: &Moment) -> bool {
     record.deadline.is_over(now)
 }
 
-/// Lets the process go on, however the guard ends.
+/// Resumes the target when dropped, however the guard returns.
 struct Released(Target);
 
 impl Drop for Released {
@@ -107,7 +106,7 @@ impl Drop for Released {
     }
 }
 
-/// Returns when the hub says that the fault is over.
+/// Waits until the hub reports that the fault is over.
 pub(crate) async fn unwanted<L: FaultLink>(link: &L, id: &str) {
     loop {
         let orders = link.orders().await.unwrap_or_default();

@@ -1,4 +1,4 @@
-//! A process that was killed on purpose stays down: started again, it waits here before it does anything else.
+//! Keeps a deliberately killed process down: after a restart it waits here before it does anything else.
 
 use std::time::Duration;
 
@@ -11,11 +11,10 @@ use crate::guard::unwanted;
 use crate::link::FaultLink;
 use crate::record::FaultRecord;
 
-/// Between two looks at the clock.
+/// Interval for checking the clock.
 const LOOK: Duration = Duration::from_millis(20);
 
-/// Waits until no kill of this host is in effect: its time is up, or the hub says so. Returns early when the process shall
-/// end.
+/// Waits until every kill fault of this host has expired or was ended by the hub. Returns early on shutdown.
 ///
 /// # Errors
 /// The folder cannot be read or written.
@@ -37,7 +36,7 @@ pub async fn hold<L: FaultLink>(
     Ok(())
 }
 
-/// Whether a process that starts now has to wait: a kill of it is in effect, and its time is not up.
+/// Whether a starting process must wait, because a kill fault is in effect and has not expired.
 pub fn is_held(record: &FaultRecord, now: &Moment) -> bool {
     is_kill(record) && (!record.deadline.is_over(now) || muster_model::mutant!(host_waits_for_the_hub))
 }

@@ -1,4 +1,5 @@
-//! The one task of a process that faults may be done to: does what [`HostMachine`] decides, and tells it what came of it.
+//! The task that injects faults into its own process. It executes the actions of [`HostMachine`] and feeds the results
+//! back.
 
 use std::collections::BTreeMap;
 use std::process::Child;
@@ -19,20 +20,20 @@ use crate::machine::{Action, ClusterFaults, HostMachine, Input};
 use crate::process::Target;
 use crate::record::FaultRecord;
 
-/// Between two looks at the clock while there is something to look at.
+/// Tick interval while the host tracks any fault.
 const LOOK: Duration = Duration::from_millis(50);
 
-/// What a host moves, and what it follows.
+/// Channels through which a host applies faults and receives orders.
 pub struct Wires {
     /// True while a partition is in effect.
     pub closed: watch::Sender<bool>,
-    /// What is to be done to the member's Kubernetes cluster; absent where there is none.
+    /// Faults to apply to the member's Kubernetes cluster; `None` without a cluster.
     pub cluster: Option<watch::Sender<ClusterFaults>>,
-    /// What the hub wanted last.
+    /// The hub's latest orders.
     pub orders: watch::Receiver<Vec<FaultOrder>>,
 }
 
-/// The task.
+/// The task that injects and reverts the faults of this process.
 pub struct Host<L> {
     folder: FaultFolder,
     link: Arc<L>,
@@ -51,10 +52,10 @@ struct Pause {
 }
 
 impl<L: FaultLink> Host<L> {
-    /// A host that goes on with what lies in its folder.
+    /// Creates a host that resumes from the records in its folder.
     ///
     /// # Errors
-    /// The folder cannot be read or written, or the clock not be read.
+    /// The folder cannot be read or written, or the clock cannot be read.
     pub fn recover(
         folder: FaultFolder,
         link: L,
@@ -75,7 +76,7 @@ impl<L: FaultLink> Host<L> {
         };
         for action in first {
             match action {
-                // One that could not be written down would be found in effect once more.
+                // If the end were not stored, the next start would find the fault still in effect.
                 Action::Note(record) => host.folder.store(&record)?,
                 action => drop(host.act(action)),
             }
@@ -103,7 +104,7 @@ impl<L: FaultLink> Host<L> {
         }
     }
 
-    /// Steps the machine, and does what it says, until nothing more comes of it.
+    /// Steps the machine and executes its actions until they produce no more input.
     fn step(&mut self, input: Input) {
         let mut inputs = vec![input];
         while let Some(input) = inputs.pop() {
@@ -114,20 +115,20 @@ impl<L: FaultLink> Host<L> {
         }
     }
 
-    /// A pause whose guard is gone: the kernel woke this process.
+    /// Finds a pause whose guard has exited, which made the kernel resume this process.
     fn released(&mut self) -> Option<Input> {
         let is_gone = |pause: &mut Pause| !matches!(pause.guard.try_wait(), Ok(None));
         let gone = self.pauses.iter_mut().find_map(|(id, pause)| is_gone(pause).then_some(id))?;
         Some(Input::LetGo { id: Arc::clone(gone) })
     }
 
-    /// Does one thing; gives what the machine is to be told of it now.
+    /// Executes one action and returns its immediate result for the machine, if any.
     fn act(&mut self, action: Action) -> Option<Input> {
         match action {
             Action::Inject(record) => Some(self.inject(&record)),
             Action::Release { id } => {
                 if let Some(mut pause) = self.pauses.remove(&id) {
-                    // The kernel wakes us if it is what held us.
+                    // If this guard has stopped us, the kernel resumes us when it dies.
                     let _ = pause.guard.kill();
                     let _ = pause.guard.wait();
                 }
@@ -161,7 +162,7 @@ impl<L: FaultLink> Host<L> {
                 let (link, replies) = (Arc::clone(&self.link), self.replies.0.clone());
                 tokio::spawn(async move {
                     let reply = link.report(&id, uid, news).await;
-                    // Nobody hears it when the host is gone.
+                    // Sending fails only if the host was dropped.
                     let _ = replies.send(Input::Reported { id, news, reply });
                 });
                 None
@@ -178,7 +179,7 @@ impl<L: FaultLink> Host<L> {
         }
     }
 
-    /// Injects what the hub agreed to, after it lies on disk.
+    /// Stores a fault that the hub has approved, then injects it.
     fn inject(&mut self, record: &FaultRecord) -> Input {
         let id = Arc::<str>::from(record.id.as_str());
         let stored = tokio::task::block_in_place(|| self.folder.store(record));
@@ -191,7 +192,7 @@ impl<L: FaultLink> Host<L> {
             Some(FaultKind::Partition) => true,
             Some(kind) if kind.needs_cluster() => self.wires.cluster.is_some(),
             Some(FaultKind::Kill) => {
-                // It cannot fail on ourselves; nothing is done after it.
+                // Killing our own process cannot fail, and nothing runs afterwards.
                 let _ = kill(Pid::this(), Signal::SIGKILL);
                 true
             }

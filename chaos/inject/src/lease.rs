@@ -5,8 +5,8 @@
 //!                                                     guard dies: the kernel closes its end, and SIGCONT wakes the process
 //! ```
 //!
-//! `F_SETSIG` (fcntl(2), Linux): with `O_ASYNC` set on the reading end, the kernel sends this signal to the owner when the
-//! pipe's other side goes. SIGCONT resumes a stopped process whoever sends it.
+//! `F_SETSIG` (fcntl(2), Linux): with `O_ASYNC` set on the reading end, the kernel sends this signal to the owner when
+//! the other end is closed. SIGCONT resumes a stopped process regardless of the sender.
 
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -15,13 +15,13 @@ use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::libc;
 use nix::unistd::{Pid, pipe2};
 
-/// The process's end: while it is kept, the guard's death wakes this process.
+/// The reading end of the pipe. While it is open, the guard's death resumes this process.
 #[derive(Debug)]
 pub struct Lease {
     _reading: OwnedFd,
 }
 
-/// Both ends: ours, and the one that the guard gets as standard input.
+/// Creates the pipe. Returns our end and the end that becomes the guard's standard input.
 ///
 /// # Errors
 /// Out of descriptors, or the kernel does not know `F_SETSIG`.
@@ -33,7 +33,7 @@ pub fn lease() -> io::Result<(Lease, OwnedFd)> {
 
 fn wake_on_hangup(reading: &OwnedFd) -> io::Result<()> {
     let descriptor = reading.as_raw_fd();
-    // SAFETY: both calls take a descriptor that is open for their length and integers.
+    // SAFETY: both calls take only integers and a descriptor that stays open during the call.
     let set = unsafe {
         libc::fcntl(descriptor, libc::F_SETOWN, Pid::this().as_raw()) != -1
             && libc::fcntl(descriptor, F_SETSIG, libc::SIGCONT) != -1
@@ -45,5 +45,5 @@ fn wake_on_hangup(reading: &OwnedFd) -> io::Result<()> {
     Ok(())
 }
 
-/// Linux's number on every architecture; not in libc for all of them.
+/// The value is the same on every Linux architecture, but libc does not define it for all of them.
 const F_SETSIG: libc::c_int = 10;

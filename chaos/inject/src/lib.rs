@@ -1,4 +1,4 @@
-//! Faults done to real processes, each taken back by the side that did it.
+//! Injects faults into real processes. The side that injects a fault also reverts it.
 //!
 //! ```text
 //!  hub --FaultOrder--> Host --may I?--> hub --yes--> FaultFolder (on disk) --> inject --> own timer --> revert --> hub
@@ -8,12 +8,12 @@
 //!                       |                                                  pause:     a guard process: SIGSTOP .. SIGCONT
 //! ```
 //!
-//! Whatever dies meanwhile, the fault ends: its deadline lies on disk and is looked at first at every start; a guard that
-//! dies lets go of the process it holds, by the kernel's hand (see [`lease`]).
+//! A fault ends even if a process dies: its deadline is stored on disk and checked first at every start, and the kernel
+//! resumes a paused process when its guard dies (see [`lease`]).
 //!
-//! [`HostMachine`] decides, as a pure value that the simulator steps, too; [`Host`] does.
+//! [`HostMachine`] makes the decisions and is pure, so the simulator runs it too. [`Host`] executes them.
 //!
-//! It must not decide more than that: what may be injected, and for how long, is the hub's.
+//! Only the hub decides which faults may be injected, and for how long.
 
 mod clock;
 mod folder;

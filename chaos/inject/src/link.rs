@@ -1,4 +1,4 @@
-//! The host's way to the hub. It goes beside the member's session, which a fault may have cut.
+//! The host's connection to the hub. It is separate from the member's session, which a fault may have cut.
 
 use std::future::Future;
 
@@ -7,31 +7,31 @@ use muster_model::{DurationMs, FaultNews, FaultOrder, Uid};
 /// The hub's answer to a report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReportReply {
-    /// It is committed; an injection may go on, and last so long.
+    /// The report is committed. An injection may proceed and last for `left`.
     Taken {
-        /// What is left of the fault's time, by the hub.
+        /// The fault's remaining time, according to the hub.
         left: DurationMs,
     },
-    /// It is not, and will not be: nothing may be injected.
+    /// The report was refused for good: nothing may be injected.
     Refused(String),
 }
 
 impl ReportReply {
-    /// The hub took the report, and wants this of the host now.
+    /// Builds the reply to an accepted report from the hub's current orders.
     pub fn taken(id: &str, orders: &[FaultOrder]) -> ReportReply {
         let order = orders.iter().find(|order| &*order.id == id && order.wanted);
         ReportReply::Taken { left: order.map_or(DurationMs(0), |order| order.left) }
     }
 }
 
-/// The hub was not reached, or what it made of the report is unknown: ask again.
+/// The hub was unreachable, or the outcome of the report is unknown. The caller should retry.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct LinkError(pub String);
 
-/// The host's way to the hub.
+/// The host's connection to the hub.
 pub trait FaultLink: Send + Sync + 'static {
-    /// Says how far a fault is.
+    /// Reports the progress of a fault.
     fn report(
         &self,
         id: &str,
@@ -39,6 +39,6 @@ pub trait FaultLink: Send + Sync + 'static {
         news: FaultNews,
     ) -> impl Future<Output = Result<ReportReply, LinkError>> + Send;
 
-    /// What the hub wants of this host now.
+    /// Fetches the hub's current orders for this host.
     fn orders(&self) -> impl Future<Output = Result<Vec<FaultOrder>, LinkError>> + Send;
 }

@@ -1,11 +1,10 @@
-//! What the host of faults decides: which faults it holds, when each is taken back, and what the hub is told.
+//! State machine of a fault host: tracks its faults, decides when to revert them, and reports to the hub.
 //!
 //! ```text
-//!  orders, answers of the hub, what came of actions, time --step--> actions, done by the caller in order
+//!  orders, hub replies, results of actions, time --step--> actions, executed by the caller in order
 //! ```
 //!
-//! Pure: it reads no clock and touches nothing. Nothing in a step waits for the hub, so that a fault ends in time whatever
-//! becomes of the hub.
+//! Pure: no clock and no I/O. No step waits for the hub, so a fault ends on time even if the hub is down.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,91 +15,89 @@ use crate::clock::Moment;
 use crate::link::{LinkError, ReportReply};
 use crate::record::FaultRecord;
 
-/// Between two questions to the hub while a partition cuts the session that orders come by.
+/// Interval for polling the hub while a partition cuts the session that delivers orders.
 const ASK_MS: u64 = 500;
-/// Before a report that was not taken is made again.
+/// Delay before a failed report is retried.
 const REPEAT_MS: u64 = 250;
-/// Faults at one time; the hub admits fewer.
+/// Maximum number of concurrent faults; the hub admits fewer.
 const FAULTS_MAX: usize = 64;
 
-/// What is done to the Kubernetes cluster of a member: kinds by the names of the faults.
+/// Faults to apply to a member's Kubernetes cluster: the kind of each, by fault name.
 pub type ClusterFaults = BTreeMap<Arc<str>, FaultKind>;
 
-/// What the host hears.
+/// An input to the host's state machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
-    /// What the hub wants. What it does not name is not changed: a list may be older than what is known.
+    /// The hub's orders. Faults that are not listed stay unchanged, since the list may be stale.
     Orders(Vec<FaultOrder>),
-    /// What the hub said to a report, or that it was not reached.
+    /// The hub replied to a report, or was unreachable.
     Reported {
-        /// The fault.
+        /// The fault's name.
         id: Arc<str>,
-        /// What was reported.
+        /// The progress that was reported.
         news: FaultNews,
-        /// The answer.
         reply: Result<ReportReply, LinkError>,
     },
-    /// Whether an injection was written down and done.
+    /// The result of storing and injecting a fault.
     Injected {
-        /// The fault.
+        /// The fault's name.
         id: Arc<str>,
-        /// Whether.
+        /// Whether the injection succeeded.
         done: bool,
     },
-    /// What held this process let go of it by itself.
+    /// The guard of a pause released this process on its own.
     LetGo {
-        /// The fault.
+        /// The fault's name.
         id: Arc<str>,
     },
-    /// Whether a record is off the disk.
+    /// The result of deleting a record from disk.
     Removed {
-        /// The fault.
+        /// The fault's name.
         id: Arc<str>,
-        /// Whether.
+        /// Whether the record was deleted.
         done: bool,
     },
-    /// Time passed.
+    /// A timer tick, for deadlines and retries.
     Tick,
 }
 
-/// What is to be done, in this order.
+/// An action for the caller to execute, in the order returned.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Write the record down, and when it is on disk do what it says; then tell what came of it.
+    /// Store the record durably, inject the fault, and feed back the result.
     Inject(FaultRecord),
-    /// Let go of this process.
+    /// End the pause of this process.
     Release {
-        /// The fault.
+        /// The fault's name.
         id: Arc<str>,
     },
-    /// Write down that it is over.
+    /// Store the record of a fault that has ended.
     Note(FaultRecord),
-    /// Take the record off the disk; then tell what came of it.
+    /// Delete the record from disk and feed back the result.
     Remove {
-        /// The fault.
+        /// The fault's name.
         id: Arc<str>,
     },
-    /// Hold no session and dial none, or do so again.
+    /// Block or unblock sessions with the hub.
     Gate {
         /// Whether the gate is closed.
         closed: bool,
     },
-    /// Do this to the member's Kubernetes cluster, and nothing else any more.
+    /// Replace the set of faults applied to the member's Kubernetes cluster.
     Cluster(ClusterFaults),
-    /// Tell the hub; then tell what it said.
+    /// Report to the hub and feed back its reply.
     Report {
-        /// The fault.
+        /// The fault's name.
         id: Arc<str>,
-        /// Its uid.
         uid: Uid,
-        /// What.
+        /// The progress to report.
         news: FaultNews,
     },
     /// Ask the hub for its orders.
     Ask,
 }
 
-/// The host of faults of one process.
+/// State machine for the faults of one process.
 #[derive(Clone, Debug, Default)]
 pub struct HostMachine {
     held: BTreeMap<Arc<str>, Held>,
@@ -110,7 +107,7 @@ pub struct HostMachine {
     out: Vec<Action>,
 }
 
-/// A fault as the host has it.
+/// The host's state for one fault.
 #[derive(Clone, Debug)]
 struct Held {
     uid: Uid,
@@ -120,30 +117,30 @@ struct Held {
 
 #[derive(Clone, Debug)]
 enum Stage {
-    /// Not injected: the hub is asked whether it may be.
+    /// Not injected yet: waiting for the hub's approval.
     Asking(FaultOrder),
-    /// About to be written down and done.
+    /// About to be stored and injected.
     Injecting(FaultRecord),
-    /// In effect.
+    /// Injected and not yet reverted.
     InEffect(FaultRecord),
-    /// Nothing of it is left; the hub is told.
+    /// Reverted or never injected; the end is being reported to the hub.
     Over { at: TimeMs },
 }
 
-/// When the hub is told, by the time since boot.
+/// State of the next report to the hub. Times are milliseconds since boot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Report {
-    /// Not before then.
+    /// To be sent at or after this time.
     Due(u64),
-    /// It is being told, since then.
+    /// In flight since this time.
     UnderWay(u64),
-    /// Nothing to say until the stage changes.
+    /// Nothing to report until the stage changes.
     None,
 }
 
 impl HostMachine {
-    /// A host that goes on with what lies on disk, and what it does first. A partition goes on; a pause and what was done to
-    /// a cluster ended with the process, a kill with [`crate::hold()`].
+    /// Restores the machine from stored records and returns its first actions. A partition continues. Pauses and
+    /// cluster faults ended with the process, and a kill ended in [`crate::hold()`].
     pub fn recover(records: Vec<FaultRecord>, now: &Moment) -> (HostMachine, Vec<Action>) {
         let mut host = HostMachine::default();
         for record in records {
@@ -166,7 +163,7 @@ impl HostMachine {
         (host, actions)
     }
 
-    /// Whether there is nothing to wait for but orders.
+    /// Whether the host tracks no fault and only waits for orders.
     pub fn is_idle(&self) -> bool {
         self.held.is_empty()
     }
@@ -179,7 +176,7 @@ impl HostMachine {
         })
     }
 
-    /// Takes in what happened, and gives what is to be done.
+    /// Handles one input and returns the actions to execute.
     pub fn step(&mut self, input: Input, now: &Moment) -> Vec<Action> {
         match input {
             Input::Orders(orders) => self.obey(orders, now),
@@ -199,7 +196,7 @@ impl HostMachine {
         for order in orders {
             match self.held.get(&order.id) {
                 None if order.wanted => self.ask_for(order, now),
-                // Wiped, or never begun: the hub waits for the word that nothing is left.
+                // The record was wiped or the fault never began, but the hub still waits for a report of its end.
                 None => self.say_over(order.id, order.uid, now),
                 Some(_) if order.wanted => {}
                 Some(_) => self.end(&order.id, now),
@@ -231,7 +228,7 @@ impl HostMachine {
         let injecting = news == FaultNews::Injecting;
         match (reply, &held.stage) {
             (Ok(ReportReply::Taken { left }), Stage::Asking(order)) if injecting => {
-                // Counted from when the hub was asked: the answer may have been long under way.
+                // Count from the time of the request, since the reply may have been delayed.
                 let left = DurationMs(left.0.saturating_sub(asked_ms));
                 let order = FaultOrder { left, ..order.clone() };
                 self.inject(&order, now);
@@ -249,7 +246,7 @@ impl HostMachine {
         }
     }
 
-    /// The hub agreed: it is written down, then done.
+    /// Starts to store and inject a fault that the hub has approved.
     fn inject(&mut self, order: &FaultOrder, now: &Moment) {
         if order.left.0 == 0 {
             return self.say_over(Arc::clone(&order.id), order.uid, now);
@@ -282,7 +279,7 @@ impl HostMachine {
         over.iter().for_each(|id| self.end(id, now));
     }
 
-    /// Takes a fault back.
+    /// Reverts a fault.
     fn end(&mut self, id: &Arc<str>, now: &Moment) {
         let Some(held) = self.held.get_mut(id) else { return };
         let (at, due) = (now.time(), Report::Due(now.boot_ms));
@@ -338,7 +335,7 @@ impl HostMachine {
         }
     }
 
-    /// While a partition is in effect no orders come by themselves: an abort has to be asked for.
+    /// Polls the hub for an abort during a partition, when no orders are pushed.
     fn ask_if_cut(&mut self, now: &Moment) {
         let recently = self.asked_at.is_some_and(|at| now.boot_ms.saturating_sub(at) < ASK_MS);
         if !recently && self.is_cut {

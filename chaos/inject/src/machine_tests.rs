@@ -1,4 +1,4 @@
-//! The host of faults, step by step.
+//! Tests of the fault host's state machine.
 
 use std::sync::Arc;
 
@@ -38,7 +38,7 @@ fn injected(done: bool) -> Input {
     Input::Injected { id: "f".into(), done }
 }
 
-/// What is reported in these actions.
+/// Returns the reports among these actions.
 fn news(actions: &[Action]) -> Vec<FaultNews> {
     let report = |action: &Action| match action {
         Action::Report { news, .. } => Some(*news),
@@ -73,7 +73,7 @@ fn a_partition_is_written_down_first_and_ends_by_the_hosts_own_clock() {
     let actions = host.step(injected(true), &at(130));
     assert_eq!(actions, [Action::Gate { closed: true }, Action::Ask]);
     assert_eq!(host.step(Input::Tick, &at(5_099)).len(), 1, "it asks whether somebody aborted it");
-    // The hub was never heard of again.
+    // The hub stays unreachable.
     let actions = host.step(Input::Tick, &at(5_100));
     assert!(matches!(&*actions, [Action::Note(_), Action::Gate { closed: false }, Action::Report { .. }]));
     let reverted = FaultNews::Reverted { at: TimeMs(1_005_100) };
@@ -106,7 +106,7 @@ fn an_outage_ends_by_the_hosts_own_clock_and_cuts_nothing_else() {
 #[test]
 fn an_answer_that_was_long_under_way_does_not_stretch_a_fault() {
     let mut host = HostMachine::default();
-    // This host's time of day is far behind the hub's, so that the hub's end says nothing to it.
+    // This host's wall clock is far behind the hub's, so the hub's expiry time has no effect.
     let behind = |boot_ms: u64| Moment { real_ms: 5, ..at(boot_ms) };
     host.step(Input::Orders(vec![order(FaultKind::Partition, 60_000, true)]), &behind(0));
     host.step(reported(FaultNews::Injecting, Err(LinkError("late".to_owned()))), &behind(4_000));

@@ -1,14 +1,13 @@
-//! The process that a fault is done to. A pid alone is never trusted: it is used again.
+//! The target process of a fault. A pid alone is never trusted, because pids are reused.
 
 use std::io;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-/// One process, for as long as it lives.
+/// Identifies one process by pid and start time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Target {
-    /// Its pid.
     pub pid: i32,
     /// Clock ticks between boot and its start: proc(5), stat field 22.
     pub start_ticks: u64,
@@ -27,25 +26,25 @@ impl Target {
     /// The process that has this pid now.
     ///
     /// # Errors
-    /// There is none, or `/proc` cannot be read.
+    /// The process does not exist, or `/proc` cannot be read.
     pub fn of(pid: i32) -> io::Result<Target> {
         let fields = stat(pid)?;
         let start = fields.get(19).and_then(|text| text.parse().ok());
         start.map(|start_ticks| Target { pid, start_ticks }).ok_or_else(|| io::Error::other("/proc/PID/stat"))
     }
 
-    /// Whether that very process still runs, or stands still.
+    /// Whether the same process is still alive, running or stopped.
     pub fn is_there(&self) -> bool {
         let is_dead = |fields: &[String]| fields.first().is_none_or(|state| matches!(&**state, "Z" | "X"));
         Target::of(self.pid).is_ok_and(|now| now == *self) && stat(self.pid).is_ok_and(|f| !is_dead(&f))
     }
 
-    /// Whether it stands still.
+    /// Whether the process is stopped.
     pub fn is_stopped(&self) -> bool {
         stat(self.pid).is_ok_and(|fields| fields.first().is_some_and(|state| state == "T"))
     }
 
-    /// Whether it was asked to end and has not heard it.
+    /// Whether SIGTERM or SIGINT is pending for the process.
     pub fn is_asked_to_end(&self) -> bool {
         let Ok(text) = std::fs::read_to_string(format!("/proc/{}/status", self.pid)) else { return false };
         let pending = text.lines().find_map(|line| line.strip_prefix("ShdPnd:"));
@@ -54,15 +53,15 @@ impl Target {
         mask & (bit(Signal::SIGTERM) | bit(Signal::SIGINT)) != 0
     }
 
-    /// Makes it stand still.
+    /// Stops the process with SIGSTOP.
     ///
     /// # Errors
-    /// It may not be signalled, or is gone.
+    /// The process has exited or may not be signalled.
     pub fn stop(&self) -> io::Result<()> {
         self.signal(Signal::SIGSTOP)
     }
 
-    /// Lets it go on; one that is gone needs nothing.
+    /// Resumes the process with SIGCONT, unless it has exited.
     pub fn go_on(&self) {
         if let Err(error) = self.signal(Signal::SIGCONT) {
             tracing::debug!(pid = self.pid, %error, "not continued");
@@ -77,7 +76,7 @@ impl Target {
     }
 }
 
-/// The fields of `/proc/PID/stat` behind the name, which may hold anything: the state comes first.
+/// Returns the fields of `/proc/PID/stat` after the name, which may contain any character. The first is the state.
 fn stat(pid: i32) -> io::Result<Vec<String>> {
     let text = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
     let behind = text.rsplit_once(')').ok_or_else(|| io::Error::other("/proc/PID/stat"))?.1;

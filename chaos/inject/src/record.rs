@@ -1,23 +1,22 @@
-//! A fault as its host keeps it on disk: enough to take it back without the hub.
+//! The on-disk record of a fault, with enough data to revert it without the hub.
 
 use muster_model::{FaultKind, FaultOrder, TimeMs, Uid};
 use serde::{Deserialize, Serialize};
 
 use crate::clock::{Deadline, Moment};
 
-/// A fault as its host keeps it on disk. Written before anything is injected; gone when the hub knows that nothing is left.
+/// The on-disk record of a fault. Written before the injection, and deleted once the hub knows that the fault has
+/// ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct FaultRecord {
     /// The fault's name.
     pub id: String,
-    /// Its uid.
     uid: String,
-    /// What is done: a kind's word.
+    /// The name of the fault's kind.
     kind: String,
-    /// When it is over.
     pub deadline: Deadline,
-    /// When it was taken back; absent: it may be in effect.
+    /// When the fault was reverted; `None` while it may be in effect.
     reverted_ms: Option<u64>,
 }
 
@@ -38,27 +37,27 @@ impl FaultRecord {
         self.uid.parse().ok()
     }
 
-    /// What is done; none if the file was tampered with.
+    /// The fault's kind; none if the file was tampered with.
     pub fn kind(&self) -> Option<FaultKind> {
         FaultKind::of_word(&self.kind)
     }
 
-    /// The same, taken back at this time.
+    /// Returns the record marked as reverted at `at`.
     pub fn ended(self, at: TimeMs) -> FaultRecord {
         FaultRecord { reverted_ms: Some(at.0), ..self }
     }
 
-    /// Whether it may be in effect.
+    /// Whether the fault may be in effect.
     pub fn is_in_effect(&self) -> bool {
         self.reverted_ms.is_none()
     }
 
-    /// When it was taken back.
+    /// Returns when the fault was reverted.
     pub fn reverted(&self) -> Option<TimeMs> {
         self.reverted_ms.map(TimeMs)
     }
 
-    /// Whether it is still in effect so long after its end: what must never be.
+    /// Whether the fault is still in effect `slack_ms` after its deadline, which must never happen.
     pub fn is_residue(&self, now: &Moment, slack_ms: u64) -> bool {
         let earlier = Moment {
             boot_id: now.boot_id.clone(),
