@@ -1,10 +1,10 @@
-//! Numbers from a seed.
+//! Seeded pseudo-random numbers.
 
 /// SplitMix64 (Steele, Lea, Flood 2014).
 pub struct Draw(u64);
 
 impl Draw {
-    /// The numbers of this seed for this part of a plan.
+    /// Creates the generator for one part of a plan.
     pub fn new(seed: u64, part: u64) -> Draw {
         Draw(seed ^ part.wrapping_mul(0xd134_2543_de82_ef95))
     }
@@ -17,11 +17,11 @@ impl Draw {
         z ^ (z >> 31)
     }
 
-    /// So many of these, without repetition, in the order drawn.
+    /// Draws up to `count` items without replacement, and returns them in the order drawn.
     pub fn some<T>(&mut self, mut from: Vec<T>, count: usize) -> Vec<T> {
         let mut drawn = Vec::with_capacity(count.min(from.len()));
         while drawn.len() < count && !from.is_empty() {
-            // The bias of the remainder does not matter here.
+            // Modulo bias does not matter here.
             let at = self.next() % from.len() as u64;
             drawn.push(from.swap_remove(at as usize));
         }

@@ -1,4 +1,4 @@
-//! What targets are drawn from.
+//! The fleet from which fault targets are drawn.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,25 +10,25 @@ use muster_model::{MemberName, Uid};
 pub struct Fleet {
     /// Members that have joined.
     pub members: BTreeMap<MemberName, FleetMember>,
-    /// Voting replicas.
+    /// Names of the voting replicas.
     pub replicas: Vec<Arc<str>>,
 }
 
-/// One member.
+/// A member that a fault may target.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FleetMember {
-    /// Of its object.
+    /// The uid of the member's object.
     pub uid: Uid,
-    /// What selectors see.
+    /// Labels that target selectors match.
     pub labels: BTreeMap<Arc<str>, Arc<str>>,
-    /// Whether it is in contact.
+    /// Whether the member is in contact with the hub.
     pub is_ready: bool,
-    /// Its GPUs.
+    /// Number of GPUs.
     pub gpus: u64,
 }
 
 impl Fleet {
-    /// Replicas that may be down while the hub keeps its quorum.
+    /// Returns how many replicas may be down without loss of quorum.
     pub fn spare_replicas(&self) -> usize {
         self.replicas.len().saturating_sub(1) / 2
     }

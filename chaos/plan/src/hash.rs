@@ -1,4 +1,4 @@
-//! What an approval binds: everything of a plan that decides what is done to whom, and what stops it.
+//! The plan hash that an approval is bound to. It covers the faults, their targets and the stop conditions.
 
 use muster_model::{DocumentHash, FaultPlan, FaultTarget, GameDaySpec};
 use sha2::{Digest, Sha256};

@@ -1,12 +1,12 @@
-//! Fault plans of game days, as values: drawn from a fleet by a seed, known by a hash, held against limits, judged.
+//! Fault plans of game days: draws targets from a fleet by seed, hashes the plan, checks its limits and judges the run.
 //!
 //! ```text
-//!  GameDaySpec + Fleet --resolve--> FaultPlan --hash--> what an approval binds
+//!  GameDaySpec + Fleet --resolve--> FaultPlan --hash--> the hash that is approved
 //!                                       |----over-----> the first limit it would break, by field
 //!  GameDayRun --judge--> Ruling
 //! ```
 //!
-//! Pure: whoever runs a plan asks here, and does nothing that is not in it.
+//! This crate is pure. A runner gets its plan from here and does nothing beyond that plan.
 
 #![deny(clippy::float_arithmetic)]
 

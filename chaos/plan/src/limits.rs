@@ -1,5 +1,4 @@
-//! What a plan would have under faults at one time, held against its limits before it begins. Apply holds each fault against
-//! them again when its time comes.
+//! Checks a plan's concurrent faults against its limits before it starts. Apply checks each fault again when it is due.
 
 use std::collections::BTreeSet;
 
@@ -8,17 +7,17 @@ use muster_model::{FaultPlan, FaultStep, FaultTarget, GameDayLimits};
 use crate::fleet::Fleet;
 use crate::resolve::PlanError;
 
-/// The first limit that a plan would break on this fleet.
+/// Checks that a plan stays within its limits on this fleet.
 ///
 /// # Errors
-/// The field, what would be, and what may be.
+/// The first exceeded limit, with its field, the planned value and the allowed value.
 pub fn over(plan: &FaultPlan, limits: &GameDayLimits, fleet: &Fleet) -> Result<(), PlanError> {
     let too_many = |field: &str, would: u64, may: u64| {
         let reason = format!("{would} would be under a fault at one time, at most {may} may");
         if would > may { Err(PlanError::new(field, reason)) } else { Ok(()) }
     };
     for step in &plan.steps {
-        // The number is greatest when one has just begun.
+        // The number of concurrent faults peaks at the start of a step.
         let at_once: Vec<&FaultStep> = plan.steps.iter().filter(|other| overlaps(other, step)).collect();
         let targets: BTreeSet<&FaultTarget> = at_once.iter().map(|step| &step.target).collect();
         let members: Vec<_> = targets.iter().filter_map(|target| target.member()).collect();
@@ -45,7 +44,7 @@ fn overlaps(other: &FaultStep, step: &FaultStep) -> bool {
     other.after <= step.after && step.after.0 < other.after.0.saturating_add(other.ttl.0)
 }
 
-/// A process that stands still or is down cannot take another fault back in time.
+/// Rejects overlapping faults on a paused or killed process, which could not revert the other fault on time.
 fn clash(step: &FaultStep, at_once: &[&FaultStep]) -> Result<(), PlanError> {
     let others = at_once.iter().filter(|other| other.kind.needs_host() && other.target == step.target);
     let stops = at_once.iter().any(|other| other.target == step.target && other.kind.stops_process());

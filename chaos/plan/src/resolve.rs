@@ -1,4 +1,4 @@
-//! From a game day's faults to steps with targets.
+//! Resolves a game day's faults into steps with targets.
 
 use std::sync::Arc;
 
@@ -11,9 +11,8 @@ use crate::fleet::Fleet;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{field}: {reason}")]
 pub struct PlanError {
-    /// The field.
+    /// Path of the offending field.
     pub field: String,
-    /// Why.
     pub reason: String,
 }
 
@@ -23,10 +22,10 @@ impl PlanError {
     }
 }
 
-/// The plan of a game day on this fleet: the same for the same spec and fleet. Steps are in the order of their beginning.
+/// Builds the plan of a game day, with steps sorted by start time. The same spec and fleet give the same plan.
 ///
 /// # Errors
-/// There are fewer targets than wanted, or a kind of fault is not for them.
+/// Too few targets match, or a fault's kind does not apply to its targets.
 pub fn resolve(spec: &GameDaySpec, fleet: &Fleet) -> Result<FaultPlan, PlanError> {
     let mut steps = Vec::new();
     for (i, fault) in spec.faults.iter().enumerate() {

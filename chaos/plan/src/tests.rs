@@ -213,7 +213,7 @@ fn a_probe_that_says_nothing_is_missing() {
     let at = |since, now| missing_probe(&spec, &run, (TimeMs(since), TimeMs(now)), DurationMs(5_000));
     assert_eq!(at(1_000, 17_000), None);
     assert_eq!(at(1_000, 17_001), Some(MissingProbe(ProbeKind::NoLostJob)));
-    // A new leader gives it its time again.
+    // A new leader restarts the probe's timeout.
     assert_eq!(at(16_000, 21_000), None);
 }
 

@@ -1,15 +1,15 @@
-//! What came out of a run.
+//! Judges the outcome of a game day run.
 
 use muster_model::{DurationMs, GameDayRun, GameDaySpec, ProbeKind, Ruling, TimeMs, Verdict};
 
-/// How late a fault may be taken back (S23).
+/// Maximum delay in reverting a fault (S23).
 const REVERT_SLACK: DurationMs = DurationMs::from_secs(1);
 
-/// A probe that said nothing for too long. It counts as failing.
+/// A probe that has not reported for too long. It counts as failing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MissingProbe(pub ProbeKind);
 
-/// The first probe that has said nothing for `patience`, counted from `since` if it never did.
+/// Returns the first probe that has been silent for longer than `patience`, counted from `since` at the earliest.
 pub fn missing_probe(
     spec: &GameDaySpec,
     run: &GameDayRun,
@@ -22,7 +22,7 @@ pub fn missing_probe(
     spec.probes.iter().find(silent).map(|kind| MissingProbe(*kind))
 }
 
-/// The verdict over a run whose steps are all over.
+/// Returns the verdict on a run whose steps have all ended.
 pub fn judge(spec: &GameDaySpec, run: &GameDayRun) -> Ruling {
     let failed = |reason: String| Ruling { verdict: Verdict::Failed, reason: reason.into() };
     if let Some(probe) = run.probes.iter().find(|probe| probe.failures > 0) {
