@@ -1,19 +1,19 @@
-//! Schedules: five fields as cron has them (crontab(5)), in an IANA zone.
+//! Cron schedules: the five fields of crontab(5), in an IANA time zone.
 //!
-//! A time in the hour that a zone skips does not happen; one in the hour that it repeats happens once, the first time.
+//! A time in an hour that the zone skips never fires. A time in a repeated hour fires only on its first occurrence.
 
 use jiff::civil::DateTime;
 use jiff::tz::{AmbiguousOffset, TimeZone};
 use jiff::{Timestamp, ToSpan};
 use muster_model::TimeMs;
 
-/// How far ahead a time is looked for: a leap day on a given weekday may be 28 years away.
+/// Search horizon for the next time: a leap day on a given weekday may be 28 years away.
 const YEARS_AHEAD: i16 = 40;
 const MONTHS: [&str; 12] =
     ["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"];
 const WEEKDAYS: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
 
-/// Times of the day, on days.
+/// A parsed cron schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Schedule {
     minutes: u64,
@@ -21,7 +21,7 @@ pub struct Schedule {
     days: u64,
     months: u64,
     weekdays: u64,
-    /// Whether both days are restricted: then one of them is enough.
+    /// Whether both day-of-month and day-of-week are restricted. Matching either is then enough.
     either_day: bool,
     zone: TimeZone,
 }
@@ -30,7 +30,7 @@ impl Schedule {
     /// A schedule from five fields, or `@hourly`, `@daily`, `@weekly`, `@monthly`, `@yearly`.
     ///
     /// # Errors
-    /// Why a field cannot be read, or that it means no time at all.
+    /// The zone or a field is invalid, or the schedule never fires.
     pub fn parse(cron: &str, zone: &str) -> Result<Schedule, String> {
         let zone = TimeZone::get(zone)
             .map_err(|_| format!("{zone:?} is no IANA time zone such as Europe/Berlin or UTC"))?;
@@ -56,7 +56,7 @@ impl Schedule {
         }
     }
 
-    /// The first time after this one.
+    /// Returns the first scheduled time after `after`.
     pub fn next_after(&self, after: TimeMs) -> Option<TimeMs> {
         let now = Timestamp::from_millisecond(i64::try_from(after.0).ok()?).ok()?;
         let start = now.to_zoned(self.zone.clone()).datetime();
@@ -80,7 +80,7 @@ impl Schedule {
         if self.either_day { day || weekday } else { day && weekday }
     }
 
-    /// The times of a day, in order, as they are on clocks there.
+    /// Returns the scheduled times of a day in the schedule's zone, in order.
     fn times(&self, date: jiff::civil::Date) -> impl Iterator<Item = Timestamp> + '_ {
         let hours = (0..24_i8).filter(|hour| has(self.hours, i64::from(*hour)));
         let minutes = move |hour| {
@@ -114,7 +114,8 @@ fn has(set: u64, n: i64) -> bool {
     u32::try_from(n).is_ok_and(|n| n < 64 && set >> n & 1 == 1)
 }
 
-/// One field as a set: a list of `*`, `N`, `N-M`, each with `/STEP`; names where there are some.
+/// Parses one field into a bit set: a list of `*`, `N` or `N-M`, each with an optional `/STEP`. `names` may replace
+/// numbers.
 fn field(text: &str, what: &str, (low, high): (u32, u32), names: &[&str]) -> Result<u64, String> {
     let mut set = 0_u64;
     for part in text.split(',') {
@@ -151,7 +152,7 @@ mod tests {
 
     use super::*;
 
-    /// The times after a time, in the zone.
+    /// Checks the next four times after `after`, shown in the zone.
     fn check(cron: &str, zone: &str, after: &str, want: &Expect) {
         let schedule = match Schedule::parse(cron, zone) {
             Ok(schedule) => schedule,

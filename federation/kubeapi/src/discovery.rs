@@ -47,7 +47,7 @@ pub fn group(registry: &Registry, name: &str) -> Option<Value> {
     Some(entry)
 }
 
-/// `/api/v1` or `/apis/GROUP/VERSION`; `None` for what is not served.
+/// `/api/v1` or `/apis/GROUP/VERSION`; `None` for a version that is not served.
 pub fn resource_list(registry: &Registry, group: &str, version: &str) -> Option<Value> {
     let resources: Vec<_> = of(registry, group, version).flat_map(resource_entries).collect();
     if resources.is_empty() {

@@ -1,7 +1,7 @@
-//! Reading a body once: into a [`Value`], and into a list of what a strict reader objects to.
+//! Parses a request body in one pass into a [`Value`] and a list of strict-validation findings.
 //!
-//! Duplicate fields are gone once a map is built, so they are seen while parsing; unknown fields are seen in the same pass,
-//! in the order in which they stand in the document. Nothing is dropped: a user's unknown field stays in the value.
+//! Duplicate fields are detected during parsing, because a finished map no longer has them. Unknown fields are detected
+//! in the same pass, in document order, and stay in the value.
 
 mod yaml;
 mod yaml_scalar;
@@ -19,16 +19,15 @@ pub use yaml::{YamlDocument, YamlError, read_yaml};
 
 /// Memory for the aliases of one YAML body: many times the largest object.
 const YAML_COPIES_MAX_MIB: usize = 32;
-/// All findings of one body take at most so many bytes: a field that stands there twice, a hundred thousand times below a
-/// key of a megabyte, would be told in more than the memory holds.
+/// Size limit for all findings of one body. Without it, 100,000 duplicates below a 1 MB key would exhaust the memory.
 const FINDINGS_MAX_BYTES: usize = 1 << 20;
 
-/// How the body is written.
+/// The encoding of a request body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Encoding {
-    /// `application/json`.
+    /// Media type `application/json`.
     Json,
-    /// `application/yaml`.
+    /// Media type `application/yaml`.
     Yaml,
     /// `application/vnd.kubernetes.protobuf`, bodies of built-in kinds only.
     Protobuf,
@@ -37,7 +36,7 @@ pub enum Encoding {
 /// A parsed body.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Document {
-    /// All of it, unknown fields included; of duplicates the last.
+    /// The whole body, including unknown fields. The last of duplicate fields wins.
     pub value: Value,
     /// `unknown field "spec.foo"`, `duplicate field "data.a"`; for JSON in document order.
     pub findings: Vec<String>,
@@ -46,7 +45,7 @@ pub struct Document {
 /// The body could not be parsed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ParseError {
-    /// Not JSON.
+    /// The body is not valid JSON.
     #[error("json parse error: {0}")]
     Json(String),
     /// Not YAML, or more than one document.
@@ -57,7 +56,7 @@ pub enum ParseError {
     Protobuf(String),
 }
 
-/// Parses `body`. With a schema, fields that `definition` does not know are found as well.
+/// Parses `body`. With a schema, also reports fields that the definition lacks.
 ///
 /// # Errors
 /// When the body is not one document of the encoding.
@@ -103,7 +102,7 @@ fn parse_json(body: &[u8], seed: Seed<'_>) -> Result<Value, ParseError> {
     Ok(value)
 }
 
-/// Protobuf has numbers for fields: there is nothing unknown or duplicate to be found.
+/// Parses a protobuf body. Its fields are numbered, so no unknown or duplicate fields are reported.
 fn parse_protobuf(body: &[u8], schema: Option<(&Schemas, &str)>) -> Result<Value, ParseError> {
     let failed = |why: String| ParseError::Protobuf(why);
     let (schemas, definition) = schema.ok_or_else(|| failed("no kind to read it as".to_owned()))?;
@@ -161,7 +160,7 @@ impl Reader<'_> {
 #[derive(Clone, Copy)]
 struct Seed<'a> {
     reader: &'a Reader<'a>,
-    /// `None` where nothing is known, so that nothing can be unknown.
+    /// The expected type. With `None`, no field is reported as unknown.
     ty: Option<&'a Type>,
 }
 
@@ -171,7 +170,7 @@ enum Known<'a> {
 }
 
 impl<'a> Seed<'a> {
-    /// What the schema says about the field `key` of this value.
+    /// Looks up the field `key` of this value in the schema.
     fn field(&self, key: &str) -> Known<'a> {
         let (Some(schemas), Some(ty)) = (self.reader.schemas, self.ty) else { return Known::Yes(None) };
         match ty {

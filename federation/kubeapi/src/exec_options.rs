@@ -3,15 +3,15 @@
 use crate::options::Query;
 use crate::status::Status;
 
-/// The most arguments of a command.
+/// Maximum number of arguments of a command.
 const ARGUMENTS_MAX: usize = 1_024;
-/// The most bytes of a command with its arguments; a URL has about as many anyway.
+/// Maximum size of a command with its arguments. The URL limit is about the same.
 const COMMAND_BYTES_MAX: usize = 64 << 10;
 
-/// What is to be connected, as `PodExecOptions` and `PodAttachOptions` of the Kubernetes API say it.
+/// The command and streams to connect, as in Kubernetes' `PodExecOptions` and `PodAttachOptions`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ExecOptions {
-    /// Container; empty for the only one.
+    /// Container name; may be empty if the pod has only one.
     pub container: String,
     /// Program and arguments; empty for attach.
     pub command: Vec<String>,
@@ -21,7 +21,7 @@ pub struct ExecOptions {
     pub stdout: bool,
     /// Connect standard error.
     pub stderr: bool,
-    /// As a terminal.
+    /// Allocate a terminal.
     pub tty: bool,
 }
 
@@ -29,7 +29,7 @@ impl ExecOptions {
     /// Reads the parameters of `exec`.
     ///
     /// # Errors
-    /// 400 for what makes no sense.
+    /// 400 for invalid parameters.
     pub fn exec(query: &Query) -> Result<Self, Status> {
         let command: Vec<String> = query.all("command").into_iter().map(str::to_owned).collect();
         if command.first().is_none_or(String::is_empty) {
@@ -53,7 +53,7 @@ impl ExecOptions {
     /// Reads the parameters of `attach`.
     ///
     /// # Errors
-    /// 400 for what makes no sense.
+    /// 400 for invalid parameters.
     pub fn attach(query: &Query) -> Result<Self, Status> {
         Self::streams(query, Vec::new())
     }

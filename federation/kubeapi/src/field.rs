@@ -1,10 +1,10 @@
-//! Errors in single fields: what a 422 lists, each with a path a user can find in the manifest.
+//! Field errors, as listed in a 422 response. Each has a path that the user can find in the manifest.
 
 use serde_json::Value;
 
 use crate::quote::go_quote;
 
-/// How much of a value a message shows. The longest name fits.
+/// Maximum length of a value in a message. The longest name fits.
 const VALUE_MAX_BYTES: usize = 300;
 
 /// Class of a field error; the wire name is the `reason` of a Status cause.
@@ -12,15 +12,15 @@ const VALUE_MAX_BYTES: usize = 300;
 pub enum FieldErrorKind {
     /// Must be given.
     Required,
-    /// Given, and wrong.
+    /// The value breaks a rule.
     Invalid,
     /// Wrong JSON type.
     TypeInvalid,
-    /// Not one of the allowed words.
+    /// Not one of the allowed values.
     NotSupported,
     /// Must be unique.
     Duplicate,
-    /// Right in itself, not allowed here.
+    /// Well-formed, but not allowed here.
     Forbidden,
     /// Too many bytes.
     TooLong,
@@ -60,17 +60,16 @@ impl FieldErrorKind {
     }
 }
 
-/// One wrong field.
+/// A validation error in one field.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{field}: {}", self.body())]
 pub struct FieldError {
-    /// What is wrong with it.
     pub kind: FieldErrorKind,
     /// Path as a user reads it: `spec.template.spec.containers[0].image`.
     pub field: String,
     /// The value that was given, as the message prints it; empty when none is shown.
     pub value: String,
-    /// What would be right.
+    /// Describes the expected value.
     pub detail: String,
 }
 
@@ -94,7 +93,7 @@ impl FieldError {
         Self::new(FieldErrorKind::Invalid, field, shortened(go_quote(value)), detail)
     }
 
-    /// The value cannot be decoded, for a reason that says enough without it.
+    /// The value cannot be decoded. The message shows only the reason.
     pub fn undecodable(field: &str, why: &str) -> Self {
         Self::new(FieldErrorKind::Invalid, field, String::new(), why)
     }
@@ -104,7 +103,7 @@ impl FieldError {
         Self::new(FieldErrorKind::TypeInvalid, field, render(value), detail)
     }
 
-    /// The value is none of the allowed words.
+    /// The value is not among the allowed values.
     pub fn not_supported(field: impl Into<String>, value: &str, allowed: &[&str]) -> Self {
         let words: Vec<_> = allowed.iter().map(|word| go_quote(word)).collect();
         let detail =
@@ -139,7 +138,7 @@ impl FieldError {
         Self::new(FieldErrorKind::NotFound, field, go_quote(value), "")
     }
 
-    /// The message without the field's path: what a Status cause carries.
+    /// Returns the message without the field's path, for a Status cause.
     pub fn body(&self) -> String {
         let mut text = self.kind.words().to_owned();
         for part in [&self.value, &self.detail] {
@@ -159,7 +158,7 @@ fn render(value: &Value) -> String {
     }
 }
 
-/// The reason stands behind the value: it must not be lost behind a whole pod template.
+/// Truncates a long value, such as a pod template, so that the reason after it stays visible.
 fn shortened(mut value: String) -> String {
     if value.len() > VALUE_MAX_BYTES {
         let end = value.floor_char_boundary(VALUE_MAX_BYTES);

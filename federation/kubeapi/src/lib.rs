@@ -7,8 +7,8 @@
 //! anything wrong --> Status
 //! ```
 //!
-//! Everything here is a function of its arguments: no socket, no task, no clock, no file. The controller performs
-//! what these functions say. What a kind is (schema, columns, defaults) is one file in [`kinds`].
+//! Everything here is a pure function: no sockets, tasks, clocks or files. The controller acts on the results. Each
+//! kind (schema, columns, defaults) is defined by one file in [`kinds`].
 
 pub mod cron;
 pub mod discovery;

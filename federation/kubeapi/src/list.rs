@@ -16,7 +16,7 @@ const REVISION_BYTES: usize = 8;
 /// `metadata` of a list.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ListMeta {
-    /// Revision the list shows; a watch goes on from here.
+    /// The list's revision, from which a watch can continue.
     pub revision: u64,
     /// Token of the next page.
     pub continue_token: Option<String>,
@@ -42,12 +42,12 @@ impl ListMeta {
     }
 }
 
-/// What stands before the first item of a list of this kind.
+/// Renders the JSON before the first item of a list of this kind.
 pub fn head(resource: &Resource, meta: &ListMeta) -> Vec<u8> {
     head_of(&resource.list_kind(), &resource.api_version(), meta)
 }
 
-/// What stands before the first item of any list, such as a `PartialObjectMetadataList`.
+/// Renders the JSON before the first item of any list, such as a `PartialObjectMetadataList`.
 pub fn head_of(kind: &str, api_version: &str, meta: &ListMeta) -> Vec<u8> {
     format!(
         "{{\"kind\":{},\"apiVersion\":{},\"metadata\":{},\"items\":[",
@@ -58,9 +58,9 @@ pub fn head_of(kind: &str, api_version: &str, meta: &ListMeta) -> Vec<u8> {
     .into_bytes()
 }
 
-/// What stands between items.
+/// The JSON between two items.
 pub const SEPARATOR: &[u8] = b",";
-/// What stands behind the last item.
+/// The JSON after the last item.
 pub const TAIL: &[u8] = b"]}";
 
 /// A whole list in one buffer. Items are copied as they are; none is parsed.
@@ -84,7 +84,7 @@ pub fn render<'a>(
 /// Where the next page of a list begins.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ContinueToken {
-    /// Revision of the first page, and so of all.
+    /// Revision of the first page, which all pages share.
     pub revision: u64,
     /// Key of the last item that was sent.
     pub last_key: Vec<u8>,
@@ -101,7 +101,8 @@ impl std::fmt::Debug for TokenKey {
 }
 
 impl ContinueToken {
-    /// The text for `metadata.continue`. `scope` is what the list is of (path and selectors): the token opens no other.
+    /// Encodes the token for `metadata.continue`. It is valid only for the list that `scope` (path and selectors)
+    /// identifies.
     pub fn seal(&self, key: &TokenKey, scope: &str) -> String {
         let mut bytes = self.revision.to_be_bytes().to_vec();
         bytes.extend_from_slice(&self.last_key);
@@ -110,10 +111,10 @@ impl ContinueToken {
         URL_SAFE_NO_PAD.encode(bytes)
     }
 
-    /// Opens the text of a `continue` parameter.
+    /// Verifies and decodes a `continue` parameter.
     ///
     /// # Errors
-    /// 400 when it was not sealed by this hub for this list.
+    /// 400 if this hub did not issue the token for this list.
     pub fn open(text: &str, key: &TokenKey, scope: &str) -> Result<Self, Status> {
         let refuse = || {
             Status::bad_request(

@@ -8,14 +8,14 @@ use crate::quote::go_quote;
 use crate::resource::Resource;
 use crate::status::Status;
 
-/// Which part of a log is wanted, and how.
+/// Options of a log request.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LogOptions {
-    /// Container; empty for the only one.
+    /// Container name; may be empty if the pod has only one.
     pub container: String,
-    /// Go on until the container ends.
+    /// Stream until the container ends.
     pub follow: bool,
-    /// The container's run before this one.
+    /// Return the log of the container's previous run.
     pub previous: bool,
     /// Put the time before each line.
     pub timestamps: bool,
@@ -33,7 +33,7 @@ impl LogOptions {
     /// Reads the parameters.
     ///
     /// # Errors
-    /// 400 for a value that cannot be read, 422 for one that makes no sense.
+    /// 400 for a malformed value, 422 for an invalid value or combination.
     pub fn parse(pod: &Resource, name: &str, query: &Query) -> Result<Self, Status> {
         let mut errors = Vec::new();
         let options = Self {

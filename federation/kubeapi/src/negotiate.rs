@@ -1,22 +1,22 @@
-//! `Accept` and `Content-Type`: answers are JSON, or YAML when asked for; bodies may be protobuf too.
+//! `Accept` and `Content-Type`: responses are JSON, or YAML on request. Request bodies may also be protobuf.
 //!
-//! kubectl asks for protobuf first and JSON second for built-in kinds: what is not served is passed over, and only when
-//! nothing is left the answer is 406.
+//! For built-in kinds kubectl asks for protobuf first and JSON second. Unsupported types are skipped, and the response
+//! is 406 only if none is left.
 
 use serde_json::Value;
 
 use crate::document::Encoding;
 use crate::status::Status;
 
-/// Media types that answers may have.
+/// Media types of responses.
 pub const SERVED: [&str; 2] = ["application/json", "application/yaml"];
-/// Media types that bodies may have.
+/// Media types of request bodies.
 pub const READ: [&str; 3] = ["application/json", "application/yaml", "application/vnd.kubernetes.protobuf"];
 
 const META_GROUP: &str = "meta.k8s.io";
 const DISCOVERY_GROUP: &str = "apidiscovery.k8s.io";
 
-/// What an answer is made into.
+/// The representation of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Shape {
     /// The object or list itself.
@@ -31,10 +31,10 @@ pub enum Shape {
     Discovery(&'static str),
 }
 
-/// What kind of answer an endpoint gives; decides which shapes it can take.
+/// The type of an endpoint, which determines the shapes that it can return.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Endpoint {
-    /// One object.
+    /// A single object.
     Object,
     /// A list or a watch.
     Collection,
@@ -71,7 +71,7 @@ impl Endpoint {
     }
 }
 
-/// The answer a client wants most among those that are served.
+/// The supported response format that the client prefers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Accepted {
     /// Encoding of the answer.
@@ -104,7 +104,7 @@ impl Accepted {
 pub fn accept(header: Option<&str>, endpoint: Endpoint) -> Result<Accepted, Status> {
     let header = header.filter(|text| !text.trim().is_empty()).unwrap_or("*/*");
     let mut clauses: Vec<Clause<'_>> = header.split(',').map(Clause::parse).collect();
-    // Stable: of equal quality the first one wins.
+    // The sort is stable, so the first clause of equal quality wins.
     clauses.sort_by_key(|clause| std::cmp::Reverse(clause.quality));
     let served = |clause: &Clause<'_>| {
         let encoding = clause.encoding?;
@@ -145,7 +145,7 @@ struct Clause<'a> {
     kind: &'a str,
     group: &'a str,
     version: &'a str,
-    /// Thousandths.
+    /// The `q` value in thousandths.
     quality: u16,
 }
 
@@ -171,7 +171,7 @@ impl<'a> Clause<'a> {
     }
 }
 
-/// `0.75` as thousandths; what cannot be read counts as 1 (RFC 9110 leaves it open).
+/// Parses a `q` value such as `0.75` into thousandths. Malformed values count as 1 (RFC 9110 leaves this open).
 fn quality(text: &str) -> u16 {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let digits: String = fraction.chars().chain("000".chars()).take(3).collect();

@@ -40,7 +40,7 @@ impl Query {
         self.pairs.iter().filter(|(name, _)| name == key).map(|(_, value)| value.as_str()).collect()
     }
 
-    /// First value that is not empty, as text.
+    /// Returns the first value of a parameter; empty if it is absent.
     pub fn text(&self, key: &str) -> String {
         self.get(key).unwrap_or_default().to_owned()
     }
@@ -50,15 +50,15 @@ impl Query {
         self.maybe_flag(key).unwrap_or(false)
     }
 
-    /// As [`Query::flag`], and whether it was given at all.
+    /// Like [`Query::flag`], but `None` if the parameter is absent.
     pub fn maybe_flag(&self, key: &str) -> Option<bool> {
         self.get(key).map(|value| value != "0" && !value.eq_ignore_ascii_case("false"))
     }
 
-    /// A whole number.
+    /// Parses an integer parameter.
     ///
     /// # Errors
-    /// 400 for anything else.
+    /// 400 if the value is not an integer.
     pub fn number(&self, key: &str) -> Result<Option<i64>, Status> {
         let Some(text) = self.get(key).filter(|text| !text.is_empty()) else { return Ok(None) };
         text.parse().map(Some).map_err(|_| {
@@ -67,7 +67,7 @@ impl Query {
     }
 }
 
-/// Resolves percent escapes; what is no escape stays. `+` is a space in queries only.
+/// Decodes percent escapes and leaves invalid ones unchanged. `+` is a space only in queries.
 pub(crate) fn decode(text: &str, plus_is_space: bool) -> String {
     let bytes = text.as_bytes();
     let mut out = Vec::with_capacity(bytes.len());
@@ -88,73 +88,73 @@ pub(crate) fn decode(text: &str, plus_is_space: bool) -> String {
     String::from_utf8_lossy(&out).into_owned()
 }
 
-/// How exact a list from a resource version must be.
+/// The `resourceVersionMatch` option of a list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum VersionMatch {
-    /// This revision.
+    /// Exactly the requested revision.
     Exact,
-    /// This revision or a later one.
+    /// The requested revision or a later one.
     NotOlderThan,
 }
 
-/// What becomes of dependents when an object is deleted.
+/// The policy for the dependents of a deleted object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Propagation {
-    /// They stay.
+    /// Dependents are kept.
     Orphan,
-    /// The object goes first.
+    /// The object is deleted before its dependents.
     Background,
-    /// The object goes last.
+    /// The object is deleted after its dependents.
     Foreground,
 }
 
-/// Every option of a resource request; what a verb does not use has its default.
+/// All options of a resource request. Options that the verb does not use keep their defaults.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Options {
     /// Stream changes instead of a list.
     pub watch: bool,
     /// Send bookmarks on a watch.
     pub allow_watch_bookmarks: bool,
-    /// Begin a watch with everything there is.
+    /// Begin a watch with events for all existing objects.
     pub send_initial_events: Option<bool>,
     /// Revision asked for; `Some(0)` allows a stale answer, `None` wants the newest.
     pub resource_version: Option<u64>,
-    /// How that revision is meant.
+    /// How `resource_version` is matched.
     pub resource_version_match: Option<VersionMatch>,
-    /// Most items of one answer; `None` for all.
+    /// Maximum number of items in one response; `None` for all.
     pub limit: Option<u64>,
-    /// Token of the last answer; empty for the first page.
+    /// Token from the previous page; empty for the first page.
     pub continue_token: String,
     /// Labels to select by.
     pub label_selector: LabelSelector,
     /// Fields to select by.
     pub field_selector: FieldSelector,
-    /// Longest time of a list or watch, in seconds.
+    /// Timeout of a list or watch, in seconds.
     pub timeout_seconds: Option<u64>,
-    /// Do everything but store.
+    /// Process the request without storing anything.
     pub dry_run: bool,
-    /// Who changes fields; empty when not said.
+    /// Name of the actor that changes fields; empty if not given.
     pub field_manager: String,
-    /// What happens to unknown fields.
+    /// Handling of unknown fields.
     pub field_validation: FieldValidation,
-    /// Take fields over from other managers; means something to server-side apply only.
+    /// Take over fields from other managers. Only for server-side apply.
     pub force: Option<bool>,
-    /// What happens to dependents; `None` for the kind's default.
+    /// Deletion policy for dependents; `None` for the kind's default.
     pub propagation: Option<Propagation>,
     /// Seconds until a deletion is forced; `None` for the kind's default.
     pub grace_period_seconds: Option<u64>,
     /// Preconditions of a delete.
     pub preconditions: Preconditions,
-    /// Indent the answer for people.
+    /// Indent the response.
     pub pretty: bool,
 }
 
-/// What must be true of the object for a delete to happen.
+/// Conditions that an object must meet to be deleted.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Preconditions {
-    /// Uid it must have.
+    /// The required uid.
     pub uid: Option<String>,
-    /// Resource version it must have.
+    /// The required resource version.
     pub resource_version: Option<u64>,
 }
 
@@ -301,7 +301,7 @@ impl Options {
     }
 }
 
-/// Negative grace means "at once", as on the real server.
+/// Treats a negative grace period as one second, as Kubernetes does.
 fn grace(seconds: i64) -> u64 {
     u64::try_from(seconds).unwrap_or(1)
 }
@@ -348,7 +348,7 @@ fn propagation(word: &str, errors: &mut Vec<FieldError>) -> Option<Propagation> 
     }
 }
 
-/// The combinations of list options that mean nothing (API conventions, "resourceVersionMatch").
+/// Finds invalid combinations of list options (API conventions, "resourceVersionMatch").
 fn list_errors(watch: bool, query: &Query) -> Vec<FieldError> {
     const FIELD: &str = "resourceVersionMatch";
     let word = query.get(FIELD).unwrap_or_default();

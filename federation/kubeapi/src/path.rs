@@ -1,4 +1,4 @@
-//! From method, path and query to what is asked for.
+//! Routes a request by its method, path and query.
 
 use http::Method;
 
@@ -6,20 +6,20 @@ use crate::options::{Options, Query, decode};
 use crate::resource::{Registry, Resource, Subresource, Verb};
 use crate::status::Status;
 
-/// Where a request goes.
+/// The target of a request.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Route {
     /// An object, a collection, or a subresource.
     Resource(Box<Request>),
     /// `/api`, `/apis`, `/apis/GROUP`, `/apis/GROUP/VERSION`.
     Discovery(DiscoveryPath),
-    /// `/openapi/v3`.
+    /// The index at `/openapi/v3`.
     OpenApiIndex,
-    /// `/openapi/v2`.
+    /// The document at `/openapi/v2`.
     OpenApiV2,
     /// `/openapi/v3/PATH`, such as `apis/batch/v1`.
     OpenApiDocument(String),
-    /// `/version`.
+    /// The server version at `/version`.
     Version,
     /// Not an API path: health, console, our own endpoints.
     Other,
@@ -28,17 +28,16 @@ pub enum Route {
 /// Which discovery document is asked for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DiscoveryPath {
-    /// `/api`.
+    /// The core group's versions at `/api`.
     Core,
-    /// `/apis`.
+    /// The list of groups at `/apis`.
     Groups,
-    /// `/apis/GROUP`.
+    /// One group at `/apis/GROUP`.
     Group(String),
     /// `/api/v1` or `/apis/GROUP/VERSION`.
     Resources {
         /// Group; empty for core.
         group: String,
-        /// Version.
         version: String,
     },
 }
@@ -46,23 +45,20 @@ pub enum DiscoveryPath {
 /// A request about objects of a served kind.
 #[derive(Debug, Clone)]
 pub struct Request {
-    /// Which kind.
     pub resource: &'static Resource,
-    /// Namespace; `None` for kinds without, and for lists over all namespaces.
+    /// `None` for cluster-scoped kinds, and for lists across all namespaces.
     pub namespace: Option<String>,
-    /// Object; `None` for collections.
+    /// The object's name; `None` for collections.
     pub name: Option<String>,
-    /// Part of the object; `None` for all of it.
+    /// `None` for the object itself.
     pub subresource: Option<&'static Subresource>,
-    /// What to do.
     pub verb: Verb,
-    /// With which options.
     pub options: Options,
-    /// The query as it came, for subresources with options of their own.
+    /// All query parameters, for subresources with their own options.
     pub query: Query,
 }
 
-/// Resources are statics, compared by their place in the API.
+/// Resources are statics, so they are compared by address.
 impl PartialEq for Request {
     fn eq(&self, other: &Self) -> bool {
         std::ptr::eq(self.resource, other.resource)
@@ -72,11 +68,10 @@ impl PartialEq for Request {
     }
 }
 
-/// Finds out what `method path?query` asks for.
+/// Resolves `method path?query` to a route.
 ///
 /// # Errors
-/// 404 for a path below a served group that names nothing, 405 for a verb that is not served there, 400 or 422 for
-/// options that make no sense.
+/// 404 for an unknown path below a served group, 405 for an unsupported verb, 400 or 422 for invalid options.
 pub fn route(registry: &Registry, method: &Method, path: &str, query: &str) -> Result<Route, Status> {
     let segments: Vec<String> =
         path.split('/').filter(|part| !part.is_empty()).map(|part| decode(part, false)).collect();
@@ -164,7 +159,7 @@ fn verb(method: &Method, named: bool, watch: bool) -> Option<Verb> {
         (&Method::GET | &Method::HEAD, true) => Some(Verb::Get),
         (&Method::GET, false) if watch => Some(Verb::Watch),
         (&Method::GET | &Method::HEAD, false) => Some(Verb::List),
-        // On an object only a subresource takes a POST; its verbs say which.
+        // On a named object, POST is only valid for subresources whose verbs allow it.
         (&Method::POST, _) => Some(Verb::Create),
         (&Method::PUT, true) => Some(Verb::Update),
         (&Method::PATCH, true) => Some(Verb::Patch),

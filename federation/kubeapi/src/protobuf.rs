@@ -4,7 +4,8 @@
 //! "k8s\0" | Unknown { typeMeta { apiVersion, kind }, raw } -> message by field numbers (wire.json) and types (schema)
 //! ```
 //!
-//! The encoding writes every field that is no pointer, given or not: empty text, and zeros of such fields, mean "not given".
+//! The encoding writes every non-pointer field even if it is unset. So empty strings, and zeros in such fields, mean
+//! "unset".
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -19,7 +20,7 @@ use crate::schema::{Field, Schemas, Shape, Type};
 use crate::wire_format::{Payload, WireError, fields};
 
 const MAGIC: &[u8] = b"k8s\0";
-/// Deeper than any Kubernetes type that makes sense; a guard for the stack.
+/// Nesting limit that protects the stack; deeper than any realistic Kubernetes object.
 const DEPTH_MAX: usize = 64;
 
 static SLOTS: LazyLock<BTreeMap<String, BTreeMap<String, String>>> = LazyLock::new(|| {
@@ -35,7 +36,7 @@ static SLOTS: LazyLock<BTreeMap<String, BTreeMap<String, String>>> = LazyLock::n
 /// Decodes a body of `definition`.
 ///
 /// # Errors
-/// When it is not in the envelope, is cut off, or has a value of the wrong kind.
+/// The body lacks the envelope, is truncated, or has a value of the wrong type.
 pub fn decode(body: &[u8], schemas: &Schemas, definition: &str) -> Result<Value, WireError> {
     let envelope =
         body.strip_prefix(MAGIC).ok_or(WireError("the body does not begin with the bytes k8s\\0"))?;
@@ -188,7 +189,7 @@ fn text_at(message: &[u8], wanted: u32) -> Result<String, WireError> {
     Ok(found.to_owned())
 }
 
-/// Time and MicroTime: seconds and nanoseconds. Nothing at all is the zero time, which JSON writes as null.
+/// Decodes Time and MicroTime from seconds and nanoseconds. An empty message is the zero time, which is null in JSON.
 fn time(message: &[u8]) -> Result<Value, WireError> {
     let (mut seconds, mut nanos, mut given) = (0, 0, false);
     for field in fields(message) {
@@ -239,7 +240,7 @@ mod tests {
         match value {
             Value::Object(map) => {
                 let kept = map.iter().map(|(key, value)| (key.clone(), settle(value)));
-                // JSON writes the port of a Node's kubelet even when nobody gave it.
+                // JSON includes the port of a Node's kubelet even when it is unset.
                 Value::Object(
                     kept.filter(|(k, v)| !v.is_null() && v != "" && (k != "Port" || v != 0)).collect(),
                 )

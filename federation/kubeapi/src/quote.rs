@@ -1,4 +1,4 @@
-//! Quoting in messages, the way Go's `%q` and `%v` write, since clients compare and people know these texts.
+//! Formats values like Go's `%q` and `%v`, because clients match on these messages and users know them.
 
 use serde_json::Value;
 
@@ -21,7 +21,7 @@ pub(crate) fn go_quote(text: &str) -> String {
     out
 }
 
-/// A value as Go's `%v` prints what was decoded from JSON: `map[a:1 b:[x y]]`.
+/// Formats a JSON value like Go's `%v`: `map[a:1 b:[x y]]`.
 pub(crate) fn go_value(value: &Value) -> String {
     match value {
         Value::Null => "<nil>".to_owned(),

@@ -1,4 +1,4 @@
-//! What the API serves: one [`Resource`] per kind, listed in a [`Registry`].
+//! The served API: one [`Resource`] per kind, listed in a [`Registry`].
 
 use serde_json::Value;
 
@@ -53,7 +53,7 @@ pub const ALL_VERBS: &[Verb] = &[
     Verb::Watch,
 ];
 
-/// The verbs of kinds that the hub writes and users only look at.
+/// The verbs of kinds that the hub writes and users only read.
 pub const READ_VERBS: &[Verb] = &[Verb::Get, Verb::List, Verb::Watch];
 
 /// A path below an object, such as `status` or `log`.
@@ -63,17 +63,17 @@ pub struct Subresource {
     pub name: &'static str,
     /// Kind that the subresource exchanges; the parent's kind for `status`.
     pub kind: &'static str,
-    /// Verbs it answers.
+    /// Verbs served on the subresource.
     pub verbs: &'static [Verb],
 }
 
 impl Subresource {
-    /// `status` of a kind. It can only be read: it is rendered from what the hub knows.
+    /// Creates the `status` subresource of a kind. It is read-only, because it is rendered from the hub's state.
     pub const fn status(kind: &'static str) -> Subresource {
         Subresource { name: "status", kind, verbs: &[Verb::Get] }
     }
 
-    /// Group and version of its kind, where they are not those of its resource.
+    /// Returns the group and version of the subresource's kind, if they differ from the parent's.
     pub fn group_version(&self) -> Option<(&'static str, &'static str)> {
         match self.kind {
             "Eviction" => Some(("policy", "v1")),
@@ -94,30 +94,30 @@ pub struct Column {
     pub format: &'static str,
     /// 0 is always shown, anything larger only by `-o wide`.
     pub priority: u8,
-    /// One sentence for people.
+    /// One-sentence description for users.
     pub description: &'static str,
 }
 
 /// A field selector that a kind supports beyond `metadata.name` and `metadata.namespace`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FieldLabel {
-    /// What the user writes left of the operator (`involvedObject.name`).
+    /// The field's name in a selector (`involvedObject.name`).
     pub label: &'static str,
     /// JSON pointer of the value in the object (`/involvedObject/name`).
     pub pointer: &'static str,
     /// Used instead when the first pointer finds nothing (`/reportingComponent`); empty for none.
     pub fallback: &'static str,
-    /// What an object without a value is selected by, such as `false` or `0`.
+    /// The value that a missing field matches, such as `false` or `0`.
     pub absent: &'static str,
 }
 
 impl FieldLabel {
-    /// Selects by the value at `pointer`. Objects without one are selected by the empty text.
+    /// Selects by the value at `pointer`. A missing field matches the empty string.
     pub const fn new(label: &'static str, pointer: &'static str) -> FieldLabel {
         FieldLabel { label, pointer, fallback: "", absent: "" }
     }
 
-    /// The same for a field whose absence means `absent`.
+    /// Sets the value that a missing field matches.
     pub const fn or(self, absent: &'static str) -> FieldLabel {
         FieldLabel { absent, ..self }
     }
@@ -137,7 +137,7 @@ pub enum Origin {
 pub enum NameRule {
     /// RFC 1123 label, at most 63 characters (Namespace).
     Label,
-    /// RFC 1035 label: the same, beginning with a letter (Service).
+    /// RFC 1035 label: an RFC 1123 label that begins with a letter (Service).
     Dns1035Label,
     /// RFC 1123 subdomain, at most 253 characters.
     Subdomain,
@@ -168,7 +168,7 @@ pub struct Resource {
     pub verbs: &'static [Verb],
     /// Paths below an object.
     pub subresources: &'static [Subresource],
-    /// Table columns.
+    /// Columns of the kind's Table output.
     pub columns: &'static [Column],
     /// Name of the definition in [`crate::schema::Schemas`].
     pub schema: &'static str,
@@ -178,8 +178,8 @@ pub struct Resource {
     pub name_rule: NameRule,
     /// Further field selectors.
     pub field_labels: &'static [FieldLabel],
-    /// Sets what the user left out. Called on create, update and after patches, with `metadata.name`, `namespace` and `uid`
-    /// set; must be idempotent.
+    /// Applies defaults. Called on create, update and after patches, with `metadata.name`, `namespace` and `uid` set;
+    /// must be idempotent.
     pub default: fn(&mut Value),
     /// Kind-specific rules. The second argument is the stored object on update.
     pub validate: fn(&Value, Option<&Value>) -> Vec<FieldError>,
@@ -205,7 +205,7 @@ impl Resource {
         qualify(self.kind, self.group)
     }
 
-    /// Kind of a list of these.
+    /// Returns the list kind, such as `JobList`.
     pub fn list_kind(&self) -> String {
         format!("{}List", self.kind)
     }

@@ -1,4 +1,4 @@
-//! `meta/v1 Status`: the answer to everything that did not work, in the words clients match on.
+//! `meta/v1 Status`: the response to every failed request, with the wording that clients match on.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use crate::field::FieldError;
 use crate::quote::go_quote;
 use crate::resource::Resource;
 
-/// An answer names so many errors: a body of 3 MiB can hold a hundred thousand.
+/// Maximum number of errors in a response. A 3 MiB body can contain 100,000.
 const ERRORS_MAX: usize = 1_000;
 
 /// Machine-readable reason of a failure.
@@ -17,13 +17,13 @@ const ERRORS_MAX: usize = 1_000;
 pub enum Reason {
     /// 400: the request cannot be understood.
     BadRequest,
-    /// 401: who are you.
+    /// 401: the client is not authenticated.
     Unauthorized,
-    /// 403: you may not.
+    /// 403: the client lacks permission.
     Forbidden,
     /// 404: no such object or path.
     NotFound,
-    /// 405: not with this method.
+    /// 405: the method is not supported on this path.
     MethodNotAllowed,
     /// 406: none of the accepted formats is served.
     NotAcceptable,
@@ -39,17 +39,17 @@ pub enum Reason {
     RequestEntityTooLarge,
     /// 415: the body's format is not served.
     UnsupportedMediaType,
-    /// 422: understood and wrong.
+    /// 422: the request is well-formed but invalid.
     Invalid,
-    /// 429: come back later.
+    /// 429: the client should retry later.
     TooManyRequests,
-    /// 500: our fault.
+    /// 500: an error in the server.
     InternalError,
     /// 503: no leader, or not ready.
     ServiceUnavailable,
     /// 504: took too long; the outcome is unknown.
     Timeout,
-    /// No reason word, as the real server answers a patch that does not apply.
+    /// No reason, as in Kubernetes' response to a patch that cannot be applied.
     Unknown,
 }
 
@@ -100,12 +100,12 @@ impl Reason {
     }
 }
 
-/// One of several things that are wrong.
+/// One cause of a failure.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cause {
     /// Class, such as `FieldValueRequired`; may be empty.
     pub reason: String,
-    /// For people.
+    /// Human-readable description of the cause.
     pub message: String,
     /// Path of the field; may be empty.
     pub field: String,
@@ -117,20 +117,19 @@ impl From<&FieldError> for Cause {
     }
 }
 
-/// What the failure is about. Empty parts are left out on the wire.
+/// Details of a failure. Empty fields are omitted on the wire.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Details {
-    /// Object's name.
+    /// Name of the object.
     pub name: String,
-    /// API group.
     pub group: String,
     /// Resource (`jobs`), or kind for validation errors.
     pub kind: String,
     /// Uid of the object.
     pub uid: String,
-    /// What is wrong, one by one.
+    /// The individual errors.
     pub causes: Vec<Cause>,
-    /// When to try again; 0 for no advice.
+    /// Delay before a retry; 0 if none is suggested.
     pub retry_after_seconds: u32,
 }
 
@@ -169,13 +168,13 @@ fn cause_value(cause: &Cause) -> Value {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct Status {
-    /// HTTP code.
+    /// The HTTP status code.
     pub code: u16,
     /// Class of the failure.
     pub reason: Reason,
-    /// For people.
+    /// Human-readable description of the failure.
     pub message: String,
-    /// What it is about.
+    /// The affected object and the causes, if any.
     pub details: Option<Box<Details>>,
 }
 
@@ -199,7 +198,7 @@ impl Status {
         Self::new(Reason::Unauthorized, "Unauthorized")
     }
 
-    /// 403 for a resource. `who` is the user's name, `verb` what was tried, `why` optional advice.
+    /// 403 for a resource. `attempt` gives the user, the verb and optional advice.
     pub fn forbidden(resource: &Resource, attempt: &Attempt<'_>) -> Self {
         let target = go_quote(&resource.plural_with(attempt.subresource));
         let scope = match attempt.namespace {
@@ -224,7 +223,7 @@ impl Status {
         Self::with(Reason::Forbidden, format!("{subject} is forbidden: {why}"), details)
     }
 
-    /// 403 for a path that is no resource.
+    /// 403 for a non-resource path.
     pub fn forbidden_path(user: &str, verb: &str, path: &str) -> Self {
         let message = format!("forbidden: User {} cannot {verb} path {}", go_quote(user), go_quote(path));
         Self::with(Reason::Forbidden, message, Details::default())
@@ -305,13 +304,13 @@ impl Status {
         Self::with(Reason::MethodNotAllowed, message, Details::of(resource, ""))
     }
 
-    /// 406 with what could be had.
+    /// 406 with the supported response types.
     pub fn not_acceptable(served: &[&str]) -> Self {
         let message = format!("only the following media types are accepted: {}", served.join(", "));
         Self::new(Reason::NotAcceptable, message)
     }
 
-    /// 415 with what is understood.
+    /// 415 with the supported body types.
     pub fn unsupported_media_type(served: &[&str]) -> Self {
         let message = format!(
             "the body of the request was in an unknown format - accepted media types include: {}",
@@ -353,18 +352,18 @@ impl Status {
         Self::with(Reason::Timeout, message, details)
     }
 
-    /// 503.
+    /// 503 with this message.
     pub fn service_unavailable(why: impl Into<String>) -> Self {
         Self::new(Reason::ServiceUnavailable, why)
     }
 
-    /// 504: the outcome is unknown to the server too. Without advice to come back: clients follow it by themselves, and a
-    /// write that was done the first time would fail the second.
+    /// 504: the server does not know the outcome either. It suggests no retry, because clients would retry
+    /// automatically, and a write that had succeeded would then fail.
     pub fn timeout(why: &str) -> Self {
         Self::new(Reason::Timeout, format!("Timeout: {why}"))
     }
 
-    /// 500.
+    /// 500 with this cause.
     pub fn internal(why: &str) -> Self {
         let cause = Cause { reason: String::new(), message: why.to_owned(), field: String::new() };
         let details = Details { causes: vec![cause], ..Details::default() };
@@ -401,10 +400,9 @@ impl Serialize for Status {
     }
 }
 
-/// Who tried what, for a 403.
+/// The denied request that a 403 describes.
 #[derive(Debug, Clone, Copy)]
 pub struct Attempt<'a> {
-    /// User's name.
     pub user: &'a str,
     /// Verb as RBAC names it.
     pub verb: &'a str,
@@ -414,7 +412,7 @@ pub struct Attempt<'a> {
     pub namespace: Option<&'a str>,
     /// Subresource; empty for the object itself.
     pub subresource: &'a str,
-    /// What would help; may be empty.
+    /// A suggested next step; may be empty.
     pub advice: &'a str,
 }
 

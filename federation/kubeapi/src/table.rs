@@ -1,6 +1,6 @@
 //! `meta.k8s.io` Table output: what kubectl prints without `-o`.
 //!
-//! Rows are written next to each other from bytes that exist already: a Table of 30,000 objects is never one tree of values.
+//! Rows are concatenated from already rendered bytes, so a Table of 30,000 objects never becomes one tree of values.
 
 use jiff::Timestamp;
 use serde::Deserialize;
@@ -13,13 +13,13 @@ use crate::quote::go_quote;
 use crate::resource::Resource;
 use crate::status::Status;
 
-/// What each row carries beside its cells.
+/// The part of the object that each row includes besides its cells.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum IncludeObject {
     /// The object's metadata (the default).
     #[default]
     Metadata,
-    /// Nothing.
+    /// Only the cells.
     None,
     /// The whole object.
     Object,
@@ -29,7 +29,7 @@ impl IncludeObject {
     /// Reads the `includeObject` parameter.
     ///
     /// # Errors
-    /// 400 for an unknown word.
+    /// 400 for an unknown value.
     pub fn parse(query: &Query) -> Result<Self, Status> {
         match query.get("includeObject").unwrap_or_default() {
             "" | "Metadata" => Ok(IncludeObject::Metadata),
@@ -109,7 +109,7 @@ impl TableWriter {
         self.out.is_empty()
     }
 
-    /// Takes what was written so far, so that a long Table is sent in pieces.
+    /// Takes the bytes written so far, so that a long Table can be sent in chunks.
     pub fn take(&mut self) -> Vec<u8> {
         std::mem::take(&mut self.out)
     }
@@ -124,7 +124,7 @@ impl TableWriter {
 /// How a Table is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TableStyle {
-    /// What rows carry beside cells.
+    /// The part of the object that rows include.
     pub include: IncludeObject,
     /// Whether column definitions are written.
     pub with_columns: bool,
@@ -169,13 +169,13 @@ pub fn since(time: Option<&Value>, now: Timestamp) -> Value {
     }
 }
 
-/// A duration as kubectl prints ages: two units at most, the coarser the longer.
+/// Formats a duration as kubectl prints ages: at most two units, coarser for longer durations.
 pub fn human_duration(seconds: i64) -> String {
     const MINUTE: i64 = 60;
     const HOUR: i64 = 60 * MINUTE;
     const DAY: i64 = 24 * HOUR;
     const YEAR: i64 = 365 * DAY;
-    // Clocks differ a little: what lies two seconds ahead is still "now".
+    // Tolerate clock skew: a time less than two seconds ahead counts as now.
     match seconds {
         ..-1 => "<invalid>".to_owned(),
         -1 => "0s".to_owned(),

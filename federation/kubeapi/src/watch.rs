@@ -1,4 +1,4 @@
-//! Watch streams: one JSON event per line, and which event a change is to a watcher with a selector.
+//! Watch streams: writes one JSON event per line, and maps changes to events for watchers with a selector.
 
 use serde_json::json;
 
@@ -11,7 +11,7 @@ pub const INITIAL_EVENTS_END: &str = "k8s.io/initial-events-end";
 /// Kind of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EventType {
-    /// The object is there, or begins to match.
+    /// The object is new to the watcher, or begins to match.
     Added,
     /// The object changed.
     Modified,
@@ -36,9 +36,9 @@ impl EventType {
     }
 }
 
-/// What a change is to a watcher whose selector matched before and matches now. `None` on a side means that there is no
-/// object on it; the result of nothing to nothing is no event. A `Deleted` event carries the old object's fields at the
-/// revision of the change.
+/// Returns the event for a change, given whether the watcher's selector matched before and after it. `None` means that
+/// no object exists on that side. There is no event if neither side matches. A `Deleted` event carries the old object's
+/// fields at the revision of the change.
 pub fn transition(old_matches: Option<bool>, new_matches: Option<bool>) -> Option<EventType> {
     match (old_matches.unwrap_or(false), new_matches.unwrap_or(false)) {
         (false, false) => None,
@@ -64,7 +64,7 @@ pub fn error(status: &Status) -> Vec<u8> {
     frame(EventType::Error, &status.to_bytes())
 }
 
-/// The object of a bookmark, before it takes the shape that the watch was asked for. `ends_initial` marks the one behind the
+/// Renders a bookmark's object, before conversion to the requested shape. `ends_initial` marks the bookmark after the
 /// last initial event of a `sendInitialEvents` watch.
 pub fn bookmark(resource: &Resource, revision: u64, ends_initial: bool) -> Vec<u8> {
     let mut metadata = json!({"resourceVersion": revision.to_string(), "creationTimestamp": null});

@@ -1,6 +1,6 @@
-//! The protobuf wire format: a message as its fields, nothing allocated.
+//! Iterates over the fields of a protobuf message without allocating.
 
-/// The bytes are no message of the expected type.
+/// The bytes are not a message of the expected type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct WireError(pub(crate) &'static str);
@@ -35,7 +35,7 @@ impl<'a> Payload<'a> {
     }
 }
 
-/// The fields of a message, number and value, in the order they stand.
+/// Iterates over a message's field numbers and values, in wire order.
 pub(crate) fn fields(message: &[u8]) -> Fields<'_> {
     Fields { rest: message }
 }

@@ -1,4 +1,5 @@
-//! From a decoded object to what a `Put` carries: defaults, rules, the typed part, and the document less what the hub owns.
+//! Admission: defaults and validates a decoded object, then splits it for a `Put` into the typed spec and the document
+//! without hub-owned fields.
 
 use std::sync::Arc;
 
@@ -10,15 +11,16 @@ use super::kind::{Reading, StoredKind};
 use crate::field::FieldError;
 use crate::validate;
 
-/// The version of how documents are read; it rises when the same document would be read differently. Since 2 a job that asks for GPUs
-/// of AMD or Gaudi names them as its model; since 3 PyTorchJobs and TrainJobs restart as a whole in each new attempt, and jobs have
-/// [`muster_model::Constraints`].
+/// Version of the conversion from documents to typed specs. Bump it when the same document would be read differently.
+/// Since 2, a job that requests AMD or Gaudi GPUs names them as its model. Since 3, PyTorchJobs and TrainJobs restart
+/// as a whole in each new attempt, and jobs have [`muster_model::Constraints`].
 pub const TYPED_VERSION: u16 = 3;
 
-/// The feature level that a hub must have committed before what an older version read is stored as this one reads it.
+/// The feature level that the hub must have committed before specs read by an older version are stored again as this
+/// version reads them.
 pub const READING_LEVEL: u32 = 12;
 
-/// Fields of `metadata` that the hub sets. What a client sends in them is not kept.
+/// Fields of `metadata` that the hub sets. Client values for them are dropped from the document.
 const SERVER_OWNED: [&str; 12] = [
     "name",
     "namespace",
@@ -37,23 +39,23 @@ const SERVER_OWNED: [&str; 12] = [
 /// An object that may be stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Admitted {
-    /// What the hub decides on.
+    /// The typed spec that the hub acts on.
     pub spec: Spec,
-    /// What the user gave, and defaults.
+    /// The user's fields, with defaults applied.
     pub document: Document,
-    /// Who holds it.
+    /// Finalizers that block deletion.
     pub finalizers: Vec<Arc<str>>,
-    /// Its owners.
+    /// Parsed from `metadata.ownerReferences`.
     pub owners: Vec<Owner>,
     /// One text per `Warning` header.
     pub warnings: Vec<String>,
 }
 
-/// Completes and checks an object, and splits it. `object` has the right types (see [`crate::validate::decode`]) and
-/// `metadata.name`, `namespace` and `uid` set by the caller; `old` is the stored object as it is shown, on update.
+/// Defaults, validates and splits an object. `object` has the right types (see [`crate::validate::decode`]), and the
+/// caller has set `metadata.name`, `namespace` and `uid`. On update, `old` is the stored object as clients see it.
 ///
 /// # Errors
-/// Everything that is wrong with it, for a 422.
+/// All field errors, for a 422.
 pub fn admit(kind: &StoredKind, mut object: Value, old: Option<&Value>) -> Result<Admitted, Vec<FieldError>> {
     let resource = &kind.resource;
     (resource.default)(&mut object);
@@ -72,7 +74,7 @@ pub fn admit(kind: &StoredKind, mut object: Value, old: Option<&Value>) -> Resul
 }
 
 impl Admitted {
-    /// The command that stores it.
+    /// Returns the command that stores the object.
     pub fn put(self, key: Key, mode: PutMode, by: Principal, idempotency: Option<DocumentHash>) -> Put {
         Put {
             key,
@@ -114,7 +116,8 @@ fn owner(item: &At<'_>, errors: &mut Vec<FieldError>) -> Option<Owner> {
     })
 }
 
-/// The document: everything but identity, what the hub owns, and `status`, which is shown from typed state.
+/// Extracts the document: everything except identity, hub-owned fields and `status`, which is rendered from typed
+/// state.
 fn split(mut object: Value) -> Document {
     let mut empty = Map::new();
     let top = object.as_object_mut().unwrap_or(&mut empty);
@@ -131,7 +134,7 @@ fn split(mut object: Value) -> Document {
     document(&metadata, top, (&name, &uid))
 }
 
-/// A document of these fields for an object of this name and uid.
+/// Builds the document of an object with this name and uid.
 pub(super) fn document(
     metadata: &Map<String, Value>,
     body: &Map<String, Value>,
@@ -139,13 +142,13 @@ pub(super) fn document(
 ) -> Document {
     let (metadata, body) = (inside(metadata), inside(body));
     if uid.is_empty() {
-        // Nothing can stand for an empty text.
+        // An empty uid cannot be replaced by a placeholder.
         return Document { metadata: metadata.into(), body: body.into() };
     }
     Document::new(&metadata, &body, name, uid)
 }
 
-/// The text of an object without its braces.
+/// Serializes a JSON object without its outer braces.
 fn inside(map: &Map<String, Value>) -> String {
     let text = serde_json::to_string(map).expect("a JSON value is written to memory");
     text[1..text.len() - 1].to_owned()

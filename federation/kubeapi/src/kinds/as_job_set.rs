@@ -1,4 +1,4 @@
-//! Kinds whose pods are those of a JobSet: checked and read as that, and told of in the fields that people wrote.
+//! Support for kinds that are validated and read as a JobSet. Errors and warnings name the fields that the user wrote.
 
 use std::sync::Arc;
 
@@ -11,39 +11,39 @@ use super::job_set;
 use super::kind::Reading;
 use crate::field::FieldError;
 
-/// An object as a JobSet of the same pods.
+/// An object converted to a JobSet with the same pods.
 pub(super) struct AsJobSet {
-    /// The JobSet, without what its webhook sets.
+    /// The JobSet, before defaulting.
     pub(super) set: Value,
-    /// Where its replicated jobs came from.
+    /// The origin of each replicated job.
     pub(super) groups: Vec<Group>,
-    /// Other fields of it, and those of the object that they came from.
+    /// Maps other JobSet fields to their source fields in the object.
     pub(super) fields: &'static [(&'static str, &'static str)],
-    /// How long the whole may be active.
+    /// Limit on the active time of the whole job.
     pub(super) active_deadline: Option<DurationMs>,
 }
 
 /// Pods of one replicated job.
 pub(super) struct Group {
-    /// The field that says what they are: `spec.pytorchReplicaSpecs[Master]`.
+    /// The source field of the pods, such as `spec.pytorchReplicaSpecs[Master]`.
     pub(super) field: String,
-    /// The field that their name came from; that of the object if it is fixed.
+    /// The source field of the group's name; the object's name field if the group's name is fixed.
     pub(super) name_field: String,
-    /// Their template in the object, as a JSON pointer.
+    /// JSON pointer to the pod template in the object.
     pub(super) template: String,
-    /// Their labels; none: those of a JobSet.
+    /// Pod labels. If empty, JobSet's own labels are used.
     pub(super) labels: Vec<(&'static str, String)>,
 }
 
 impl AsJobSet {
-    /// Everything wrong with the pods.
+    /// Validates the JobSet and maps its errors to the object's fields.
     pub(super) fn validate(mut self) -> Vec<FieldError> {
         (job_set::KIND.resource.default)(&mut self.set);
         let errors = (job_set::KIND.resource.validate)(&self.set, None);
         errors.into_iter().map(|error| self.in_own_words(error)).collect()
     }
 
-    /// What the hub decides on: that of the JobSet, with the templates where they lie in the object.
+    /// Reads the JobSet's typed spec and points its templates at the original object.
     pub(super) fn read(mut self) -> Result<Reading, Vec<FieldError>> {
         (job_set::KIND.resource.default)(&mut self.set);
         let Reading { spec, warnings } = (job_set::KIND.read)(&self.set)
@@ -69,7 +69,8 @@ impl AsJobSet {
         Ok(Reading { spec: Spec::Job(Arc::new(job)), warnings })
     }
 
-    /// Lets all pods start with each new attempt, those that had completed too, unless the object's annotation says otherwise.
+    /// Makes each new attempt restart all pods, including completed ones, unless the object's annotation overrides
+    /// this.
     pub(super) fn restarts_whole(mut self) -> AsJobSet {
         let meta = self.set.as_object_mut().and_then(|set| object_in(set, "metadata"));
         if let Some(annotations) = meta.and_then(|meta| object_in(meta, "annotations")) {
@@ -85,13 +86,13 @@ impl AsJobSet {
         error
     }
 
-    /// A warning begins with the field that it is about.
+    /// Maps the field path at the start of a warning to the object's field.
     fn warn_in_own_words(&self, warning: &str) -> String {
         let (field, rest) = warning.split_at(warning.find(' ').unwrap_or(warning.len()));
         format!("{}{rest}", self.own_field(field).as_deref().unwrap_or(field))
     }
 
-    /// The field of the object that a field of the JobSet came from.
+    /// Maps a JobSet field to its source field in the object.
     fn own_field(&self, field: &str) -> Option<String> {
         let of_group = self.groups.iter().enumerate().find_map(|(position, group)| {
             let rest = field.strip_prefix(&format!("spec.replicatedJobs[{position}]"))?;
@@ -114,17 +115,17 @@ fn label((name, value): (&str, String)) -> PodLabel {
     PodLabel { name: name.into(), value: value.into() }
 }
 
-/// A variable with the value of one of its pod's labels.
+/// Builds an environment variable that takes its value from a pod label.
 pub(super) fn from_label(name: &str, label: &str) -> Value {
     from_field(name, &format!("metadata.labels['{label}']"))
 }
 
-/// A variable with the value of one of its pod's fields.
+/// Builds an environment variable that takes its value from a pod field.
 pub(super) fn from_field(name: &str, path: &str) -> Value {
     json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}})
 }
 
-/// Gives a container variables that it does not have: a file that says them itself is right.
+/// Adds missing environment variables to a container. Values from the manifest win.
 pub(super) fn set_variables(container: &mut Map<String, Value>, variables: impl IntoIterator<Item = Value>) {
     set_default(container, "env", Vec::<Value>::new());
     let Some(env) = container.get_mut("env").and_then(Value::as_array_mut) else { return };

@@ -1,4 +1,4 @@
-//! A place in a document: the value that is there and its path as a user reads it.
+//! A cursor into a document: a value and its user-facing path.
 
 use std::fmt;
 use std::rc::Rc;
@@ -9,7 +9,7 @@ use crate::field::FieldError;
 
 static NOTHING: Value = Value::Null;
 
-/// A path as a user reads it: `spec.template.spec.containers[0].name`. It is put together when an error needs it.
+/// A user-facing path such as `spec.template.spec.containers[0].name`. It is only formatted when an error needs it.
 #[derive(Clone, Debug)]
 pub(super) struct Path<'a>(Option<Rc<Node<'a>>>);
 
@@ -21,7 +21,7 @@ struct Node<'a> {
 
 #[derive(Debug)]
 enum Step<'a> {
-    /// Where a document begins that lies in a field of another.
+    /// Path prefix of a document that is embedded in a field of another.
     Root(String),
     Field(&'a str),
     Item(usize),
@@ -29,7 +29,7 @@ enum Step<'a> {
 }
 
 impl<'a> Path<'a> {
-    /// A path that others start from; empty for a document.
+    /// Creates a root path; empty for a top-level document.
     pub(super) fn root(path: impl Into<String>) -> Path<'a> {
         let path = path.into();
         if path.is_empty() { Path(None) } else { Path(None).then(Step::Root(path)) }
@@ -60,22 +60,20 @@ impl From<Path<'_>> for String {
     }
 }
 
-/// A value, null if there is none, and where it is.
+/// A value and its path. A missing value is null.
 #[derive(Clone, Debug)]
 pub(super) struct At<'a> {
-    /// The value.
     pub(super) value: &'a Value,
-    /// Where it is.
     pub(super) path: Path<'a>,
 }
 
 impl<'a> At<'a> {
-    /// The whole of `value`, whose path is `path`; empty for a document.
+    /// Creates a cursor on `value`. `path` is empty for a top-level document.
     pub(super) fn root(value: &'a Value, path: impl Into<String>) -> At<'a> {
         At { value, path: Path::root(path) }
     }
 
-    /// A field of it.
+    /// Descends into the field `name`.
     pub(super) fn field(&self, name: &'a str) -> At<'a> {
         At { value: self.value.get(name).unwrap_or(&NOTHING), path: self.path.then(Step::Field(name)) }
     }
@@ -85,12 +83,12 @@ impl<'a> At<'a> {
         if self.path.0.is_none() { name.to_owned() } else { format!("{}.{name}", self.path) }
     }
 
-    /// The place at a path of fields.
+    /// Descends through a sequence of fields.
     pub(super) fn down(&self, path: &[&'a str]) -> At<'a> {
         path.iter().fold(self.clone(), |at, name| at.field(name))
     }
 
-    /// Whether something is there.
+    /// Whether the value is present and not null.
     pub(super) fn is_set(&self) -> bool {
         !self.value.is_null()
     }
@@ -105,29 +103,28 @@ impl<'a> At<'a> {
         self.value.as_str().filter(|text| !text.is_empty())
     }
 
-    /// The whole number.
+    /// Returns the value as an integer.
     pub(super) fn int(&self) -> Option<i64> {
         self.value.as_i64()
     }
 
-    /// The whole number as a count; what is negative is zero and an error of the rules.
+    /// Returns the integer clamped to `u32`. Negative values become zero; validation rejects them.
     pub(super) fn count(&self) -> Option<u32> {
         self.int().map(|n| u32::try_from(n.max(0)).unwrap_or(u32::MAX))
     }
 
-    /// Whether it is `true`.
     pub(super) fn is_true(&self) -> bool {
         *self.value == Value::Bool(true)
     }
 
-    /// The items of a list; none if it is no list.
+    /// Iterates over the items of a list; empty for any other value.
     pub(super) fn items(&self) -> impl Iterator<Item = At<'a>> {
         let path = self.path.clone();
         let items = self.value.as_array().map(Vec::as_slice).unwrap_or_default();
         items.iter().enumerate().map(move |(index, value)| At { value, path: path.then(Step::Item(index)) })
     }
 
-    /// The map; `None` if it is none.
+    /// Returns the value as a map, if it is one.
     pub(super) fn map(&self) -> Option<&'a Map<String, Value>> {
         self.value.as_object()
     }
@@ -144,7 +141,7 @@ impl<'a> At<'a> {
         FieldError::invalid(self.path.clone(), self.value, detail)
     }
 
-    /// An error about its absence.
+    /// Builds the error for a missing value.
     pub(super) fn required(&self, detail: impl Into<String>) -> FieldError {
         FieldError::required(self.path.clone(), detail)
     }
@@ -157,7 +154,7 @@ pub(super) fn set_default(map: &mut Map<String, Value>, key: &str, value: impl I
     }
 }
 
-/// The object in a field, made if it is absent or null; `None` if something else is there.
+/// Returns the object in a field, creating it if absent or null. `None` if the field has another type.
 pub(super) fn object_in<'a>(
     map: &'a mut Map<String, Value>,
     key: &str,
@@ -166,7 +163,7 @@ pub(super) fn object_in<'a>(
     map.get_mut(key)?.as_object_mut()
 }
 
-/// The objects in a list field that is there.
+/// Iterates over the objects in a list field, without creating the field.
 pub(super) fn objects_in<'a>(
     map: &'a mut Map<String, Value>,
     key: &str,

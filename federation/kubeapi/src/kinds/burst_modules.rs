@@ -1,10 +1,10 @@
 //! Terraform modules that burst pools may name, with the variables that a pool may set. They are part of the executable: see
 //! `terraform/modules`.
 
-/// A module.
+/// A Terraform module that is built into the executable.
 #[derive(Debug)]
 pub struct Module {
-    /// Its name in `spec.module`.
+    /// The name used in `spec.module`.
     pub name: &'static str,
     /// Variables that a pool may set.
     pub variables: &'static [Variable],
@@ -15,22 +15,20 @@ pub struct Module {
 /// A variable of a module.
 #[derive(Debug)]
 pub struct Variable {
-    /// Its name.
     pub name: &'static str,
-    /// What it takes.
+    /// The variable's type.
     pub takes: Takes,
 }
 
-/// What a variable takes.
+/// The type of a module variable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Takes {
-    /// Text.
     Text,
-    /// A whole number that is not negative.
+    /// A non-negative integer.
     Number,
 }
 
-/// All of them.
+/// All built-in modules.
 pub static MODULES: &[Module] = &[Module {
     name: "process-cluster",
     variables: &[

@@ -1,4 +1,4 @@
-//! `muster.sh/v1alpha1 BurstPool`: members that Terraform makes when the queue justifies their price.
+//! `muster.sh/v1alpha1 BurstPool`: members that Terraform creates when the queue justifies their price.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,15 +20,15 @@ use super::{cluster, scalar};
 use crate::field::FieldError;
 use crate::resource::{ALL_VERBS, Column, NameRule, Origin, Resource, Subresource};
 
-/// The label that says of which pool a member is.
+/// The label that names a member's pool.
 const POOL_LABEL: &str = "muster.sh/burst-pool";
-/// Members a pool may have at a time.
+/// Maximum number of concurrent members in a pool.
 const MEMBERS_MAX: u32 = 100;
-/// Nodes a member may have.
+/// Maximum number of Nodes in a member.
 const NODES_MAX: u64 = 10_000;
 /// A member's name is the pool's, a hyphen and eight digits, and must fit 63 characters.
 const NAME_MAX: usize = 54;
-/// How long a member may be idle, or take to join, unless the pool says otherwise.
+/// Default for a member's idle timeout and join timeout.
 const DEFAULT_TIME: DurationMs = DurationMs::from_secs(300);
 
 const COLUMNS: &[Column] = &[
@@ -83,7 +83,7 @@ fn default(object: &mut Value) {
     }
 }
 
-/// The `Cluster` that a member would be: its fields are the same, at the same paths, and under the same rules.
+/// Builds the `Cluster` of a pool member. Its fields have the same paths and rules as in the pool.
 fn member_document(pool: &Value) -> Value {
     let mut spec = json!({"backend": "process"});
     for field in ["location", "priceClass", "labels", "taints", "nodes"] {
@@ -249,7 +249,8 @@ fn member(out: &mut String, intent: &Intent, now: TimeMs) {
     fields.close();
 }
 
-/// `Ready` first: whether one more member could be made, by the worst of what is known.
+/// Returns the pool's conditions. The first, `Ready`, shows whether another member could be created, and follows the
+/// worst of the others.
 fn conditions(pool: &BurstPool, made: TimeMs) -> Vec<(&'static str, PoolCondition)> {
     let known = |kind, name| pool.condition(kind).map(|told| (name, told.clone()));
     let sides = [known(PoolConditionKind::Terraform, "Terraform"), known(PoolConditionKind::Price, "Price")];

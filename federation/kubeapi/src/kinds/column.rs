@@ -11,7 +11,7 @@ pub(super) const NAME: Column = Column {
     description: "Name of the object, unique in its namespace.",
 };
 
-/// Time since the object was made.
+/// Time since the object was created.
 pub(super) const AGE: Column = text("Age", "Time since the object was made.");
 
 /// A column of text that is always shown.
@@ -29,7 +29,7 @@ pub(super) const fn integer(name: &'static str, description: &'static str) -> Co
     Column { name, kind: "integer", format: "int32", priority: 0, description }
 }
 
-/// What kubectl prints where there is nothing.
+/// kubectl's placeholder for an empty cell.
 pub(super) const NONE: &str = "<none>";
 
 /// The text, or [`NONE`].

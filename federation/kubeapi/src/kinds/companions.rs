@@ -1,5 +1,5 @@
-//! Kinds that charts bring beside a job. The hub stores them, so that a release can be installed, upgraded and removed, and warns
-//! that they have no effect.
+//! Kinds that charts install alongside a job. The hub stores them so that a release can be installed, upgraded and
+//! removed, and warns that they have no effect.
 
 use muster_model::Spec;
 use serde_json::{Value, json};

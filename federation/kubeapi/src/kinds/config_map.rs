@@ -15,7 +15,7 @@ use crate::field::FieldError;
 use crate::resource::{ALL_VERBS, NameRule, Origin, Resource};
 use crate::validate::names;
 
-/// Most bytes of all values together (Kubernetes API, `ConfigMap`).
+/// Maximum total size of all values (Kubernetes API, `ConfigMap`).
 const MAX_BYTES: usize = 1024 * 1024;
 
 pub(super) static KIND: StoredKind = StoredKind {

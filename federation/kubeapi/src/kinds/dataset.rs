@@ -80,7 +80,7 @@ fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
     if !errors.is_empty() {
         return Err(errors);
     }
-    // A copy where it may not be read is a mistake in one of the two lists.
+    // A replica outside the allowed regions means that one of the two lists is wrong.
     for item in at.field("replicas").items() {
         let replica = region(&item, &mut errors);
         if !spec.allows(&replica) {
@@ -94,7 +94,7 @@ fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
     if errors.is_empty() { Ok(Reading::of(Spec::Dataset(Arc::new(spec)))) } else { Err(errors) }
 }
 
-/// What the files of a carried dataset are. Its version names folders of members.
+/// Reads the content digest of a transferable dataset. Also checks the version, which becomes a folder name on members.
 fn digest(at: &At<'_>, errors: &mut Vec<FieldError>) -> Option<ContentDigest> {
     let (digest, version) = (at.field("digest"), at.field("version"));
     let text = digest.some_text()?;
@@ -136,7 +136,7 @@ fn allowed_region(at: &At<'_>, errors: &mut Vec<FieldError>) -> Option<Arc<str>>
     }
 }
 
-/// Of a dataset that no member holds anything of, nothing is shown.
+/// Appends `status`, unless no member holds any part of the dataset.
 fn show(object: &Object, _: &Live<'_>, out: &mut String) {
     let Some(dataset) = object.dataset().filter(|dataset| !dataset.copies.is_empty()) else { return };
     let mut status = Fields::open(show_field(out, "status"));

@@ -1,4 +1,4 @@
-//! `v1 Event`: what happened to an object. The hub's own are typed; a client's are documents.
+//! `v1 Event`. The hub's events are typed state; those of clients are stored as documents.
 
 use std::cell::OnceCell;
 
@@ -70,7 +70,7 @@ fn validate(object: &Value, _: Option<&Value>) -> Vec<FieldError> {
     let at = At::root(object, "");
     let namespace = at.down(&["metadata", "namespace"]);
     let involved = at.down(&["involvedObject", "namespace"]);
-    // What has no namespace tells its events in `default`.
+    // Events of cluster-scoped objects belong in `default`.
     let fits = involved.text() == namespace.text() || !involved.is_set() && namespace.text() == "default";
     if fits { Vec::new() } else { vec![involved.invalid("does not match event.namespace")] }
 }
@@ -82,19 +82,19 @@ fn severity(spec: &EventSpec) -> &'static str {
     }
 }
 
-/// The kind of what it is about, as clients name it.
+/// Returns the kind of the involved object.
 fn involved_kind(key: &Key) -> Option<&'static StoredKind> {
     StoredKind::of(&key.kind)
 }
 
-/// Texts of an event that are made when a selector asks for them.
+/// Event fields that are formatted lazily, when a selector needs them.
 #[derive(Default)]
 pub(super) struct Made {
     uid: OnceCell<String>,
     api_version: OnceCell<String>,
 }
 
-/// A field of an event of the hub, for selectors.
+/// Returns a field of a hub event, for field selectors.
 pub(super) fn field<'a>(spec: &'a EventSpec, pointer: &str, made: &'a Made) -> Option<&'a str> {
     let resource = || involved_kind(&spec.involved).map(|kind| &kind.resource);
     match pointer {
@@ -122,7 +122,7 @@ fn show(object: &Object, _: &Live<'_>, out: &mut String) {
     push_text(out, &spec.message);
     out.push_str(",\"source\":{\"component\":");
     push_text(out, &spec.source);
-    // Seven fields that make a tail: written as one object and opened.
+    // Write the last seven fields as an unclosed object, then strip its opening brace.
     let mut tail = String::with_capacity(256);
     let mut fields = Fields::open(&mut tail);
     fields.time("firstTimestamp", spec.first);
@@ -165,7 +165,7 @@ fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
     ]
 }
 
-/// Cells of an event that a client made.
+/// Returns the table row of an event that a client created.
 fn document_cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
     let texts = rows.texts(object, document_texts);
     let [last, first, kind, reason, subject, path, source, message, count] = texts.as_slice() else {

@@ -1,4 +1,4 @@
-//! What holds for every kind: shown as its schema says, kept whole, selected by no more than is needed.
+//! Tests for every kind: rendering fits the schema, no field is lost, and selectors read no more than they need.
 
 use std::collections::BTreeMap;
 
@@ -155,7 +155,7 @@ proptest! {
         prop_assert_eq!(&shown["spec"]["template"]["spec"]["unknown"], &inner);
         prop_assert_eq!(&shown["metadata"]["annotations"]["kubectl.kubernetes.io/last-applied-configuration"], &json!(note));
         prop_assert_eq!(&shown["metadata"]["unknown"], &json!([1, {"a": null}]));
-        // What is shown is taken back as it is: nothing changes by reading and writing.
+        // Writing a rendered object back changes nothing.
         let again = admit(&job::KIND, shown.clone(), Some(&shown)).unwrap();
         prop_assert_eq!(again.document, admitted.document);
         prop_assert_eq!(again.spec, admitted.spec);

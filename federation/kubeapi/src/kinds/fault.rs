@@ -1,4 +1,4 @@
-//! `muster.sh/v1alpha1 Fault`: one fault that was injected on purpose. Made by the hub, read by people.
+//! `muster.sh/v1alpha1 Fault`: one deliberately injected fault. Created by the hub and read-only for users.
 
 use muster_model::{Fault, FaultEndCause, FaultPhase, FaultTarget, Object, Spec, Status};
 use serde_json::{Value, json};
@@ -57,7 +57,7 @@ fn cause(cause: FaultEndCause) -> &'static str {
     }
 }
 
-/// A fault as `muster chaos` prints it: `id`, `kind`, `target`, `owner`, `expiresAt`, then what else is known.
+/// Renders a fault for `muster chaos`: `id`, `kind`, `target`, `owner`, `expiresAt`, and its progress.
 pub fn fault_json(id: &str, fault: &Fault) -> Value {
     let mut out = json!({
         "id": id,

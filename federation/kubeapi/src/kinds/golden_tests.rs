@@ -1,4 +1,4 @@
-//! What a real API server answered about kinds, given here too: same code, message, causes; same defaults.
+//! Compares status codes, messages, causes and defaults with responses recorded from a real API server.
 
 use serde_json::{Value, json};
 
@@ -10,7 +10,7 @@ use crate::status::Status;
 use crate::validate::{FieldValidation, decode};
 use muster_model::Key;
 
-/// It quotes Go's own notation of a struct; field and reason are compared.
+/// Cases whose recorded message prints a Go struct. Their field and reason are compared, but not the message.
 const OWN_WORDS: &[&str] = &["invalid-immutable-template"];
 
 fn kind_of(path: &str) -> &'static StoredKind {
@@ -56,7 +56,7 @@ fn answer(golden: &Value) -> Result<Value, Status> {
     Ok(render::value(kind, &preview(&admitted, key, None, (UID, NOW))))
 }
 
-/// Server-owned times and numbers are no part of the recording, and a job's status is told more of here.
+/// Removes server-owned metadata, which the recording lacks, and `status`, which is more detailed here.
 fn comparable(mut object: Value) -> Value {
     for field in ["uid", "resourceVersion", "creationTimestamp", "generation"] {
         object["metadata"].as_object_mut().unwrap().remove(field);

@@ -1,4 +1,4 @@
-//! JSON text by concatenation: what lists are made of.
+//! Writes JSON by string concatenation, as used for list responses.
 
 use std::fmt::Write;
 
@@ -23,7 +23,7 @@ pub(super) fn push_time(out: &mut String, time: TimeMs) {
     push_display(out, &format_args!("\"{time}\""));
 }
 
-/// Appends whatever it prints as, without quotes.
+/// Appends the value's `Display` output, without quotes.
 pub(super) fn push_display(out: &mut String, value: &dyn std::fmt::Display) {
     write!(out, "{value}").expect("a String takes everything");
 }
@@ -87,12 +87,12 @@ impl<'a> Fields<'a> {
         push_time(self.name(name), time);
     }
 
-    /// A field of what prints as a JSON number or literal.
+    /// Appends a field whose value displays as a JSON number or literal.
     pub(super) fn literal(&mut self, name: &str, value: &dyn std::fmt::Display) {
         push_display(self.name(name), value);
     }
 
-    /// A text field of what prints without characters that JSON escapes.
+    /// Appends a string field whose value needs no JSON escaping.
     pub(super) fn plain(&mut self, name: &str, value: &dyn std::fmt::Display) {
         push_display(self.name(name), &format_args!("\"{value}\""));
     }
@@ -115,7 +115,7 @@ impl<'a> Fields<'a> {
         out.push(']');
     }
 
-    /// The text, with the object still open.
+    /// Returns the output buffer without closing the object.
     pub(super) fn unclosed(self) -> &'a mut String {
         self.out
     }

@@ -13,18 +13,18 @@ use crate::resource::Resource;
 pub struct StoredKind {
     /// Identity, shape, defaults and rules.
     pub resource: Resource,
-    /// What the hub decides on, read from a document that is complete and follows the kind's rules.
+    /// Reads the typed spec from a defaulted and validated document.
     pub read: fn(&Value) -> Result<Reading, Vec<FieldError>>,
-    /// Appends what is known of the object beside its document, each field as `,"name":value`.
+    /// Appends the fields that are not part of the stored document, each as `,"name":value`.
     pub show: fn(&Object, &Live<'_>, &mut String),
     /// Cells of one row, one per column of the resource.
     pub cells: fn(&Object, &mut Rows) -> Vec<Value>,
 }
 
-/// What was read from a document.
+/// The result of reading a document.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reading {
-    /// What the hub decides on.
+    /// The typed spec that the hub acts on.
     pub spec: Spec,
     /// One text per `Warning` header.
     pub warnings: Vec<String>,
@@ -37,15 +37,15 @@ impl Reading {
     }
 }
 
-/// Gives a member's lease, if there is one.
+/// Looks up a member's lease.
 pub type LeaseOf<'a> = &'a dyn Fn(&MemberName) -> Option<Lease>;
 
-/// What the hub knows now and does not store, for what is shown of a member.
+/// Current data that rendering needs but the hub does not store.
 #[derive(Clone, Copy, Default)]
 pub struct Live<'a> {
-    /// A member's lease; `None`: nothing is known.
+    /// Looks up member leases; `None` if they are unknown.
     pub lease: Option<LeaseOf<'a>>,
-    /// The time; `None`: what costs by the hour is shown as of its last change.
+    /// The current time. With `None`, hourly costs are shown as of their last change.
     pub now: Option<TimeMs>,
 }
 
@@ -55,12 +55,11 @@ impl std::fmt::Debug for Live<'_> {
     }
 }
 
-/// How long a member counts as alive.
+/// The period during which a member counts as alive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lease {
-    /// Last renewal.
     pub renewed_at: TimeMs,
-    /// When it lapses unless it is renewed.
+    /// When the lease expires unless it is renewed.
     pub expires_at: TimeMs,
 }
 
@@ -81,12 +80,12 @@ impl StoredKind {
         })
     }
 
-    /// How the model names the kind.
+    /// Returns the model's name for this kind.
     pub fn model_kind(&self) -> Kind {
         Kind::new(self.resource.qualified())
     }
 
-    /// Appends `"apiVersion":...,"kind":...`.
+    /// Appends the `apiVersion` and `kind` fields.
     pub(super) fn push_identity(&self, out: &mut String) {
         out.push_str("\"apiVersion\":");
         json::push_api_version(out, &self.resource);

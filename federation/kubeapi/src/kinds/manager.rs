@@ -1,4 +1,4 @@
-//! `spec.managedBy` of work kinds (KEP-4368): who runs the object, if it is not the hub.
+//! `spec.managedBy` of workload kinds (KEP-4368): names a controller that runs the object instead of the hub.
 
 use std::sync::Arc;
 
@@ -6,17 +6,17 @@ use super::at::At;
 use crate::field::FieldError;
 use crate::validate::names;
 
-/// What says that the hub is meant, for files that other controllers shall leave alone.
+/// The value that names the hub, for manifests that other controllers should ignore.
 const OURS: &str = "muster.sh/hub";
 const VALUE_MAX: usize = 63;
 
-/// The controller that the hub leaves the object to. `builtin` is the kind's own one, in whose place the hub is.
+/// Returns the external controller, if any. `builtin` is the kind's standard controller, which the hub replaces.
 pub(super) fn managed_by(spec: &At<'_>, builtin: &str) -> Option<Arc<str>> {
     let other = spec.field("managedBy").some_text().filter(|name| ![OURS, builtin].contains(name))?;
     Some(other.into())
 }
 
-/// Everything wrong with the field.
+/// Validates the `managedBy` field.
 pub(super) fn validate(spec: &At<'_>, errors: &mut Vec<FieldError>) {
     let managed_by = spec.field("managedBy");
     let Some(text) = managed_by.some_text() else { return };

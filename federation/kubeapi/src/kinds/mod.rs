@@ -1,4 +1,4 @@
-//! The served kinds, one file each: identity, schema name, columns, defaults, rules, reading, and what is shown of them.
+//! The served kinds, one file each: identity, schema name, columns, defaults, validation, reading and rendering.
 //!
 //! ```text
 //! Value --default, validate--> Value --read, split--> Spec + Document      admit
@@ -6,8 +6,8 @@
 //! Object --cells--> one row of a Table                                     rows
 //! ```
 //!
-//! A new kind is a file with a `pub static KIND: StoredKind` and a line in [`ALL`] and [`STORED`]. Work kinds share what they
-//! say about pods in `template`. Nothing here asks a clock or keeps anything.
+//! A new kind is a file with a `pub static KIND: StoredKind` and a line in [`ALL`] and [`STORED`]. Workload kinds share
+//! their pod handling in `template`. Nothing here reads a clock or keeps state.
 
 mod admit;
 mod as_job_set;

@@ -1,4 +1,4 @@
-//! Reading and showing of Placement, Dataset and PriceBook.
+//! Tests for reading and rendering Placement, Dataset and PriceBook.
 
 use expect_test::{Expect, expect};
 

@@ -13,7 +13,7 @@ use super::scalar;
 use crate::field::FieldError;
 use crate::resource::{ALL_VERBS, FieldLabel, NameRule, Origin, Resource, Subresource};
 
-/// What an hour of waiting is worth to the tenant.
+/// Annotation with the tenant's cost of one hour of waiting.
 const WAIT_COST: &str = "muster.sh/wait-cost-per-hour";
 
 /// The namespace `default` is never deleted, so that its uid may be the same in every hub.
@@ -44,7 +44,7 @@ pub(super) static KIND: StoredKind = StoredKind {
     cells,
 };
 
-/// The command that makes the namespace `default`.
+/// Returns the command that creates the namespace `default`.
 pub fn default_namespace() -> Command {
     let object = json!({"metadata": {"name": "default", "uid": DEFAULT_UID.to_string()}});
     let admitted = admit(&KIND, object, None).expect("the namespace default follows its rules");

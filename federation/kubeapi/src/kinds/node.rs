@@ -1,4 +1,4 @@
-//! `v1 Node`: a mirror of a Node that a member has. Never stored; the members are asked when somebody looks.
+//! `v1 Node`: a mirror of a member's Node. Never stored; fetched from the members on request.
 
 use muster_model::{GPU_RESOURCES, TimeMs, is_other_device, node_keys};
 use serde_json::{Value, json};
@@ -22,7 +22,7 @@ const COLUMNS: &[Column] = &[
     wide("Container-Runtime", "What runs its containers."),
 ];
 
-/// Before the role in a Node's labels.
+/// Prefix of a Node's role labels.
 const ROLE: &str = "node-role.kubernetes.io/";
 
 /// Discovery of Nodes.
@@ -46,8 +46,8 @@ pub(super) static RESOURCE: Resource = Resource {
     validate: |_, _| Vec::new(),
 };
 
-/// Makes what a member sent a Node of the hub: it says which member it is of, and has the version of the list. `joined` is its
-/// age where it tells none. `None` if it is no object with a name.
+/// Converts a member's Node for the hub's API: adds the member label and the list's version. `joined` is the fallback
+/// creation time. `None` unless the value is an object with a name.
 pub fn node_of(member: &str, mut node: Value, joined: &str, version: u64) -> Option<Value> {
     let object = node.as_object_mut()?;
     object.insert("apiVersion".to_owned(), json!("v1"));
@@ -89,7 +89,7 @@ pub fn node_cells(node: &Value, now: TimeMs) -> Vec<Value> {
     ]
 }
 
-/// As the real server says it: `Ready,SchedulingDisabled`.
+/// Formats the status as Kubernetes does: `Ready,SchedulingDisabled`.
 fn readiness(node: &Value) -> String {
     let conditions = node["status"]["conditions"].as_array().into_iter().flatten();
     let ready = conditions.into_iter().find(|condition| condition["type"] == "Ready");
@@ -108,7 +108,7 @@ fn roles(labels: &Value) -> String {
     if roles.is_empty() { NONE.to_owned() } else { roles.join(",") }
 }
 
-/// `8 NVIDIA-H100-80GB-HBM3`; by the resource's name where nothing names the model.
+/// Formats the GPUs as `8 NVIDIA-H100-80GB-HBM3`. Uses the resource name if the model is unknown.
 fn gpus(node: &Value) -> String {
     let product = node["metadata"]["labels"]["nvidia.com/gpu.product"].as_str();
     let allocatable = node["status"]["allocatable"].as_object().into_iter().flatten();

@@ -1,4 +1,4 @@
-//! `muster.sh/v1alpha1 Placement`: options of a job, or of many.
+//! `muster.sh/v1alpha1 Placement`: placement options for one or more jobs.
 
 use std::sync::Arc;
 

@@ -16,7 +16,7 @@ use crate::validate::{names, structure};
 
 const SCHEMA: &str = "sh.muster.v1alpha1.PlacementSpec";
 
-/// Reads a spec whose types are right. `grace` is what pods of jobs under it get at least.
+/// Reads a type-checked spec. `grace` is the minimum termination grace period of the pods that it applies to.
 pub(super) fn read(at: &At<'_>, grace: DurationMs) -> Result<PlacementSpec, Vec<FieldError>> {
     let mut errors = Vec::new();
     let spec = PlacementSpec {
@@ -35,8 +35,8 @@ pub(super) fn read(at: &At<'_>, grace: DurationMs) -> Result<PlacementSpec, Vec<
     if errors.is_empty() { Ok(spec) } else { Err(errors) }
 }
 
-/// Reads a spec written as JSON in an annotation. Whatever a strict reader objects to is refused: nobody sees warnings of
-/// a text inside a text.
+/// Reads a spec written as JSON in an annotation. Strict-validation findings are errors, because warnings about
+/// embedded JSON would go unnoticed.
 pub(super) fn read_inline(at: &At<'_>, grace: DurationMs) -> Result<PlacementSpec, Vec<FieldError>> {
     let schemas = Schemas::embedded();
     let about = |why: String| vec![FieldError::invalid_text(at.path.clone(), at.text(), why)];
@@ -144,7 +144,8 @@ fn checkpoint(at: &At<'_>, errors: &mut Vec<FieldError>) -> Option<Checkpoint> {
     Some(Checkpoint { path: at.field("path").text().into(), interval, size_bytes })
 }
 
-/// A fence deadline means dead: grace and kill must fit before it (guarantee S5).
+/// Checks `fenceAfter`. Pods must be dead at the deadline, so the grace period and the kill must fit before it
+/// (guarantee S5).
 fn check_fence(at: &At<'_>, spec: &PlacementSpec, grace: DurationMs, errors: &mut Vec<FieldError>) {
     let field = at.field("fenceAfter");
     if spec.partition_policy != Some(PartitionPolicy::Fence) {

@@ -1,4 +1,4 @@
-//! `v1 Pod`: a mirror of a pod that a member shows. Never stored; served by the leader from what agents report.
+//! `v1 Pod`: a mirror of a member's pod. Never stored; the leader serves it from the agents' reports.
 
 use std::hash::Hasher;
 
@@ -54,7 +54,7 @@ pub(super) static RESOURCE: Resource = Resource {
 };
 
 impl PodMirror {
-    /// Its containers as far as they are known; else the one that every pod has, from what the pod itself tells.
+    /// Returns the known containers, or else a single one derived from the pod's own state.
     fn containers_or_one(&self) -> Vec<ContainerMirror> {
         if !self.containers.is_empty() {
             return self.containers.clone();
@@ -82,7 +82,7 @@ impl PodMirror {
         }]
     }
 
-    /// A uid that every replica derives alike.
+    /// Derives a uid that is the same on every replica.
     pub fn uid(&self) -> Uid {
         let mut hasher = SipHasher13::new();
         hasher.write_u128(self.job_uid.0);
@@ -91,7 +91,7 @@ impl PodMirror {
         Uid(hasher.finish128().as_u128())
     }
 
-    /// Labels as they are shown, in order of key.
+    /// Returns all labels that clients see, sorted by key.
     pub fn all_labels(&self) -> Vec<(String, String)> {
         let uid = self.job_uid.to_string();
         let mut labels = self.labels.clone();
@@ -105,7 +105,7 @@ impl PodMirror {
         if let Some(index) = self.index {
             set("batch.kubernetes.io/job-completion-index", &index.to_string());
         }
-        // Pods of child jobs have the name of theirs.
+        // Pods of child jobs already carry their child job's name.
         for name in ["batch.kubernetes.io/job-name", "job-name"] {
             if labels.iter().all(|(known, _)| known != name) {
                 labels.push((name.to_owned(), self.job.clone()));
@@ -222,7 +222,7 @@ fn status(out: &mut String, pod: &PodMirror) {
     fields.close();
 }
 
-/// Why the pod as a whole is as it is. Kubelets say that only of pods that they ended themselves.
+/// Returns the pod's `status.reason`. Kubelets set it only on pods that they terminated themselves.
 fn status_reason(pod: &PodMirror) -> &str {
     match (pod.phase, pod.reason.as_str()) {
         (PodPhase::Unknown, _) => "NodeLost",
@@ -231,13 +231,13 @@ fn status_reason(pod: &PodMirror) -> &str {
     }
 }
 
-/// Whether it is ready. Where its member does not tell, that is while every main container runs.
+/// Whether the pod is ready. If its member does not report readiness, all main containers must be running.
 fn is_ready(pod: &PodMirror) -> bool {
     let runs = || pod.containers.iter().filter(|container| !container.init).all(is_running);
     pod.phase == PodPhase::Running && pod.ready.unwrap_or_else(runs)
 }
 
-/// As kubelets say it: a container is ready by its readiness probe, an init container once it has completed.
+/// Follows the kubelet: a container is ready by its readiness probe, an init container once it has completed.
 fn is_container_ready(container: &ContainerMirror) -> bool {
     let has_completed = matches!(&container.state, ContainerState::Terminated(end) if end.exit_code == 0);
     match is_running(container) {
@@ -302,9 +302,9 @@ fn terminated(out: &mut String, end: &ContainerEnd) {
     fields.close();
 }
 
-/// The end of a pod whose containers nobody knows.
+/// Derives a terminated state for a pod whose containers are unknown.
 fn own_end(pod: &PodMirror) -> ContainerEnd {
-    // A shell's convention for what a signal ended, which kubelets follow too.
+    // The shell's exit code convention for signals, which kubelets follow too.
     let by_signal = pod.signal.map(|signal| 128 + signal);
     ContainerEnd {
         started: pod.started,
@@ -324,7 +324,7 @@ fn ended_reason(pod: &PodMirror) -> &str {
     }
 }
 
-/// `Running`, or what keeps a container from it, as `kubectl get pods` says it.
+/// Returns `Running` or the reason of a waiting container, as `kubectl get pods` does.
 fn running_status(pod: &PodMirror) -> &str {
     let waits = |container: &&ContainerMirror| matches!(container.state, ContainerState::Waiting { .. });
     match pod.containers.iter().find(waits).map(|container| &container.state) {

@@ -1,27 +1,23 @@
-//! A pod as the hub knows it: what its member shows, and what the job's template says of it.
+//! The hub's view of a pod, combined from its member's report and the job's template.
 
 use muster_model::{TimeMs, Uid};
 
 use super::pod_settings::PodSettings;
 
-/// Where a pod is in its life.
+/// The lifecycle phase of a pod.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum PodPhase {
-    /// Not started.
     #[default]
     Pending,
-    /// Started.
     Running,
-    /// Ended with success.
     Succeeded,
-    /// Ended without.
     Failed,
-    /// Its member is out of contact.
+    /// The pod's member is out of contact.
     Unknown,
 }
 
 impl PodPhase {
-    /// The word of the API.
+    /// Returns the phase's API name.
     pub fn as_str(self) -> &'static str {
         match self {
             PodPhase::Pending => "Pending",
@@ -33,12 +29,12 @@ impl PodPhase {
     }
 }
 
-/// A pod as its member shows it.
+/// A pod as its member reports it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct PodMirror {
     /// The job's namespace.
     pub namespace: String,
-    /// `JOB[-INDEX]-xxxxx`.
+    /// The pod's name: `JOB[-INDEX]-xxxxx`.
     pub name: String,
     /// The job's name.
     pub job: String,
@@ -50,130 +46,115 @@ pub struct PodMirror {
     pub epoch: u64,
     /// Completion index, of Indexed jobs.
     pub index: Option<u32>,
-    /// Labels of the job's template beside those that the server sets.
+    /// Labels from the job's template, in addition to those that the server sets.
     pub labels: Vec<(String, String)>,
-    /// Annotations of the job's template. Clients read there which container is meant when none is named.
+    /// Annotations from the job's template. Clients look up the default container there.
     pub annotations: Vec<(String, String)>,
-    /// The member.
+    /// The member that runs the pod.
     pub cluster: String,
     /// The Node in the member.
     pub node: String,
     /// Name of the container.
     pub container: String,
-    /// Its image, if it is known.
+    /// The container's image, if known.
     pub image: String,
-    /// Where it is in its life.
     pub phase: PodPhase,
-    /// Whether it is ready, if its member tells.
+    /// The pod's readiness, if its member reports it.
     pub ready: Option<bool>,
-    /// When it was made, if it is known.
+    /// Creation time, if known.
     pub created: Option<TimeMs>,
-    /// When it started.
     pub started: Option<TimeMs>,
-    /// When it ended.
     pub finished: Option<TimeMs>,
-    /// How it ended.
     pub exit_code: Option<i32>,
-    /// The signal that ended it.
+    /// The signal that terminated the pod.
     pub signal: Option<i32>,
-    /// One word about the container's state.
+    /// One-word reason for the container's state.
     pub reason: String,
-    /// One sentence.
+    /// One sentence that explains the state.
     pub message: String,
-    /// GPUs it holds.
+    /// GPUs assigned to the pod.
     pub gpus: Vec<String>,
-    /// How often it was started again.
     pub restarts: u32,
-    /// What the template says of the standard streams of `container`.
+    /// Stream settings of `container`, from the template.
     pub streams: ContainerStreams,
-    /// What the template says of the pod itself.
+    /// Pod-level settings from the template.
     pub settings: PodSettings,
-    /// What `container` asks for: its `resources` as JSON, or empty.
+    /// The `resources` of `container` as JSON, or empty.
     pub asks: String,
-    /// What the template asks for beside its containers.
+    /// Pod-level resources and overhead from the template.
     pub whole: PodAsks,
-    /// Its containers, init containers first; empty when nobody knows.
+    /// All containers, init containers first; empty if unknown.
     pub containers: Vec<ContainerMirror>,
-    /// Its resource version: `term << 40 | sequence`.
+    /// The resource version: `term << 40 | sequence`.
     pub version: u64,
 }
 
-/// What a pod asks for beside its containers, as JSON; empty where it says nothing.
+/// Pod-level resources and overhead as JSON; each is empty if unset.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct PodAsks {
     /// `resources` of the pod as a whole.
     pub resources: String,
-    /// `overhead` of its runtime.
+    /// `overhead` of the pod's runtime.
     pub overhead: String,
 }
 
 /// A container of a pod.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ContainerMirror {
-    /// Its name.
     pub name: String,
-    /// Its image, if it is known.
+    /// The container's image, if known.
     pub image: String,
     /// Whether it is an init container, sidecars included.
     pub init: bool,
-    /// Where it stands.
     pub state: ContainerState,
-    /// How it ended before it was started again.
+    /// The termination before the last restart.
     pub last: Option<ContainerEnd>,
-    /// How often it was started again.
     pub restarts: u32,
-    /// What its template says of its standard streams.
+    /// Stream settings from the template.
     pub streams: ContainerStreams,
-    /// What its readiness probe says, if its member tells.
+    /// Result of the readiness probe, if the member reports it.
     pub ready: Option<bool>,
-    /// What it asks for: its `resources` as JSON, or empty.
+    /// The container's `resources` as JSON, or empty.
     pub asks: String,
     /// Whether it is an init container that runs as long as the pod.
     pub is_sidecar: bool,
 }
 
-/// The standard streams of a container. Clients that attach look there whether it has a terminal.
+/// Stream settings of a container. Clients that attach check them for a terminal.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ContainerStreams {
-    /// `stdin`.
     pub stdin: bool,
-    /// `stdinOnce`.
     pub stdin_once: bool,
-    /// `tty`.
     pub tty: bool,
 }
 
-/// Where a container stands.
+/// The lifecycle state of a container.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ContainerState {
-    /// Not started, or not again yet.
+    /// Waiting to start or restart.
     Waiting {
-        /// One word.
+        /// One-word reason, such as `ContainerCreating`.
         reason: String,
         /// One sentence, or empty.
         message: String,
     },
-    /// Runs.
     Running {
-        /// Since when, if it is known.
+        /// Start time, if known.
         since: Option<TimeMs>,
     },
-    /// Ended for good.
+    /// Ended, and will not restart.
     Terminated(ContainerEnd),
 }
 
 /// How a container ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ContainerEnd {
-    /// When it started.
     pub started: Option<TimeMs>,
-    /// When it ended.
     pub finished: Option<TimeMs>,
-    /// Its exit code.
     pub exit_code: i32,
-    /// The signal that ended it.
+    /// The signal that terminated the container.
     pub signal: Option<i32>,
-    /// One word.
+    /// One-word reason, such as `Completed`.
     pub reason: String,
     /// One sentence, or empty.
     pub message: String,

@@ -1,4 +1,4 @@
-//! By which fields pods are selected, and what a mirrored pod shows for that of its job's template.
+//! Field selectors for pods, and the template settings that a mirrored pod exposes for them.
 
 use super::json::Fields;
 use crate::resource::FieldLabel;
@@ -14,7 +14,7 @@ pub(super) const FIELD_LABELS: &[FieldLabel] = &[
     FieldLabel::new("spec.hostNetwork", "/spec/hostNetwork").or("false"),
     FieldLabel::new("status.phase", "/status/phase"),
     FieldLabel::new("status.podIP", "/status/podIP"),
-    // Kubernetes takes this one, too, and finds no address by it.
+    // Kubernetes accepts this field too, but never matches an address with it.
     FieldLabel::new("status.podIPs", ""),
     FieldLabel::new("status.nominatedNodeName", "/status/nominatedNodeName"),
 ];
@@ -24,16 +24,15 @@ pub(super) const FIELD_LABELS: &[FieldLabel] = &[
 pub struct PodSettings {
     /// `restartPolicy`; `Never` if it is empty.
     pub restart_policy: String,
-    /// `schedulerName`.
+    /// The template's `schedulerName`.
     pub scheduler: String,
-    /// `serviceAccountName`.
+    /// The template's `serviceAccountName`.
     pub service_account: String,
-    /// `hostNetwork`.
     pub host_network: bool,
 }
 
 impl PodSettings {
-    /// Adds them to the `spec` of a pod.
+    /// Appends the settings to a pod's `spec`.
     pub(super) fn show(&self, spec: &mut Fields<'_>) {
         let restart_policy = if self.restart_policy.is_empty() { "Never" } else { &self.restart_policy };
         spec.text("restartPolicy", restart_policy);

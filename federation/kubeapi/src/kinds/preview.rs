@@ -1,4 +1,4 @@
-//! What would be stored: the answer to `dryRun=All`.
+//! Builds the response to `dryRun=All`: the object as it would be stored.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use muster_model::{
 
 use super::admit::Admitted;
 
-/// The object that storing `admitted` would make, at this time. `old` is the stored object, on update.
+/// Returns the object that storing `admitted` at `now` would produce. On update, `old` is the stored object.
 pub fn preview(admitted: &Admitted, key: Key, old: Option<&Object>, (uid, now): (Uid, TimeMs)) -> Object {
     let meta = match old {
         Some(old) => old.meta.clone(),

@@ -20,7 +20,7 @@ use super::{quantity, scalar};
 use crate::field::FieldError;
 use crate::resource::{ALL_VERBS, Column, NameRule, Origin, Resource};
 
-/// Speed between two regions when the book does not say: 1 Gbit/s.
+/// Default bandwidth between two regions: 1 Gbit/s.
 const DEFAULT_MBPS: u64 = 1_000;
 
 const FEED_INTERVAL_MIN: DurationMs = DurationMs::from_secs(1);
@@ -225,7 +225,7 @@ fn held(at: &At<'_>, errors: &mut Vec<FieldError>) -> Option<HeldPrice> {
     Some(HeldPrice { reason: at.field("reason").text().into(), at: refused_at })
 }
 
-/// One condition: whether every figure is the newest that was offered, by an import or by the feed.
+/// Appends `status` with one condition: whether every price is the newest that an import or the feed offered.
 fn show(object: &Object, _: &Live<'_>, out: &mut String) {
     let Status::PriceBook(spec) = &object.status else { return };
     let compute = spec

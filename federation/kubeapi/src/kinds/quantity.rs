@@ -1,21 +1,20 @@
 //! Kubernetes quantities in integers: `500m`, `1152Gi`, `1e3`, `0.5`, `12E`.
 //!
-//! What is finer than the unit is rounded up, as `Quantity.ScaledValue` does. No float is involved: `0.1` is one tenth.
+//! Fractions of the unit are rounded up, as in `Quantity.ScaledValue`. No floats are used, so `0.1` is exact.
 
 use std::borrow::Cow;
 
 use serde_json::Value;
 
-/// Why a text is not an amount.
+/// An error from parsing a quantity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum QuantityError {
     /// Not a number with a known suffix.
     #[error("must be a quantity such as 500m, 2, 0.5, 64Gi or 1e3")]
     Syntax,
-    /// Below zero.
     #[error("must be greater than or equal to 0")]
     Negative,
-    /// More than 64 bits of the unit.
+    /// The amount does not fit in 64 bits of the unit.
     #[error("is too large")]
     TooLarge,
 }
@@ -23,7 +22,7 @@ pub enum QuantityError {
 /// A quantity in whole units (bytes).
 ///
 /// # Errors
-/// When it is no quantity, negative, or beyond 64 bits.
+/// The text is not a quantity, is negative, or overflows 64 bits.
 pub fn units(text: &str) -> Result<u64, QuantityError> {
     Parts::parse(text)?.times(1)
 }
@@ -31,7 +30,7 @@ pub fn units(text: &str) -> Result<u64, QuantityError> {
 /// A quantity in thousandths (of a CPU core, of a GPU).
 ///
 /// # Errors
-/// When it is no quantity, negative, or beyond 64 bits of thousandths.
+/// The text is not a quantity, is negative, or overflows 64 bits of thousandths.
 pub fn milli(text: &str) -> Result<u64, QuantityError> {
     Parts::parse(text)?.times(1000)
 }
@@ -39,7 +38,7 @@ pub fn milli(text: &str) -> Result<u64, QuantityError> {
 /// A quantity in billionths.
 ///
 /// # Errors
-/// When it is no quantity, negative, or beyond 64 bits of billionths.
+/// The text is not a quantity, is negative, or overflows 64 bits of billionths.
 pub fn nano(text: &str) -> Result<u64, QuantityError> {
     Parts::parse(text)?.times(1_000_000_000)
 }
@@ -107,7 +106,7 @@ impl Parts {
             (true, Some(power)) => amount.checked_mul(power).ok_or_else(too_large)?,
             (true, None) => return Err(QuantityError::TooLarge),
             (false, Some(power)) => amount.div_ceil(power),
-            // Less than one of anything.
+            // The amount is less than one unit, so it rounds up to 1.
             (false, None) => 1,
         };
         u64::try_from(scaled).map_err(|_| QuantityError::TooLarge)
@@ -142,7 +141,7 @@ fn exponent(suffix: &str) -> Result<i64, QuantityError> {
     if digits.is_empty() || !digits.bytes().all(|b| b.is_ascii_digit()) {
         return Err(QuantityError::Syntax);
     }
-    // What has more digits is out of every range, and its sign says on which side.
+    // A longer exponent is out of range anyway, so only its sign matters.
     let size = digits.parse::<i32>().unwrap_or(i32::MAX);
     Ok(i64::from(if text.starts_with('-') { -size } else { size }))
 }

@@ -25,14 +25,14 @@ pub fn object(kind: &StoredKind, object: &Object, live: &Live<'_>) -> String {
     out
 }
 
-/// An object that is gone, as it last was, at the revision of its end: what a watch sends.
+/// Renders a deleted object for a watch: its last state, at the revision of the deletion.
 pub fn removed(kind: &StoredKind, object: &Object, revision: Revision) -> String {
     let mut out = String::with_capacity(768 + object.document.metadata.len() + object.document.body.len());
     whole(&mut out, kind, object, (revision, &Live::default()));
     out
 }
 
-/// Appends the object's `metadata`, braces included: what a Table row carries.
+/// Appends the object's `metadata` with its braces, for a Table row.
 pub fn metadata_into(out: &mut String, kind: &StoredKind, object: &Object) {
     metadata(out, kind, object, (object.meta.revision, &object.meta.uid.to_string()));
 }
@@ -49,7 +49,7 @@ fn whole(out: &mut String, kind: &StoredKind, object: &Object, (revision, live):
     out.push_str(",\"metadata\":");
     let uid = object.meta.uid.to_string();
     metadata(out, kind, object, (revision, &uid));
-    // What apply makes itself is shown from its typed state alone, whatever a client sent back of it.
+    // Objects that apply creates are rendered from typed state only, ignoring any body that a client wrote back.
     let is_typed = matches!(object.status, Status::Event(_) | Status::Run(_));
     if !is_typed && !object.document.body.is_empty() {
         out.push(',');
@@ -104,7 +104,7 @@ fn owner(out: &mut String, owner: &Owner) {
     fields.close();
 }
 
-/// Appends a fragment of a document with name and uid put back.
+/// Appends a document fragment, replacing its marks with the name and uid.
 pub(super) fn fragment(out: &mut String, text: &str, (name, uid): (&str, &str)) {
     let (bytes, mut from) = (text.as_bytes(), 0);
     for at in memchr::memchr2_iter(NAME, UID, bytes) {

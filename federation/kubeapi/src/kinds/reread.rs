@@ -1,4 +1,4 @@
-//! Stored objects, read again: by a version that reads documents differently than the one that stored them.
+//! Rereads stored objects when this version interprets documents differently from the version that stored them.
 
 use muster_model::{Object, Precondition, Principal, Put, PutMode, Spec, Status};
 
@@ -7,11 +7,11 @@ use super::kind::StoredKind;
 use super::render;
 use crate::field::FieldError;
 
-/// The command that stores an object as this version reads it, unless somebody changes it first. `None` if it was read by
-/// this version or a later one already.
+/// Returns a conditional write that stores the object as this version reads it. `None` if this or a later version has
+/// already read it.
 ///
 /// # Errors
-/// What this version finds wrong with it. It stays as it is.
+/// This version's validation rejects the object, which then stays unchanged.
 pub fn reread(kind: &StoredKind, object: &Object, by: Principal) -> Result<Option<Put>, Vec<FieldError>> {
     if object.meta.typed_version.0 >= TYPED_VERSION || !is_read(&object.status) {
         return Ok(None);
@@ -19,7 +19,7 @@ pub fn reread(kind: &StoredKind, object: &Object, by: Principal) -> Result<Optio
     let precondition = Precondition { revision: Some(object.meta.revision), uid: Some(object.meta.uid) };
     let mode = PutMode::Replace(precondition);
     if object.status == Status::Opaque {
-        // Nothing was read from it, and it may be sealed.
+        // An opaque object has no typed part, and its document may be sealed.
         return Ok(Some(Put {
             key: object.key.clone(),
             mode,
@@ -37,7 +37,7 @@ pub fn reread(kind: &StoredKind, object: &Object, by: Principal) -> Result<Optio
     Ok(Some(admitted.put(object.key.clone(), mode, by, None)))
 }
 
-/// Whether the typed part was read from a document; else apply or our own edges made it.
+/// Whether the typed part was read from a document, rather than created by apply or by the hub's edges.
 fn is_read(status: &Status) -> bool {
     match status {
         Status::Opaque

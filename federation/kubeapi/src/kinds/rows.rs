@@ -1,4 +1,4 @@
-//! Rows of one Table: cells from typed state, and what is read from documents once per distinct document.
+//! Builds Table rows from typed state and from documents. Each distinct document is parsed once.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,28 +9,27 @@ use serde_json::{Value, json};
 use super::render;
 use crate::table::human_duration;
 
-/// Stand for the marks in text that a JSON reader must accept.
+/// Replacements for the name and uid marks, which a JSON parser would reject.
 const NAME_STAND_IN: char = '\u{e002}';
 const UID_STAND_IN: char = '\u{e001}';
-/// Bodies that one Table remembers. Each archived job comes with a copy of its own.
+/// Maximum number of bodies cached for one Table. Each archived job has its own copy of its body.
 const BODIES_MAX: usize = 4_096;
 
-/// What the rows of one Table share: the time, and texts read from documents. A million jobs of one template have one
-/// body, which is read once.
+/// State shared by the rows of one Table: the time, and a cache of texts from documents. A million jobs of one template
+/// share one body, which is parsed once.
 #[derive(Debug, Default)]
 pub struct Rows {
     now: TimeMs,
-    /// By the address of the body, which the `Arc` keeps from being used again.
+    /// Keyed by the body's address. Holding the `Arc` prevents reuse of that address.
     read: BTreeMap<usize, (Arc<str>, Option<Vec<String>>)>,
 }
 
 impl Rows {
-    /// Rows as they are at this time.
+    /// Creates the state for a Table rendered at `now`.
     pub fn new(now: TimeMs) -> Rows {
         Rows { now, read: BTreeMap::new() }
     }
 
-    /// The time.
     pub(super) fn now(&self) -> TimeMs {
         self.now
     }
@@ -45,13 +44,13 @@ impl Rows {
         self.since(object.meta.created)
     }
 
-    /// The time from one to the other, as kubectl prints it.
+    /// Formats the time between `from` and `to` as kubectl does.
     pub(super) fn between(&self, from: TimeMs, to: TimeMs) -> Value {
         let seconds = |time: TimeMs| i64::try_from(time.0 / 1000).unwrap_or(i64::MAX);
         json!(human_duration(seconds(to).saturating_sub(seconds(from))))
     }
 
-    /// The texts that `read` takes from the object's body (the parsed inside of the object), name and uid put back.
+    /// Returns the texts that `read` extracts from the object's parsed body, with name and uid restored.
     pub(super) fn texts(&mut self, object: &Object, read: fn(&Value) -> Vec<String>) -> Vec<String> {
         let body = &object.document.body;
         if self.read.len() >= BODIES_MAX {
@@ -68,8 +67,8 @@ impl Rows {
     }
 }
 
-/// The inside of an object as a tree with stand-ins for the marks, the same for all objects of this body. `None` if a
-/// mark is part of a field's name, since then names differ from object to object.
+/// Parses a body with stand-ins for its marks, so that all objects with this body can share the result. `None` if a
+/// field name contains a mark, since the names then differ between objects.
 fn shared_tree(body: &str) -> Option<Value> {
     let mut text = String::with_capacity(body.len() + 2);
     text.push('{');

@@ -1,4 +1,4 @@
-//! `muster.sh/v1alpha1 Run`: one attempt of a job. Made by the hub, read by people.
+//! `muster.sh/v1alpha1 Run`: one attempt of a job. Created by the hub for users to read.
 
 use muster_model::{CostKind, CostLine, MicroUsd, Object, Run, RunPhase, Spec, Status};
 use serde_json::{Value, json};
@@ -52,7 +52,7 @@ pub(super) static KIND: StoredKind = StoredKind {
     cells,
 };
 
-/// A phase by its word.
+/// Returns the API name of a phase.
 fn phase(phase: RunPhase) -> &'static str {
     match phase {
         RunPhase::Granted => "Granted",
@@ -65,7 +65,7 @@ fn phase(phase: RunPhase) -> &'static str {
     }
 }
 
-/// A line of the bill by its word.
+/// Returns the API name of a cost kind.
 fn line(kind: CostKind) -> &'static str {
     match kind {
         CostKind::Compute => "compute",

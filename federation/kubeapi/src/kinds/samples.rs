@@ -1,4 +1,4 @@
-//! Objects of every kind for the tests of this folder, made by the way that requests take.
+//! Sample objects of every kind for this folder's tests, built by the same code path as requests.
 
 use std::sync::Arc;
 
@@ -18,10 +18,10 @@ use crate::validate::{FieldValidation, decode};
 
 /// The uid of every sample.
 pub(super) const UID: Uid = Uid(0x0a1b_2c3d_0000_4000_8000_0000_0000_00ff);
-/// 2026-11-20T10:44:05Z.
+/// The fixed test time, 2026-11-20T10:44:05Z.
 pub(super) const NOW: TimeMs = TimeMs(1_795_171_445_000);
 
-/// A job that asks for much of what the hub reads.
+/// A job that sets many of the fields that the hub reads.
 pub(super) const JOB: &str = "
 metadata: {name: train, namespace: team-a, labels: {kueue.x-k8s.io/queue-name: night}, unknown: [1, {a: null}]}
 spec:
@@ -102,7 +102,7 @@ spec:
           containers: [{name: pytorch, image: i, command: [train], resources: {limits: {nvidia.com/gpu: 8}}}]
 ";
 
-/// A training on four nodes, with a patch of somebody else.
+/// A TrainJob on four nodes, with a runtime patch from another manager.
 pub(super) const TRAIN_JOB: &str = "
 metadata: {name: tune, namespace: team-a}
 spec:
@@ -155,7 +155,7 @@ spec:
       spec: {containers: [{name: vllm, image: i, command: [work], resources: {limits: {nvidia.com/gpu: 8}}}]}
 ";
 
-/// A Ray cluster of a head and two workers, and what it runs.
+/// A RayJob with a head and two workers.
 pub(super) const RAY_JOB: &str = "
 metadata: {name: tune, namespace: team-a}
 spec:
@@ -181,7 +181,6 @@ spec:
         spec: {containers: [{name: ray-worker, image: ray, resources: {limits: {cpu: 1500m, nvidia.com/gpu: 4}}}]}
 ";
 
-/// A member.
 pub(super) const CLUSTER: &str = "
 metadata: {name: aws-use1-spot, labels: {team: ml}}
 spec:
@@ -192,7 +191,6 @@ spec:
   nodes: [{count: 2, cpu: '96', memory: 1152Gi, gpu: {model: NVIDIA-A100-SXM4-80GB, count: 8}}]
 ";
 
-/// Options of jobs.
 pub(super) const PLACEMENT: &str = "
 metadata: {name: cheap, namespace: team-a}
 spec:
@@ -210,7 +208,6 @@ spec:
   fenceAfter: 2m
 ";
 
-/// A dataset.
 pub(super) const DATASET: &str = "
 metadata: {name: imagenet, namespace: team-a}
 spec:
@@ -220,7 +217,6 @@ spec:
   allowedRegions: [eu-west-1, {region: berlin}, {provider: gcp, region: europe-west4}]
 ";
 
-/// Prices.
 pub(super) const PRICE_BOOK: &str = "
 metadata: {name: sample}
 spec:
@@ -231,7 +227,6 @@ spec:
   - {from: {provider: aws, region: us-east-1}, to: {provider: gcp, region: us-central1}, perGiB: '0.09', gbps: '2.5', source: list, asOf: 2026-10-20}
 ";
 
-/// Members made by Terraform.
 pub(super) const BURST_POOL: &str = "
 metadata: {name: sample}
 spec:
@@ -247,12 +242,12 @@ spec:
   idleTTL: 10m
 ";
 
-/// Decodes, completes and checks what a user writes.
+/// Decodes, defaults and validates a manifest.
 pub(super) fn admitted(kind: &StoredKind, text: &str) -> Result<Admitted, Vec<FieldError>> {
     admit(kind, decoded(kind, text), None)
 }
 
-/// What a user writes, with what the caller of `admit` sets.
+/// Decodes a manifest and sets the uid, as a caller of `admit` must.
 pub(super) fn decoded(kind: &StoredKind, text: &str) -> Value {
     let decoded = decode(&kind.resource, text.as_bytes(), Encoding::Yaml, FieldValidation::Ignore);
     let mut object = decoded.unwrap_or_else(|status| panic!("{}", status.message)).object;
@@ -276,7 +271,7 @@ pub(super) fn lines(errors: &[FieldError]) -> String {
     errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
 }
 
-/// What reading a document comes to: the typed part and warnings, or what is wrong.
+/// Formats the result of reading a manifest: the typed spec and warnings, or the errors.
 pub(super) fn reading(kind: &StoredKind, text: &str) -> String {
     match admitted(kind, text) {
         Ok(admitted) => {
@@ -300,7 +295,7 @@ pub(super) fn row(kind: &StoredKind, object: &Object, now: TimeMs) -> String {
     lines.map(|(column, cell)| format!("{}: {cell}", column.name)).collect::<Vec<_>>().join("\n")
 }
 
-/// The object as it is shown.
+/// Renders the object as clients see it.
 pub(super) fn shown(kind: &StoredKind, object: &Object) -> String {
     render::object(kind, object, &Live::default())
 }
@@ -329,7 +324,6 @@ pub(super) fn attempt() -> Attempt {
     }
 }
 
-/// A place for a job.
 pub(super) fn assignment() -> Assignment {
     Assignment {
         member: MemberName::new("onprem-a"),
@@ -345,7 +339,6 @@ pub(super) fn assignment() -> Assignment {
     }
 }
 
-/// A game day.
 pub(super) const GAME_DAY: &str = "
 metadata: {name: sites}
 spec:
@@ -379,7 +372,7 @@ pub(super) fn fault() -> Object {
     typed(&super::fault::KIND, "sites-2-0", State::Fault(Box::new(fault)))
 }
 
-/// An object that apply makes itself.
+/// Builds an object of a kind that apply creates.
 pub(super) fn typed(kind: &StoredKind, name: &str, status: State) -> Object {
     let meta = Meta {
         uid: UID,
@@ -432,7 +425,7 @@ pub(super) fn run() -> Object {
     typed(&super::run::KIND, "train-1000000000009", State::Run(Box::new(run)))
 }
 
-/// A transfer that was given up.
+/// A failed transfer.
 pub(super) fn transfer() -> Object {
     let data = DataUse { dataset: "corpus".into(), version: "v1".into(), digest: ContentDigest([1; 32]) };
     let transfer = Transfer {

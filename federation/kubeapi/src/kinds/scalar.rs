@@ -1,4 +1,4 @@
-//! Durations, times, money and quantities in a document: read, or refused by the field's name.
+//! Parses durations, times, money and quantities in a document. Errors name the field.
 
 use muster_model::{DurationMs, MicroUsd, TimeMs};
 use serde_json::Value;
@@ -15,7 +15,7 @@ const MONEY_NUMBER: &str = "must be a decimal string such as \"12.34\": a JSON n
 /// A duration: whole numbers with units `d`, `h`, `m`, `s`, `ms`, one after the other.
 ///
 /// # Errors
-/// When it is anything else, or beyond 64 bits of milliseconds.
+/// The text has another format, or overflows 64 bits of milliseconds.
 pub fn parse_duration(text: &str) -> Result<DurationMs, &'static str> {
     let (mut rest, mut total_ms) = (text, 0_u64);
     while !rest.is_empty() {
@@ -45,7 +45,7 @@ fn unit_ms(unit: &str) -> Option<u64> {
 /// An RFC 3339 time, not before 1970.
 ///
 /// # Errors
-/// When it is anything else.
+/// The text has another format, or the time is before 1970.
 pub fn parse_time(text: &str) -> Result<TimeMs, &'static str> {
     let time = text.parse::<jiff::Timestamp>().map_err(|_| TIME_RULE)?;
     u64::try_from(time.as_millisecond()).map(TimeMs).map_err(|_| TIME_RULE)
@@ -86,7 +86,7 @@ pub(super) fn time(at: &At<'_>, errors: &mut Vec<FieldError>) -> Option<TimeMs> 
     text(at, errors, TIME_RULE, |text| parse_time(text).map_err(str::to_owned))
 }
 
-/// A field that is a day or a time; a day means its first moment in UTC.
+/// Reads a date or time field. A date means midnight UTC.
 pub(super) fn day_or_time(at: &At<'_>, errors: &mut Vec<FieldError>) -> Option<TimeMs> {
     const RULE: &str = "must be a day such as 2026-01-31 or an RFC 3339 time such as 2026-01-31T09:30:00Z";
     text(at, errors, RULE, |text| {
@@ -125,7 +125,7 @@ fn quantity_by(
     parsed.map_err(|error| errors.push(at.invalid(error.to_string()))).ok()
 }
 
-/// A text field read by `read`; anything but text breaks `rule`.
+/// Parses a string field with `read`. Any other JSON type is reported with the message `rule`.
 fn text<T>(
     at: &At<'_>,
     errors: &mut Vec<FieldError>,

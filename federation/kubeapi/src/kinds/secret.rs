@@ -1,4 +1,4 @@
-//! `v1 Secret`. Messages never repeat what is in one: whoever reads a log must not learn it.
+//! `v1 Secret`. Messages never quote a Secret's values, so that they cannot leak into logs.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::field::FieldError;
 use crate::resource::{ALL_VERBS, FieldLabel, NameRule, Origin, Resource};
 use crate::validate::{REDACTED, names};
 
-/// Most bytes of all values together (Kubernetes API, `MaxSecretSize`).
+/// Maximum total size of all values (Kubernetes API, `MaxSecretSize`).
 const MAX_BYTES: usize = 1024 * 1024;
 const OPAQUE: &str = "Opaque";
 const SERVICE_ACCOUNT_NAME: &str = "kubernetes.io/service-account.name";
@@ -50,7 +50,7 @@ pub(super) static KIND: StoredKind = StoredKind {
     cells,
 };
 
-/// The type if none is given, and `stringData` merged into `data`: it is never stored or shown.
+/// Defaults the type and merges `stringData` into `data`. `stringData` is never stored or returned.
 fn complete(object: &mut Value) {
     let Some(top) = object.as_object_mut() else { return };
     if top.get("type").and_then(Value::as_str).unwrap_or_default().is_empty() {
@@ -72,7 +72,7 @@ fn complete(object: &mut Value) {
     }
 }
 
-/// The values of a Secret whose document is open, by key.
+/// Returns the values of an unsealed Secret, by key.
 pub fn secret_data(object: &Object) -> BTreeMap<String, Vec<u8>> {
     let body = object.document.body_text(&object.key.name, &object.meta.uid.to_string());
     let document: Value = serde_json::from_str(&format!("{{{body}}}")).unwrap_or_default();
@@ -103,7 +103,7 @@ fn validate(object: &Value, old: Option<&Value>) -> Vec<FieldError> {
     errors
 }
 
-/// What secrets of the well-known types must have.
+/// Checks the required fields of the well-known Secret types.
 fn check_type(at: &At<'_>, data: &At<'_>, errors: &mut Vec<FieldError>) {
     let missing = |key: &str| data.value.get(key).is_none().then(|| required(key));
     match at.field("type").text() {

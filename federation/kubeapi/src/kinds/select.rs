@@ -1,4 +1,4 @@
-//! Which objects a request means, without reading more of them than the selectors ask for.
+//! Matches stored objects against selectors, parsing only the parts that the selectors need.
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
@@ -31,7 +31,7 @@ pub(super) fn annotation(object: &Object, name: &str) -> Option<String> {
 }
 
 fn marked(object: &Object) -> Marked {
-    // A mark may stand inside the word "labels": the text is looked at once name and uid are back.
+    // A mark may occur inside the word "labels", so restore name and uid before inspecting the text.
     if object.document.metadata.is_empty() {
         return Marked::default();
     }

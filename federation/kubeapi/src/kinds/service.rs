@@ -1,6 +1,7 @@
-//! `v1 Service`: headless ones, by which pods find each other. A job takes along the one that its template names as subdomain.
+//! `v1 Service`: headless Services, through which pods find each other. The Service that a template names as its
+//! subdomain is sent to the member with the job.
 //!
-//! A hub has no network between pods, so that others have nothing to stand for there.
+//! Other Services are not supported, because the hub has no pod network.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +17,7 @@ use crate::field::FieldError;
 use crate::resource::{ALL_VERBS, FieldLabel, NameRule, Origin, Resource};
 use crate::validate::names;
 
-/// The address of a Service that has none.
+/// The `clusterIP` of a headless Service.
 const HEADLESS: &str = "None";
 const PROTOCOLS: [&str; 3] = ["SCTP", "TCP", "UDP"];
 const PORTS: std::ops::RangeInclusive<i64> = 1..=65_535;
@@ -57,14 +58,14 @@ pub(super) static KIND: StoredKind = StoredKind {
     cells,
 };
 
-/// What a member needs to make the Service: its `spec`, as JSON.
+/// Returns the `spec` as JSON, from which a member creates the Service.
 pub fn service_data(object: &Object) -> BTreeMap<String, Vec<u8>> {
     let body = object.document.body_text(&object.key.name, &object.meta.uid.to_string());
     let document: Value = serde_json::from_str(&format!("{{{body}}}")).unwrap_or_default();
     BTreeMap::from([("spec".to_owned(), document["spec"].to_string().into_bytes())])
 }
 
-/// As the real server fills it in.
+/// Applies Kubernetes' defaults to a Service.
 fn default(object: &mut Value) {
     let Some(spec) = object.as_object_mut().and_then(|top| object_in(top, "spec")) else { return };
     set_default(spec, "type", "ClusterIP");
@@ -133,14 +134,14 @@ fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
     ]
 }
 
-/// `80/TCP,9000/UDP`.
+/// Formats the ports as `80/TCP,9000/UDP`.
 fn port_list(body: &Value) -> String {
     let ports = body["spec"]["ports"].as_array().into_iter().flatten();
     let shown = ports.map(|port| format!("{}/{}", port["port"], port["protocol"].as_str().unwrap_or("TCP")));
     shown.collect::<Vec<_>>().join(",")
 }
 
-/// `a=b,c=d`.
+/// Formats the selector as `a=b,c=d`.
 fn selector(body: &Value) -> String {
     let labels = body["spec"]["selector"].as_object().into_iter().flatten();
     let shown = labels.map(|(key, value)| format!("{key}={}", value.as_str().unwrap_or_default()));

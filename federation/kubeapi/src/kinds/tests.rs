@@ -1,4 +1,4 @@
-//! Reading and showing of the smaller kinds.
+//! Tests for reading and rendering the smaller kinds.
 
 use expect_test::{Expect, expect};
 use muster_model::{Deletion, Key, Object, Spec, TimeMs};

@@ -1,5 +1,5 @@
-//! `trainer.kubeflow.org/v1alpha1 ClusterTrainingRuntime` and `TrainingRuntime`: what TrainJobs start, by name. The hub keeps them, and
-//! puts the one that is named into a TrainJob when that comes.
+//! `trainer.kubeflow.org/v1alpha1 ClusterTrainingRuntime` and `TrainingRuntime`: templates that TrainJobs refer to by
+//! name. The hub stores them and copies the named one into each new TrainJob.
 
 use muster_model::{Object, Spec};
 use serde_json::{Value, json};
@@ -12,10 +12,10 @@ use super::train_job::{NODE, STEP, cannot_start, is_trainer};
 use crate::field::FieldError;
 use crate::resource::{ALL_VERBS, NameRule, Origin, Resource};
 
-/// For all namespaces.
+/// Runtimes for all namespaces.
 pub(super) static OF_CLUSTER: StoredKind =
     kind("ClusterTrainingRuntime", ["clustertrainingruntimes", "clustertrainingruntime"], false);
-/// For the TrainJobs of its namespace.
+/// Runtimes for the TrainJobs of one namespace.
 pub(super) static OF_NAMESPACE: StoredKind =
     kind("TrainingRuntime", ["trainingruntimes", "trainingruntime"], true);
 
@@ -50,7 +50,7 @@ const fn kind(kind: &'static str, [plural, singular]: [&'static str; 2], namespa
     }
 }
 
-/// What the pods are like is told with each TrainJob, which completes them.
+/// Validates a runtime. Its pod templates are validated with each TrainJob, which completes them.
 fn validate(object: &Value, _: Option<&Value>) -> Vec<FieldError> {
     let spec = At::root(object, "").field("spec");
     let jobs = spec.down(&["template", "spec", "replicatedJobs"]);

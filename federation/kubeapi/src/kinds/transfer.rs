@@ -1,4 +1,4 @@
-//! `muster.sh/v1alpha1 Transfer`: bytes of a dataset on their way to a member. Made by the hub, read by people.
+//! `muster.sh/v1alpha1 Transfer`: the copying of a dataset to a member. Created by the hub and read-only for users.
 
 use muster_model::{Object, Spec, Status, Transfer, TransferPhase};
 use serde_json::{Value, json};
@@ -52,7 +52,7 @@ pub(super) static KIND: StoredKind = StoredKind {
     cells,
 };
 
-/// A phase by its word, and why it failed.
+/// Returns the API name of a phase, and the reason if it is a failure.
 fn phase(phase: &TransferPhase) -> (&'static str, &str) {
     match phase {
         TransferPhase::Open => ("Open", ""),

@@ -72,7 +72,7 @@ impl OpenApi {
         Self { index, documents }
     }
 
-    /// `/openapi/v3`.
+    /// Returns the document for `/openapi/v3`.
     pub fn index(&self) -> &Document {
         &self.index
     }

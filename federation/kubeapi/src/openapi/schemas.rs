@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 use crate::resource::Resource;
 use crate::schema::{Definition, Field, Schemas, Shape, Type};
 
-/// Exchanged on every path: answers to deletes and failures, options of deletes, bodies of patches.
+/// Definitions that every path uses: responses to deletes and failures, delete options, and patch bodies.
 pub(super) const STATUS: &str = "io.k8s.apimachinery.pkg.apis.meta.v1.Status";
 pub(super) const DELETE_OPTIONS: &str = "io.k8s.apimachinery.pkg.apis.meta.v1.DeleteOptions";
 pub(super) const PATCH: &str = "io.k8s.apimachinery.pkg.apis.meta.v1.Patch";
@@ -47,7 +47,7 @@ fn schema_of(definition: &Definition) -> Value {
 
 fn property(field: &Field) -> Value {
     let mut out = match &field.ty {
-        // Nothing may stand beside a `$ref`, so a described reference is wrapped.
+        // A `$ref` may have no sibling keys, so wrap it to allow a description.
         Type::Reference(name) => json!({ "allOf": [reference(name)] }),
         ty => type_of(ty),
     };

@@ -1,9 +1,9 @@
-//! `/openapi/v2`, without definitions. kubectl reads it before it takes a `kind: List` apart; finding no definition of an
-//! item there, it leaves the checks to the server, which makes them anyway. What there is to know is in version 3.
+//! `/openapi/v2`, without definitions. kubectl reads it before it splits a `kind: List`. Without a definition it leaves
+//! validation to the server, which validates anyway. The full schemas are in version 3.
 
 use serde_json::{Value, json};
 
-/// What kubectl accepts for the document in protobuf, and what it is called in the answer since `@` is not allowed there.
+/// The protobuf media type in kubectl's `Accept` header, and its spelling in the response, where `@` is not allowed.
 pub const PROTOBUF: [&str; 2] = [
     "application/com.github.proto-openapi.spec.v2@v1.0+protobuf",
     "application/com.github.proto-openapi.spec.v2.v1.0+protobuf",
@@ -27,7 +27,7 @@ fn text(number: u8, text: &str) -> Vec<u8> {
     field(number, text.as_bytes())
 }
 
-/// A field with a length, which is short here.
+/// Encodes a length-delimited field whose length fits in one byte.
 fn field(number: u8, bytes: &[u8]) -> Vec<u8> {
     let length = u8::try_from(bytes.len()).expect("everything in this document is short");
     [&[number << 3 | 2, length], bytes].concat()

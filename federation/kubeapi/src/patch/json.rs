@@ -5,9 +5,9 @@ use serde_json::Value;
 
 use crate::status::{Reason, Status};
 
-/// Most operations of one patch.
+/// Maximum number of operations in a patch.
 pub const MAX_OPERATIONS: usize = 10_000;
-/// Most bytes that all `copy` operations of a patch add up to; without it a short patch could make a huge object.
+/// Limit on the total bytes of a patch's `copy` operations. Without it a short patch could create a huge object.
 const MAX_COPIED_BYTES: usize = 3 * 1024 * 1024;
 
 const REJECTED: &str = "the server rejected our request due to an error in our request";

@@ -23,12 +23,12 @@ use crate::validate::{FieldValidation, check_patched};
 pub use json::MAX_OPERATIONS;
 pub use strategic::{PatchError, merge as strategic_merge};
 
-/// Which patch a body is, by its media type.
+/// The type of a patch, from its media type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PatchKind {
-    /// `application/json-patch+json`.
+    /// Media type `application/json-patch+json`.
     Json,
-    /// `application/merge-patch+json`.
+    /// Media type `application/merge-patch+json`.
     Merge,
     /// `application/strategic-merge-patch+json`, built-in kinds only.
     Strategic,
@@ -38,7 +38,7 @@ impl PatchKind {
     /// The kind that a `Content-Type` names for this resource.
     ///
     /// # Errors
-    /// 415 with the types that this resource takes; 422 for `force` on a patch that is no apply.
+    /// 415 with the types that this resource accepts; 422 for `force` on a non-apply patch.
     pub fn of(content_type: &str, resource: &Resource, options: &Options) -> Result<Self, Status> {
         let kind = Self::by_type(content_type, resource)?;
         if options.force.is_some() {
@@ -74,7 +74,7 @@ pub fn accepted(resource: &Resource) -> &'static [&'static str] {
     }
 }
 
-/// What a patch made of an object.
+/// The result of applying a patch.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Patched {
     /// The new object, not defaulted and not validated yet.
@@ -86,8 +86,8 @@ pub struct Patched {
 /// Applies the body of a PATCH to the stored object.
 ///
 /// # Errors
-/// 400 for a body that is no such patch, 413 for too many operations, 422 when it does not apply or its result is no
-/// object of this kind, 500 for a directive nobody knows (as the real server answers).
+/// 400 for a malformed patch, 413 for too many operations, 422 if the patch does not apply or the result does not fit
+/// the kind, 500 for an unknown directive (as in Kubernetes).
 pub fn apply(
     resource: &Resource,
     kind: PatchKind,

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::strategic::PatchError;
 
-/// How items of a list are told apart.
+/// How list items are identified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Identity<'a> {
     /// By this field.
@@ -22,7 +22,7 @@ pub(super) enum Identity<'a> {
 }
 
 impl<'a> Identity<'a> {
-    /// What identifies `item`.
+    /// Returns the value that identifies `item`.
     pub(super) fn of(self, item: &Value) -> Option<&Value> {
         match self {
             Identity::Key(key) => item.as_object().and_then(|map| map.get(key)),
@@ -30,7 +30,7 @@ impl<'a> Identity<'a> {
         }
     }
 
-    /// Where each identity stands first in `list`.
+    /// Indexes the first position of each identity in `list`.
     pub(super) fn places(self, list: &[Value]) -> Places<'a> {
         let mut places = Places { identity: self, first: HashMap::with_capacity(list.len()) };
         list.iter().enumerate().for_each(|(at, item)| places.add(item, at));
@@ -46,20 +46,20 @@ impl<'a> Identity<'a> {
     }
 }
 
-/// Where items stand in a list, by identity: lists of a hundred thousand items are merged, too.
+/// Positions of list items by identity. The index keeps merges of 100,000 items fast.
 pub(super) struct Places<'a> {
     identity: Identity<'a>,
-    /// By the identity as JSON, which is the same for equal values.
+    /// Keyed by the identity's JSON text, which is the same for equal values.
     first: HashMap<Option<String>, usize>,
 }
 
 impl Places<'_> {
-    /// Where the first item with this one's identity stands.
+    /// Returns the position of the first item with the same identity.
     pub(super) fn of(&self, item: &Value) -> Option<usize> {
         self.first.get(&self.key(item)).copied()
     }
 
-    /// An item stands there, unless one with its identity stands before.
+    /// Records an item's position, unless its identity already has one.
     pub(super) fn add(&mut self, item: &Value, at: usize) {
         let key = self.key(item);
         self.first.entry(key).or_insert(at);
@@ -70,7 +70,7 @@ impl Places<'_> {
     }
 }
 
-/// Orders `merged`: what `patch_order` names follows it, the rest keeps its place of `live`.
+/// Orders `merged`: items in `patch_order` follow that order, and the rest keep their order from `live`.
 pub(super) fn order(
     merged: Vec<Value>,
     patch_order: &[Value],
@@ -88,7 +88,7 @@ pub(super) fn order(
     Ok(interleave(server_only, named, &in_live))
 }
 
-/// Puts each server-only item before the first named item that stands behind it in the live list.
+/// Puts each server-only item before the first named item that follows it in the live list.
 fn interleave(server_only: Vec<Value>, named: Vec<Value>, live: &Places<'_>) -> Vec<Value> {
     let mut out = Vec::with_capacity(server_only.len() + named.len());
     let mut left = server_only.into_iter().peekable();
@@ -103,7 +103,7 @@ fn interleave(server_only: Vec<Value>, named: Vec<Value>, live: &Places<'_>) -> 
     out
 }
 
-/// The items of a patch list must stand in the order that `$setElementOrder` gives, and be among it.
+/// Whether all items of a patch list appear in `$setElementOrder`, in the same order.
 pub(super) fn follows(patch: &[Value], wanted: &[Value], identity: Identity<'_>) -> Result<bool, PatchError> {
     if patch.is_empty() || wanted.is_empty() {
         return Ok(true);

@@ -1,4 +1,4 @@
-//! Random patches on random objects: what holds for all of them.
+//! Property tests with random patches on random objects.
 
 use proptest::prelude::*;
 use serde_json::{Map, Value, json};
@@ -82,8 +82,8 @@ proptest! {
         prop_assert_eq!(merged(&current, &Map::new()).unwrap(), Value::Object(current));
     }
 
-    /// A new list is taken as it comes, repeats and wrong types included; merged into itself it may lose repeats or be
-    /// refused. After that nothing changes any more.
+    /// A new list is stored as given, including duplicates and wrong types. Applying the patch again may drop
+    /// duplicates or fail. After that the result is stable.
     #[test]
     fn a_patch_without_directives_settles(
         current in object(FIELDS.to_vec()),
@@ -108,8 +108,7 @@ proptest! {
     }
 }
 
-/// Lists of a hundred thousand items are merged in about the time that reading them takes: a comparison of each with each
-/// would be ten thousand million.
+/// Merging lists of 100,000 items takes about as long as parsing them. A quadratic merge would need 10^10 comparisons.
 #[test]
 fn large_lists_are_merged() {
     let names =

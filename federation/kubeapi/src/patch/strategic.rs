@@ -19,29 +19,28 @@ const DELETE_FROM: &str = "$deleteFromPrimitiveList/";
 /// Why a strategic merge patch cannot be applied.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PatchError {
-    /// `$retainKeys` is no list, or lacks a field the patch sets.
+    /// `$retainKeys` is not a list, or lacks a field that the patch sets.
     #[error("invalid patch format of retainKeys")]
     RetainKeys,
-    /// `$setElementOrder` is no list.
+    /// `$setElementOrder` is not a list.
     #[error("invalid patch format of setElementOrder list")]
     SetElementOrder,
-    /// `$deleteFromPrimitiveList` is no list.
+    /// `$deleteFromPrimitiveList` is not a list.
     #[error("invalid patch format of primitive list")]
     DeleteFromList,
-    /// An item of a merged list does not say which one it is.
+    /// An item of a merged list lacks its merge key.
     #[error("map: {item} does not contain declared merge key: {key}")]
     NoMergeKey {
-        /// The item.
         item: String,
-        /// The field it lacks.
+        /// The missing merge key.
         key: String,
     },
-    /// A `$patch` nobody knows.
+    /// An unknown `$patch` directive.
     #[error("unknown patch type: {directive} in map: {map}")]
     Directive {
-        /// What it says.
+        /// The value of `$patch`.
         directive: String,
-        /// Where it stands.
+        /// The map that contains the directive.
         map: String,
     },
     /// `$patch: merge` in a list.
@@ -56,12 +55,12 @@ pub enum PatchError {
     /// A list of objects is merged and the schema names no merge key.
     #[error("cannot merge lists without merge key")]
     NoKeyInSchema,
-    /// The patch's items stand in another order than `$setElementOrder` says.
+    /// The order of the patch's items contradicts `$setElementOrder`.
     #[error("The order in patch list:\n{patch}\n doesn't match $setElementOrder list:\n{order}\n")]
     Order {
         /// Items of the patch.
         patch: String,
-        /// Order it asks for.
+        /// The `$setElementOrder` list.
         order: String,
     },
 }
@@ -100,7 +99,7 @@ struct Merger<'a> {
     schemas: &'a Schemas,
 }
 
-/// What the schema says about one field.
+/// The type and merge rules of one field, from the schema.
 #[derive(Clone, Copy)]
 struct Place<'a> {
     ty: Option<&'a Type>,
@@ -236,7 +235,7 @@ impl<'a> Merger<'a> {
         order(merged, &patch, &live, identity)
     }
 
-    /// Lists with `$setElementOrder/NAME` are merged here, and leave nothing of themselves in the patch.
+    /// Merges the lists that have `$setElementOrder/NAME`, and removes them from the patch.
     fn ordered_lists(
         self,
         ty: Option<&'a Type>,
@@ -300,7 +299,7 @@ fn take_list(map: &mut Map<String, Value>, name: &str) -> Result<Option<Vec<Valu
     }
 }
 
-/// Fields that `$retainKeys` does not list go away; the patch may set only listed ones.
+/// Removes the fields that `$retainKeys` does not list. The patch may set only listed fields.
 fn retain_keys(current: &mut Map<String, Value>, patch: &mut Map<String, Value>) -> Result<(), PatchError> {
     let keep = match patch.remove(RETAIN_KEYS) {
         None => return Ok(()),
@@ -331,7 +330,7 @@ struct Directed {
     patch: Vec<Value>,
 }
 
-/// Carries out `$patch: delete` and `$patch: replace` of list items; what is left is merged.
+/// Applies `$patch: delete` and `$patch: replace` in list items. The remaining items are merged afterwards.
 fn directives(old: Vec<Value>, patch: Vec<Value>, merge_key: &str) -> Result<Directed, PatchError> {
     let identity = Identity::Key(merge_key);
     let (mut live, mut rest, mut replace) = (old, Vec::new(), false);
@@ -375,7 +374,7 @@ fn go_list(items: &[Value]) -> String {
     format!("[{}]", items.iter().map(go_value).collect::<Vec<_>>().join(" "))
 }
 
-/// A value for a field that did not exist: what carries a `$patch` is dropped, nulls and directives are not data.
+/// Prepares the value of a new field: drops nulls, directives, and objects that contain `$patch`.
 fn fresh(value: Value) -> Option<Value> {
     match value {
         Value::Object(map) if map.contains_key(PATCH) => None,
@@ -388,7 +387,8 @@ fn fresh(value: Value) -> Option<Value> {
     }
 }
 
-/// A value that replaces another: directives inside mean nothing there and are dropped, what carries them stays.
+/// Prepares a replacement value: drops directives, which have no meaning there, but keeps the objects that contain
+/// them.
 fn taken(value: Value) -> Value {
     match value {
         Value::Object(map) => Value::Object(taken_map(map)),

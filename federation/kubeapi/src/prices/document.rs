@@ -1,11 +1,11 @@
-//! A `PriceBook` as a document, from its figures.
+//! Writes prices into a `PriceBook` document.
 
 use muster_model::{DurationMs, EgressPrice, GpuPrice, HeldPrice, Location, PriceBookSpec};
 use serde_json::{Map, Value, json};
 
 use super::syntax::decimal;
 
-/// The document of a book: what was there, with other figures.
+/// Returns the existing document of a book, or a new one, with the prices of `spec`.
 pub fn with_figures(old: Option<&Value>, name: &str, spec: &PriceBookSpec) -> Value {
     let mut document = old.cloned().unwrap_or_else(
         || json!({"apiVersion": "muster.sh/v1alpha1", "kind": "PriceBook", "metadata": {"name": name}}),

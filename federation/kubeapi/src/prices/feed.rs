@@ -8,7 +8,7 @@ use crate::kinds::quantity;
 
 /// The share of its prices, in percent, that a feed may lose between two reads unless the book says otherwise.
 const MAX_SHRINK_PERCENT: u64 = 20;
-/// Bytes of a condition's message.
+/// Maximum size of a condition's message, in bytes.
 const MESSAGE_MAX: usize = 1_000;
 
 /// The options that `spec.feed` of a book gives for reading.

@@ -1,4 +1,4 @@
-//! Figures on offer against those that are there. What is far from the last good figure is not taken.
+//! Merges imported prices into a book. A price far from the last good one is refused.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,53 +14,53 @@ use super::syntax::decimal;
 use super::{ImportOptions, PriceFile, PriceList, PriceReader, Refused, document};
 use crate::kinds::StoredKind;
 
-/// Speed between two regions when nobody measured it: 1 Gbit/s.
+/// Default bandwidth between two regions: 1 Gbit/s.
 const DEFAULT_MBPS: u64 = 1_000;
 
-/// What became of an import. Nothing is stored by it.
+/// The result of an import. Storing it is left to the caller.
 #[derive(Clone, Debug, Default)]
 pub struct Import {
     /// Whether the book stays as it is, because lines were refused and the import is not partial.
     pub is_refused: bool,
-    /// The book as it should be.
+    /// The resulting book.
     pub document: Value,
     /// Figures that change.
     pub changes: Vec<Change>,
-    /// The first lines that were not taken.
+    /// The first refused lines.
     pub refused: Vec<Refused>,
-    /// The number of all lines that were not taken.
+    /// The total number of refused lines.
     pub refusals: usize,
-    /// The number of those that were too far from the last good price.
+    /// The number of lines refused for being too far from the last good price.
     pub jumps: usize,
     /// Assumptions and skipped rows that the user should know of.
     pub notes: Vec<String>,
-    /// Figures that stay what they were because a newer one was refused.
+    /// Figures that keep their old value because a newer one was refused.
     pub held: Vec<String>,
     /// Rows that price no whole GPU, or are of regions that were not asked for.
     pub passed_over: u64,
-    /// Figures that are in the book then.
+    /// The number of figures in the resulting book.
     pub figures: usize,
 }
 
 /// One figure that changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
-    /// What it is of.
+    /// The priced item: a GPU model in a location, or an egress route.
     pub what: String,
-    /// Which price.
+    /// The price field, such as `onDemand` or `spot`.
     pub field: &'static str,
-    /// Before; `None`: there was none.
+    /// The previous price, if any.
     pub old: Option<MicroUsd>,
-    /// After; `None`: it is not offered any more.
+    /// The new price; `None` if it is no longer offered.
     pub new: Option<MicroUsd>,
-    /// Where it is from.
+    /// The source of the new price.
     pub source: Arc<str>,
 }
 
 /// Imports files that are in memory into a book.
 ///
 /// # Errors
-/// The book that is there is none that can be read.
+/// The existing book cannot be read.
 pub fn import(
     book: Option<&Value>,
     name: &str,
@@ -261,7 +261,7 @@ impl<'a> Merge<'a> {
         figure.filter(|_| !is_older)
     }
 
-    /// A price far from the last good one is a mistake until someone says otherwise. An old price of 0 has no ratio.
+    /// Refuses a price that is too far from the last good one. An old price of 0 has no ratio and is not checked.
     fn check_jump(&self, figure: Option<&Figure>, old: Option<MicroUsd>) -> Result<(), Refused> {
         let (Some(figure), Some(new), Some(old)) = (figure, figure.and_then(Figure::price), old) else {
             return Ok(());
@@ -279,7 +279,7 @@ impl<'a> Merge<'a> {
         Err(figure.at.refused(reason))
     }
 
-    /// The last good figure stays, and says why; not if what was refused is older than it.
+    /// Marks the last good figure as held and records why, unless the refused figure is not newer.
     fn hold(&mut self, slot: &Slot, refused: &Refused) {
         let held = HeldPrice { reason: refused.to_string().into(), at: self.options.now };
         let kept = match slot {

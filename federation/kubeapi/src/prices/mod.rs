@@ -6,8 +6,8 @@
 //!  PriceBook -------------------------> merge --> PriceBook', changes, refused, figures that are held
 //! ```
 //!
-//! A figure that is stale, negative, no number, or far from the last good one is refused and never taken: the last good one
-//! stays, and says that a newer one was refused (S22). Nothing here opens a file, a clock or a hub: all of that is given.
+//! A figure that is stale, negative, not a number, or far from the last good one is refused. The last good figure stays
+//! and records the refusal (S22). Nothing here accesses files, clocks or the hub: the caller supplies all input.
 
 mod document;
 pub mod feed;
@@ -35,13 +35,13 @@ const DAY_MS: u64 = 24 * 3600 * 1000;
 /// A file to import.
 #[derive(Clone, Copy, Debug)]
 pub struct PriceFile<'a> {
-    /// How errors name it.
+    /// The file's name in error messages.
     pub name: &'a str,
-    /// What is in it.
+    /// The file's content.
     pub text: &'a str,
 }
 
-/// How to import.
+/// Options of a price import.
 #[derive(Clone, Debug)]
 pub struct ImportOptions {
     /// The provider of rows that name none.
@@ -54,19 +54,18 @@ pub struct ImportOptions {
     pub notation: Notation,
     /// Whether good lines are taken when others are refused.
     pub partial: bool,
-    /// Where the figures are from, unless a row says so.
+    /// The source of rows that name none.
     pub source: Option<String>,
-    /// When they were true, unless a row or the file's name says so.
+    /// The date of rows that have none. It overrides a date in the file's name or header.
     pub as_of: Option<TimeMs>,
     /// The region of rows that name none.
     pub region: Option<String>,
     /// Only these regions; empty: all.
     pub only: Vec<String>,
-    /// Figures older than this are refused, and said to be stale later on.
+    /// Figures older than this are refused on import, and reported as stale once stored.
     pub max_age: DurationMs,
-    /// A figure more than so many times the last good one, or less than that part of it, is refused; in thousandths.
+    /// Maximum ratio between a figure and the last good one, in either direction, in thousandths.
     pub max_jump_milli: u64,
-    /// Now.
     pub now: TimeMs,
 }
 
@@ -90,16 +89,14 @@ impl ImportOptions {
     }
 }
 
-/// A line that was not taken.
+/// A refused line of a price list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refused {
-    /// The file.
     pub file: String,
     /// The line, from 1; 0: the whole file.
     pub line: usize,
     /// The column or field.
     pub field: String,
-    /// Why.
     pub reason: String,
     /// The time of a figure that is refused for its age.
     pub as_of: Option<TimeMs>,

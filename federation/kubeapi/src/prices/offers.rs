@@ -124,7 +124,7 @@ impl Figure {
 }
 
 impl Offers {
-    /// Takes a figure in. Two rows of a custom table must not give different figures for the same date.
+    /// Adds a figure. Two rows of a custom table must not give different figures for the same date.
     pub fn offer(&mut self, slot: &Slot, part: Part, machine: Option<&str>, figure: Figure) {
         let key = (slot.clone(), part, machine.map(str::to_owned));
         let is_full = self.figures.len() >= FIGURES_MAX;

@@ -163,7 +163,7 @@ impl PriceReader {
         self.file.next = next;
     }
 
-    /// The zone of a row. A row with both name and id teaches the pair.
+    /// Returns the zone of a row. If the row has both name and id, remembers the pair.
     pub(super) fn zone(&mut self, row: &Row<'_>) -> Result<Option<String>, Refused> {
         let (name, id) = (row.text(Column::Zone)?, row.text(Column::ZoneId)?);
         if let (Some(name), Some(id), true) = (&name, &id, self.zones.len() < ZONES_MAX) {

@@ -27,7 +27,7 @@ pub(super) fn spec_of(book: &Value) -> PriceBookSpec {
     }
 }
 
-/// What an import comes to, in lines.
+/// Summarizes an import as lines of text.
 fn summary(import: &Import) -> String {
     let amount = |amount: Option<MicroUsd>| amount.map_or("-".to_owned(), |amount| amount.to_string());
     let mut lines: Vec<String> = import
@@ -46,7 +46,7 @@ fn check(book: Option<&Value>, files: &[(&str, &str)], options: &ImportOptions, 
     let files: Vec<PriceFile<'_>> = files.iter().map(|(name, text)| PriceFile { name, text }).collect();
     let import = import(book, "cloud", &files, options).unwrap();
     want.assert_eq(&summary(&import));
-    // What is stored is what the hub reads.
+    // The hub reads back as many figures as the import wrote.
     assert_eq!(
         spec_of(&import.document).compute.len() + spec_of(&import.document).egress.len(),
         import.figures
@@ -274,7 +274,7 @@ fn json_of_our_own() {
     );
 }
 
-/// What a feed may hold in a price's place.
+/// Generates valid and invalid price cells.
 fn cell() -> impl Strategy<Value = String> {
     let odd = [
         "", "NaN", "nan", "inf", "-inf", "Infinity", "1e400", "1e-9", "-1", "-0", "0", "+3", "0x10", "1,5",
@@ -307,7 +307,7 @@ fn row() -> impl Strategy<Value = String> {
     })
 }
 
-/// What holds of a book after any feed: every figure is the one that was there, or a good one.
+/// Checks the invariant after any feed: each figure is either unchanged or valid.
 fn is_good(old: Option<&GpuPrice>, new: &GpuPrice, options: &ImportOptions) -> Result<(), String> {
     if old.is_some_and(|old| (old.on_demand, old.spot, old.as_of) == (new.on_demand, new.spot, new.as_of)) {
         return Ok(());
@@ -374,7 +374,7 @@ proptest! {
     }
 }
 
-/// Each bug that was put in on purpose is found by the same check.
+/// The same check catches each deliberate bug.
 #[cfg(mutants)]
 #[test]
 fn mutants_are_caught() {

@@ -1,5 +1,5 @@
-//! Reads the embedded tables. They are part of the program, so that a wrong one is our own corrupt state: the tests load
-//! them, and loading panics with the definition's name.
+//! Loads the embedded schema tables. An error in them is a bug in the program, so loading panics with the definition's
+//! name. The tests load every table.
 
 use std::collections::BTreeMap;
 
@@ -65,7 +65,7 @@ struct RawFull {
     description: String,
 }
 
-/// All tables as one.
+/// Loads and merges all embedded tables.
 pub(super) fn embedded() -> Schemas {
     let mut schemas = Schemas::default();
     for text in [BUILTIN, COMPANIONS, MUSTER, WORK] {
@@ -109,7 +109,7 @@ fn field(raw: RawField) -> Field {
     }
 }
 
-/// The reverse of what `xtask openapi` writes: `[ITEM`, `{VALUE`, `#NAME`, `string/FORMAT`.
+/// Parses the type notation that `xtask openapi` writes: `[ITEM`, `{VALUE`, `#NAME`, `string/FORMAT`.
 fn parse_type(text: &str) -> Type {
     if let Some(inner) = text.strip_prefix('[') {
         return Type::List(Box::new(parse_type(inner)));
@@ -134,7 +134,7 @@ fn parse_type(text: &str) -> Type {
     }
 }
 
-/// Kinds that are not built in are written without what every kind has: `apiVersion`, `kind`, `metadata`, and a list kind.
+/// Adds the common parts that the tables omit for custom kinds: `apiVersion`, `kind`, `metadata`, and a list kind.
 fn complete_kinds(schemas: &mut Schemas) {
     let mut lists = Vec::new();
     for (name, definition) in &mut schemas.definitions {

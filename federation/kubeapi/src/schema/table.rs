@@ -13,18 +13,18 @@ pub struct Schemas {
     pub(super) definitions: BTreeMap<String, Definition>,
 }
 
-/// One definition.
+/// A named schema definition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Definition {
-    /// Fields, or what stands in their place.
+    /// The fields of an object, or a scalar type.
     pub shape: Shape,
     /// Fields that must be given.
     pub required: Vec<String>,
-    /// Group, version and kind when objects of it stand alone.
+    /// Group, version and kind, if this is a top-level object.
     pub gvk: Vec<Gvk>,
     /// `atomic` when server-side apply treats it as one value.
     pub map_type: String,
-    /// For people; may be empty.
+    /// Description for users; may be empty.
     pub description: String,
 }
 
@@ -33,13 +33,11 @@ pub struct Definition {
 pub struct Gvk {
     /// Group; empty for core.
     pub group: String,
-    /// Version.
     pub version: String,
-    /// Kind.
     pub kind: String,
 }
 
-/// What a definition is made of.
+/// The structure of a definition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Shape {
     /// An object with these fields.
@@ -55,7 +53,7 @@ pub struct Field {
     pub ty: Type,
     /// `x-kubernetes-list-type`: `atomic`, `set`, `map` or empty.
     pub list_type: String,
-    /// `x-kubernetes-list-map-keys`.
+    /// The value of `x-kubernetes-list-map-keys`.
     pub list_keys: Vec<String>,
     /// `x-kubernetes-map-type`: `atomic`, `granular` or empty.
     pub map_type: String,
@@ -63,9 +61,9 @@ pub struct Field {
     pub merge_key: String,
     /// Patch strategies: `merge`, `replace`, `retainKeys`, comma-separated; may be empty.
     pub strategy: String,
-    /// Allowed words; empty when any string will do.
+    /// Enum values; empty if any string is allowed.
     pub words: Vec<String>,
-    /// For people; may be empty.
+    /// Description for users; may be empty.
     pub description: String,
 }
 
@@ -82,13 +80,12 @@ pub enum Type {
     /// Anything, unknown fields kept.
     #[default]
     Any,
-    /// An object whose fields nobody knows; kept as it is.
+    /// An object without a schema; kept unchanged.
     Object,
     /// Text of this format (`date-time`, `byte`, or empty).
     String(String),
     /// Whole number of this format (`int32`, `int64`).
     Integer(String),
-    /// Number.
     Number,
     /// True or false.
     Boolean,
@@ -96,9 +93,9 @@ pub enum Type {
     IntOrString,
     /// A Kubernetes quantity: text or number.
     Quantity,
-    /// Another definition.
+    /// A reference to another definition, by name.
     Reference(String),
-    /// A list.
+    /// A list with items of this type.
     List(Box<Type>),
     /// An object with arbitrary keys.
     Map(Box<Type>),

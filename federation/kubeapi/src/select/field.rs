@@ -10,7 +10,7 @@ use crate::status::Status;
 const NAME: FieldLabel = FieldLabel::new("metadata.name", "/metadata/name");
 const NAMESPACE: FieldLabel = FieldLabel::new("metadata.namespace", "/metadata/namespace");
 
-/// All terms must hold; none selects everything.
+/// A parsed field selector. All terms must match; an empty selector matches everything.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FieldSelector {
     terms: Vec<Term>,
@@ -59,7 +59,7 @@ impl FieldSelector {
         self.matches(|pointer| text_at(object, pointer))
     }
 
-    /// The one name that is asked for, so that a list can be a lookup.
+    /// Returns the name that the selector requires, if any, so that a list can become a lookup.
     pub fn single_name(&self) -> Option<&str> {
         let term = self.terms.iter().find(|term| term.equal && term.field.label == NAME.label)?;
         Some(&term.value)
@@ -155,7 +155,7 @@ mod tests {
         assert_eq!(FieldSelector::parse(&EVENT, "metadata.name=e").unwrap().single_name(), Some("e"));
     }
 
-    /// The labels of pkg/apis/core/v1/conversion.go, each as an object without the field is selected.
+    /// Covers the field labels of pkg/apis/core/v1/conversion.go, including how each matches a missing field.
     #[test]
     fn kubernetes_selectors_know_numbers_flags_and_what_absence_means() {
         let node = json!({"spec": {"unschedulable": true}});

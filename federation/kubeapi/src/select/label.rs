@@ -10,7 +10,7 @@ use crate::field::FieldError;
 use crate::status::Status;
 use crate::validate::names;
 
-/// All requirements must hold; none selects everything.
+/// A parsed label selector. All requirements must match; an empty selector matches everything.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LabelSelector {
     requirements: Vec<Requirement>,
@@ -19,11 +19,9 @@ pub struct LabelSelector {
 /// One comma-separated part.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Requirement {
-    /// Label key.
     pub key: String,
-    /// How its value is compared.
     pub operator: Operator,
-    /// What it is compared with; empty for `Exists` and `DoesNotExist`.
+    /// Values to compare with; empty for `Exists` and `DoesNotExist`.
     pub values: BTreeSet<String>,
 }
 
@@ -48,7 +46,7 @@ impl LabelSelector {
     /// Parses the `labelSelector` parameter; empty text selects everything.
     ///
     /// # Errors
-    /// 400 that says what was found and what was expected.
+    /// 400 with the found and the expected token.
     pub fn parse(text: &str) -> Result<Self, Status> {
         let mut parser = Parser { tokens: tokens(text).into_iter().peekable() };
         parser.selector().map(|requirements| Self { requirements }).map_err(Status::bad_request)
@@ -59,7 +57,6 @@ impl LabelSelector {
         self.requirements.is_empty()
     }
 
-    /// The parts.
     pub fn requirements(&self) -> &[Requirement] {
         &self.requirements
     }
@@ -242,7 +239,7 @@ impl Parser {
         Ok((operator, BTreeSet::from([self.exact()?])))
     }
 
-    /// The value behind `=`; nothing means the empty value.
+    /// Parses the value after `=`, which may be empty.
     fn exact(&mut self) -> Result<String, String> {
         if matches!(self.tokens.peek(), None | Some(Token::Comma)) {
             return Ok(String::new());
@@ -253,7 +250,7 @@ impl Parser {
         }
     }
 
-    /// `(a,b)`; an empty place is the empty value.
+    /// Parses `(a,b)`. An omitted item is the empty value.
     fn values(&mut self) -> Result<BTreeSet<String>, String> {
         if self.tokens.peek() != Some(&Token::Open) {
             return Err(format!("found '{}' expected: '('", Token::text(self.tokens.peek())));

@@ -1,4 +1,4 @@
-//! Label and field selectors: which objects of a collection a request means.
+//! Label and field selectors, which filter the objects of a collection.
 
 mod field;
 mod label;

@@ -1,4 +1,4 @@
-//! From the body of a create, update or patch to an object of a kind.
+//! Decodes the body of a create, update or patch into an object of a kind.
 
 use std::collections::BTreeSet;
 
@@ -12,10 +12,10 @@ use crate::schema::Schemas;
 use crate::status::Status;
 use crate::validate::structure::{StructureError, structure};
 
-/// Stands for what a Secret holds in messages, as the real server writes it.
+/// Placeholder for a Secret's contents in messages, as in Kubernetes.
 pub const REDACTED: &str = "<secret contents redacted>";
 
-/// What happens to unknown and duplicate fields (`fieldValidation`).
+/// Handling of unknown and duplicate fields (`fieldValidation`).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum FieldValidation {
     /// Refused with 400.
@@ -23,7 +23,7 @@ pub enum FieldValidation {
     /// Accepted with one `Warning` header each. The default of the API.
     #[default]
     Warn,
-    /// Accepted.
+    /// Accepted without a warning.
     Ignore,
 }
 
@@ -44,8 +44,8 @@ pub fn warning_header(text: &str) -> String {
 /// Parses the body of a create or update of `resource`.
 ///
 /// # Errors
-/// 400 when it is no object of this kind, has a field of a wrong type (built-in kinds), or breaks a strict validation;
-/// 422 with all causes when a kind as from a CRD does not fit its schema.
+/// 400 if the body is not an object of this kind, has a field of the wrong type (built-in kinds), or fails strict
+/// validation; 422 with all causes if a custom kind does not fit its schema.
 pub fn decode(
     resource: &Resource,
     body: &[u8],
@@ -69,8 +69,8 @@ pub fn decode(
     Ok(Decoded { object: document.value, warnings })
 }
 
-/// Checks what a patch made of `before`. `duplicates` are the findings of the patch document itself. Unknown fields that were
-/// stored before are not held against the patch.
+/// Checks the result of patching `before`. `duplicates` are the findings in the patch itself. Unknown fields that were
+/// already stored are not reported.
 ///
 /// # Errors
 /// 422 with one cause for each field that is wrong. Unlike the real server's, it names the field and does not repeat the object.
@@ -119,7 +119,7 @@ fn unrecognized(resource: &Resource, why: &str) -> Status {
     ))
 }
 
-/// Checks `apiVersion` and `kind`; what is missing is taken from the path, as the real server does.
+/// Checks `apiVersion` and `kind`. Missing values are taken from the path, as in Kubernetes.
 fn name_kind(resource: &Resource, value: &mut Value) -> Result<(), Status> {
     let Value::Object(map) = value else {
         let error = ParseError::Json("the body must be an object".to_owned());

@@ -1,4 +1,4 @@
-//! Every refusal recorded from a real server is given here too: same code, reason, message and causes.
+//! Compares code, reason, message and causes with the errors recorded from a real API server.
 
 use http::Method;
 use serde_json::{Map, Value, json};
@@ -12,7 +12,7 @@ use crate::samples::{self, CONFIG_MAP, JOB, REGISTRY};
 use crate::status::{Attempt, Status};
 use crate::table::IncludeObject;
 
-/// Answers that another part gives (a kind's own rules, the store, the authenticator), tested there.
+/// Cases that are handled and tested elsewhere: in a kind's validation, the store or the authenticator.
 const ELSEWHERE: &[&str] = &[
     "not-found-group",
     "invalid-job-",
@@ -30,7 +30,8 @@ const ELSEWHERE: &[&str] = &[
     "invalid-generate-name",
 ];
 
-/// Same code and reason in our own words: the original quotes a Go parser, its own scheme, or 400 is the better code.
+/// Cases with the same code and reason but our own message: the original quotes a Go parser or its scheme, or 400 is
+/// the better code.
 const OWN_WORDS: &[&str] = &[
     "body-not-json",
     "body-empty",
@@ -41,9 +42,9 @@ const OWN_WORDS: &[&str] = &[
     "not-acceptable",
     "field-selector-unknown",
     "strict-yaml",
-    // It quotes the owners with their fields in the order of a Go struct.
+    // The original prints the owners' fields in the order of a Go struct.
     "invalid-owner-two-controllers",
-    // It quotes the patch, or the whole stored object, in front of the field.
+    // The original quotes the patch, or the whole stored object, before the field.
     "patch-strict-unknown-merge",
     "patch-strict-unknown-smp",
 ];
@@ -67,7 +68,7 @@ fn header<'a>(golden: &'a Value, name: &str) -> Option<&'a str> {
     golden["request"]["headers"].get(name).and_then(Value::as_str)
 }
 
-/// Carries a request as far as it goes without a store.
+/// Processes a request as far as possible without a store.
 fn answer(golden: &Value) -> Result<Vec<String>, Status> {
     let request = resource_request(golden)?;
     let endpoint = if request.name.is_some() { Endpoint::Object } else { Endpoint::Collection };

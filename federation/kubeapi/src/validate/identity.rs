@@ -1,4 +1,4 @@
-//! Name and namespace of a body against those of its path.
+//! Checks the name and namespace of a body against the request path.
 
 use serde_json::{Map, Value, json};
 
@@ -9,7 +9,7 @@ use crate::status::Status;
 /// path's, `None` on create.
 ///
 /// # Errors
-/// 400 when they differ, or when an update names nothing.
+/// 400 if body and path differ, or if an update has no name.
 pub fn identity(object: &mut Value, namespace: Option<&str>, name: Option<&str>) -> Result<(), Status> {
     let Some(map) = object.as_object_mut() else {
         return Err(Status::bad_request("the object must be a JSON object"));

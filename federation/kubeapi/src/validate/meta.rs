@@ -9,14 +9,14 @@ use crate::field::FieldError;
 use crate::quote::go_quote;
 use crate::resource::{NameRule, Resource};
 
-/// Most bytes of all annotations together, keys and values.
+/// Maximum total size of all annotation keys and values.
 pub const ANNOTATIONS_MAX_BYTES: usize = 256 * 1024;
 
 const IMMUTABLE: &str = "field is immutable";
 const FIXED: [&str; 4] = ["name", "namespace", "uid", "creationTimestamp"];
 const STANDARD_FINALIZERS: [&str; 3] = ["kubernetes", "orphan", "foregroundDeletion"];
 
-/// Everything wrong with the metadata of an object that is about to be stored.
+/// Validates the metadata of an object that is about to be stored.
 pub fn metadata(resource: &Resource, object: &Value) -> Vec<FieldError> {
     let empty = Map::new();
     let meta = object.get("metadata").and_then(Value::as_object).unwrap_or(&empty);
@@ -29,7 +29,7 @@ pub fn metadata(resource: &Resource, object: &Value) -> Vec<FieldError> {
     errors
 }
 
-/// What an update may not change. `old` is the stored object.
+/// Reports forbidden metadata changes in an update. `old` is the stored object.
 pub fn metadata_update(old: &Value, new: &Value) -> Vec<FieldError> {
     let field = |object: &Value, key: &str| object["metadata"].get(key).cloned().unwrap_or(Value::Null);
     let mut errors = Vec::new();
@@ -45,7 +45,7 @@ pub fn metadata_update(old: &Value, new: &Value) -> Vec<FieldError> {
     errors
 }
 
-/// Labels of `object["metadata"]`-shaped maps elsewhere, such as a pod template's. `path` is the path of the labels.
+/// Validates the labels of any metadata map, such as a pod template's. `path` is the path of the labels.
 pub fn check_labels(meta: &Map<String, Value>, path: &str, errors: &mut Vec<FieldError>) {
     for (key, value) in entries(meta, "labels") {
         push_rules(errors, path, key, names::qualified_name(key));
@@ -75,7 +75,7 @@ fn check_names(resource: &Resource, meta: &Map<String, Value>, errors: &mut Vec<
     }
 }
 
-/// The rules that a name, or a prefix that the server appends to, breaks.
+/// Returns the rules that a name or a `generateName` prefix breaks.
 fn broken_rules(rule: NameRule, text: &str, is_prefix: bool) -> Vec<String> {
     let check = match rule {
         NameRule::Label => names::dns_label,

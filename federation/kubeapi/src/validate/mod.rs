@@ -1,4 +1,4 @@
-//! Whether an object may be stored: fields against the schema, then names, labels and the rest of its metadata.
+//! Validates objects before they are stored: fields against the schema, then names, labels and other metadata.
 
 mod decode;
 mod identity;

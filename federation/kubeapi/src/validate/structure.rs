@@ -1,7 +1,7 @@
-//! Types, required fields and allowed words against the schema.
+//! Checks types, required fields and enum values against the schema.
 //!
-//! One walk finds everything; built-in kinds report the first wrong type as a decoding error (400), kinds as from a CRD
-//! report all of it as field errors (422).
+//! One walk finds all errors. Built-in kinds report the first wrong type as a decoding error (400); custom kinds report
+//! everything as field errors (422).
 
 use jiff::Timestamp;
 use serde_json::{Map, Value};
@@ -10,7 +10,7 @@ use crate::field::FieldError;
 use crate::quote::go_quote;
 use crate::schema::{Definition, Field, Schemas, Type};
 
-/// What is wrong in more places is told of the first ones.
+/// Maximum number of reported errors; later ones are dropped.
 const ERRORS_MAX: usize = 1_000;
 const MONEY_NUMBER: &str = " (a JSON number is a binary fraction, which cannot hold most amounts of money exactly: put it in \
                             quotes, such as \"12.34\")";
@@ -22,17 +22,17 @@ pub enum StructureError {
     WrongType {
         /// `json: cannot unmarshal string into Go struct field ...`
         decoding: String,
-        /// The same as a field error.
+        /// The mismatch expressed as a field error.
         field: FieldError,
     },
-    /// A required field is not there.
+    /// A required field is missing.
     Missing(FieldError),
-    /// Not one of the allowed words.
+    /// Not one of the allowed enum values.
     Word(FieldError),
 }
 
 impl StructureError {
-    /// As one line of a 422.
+    /// Returns the error as one cause of a 422.
     pub fn field_error(&self) -> &FieldError {
         match self {
             StructureError::WrongType { field, .. } => field,
@@ -41,7 +41,7 @@ impl StructureError {
     }
 }
 
-/// Everything in `object` that does not fit `definition`. Unknown fields are not looked at.
+/// Returns all mismatches between `object` and `definition`. Unknown fields are ignored.
 pub fn structure(schemas: &Schemas, definition: &str, object: &Value) -> Vec<StructureError> {
     let mut walk = Walk { schemas, owner: "", keys: Vec::new(), path: String::new(), errors: Vec::new() };
     walk.value(&Type::Reference(definition.to_owned()), object);
@@ -50,11 +50,11 @@ pub fn structure(schemas: &Schemas, definition: &str, object: &Value) -> Vec<Str
 
 struct Walk<'a> {
     schemas: &'a Schemas,
-    /// Definition whose field is being looked at.
+    /// The definition that owns the current field.
     owner: &'a str,
-    /// Field names from the root, without indexes: what a Go decoder prints.
+    /// Field names from the root without indexes, as a Go decoder prints them.
     keys: Vec<String>,
-    /// Path with indexes: what a user reads.
+    /// The user-facing path, with indexes.
     path: String,
     errors: Vec<StructureError>,
 }
@@ -115,7 +115,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Keys of a map do not show in a Go decoder's path, and in brackets in ours.
+    /// Checks the values of a map. A Go decoder's path omits the keys; ours shows them in brackets.
     fn entries(&mut self, inner: &Type, map: &Map<String, Value>) {
         for (key, value) in map {
             let length = self.path.len();
@@ -234,7 +234,7 @@ fn is_quantity(text: &str) -> bool {
         })
 }
 
-/// What was given, as Go's decoder names it: numbers with their text when only their size is wrong.
+/// Names the given value's type as Go's decoder does. A number that does not fit an integer field includes its text.
 fn given_name(expected: &Type, value: &Value) -> String {
     match (expected, value) {
         (Type::Integer(_), Value::Number(number)) => format!("number {number}"),

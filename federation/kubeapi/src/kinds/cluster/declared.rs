@@ -19,11 +19,11 @@ const PLACE: [&str; 2] = ["location", "priceClass"];
 /// The occasion on which an agent declares its entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Occasion {
-    /// It joins under a name that another agent had.
+    /// The agent joins under a name that another agent had.
     Rejoin,
-    /// It starts, or is the first to join under its name.
+    /// The agent starts, or is the first to join under its name.
     Start,
-    /// It starts with an entry that leaves location and price class to the labels of its Nodes.
+    /// The agent starts with an entry that leaves location and price class to the labels of its Nodes.
     StartWithoutPlace,
 }
 

@@ -13,7 +13,7 @@ use crate::kinds::kind::Reading;
 use crate::kinds::scalar;
 use crate::validate::{check_labels, names};
 
-/// The provider of what is owned.
+/// The provider name for owned hardware.
 pub(super) const ON_PREMISES: &str = "onprem";
 
 const PROVIDER: &str = "muster.sh/provider";
@@ -21,7 +21,7 @@ const REGION: &str = "topology.kubernetes.io/region";
 const ZONE: &str = "topology.kubernetes.io/zone";
 const PRICE_CLASS: &str = "muster.sh/price-class";
 
-/// Completes a member's spec: a site is a region on premises, and what is not said is the ordinary.
+/// Applies defaults to a member's spec. A `site` stands for an on-premises region.
 pub(super) fn default(object: &mut Value) {
     let Some(spec) = object.as_object_mut().and_then(|top| object_in(top, "spec")) else { return };
     let mut is_owned = true;
@@ -36,13 +36,13 @@ pub(super) fn default(object: &mut Value) {
     set_default(spec, "backend", "process");
 }
 
-/// Everything wrong with a member's spec.
+/// Validates a member's spec.
 pub(super) fn validate(object: &Value, _: Option<&Value>) -> Vec<FieldError> {
     let root = At::root(object, "");
     let spec = root.field("spec");
     let mut errors = Vec::new();
     let name = root.down(&["metadata", "name"]);
-    // The name is a label's value on pods.
+    // The name is used as a label value on pods.
     errors.extend(names::label_value(name.text()).into_iter().map(|rule| name.invalid(rule)));
     for field in ["provider", "region", "zone"] {
         let at = spec.field("location").field(field);
@@ -86,7 +86,7 @@ fn check_node(node: &At<'_>, errors: &mut Vec<FieldError>) {
     scalar::units(&node.field("memory"), errors);
 }
 
-/// Reads a spec that follows the rules.
+/// Reads a validated spec.
 pub(super) fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
     let root = At::root(object, "");
     let spec = root.field("spec");
@@ -112,7 +112,7 @@ pub(super) fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
     Ok(Reading::of(Spec::Cluster(cluster)))
 }
 
-/// Adds the well-known labels of a member's place and price, which selectors rely on.
+/// Adds the well-known labels for a member's location and price class, which selectors rely on.
 pub fn complete_labels(spec: &mut ClusterSpec) {
     let zone = spec.location.zone.clone();
     let known = [
@@ -128,7 +128,7 @@ pub fn complete_labels(spec: &mut ClusterSpec) {
     }
 }
 
-/// The document of a member's object, made from how its agent describes itself.
+/// Builds the `Cluster` document from the spec that an agent declares.
 pub fn cluster_document(spec: &ClusterSpec) -> Document {
     document_of(&cluster_value(spec))
 }
@@ -192,7 +192,7 @@ fn price_class(word: &str) -> PriceClass {
     }
 }
 
-/// A price class by its word.
+/// Returns the API name of a price class.
 pub(super) fn price_class_word(class: PriceClass) -> &'static str {
     match class {
         PriceClass::OnPrem => "onPrem",
@@ -209,7 +209,7 @@ fn backend(word: &str) -> Backend {
     }
 }
 
-/// A backend by its word.
+/// Returns the API name of a backend.
 pub(super) fn backend_word(backend: Backend) -> &'static str {
     match backend {
         Backend::Process => "process",

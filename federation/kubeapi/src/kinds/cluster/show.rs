@@ -1,4 +1,4 @@
-//! What is known of a member: conditions, capacity by model and shape, lease, and the row of `kubectl get clusters`.
+//! Renders a member's status (conditions, capacity by model and shape, lease) and its row in `kubectl get clusters`.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::kinds::kind::Live;
 use crate::kinds::render::{Condition, condition, show_field};
 use crate::kinds::rows::Rows;
 
-/// Appends `,"status":{...}`.
+/// Appends the member's `status` field.
 pub(super) fn show(object: &Object, live: &Live<'_>, out: &mut String) {
     let Some(Cluster { status, .. }) = object.cluster() else { return };
     let mut fields = Fields::open(show_field(out, "status"));
@@ -69,7 +69,7 @@ fn joined(status: &ClusterStatus, made: TimeMs) -> Condition<'static> {
     }
 }
 
-/// Only as long as it is alarming.
+/// Returns the `ClockDrift` condition while the drift exceeds its bound.
 fn drifts(status: &ClusterStatus) -> Option<Condition<'static>> {
     let since = status.clock_drift?.since;
     let message =
@@ -77,14 +77,14 @@ fn drifts(status: &ClusterStatus) -> Option<Condition<'static>> {
     Some(Condition { kind: "ClockDrift", status: "True", since, reason: "BeyondBound", message })
 }
 
-/// Only where it cannot, and says why.
+/// Returns the `Fencing` condition if the member cannot fence and has reported why.
 fn fences(status: &ClusterStatus) -> Option<Condition<'_>> {
     let (since, message) = (status.joined_at?, &*status.fence_refusal);
     let is_told = !status.can_fence && !message.is_empty();
     is_told.then_some(Condition { kind: "Fencing", status: "False", since, reason: "NotKept", message })
 }
 
-/// Only while its agent says so.
+/// Returns the `ClusterReachable` condition while the agent reports a problem.
 fn troubled(status: &ClusterStatus) -> Option<Condition<'_>> {
     let told = status.trouble.0.as_ref()?;
     let (since, message) = (told.since, &*told.message);
@@ -113,7 +113,7 @@ fn capacity(out: &mut String, nodes: &Nodes, (model, total, free): (GpuModel, u6
     fields.close();
 }
 
-/// Nodes of a model by their free GPUs, the most first.
+/// Counts the Nodes of a GPU model by their number of free GPUs, highest first.
 fn free_shapes(nodes: &Nodes, model: &GpuModel) -> Vec<(u64, u32)> {
     let mut by_free = BTreeMap::<u64, u32>::new();
     for node in &nodes.free {
@@ -125,7 +125,7 @@ fn free_shapes(nodes: &Nodes, model: &GpuModel) -> Vec<(u64, u32)> {
     by_free.into_iter().rev().collect()
 }
 
-/// Cells of one member.
+/// Returns the table row of a member.
 pub(super) fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
     let Some(Cluster { spec, status }) = object.cluster() else { return vec![Value::Null; COLUMNS.len()] };
     let gpus = status.nodes.gpus();

@@ -1,4 +1,4 @@
-//! Reading of a game day's spec. A schedule is parsed here, and nowhere behind the edge.
+//! Reads a game day's spec. Schedules are parsed here at the API edge, never in the core.
 
 use std::sync::Arc;
 
@@ -14,12 +14,12 @@ use crate::kinds::at::{At, object_in, objects_in, set_default};
 use crate::kinds::kind::Reading;
 use crate::kinds::{scalar, template};
 
-/// Faults that one game day may have.
+/// Maximum number of faults in a game day.
 const FAULTS_MAX: usize = 32;
-/// Targets that one fault may draw.
+/// Maximum number of targets of one fault.
 const COUNT_MAX: u32 = 32;
 
-/// Fills in what a game day does not say: all probes, one target, small limits, and a dry run.
+/// Applies defaults to a game day: all probes, one target, small limits, and a dry run.
 pub(super) fn default(object: &mut Value) {
     let Some(spec) = object.as_object_mut().and_then(|object| object_in(object, "spec")) else { return };
     set_default(spec, "dryRun", true);

@@ -1,4 +1,4 @@
-//! What became of a game day: its approval, the run under way, and the report of the last one.
+//! Renders a game day's status: its approval, the current run, and the report of the last run.
 
 use muster_model::{
     GameDay, GameDayPhase, GameDayRun, GameDayStatus, Object, ProbeState, StepState, TimeMs, Verdict,
@@ -12,7 +12,7 @@ use crate::kinds::render::show_field;
 use crate::kinds::rows::Rows;
 use crate::kinds::scalar::{duration_text, exact_time};
 
-/// Appends `,"status":{...}`.
+/// Appends the game day's `status` field.
 pub(super) fn show(object: &Object, _: &Live<'_>, out: &mut String) {
     let Some(day) = object.game_day() else { return };
     show_field(out, "status").push_str(&status(&day.status).to_string());
@@ -57,7 +57,7 @@ pub fn run_json(run: &GameDayRun) -> Value {
         "number": run.number,
         "startedAt": exact_time(run.started),
         "approvedBy": run.by.as_str(),
-        // A seed has 64 bits, which a JSON number does not.
+        // A JSON number cannot safely hold a 64-bit seed.
         "seed": run.seed.to_string(),
         "planHash": format!("{:032x}", run.hash.0),
         "steps": steps,
@@ -100,7 +100,7 @@ fn step_json((step, state): (&muster_model::FaultStep, &StepState)) -> Value {
     out
 }
 
-/// How long after its time a fault was taken back; 0 if before.
+/// Returns how long after its expiry a fault was reverted; 0 if on time.
 fn late_ms(expires: TimeMs, reverted: TimeMs) -> u64 {
     reverted.since(expires).0
 }
@@ -115,7 +115,7 @@ fn probe_json(probe: &ProbeState) -> Value {
     })
 }
 
-/// Cells of one game day.
+/// Returns the table row of a game day.
 pub(super) fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
     let Some(GameDay { spec, status }) = object.game_day() else { return vec![Value::Null; COLUMNS.len()] };
     let schedule = spec.schedule.as_ref();

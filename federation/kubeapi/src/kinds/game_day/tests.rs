@@ -1,4 +1,4 @@
-//! Reading and showing of game days.
+//! Tests for reading and rendering game days.
 
 use expect_test::expect;
 use muster_model::FaultKind;

@@ -19,7 +19,7 @@ pub(super) const COLUMNS: &[Column] = &[
     wide("Selector", "Labels that its pods have."),
 ];
 
-/// Cells of one job.
+/// Returns the table row of a job.
 pub(super) fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
     let Some(job) = object.job() else { return vec![Value::Null; COLUMNS.len()] };
     let mut cells = vec![
@@ -34,7 +34,7 @@ pub(super) fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
     cells
 }
 
-/// Where the job is in its life, in one word.
+/// Returns the job's state as one word.
 pub(in crate::kinds) fn status(object: &Object, job: &Job) -> &'static str {
     match &job.phase {
         JobPhase::Finished(Finish { failure: None, .. }) => "Complete",
@@ -72,7 +72,7 @@ fn duration(job: &Job, rows: &Rows) -> Value {
     }
 }
 
-/// The member that runs it, keeps a place for it, or ran it last.
+/// Returns the member that runs the job, holds its reservation, or ran it last.
 pub(in crate::kinds) fn cluster(job: &Job) -> &str {
     match (&job.attempt, &job.phase) {
         (Some(attempt), _) => attempt.assignment.member.as_str(),

@@ -1,4 +1,4 @@
-//! What a Kubernetes API server of 1.34 sets in a Job, the generated selector and labels included.
+//! Job defaults of a Kubernetes 1.34 API server, including the generated selector and labels.
 
 use serde_json::{Map, Value, json};
 
@@ -8,11 +8,11 @@ use crate::validate::names::LABEL_MAX;
 
 pub(super) const CONTROLLER_UID: &str = "batch.kubernetes.io/controller-uid";
 pub(super) const JOB_NAME: &str = "batch.kubernetes.io/job-name";
-/// The same as before 1.27, kept by the real server too.
+/// The label names from before 1.27, which Kubernetes still sets too.
 pub(super) const OLD_CONTROLLER_UID: &str = "controller-uid";
 pub(super) const OLD_JOB_NAME: &str = "job-name";
 
-/// Completes a job. `metadata.name` and `metadata.uid` are set.
+/// Applies defaults to a job. `metadata.name` and `metadata.uid` must be set.
 pub(super) fn default(object: &mut Value) {
     let Some(top) = object.as_object_mut() else { return };
     let text = |map: &Map<String, Value>, key: &str| {
@@ -31,13 +31,13 @@ pub(super) fn default(object: &mut Value) {
     if spec.get("manualSelector") != Some(&Value::Bool(true)) {
         generate_selector(spec, &name, &uid);
     }
-    // What is no label's value is refused once, in the template.
+    // A name that is too long for a label value is reported only once, in the template.
     if name.len() <= LABEL_MAX {
         copy_labels(top);
     }
 }
 
-/// Numbers and modes of a job's spec.
+/// Applies defaults to the counts and modes of a job's spec.
 pub(in crate::kinds) fn counts(spec: &mut Map<String, Value>) {
     let is_set = |spec: &Map<String, Value>, key: &str| spec.get(key).is_some_and(|value| !value.is_null());
     if !is_set(spec, "parallelism") && !is_set(spec, "completions") {
@@ -75,7 +75,7 @@ fn generate_selector(spec: &mut Map<String, Value>, name: &str, uid: &str) {
     }
 }
 
-/// A job without labels has its template's.
+/// Copies the template's labels to a job that has none.
 fn copy_labels(top: &mut Map<String, Value>) {
     let labels = top["spec"].pointer("/template/metadata/labels").cloned().unwrap_or_else(|| json!({}));
     let Some(metadata) = object_in(top, "metadata") else { return };

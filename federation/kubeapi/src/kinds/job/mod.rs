@@ -19,7 +19,7 @@ mod tests;
 use super::kind::StoredKind;
 use crate::resource::{ALL_VERBS, FieldLabel, NameRule, Origin, Resource, Subresource};
 
-// What jobs share with kinds that are made of jobs.
+// Shared with the kinds that consist of jobs.
 pub(super) use columns::{cluster, status};
 pub(super) use default::counts;
 pub(super) use policies::{GANG_RESTART, failure_rules};

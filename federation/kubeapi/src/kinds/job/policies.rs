@@ -1,4 +1,4 @@
-//! `podFailurePolicy`, `successPolicy` and the limits per index, read into the rules that members go by.
+//! Reads `podFailurePolicy`, `successPolicy` and the per-index limits into the rules that members apply.
 
 use std::sync::Arc;
 
@@ -13,11 +13,11 @@ use crate::kinds::manager;
 
 /// The value of `managedBy` that means Kubernetes' own controller.
 const CONTROLLER: &str = "kubernetes.io/job-controller";
-/// The annotation of gangs whose pods cannot run without each other: `true` lets all of them start anew when one fails, and with each
-/// new attempt.
+/// Annotation for gangs whose pods depend on each other: `true` restarts all pods when one fails, and in each new
+/// attempt.
 pub(in crate::kinds) const GANG_RESTART: &str = "muster.sh/gang-restart";
 
-/// What a failed pod comes to by a job's spec.
+/// Reads the pod failure policy of a job's spec.
 pub(in crate::kinds) fn failure_rules(spec: &At<'_>) -> JobRules {
     let on_failure: Vec<FailureRule> =
         spec.down(&["podFailurePolicy", "rules"]).items().filter_map(|rule| failure_rule(&rule)).collect();
@@ -25,7 +25,7 @@ pub(in crate::kinds) fn failure_rules(spec: &At<'_>) -> JobRules {
     JobRules { on_failure, containers, ..JobRules::default() }
 }
 
-/// The rules of a job that follows those of the API.
+/// Reads the rules of a validated job.
 pub(super) fn read(root: &At<'_>, completion: &Completion, errors: &mut Vec<FieldError>) -> JobRules {
     let spec = root.field("spec");
     let on_success = spec.down(&["successPolicy", "rules"]).items().map(|rule| success_rule(&rule)).collect();
@@ -78,7 +78,7 @@ fn success_rule(rule: &At<'_>) -> SuccessRule {
     }
 }
 
-/// Names of all containers: where there is one only, a failed pod's exit code is known to be its.
+/// Returns the names of all containers. If there is only one, a failed pod's exit code is attributed to it.
 fn containers(spec: &At<'_>) -> Vec<Arc<str>> {
     let pods = spec.down(&["template", "spec"]);
     let (main, init) = (pods.field("containers"), pods.field("initContainers"));

@@ -1,4 +1,4 @@
-//! The rules of `podFailurePolicy` and `successPolicy`, in the order and words of the real server.
+//! Validates `podFailurePolicy` and `successPolicy`, with the same order and messages as Kubernetes.
 
 use std::collections::BTreeSet;
 
@@ -10,12 +10,12 @@ use crate::validate::names;
 const ACTIONS: [&str; 4] = ["Count", "FailIndex", "FailJob", "Ignore"];
 const OPERATORS: [&str; 2] = ["In", "NotIn"];
 const STATUSES: [&str; 3] = ["False", "True", "Unknown"];
-/// Rules of one policy, and conditions of one rule.
+/// Maximum number of rules in a policy, and of conditions in a rule.
 const RULES_MAX: usize = 20;
 const EXIT_CODES_MAX: usize = 255;
 const INDEXES_MAX_BYTES: usize = 64 * 1024;
 
-/// Everything wrong with the two policies.
+/// Validates the failure policy and the success policy.
 pub(super) fn validate(spec: &At<'_>, errors: &mut Vec<FieldError>) {
     let (failure, success) = (spec.field("podFailurePolicy"), spec.field("successPolicy"));
     if failure.is_set() {
@@ -147,7 +147,7 @@ fn success_rule(rule: &At<'_>, completions: i64, errors: &mut Vec<FieldError>) {
     }
 }
 
-/// How many indexes a text such as `0-3,7` names.
+/// Counts the indexes in a list such as `0-3,7`.
 fn indexes_total(text: &str, completions: i64) -> Result<i64, String> {
     let mut last: Option<i64> = None;
     let mut total = 0;

@@ -1,4 +1,4 @@
-//! Pod failure policy, success policy, limits per index: what is refused, and what becomes of the rest.
+//! Tests for validating and reading the pod failure policy, the success policy and per-index limits.
 
 use expect_test::{Expect, expect};
 use muster_model::{Finish, FinishReason, IndexFailures, JobPhase, MemberName, Status as State, TimeMs};
@@ -7,7 +7,7 @@ use super::KIND;
 use super::tests::with;
 use crate::kinds::samples::{NOW, object, reading, running_job, status};
 
-/// The rules of a job with these fields of its spec and annotations, or what is wrong with them.
+/// Checks the rules, or the errors, of a job with these spec fields and annotations.
 fn check(spec: &str, annotations: &str, want: &Expect) {
     let shown = reading(&KIND, &with(spec, annotations));
     let rules = match shown.split_once("rules: JobRules ") {

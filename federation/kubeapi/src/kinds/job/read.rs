@@ -1,4 +1,4 @@
-//! What the hub decides on in a job.
+//! Reads a Job into the typed spec that the hub acts on.
 
 use std::sync::Arc;
 
@@ -17,10 +17,10 @@ use crate::validate::names;
 const PLACEMENT: &str = "muster.sh/placement";
 /// Holds the spec of a `Placement` as JSON.
 const PLACEMENT_SPEC: &str = "muster.sh/placement-spec";
-/// Failures that a job without a limit of its own is granted.
+/// Default for `backoffLimit`.
 const BACKOFF_LIMIT: u32 = 6;
 
-/// Reads a job that follows the rules.
+/// Reads a validated job.
 pub(super) fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
     let root = At::root(object, "");
     let spec = root.field("spec");
@@ -72,7 +72,7 @@ fn completion(spec: &At<'_>) -> Completion {
     }
 }
 
-/// Where the job asks to be placed, by its annotations.
+/// Reads the job's placement options from its annotations.
 pub(in crate::kinds) fn placement(
     root: &At<'_>,
     grace: DurationMs,

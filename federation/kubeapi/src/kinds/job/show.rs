@@ -1,4 +1,4 @@
-//! `status` of a job, in the words of the real job controller, and conditions of ours that say where it is.
+//! Renders a job's `status` as Kubernetes' job controller does, plus Muster's placement conditions.
 
 use std::borrow::Cow;
 
@@ -8,14 +8,14 @@ use crate::kinds::json::Fields;
 use crate::kinds::kind::Live;
 use crate::kinds::render::{Condition, condition, show_field};
 
-/// Our condition: whether the job has a place.
+/// Muster's condition for whether the job has been placed.
 const PLACED: &str = "Placed";
-/// Only there while it is false, for a reason that does not pass by itself.
+/// This condition is only shown while it is false for a reason that will not resolve itself.
 const PODS_READY: &str = "PodsReady";
 /// The conditions of a completed job.
 const COMPLETE: [&str; 2] = ["SuccessCriteriaMet", "Complete"];
 
-/// Appends `,"status":{...}`.
+/// Appends the job's `status` field.
 pub(super) fn show(object: &Object, _: &Live<'_>, out: &mut String) {
     let Some(job) = object.job() else { return };
     let mut fields = Fields::open(show_field(out, "status"));
@@ -42,7 +42,7 @@ pub(super) fn show(object: &Object, _: &Live<'_>, out: &mut String) {
     fields.close();
 }
 
-/// A condition whose message may be made for it.
+/// A condition with a borrowed or owned message.
 pub(in crate::kinds) struct Told<'a> {
     pub(in crate::kinds) kind: &'static str,
     pub(in crate::kinds) holds: bool,
@@ -52,7 +52,7 @@ pub(in crate::kinds) struct Told<'a> {
 }
 
 impl<'a> Told<'a> {
-    /// One that is true.
+    /// Creates a condition with status `True`.
     pub(in crate::kinds) fn holding(
         kind: &'static str,
         since: TimeMs,
@@ -62,7 +62,7 @@ impl<'a> Told<'a> {
         Told { kind, holds: true, since, reason, message: message.into() }
     }
 
-    /// Appends it.
+    /// Appends the condition as JSON.
     pub(in crate::kinds) fn push(&self, out: &mut String) {
         let status = if self.holds { "True" } else { "False" };
         let told = Condition {
@@ -91,7 +91,8 @@ fn conditions<'a>(object: &'a Object, job: &'a Job) -> Vec<Told<'a>> {
     }
 }
 
-/// The two conditions of each end: the first when it is decided, the second when no pod is left. Here both at once.
+/// Returns both terminal conditions at once. Kubernetes sets the first when the outcome is decided, and the second when
+/// no pod is left.
 fn finished<'a>(job: &'a Job, finish: &'a Finish) -> Vec<Told<'a>> {
     let (kinds, reason, message): (_, _, Cow<'a, str>) = match (&finish.failure, success_rule(job)) {
         (Some(why), _) => (["FailureTarget", "Failed"], &*why.reason, (&*why.message).into()),
@@ -116,7 +117,7 @@ fn suspended<'a>(object: &Object, job: &Job) -> Told<'a> {
     Told { kind: "Suspended", holds: true, since, reason: "JobSuspended", message: "Job suspended".into() }
 }
 
-/// A job that was suspended once says so for good.
+/// Returns `Suspended=False`, which stays on every job that was resumed.
 fn resumed<'a>(job: &Job) -> Option<Told<'a>> {
     job.suspension_changed.map(|since| Told {
         kind: "Suspended",
@@ -127,7 +128,7 @@ fn resumed<'a>(job: &Job) -> Option<Told<'a>> {
     })
 }
 
-/// Our own conditions: where the job is, and what keeps its pods from running there.
+/// Returns Muster's own conditions: the job's placement, and anything that keeps its pods from running.
 pub(in crate::kinds) fn standing<'a>(
     object: &Object,
     job: &'a Job,
@@ -135,7 +136,7 @@ pub(in crate::kinds) fn standing<'a>(
     [placed(job)].into_iter().chain(waiting(job)).chain(out_of_contact(object, job))
 }
 
-/// Present only while the job's state is unknown.
+/// Returns the `InContact` condition while the job's state is unknown.
 fn out_of_contact<'a>(object: &Object, job: &Job) -> Option<Told<'a>> {
     let attempt = job.attempt.as_deref()?;
     let silence = attempt.silence?;
@@ -155,7 +156,7 @@ fn waiting(job: &Job) -> Option<Told<'_>> {
     Some(Told { kind: PODS_READY, holds: false, since, reason, message })
 }
 
-/// Whether the job has a place, and which.
+/// Returns the `Placed` condition: whether the job is placed, and where.
 fn placed(job: &Job) -> Told<'_> {
     let told = |holds, since, reason, message| Told { kind: PLACED, holds, since, reason, message };
     if let Some(attempt) = job.attempt.as_deref().filter(|_| job.phase == JobPhase::Active) {

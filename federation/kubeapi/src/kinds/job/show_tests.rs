@@ -34,7 +34,7 @@ fn what_keeps_pods_from_running_is_a_condition() {
     .assert_eq(&format!("{:#}", render::value(&KIND, &object)["status"]["conditions"][1]));
 }
 
-/// Clean-up scripts delete jobs by it.
+/// Cleanup scripts use this selector to delete jobs.
 #[test]
 fn jobs_are_selected_by_their_successes() {
     let fresh = object(&KIND, PLAIN);

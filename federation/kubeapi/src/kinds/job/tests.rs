@@ -6,7 +6,7 @@ use super::KIND;
 use crate::kinds::samples::{JOB, NOW, decoded, lines, object, reading};
 use crate::kinds::{admit, render};
 
-/// A job that says no more than it must.
+/// A minimal job.
 pub(super) const PLAIN: &str = "
 metadata: {name: x, namespace: default}
 spec: {template: {spec: {restartPolicy: Never, containers: [{name: c, image: i, command: [run]}]}}}

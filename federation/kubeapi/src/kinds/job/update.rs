@@ -1,4 +1,4 @@
-//! What an update of a job may not change (KEP-2926 for suspended jobs, KEP-3715 for elastic Indexed jobs).
+//! Immutability rules for job updates (KEP-2926 for suspended jobs, KEP-3715 for elastic Indexed jobs).
 
 use serde_json::Value;
 
@@ -9,10 +9,10 @@ use crate::kinds::at::At;
 const IMMUTABLE: &str = "field is immutable";
 const FIXED: [&str; 5] =
     ["completionMode", "podFailurePolicy", "backoffLimitPerIndex", "managedBy", "successPolicy"];
-/// What may change in the template while a job is suspended and has not started.
+/// Template fields that may change while a job is suspended and has not started.
 const SCHEDULING: [&str; 4] = ["affinity", "nodeSelector", "tolerations", "schedulingGates"];
 
-/// Everything that `new` changes and may not.
+/// Reports every forbidden change from `old` to `new`.
 pub(super) fn validate(old: &At<'_>, new: &At<'_>, errors: &mut Vec<FieldError>) {
     let (was, is) = (old.field("spec"), new.field("spec"));
     completions(&was, &is, errors);
@@ -60,7 +60,7 @@ fn without_scheduling(template: &mut Value) {
     if let Some(metadata) = template.get_mut("metadata").and_then(Value::as_object_mut) {
         metadata.remove("annotations");
         if let Some(labels) = metadata.get_mut("labels").and_then(Value::as_object_mut) {
-            // Those of the server stay as they are in both.
+            // Server-generated labels stay in the comparison.
             labels.retain(|key, _| key.contains("controller-uid") || key.ends_with("job-name"));
         }
     }

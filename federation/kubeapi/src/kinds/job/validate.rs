@@ -1,4 +1,4 @@
-//! The rules of jobs, in the order and words of the real server (`pkg/apis/batch/validation` of 1.34).
+//! Validates jobs, with the same order and messages as Kubernetes (`pkg/apis/batch/validation` of 1.34).
 
 use serde_json::Value;
 
@@ -13,12 +13,13 @@ const NOT_NEGATIVE: &str = "must be greater than or equal to 0";
 const COMPLETION_MODES: [&str; 2] = ["NonIndexed", "Indexed"];
 const REPLACEMENT_POLICIES: [&str; 2] = ["Failed", "TerminatingOrFailed"];
 const RESTART_POLICIES: [&str; 2] = ["OnFailure", "Never"];
-/// Most pods at a time: the real server's limit for Indexed jobs, here for all, since each pod is given a place.
+/// Kubernetes' limit on parallelism for Indexed jobs. Here it applies to all jobs, since the hub places every pod.
 const PARALLELISM_MAX: i64 = 100_000;
-/// Most completions of an Indexed job without a backoff limit per index is 10^9 there; its list of indexes must stay short.
+/// Maximum completions of an Indexed job, which keeps its index list short. Kubernetes allows 10^9 without a per-index
+/// backoff limit.
 const INDEXED_COMPLETIONS_MAX: i64 = 100_000;
 
-/// Everything wrong with a job.
+/// Validates a job on create or update.
 pub(super) fn validate(object: &Value, old: Option<&Value>) -> Vec<FieldError> {
     let root = At::root(object, "");
     let spec = root.field("spec");
@@ -32,7 +33,7 @@ pub(super) fn validate(object: &Value, old: Option<&Value>) -> Vec<FieldError> {
     errors
 }
 
-/// Pods with an index have a host name, which must be one.
+/// Checks that the host names of indexed pods are valid DNS labels.
 fn host_names(root: &At<'_>, errors: &mut Vec<FieldError>) {
     let (name, spec) = (root.down(&["metadata", "name"]), root.field("spec"));
     let last = spec.field("completions").int().filter(|all| is_indexed(&spec) && *all > 0).map(|all| all - 1);
@@ -42,7 +43,7 @@ fn host_names(root: &At<'_>, errors: &mut Vec<FieldError>) {
     }
 }
 
-/// Everything wrong with a job's spec, its selector apart.
+/// Validates a job's spec, except for its selector.
 pub(in crate::kinds) fn validate_spec(spec: &At<'_>, errors: &mut Vec<FieldError>) {
     numbers(spec, errors);
     mode(spec, errors);
@@ -108,14 +109,14 @@ pub(super) fn is_indexed(spec: &At<'_>) -> bool {
     spec.field("completionMode").text() == "Indexed"
 }
 
-/// One of a few words.
+/// Checks that a field, if set, has one of the allowed values.
 pub(in crate::kinds) fn word(at: &At<'_>, allowed: &[&str], errors: &mut Vec<FieldError>) {
     if let Some(text) = at.some_text().filter(|text| !allowed.contains(text)) {
         errors.push(FieldError::not_supported(at.path.clone(), text, allowed));
     }
 }
 
-/// A pod may be replaced before it is dead, but not where its end decides what follows.
+/// Validates `podReplacementPolicy`. With a pod failure policy, a pod must have ended before it is replaced.
 fn replacement_policy(spec: &At<'_>, errors: &mut Vec<FieldError>) {
     let by_rule = spec.field("podFailurePolicy").is_set();
     let allowed: &[&str] = if by_rule { &["Failed"] } else { &REPLACEMENT_POLICIES };
@@ -133,7 +134,7 @@ fn restart_policy(spec: &At<'_>, errors: &mut Vec<FieldError>) {
     }
 }
 
-/// A selector that the server makes must be the one it makes, and any selector must match the template.
+/// Checks that a generated selector is unmodified, and that the selector matches the template.
 fn selector(root: &At<'_>, errors: &mut Vec<FieldError>) {
     let spec = root.field("spec");
     let (selector, labels) = (spec.field("selector"), spec.down(&["template", "metadata", "labels"]));

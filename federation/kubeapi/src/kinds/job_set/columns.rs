@@ -1,4 +1,4 @@
-//! Rows of `kubectl get jobsets`: the columns of its definition, and the cluster.
+//! Rows of `kubectl get jobsets`: the columns of the CRD, and the cluster.
 
 use muster_model::{JobPhase, Object};
 use serde_json::{Value, json};
@@ -19,7 +19,7 @@ pub(super) const COLUMNS: &[Column] = &[
     wide("Cluster", "Member that runs it, or keeps a place for it."),
 ];
 
-/// Cells of one JobSet.
+/// Returns the table row of a JobSet.
 pub(super) fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
     let Some(work) = object.job() else { return vec![Value::Null; COLUMNS.len()] };
     let suspended = rows.texts(object, |body| {
@@ -45,7 +45,7 @@ pub(super) fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
 
 pub(super) const COMPLETED: &str = "Completed";
 
-/// How it ended; empty while it has not.
+/// Returns `Completed` or `Failed`; empty while the JobSet is unfinished.
 pub(super) fn terminal_state(phase: &JobPhase) -> &'static str {
     match phase {
         JobPhase::Finished(finish) if finish.failure.is_some() => "Failed",

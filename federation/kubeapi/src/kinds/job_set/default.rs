@@ -1,12 +1,12 @@
-//! What JobSet's definition and its webhook set. The job templates stay as they are: their API server completes them when
-//! jobs are made of them, and [`job_spec`] does it for who reads them here.
+//! Defaults of JobSet's CRD and webhook. Job defaults are not stored in the templates: Kubernetes applies them when it
+//! creates the jobs, and here [`job_spec`] applies them on reading.
 
 use serde_json::{Map, Value, json};
 
 use crate::kinds::at::{object_in, objects_in, set_default};
 use crate::kinds::job;
 
-/// Completes a JobSet.
+/// Applies defaults to a JobSet.
 pub(super) fn default(object: &mut Value) {
     let Some(spec) = object.as_object_mut().and_then(|top| object_in(top, "spec")) else { return };
     set_default(spec, "successPolicy", json!({"operator": "All"}));
@@ -26,7 +26,7 @@ pub(super) fn default(object: &mut Value) {
     }
 }
 
-/// Completes one of its jobs.
+/// Applies defaults to one replicated job.
 pub(crate) fn replicated_job(group: &mut Map<String, Value>) {
     set_default(group, "groupName", "default");
     set_default(group, "replicas", 1);
@@ -42,7 +42,7 @@ pub(crate) fn replicated_job(group: &mut Map<String, Value>) {
     }
 }
 
-/// The spec of a job made of the template in a replicated job, as an API server completes it.
+/// Returns the job spec of a replicated job, with the API server's Job defaults applied.
 pub(super) fn job_spec(group: &Value) -> Value {
     let mut spec = group.pointer("/template/spec").cloned().unwrap_or_else(|| json!({}));
     if let Some(spec) = spec.as_object_mut() {

@@ -15,7 +15,7 @@ mod tests;
 use super::kind::StoredKind;
 use crate::resource::{ALL_VERBS, NameRule, Origin, Resource, Subresource};
 
-// What kinds that are said as a JobSet have and show of it.
+// Shared with the kinds that are converted to a JobSet.
 pub(super) use default::replicated_job;
 pub(super) use show::{counts, groups};
 

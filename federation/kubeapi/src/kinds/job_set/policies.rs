@@ -1,4 +1,4 @@
-//! The failure policy, and what the controller writes on pods.
+//! JobSet's failure policy, and the labels that its controller sets on pods.
 
 use muster_model::{ChildFailureAction, ChildFailurePolicy, ChildFailureRule, PodLabel};
 
@@ -11,12 +11,12 @@ pub(super) fn position(groups: &[At<'_>], name: &str) -> Option<u32> {
     u32::try_from(found).ok()
 }
 
-/// The positions of those that a list names.
+/// Returns the positions of the replicated jobs that a list names.
 pub(super) fn positions(groups: &[At<'_>], names: &At<'_>) -> Vec<u32> {
     names.items().filter_map(|name| position(groups, name.text())).collect()
 }
 
-/// What follows when a job fails.
+/// Reads the policy for failed child jobs.
 pub(super) fn failure(spec: &At<'_>, groups: &[At<'_>]) -> Option<ChildFailurePolicy> {
     let policy = spec.field("failurePolicy");
     let rule = |rule: At<'_>| ChildFailureRule {

@@ -1,4 +1,4 @@
-//! What the hub decides on in a JobSet: one pod set for each replicated job, all on one member.
+//! Reads a JobSet into the typed spec: one pod set for each replicated job, all on one member.
 
 use std::sync::Arc;
 
@@ -17,12 +17,12 @@ use crate::kinds::{job, manager};
 
 /// The value of `managedBy` that means JobSet's own controller.
 const CONTROLLER: &str = "jobset.sigs.k8s.io/jobset-controller";
-/// Pod failures that a job without a limit of its own is granted.
+/// Default for a child job's `backoffLimit`.
 const BACKOFF_LIMIT: u32 = 6;
-/// Asks for jobs that share no rack; the hub places by room and price.
+/// Annotation that requests a separate rack for each job. The hub places by capacity and price instead.
 const EXCLUSIVE: &str = "alpha.jobset.sigs.k8s.io/exclusive-topology";
 
-/// Reads a JobSet that follows the rules.
+/// Reads a validated JobSet.
 pub(super) fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
     let root = At::root(object, "");
     let spec = root.field("spec");
@@ -103,7 +103,7 @@ fn child_set(root: &At<'_>, groups: &[At<'_>], position: usize) -> ChildSet {
     }
 }
 
-/// What a replicated job waits for; under `InOrder` everything before it.
+/// Returns the dependencies of a replicated job. Under `InOrder` these are all earlier ones.
 fn after(spec: &At<'_>, groups: &[At<'_>], position: usize) -> Vec<StartAfter> {
     if spec.down(&["startupPolicy", "startupPolicyOrder"]).text() == "InOrder" {
         return (0..position as u32).map(|set| StartAfter { set, complete: false }).collect();
@@ -131,7 +131,7 @@ fn network(spec: &At<'_>) -> Option<PodNetwork> {
     })
 }
 
-/// All pods go to one member, and get GPUs of one model there.
+/// Returns the GPU model and rejects conflicts: all pods run on one member and get the same model.
 fn gpu_model(groups: &[At<'_>], needs: &[PodNeeds], errors: &mut Vec<FieldError>) -> Option<GpuModel> {
     let mut asked =
         groups.iter().zip(needs).filter_map(|(group, needs)| Some((group, needs.gpu_model.as_ref()?)));
@@ -146,14 +146,14 @@ fn gpu_model(groups: &[At<'_>], needs: &[PodNeeds], errors: &mut Vec<FieldError>
     Some(first.clone())
 }
 
-/// Taints of a member that all pods tolerate.
+/// Returns the tolerations that all pods share.
 fn common_tolerations(needs: &[PodNeeds]) -> Vec<Toleration> {
     let Some((first, others)) = needs.split_first() else { return Vec::new() };
     let by_all = |toleration: &&Toleration| others.iter().all(|other| other.tolerations.contains(toleration));
     first.tolerations.iter().filter(by_all).cloned().collect()
 }
 
-/// What any pod asks of the member's labels.
+/// Combines the requirements of all pods on the member's labels.
 fn all_selectors(needs: &[PodNeeds]) -> Selector {
     let mut all: Vec<Requirement> = Vec::new();
     for requirement in needs.iter().flat_map(|needs| &needs.node_selector.0) {

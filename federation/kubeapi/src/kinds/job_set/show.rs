@@ -1,4 +1,4 @@
-//! `status` of a JobSet, in the words of its controller, and our condition that says where it is.
+//! Renders a JobSet's `status` as its controller does, plus Muster's placement conditions.
 
 use muster_model::{ChildJob, ChildJobs, IndexSet, Job, JobPhase, Object, TimeMs};
 
@@ -8,10 +8,10 @@ use crate::kinds::json::Fields;
 use crate::kinds::kind::Live;
 use crate::kinds::render::show_field;
 
-/// What a document of JSON without spaces has where groups start one after the other.
+/// Substring of the compact JSON document of a JobSet whose groups start in order.
 const IN_ORDER: &str = "\"startupPolicyOrder\":\"InOrder\"";
 
-/// Appends `,"status":{...}`.
+/// Appends the JobSet's `status` field.
 pub(super) fn show(object: &Object, _: &Live<'_>, out: &mut String) {
     let Some(job) = object.job() else { return };
     let mut fields = Fields::open(show_field(out, "status"));
@@ -25,7 +25,7 @@ pub(super) fn show(object: &Object, _: &Live<'_>, out: &mut String) {
     fields.close();
 }
 
-/// Jobs by group and state, as a list of this name; nothing where another controller runs them.
+/// Appends the list `name` with job counts by group and state, unless another controller manages the jobs.
 pub(in crate::kinds) fn groups(name: &str, job: &Job, fields: &mut Fields<'_>) {
     let own = job.spec.rules.child_jobs.as_deref().filter(|_| job.spec.rules.managed_by.is_none());
     let Some(all) = own else { return };
@@ -100,7 +100,7 @@ fn suspension<'a>(object: &Object, job: &Job) -> Option<Told<'a>> {
     Some(Told { holds: false, ..Told::holding("Suspended", since, "ResumeJobs", "jobset is resumed".into()) })
 }
 
-/// Under `InOrder`: whether the last group has begun.
+/// Returns the startup condition of an `InOrder` JobSet: whether all groups have started.
 fn startup<'a>(object: &Object, job: &Job) -> Option<Told<'a>> {
     let all = job.spec.rules.child_jobs.as_deref()?;
     let in_order = object.document.body.contains(IN_ORDER);

@@ -1,4 +1,4 @@
-//! What an update of a JobSet may not change.
+//! Immutability rules for JobSet updates.
 
 use serde_json::Value;
 
@@ -6,10 +6,10 @@ use crate::field::FieldError;
 use crate::kinds::at::At;
 
 const FIXED: [&str; 5] = ["network", "successPolicy", "failurePolicy", "startupPolicy", "managedBy"];
-/// What may change in pod templates of a JobSet that is, or becomes, suspended.
+/// Pod template fields that may change while a JobSet is, or becomes, suspended.
 const SCHEDULING: [&str; 3] = ["nodeSelector", "tolerations", "schedulingGates"];
 
-/// Everything that `new` changes and may not.
+/// Reports every forbidden change from `old` to `new`.
 pub(super) fn validate(old: &At<'_>, new: &At<'_>, errors: &mut Vec<FieldError>) {
     let (was, is) = (old.field("spec"), new.field("spec"));
     let is_held = was.field("suspend").is_true() || is.field("suspend").is_true();
@@ -23,7 +23,7 @@ pub(super) fn validate(old: &At<'_>, new: &At<'_>, errors: &mut Vec<FieldError>)
     }
 }
 
-/// The replicated jobs less what may change.
+/// Returns the replicated jobs without their mutable fields.
 fn plain(spec: &At<'_>, is_held: bool) -> Value {
     let mut groups = spec.field("replicatedJobs").value.clone();
     for group in groups.as_array_mut().into_iter().flatten().filter(|_| is_held) {

@@ -1,5 +1,5 @@
-//! The rules of JobSets: those of its definition and its webhook, and those of the jobs that are made of it, which there
-//! show only when the controller fails to create them.
+//! Validates JobSets by the rules of the CRD and webhook. Also validates the child jobs, whose errors appear in
+//! Kubernetes only when the controller fails to create them.
 
 use std::collections::BTreeSet;
 
@@ -18,13 +18,13 @@ const REASONS: [&str; 5] = [
     "MaxFailedIndexesExceeded",
     "PodFailurePolicy",
 ];
-/// Most pods of one JobSet: each is given a place.
+/// Maximum number of pods in a JobSet, since the hub places every pod.
 const PODS_MAX: i64 = 100_000;
 const RULE_NAME_MAX: usize = 128;
-/// What a pod's name adds behind its index.
+/// Stands for the random suffix after the index in a pod's name.
 const SUFFIX: &str = "-abcde";
 
-/// Everything wrong with a JobSet.
+/// Validates a JobSet on create or update.
 pub(super) fn validate(object: &Value, old: Option<&Value>) -> Vec<FieldError> {
     let root = At::root(object, "");
     let spec = root.field("spec");
@@ -76,7 +76,7 @@ fn replicated_job(group: &At<'_>, job_set: &str, errors: &mut Vec<FieldError>) {
         let detail = "a JobSet's jobs need a number of completions: work queues are not supported in one";
         errors.push(spec.field("completions").required(detail));
     }
-    // The longest names that come of it.
+    // Check the longest job name and pod name that will be generated.
     let last = replicas.int().unwrap_or(1).max(1) - 1;
     let job = format!("{job_set}-{}-{last}", name.text());
     let pod = match (spec.field("completionMode").text(), spec.field("completions").int()) {

@@ -1,10 +1,10 @@
-//! What LeaderWorkerSet's definition and its webhook set.
+//! Defaults of LeaderWorkerSet's CRD and webhook.
 
 use serde_json::{Value, json};
 
 use crate::kinds::at::{object_in, set_default};
 
-/// Completes a LeaderWorkerSet.
+/// Applies defaults to a LeaderWorkerSet.
 pub(super) fn default(object: &mut Value) {
     let Some(spec) = object.as_object_mut().and_then(|top| object_in(top, "spec")) else { return };
     set_default(spec, "replicas", 1);

@@ -1,4 +1,4 @@
-//! One group as a JobSet: a leader and its workers, over as soon as one of them is.
+//! Converts one group, a leader and its workers, to a JobSet that ends as soon as one of them ends.
 
 use muster_model::Object;
 use serde_json::{Map, Value, json};
@@ -7,25 +7,25 @@ use crate::kinds::as_job_set::{AsJobSet, Group, from_label};
 use crate::kinds::at::{At, object_in, objects_in, set_default};
 use crate::kinds::select::annotation;
 
-/// Labels of the groups and their pods, as the controller has them.
+/// Labels of groups and their pods, named as in the upstream controller.
 pub(super) const SET_NAME: &str = "leaderworkerset.sigs.k8s.io/name";
 const GROUP_INDEX: &str = "leaderworkerset.sigs.k8s.io/group-index";
-/// Label of a pod: its place in its group. The leader has 0.
+/// Pod label with the pod's index in its group. The leader has 0.
 pub(super) const WORKER_INDEX: &str = "leaderworkerset.sigs.k8s.io/worker-index";
-/// Annotation of a pod: how many its group has.
+/// Pod annotation with the size of the group.
 const SIZE: &str = "leaderworkerset.sigs.k8s.io/size";
-/// Annotation of a group that is there for the time of an update only.
+/// Annotation that marks a surge group, which exists only during an update.
 const EXTRA: &str = "muster.sh/surge";
-/// Asks for groups that share no rack.
+/// Annotation that requests a separate rack for each group.
 pub(super) const EXCLUSIVE: &str = "leaderworkerset.sigs.k8s.io/exclusive-topology";
-/// What of the annotations a group is placed by.
+/// Prefix of the annotations that control a group's placement.
 const PLACED_BY: &str = "muster.sh/placement";
 const ONE_PLACE: &str = "kueue.x-k8s.io/podset-required-topology";
-/// A group starts anew as often as it has to.
+/// Restart limit that lets a group restart indefinitely.
 const WITHOUT_END: i32 = i32::MAX;
 const FIELDS: &[(&str, &str)] = &[("spec.replicatedJobs", "spec.leaderWorkerTemplate")];
 
-/// Whether a group is there for the time of an update only.
+/// Whether this is a surge group, which exists only during an update.
 pub(super) fn is_extra(group: &Object) -> bool {
     annotation(group, EXTRA).is_some()
 }
@@ -35,7 +35,7 @@ pub(super) fn name_of(set: &str, index: u32) -> String {
     format!("{set}-{index}")
 }
 
-/// What pods of this JobSet carry if it is a group, after as many in the jobs before theirs.
+/// Returns the pod labels if this JobSet is a group. `before` counts the pods in earlier replicated jobs.
 pub(in crate::kinds) fn pod_labels(job_set: &At<'_>, before: u64) -> Vec<(String, String)> {
     let labels = job_set.down(&["metadata", "labels"]);
     let Some(set) = labels.field(SET_NAME).some_text() else { return Vec::new() };
@@ -47,7 +47,7 @@ pub(in crate::kinds) fn pod_labels(job_set: &At<'_>, before: u64) -> Vec<(String
     all.map(|(name, value)| (name.to_owned(), value)).into()
 }
 
-/// A group of a LeaderWorkerSet.
+/// Builds the JobSet for the group `index` of a LeaderWorkerSet.
 pub(super) fn group(object: &Value, index: u32) -> AsJobSet {
     let root = At::root(object, "");
     let (meta, spec) = (root.field("metadata"), root.field("spec"));
@@ -106,7 +106,7 @@ pub(super) fn group(object: &Value, index: u32) -> AsJobSet {
     AsJobSet { set, groups, fields: FIELDS, active_deadline: None }
 }
 
-/// Where the pods of a replicated job came from.
+/// Describes the source fields of a replicated job.
 fn from(template: &str) -> Group {
     Group {
         field: "spec.leaderWorkerTemplate".to_owned(),
@@ -116,12 +116,12 @@ fn from(template: &str) -> Group {
     }
 }
 
-/// What is common to the pods of a group.
+/// Settings that all pods of a group share.
 struct Pods<'a> {
     set: &'a str,
     index: u32,
     size: u32,
-    /// Whether a pod that fails starts again by itself.
+    /// Whether a failed pod restarts alone, without its group.
     alone: bool,
     one_place: Option<&'a str>,
 }
@@ -135,7 +135,7 @@ impl Pods<'_> {
             .collect()
     }
 
-    /// One job for each pod: the first that is over ends the group.
+    /// Builds a replicated job with one job per pod. The first job to end ends the group.
     fn job(&self, name: &str, pods: u32, template: &At<'_>) -> Value {
         let limit = if self.alone { WITHOUT_END } else { 0 };
         let mut template = template.value.clone();
@@ -161,7 +161,7 @@ impl Pods<'_> {
         }
     }
 
-    /// By which pods find their leader. It comes first, so that other variables can refer to it.
+    /// Sets the variables by which pods find their leader. They come first, so that other variables can refer to them.
     fn tell(&self, container: &mut Map<String, Value>) {
         let name = name_of(self.set, self.index);
         let told = [

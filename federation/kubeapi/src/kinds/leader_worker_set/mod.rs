@@ -4,7 +4,7 @@
 //!
 //! ```text
 //!  LeaderWorkerSet serve --group--> JobSets serve-0, serve-1, ...   leader: 1 pod, worker: size - 1 pods
-//!                        <-steps--- what is missing, one too many, outdated or over
+//!                        <-steps--- groups that are missing, surplus, outdated or finished
 //! ```
 
 mod default;

@@ -1,5 +1,5 @@
-//! `status` of a LeaderWorkerSet and its row, in the words of its controller. The hub decides nothing by it: how many groups there are
-//! stands in an annotation, which is written when it changes.
+//! Renders a LeaderWorkerSet's `status` and table row as its controller does. The group counts come from an annotation
+//! that is updated when they change; the hub bases no decision on them.
 
 use muster_model::{Object, TimeMs};
 use serde::{Deserialize, Serialize};
@@ -15,9 +15,9 @@ use crate::kinds::rows::Rows;
 use crate::kinds::select::annotation;
 use crate::resource::Column;
 
-/// The reason while not all groups are as they should be.
+/// Condition reason while some groups are not in the desired state.
 const PROGRESSING: &str = "GroupsProgressing";
-/// Annotation: how many groups there are, as JSON.
+/// Annotation that holds the group counts as JSON.
 pub(super) const GROUPS: &str = "muster.sh/groups";
 
 pub(super) const COLUMNS: &[Column] = &[
@@ -28,7 +28,7 @@ pub(super) const COLUMNS: &[Column] = &[
     AGE,
 ];
 
-/// Groups by how they are.
+/// Numbers of groups by state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Counts {
     pub(super) replicas: u32,
@@ -37,23 +37,23 @@ pub(super) struct Counts {
     /// Groups that are still to be replaced.
     #[serde(default)]
     pub(super) outdated: u32,
-    /// A JobSet of somebody else that has the name of a group.
+    /// A JobSet that has a group's name but is not owned by this set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) taken: Option<String>,
 }
 
-/// What the annotation says.
+/// The content of the groups annotation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Noted {
     #[serde(flatten)]
     counts: Counts,
-    /// Whether all groups that are asked for are ready, and since when that is so or not.
+    /// Whether all desired groups are ready. `since` is the time of the last change.
     available: bool,
     since: u64,
 }
 
 impl Counts {
-    /// The annotation with these counts, if the object has another one.
+    /// Returns the new annotation for these counts, or `None` if it is unchanged.
     pub(super) fn annotation(self, object: &Object, now: TimeMs) -> Option<String> {
         let before = noted(object);
         let available = desired(object) == self.ready && self.outdated == 0;
@@ -68,7 +68,7 @@ fn noted(object: &Object) -> Option<Noted> {
     serde_json::from_str(&annotation(object, GROUPS)?).ok()
 }
 
-/// The groups that are asked for.
+/// Returns the desired number of groups.
 fn desired(object: &Object) -> u32 {
     let uid = object.meta.uid.to_string();
     let body: Value =
@@ -77,7 +77,7 @@ fn desired(object: &Object) -> u32 {
     body["spec"]["replicas"].as_u64().and_then(|count| u32::try_from(count).ok()).unwrap_or(1)
 }
 
-/// Appends `,"status":{...}`.
+/// Appends the LeaderWorkerSet's `status` field.
 pub(super) fn show(object: &Object, _: &Live<'_>, out: &mut String) {
     let Noted { counts, available, since } = noted(object).unwrap_or_default();
     let mut fields = Fields::open(show_field(out, "status"));
@@ -92,7 +92,7 @@ pub(super) fn show(object: &Object, _: &Live<'_>, out: &mut String) {
     fields.close();
 }
 
-/// In the controller's words where it has some. What does not hold yet says how far it is.
+/// Builds the conditions, with the upstream controller's texts where it has them. `Available=False` shows the progress.
 fn conditions(counts: &Counts, desired: u32, available: bool, since: TimeMs) -> Vec<Told<'static>> {
     let told = |kind, holds, reason, message| Told { kind, holds, since, reason, message };
     let mut all = vec![match &counts.taken {
@@ -115,7 +115,7 @@ fn conditions(counts: &Counts, desired: u32, available: bool, since: TimeMs) -> 
     all
 }
 
-/// Cells of one LeaderWorkerSet.
+/// Returns the table row of a LeaderWorkerSet.
 pub(super) fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
     let Noted { counts, .. } = noted(object).unwrap_or_default();
     vec![

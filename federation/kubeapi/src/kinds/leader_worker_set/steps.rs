@@ -1,5 +1,5 @@
-//! What has to be done for the groups of a LeaderWorkerSet now. Told what there is, it says what to change; whoever asks does it,
-//! and asks again when something has changed.
+//! Reconciles the groups of a LeaderWorkerSet: computes changes from the current state. The caller applies them and
+//! calls again after any change.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,31 +14,31 @@ use crate::kinds::admit::admit;
 use crate::kinds::at::{At, object_in};
 use crate::kinds::{job_set, render};
 
-/// A group that is over is made anew after so long: one that ends at once must not do so without end in no time.
+/// Delay before a finished group is recreated. It prevents a hot loop when a group exits at once.
 const PAUSE: DurationMs = DurationMs::from_secs(10);
 
-/// One change.
+/// One change for the caller to apply.
 #[derive(Clone, Debug, PartialEq)]
 pub enum GroupStep {
-    /// A JobSet is made, as somebody would write it.
+    /// Create a JobSet from this manifest.
     Create(Value),
-    /// A JobSet goes, if it is still this one.
+    /// Delete this JobSet, unless it has been replaced.
     Delete(Arc<Object>),
-    /// The LeaderWorkerSet says how its groups are.
+    /// Update the LeaderWorkerSet with new group counts.
     Tell(Value),
 }
 
-/// How a group is.
+/// The observed state of a group.
 struct Standing<'a> {
     index: u32,
     object: &'a Arc<Object>,
     is_ready: bool,
-    /// Whether it is as the LeaderWorkerSet has it now.
+    /// Whether the group matches the LeaderWorkerSet's current template.
     is_current: bool,
     is_over: Option<TimeMs>,
 }
 
-/// What to change for a LeaderWorkerSet, given all JobSets of its namespace.
+/// Returns the changes that a LeaderWorkerSet needs, given all JobSets of its namespace.
 pub fn group_steps<'a>(
     set: &Object,
     job_sets: impl Iterator<Item = &'a Arc<Object>>,
@@ -78,7 +78,7 @@ pub fn group_steps<'a>(
     steps
 }
 
-/// The place of a JobSet that is called like a group.
+/// Returns the group index if the JobSet is named like a group of `set`.
 fn index_of(job_set: &Object, set: &str) -> Option<u32> {
     let index = job_set.key.name.strip_prefix(set)?.strip_prefix('-')?.parse().ok()?;
     (*job_set.key.name == *name_of(set, index)).then_some(index)
@@ -106,21 +106,22 @@ fn over_since(job: &Job) -> Option<TimeMs> {
     }
 }
 
-/// What the JobSet of a group would be stored as. `None` if it may not be stored any more: what is there stays.
+/// Returns the body that a group's JobSet would be stored with. `None` if admission now rejects it; the existing group
+/// is then kept.
 fn body(set: &Value, index: u32, uid: Uid) -> Option<Arc<str>> {
     let mut group = group(set, index).set;
     object_in(group.as_object_mut()?, "metadata")?.insert("uid".to_owned(), json!(uid.to_string()));
     Some(admit(&job_set::KIND, group, None).ok()?.document.body)
 }
 
-/// How groups are replaced.
+/// Parameters of a rolling update.
 struct Rollout {
     wanted: u32,
-    /// Groups before this one stay as they are.
+    /// Groups with a lower index are not updated.
     partition: u32,
-    /// As many may be away at a time.
+    /// `maxUnavailable`: how many groups may be unavailable at once.
     away: u32,
-    /// As many may be there at a time beside those that are wanted.
+    /// `maxSurge`: how many groups may exist beyond the desired number.
     more: u32,
 }
 
@@ -133,7 +134,7 @@ impl Rollout {
             wanted,
             partition: update.field("partition").count().unwrap_or(0),
             away: share(&update.field("maxUnavailable"), wanted).unwrap_or(1),
-            // Of a percentage the next whole number: one in a hundred is one.
+            // A nonzero percentage gives at least one group.
             more: share(&more, wanted).unwrap_or(0).max(u32::from(surges(&more))).min(wanted),
         }
     }
@@ -142,15 +143,16 @@ impl Rollout {
         !group.is_current && (self.partition..self.wanted).contains(&group.index)
     }
 
-    /// How many more groups there are now: from the first that is outdated until all that are wanted are ready again.
+    /// Returns the number of surge groups. They exist from when a group is outdated until all desired groups are ready
+    /// again.
     fn more(&self, there: &BTreeMap<u32, Standing<'_>>) -> u32 {
         let ready = there.range(..self.wanted).filter(|(_, group)| group.is_ready).count();
         let is_amid = ready < self.wanted as usize && there.values().any(|group| is_extra(group.object));
         if is_amid || there.values().any(|group| self.is_outdated(group)) { self.more } else { 0 }
     }
 
-    /// Groups that go, and come again as they should be: those that are over, and of outdated ones the last first, as many at a time as
-    /// may be away.
+    /// Returns the groups to delete and recreate: finished ones, and outdated ones from the highest index down, within
+    /// `maxUnavailable`.
     fn to_replace<'a>(&self, groups: &[Standing<'a>], now: TimeMs) -> impl Iterator<Item = &'a Arc<Object>> {
         let ready = groups.iter().filter(|group| group.is_ready).count() as u32;
         let mut may_go = (ready + self.away).saturating_sub(self.wanted);
@@ -168,7 +170,7 @@ impl Rollout {
     }
 }
 
-/// A number of groups, or the whole part of a percentage of all. `None`: it is neither.
+/// Resolves a number of groups, or a percentage of `all` rounded down. `None` for any other value.
 pub(super) fn share(given: &At<'_>, all: u32) -> Option<u32> {
     if let Some(number) = given.int() {
         return u32::try_from(number).ok();
@@ -177,12 +179,12 @@ pub(super) fn share(given: &At<'_>, all: u32) -> Option<u32> {
     u32::try_from(u64::from(all) * percent / 100).ok()
 }
 
-/// Whether groups are added before others go.
+/// Whether new groups are added before old ones are deleted.
 pub(super) fn surges(more: &At<'_>) -> bool {
     more.is_set() && *more.value != 0 && *more.value != "0%"
 }
 
-/// The LeaderWorkerSet with these counts, if it says others.
+/// Returns the step that stores these counts, if they have changed.
 fn tell(mut shown: Value, set: &Object, counts: Counts, now: TimeMs) -> Option<GroupStep> {
     let told = counts.annotation(set, now)?;
     let meta = object_in(shown.as_object_mut()?, "metadata")?;

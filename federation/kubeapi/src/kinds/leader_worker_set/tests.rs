@@ -14,7 +14,7 @@ fn with(from: &str, to: &str) -> String {
     LEADER_WORKER_SET.replacen(from, to, 1)
 }
 
-/// A LeaderWorkerSet and its groups, to which what is to be done is done.
+/// A LeaderWorkerSet and its groups, to which the tests apply steps.
 struct World {
     set: Object,
     groups: Vec<Arc<Object>>,
@@ -27,7 +27,7 @@ impl World {
         World { set: object(&KIND, text), groups: Vec::new(), now: NOW, next_uid: 1 }
     }
 
-    /// Does what is to be done until nothing is, and says what that was.
+    /// Applies steps until there are none, and returns a log of them.
     fn settle(&mut self) -> String {
         let mut log = Vec::new();
         for _ in 0..20 {
@@ -68,7 +68,7 @@ impl World {
         }
     }
 
-    /// All pods of these groups run.
+    /// Marks all pods of these groups as ready.
     fn run(&mut self, names: &[&str]) {
         for group in self.groups.iter_mut().filter(|group| names.contains(&&*group.key.name)) {
             let Status::Job(job) = &mut Arc::make_mut(group).status else { panic!("a job") };
@@ -187,7 +187,7 @@ fn with_a_surge_none_goes_before_another_serves() {
     world.run(&["serve-0"]);
     assert_eq!(world.settle(), "-serve-2");
     assert_eq!(world.condition("Available"), "True AllGroupsReady: All replicas are ready");
-    // One group less is no update, whatever the others do.
+    // Scaling down is not a rolling update, so the state of the other groups does not matter.
     let Status::Job(job) = &mut Arc::make_mut(&mut world.groups[0]).status else { panic!("a job") };
     job.children.ready = "".into();
     world.change(

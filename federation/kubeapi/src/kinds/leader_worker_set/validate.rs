@@ -1,4 +1,4 @@
-//! The rules of LeaderWorkerSets: those of its definition and webhook, then those of the pods that come of it.
+//! Validates LeaderWorkerSets: first by the rules of the CRD and webhook, then the resulting pods.
 
 use serde_json::Value;
 
@@ -10,12 +10,12 @@ use crate::kinds::job;
 
 const RESTART_POLICIES: [&str; 4] =
     ["Default", "None", "RecreateGroupAfterStart", "RecreateGroupOnPodRestart"];
-/// Most groups of one set: each is an object.
+/// Maximum number of groups in a set, since each is a stored object.
 const GROUPS_MAX: i64 = 1_000;
 const STARTUP_POLICIES: [&str; 2] = ["LeaderCreated", "LeaderReady"];
 const SUBDOMAIN_POLICIES: [&str; 2] = ["Shared", "UniquePerReplica"];
 
-/// Everything wrong with a LeaderWorkerSet.
+/// Validates a LeaderWorkerSet.
 pub(super) fn validate(object: &Value, _: Option<&Value>) -> Vec<FieldError> {
     let spec = At::root(object, "").field("spec");
     let template = spec.field("leaderWorkerTemplate");
@@ -50,14 +50,14 @@ pub(super) fn validate(object: &Value, _: Option<&Value>) -> Vec<FieldError> {
         errors.push(parts.invalid("is not supported: leave it out, or make each part a LeaderWorkerSet"));
     }
     if errors.is_empty() {
-        // The last one has the longest name.
+        // The last group has the longest name.
         let last = spec.field("replicas").count().unwrap_or(1).saturating_sub(1);
         errors.extend(group(object, last).validate());
     }
     errors
 }
 
-/// What people should know.
+/// Warns that exclusive topology is only partly supported.
 pub(super) fn warnings(object: &Value) -> Vec<String> {
     let annotations = At::root(object, "").down(&["metadata", "annotations"]);
     let exclusive = annotations.field(EXCLUSIVE).is_set();

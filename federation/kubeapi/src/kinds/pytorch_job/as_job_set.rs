@@ -1,6 +1,6 @@
-//! The same pods as a JobSet.
+//! Converts a PyTorchJob to a JobSet with the same pods.
 //!
-//! A process that fails leaves the others of its training waiting for it: all start anew, as often as `runPolicy.backoffLimit` says.
+//! When one process fails, the others would wait for it. So all restart, up to `runPolicy.backoffLimit` times.
 
 use muster_model::DurationMs;
 use serde_json::{Value, json};
@@ -9,28 +9,28 @@ use super::default::{JOB_NAME, MASTER, NODES, NPROC, WORLD_SIZE};
 use crate::kinds::as_job_set::{AsJobSet, Group};
 use crate::kinds::at::At;
 
-/// A type of replicas: its name in the spec, and in the names of its pods. In the order of their ranks.
+/// A replica type, with its name in the spec and its name in pod names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ReplicaType {
     pub(super) name: &'static str,
     pub(super) pods: &'static str,
 }
 
-/// All there are.
+/// All replica types, in rank order.
 pub(super) const TYPES: [ReplicaType; 2] =
     [ReplicaType { name: "Master", pods: "master" }, ReplicaType { name: "Worker", pods: "worker" }];
 
-/// Labels of its pods, beside the name of the job.
+/// Pod labels in addition to the job's name.
 pub(super) const OPERATOR_NAME: &str = "training.kubeflow.org/operator-name";
 pub(super) const OPERATOR: &str = "pytorchjob-controller";
 pub(super) const REPLICA_TYPE: &str = "training.kubeflow.org/replica-type";
-/// The controller that `runPolicy.managedBy` may name, and whose part is played here.
+/// The value of `runPolicy.managedBy` for the controller that the hub replaces.
 const CONTROLLER: &str = "kubeflow.org/training-operator";
-/// How often all start anew if the job does not say.
+/// Default limit on restarts of the whole job.
 const BACKOFF_LIMIT: u32 = 6;
-/// Under `ExitCode` these mean that another try would fail too; those above mean a signal.
+/// Exit codes that mean a permanent failure under `ExitCode`. Higher codes mean a signal.
 const PERMANENT: std::ops::RangeInclusive<u8> = 1..=127;
-/// Other fields of the JobSet, and what they came from.
+/// Maps other JobSet fields to their source fields.
 const FIELDS: &[(&str, &str)] = &[
     ("spec.replicatedJobs", "spec.pytorchReplicaSpecs"),
     ("spec.failurePolicy.maxRestarts", "spec.runPolicy.backoffLimit"),
@@ -54,7 +54,7 @@ pub(super) fn as_job_set(object: &Value) -> AsJobSet {
         let reasons = ["PodFailurePolicy"];
         rules.push(json!({"name": "permanent", "action": "FailJobSet", "onJobFailureReasons": reasons}));
     }
-    // A job with a master has succeeded when that has.
+    // A job with a master succeeds when the master does.
     let decides: Vec<&str> = types.iter().filter(|one| one.name == "Master").map(|one| one.pods).collect();
     let jobs: Vec<Value> = types.iter().map(|one| job(&replicas.field(one.name), one.pods)).collect();
     let limit = policy.field("backoffLimit");
@@ -93,7 +93,7 @@ pub(super) fn as_job_set(object: &Value) -> AsJobSet {
     .restarts_whole()
 }
 
-/// One job of one pod for each replica: each failure counts by itself, and decides for all.
+/// Builds one single-pod job per replica, so that each failure counts separately and affects the whole job.
 fn job(replica: &At<'_>, name: &str) -> Value {
     let mut job = json!({
         "parallelism": 1,
@@ -108,7 +108,7 @@ fn job(replica: &At<'_>, name: &str) -> Value {
     json!({"name": name, "replicas": replica.field("replicas").value, "template": {"spec": job}})
 }
 
-/// By which each process finds its place, and people its pods.
+/// Returns the labels that configure the training processes and let users find the pods.
 fn common_labels(object: &Value, types: &[ReplicaType]) -> Vec<(&'static str, String)> {
     let spec = At::root(object, "").field("spec");
     let replicas = |one: &ReplicaType| {
@@ -119,7 +119,7 @@ fn common_labels(object: &Value, types: &[ReplicaType]) -> Vec<(&'static str, St
         Value::String(text) => text.clone(),
         other => other.to_string(),
     };
-    // "auto", "cpu" and "gpu" are known on the Node only: there torchrun counts for itself.
+    // "auto", "cpu" and "gpu" can only be resolved on the Node, where torchrun does the counting.
     let world = nodes.saturating_mul(per_node.parse().unwrap_or(1));
     let master = types.first().map_or("", |first| first.pods);
     vec![

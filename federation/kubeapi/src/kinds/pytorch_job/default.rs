@@ -1,6 +1,6 @@
-//! What Kubeflow's webhook sets in a PyTorchJob, and what its controller gives to the pods: the environment by which a process of
-//! PyTorch finds its place. It stands in the templates, with labels of the pod as values, so that a copy of the file under another
-//! name, or with more workers, is right as well.
+//! Defaults of Kubeflow's webhook for a PyTorchJob, and the environment that its controller gives to PyTorch processes.
+//! The variables are stored in the templates and refer to pod labels, so a copy with another name or more workers stays
+//! correct.
 
 use serde_json::{Map, Value, json};
 
@@ -8,9 +8,9 @@ use super::as_job_set::TYPES;
 use crate::kinds::as_job_set::{from_label, set_variables};
 use crate::kinds::at::{object_in, objects_in, set_default};
 
-/// Where the master listens.
+/// The port on which the master listens.
 const PORT: &str = "23456";
-/// Labels that the pods have for it.
+/// Pod labels that supply the environment's values.
 pub(super) const MASTER: &str = "muster.sh/master";
 pub(super) const WORLD_SIZE: &str = "muster.sh/world-size";
 pub(super) const NODES: &str = "muster.sh/nodes";
@@ -18,7 +18,7 @@ pub(super) const NPROC: &str = "muster.sh/nproc-per-node";
 pub(super) const JOB_NAME: &str = "training.kubeflow.org/job-name";
 const RANK: &str = "muster.sh/rank";
 
-/// Each variable, and the label whose value it has. Later ones use earlier ones.
+/// Environment variables and their source labels. Later variables refer to earlier ones.
 const FROM_LABELS: [(&str, &str); 9] = [
     ("MASTER_POD", MASTER),
     ("MASTER_SUBDOMAIN", JOB_NAME),
@@ -30,12 +30,12 @@ const FROM_LABELS: [(&str, &str); 9] = [
     ("MASTER_ADDR", ""),
     ("PET_MASTER_ADDR", ""),
 ];
-/// The master's name on the network.
+/// The master's DNS name.
 const ADDRESS: &str = "$(MASTER_POD).$(MASTER_SUBDOMAIN)";
 const FIXED: [(&str, &str); 3] =
     [("PYTHONUNBUFFERED", "1"), ("MASTER_PORT", PORT), ("PET_MASTER_PORT", PORT)];
 
-/// Completes a PyTorchJob.
+/// Applies defaults to a PyTorchJob.
 pub(super) fn default(object: &mut Value) {
     let Some(spec) = object.as_object_mut().and_then(|top| object_in(top, "spec")) else { return };
     set_default(spec, "nprocPerNode", "auto");
@@ -48,13 +48,13 @@ pub(super) fn default(object: &mut Value) {
         else {
             continue;
         };
-        // The replicas' own policy decides: a pod that fails is seen, and all start anew.
+        // The replica's own restart policy applies: a pod failure must be visible so that all pods can restart.
         pod.insert("restartPolicy".to_owned(), json!("Never"));
         objects_in(pod, "containers").for_each(environment);
     }
 }
 
-/// By which a process of PyTorch finds its place.
+/// Adds the variables that give a PyTorch process its rank and its master.
 fn environment(container: &mut Map<String, Value>) {
     let from_labels = FROM_LABELS.iter().map(|(name, label)| match *label {
         "" => json!({"name": name, "value": ADDRESS}),

@@ -1,8 +1,9 @@
-//! `kubeflow.org/v1 PyTorchJob`: a master and workers of one training. To the hub it is what a JobSet of the same pods would be;
-//! the part of Kubeflow's training operator (1.9) is played by hub and members, as that of JobSet's controller is (decision 0027).
+//! `kubeflow.org/v1 PyTorchJob`: the master and workers of one training run. The hub treats it as a JobSet with the
+//! same pods. Hub and members replace Kubeflow's training operator (1.9), as they do JobSet's controller (decision
+//! 0027).
 //!
 //! ```text
-//!  PyTorchJob --as_job_set--> JobSet --its rules, its reading--> job of two pod sets, whose templates lie in the PyTorchJob
+//!  PyTorchJob --as_job_set--> JobSet --validate, read--> job of two pod sets, with templates in the PyTorchJob
 //!             \--default--> environment by which PyTorch finds its master, in the templates themselves
 //! ```
 

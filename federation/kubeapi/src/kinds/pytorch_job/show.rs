@@ -1,4 +1,4 @@
-//! `status` of a PyTorchJob and its row, in the words of its operator, and our condition that says where it is.
+//! Renders a PyTorchJob's `status` and table row as its operator does, plus Muster's placement conditions.
 
 use muster_model::{AttemptState, Job, JobPhase, Object};
 use serde_json::{Value, json};
@@ -21,7 +21,7 @@ pub(super) const COLUMNS: &[Column] = &[
     wide("Cluster", "Member that runs it, or keeps a place for it."),
 ];
 
-/// Cells of one PyTorchJob.
+/// Returns the table row of a PyTorchJob.
 pub(super) fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
     let Some(work) = object.job() else { return vec![Value::Null; COLUMNS.len()] };
     let state = match job::status(object, work) {
@@ -31,7 +31,7 @@ pub(super) fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
     vec![json!(&*object.key.name), json!(state), rows.age(object), json!(job::cluster(work))]
 }
 
-/// Appends `,"status":{...}`.
+/// Appends the PyTorchJob's `status` field.
 pub(super) fn show(object: &Object, _: &Live<'_>, out: &mut String) {
     let Some(job) = object.job() else { return };
     let mut fields = Fields::open(show_field(out, "status"));
@@ -46,7 +46,7 @@ pub(super) fn show(object: &Object, _: &Live<'_>, out: &mut String) {
     fields.close();
 }
 
-/// How many replicas of each type are active, succeeded, failed, and what selects them.
+/// Appends the active, succeeded and failed counts and the selector of each replica type.
 fn replicas(object: &Object, job: &Job, fields: &mut Fields<'_>) {
     let own = job.spec.rules.child_jobs.as_deref().filter(|_| job.spec.rules.managed_by.is_none());
     let Some(all) = own else { return };
@@ -67,7 +67,7 @@ fn replicas(object: &Object, job: &Job, fields: &mut Fields<'_>) {
     types.close();
 }
 
-/// The last one is what its definition shows as the state.
+/// Builds the conditions. The CRD shows the last one as the job's state.
 fn conditions<'a>(object: &'a Object, job: &'a Job) -> Vec<Told<'a>> {
     let told = |what: &str| format!("PyTorchJob {} is {what}.", object.key.name);
     let created = Told::holding("Created", object.meta.created, "PyTorchJobCreated", told("created"));

@@ -39,7 +39,7 @@ fn master_and_workers_are_one_gang_with_ranks_from_the_master_on() {
         training.kubeflow.org/replica-type=worker
         training.kubeflow.org/replica-index={job}"#]]
     .assert_eq(&labels.collect::<Vec<_>>().join("\n"));
-    // Enough when the master is done; one that fails takes all with it, unless its exit code says that it is in vain.
+    // The master's success is enough. A failure restarts all pods, unless its exit code marks it as permanent.
     assert_eq!((all.success.any, &*all.success.sets), (false, &[0][..]));
     let policy = all.on_failure.as_ref().unwrap();
     assert_eq!(policy.max_restarts, 3);

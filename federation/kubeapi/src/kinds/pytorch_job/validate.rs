@@ -1,4 +1,4 @@
-//! The rules of PyTorchJobs: those of its definition and webhook, then those of the pods that come of it.
+//! Validates PyTorchJobs: first by the rules of the CRD and webhook, then the resulting pods.
 
 use serde_json::Value;
 
@@ -8,12 +8,12 @@ use crate::kinds::at::At;
 use crate::kinds::job;
 
 const RESTART_POLICIES: [&str; 4] = ["Always", "OnFailure", "Never", "ExitCode"];
-/// The container that trains.
+/// Required name of the training container.
 const CONTAINER: &str = "pytorch";
-/// Of `runPolicy` may not change: what the attempt that runs was placed by.
+/// Immutable fields of `runPolicy`: the running attempt was placed with them.
 const FIXED: [&str; 2] = ["backoffLimit", "managedBy"];
 
-/// Everything wrong with a PyTorchJob.
+/// Validates a PyTorchJob on create or update.
 pub(super) fn validate(object: &Value, old: Option<&Value>) -> Vec<FieldError> {
     let root = At::root(object, "");
     let spec = root.field("spec");
@@ -48,7 +48,7 @@ pub(super) fn validate(object: &Value, old: Option<&Value>) -> Vec<FieldError> {
     errors
 }
 
-/// What runs may be held, and kept for longer; the rest is another job.
+/// Rejects changes to immutable fields. A job may still be suspended or kept for longer.
 fn unchanged(old: &At<'_>, new: &At<'_>, errors: &mut Vec<FieldError>) {
     let whole = ["pytorchReplicaSpecs", "nprocPerNode"].map(|field| (old.field(field), new.field(field)));
     let (was, is) = (old.field("runPolicy"), new.field("runPolicy"));

@@ -1,7 +1,8 @@
-//! The same pods as a JobSet: the head, each group of workers, and who submits the job. When that ends, all is over.
+//! Converts a RayJob to a JobSet of the head, the worker groups and the submitter. The job ends when the submitter
+//! does.
 //!
-//! Ray gives the work of a lost worker to others, so that a worker starts again by itself. Without its head, a cluster is
-//! gone: then all start anew, as often as `backoffLimit` says.
+//! Ray reassigns the work of a lost worker, so workers restart individually. Losing the head loses the Ray cluster: all
+//! pods then restart, up to `backoffLimit` times.
 
 use muster_model::DurationMs;
 use serde_json::{Value, json};
@@ -11,16 +12,16 @@ use super::submitter::submits_by_itself;
 use crate::kinds::as_job_set::{AsJobSet, Group};
 use crate::kinds::at::At;
 
-/// The controller that `managedBy` may name, and whose part is played here.
+/// The value of `managedBy` for the controller that the hub replaces.
 const CONTROLLER: &str = "ray.io/kuberay-operator";
-/// How often workers of a group may fail before the whole does.
+/// Backoff limit for the workers of one group.
 const WORKER_FAILURES: u32 = 100;
-/// How often the pod that submits may be lost before the whole fails.
+/// Backoff limit for lost submitter pods.
 const SUBMITTER_FAILURES: u32 = 2;
-/// Names of the head and of who submits, in the names of their pods.
+/// Names of the head and the submitter within pod names.
 const HEAD_PODS: &str = "head";
 const SUBMITTER_PODS: &str = "submitter";
-/// Other fields of the JobSet, and what they came from.
+/// Maps other JobSet fields to their source fields.
 const FIELDS: &[(&str, &str)] = &[
     ("spec.replicatedJobs", "spec.rayClusterSpec"),
     ("spec.failurePolicy.maxRestarts", "spec.backoffLimit"),
@@ -41,7 +42,7 @@ pub(super) fn as_job_set(object: &Value) -> AsJobSet {
     }];
     for (position, worker) in cluster.field("workerGroupSpecs").items().enumerate() {
         let (name, pods) = (worker.field("groupName").text(), hosts(&worker));
-        // A group without workers is there for the autoscaler only.
+        // A group without workers exists only for the autoscaler.
         if pods == 0 {
             continue;
         }
@@ -81,7 +82,7 @@ pub(super) fn as_job_set(object: &Value) -> AsJobSet {
     }
 }
 
-/// Pods of a group of workers: each replica may have several.
+/// Counts the pods of a worker group. Each replica may have several.
 fn hosts(worker: &At<'_>) -> u32 {
     let count = |field| worker.field(field).count();
     let replicas = count("replicas").unwrap_or(0).max(count("minReplicas").unwrap_or(0));
@@ -98,7 +99,8 @@ fn job(name: &str, pods: u32, backoff_limit: u32, template: &At<'_>) -> Value {
     json!({"name": name, "replicas": 1, "template": {"spec": job}})
 }
 
-/// The pod that submits. If it is lost, another one finds the job at Ray and follows it; exit code 1 says that the job itself failed.
+/// Builds the submitter's job. If its pod is lost, the replacement finds the job in Ray and follows it. Exit code 1
+/// means that the Ray job itself failed.
 fn submitter(template: &At<'_>) -> Value {
     if !submits_by_itself(template.value) {
         return job(SUBMITTER_PODS, 1, 0, template);
@@ -110,7 +112,7 @@ fn submitter(template: &At<'_>) -> Value {
     job
 }
 
-/// By which pods find the head, and people find the pods.
+/// Returns the labels that let pods find the head and users find the pods.
 fn common_labels() -> Vec<(&'static str, String)> {
     vec![
         ("ray.io/originated-from-cr-name", "{name}".to_owned()),

@@ -1,6 +1,6 @@
-//! What KubeRay's operator gives to the pods of a RayJob: the command that makes each a node of one Ray cluster, the environment by
-//! which it finds the head, and a pod that submits the job. It stands in the templates, so that everybody can read what runs. What was
-//! written there before is written anew, so that a changed copy of what the hub shows runs what it says.
+//! Adds to a RayJob the parts that KubeRay's operator would add: each pod's Ray start command, the variables that
+//! locate the head, and a submitter pod. They are stored in the templates, where users can read them. Earlier generated
+//! values are regenerated, so edits to an exported copy take effect.
 
 use std::collections::BTreeMap;
 
@@ -11,28 +11,28 @@ use crate::kinds::as_job_set::{from_field, from_label, set_variables};
 use crate::kinds::at::{At, object_in, objects_in, set_default};
 use crate::kinds::quantity;
 
-/// Labels that the pods have for it.
+/// Pod labels that supply the environment's values.
 pub(super) const CLUSTER: &str = "ray.io/cluster";
 pub(super) const GROUP: &str = "ray.io/group";
 pub(super) const HEAD: &str = "muster.sh/ray-head";
 pub(super) const TOKEN: &str = "muster.sh/ray-token";
 
-/// On a RayJob with it, containers start Ray themselves.
+/// Annotation for RayJobs whose containers start Ray themselves.
 const OWN_COMMAND: &str = "ray.io/overwrite-container-cmd";
-/// The variable that has the command by which Ray starts.
+/// The variable that holds Ray's start command.
 const START: &str = "KUBERAY_GEN_RAY_START_CMD";
-/// What runs the commands that are written here.
+/// The shell that runs the generated commands.
 const SHELL: &str = "/bin/bash -c --";
 const PORT: &str = "6379";
-/// The head's name on the network.
+/// The head's DNS name.
 pub(super) const ADDRESS: &str = "$(RAY_HEAD_POD).$(RAY_CLUSTER_NAME)";
 /// The volume that is mounted at `/dev/shm`, where Ray keeps its objects: containers have 64 MiB there otherwise.
 const SHARED_MEMORY: &str = "ray-shared-memory";
 const SHARED_MEMORY_PATH: &str = "/dev/shm";
-/// As many files as Ray asks for.
+/// Raises the open file limit to the value that Ray needs.
 const FILES: &str = "ulimit -n 65536";
 
-/// Completes a RayJob.
+/// Applies defaults to a RayJob.
 pub(super) fn default(object: &mut Value) {
     let own_command = {
         let annotations = At::root(object, "").down(&["metadata", "annotations"]);
@@ -59,7 +59,7 @@ pub(super) fn default(object: &mut Value) {
     submitter(spec, &image.unwrap_or_default(), &mode);
 }
 
-/// What the pods of a group are told.
+/// Settings for the pods of one group.
 struct Node<'a> {
     is_head: bool,
     port: &'a str,
@@ -70,7 +70,7 @@ struct Node<'a> {
 fn node(group: &mut Map<String, Value>, node: &Node<'_>) {
     let start = start(group, node);
     set_default(group, "rayStartParams", Map::new());
-    // What fails starts again where it is, unless that is the head: then the cluster is gone.
+    // Failed workers restart in place. The head does not, since the Ray cluster is lost with it.
     let restarts = if node.is_head { "Never" } else { "OnFailure" };
     let pod = group.get_mut("template").and_then(|template| template.get_mut("spec"));
     if let Some(pod) = pod.and_then(Value::as_object_mut) {
@@ -112,7 +112,7 @@ fn node(group: &mut Map<String, Value>, node: &Node<'_>) {
     write_variables(container, variables);
 }
 
-/// Gives the container that runs Ray shared memory of its own, as much as it may use at all, unless the file mounts some.
+/// Mounts shared memory in the Ray container, sized to its memory limit or request, unless the manifest mounts its own.
 fn shared_memory(group: &mut Map<String, Value>) {
     let Some(container) = first_container(group) else { return };
     let resources = container.get("resources").cloned().unwrap_or_default();
@@ -145,7 +145,7 @@ fn variable(container: &Map<String, Value>, name: &str) -> Option<String> {
     env.iter().find(|one| one["name"] == name)?["value"].as_str().map(str::to_owned)
 }
 
-/// Variables that follow from other fields: what is there of them is from an earlier time.
+/// Sets variables that are derived from other fields, replacing stale values.
 pub(super) fn write_variables(container: &mut Map<String, Value>, variables: Vec<Value>) {
     if let Some(env) = container.get_mut("env").and_then(Value::as_array_mut) {
         env.retain(|known| variables.iter().all(|own| own["name"] != known["name"]));
@@ -153,7 +153,7 @@ pub(super) fn write_variables(container: &mut Map<String, Value>, variables: Vec
     set_variables(container, variables);
 }
 
-/// The head's address, and the token without which it takes no commands.
+/// Returns the variables for the head's address and its authentication token.
 pub(super) fn who_is_head(mode: &str) -> Vec<Value> {
     vec![
         from_label("RAY_HEAD_POD", HEAD),
@@ -165,7 +165,7 @@ pub(super) fn who_is_head(mode: &str) -> Vec<Value> {
     ]
 }
 
-/// The command that makes a node of Ray, with what the container is given.
+/// Builds the `ray start` command from the group's parameters and the container's resources.
 fn start(group: &Map<String, Value>, node: &Node<'_>) -> String {
     let mut all = parameters(group);
     let mut set = |name: &str, value: String| {
@@ -214,7 +214,7 @@ fn parameters(group: &Map<String, Value>) -> BTreeMap<String, String> {
     given.filter_map(|(name, value)| Some((name.clone(), value.as_str()?.to_owned()))).collect()
 }
 
-/// Ray runs in the first one.
+/// Returns the first container, which runs Ray.
 fn first_container(group: &mut Map<String, Value>) -> Option<&mut Map<String, Value>> {
     let containers = group.get_mut("template")?.get_mut("spec")?.get_mut("containers")?.as_array_mut()?;
     containers.first_mut()?.as_object_mut()

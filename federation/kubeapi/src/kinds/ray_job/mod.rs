@@ -1,9 +1,9 @@
-//! `ray.io/v1 RayJob`: a Ray cluster and one job that is submitted to it. To the hub it is what a JobSet of the same pods would be;
-//! the part of KubeRay's operator (1.8) is played by hub and members, as that of JobSet's controller is (decision 0027).
+//! `ray.io/v1 RayJob`: a Ray cluster and one job that is submitted to it. The hub treats it as a JobSet with the same
+//! pods. Hub and members replace KubeRay's operator (1.8), as they do JobSet's controller (decision 0027).
 //!
 //! ```text
-//!  RayJob --default--> the commands that make a Ray cluster of its pods, and a pod that submits the job, in the templates
-//!         \--as_job_set--> JobSet of head, workers and submitter, over when the submitter is
+//!  RayJob --default--> templates with Ray's start commands, and a submitter pod
+//!         \--as_job_set--> JobSet of head, workers and submitter; ends with the submitter
 //! ```
 
 mod as_job_set;

@@ -1,4 +1,4 @@
-//! `status` of a RayJob and its row, in the words of its operator, and our condition that says where it is.
+//! Renders a RayJob's `status` and table row as its operator does, plus Muster's placement conditions.
 
 use muster_model::{AttemptState, Job, JobPhase, Object, TimeMs};
 use serde_json::{Value, json};
@@ -21,7 +21,7 @@ pub(super) const COLUMNS: &[Column] = &[
     wide("Cluster", "Member that runs it, or keeps a place for it."),
 ];
 
-/// Cells of one RayJob.
+/// Returns the table row of a RayJob.
 pub(super) fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
     let Some(work) = object.job() else { return vec![Value::Null; COLUMNS.len()] };
     let (of_job, of_deployment) = states(work);
@@ -41,7 +41,7 @@ pub(super) fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
     ]
 }
 
-/// Appends `,"status":{...}`.
+/// Appends the RayJob's `status` field.
 pub(super) fn show(object: &Object, _: &Live<'_>, out: &mut String) {
     let Some(work) = object.job() else { return };
     let (of_job, of_deployment) = states(work);

@@ -1,7 +1,7 @@
-//! The pod that submits a RayJob's entrypoint to Ray, and ends as that ends.
+//! The submitter pod: submits a RayJob's entrypoint to Ray and exits with its outcome.
 //!
-//! `ray job submit` follows the job's log and ends with that log: whether the job is over, and how, only the job's status says. A
-//! submission under an id that Ray knows is refused, so that another try never starts the work twice.
+//! `ray job submit` exits when the job's log ends, so only the job's status shows whether and how the job has ended.
+//! Ray refuses a duplicate submission id, so a retry never starts the work twice.
 
 use serde_json::{Map, Value, json};
 
@@ -9,13 +9,13 @@ use super::default::{ADDRESS, CLUSTER, shell, who_is_head, write_variables};
 use crate::kinds::as_job_set::from_label;
 use crate::kinds::at::{objects_in, set_default};
 
-/// The variable that has the job's id at Ray.
+/// The variable that holds the job's submission id in Ray.
 const JOB_ID: &str = "RAY_JOB_SUBMISSION_ID";
 const DASHBOARD_PORT: &str = "8265";
-/// Waits for the head. It is in every command that is written here, now and in earlier versions.
+/// Waits for the head. Every generated submitter command contains this text, including those of older versions.
 const WAIT_FOR_HEAD: &str = "until python3 -c \"import urllib.request as r; r.urlopen('$RAY_ADDRESS/api/gcs_healthz', timeout=2)\" \
     >/dev/null 2>&1; do sleep 1; done";
-/// Asks how the job is until it is over. Ends with 0 if it succeeded, with 1 if not, and with 75 if Ray could not be asked any more.
+/// Polls the job's status until it ends. Exits with 0 on success, 1 on failure, and 75 if Ray became unreachable.
 const FOLLOW: &str = r#"for delay in 0 1 2 4 8 16; do
   sleep $delay; submit; code=$?
   while told=$(ray job status "$RAY_JOB_SUBMISSION_ID" 2>&1); do
@@ -30,7 +30,7 @@ const FOLLOW: &str = r#"for delay in 0 1 2 4 8 16; do
 done
 exit ${unreachable:-1}"#;
 
-/// Completes the pod that submits. Whatever `submissionMode` says, it is this one.
+/// Applies defaults to the submitter pod, which is used regardless of `submissionMode`.
 pub(super) fn submitter(spec: &mut Map<String, Value>, image: &Value, mode: &str) {
     let command = submission(spec);
     let default = json!({"name": "ray-job-submitter", "image": image, "resources": {
@@ -41,7 +41,7 @@ pub(super) fn submitter(spec: &mut Map<String, Value>, image: &Value, mode: &str
     let mut variables = who_is_head(mode);
     variables.extend([
         json!({"name": "RAY_ADDRESS", "value": format!("http://{dashboard}")}),
-        // A file with a command of its own submits with these two.
+        // Custom submitter commands use these two variables.
         json!({"name": "RAY_DASHBOARD_ADDRESS", "value": dashboard}),
         id.map_or_else(|| from_label(JOB_ID, CLUSTER), |id| json!({"name": JOB_ID, "value": id})),
         json!({"name": "PYTHONUNBUFFERED", "value": "1"}),
@@ -58,14 +58,15 @@ pub(super) fn submitter(spec: &mut Map<String, Value>, image: &Value, mode: &str
     write_variables(container, variables);
 }
 
-/// Whether the command of this pod is written here, and not by the file.
+/// Whether the submitter's command is generated here rather than given in the manifest.
 pub(super) fn submits_by_itself(template: &Value) -> bool {
     let container = &template["spec"]["containers"][0];
     let is_written = container["args"][0].as_str().is_some_and(|text| text.contains(WAIT_FOR_HEAD));
     is_written || container["command"].is_null()
 }
 
-/// Submits the entrypoint and follows the job. A signal ends the shell at once, though it waits for a program.
+/// Builds the script that submits the entrypoint and follows the job. A signal ends the shell at once, even while it
+/// waits for a program.
 fn submission(spec: &Map<String, Value>) -> String {
     let text = |field| spec.get(field).and_then(Value::as_str).filter(|text| !text.is_empty());
     let mut submit = format!("run ray job submit --submission-id \"${JOB_ID}\"");
@@ -93,11 +94,11 @@ fn submission(spec: &Map<String, Value>) -> String {
     )
 }
 
-/// Words from which `ray job submit` makes this line of a shell again, quoted for the shell that submits.
+/// Returns shell-quoted arguments from which `ray job submit` rebuilds this command line.
 ///
-/// Ray joins its words as Python's `subprocess.list2cmdline` does: with single blanks, those with blanks in double quotes, and a
-/// backslash before each double quote. So a line whose parts it leaves alone is given word by word, and any other one to a shell of
-/// its own, as one word.
+/// Ray joins arguments like Python's `subprocess.list2cmdline`: single spaces between them, double quotes around those
+/// with spaces, and a backslash before each double quote. A line that survives this is passed word by word. Any other
+/// line is passed as one argument to `sh -c`.
 fn words(line: &str) -> String {
     let is_kept = !line.contains(['"', '\t']) && !line.contains("  ");
     let words: Vec<String> = match is_kept {
@@ -107,8 +108,9 @@ fn words(line: &str) -> String {
     words.iter().map(|word| unexpanded(&word_of_shell(word))).collect::<Vec<_>>().join(" ")
 }
 
-/// A text that a shell reads as `line` after Ray put it in double quotes. Ray doubles the backslashes before a double quote and at the
-/// end; those elsewhere, and what has a meaning between double quotes, are escaped here.
+/// Escapes `line` so that a shell reads it unchanged after Ray has put it in double quotes. Ray doubles backslashes
+/// before a double quote and at the end. This escapes the other backslashes and the characters that are special in
+/// double quotes.
 fn in_double_quotes(line: &str) -> String {
     // Ray quotes only words with blanks.
     let mut text = if line.contains([' ', '\t']) { String::new() } else { " ".to_owned() };
@@ -127,8 +129,7 @@ fn in_double_quotes(line: &str) -> String {
     text
 }
 
-/// Keeps `$$` from being read as an escaped `$`, as it is in arguments of containers. `$(NAME)` and `$$(NAME)` mean there what they
-/// mean in every argument.
+/// Protects `$$`, which container arguments treat as an escaped `$`. `$(NAME)` and `$$(NAME)` keep their usual meaning.
 fn unexpanded(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
@@ -141,13 +142,13 @@ fn unexpanded(text: &str) -> String {
     out + rest
 }
 
-/// As one word of a shell, quoted only if it has to be.
+/// Returns the text as one shell word, quoted only if necessary.
 fn word_of_shell(text: &str) -> String {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-+./:=,@%".contains(&byte);
     if !text.is_empty() && text.bytes().all(is_plain) { text.to_owned() } else { quoted(text) }
 }
 
-/// As one word of a shell.
+/// Quotes the text as one shell word.
 fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\'', "'\\''"))
 }

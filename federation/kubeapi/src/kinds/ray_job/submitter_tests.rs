@@ -1,4 +1,4 @@
-//! What Ray is told to run, and what the end of the pod that tells it comes to.
+//! Tests of the command that reaches Ray, and of the handling of the submitter's exit.
 
 use muster_model::{ChildSet, ContainerExit, FailureAction, PodFailure};
 use serde_json::{Value, json};
@@ -12,12 +12,12 @@ fn with(from: &str, to: &str) -> String {
     RAY_JOB.replacen(from, to, 1)
 }
 
-/// The line that Ray gives to a shell, of the words that the submitter's shell gives to `ray job submit`. Reads only what these tests
-/// use of either.
+/// Rebuilds the command line that Ray runs from the arguments of `ray job submit`. Handles only the syntax that these
+/// tests use.
 fn line_at_ray(words: &str) -> String {
     let mut all = vec![String::new()];
     let mut is_quoted = false;
-    // Arguments of containers have `$$` for `$`.
+    // Container arguments escape `$` as `$$`.
     let text = words.replace("$$", "$");
     let mut characters = text.chars();
     while let Some(character) = characters.next() {
@@ -29,7 +29,7 @@ fn line_at_ray(words: &str) -> String {
             other => word.push(other),
         }
     }
-    // Python's `subprocess.list2cmdline`, but for backslashes.
+    // Python's `subprocess.list2cmdline`, without its handling of backslashes.
     let quoted = |word: &String| {
         let escaped = word.replace('"', "\\\"");
         if word.contains([' ', '\t']) || word.is_empty() { format!("\"{escaped}\"") } else { escaped }

@@ -95,7 +95,7 @@ fn templates_say_how_a_ray_cluster_comes_of_the_pods() {
         $(RAY_HEAD_POD).$(RAY_CLUSTER_NAME):6379
         http://$(RAY_HEAD_POD).$(RAY_CLUSTER_NAME):8265"#]]
     .assert_eq(&pods.map(address).join("\n"));
-    // Once more changes nothing, so that what is read can be written back.
+    // Defaulting is idempotent, so a fetched object can be written back.
     let mut again = shown.clone();
     (KIND.resource.default)(&mut again);
     assert_eq!(again, shown);

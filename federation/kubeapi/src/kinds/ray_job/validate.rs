@@ -1,4 +1,4 @@
-//! The rules of RayJobs: those of its definition and operator, then those of the pods that come of it.
+//! Validates RayJobs: first by the rules of the CRD and operator, then the resulting pods.
 
 use serde_json::Value;
 
@@ -7,11 +7,11 @@ use super::default::default;
 use crate::field::FieldError;
 use crate::kinds::at::At;
 
-/// What may change of a job that is there.
+/// Spec fields that an update may change.
 const MUTABLE: [&str; 4] =
     ["suspend", "shutdownAfterJobFinishes", "ttlSecondsAfterFinished", "deletionStrategy"];
 
-/// Everything wrong with a RayJob.
+/// Validates a RayJob on create or update.
 pub(super) fn validate(object: &Value, old: Option<&Value>) -> Vec<FieldError> {
     let spec = At::root(object, "").field("spec");
     let cluster = spec.field("rayClusterSpec");
@@ -48,14 +48,14 @@ pub(super) fn validate(object: &Value, old: Option<&Value>) -> Vec<FieldError> {
         errors.extend(as_job_set(object).validate());
     }
     if let Some(mut old) = old.cloned() {
-        // As it would be written today: earlier versions submitted with another command.
+        // Default the old object again, since older versions generated a different submitter command.
         default(&mut old);
         unchanged(&At::root(&old, "").field("spec"), &spec, &mut errors);
     }
     errors
 }
 
-/// What runs may be held; the rest is another job.
+/// Rejects changes to any spec field outside `MUTABLE`.
 fn unchanged(old: &At<'_>, new: &At<'_>, errors: &mut Vec<FieldError>) {
     let names =
         |spec: &At<'_>| spec.map().into_iter().flat_map(|map| map.keys().cloned()).collect::<Vec<_>>();

@@ -10,7 +10,7 @@ use muster_model::{GpuModel, NodeAffinity, Requirement, Selector};
 use crate::field::FieldError;
 use crate::kinds::at::At;
 
-/// Annotations of a pod template, as Kueue has them: the label of which all pods are to have one value, or to have it if possible.
+/// Kueue's pod template annotations. They name a Node label whose value must, or should, be the same for all pods.
 const ONE_PLACE: &str = "kueue.x-k8s.io/podset-required-topology";
 const ONE_PLACE_IF_POSSIBLE: &str = "kueue.x-k8s.io/podset-preferred-topology";
 
@@ -42,7 +42,7 @@ pub(super) fn take_gpu_model(affinity: &mut NodeAffinity) -> Option<GpuModel> {
     Some(model)
 }
 
-/// What a template asks of the places of all its pods together.
+/// Reads the topology requirement that applies to all pods of a template together.
 pub(super) fn one_place(template: &At<'_>) -> Option<Requirement> {
     let annotations = template.down(&["metadata", "annotations"]);
     let label = |annotation| annotations.field(annotation).some_text().map(Arc::from);
@@ -61,7 +61,8 @@ fn asks_for_linux(requirement: &Requirement) -> bool {
     matches!(requirement, Requirement::In(key, _) if **key == *OS) && requirement.allows(Some("linux"))
 }
 
-/// At least one term. Empty terms match no Node and are dropped; an affinity of empty terms only restricts nothing.
+/// Returns the required terms, at least one. Empty terms match no Node and are dropped; if all are empty, nothing is
+/// restricted.
 fn required_terms(spec: &At<'_>, errors: &mut Vec<FieldError>) -> Vec<Vec<Requirement>> {
     let required = spec.down(&["affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution"]);
     let terms = required.field("nodeSelectorTerms");
@@ -102,7 +103,7 @@ fn requirement(at: &At<'_>) -> Option<Requirement> {
     }
 }
 
-/// Nodes are compared with a number, members are not.
+/// Reads a `Gt` or `Lt` expression. Node selectors support these operators; member selectors do not.
 fn comparison(at: &At<'_>) -> Option<Requirement> {
     let values: Vec<_> = at.field("values").items().map(|value| value.text().parse::<i64>()).collect();
     let [Ok(than)] = values.as_slice() else { return None };

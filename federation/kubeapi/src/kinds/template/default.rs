@@ -1,4 +1,4 @@
-//! What a Kubernetes API server of 1.34 sets in a pod template.
+//! Pod template defaults of a Kubernetes 1.34 API server.
 
 use serde_json::{Map, Value, json};
 
@@ -7,7 +7,7 @@ use crate::kinds::at::{object_in, objects_in, set_default};
 /// The file mode of projected files, 0644.
 const FILE_MODE: i32 = 420;
 
-/// Completes a pod template. `restartPolicy` has no default in jobs.
+/// Applies defaults to a pod template. `restartPolicy` has no default in jobs.
 pub(in crate::kinds) fn default(template: &mut Map<String, Value>) {
     let Some(spec) = object_in(template, "spec") else { return };
     set_default(spec, "dnsPolicy", "ClusterFirst");

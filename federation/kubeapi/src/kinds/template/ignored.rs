@@ -1,5 +1,5 @@
-//! Fields of a pod that members with the process backend ignore. Their agents say so again when the pod starts, as the event
-//! `NotHonoured`.
+//! Pod fields that members with the process backend ignore. Their agents also report them at pod start, in a
+//! `NotHonoured` event.
 
 use crate::kinds::at::At;
 

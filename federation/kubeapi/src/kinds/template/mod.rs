@@ -1,4 +1,4 @@
-//! Pod templates, as every work kind has them: defaults, rules, and what a pod asks for.
+//! Pod templates of all workload kinds: defaults, validation and resource requests.
 
 mod affinity;
 mod default;

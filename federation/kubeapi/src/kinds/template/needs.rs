@@ -1,4 +1,4 @@
-//! A pod template as placement sees it.
+//! Extracts the placement requirements of a pod template.
 
 use muster_model::{
     Constraints, DurationMs, GpuModel, NodeAffinity, Resources, Selector, TaintEffect, Toleration,
@@ -9,31 +9,30 @@ use super::{ignored, processes, request};
 use crate::field::FieldError;
 use crate::kinds::at::At;
 
-/// What pods of a template need.
+/// The placement requirements of a template's pods.
 pub(in crate::kinds) struct PodNeeds {
-    /// What one pod asks for.
+    /// The resource request of one pod.
     pub(in crate::kinds) request: Resources,
-    /// Between SIGTERM and SIGKILL.
+    /// Time between SIGTERM and SIGKILL.
     pub(in crate::kinds) grace: DurationMs,
-    /// Taints it tolerates.
     pub(in crate::kinds) tolerations: Vec<Toleration>,
-    /// Topology and extended resources that it needs of its Node.
+    /// Topology and extended resources that the pod requires of its Node.
     pub(in crate::kinds) node_selector: Selector,
     pub(super) affinity: NodeAffinity,
     needs_kubernetes: Option<String>,
     needs_mounts: Option<String>,
-    /// The GPU model it names.
+    /// The GPU model that the template names.
     pub(in crate::kinds) gpu_model: Option<GpuModel>,
-    /// What people should know.
+    /// Warnings for the user.
     pub(in crate::kinds) warnings: Vec<String>,
 }
 
-/// Reads a template that follows the rules.
+/// Reads a validated template.
 pub(in crate::kinds) fn needs(template: &At<'_>, errors: &mut Vec<FieldError>) -> PodNeeds {
     let spec = template.field("spec");
     let request = request::request(&spec);
     let mut affinity = node_affinity(&spec, errors);
-    // Nodes with other devices than NVIDIA's whole GPUs go by the resource's name, whatever the product is.
+    // Devices other than whole NVIDIA GPUs are matched by resource name, regardless of the product.
     let mut gpu_model = request::model(&spec);
     if gpu_model.is_none() && request.gpu_milli > 0 {
         gpu_model = take_gpu_model(&mut affinity);
@@ -66,7 +65,7 @@ pub(in crate::kinds) fn constraints(sets: &[PodNeeds]) -> Constraints {
     }
 }
 
-/// The process backend runs commands, not images: told once, when the job is handed in.
+/// Warns at submission that the process backend runs commands, not images.
 fn image_warning(container: &At<'_>) -> Option<String> {
     let image = container.field("image");
     if container.field("command").items().next().is_none() {

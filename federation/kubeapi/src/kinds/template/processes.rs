@@ -118,7 +118,7 @@ fn files(at: &At<'_>) -> Checked {
     at.down(&["downwardAPI", "items"]).items().try_for_each(|item| downward(&item))
 }
 
-/// The field that says which kind of source a volume or a variable has.
+/// Returns the name of the field that sets the source type of a volume or variable.
 fn source_name<'a>(at: &At<'a>) -> &'a str {
     at.entries().find(|(_, value)| value.map().is_some()).map_or("unknown", |(name, _)| name)
 }

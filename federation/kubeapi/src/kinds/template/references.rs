@@ -1,5 +1,5 @@
-//! What pod templates name beside themselves: ConfigMaps and Secrets, as variables and as volumes, and the Service in which their
-//! pods have names.
+//! Finds the objects that pod templates refer to: ConfigMaps and Secrets in variables and volumes, and the Service of
+//! the pods' subdomain.
 
 use std::collections::BTreeSet;
 
@@ -18,11 +18,11 @@ pub enum Reference {
     Service(String),
 }
 
-/// Everything that the templates at these places in the inside of a work kind's document name, optional or not. A document
-/// that names nothing is not parsed.
+/// Returns all references, optional or not, of the templates at these JSON pointers in a document body. A body without
+/// references is not parsed.
 pub fn references(body: &str, templates: &[&str]) -> BTreeSet<Reference> {
     let mut found = BTreeSet::new();
-    // All fields that name one have one of these in their own name: `configMapKeyRef`, `secretRef`, ...
+    // Every referring field has one of these prefixes: `configMapKeyRef`, `secretRef`, ...
     if !["\"configMap", "\"secret", "\"imagePullSecrets", "\"subdomain"]
         .iter()
         .any(|word| body.contains(word))
@@ -62,7 +62,7 @@ fn of_container(container: &At<'_>, found: &mut BTreeSet<Reference>) {
     }
 }
 
-/// A volume says `secretName`, a source of a projected one `name`.
+/// Collects a volume's references. A Secret volume uses `secretName`; a projected source uses `name`.
 fn of_volume(volume: &At<'_>, found: &mut BTreeSet<Reference>) {
     add(Reference::ConfigMap, &volume.down(&["configMap", "name"]), found);
     add(Reference::Secret, &volume.down(&["secret", "secretName"]), found);

@@ -1,5 +1,5 @@
-//! What one pod asks for: requests, else limits, of its containers (Kubernetes "Resource sharing within containers",
-//! KEP-753 for sidecars, KEP-2837 for pods as a whole).
+//! Computes a pod's resource request from its containers' requests, or else their limits (Kubernetes "Resource sharing
+//! within containers", KEP-753 for sidecars, KEP-2837 for pod-level resources).
 
 use std::collections::BTreeSet;
 
@@ -14,12 +14,12 @@ pub(super) const GPUS: [&str; 3] = GPU_RESOURCES;
 /// Names that placement leaves to the member.
 const LEFT_TO_THE_MEMBER: [&str; 3] = ["cpu", "memory", "ephemeral-storage"];
 
-/// An amount of a resource that is not counted in pieces, in the unit it is kept in.
+/// Parses an amount of a non-device resource: thousandths for CPU, whole units otherwise.
 pub(super) fn amount(name: &str, text: &str) -> Result<u64, QuantityError> {
     if name == "cpu" { quantity::milli(text) } else { quantity::units(text) }
 }
 
-/// The devices that are counted where the pod asks for no whole GPUs: of one kind, which stands for their model.
+/// Returns the one device resource that is counted if the pod requests no whole GPUs. Its name serves as the model.
 pub(super) fn other_device(spec: &At<'_>) -> Option<GpuModel> {
     let names = names(spec);
     let mut others = names.iter().copied().filter(|name| is_other_device(name));
@@ -27,20 +27,20 @@ pub(super) fn other_device(spec: &At<'_>) -> Option<GpuModel> {
     Some(GpuModel::new(device))
 }
 
-/// The resource that stands for the model of the pod's devices: of other devices, and of GPUs of vendors other than NVIDIA.
+/// Returns the resource name that serves as the model, for other devices and for non-NVIDIA GPUs.
 pub(super) fn model(spec: &At<'_>) -> Option<GpuModel> {
     let of_vendor = || names(spec).into_iter().map(GpuModel::new).find(GpuModel::is_of_vendor);
     other_device(spec).or_else(of_vendor)
 }
 
-/// What the pod asks for.
+/// Returns the pod's total resource request.
 pub(super) fn request(spec: &At<'_>) -> Resources {
     let other = other_device(spec);
     let devices: Vec<&str> = other.as_ref().map_or_else(|| GPUS.to_vec(), |device| vec![device.as_str()]);
     request_with(spec, &devices)
 }
 
-/// What the pod asks for, with these devices as its GPUs.
+/// Returns the pod's total resource request, counting `devices` as GPUs.
 fn request_with(spec: &At<'_>, devices: &[&str]) -> Resources {
     let of = |item: &At<'_>| of(item, devices);
     let containers = spec.field("containers");
@@ -60,7 +60,7 @@ fn request_with(spec: &At<'_>, devices: &[&str]) -> Resources {
     asked.plus(&listed(&spec.field("overhead")))
 }
 
-/// Resources of the pod as a whole go before the sum of its containers; GPUs cannot be given there.
+/// Pod-level resources override the sum of the containers. GPUs cannot be set at pod level.
 fn whole_pod(spec: &At<'_>, sum: Resources) -> Resources {
     let whole = spec.field("resources");
     let named = |name: &str| {
@@ -74,7 +74,7 @@ fn whole_pod(spec: &At<'_>, sum: Resources) -> Resources {
     }
 }
 
-/// What one container asks for, its devices among these.
+/// Returns one container's resource request, counting `devices` as GPUs.
 fn of(item: &At<'_>, devices: &[&str]) -> Resources {
     let resources = item.field("resources");
     let (requests, limits) = (resources.field("requests"), resources.field("limits"));
@@ -119,7 +119,8 @@ fn names<'a>(spec: &At<'a>) -> BTreeSet<&'a str> {
     names
 }
 
-/// What its Node must have of vendors' resources that placement does not count: how much others hold of it is the cluster's business.
+/// Returns Node requirements for extended resources that placement does not count. Tracking their use is left to the
+/// cluster.
 pub(super) fn on_its_node(spec: &At<'_>) -> Vec<Requirement> {
     let other = other_device(spec);
     let is_counted =
@@ -129,7 +130,7 @@ pub(super) fn on_its_node(spec: &At<'_>) -> Vec<Requirement> {
     asked.filter(|(_, count)| *count > 0).map(|(name, count)| Requirement::has(name, count)).collect()
 }
 
-/// Warnings about resources that placement does not look at.
+/// Warns about resources that placement ignores.
 pub(super) fn warnings(spec: &At<'_>) -> Vec<String> {
     let names = names(spec);
     let counted = |name: &&str| LEFT_TO_THE_MEMBER.contains(name) || is_extended(name);

@@ -1,4 +1,4 @@
-//! The rules of pod templates that people break, in the order and words of the real server.
+//! Checks pod templates for common mistakes, with the same order and messages as Kubernetes.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -16,7 +16,7 @@ const NOT_NEGATIVE: &str = "must be greater than or equal to 0";
 const RESTART_POLICIES: [&str; 3] = ["Always", "OnFailure", "Never"];
 const PULL_POLICIES: [&str; 3] = ["Always", "IfNotPresent", "Never"];
 
-/// Everything wrong with the template at `template`.
+/// Validates a pod template.
 pub(in crate::kinds) fn validate(template: &At<'_>, errors: &mut Vec<FieldError>) {
     if let Some(metadata) = template.field("metadata").map() {
         // The real server's path leaves `metadata` out here.
@@ -42,7 +42,8 @@ fn push(errors: &mut Vec<FieldError>, path: &dyn Display, value: &str, broken: V
     errors.extend(broken.into_iter().map(|rule| FieldError::invalid_text(path.to_string(), value, rule)));
 }
 
-/// A name that is required, a DNS label, and unique in `seen`. The duplicate is told behind what is wrong with the rest.
+/// Checks that a name is set and is a DNS label. Returns it so that the caller can report duplicates after the other
+/// errors.
 fn name<'a>(item: &At<'a>, errors: &mut Vec<FieldError>) -> Option<&'a str> {
     let name = item.field("name");
     match name.some_text() {
@@ -179,7 +180,7 @@ fn resource_amount(name: &str, amount: &At<'_>, errors: &mut Vec<FieldError>) {
 
 fn thousandths(at: &At<'_>) -> Option<u128> {
     let text = quantity::text_of(at.value)?;
-    // Beyond 64 bits of thousandths only whole units can tell amounts apart.
+    // Fall back to whole units if the amount overflows 64 bits of thousandths.
     quantity::milli(&text)
         .map(u128::from)
         .or_else(|_| quantity::units(&text).map(|n| u128::from(n) * 1000))

@@ -1,4 +1,4 @@
-//! The same pods as a JobSet.
+//! Converts a TrainJob to a JobSet with the same pods.
 
 use muster_model::DurationMs;
 use serde_json::{Value, json};
@@ -11,11 +11,11 @@ use crate::kinds::as_job_set::{AsJobSet, Group};
 use crate::kinds::at::At;
 use crate::kinds::kind::Reading;
 
-/// The controller that `managedBy` may name, and whose part is played here.
+/// The value of `managedBy` for the controller that the hub replaces.
 const CONTROLLER: &str = "trainer.kubeflow.org/trainjob-controller";
-/// Other fields of the JobSet, and what they came from.
+/// Maps other JobSet fields to their source fields.
 const FIELDS: &[(&str, &str)] = &[("spec.replicatedJobs", "spec.runtimeRef")];
-/// Where the pod's own fields come from, the longer ones first.
+/// Maps generated field paths to the TrainJob's fields, longest prefix first.
 const OWN_WORDS: [(&str, &str); 3] = [
     ("spec.template.spec.containers[0].resources", "spec.trainer.resourcesPerNode"),
     ("spec.template.spec.containers[0]", "spec.trainer"),
@@ -23,17 +23,17 @@ const OWN_WORDS: [(&str, &str); 3] = [
 ];
 const IMAGE: &str = "spec.trainer.image ";
 
-/// Reads a TrainJob that follows the rules.
+/// Reads a validated TrainJob.
 pub(super) fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
     let Reading { spec, warnings } = as_job_set(object).read().map_err(in_own_words)?;
     let has_image = At::root(object, "").down(&["spec", "trainer", "image"]).is_set();
     let warnings = warnings.iter().map(|warning| own_field(warning));
-    // Of the runtime's image nobody who wrote the TrainJob knows.
+    // Do not warn about the runtime's image, which the TrainJob's author did not set.
     let warnings = warnings.filter(|warning| has_image || !warning.starts_with(IMAGE)).collect();
     Ok(Reading { spec, warnings })
 }
 
-/// The errors with the fields that people wrote.
+/// Maps the errors to the fields that the user wrote.
 pub(super) fn in_own_words(errors: Vec<FieldError>) -> Vec<FieldError> {
     errors.into_iter().map(|error| FieldError { field: own_field(&error.field), ..error }).collect()
 }
@@ -65,7 +65,7 @@ pub(super) fn as_job_set(object: &Value) -> AsJobSet {
         active_deadline: limit.map(|seconds| DurationMs::from_secs(seconds.into())),
     };
     let policy = spec.map().and_then(runtime).map(|runtime| runtime["mlPolicy"].clone());
-    // The nodes of a framework wait for each other; others may work alone.
+    // The ranks of a framework wait for each other, so they restart together. Other pods may run independently.
     if policy.is_some_and(|policy| has_ranks(&policy)) { set.restarts_whole() } else { set }
 }
 

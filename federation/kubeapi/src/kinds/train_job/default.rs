@@ -1,5 +1,5 @@
-//! What Trainer makes of a TrainJob and its runtime: a JobSet. Its spec stands in the TrainJob as a patch of the runtime, beside those
-//! of other managers, so that everybody can read what runs. It is written anew each time.
+//! Builds the JobSet of a TrainJob and its runtime, as Trainer does. The spec is stored in the TrainJob as a runtime
+//! patch next to those of other managers, where users can read it. It is regenerated on every write.
 
 use serde_json::{Map, Value, json};
 
@@ -11,17 +11,17 @@ use crate::kinds::job_set::replicated_job;
 use crate::patch::strategic_merge;
 use crate::schema::Schemas;
 
-/// Where the JobSet's spec lies.
+/// JSON pointer to the generated JobSet spec.
 pub(super) const JOB_SET: &str = "/spec/runtimePatches/0/trainingRuntimeSpec/template/spec";
 
-/// Who wrote it.
+/// The manager name of the generated patch.
 const MANAGER: &str = "muster.sh/hub";
 const POD_TEMPLATE: &str = "io.k8s.api.core.v1.PodTemplateSpec";
-/// Fields of the container, and those of the trainer that say them.
+/// Container fields and the trainer fields that set them.
 const FROM_TRAINER: [(&str, &str); 4] =
     [("image", "image"), ("command", "command"), ("args", "args"), ("resources", "resourcesPerNode")];
 
-/// Completes a TrainJob.
+/// Applies defaults to a TrainJob.
 pub(super) fn default(object: &mut Value) {
     let name = object.pointer("/metadata/name").and_then(Value::as_str).unwrap_or_default().to_owned();
     let Some(spec) = object.as_object_mut().and_then(|top| object_in(top, "spec")) else { return };
@@ -29,7 +29,7 @@ pub(super) fn default(object: &mut Value) {
         set_default(runtime, "apiGroup", "trainer.kubeflow.org");
         set_default(runtime, "kind", "ClusterTrainingRuntime");
     }
-    // What is wrong with the runtime or a patch is told by the rules.
+    // Validation reports errors in the runtime or a patch.
     let set = job_set(&name, spec).unwrap_or_default();
     let own = json!({"manager": MANAGER, "trainingRuntimeSpec": {"template": {"spec": set}}});
     let there = spec.get(PATCHES).and_then(Value::as_array).cloned().unwrap_or_default();
@@ -38,7 +38,7 @@ pub(super) fn default(object: &mut Value) {
     spec.insert(PATCHES.to_owned(), all.into());
 }
 
-/// Changes of the runtime's jobs that others want.
+/// Returns the patches of other managers to the runtime's jobs.
 pub(super) fn changes(spec: &Map<String, Value>) -> impl Iterator<Item = &Value> {
     let all = spec.get(PATCHES).and_then(Value::as_array).into_iter().flatten();
     let others = all.filter(|patch| patch["manager"] != MANAGER && patch["manager"] != STORED);
@@ -46,7 +46,8 @@ pub(super) fn changes(spec: &Map<String, Value>) -> impl Iterator<Item = &Value>
     others.filter_map(jobs).filter_map(Value::as_array).flatten()
 }
 
-/// The runtime's JobSet with what the trainer says, then what each patch does, then what the framework asks for.
+/// Builds the JobSet spec from the runtime. Applies the trainer's settings, then each patch, then the framework's
+/// variables.
 ///
 /// # Errors
 /// There is no such runtime, or a patch does not fit a pod template.
@@ -97,7 +98,7 @@ pub(super) fn job_set(name: &str, spec: &Map<String, Value>) -> Result<Value, St
     Ok(set)
 }
 
-/// The containers that train.
+/// Returns the training containers of a pod template.
 fn trainers(template: &mut Value) -> impl Iterator<Item = &mut Map<String, Value>> {
     let pod = template.get_mut("spec").and_then(Value::as_object_mut);
     let containers = pod.into_iter().flat_map(|pod| objects_in(pod, "containers"));

@@ -1,17 +1,17 @@
-//! By which variables the nodes of a framework find each other.
+//! Environment variables through which the nodes of a training framework find each other.
 
 use serde_json::{Value, json};
 
 use crate::kinds::as_job_set::from_label;
 use crate::kinds::quantity;
 
-/// Frameworks whose nodes find each other by the variables that are written here.
+/// Frameworks for which this module generates variables.
 const KNOWN: [&str; 3] = ["torch", "jax", "xgboost"];
-/// Where the first node listens.
+/// The port on which the first node listens.
 const PORT: &str = "29500";
-/// The number of a pod among those of its job.
+/// Label with a pod's index in its job.
 const INDEX: &str = "batch.kubernetes.io/job-completion-index";
-/// Frameworks that start in a way that is not played here.
+/// Frameworks whose launch method is not supported.
 const REFUSED: [&str; 2] = ["mpi", "flux"];
 
 /// Whether the nodes of a training are ranks of one framework.
@@ -19,32 +19,32 @@ pub(super) fn has_ranks(policy: &Value) -> bool {
     KNOWN.into_iter().any(|framework| policy.get(framework).is_some())
 }
 
-/// A training by its size.
+/// The framework and size of a training run.
 pub(super) struct Training<'a> {
-    /// What the runtime says of frameworks.
+    /// The runtime's `mlPolicy`.
     pub(super) policy: &'a Value,
     pub(super) nodes: i64,
-    /// Processes on each node, as the trainer says.
+    /// Processes per node, if the trainer sets them.
     pub(super) processes: Option<i64>,
-    /// What a node asks for.
+    /// The resources of one node.
     pub(super) resources: &'a Value,
-    /// The first node's name on the network.
+    /// The first node's DNS name.
     pub(super) first: String,
 }
 
 impl Training<'_> {
-    /// The framework that cannot be started.
+    /// Returns the unsupported framework that the policy names, if any.
     pub(super) fn refused(policy: &Value) -> Option<&'static str> {
         REFUSED.into_iter().find(|name| policy.get(name).is_some())
     }
 
-    /// Variables of the container that trains, in the order in which they refer to each other.
+    /// Returns the variables of the training container, in dependency order.
     pub(super) fn environment(&self) -> Vec<Value> {
         let fixed = |name: &str, value: String| json!({"name": name, "value": value});
         let (nodes, first) = (self.nodes.to_string(), &self.first);
         let uses = |framework: &str| self.policy.get(framework).is_some();
         if uses("torch") {
-            // "auto" is as many as the machine has GPUs, or CPUs if it has none: without GPUs the pod's share of them counts.
+            // "auto" counts the machine's GPUs, or else all its CPUs. So without GPUs, use the pod's own CPU count.
             let of_cpus = || (gpus(self.resources) == 0).then(|| cpus(self.resources).max(1));
             let processes = self.processes.or_else(of_cpus);
             let processes = processes.map_or("auto".to_owned(), |count| count.to_string());
@@ -82,12 +82,12 @@ fn gpus(resources: &Value) -> i64 {
     amount(resources, is_gpu)
 }
 
-/// CPUs that a node asks for, a part of one counted as a whole.
+/// Returns the CPUs that a node requests, rounded up.
 fn cpus(resources: &Value) -> i64 {
     amount(resources, |name| name == "cpu")
 }
 
-/// The whole number of a resource: what is requested, else the limit.
+/// Returns a resource's request, or else its limit, rounded up.
 fn amount(resources: &Value, is_meant: impl Fn(&str) -> bool) -> i64 {
     let of = |field: &str| {
         let found = resources[field].as_object()?.iter().find(|(name, _)| is_meant(name))?;

@@ -1,9 +1,10 @@
-//! `trainer.kubeflow.org/v1alpha1 TrainJob`: a training by a runtime that it names. To the hub it is what a JobSet of the same
-//! pods would be; the part of Kubeflow's Trainer (2.3) is played by hub and members, as that of JobSet's controller is (decision 0027).
+//! `trainer.kubeflow.org/v1alpha1 TrainJob`: a training run based on a named runtime. The hub treats it as a JobSet
+//! with the same pods. Hub and members replace Kubeflow's Trainer (2.3), as they do JobSet's controller (decision
+//! 0027).
 //!
 //! ```text
 //!  TrainJob --default--> the runtime's JobSet, with the trainer and all patches, as a patch of ours in the TrainJob
-//!           \--as_job_set--> JobSet --its rules, its reading--> jobs of which one has as many pods as there are nodes
+//!           \--as_job_set--> JobSet --validate, read--> jobs; the trainer's has one pod per node
 //! ```
 
 mod as_job_set;
@@ -24,7 +25,7 @@ use crate::resource::{ALL_VERBS, NameRule, Origin, Resource, Subresource};
 pub(super) use runtime::{NODE, STEP, is_trainer};
 pub use runtime::{keep_runtime, named_runtime, take_runtime};
 
-/// What a runtime's `mlPolicy` asks for and is not played here.
+/// Returns an error if a runtime's `mlPolicy` names an unsupported framework.
 pub(super) fn cannot_start(policy: &At<'_>) -> Option<FieldError> {
     let framework = frameworks::Training::refused(policy.value)?;
     Some(policy.field(framework).invalid("is not supported: torch, jax, xgboost, or none of them"))

@@ -1,21 +1,21 @@
 //! The runtime that a TrainJob names: a JobSet of which one job is the trainer's, and how its nodes find each other.
 //!
-//! One that is stored at the hub is put into the TrainJob when that comes, as a patch of its own: what runs is not changed by a change
-//! of the runtime. Those that come with Trainer need not be stored.
+//! A stored runtime is copied into the TrainJob on creation, as a separate patch, so later changes to the runtime do
+//! not affect the job. Trainer's bundled runtimes need not be stored.
 
 use serde_json::{Map, Value, json};
 
 use crate::kinds::at::{At, object_in};
 
-/// Who wrote the patch that holds the stored runtime.
+/// The manager name of the patch that holds the stored runtime.
 pub(super) const STORED: &str = "muster.sh/runtime";
 pub(super) const PATCHES: &str = "runtimePatches";
-/// The trainer's job, and its container.
+/// Name of the trainer's job and of its container.
 pub(in crate::kinds) const NODE: &str = "node";
 
 const CLUSTER_KIND: &str = "ClusterTrainingRuntime";
 const NAMESPACE_KIND: &str = "TrainingRuntime";
-/// The label of a job's template by which it is the trainer's.
+/// The label that marks a job template as the trainer's.
 pub(in crate::kinds) const STEP: &str = "trainer.kubeflow.org/trainjob-ancestor-step";
 /// Runtimes that come with Trainer (2.3): name, framework and image.
 const KNOWN: [(&str, &str, &str); 3] = [
@@ -29,7 +29,7 @@ pub(super) fn known() -> String {
     KNOWN.map(|(name, ..)| name).join(", ")
 }
 
-/// What the runtime says: a `TrainingRuntimeSpec`. `None` if nobody knows it.
+/// Returns the TrainJob's `TrainingRuntimeSpec`, or `None` if the runtime is unknown.
 pub(super) fn runtime(spec: &Map<String, Value>) -> Option<Value> {
     let patches = spec.get(PATCHES).and_then(Value::as_array).into_iter().flatten();
     if let Some(stored) = patches.into_iter().find(|patch| patch["manager"] == STORED) {
@@ -50,7 +50,7 @@ pub(in crate::kinds) fn is_trainer(job: &Value) -> bool {
     job["name"] == NODE || job["template"]["metadata"]["labels"][STEP] == "trainer"
 }
 
-/// The kind and the name of the runtime that a TrainJob names. No other kind is one.
+/// Returns the kind and name in a TrainJob's `runtimeRef`; `None` if the kind is not a runtime.
 pub fn named_runtime(train_job: &Value) -> Option<(&str, &str)> {
     let reference = At::root(train_job, "").down(&["spec", "runtimeRef"]);
     let kind = reference.field("kind").some_text().unwrap_or(CLUSTER_KIND);
@@ -58,13 +58,13 @@ pub fn named_runtime(train_job: &Value) -> Option<(&str, &str)> {
     Some((kind, reference.field("name").some_text()?)).filter(|_| is_runtime)
 }
 
-/// Puts a stored runtime into a TrainJob that names it, in place of what was there.
+/// Copies a stored runtime into a TrainJob, replacing any earlier copy.
 pub fn take_runtime(train_job: &mut Value, runtime: &Value) {
     let patch = json!({"manager": STORED, "trainingRuntimeSpec": runtime["spec"]});
     put_patch(train_job, Some(patch));
 }
 
-/// A TrainJob that is changed keeps the runtime that it came with.
+/// Carries the original runtime over to an updated TrainJob.
 pub fn keep_runtime(train_job: &mut Value, old: &Value) {
     let patches = old["spec"][PATCHES].as_array().into_iter().flatten();
     put_patch(train_job, patches.into_iter().find(|patch| patch["manager"] == STORED).cloned());

@@ -1,4 +1,4 @@
-//! `status` of a TrainJob and its row, in the words of its controller, and our conditions that say where it is.
+//! Renders a TrainJob's `status` and table row as its controller does, plus Muster's placement conditions.
 
 use muster_model::{Job, JobPhase, Object};
 use serde_json::{Value, json};
@@ -19,14 +19,14 @@ pub(super) const COLUMNS: &[Column] = &[
     wide("Cluster", "Member that runs it, or keeps a place for it."),
 ];
 
-/// Cells of one TrainJob.
+/// Returns the table row of a TrainJob.
 pub(super) fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
     let Some(work) = object.job() else { return vec![Value::Null; COLUMNS.len()] };
     let state = job::status(object, work);
     vec![json!(&*object.key.name), json!(state), rows.age(object), json!(job::cluster(work))]
 }
 
-/// Appends `,"status":{...}`.
+/// Appends the TrainJob's `status` field.
 pub(super) fn show(object: &Object, _: &Live<'_>, out: &mut String) {
     let Some(work) = object.job() else { return };
     let mut fields = Fields::open(show_field(out, "status"));

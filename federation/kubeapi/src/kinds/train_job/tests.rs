@@ -12,7 +12,7 @@ fn value(text: &str) -> Value {
     render::value(&KIND, &object(&KIND, text))
 }
 
-/// Where the template of a job lies.
+/// Returns the JSON pointer to a job's pod template.
 fn template(position: usize) -> String {
     format!("{JOB_SET}/replicatedJobs/{position}/template/spec/template")
 }
@@ -50,7 +50,7 @@ fn the_template_has_what_trainer_and_patches_say() {
     assert_eq!(told("SEED"), Some(json!("7")), "by the patch");
     assert_eq!((told("PET_NNODES"), told("PET_NPROC_PER_NODE")), (Some(json!("4")), Some(json!("auto"))));
     assert_eq!(shown["spec"]["runtimePatches"][1]["manager"], "team.example/defaults", "it stays");
-    // A copy with more nodes says so to its processes, too.
+    // A copy with more nodes gets updated variables too.
     let mut copy = shown.clone();
     copy["spec"]["trainer"]["numNodes"] = json!(8);
     let copy = admit(&KIND, decoded(&KIND, &copy.to_string()), None).unwrap();

@@ -1,4 +1,4 @@
-//! The rules of TrainJobs: those of its definition, then those of the pods that come of it.
+//! Validates TrainJobs: first by the rules of the CRD, then the resulting pods.
 
 use serde_json::Value;
 
@@ -9,10 +9,10 @@ use super::runtime::{known, runtime};
 use crate::field::FieldError;
 use crate::kinds::at::At;
 
-/// May not change: what the attempt that runs was placed by.
+/// Immutable spec fields: the running attempt was placed with them.
 const FIXED: [&str; 5] = ["runtimeRef", "trainer", "runtimePatches", "managedBy", "activeDeadlineSeconds"];
 
-/// Everything wrong with a TrainJob.
+/// Validates a TrainJob on create or update.
 pub(super) fn validate(object: &Value, old: Option<&Value>) -> Vec<FieldError> {
     let root = At::root(object, "");
     let spec = root.field("spec");
@@ -39,7 +39,7 @@ pub(super) fn validate(object: &Value, old: Option<&Value>) -> Vec<FieldError> {
         errors.extend(in_own_words(as_job_set(object).validate()));
     }
     if let Some(mut old) = old.cloned() {
-        // As it would be written today: earlier versions made less of the same runtime.
+        // Default the old object again, since older versions generated less from the same runtime.
         default(&mut old);
         let old = At::root(&old, "").field("spec");
         let changed = FIXED.iter().filter(|field| old.field(field).value != spec.field(field).value);
@@ -58,7 +58,7 @@ fn unknown(reference: &At<'_>) -> FieldError {
     name.invalid(advice)
 }
 
-/// What is wrong with a runtime, or with the patches that change it.
+/// Validates a runtime and the patches to it.
 fn of_runtime(root: &At<'_>, runtime: &Value) -> Vec<FieldError> {
     let spec = root.field("spec");
     if let Some(refused) = cannot_start(&At::root(&runtime["mlPolicy"], "mlPolicy")) {

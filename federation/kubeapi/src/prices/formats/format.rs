@@ -25,7 +25,7 @@ pub enum Format {
     Speed,
 }
 
-/// The use that was made of a row.
+/// The result of reading a row.
 pub enum Outcome {
     Read,
     /// The row prices something else than a whole GPU or egress, or a region that was not asked for.

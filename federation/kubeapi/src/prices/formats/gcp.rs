@@ -154,7 +154,7 @@ pub fn catalog(reader: &mut PriceReader, row: &Row<'_>) -> Result<Outcome, Refus
     Ok(Outcome::Read)
 }
 
-/// Reads a SKU as a row of the console's pricing table. A contract price goes before the list price.
+/// Reads a SKU as a row of the console's pricing table. A contract price overrides the list price.
 pub fn sku(reader: &mut PriceReader, row: &Row<'_>) -> Result<Outcome, Refused> {
     let Some((component, part)) = described(&row.cell(Column::Sku)) else { return Ok(Outcome::PassedOver) };
     if !row.allows(Column::Unit, &["GiBy.h", "GBy.h", "gibibyte hour", "gigabyte hour", "GIBIBYTE_HOUR"]) {

@@ -1,5 +1,5 @@
-//! Which GPUs a machine type has: models as the driver names them, whole GPUs only. Types with a part of a GPU, or with
-//! accelerators of other makers, have no price per GPU here and are passed over.
+//! Maps machine types to their whole GPUs, with the driver's model names. Types with fractional GPUs or other vendors'
+//! accelerators have no price per GPU here and are skipped.
 
 /// A machine type with whole GPUs.
 pub struct Machine<'a> {

@@ -12,9 +12,9 @@ const MONTHS: [&str; 12] =
 /// The order of day and month in a date such as `12/1/2026`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DateOrder {
-    /// `31/1/2026`
+    /// Day before month, as in `31/1/2026`.
     DayFirst,
-    /// `1/31/2026`
+    /// Month before day, as in `1/31/2026`.
     MonthFirst,
 }
 

@@ -2,15 +2,15 @@
 
 /// Billionths in one.
 pub const NANOS: u64 = 1_000_000_000;
-/// Characters of a number; far more than any price has.
+/// Maximum length of a number; far more than any price needs.
 const LENGTH_MAX: usize = 32;
 
 /// The character before the decimals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DecimalMark {
-    /// `1.25`
+    /// A point, as in `1.25`.
     Point,
-    /// `1,25`
+    /// A comma, as in `1,25`.
     Comma,
 }
 

@@ -6,7 +6,7 @@ use std::io::{self, Cursor, Read};
 use encoding_rs::{UTF_16BE, UTF_16LE};
 use encoding_rs_io::DecodeReaderBytesBuilder;
 
-/// Bytes of one row or JSON record. This limit bounds the memory that a damaged file can take.
+/// Maximum size of one row or JSON record, in bytes. It bounds the memory that a damaged file can take.
 const RECORD_MAX: usize = 1 << 20;
 
 /// The position in a stream, shared between the stream and its parser.

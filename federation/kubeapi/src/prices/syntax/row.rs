@@ -15,9 +15,9 @@ use crate::prices::offers::Origin;
 
 /// A price per GPU and hour, or per GiB, above this amount is a mistake.
 const PRICE_MAX: u64 = 10_000 * NANOS;
-/// Bytes of a name or a source.
+/// Maximum size of a name or a source, in bytes.
 const TEXT_MAX: usize = 512;
-/// Characters of a value that a refusal repeats.
+/// Maximum number of characters that a refusal quotes from a value.
 const QUOTED_MAX: usize = 120;
 
 /// The way a file writes numbers and dates, as far as it is known.

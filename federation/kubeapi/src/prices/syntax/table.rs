@@ -79,7 +79,7 @@ impl Table {
         Some(Table { notation: table.notation(start), ..table })
     }
 
-    /// Values with one reading decide the others, unless they contradict each other.
+    /// Infers the notation from unambiguous values, unless they contradict each other.
     fn notation(&self, start: &[u8]) -> Notation {
         let (mut marks, mut orders) = (BTreeSet::new(), BTreeSet::new());
         for cells in parser(self.separator, start).into_byte_records().skip(self.titles + 1).flatten() {
