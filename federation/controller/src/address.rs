@@ -1,4 +1,4 @@
-//! Where a replica is reached.
+//! The network address of a replica.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -7,17 +7,16 @@ use std::str::FromStr;
 use rustls_pki_types::ServerName;
 use serde::{Deserialize, Serialize};
 
-/// `HOST:PORT`. A name is looked up at each connection: what is behind it may have moved since the last one.
+/// `HOST:PORT`. A DNS name is resolved for each connection, because its address may have changed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Address {
     /// An address or a name.
     pub host: ServerName<'static>,
-    /// Its port.
     pub port: u16,
 }
 
-/// Why a text is no [`Address`].
+/// Error for text that is not a valid [`Address`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} must be HOST:PORT, such as 10.0.0.5:7451 or hub-1.example.com:7451")]
 pub struct NotAnAddress(String);

@@ -99,7 +99,8 @@ impl ArchiveFile {
 }
 
 impl Page for ArchiveFile {
-    /// A replica that went on without the object would differ from the others. Its next start rebuilds the archive.
+    /// Aborts on a read error, since continuing without the object would make replicas diverge. The next start rebuilds
+    /// the archive.
     fn read(&self, offset: u64) -> Object {
         self.try_read(offset).unwrap_or_else(|error| {
             tracing::error!(%error, "a finished job cannot be read; check the disk and start the replica again");

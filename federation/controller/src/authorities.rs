@@ -1,4 +1,4 @@
-//! The certificate authorities that a hub trusts, the one that issues, and how one takes over from another.
+//! The hub's trusted certificate authorities, the issuing one, and their rotation.
 //!
 //! ```text
 //!  Stable [A] --rotate--> Distributing [A, B], A issues --everybody trusts B--> Issuing [A, B], B issues
@@ -6,8 +6,8 @@
 //!      +---------------------------- everybody has a certificate of B --------------+
 //! ```
 //!
-//! Certificates and keys together are one document, `authorities.muster.sh/hub`: sealed, replicated, in snapshots. A copy of
-//! the sealed document lies in each replica's folder, so that it can start before it has heard from the others.
+//! Certificates and keys form one sealed document, `authorities.muster.sh/hub`, which is replicated and included in
+//! snapshots. Each replica stores a sealed copy in its folder, so that it can start before it reaches the others.
 
 use std::path::Path;
 
@@ -17,13 +17,13 @@ use serde::{Deserialize, Serialize};
 use crate::pki::{Authority, Issued, PkiError, ca_pin};
 use crate::secrets::{KeyId, SealError, Vault, write_private};
 
-/// Where a rotation stands.
+/// The phase of an authority rotation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Phase {
-    /// One authority.
+    /// One authority; no rotation is in progress.
     Stable,
-    /// A new one is trusted by more and more.
+    /// Trust in the new authority is being distributed.
     Distributing,
     /// The new one issues; the old one is still trusted.
     Issuing,
@@ -35,31 +35,29 @@ pub enum Phase {
 pub struct AuthoritySet {
     /// Certificates and keys; during a rotation the old one first.
     authorities: Vec<Issued>,
-    /// Where a rotation stands.
+    /// The rotation phase.
     pub phase: Phase,
-    /// Since when, in milliseconds of Unix time: of two copies the newer one counts.
+    /// Start of the phase in Unix milliseconds. Of two copies, the newer one wins.
     since_ms: u64,
 }
 
-/// Why authorities could not be had.
+/// An error in loading or rotating authorities.
 #[derive(Debug, thiserror::Error)]
 pub enum AuthorityError {
     /// The sealed copy cannot be read.
     #[error("{path}: {source}")]
     File {
-        /// The file.
         path: String,
-        /// Why.
         #[source]
         source: std::io::Error,
     },
-    /// It cannot be opened.
+    /// The document cannot be unsealed.
     #[error(transparent)]
     Seal(#[from] SealError),
-    /// What was sealed is no set of authorities.
+    /// The unsealed content is not an authority set.
     #[error("the hub's authorities cannot be read: they were sealed by another version")]
     Content,
-    /// A certificate or key is not one.
+    /// A certificate or key is invalid.
     #[error(transparent)]
     Pki(#[from] PkiError),
     /// There is a rotation already, or none to finish.
@@ -67,18 +65,18 @@ pub enum AuthorityError {
     Phase(&'static str),
 }
 
-/// The name of the object.
+/// Returns the key of the authorities object.
 pub fn authority_key() -> Key {
     Key::new(kinds::AUTHORITY, "", "hub")
 }
 
-/// Its uid: the federation's own id, so that a copy is bound to its federation.
+/// Returns the authorities object's uid: the federation id, which binds a sealed copy to its federation.
 pub fn authority_uid(cluster_id: u128) -> Uid {
     Uid(cluster_id)
 }
 
 impl AuthoritySet {
-    /// One new authority.
+    /// Generates a set with one new authority.
     ///
     /// # Errors
     /// If no key can be made.
@@ -86,15 +84,15 @@ impl AuthoritySet {
         Ok(AuthoritySet::of(Authority::generate(now)?, now))
     }
 
-    /// An authority that was made before.
+    /// Creates a set from an existing authority.
     pub fn of(authority: Issued, now: TimeMs) -> AuthoritySet {
         AuthoritySet { authorities: vec![authority], phase: Phase::Stable, since_ms: now.0 }
     }
 
-    /// The one that issues.
+    /// Returns the issuing authority.
     ///
     /// # Errors
-    /// If it is not a certificate and its key.
+    /// If the certificate or key is invalid.
     pub fn issuing(&self) -> Result<Authority, AuthorityError> {
         let issuing = match self.phase {
             Phase::Distributing if mutant!(new_authority_issues_at_once) => self.authorities.last(),
@@ -105,17 +103,17 @@ impl AuthoritySet {
         Ok(Authority::load(&issuing.certificate, &issuing.key)?)
     }
 
-    /// The certificates of all that are trusted, in PEM.
+    /// Returns all trusted certificates in PEM.
     pub fn bundle(&self) -> String {
         self.authorities.iter().map(|authority| authority.certificate.as_str()).collect()
     }
 
-    /// Since when it stands so.
+    /// Returns the start of the current phase.
     pub fn since(&self) -> TimeMs {
         TimeMs(self.since_ms)
     }
 
-    /// What each is known by.
+    /// Returns the pin of each authority.
     pub fn pins(&self) -> Vec<String> {
         self.authorities.iter().map(|authority| ca_pin(&authority.certificate)).collect()
     }
@@ -123,7 +121,7 @@ impl AuthoritySet {
     /// The first step of a rotation: a new authority is trusted.
     ///
     /// # Errors
-    /// During a rotation.
+    /// If a rotation is already in progress.
     pub fn begin(&self, now: TimeMs) -> Result<AuthoritySet, AuthorityError> {
         if self.phase != Phase::Stable {
             return Err(AuthorityError::Phase("the authority is being rotated already"));
@@ -150,7 +148,7 @@ impl AuthoritySet {
     /// The sealed document of the object.
     ///
     /// # Errors
-    /// Without the key.
+    /// If the sealing key is missing.
     pub fn seal(&self, vault: &Vault, with: KeyId, cluster_id: u128) -> Result<Document, SealError> {
         let text = serde_json::to_string(self).expect("plain data is JSON");
         let plain = Document { metadata: "".into(), body: text.into() };
@@ -160,7 +158,7 @@ impl AuthoritySet {
     /// The set in a sealed document.
     ///
     /// # Errors
-    /// Without the key, or if it is not this federation's.
+    /// If the sealing key is missing or the document belongs to another federation.
     pub fn unseal(
         vault: &Vault,
         sealed: &Document,
@@ -171,7 +169,7 @@ impl AuthoritySet {
         if set.authorities.is_empty() { Err(AuthorityError::Content) } else { Ok(set) }
     }
 
-    /// The set whose sealed copy lies in a file.
+    /// Reads the set from a sealed copy on disk.
     ///
     /// # Errors
     /// As [`AuthoritySet::unseal`], and if the file cannot be read.
@@ -183,7 +181,7 @@ impl AuthoritySet {
     }
 }
 
-/// Leaves a sealed copy in a file.
+/// Writes a sealed copy to a file.
 ///
 /// # Errors
 /// If it cannot be written.

@@ -1,6 +1,6 @@
-//! What this replica shows and whom it trusts: replaced while connections live, so that a rotation or renewal costs none.
+//! This replica's certificate and trust roots. They are swapped live, so rotation and renewal drop no connections.
 //!
-//! Its own certificate is made here, at each start and at half-life, and never lies on a disk.
+//! The replica issues its own certificate at each start and at half its lifetime, and never writes it to disk.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -20,16 +20,16 @@ use crate::replica::StartError;
 use crate::secrets::Vault;
 use crate::tls::{ClientAuth, TlsError, TlsMaterial};
 
-/// Why certificates could not be taken into use.
+/// An error in activating certificates.
 #[derive(Debug, thiserror::Error)]
 pub enum CertificatesError {
-    /// The authorities are of no use.
+    /// The authorities are unusable.
     #[error(transparent)]
     Authority(#[from] AuthorityError),
     /// A certificate could not be made.
     #[error(transparent)]
     Pki(#[from] crate::pki::PkiError),
-    /// TLS does not take them.
+    /// The TLS library rejected the certificates.
     #[error(transparent)]
     Tls(#[from] TlsError),
 }
@@ -47,7 +47,7 @@ struct Inner {
     adopted: watch::Sender<Revision>,
 }
 
-/// What is in use.
+/// The active certificates and TLS configurations.
 struct Current {
     set: AuthoritySet,
     authority: Arc<Authority>,
@@ -86,10 +86,10 @@ impl Current {
 }
 
 impl Certificates {
-    /// Certificates of the replica `name` under these authorities; `names` are what it is called by.
+    /// Issues a certificate for replica `name` under these authorities; `names` are its host names and addresses.
     ///
     /// # Errors
-    /// If none can be made.
+    /// If the certificate cannot be issued.
     pub fn new(
         name: &str,
         names: Vec<String>,
@@ -106,7 +106,7 @@ impl Certificates {
         Ok(Certificates { inner: Arc::new(inner) })
     }
 
-    /// Keys and certificates of a replica, as they lie in its folder.
+    /// Loads a replica's sealing keys and authorities from disk, and issues its certificate.
     ///
     /// # Errors
     /// Its key file or its copy of the authorities cannot be used, or no certificate can be made.
@@ -120,24 +120,24 @@ impl Certificates {
         Ok((vault, certificates))
     }
 
-    /// Takes authorities into use, as of this revision of their object.
+    /// Activates the authorities from revision `at` of their object.
     ///
     /// # Errors
-    /// If they are of no use: what was in use stays.
+    /// If the authorities are unusable; the previous ones stay active.
     pub fn adopt(&self, set: AuthoritySet, at: Revision, now: TimeMs) -> Result<(), CertificatesError> {
         self.replace(set, now)?;
         self.inner.adopted.send_replace(at);
         Ok(())
     }
 
-    /// Makes a new certificate of its own when half of the old one's life is over.
+    /// Renews the replica's certificate after half its lifetime.
     ///
     /// # Errors
-    /// If none can be made.
+    /// If the certificate cannot be issued.
     pub fn renew_if_due(&self, now: TimeMs) -> Result<bool, CertificatesError> {
         let current = self.inner.current.load();
         let half = current.issued_at.0 + CERTIFICATE_LIFETIME.0 / 2;
-        // A clock that went back would otherwise leave it with a certificate that is not valid yet.
+        // Also renew if the clock went back, since the certificate would not be valid yet.
         if now.0 < half && now >= current.issued_at {
             return Ok(false);
         }
@@ -157,7 +157,7 @@ impl Certificates {
         let _ = self.inner.adopted.subscribe().wait_for(|adopted| *adopted >= revision).await;
     }
 
-    /// How a port meets its clients, from the next handshake on.
+    /// Returns a port's TLS server configuration for the next handshake.
     pub fn server(&self, auth: ClientAuth) -> Arc<ServerConfig> {
         let current = self.inner.current.load();
         Arc::clone(match auth {
@@ -167,7 +167,7 @@ impl Certificates {
         })
     }
 
-    /// How another replica is dialled.
+    /// Returns the TLS client configuration for dialling another replica.
     ///
     /// # Errors
     /// If TLS cannot be set up.
@@ -180,19 +180,19 @@ impl Certificates {
         Arc::clone(&self.inner.current.load().authority)
     }
 
-    /// All authorities.
+    /// Returns the active authority set.
     pub fn set(&self) -> AuthoritySet {
         self.inner.current.load().set.clone()
     }
 
-    /// The certificates of all that are trusted.
+    /// Returns the certificates of all trusted authorities.
     pub fn trusted(&self) -> Vec<CertificateDer<'static>> {
         let bundle = self.set().bundle();
         CertificateDer::pem_slice_iter(bundle.as_bytes()).filter_map(Result::ok).collect()
     }
 }
 
-/// What a replica is called by, for its certificate: as the others know it, where it listens, and this machine.
+/// Returns the names for a replica's certificate: advertised hosts, listen address, loopback and configured names.
 pub fn names(config: &ControllerConfig) -> Vec<String> {
     let own = config.own().into_iter().flat_map(|own| [&own.api, &own.agents, &own.raft]);
     let own = own.map(|address| address.host.to_str().into_owned());

@@ -1,15 +1,15 @@
-//! The clock that leases are counted by: it never goes back, goes on while the machine is suspended, and is near to the time
-//! of day, so that deadlines of jobs can be compared with it.
+//! The lease clock: monotonic, running during suspend, and close enough to wall-clock time to compare with job
+//! deadlines.
 
 use std::sync::LazyLock;
 
 use muster_model::TimeMs;
 use nix::time::{ClockId, clock_gettime};
 
-/// What lay between the time since boot and the time of day when this process began.
+/// Offset between time since boot and wall-clock time at process start.
 static OFFSET_MS: LazyLock<u64> = LazyLock::new(|| crate::hub::now().0.saturating_sub(since_boot_ms()));
 
-/// Milliseconds since 1970 as they were when this process began, plus the time since then, suspension included.
+/// Returns Unix milliseconds at process start plus the elapsed time, including suspend.
 pub fn monotonic() -> TimeMs {
     TimeMs(*OFFSET_MS + since_boot_ms())
 }

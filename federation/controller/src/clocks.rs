@@ -10,13 +10,13 @@ use tokio_util::sync::CancellationToken;
 
 use crate::hub::{Hub, now};
 
-/// Where a replica says what time it is, among other things.
+/// The replica status endpoint, which also reports the time.
 pub const REPLICA_PATH: &str = "/muster/v1/replica";
-/// Between two rounds, and between the first two: at a start the others may answer in a moment.
+/// Regular and initial intervals between rounds. The first is short because peers may come up soon after startup.
 const PERIOD: Duration = Duration::from_secs(1);
 const FIRST_PERIOD: Duration = Duration::from_millis(100);
 
-/// Compares until it is cancelled.
+/// Compares clocks with the other replicas until cancelled.
 pub async fn compare_clocks(hub: Hub, others: Vec<ReplicaId>, cancel: CancellationToken) {
     let mut clocks = Clocks::new(others.len() + 1);
     let mut period = FIRST_PERIOD;
@@ -26,7 +26,7 @@ pub async fn compare_clocks(hub: Hub, others: Vec<ReplicaId>, cancel: Cancellati
         clocks.compare(&answers.into_iter().flatten().collect::<Vec<_>>());
         hub.set_clock_off(clocks.off_ms());
         tell(&clocks, could_lead);
-        // Again while it leads all the same: nobody may have been able to take over.
+        // Repeat while this replica still leads: no other replica may have been able to take over.
         if clocks.may_lead() != could_lead || (!clocks.may_lead() && hub.leads().is_some()) {
             hub.consensus().hold_back(!clocks.may_lead());
         }
@@ -51,13 +51,13 @@ fn tell(clocks: &Clocks, could_lead: bool) {
     }
 }
 
-/// The clock of another replica against this one's; `None` if it does not say.
+/// Samples another replica's clock offset. Returns `None` if it does not report its time.
 async fn ask(hub: &Hub, other: ReplicaId) -> Option<ClockSample> {
     let asked = now();
     let answer = hub.peers().get_json(other, REPLICA_PATH).await?;
     let answered = now();
     let time_ms = i128::from(answer["timeMs"].as_u64()?);
-    // A clock that was set meanwhile makes this long, and the sample worthless, not wrong.
+    // A clock step during the request widens the error bound, so the sample is useless but not wrong.
     let took_ms = answered.0.abs_diff(asked.0);
     let middle_ms = i128::from(asked.0) + (i128::from(answered.0) - i128::from(asked.0)) / 2;
     let ahead_ms = i64::try_from(time_ms - middle_ms).ok()?;

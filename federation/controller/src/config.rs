@@ -1,4 +1,4 @@
-//! What one replica needs to know to start: written by `muster up`, or by hand for a hub on several machines.
+//! A replica's startup configuration, written by `muster up`, or by hand for a hub on several machines.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -19,10 +19,10 @@ pub(crate) const GROUP_FILE: &str = "group";
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ControllerConfig {
-    /// Name of this replica, one of `replicas`. Left out where one file is for all of them: `--name` says it then.
+    /// Name of this replica, one of `replicas`. Omitted if all replicas share one file; `--name` then supplies it.
     #[serde(default)]
     pub name: String,
-    /// 32 hexadecimal digits: the federation. Every data folder carries it.
+    /// The federation id: 32 hexadecimal digits. Every data folder records it.
     pub cluster_id: String,
     /// Folder of this replica's log, snapshots and history.
     pub data_dir: PathBuf,
@@ -30,13 +30,13 @@ pub struct ControllerConfig {
     pub replicas: Vec<ReplicaConfig>,
     /// Address of the health and metrics port; plain HTTP.
     pub ops: SocketAddr,
-    /// The address of this machine to listen on, if the others know this replica by a name, or by an address of something before it.
+    /// The local address to listen on, if peers reach this replica by name or through a proxy's address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub listen: Option<IpAddr>,
-    /// What else clients call the hub by, names and addresses: its certificates have them.
+    /// Additional names and addresses that clients use for the hub, included in its certificates.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub names: Vec<String>,
-    /// How long and how much of history is kept.
+    /// Retention limits of history.
     #[serde(default)]
     pub history: HistoryConfig,
     /// How burst pools run Terraform.
@@ -56,7 +56,7 @@ pub struct ControllerConfig {
     pub finished_jobs_memory_mib: Option<u32>,
 }
 
-/// How burst pools run Terraform. What is not set is the ordinary.
+/// Terraform settings for burst pools. Unset fields use defaults.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TerraformConfig {
@@ -73,9 +73,8 @@ pub struct TerraformConfig {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ReplicaConfig {
-    /// Its number in raft; at least 1, never used again for another.
+    /// The raft id: at least 1, and never reused.
     pub id: u64,
-    /// Its name.
     pub name: String,
     /// Address of the API port.
     pub api: Address,
@@ -106,11 +105,11 @@ impl ControllerConfig {
         u128::from_str_radix(&self.cluster_id, 16).unwrap_or_default()
     }
 
-    /// The raft group: the federation, or what a restore from a backup made of it, so that no replica of the lost hub is
-    /// taken for one of this.
+    /// Returns the raft group id: the federation id, or a new id after a restore, so that replicas of the lost hub are
+    /// not accepted.
     ///
     /// # Errors
-    /// The file that says so cannot be read.
+    /// If the group file cannot be read.
     pub fn group(&self) -> std::io::Result<u128> {
         let text = match std::fs::read_to_string(self.data_dir.join(GROUP_FILE)) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(self.cluster()),
@@ -130,12 +129,12 @@ impl ControllerConfig {
         self.replicas.iter().find(|replica| replica.name == self.name)
     }
 
-    /// Where this replica listens for what is sent to one of its addresses. `None` if nobody said.
+    /// Returns the socket to bind for one of this replica's addresses, or `None` for a name when `listen` is unset.
     pub fn listens_at(&self, address: &Address) -> Option<SocketAddr> {
         Some(SocketAddr::new(self.listen.or_else(|| address.ip())?, address.port))
     }
 
-    /// What is wrong with it, by field.
+    /// Validates the configuration. An error names the field.
     pub fn check(&self) -> Result<(), String> {
         let Some(own) = self.own() else {
             return Err(format!("name: {:?} is not among replicas", self.name));

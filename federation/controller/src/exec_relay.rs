@@ -1,5 +1,5 @@
-//! Conversations with commands between two replicas: the one that holds the client's socket and the leader, which has the
-//! way to the member. Each has a connection of its own, so that bytes that a client does not read hold back nothing of raft.
+//! Relays exec sessions between the replica that holds the client's socket and the leader, which reaches the member.
+//! Each session has its own connection, so a client that does not read cannot block raft traffic.
 
 use std::time::Duration;
 
@@ -20,29 +20,29 @@ use crate::agents::{ExecPipe, broken, pipe};
 use crate::peers::{Peers, never_sent};
 use crate::proxy::Proxy;
 
-/// Parts on their way to the other replica.
+/// Maximum parts queued for the other replica.
 const PARTS_MAX: usize = 4;
-/// How long the leader may take to say whether it takes a command. Longer than a member may take to dial.
+/// Timeout for the leader to accept or refuse a command. Longer than the member's dial timeout.
 const ANSWER_PATIENCE: Duration = Duration::from_secs(15);
 /// The longest refusal.
 const REFUSAL_BYTES_MAX: usize = 64 << 10;
 
-/// Why the leader has no conversation for us.
+/// The reason that the leader opened no exec session.
 pub enum NotTaken {
-    /// It did not reach the leader: nothing was run.
+    /// The request did not reach the leader, so nothing ran.
     NotSent,
-    /// The leader says no.
+    /// The leader refused the request.
     Refused {
-        /// HTTP's code.
+        /// The HTTP status code.
         status: u16,
-        /// A Status.
+        /// A serialized `Status`.
         body: Bytes,
     },
-    /// It may or may not run; what runs ends with the connection.
+    /// The command may have started; if so, it ends with the connection.
     Unknown(String),
 }
 
-/// Asks the leader for a conversation.
+/// Asks the leader to open an exec session.
 pub async fn ask(peers: &Peers, leader: ReplicaId, ask: HttpRequest) -> Result<ExecPipe, NotTaken> {
     let channel = peers.connection_of_its_own(leader).ok_or(NotTaken::NotSent)?;
     let failed = |status: Status| {
@@ -76,7 +76,7 @@ async fn relay_to_leader(pipe: ExecPipe, incoming: Streaming<ExecPart>, out: mps
     let ExecPipe { to_pod: to_user, from_pod: from_user } = pipe;
     tokio::select! {
         () = send_all(from_user, &out) => {}
-        // Seen also while the command takes no input.
+        // Detects a departed client even while the command reads no input.
         () = to_user.closed() => {}
         ended = receive_all(incoming, &to_user) => if let Err(reason) = ended {
             let _gone = to_user.send(broken(&format!("contact with the hub's leader was lost: {reason}"))).await;
@@ -112,7 +112,7 @@ pub async fn answer(
     Ok(ReceiverStream::new(parts).map(Ok))
 }
 
-/// A refusal of the API as it travels.
+/// Converts an API error response to its wire form.
 pub async fn refused(response: http::Response<axum::body::Body>) -> ExecRefused {
     let (head, body) = response.into_parts();
     let body = Limited::new(body, REFUSAL_BYTES_MAX).collect().await;
@@ -120,18 +120,18 @@ pub async fn refused(response: http::Response<axum::body::Body>) -> ExecRefused 
     ExecRefused { status: u32::from(head.status.as_u16()), body }
 }
 
-/// Until there is nothing more to send, or nobody takes it.
+/// Forwards frames until their sender closes. Never returns if the call ends first.
 async fn send_all(mut frames: mpsc::Receiver<ExecFrame>, out: &mpsc::Sender<ExecPart>) {
     while let Some(frame) = frames.recv().await {
         let frame = federation::ExecFrame::from(frame).encode_to_vec();
         if out.send(ExecPart { part: Some(Part::Frame(frame)) }).await.is_err() {
-            // The call is over; what came of it is on its way on the other half.
+            // The call has ended; its outcome arrives on the receiving half.
             std::future::pending::<()>().await;
         }
     }
 }
 
-/// Until the last word, or until nobody listens.
+/// Forwards incoming frames until the final one, or until the receiver is dropped.
 async fn receive_all(mut incoming: Streaming<ExecPart>, to: &mpsc::Sender<ExecFrame>) -> Result<(), String> {
     loop {
         let part = incoming.message().await.map_err(|status| status.message().to_owned())?;

@@ -1,4 +1,4 @@
-//! Keeps the groups of LeaderWorkerSets as these ask for them, each a JobSet. The leader does it.
+//! Reconciles the groups of LeaderWorkerSets, one JobSet each. Runs on the leader.
 //!
 //! ```text
 //!  LeaderWorkerSet or JobSet changed, or a second passed --group_steps--> Put, Delete --> changed again, until nothing is to do
@@ -21,15 +21,15 @@ use crate::agents::random_uid;
 use crate::hub::{Hub, HubError, now};
 use crate::secrets::hub_principal;
 
-/// Between two looks while nothing changes: groups that are over are made anew after a pause.
+/// Reconcile interval while nothing changes, because finished groups are recreated after a delay.
 const LOOK: Duration = Duration::from_secs(1);
 /// Changes for one LeaderWorkerSet at a time.
 const STEPS: usize = 16;
 
-/// Keeps them whenever this replica leads, until it is cancelled.
+/// Reconciles groups whenever this replica leads, until cancelled.
 pub async fn keep_groups(hub: Hub, cancel: CancellationToken) {
     let [sets, job_sets] = [kinds::LEADER_WORKER_SET, kinds::JOB_SET].map(Kind::new);
-    // Whether this replica did all that there was to do since it leads.
+    // Whether this replica has completed all pending steps since it became leader.
     let mut is_settled = false;
     loop {
         let (mut set_moved, mut job_set_moved) = (hub.moved(&sets), hub.moved(&job_sets));
@@ -49,8 +49,8 @@ pub async fn keep_groups(hub: Hub, cancel: CancellationToken) {
     }
 }
 
-/// Looks at `all` LeaderWorkerSets, or at those of which a group is over: that one waits for the time to pass.
-/// Whether every step was taken that there was.
+/// Reconciles `all` LeaderWorkerSets, or only those with a finished group waiting out its delay. Returns whether every
+/// step was taken.
 async fn look(hub: &Hub, (sets, job_sets): (&Kind, &Kind), all: bool) -> Result<bool, HubError> {
     let state = hub.stale();
     let mut all_taken = true;
@@ -71,7 +71,7 @@ async fn look(hub: &Hub, (sets, job_sets): (&Kind, &Kind), all: bool) -> Result<
     Ok(all_taken)
 }
 
-/// Proposes a change. What somebody else changed meanwhile is looked at again. `false`: not every replica could apply it yet.
+/// Proposes one step; conflicts are left to the next reconcile. Returns `false` if some replica cannot apply it yet.
 async fn take(hub: &Hub, state: &State, set: &Arc<Object>, step: GroupStep) -> Result<bool, HubError> {
     let command = match step {
         GroupStep::Create(group) => created(&set.key.namespace, group),

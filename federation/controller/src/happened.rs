@@ -1,12 +1,12 @@
-//! The way from what is applied to who follows it: bounded, and nobody waits.
+//! Bounded channel that carries applied events to the leader task; the sender never blocks.
 //!
 //! ```text
 //!  consensus thread --Happened--> [ at most BATCHES_MAX, of at most EVENTS_MAX events ] --> leader's task
-//!                                   full: all of it becomes "start anew, from this state"
+//!                                   full: the queue collapses into "restart from this state"
 //! ```
 //!
-//! Whoever follows can always begin again from the newest state, which is what it does after a snapshot: so a follower that
-//! does not keep up loses its events, never the state, and the consensus thread is not held back by it.
+//! The receiver can always restart from the newest state, as it does after a snapshot. A slow receiver therefore loses
+//! events but never state, and does not delay the consensus thread.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,27 +21,27 @@ const BATCHES_MAX: usize = 4_096;
 /// Events that may wait, over all batches.
 const EVENTS_MAX: usize = 262_144;
 
-/// What happened up to an index, in order.
+/// A batch of applied entries: their events in order, and the resulting state.
 #[derive(Clone, Debug)]
 pub struct Happened {
     /// The last entry of the batch.
     pub applied: u64,
-    /// The state after it.
+    /// The state after the batch.
     pub state: Arc<State>,
-    /// Its events. `None`: the state was replaced by a snapshot, or events were lost; whoever follows must start anew.
+    /// The batch's events. `None` after a snapshot or lost events; the receiver must then restart from `state`.
     pub events: Option<Arc<Vec<Event>>>,
 }
 
-/// A new way: where it is put in, and where it comes out.
+/// Creates a channel of applied batches.
 pub fn channel() -> (HappenedSender, HappenedReceiver) {
     let shared = Arc::<Shared>::default();
     (HappenedSender(Arc::clone(&shared)), HappenedReceiver(shared))
 }
 
-/// Where it is put in.
+/// The sending half of the channel.
 pub struct HappenedSender(Arc<Shared>);
 
-/// Where it comes out.
+/// The receiving half of the channel.
 pub struct HappenedReceiver(Arc<Shared>);
 
 #[derive(Default)]
@@ -57,7 +57,7 @@ struct Queue {
 }
 
 impl HappenedSender {
-    /// Puts in what happened. Never waits.
+    /// Queues a batch without blocking.
     pub fn send(&self, happened: Happened) {
         self.0.queue.lock().push(happened);
         self.0.news.notify_one();
@@ -65,7 +65,7 @@ impl HappenedSender {
 }
 
 impl HappenedReceiver {
-    /// What happened next; waits for it.
+    /// Waits for the next batch.
     pub async fn recv(&mut self) -> Happened {
         loop {
             if let Some(happened) = self.try_recv() {
@@ -75,7 +75,7 @@ impl HappenedReceiver {
         }
     }
 
-    /// What happened next, if anything did.
+    /// Returns the next batch if one is queued.
     pub fn try_recv(&mut self) -> Option<Happened> {
         self.0.queue.lock().pop()
     }
@@ -167,7 +167,7 @@ mod tests {
         (1..=3).for_each(|applied| sender.send(batch(applied, EVENTS_MAX / 2 + 1)));
         let half = EVENTS_MAX / 2 + 1;
         assert_eq!(drained(&mut receiver), [(2, None), (3, Some(half))]);
-        // One that is larger than the limit by itself is not lost when nothing else waits.
+        // An oversized batch is kept if the queue is otherwise empty.
         sender.send(batch(4, EVENTS_MAX + 1));
         assert_eq!(drained(&mut receiver), [(4, Some(EVENTS_MAX + 1))]);
     }

@@ -1,5 +1,5 @@
-//! The hub as the edges of one replica see it: propose a command, read the state, watch it change. Any replica answers any
-//! request; what only the leader can do is forwarded.
+//! A replica's interface to the hub: propose commands, read the state, watch changes. Any replica answers any request,
+//! forwarding leader-only work.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,10 +25,10 @@ use crate::watch_cache::{Change, Gone, WatchCache};
 const PATIENCE: Duration = Duration::from_secs(10);
 /// How long a leader that was replaced may still answer.
 const LAST_WORDS: Duration = Duration::from_millis(500);
-/// Between two looks for a leader.
+/// Pause between tries to find a leader.
 const LEADER_RETRY: Duration = Duration::from_millis(20);
 
-/// Why the hub did not do what it was asked. A business "no" is an [`Answer`].
+/// A failed hub request. Rejections are returned as an [`Answer`] instead.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HubError {
     /// No leader in time: nothing was done.
@@ -40,7 +40,7 @@ pub enum HubError {
     /// The request cannot be carried out by any replica.
     #[error("{0}")]
     Refused(String),
-    /// It may or may not be done.
+    /// The command may or may not have been committed.
     #[error(
         "the outcome is unknown: the leader changed while the request was in flight; read the object before you try again"
     )]
@@ -69,9 +69,8 @@ struct Inner {
 
 /// The parts a [`Hub`] is made of.
 pub struct HubParts {
-    /// This replica.
     pub id: ReplicaId,
-    /// Its consensus.
+    /// The consensus handle.
     pub handle: Handle<Answer>,
     /// The published view.
     pub view: watch::Receiver<View>,
@@ -79,16 +78,15 @@ pub struct HubParts {
     pub watch_cache: Arc<WatchCache>,
     /// Answers by index.
     pub answers: Arc<RecentAnswers>,
-    /// What apply emitted.
+    /// Audit log, ledger and event history.
     pub history: History,
     /// The other replicas.
     pub peers: Peers,
-    /// Since when this replica runs a version of this feature level.
+    /// The time at which this replica began running a version of this feature level.
     pub level_since: TimeMs,
 }
 
 impl Hub {
-    /// A hub of these parts.
     pub fn new(parts: HubParts) -> Hub {
         let HubParts { id, handle, view, watch_cache, answers, history, peers, level_since } = parts;
         let status = handle.status();
@@ -110,7 +108,7 @@ impl Hub {
         Hub { inner: Arc::new(inner) }
     }
 
-    /// Since when this replica runs a version of this feature level.
+    /// Returns when this replica began running a version of this feature level.
     pub fn level_since(&self) -> TimeMs {
         self.inner.level_since
     }
@@ -120,11 +118,11 @@ impl Hub {
         self.inner.id
     }
 
-    /// Commits a command, here or at the leader, and waits until it is applied here. What became of an object that was being
-    /// written when its leader was lost is found out, and it is written again if nothing did.
+    /// Commits a command, locally or through the leader, and waits until it is applied here. If the leader is lost
+    /// during a `Put`, checks whether it took effect and retries if not.
     ///
     /// # Errors
-    /// See [`HubError`]; only `Unknown` may have been done.
+    /// See [`HubError`]; only after `Unknown` may the command have been committed.
     pub async fn propose(&self, command: Command) -> Result<Answer, HubError> {
         let deadline = Instant::now() + PATIENCE;
         let since = self.inner.view.borrow().state.revision();
@@ -132,7 +130,7 @@ impl Hub {
             let answer = self.propose_by(&command, deadline).await;
             let (Err(HubError::Unknown), Command::Put(put)) = (&answer, &command) else { return answer };
             tracing::info!(key = %put.key, "its leader was lost: looking what became of a write");
-            // What is not committed when another leader answers, the one before can commit no more.
+            // Once a new leader answers a read, the old one can commit nothing more.
             if self.linearizable_by(deadline).await.is_err() {
                 return answer;
             }
@@ -144,7 +142,8 @@ impl Hub {
         }
     }
 
-    /// What a write stored, if it was carried out after `since`. The object may have changed again, or be gone.
+    /// Returns the object that a put stored, if it was applied after `since`. The object may since have changed or been
+    /// deleted.
     fn written(&self, put: &Put, since: Revision) -> Result<Option<Arc<Object>>, Gone> {
         let is_it = |change: &Change, new: &Object| match put.mode {
             PutMode::Create { uid } => new.meta.uid == uid,
@@ -193,7 +192,7 @@ impl Hub {
         }
     }
 
-    /// Proposes for another replica: stamps the time; says how it ended.
+    /// Timestamps and proposes an entry that another replica forwarded, and returns the outcome.
     pub(crate) async fn propose_forwarded(&self, entry: &[u8]) -> Forwarded {
         let mut entry = match log::decode_entry(entry) {
             Ok(entry) => entry,
@@ -216,11 +215,11 @@ impl Hub {
 
     async fn propose_at(&self, leader: ReplicaId, command: &Command, deadline: Instant) -> Attempt {
         let entry = log::encode_entry(&Entry { time: now(), command: command.clone() });
-        // One that stands still answers nobody, and breaks no connection; one that only handed over does answer.
+        // A stalled leader neither answers nor closes the connection; a leader that only handed over still answers.
         let mut status = self.inner.status.clone();
         let lost = async {
             let other = status.wait_for(|status| status.replica.leader.is_some_and(|other| other != leader));
-            // Either way it is not waited for much longer.
+            // After a leader change or the deadline, wait only a little longer.
             drop(timeout_at(deadline, other).await);
             tokio::time::sleep(LAST_WORDS).await;
         };
@@ -272,12 +271,12 @@ impl Hub {
         Err(HubError::NoLeader)
     }
 
-    /// The state as this replica has it: perhaps old.
+    /// Returns this replica's local state, which may be stale.
     pub fn stale(&self) -> State {
         self.inner.view.borrow().state.clone()
     }
 
-    /// The published view, to wait on.
+    /// Subscribes to the published view.
     pub fn view(&self) -> watch::Receiver<View> {
         self.inner.view.clone()
     }
@@ -290,12 +289,12 @@ impl Hub {
         self.inner.watch_cache.since(kind, after, limit)
     }
 
-    /// Moves when something of this kind changed.
+    /// Subscribes to changes of a kind.
     pub fn moved(&self, kind: &Kind) -> watch::Receiver<Revision> {
         self.inner.watch_cache.moved(kind)
     }
 
-    /// Where this replica stands.
+    /// Subscribes to this replica's consensus status.
     pub fn status(&self) -> watch::Receiver<RuntimeStatus> {
         self.inner.status.clone()
     }
@@ -311,12 +310,12 @@ impl Hub {
         self.inner.status.borrow().replica.leader
     }
 
-    /// The consensus handle, for what is not a command.
+    /// Returns the consensus handle, for operations other than commands.
     pub fn consensus(&self) -> &Handle<Answer> {
         &self.inner.handle
     }
 
-    /// What apply emitted here.
+    /// Returns this replica's audit log, ledger and event history.
     pub fn history(&self) -> &History {
         &self.inner.history
     }
@@ -331,17 +330,17 @@ impl Hub {
         *self.inner.clock_off_ms.borrow()
     }
 
-    /// Says how the clock here stands.
+    /// Publishes this replica's clock offset.
     pub(crate) fn set_clock_off(&self, off_ms: Option<i64>) {
         self.inner.clock_off_ms.send_replace(off_ms);
     }
 
-    /// How the clocks of members run against the one here, while this replica leads.
+    /// Returns the drift of each member's clock against this replica's, while it leads.
     pub fn drifts(&self) -> BTreeMap<MemberName, Drift> {
         self.inner.drifts.borrow().clone()
     }
 
-    /// Says how they run.
+    /// Publishes the members' clock drifts.
     pub(crate) fn set_drifts(&self, drifts: BTreeMap<MemberName, Drift>) {
         self.inner.drifts.send_replace(drifts);
     }

@@ -1,7 +1,7 @@
-//! Who is at the other end of a connection, read from its certificate.
+//! Peer identity, read from the connection's certificate.
 //!
-//! One SPIFFE URI in the certificate makes it a replica's or a member's, and never a user's; none makes it a user's:
-//! common name and organisations, as Kubernetes reads them.
+//! A certificate with one SPIFFE URI identifies a replica or member, never a user. One without a URI identifies a user
+//! by common name and organisations, as in Kubernetes.
 
 use muster_model::{MemberName, TimeMs};
 use rustls_pki_types::{CertificateDer, pem::PemObject};
@@ -11,7 +11,7 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 /// The trust domain of every SPIFFE id.
 const DOMAIN: &str = "spiffe://muster/";
 
-/// Who a certificate says its holder is.
+/// The identity in a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Peer {
     /// A replica of the hub.
@@ -20,9 +20,9 @@ pub enum Peer {
     Member(MemberCertificate),
     /// A person or program that uses the API.
     User {
-        /// Common name.
+        /// The subject's common name.
         name: String,
-        /// Organisations.
+        /// The subject's organisations.
         groups: Vec<String>,
     },
 }
@@ -30,29 +30,28 @@ pub enum Peer {
 /// A member's certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberCertificate {
-    /// The member.
     pub name: MemberName,
     /// When it was issued.
     pub not_before: TimeMs,
     /// When it expires.
     pub not_after: TimeMs,
-    /// The key of the authority that issued it, as certificates name keys (RFC 5280, 4.2.1.1); empty if it does not say.
+    /// The authority key identifier (RFC 5280, 4.2.1.1), or empty if absent.
     pub issuer_key: Vec<u8>,
 }
 
 #[cfg(test)]
 impl MemberCertificate {
-    /// One that is always good.
+    /// Returns a certificate that is valid at all times.
     pub fn ageless(name: &str) -> MemberCertificate {
         let (not_before, not_after) = (TimeMs(0), TimeMs(u64::MAX));
         MemberCertificate { name: MemberName::new(name), not_before, not_after, issuer_key: Vec::new() }
     }
 }
 
-/// A certificate that says nothing we understand.
+/// Error for a certificate without a usable identity.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PeerError {
-    /// Not X.509.
+    /// The certificate is not valid X.509.
     #[error("the certificate cannot be read")]
     Unreadable,
     /// More than one URI, or one of another domain.
@@ -121,7 +120,7 @@ fn issuer_key(certificate: &X509Certificate<'_>) -> Vec<u8> {
     named.map(|key| key.0.to_vec()).unwrap_or_default()
 }
 
-/// The key of an authority (PEM), as the certificates it issues name it.
+/// Returns the key identifier of an authority (PEM), as it appears in the certificates that it issues.
 pub fn authority_key_id(certificate: &str) -> Vec<u8> {
     let der = CertificateDer::from_pem_slice(certificate.as_bytes()).unwrap_or_else(|_| Vec::new().into());
     let Ok((_, certificate)) = X509Certificate::from_der(&der) else { return Vec::new() };

@@ -1,4 +1,4 @@
-//! What a replica's folder holds, read while the replica is down. For `muster inspect`.
+//! Reads a stopped replica's folder, for `muster inspect`.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -22,12 +22,12 @@ use crate::machine::from_wire;
 pub struct LogReport {
     /// Cluster and replica.
     pub owner: String,
-    /// Its files.
+    /// The log's segment files.
     pub segments: Vec<SegmentReport>,
-    /// What a replica would start from; absent if it would refuse to.
+    /// The position from which a replica would start; absent if it would refuse to start.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub position: Option<PositionReport>,
-    /// Why it would refuse to.
+    /// The reason that a replica would refuse to start.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refusal: Option<String>,
     /// The entries that were asked for.
@@ -38,53 +38,48 @@ pub struct LogReport {
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SegmentReport {
-    /// Its name.
     pub file: String,
-    /// Up to where it is written.
+    /// Number of bytes written.
     pub used_bytes: u64,
-    /// Its size.
+    /// The total file size.
     pub size_bytes: u64,
     /// First and last batch.
     pub batches: (u64, u64),
     /// First and last log index, if there is any.
     pub entries: Option<(u64, u64)>,
-    /// What stands behind the last batch: a write that was torn, or damage.
+    /// Describes any data after the last batch: a torn write, or damage.
     pub behind: Option<&'static str>,
 }
 
-/// Where a log stands.
+/// The raft state and extent of a log.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PositionReport {
-    /// Raft's term.
     pub term: u64,
     /// The replica it voted for in that term; 0 for none.
     pub vote: u64,
-    /// What is known to be committed.
+    /// The highest index known to be committed.
     pub committed: u64,
     /// First and last index that are there, if any.
     pub entries: Option<(u64, u64)>,
     /// The index and term of the newest snapshot.
     pub snapshot: (u64, u64),
-    /// The file of its content; absent for the state that a group begins with.
+    /// The snapshot's file; absent for a group's initial state.
     pub snapshot_file: Option<String>,
     /// How often the log was opened.
     pub starts: u64,
 }
 
-/// An entry.
+/// A summary of one log entry.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct EntryReport {
-    /// Its index.
     pub index: u64,
-    /// Its term.
     pub term: u64,
-    /// Its size.
     pub bytes: usize,
-    /// Its time; absent if it is raft's own.
+    /// The entry's timestamp; absent for raft's internal entries.
     pub time: Option<String>,
-    /// What it asks for. What is in documents is not told.
+    /// A summary of the command, without document contents.
     pub command: String,
 }
 
@@ -92,9 +87,7 @@ pub struct EntryReport {
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SnapshotReport {
-    /// The file.
     pub file: String,
-    /// Its size.
     pub bytes: u64,
     /// The state's revision.
     pub revision: u64,
@@ -102,7 +95,7 @@ pub struct SnapshotReport {
     pub time: String,
     /// The hub generation.
     pub generation: u16,
-    /// The digest, found again from the objects.
+    /// The digest, recomputed from the objects.
     pub digest: String,
     /// Audit records so far.
     pub audit_records: u64,
@@ -110,7 +103,7 @@ pub struct SnapshotReport {
     pub objects: BTreeMap<String, u64>,
 }
 
-/// Reads the log in a replica's folder, and its last so many entries.
+/// Reads the log in a replica's folder, including its final `last` entries.
 ///
 /// # Errors
 /// There is no log, it belongs to a process that runs, or its first file cannot be read.
@@ -147,7 +140,7 @@ pub fn log(folder: &Path, last: usize) -> anyhow::Result<LogReport> {
 /// Reads the newest snapshot in a replica's folder, or a backup, and checks its objects against its digest.
 ///
 /// # Errors
-/// There is none, or it does not check out.
+/// If there is no snapshot or it fails verification.
 pub fn snapshot(folder: &Path) -> anyhow::Result<SnapshotReport> {
     if folder.is_file() {
         return backup(folder);
@@ -189,7 +182,7 @@ fn raft_folder(folder: &Path) -> PathBuf {
     if inner.is_dir() { inner } else { folder.to_owned() }
 }
 
-/// That which the log names; if the log cannot be read, the newest file.
+/// Returns the snapshot that the log references, or the newest file if the log is unreadable.
 fn newest_snapshot(raft: &Path) -> anyhow::Result<PathBuf> {
     let folder = raft.join("snapshots");
     match log_store::inspect(raft) {
@@ -236,7 +229,7 @@ fn entry(entry: &LogEntry) -> EntryReport {
     EntryReport { index: entry.index, term: entry.term, bytes: entry.bytes.len(), time, command }
 }
 
-/// Its name, and what it is about.
+/// Summarizes a command by its name and subject.
 fn command(command: &Command) -> String {
     match command {
         Command::Put(put) => format!("Put {}", put.key),

@@ -4,7 +4,7 @@
 //!  authorities.muster.sh/hub changed --> Vault --> Certificates, sealed copy in the replica's folder
 //!  key file changed                  --> Vault
 //!  half of the certificate's life    --> Certificates
-//!  this replica leads                --> founds the object; seals anew; drives a rotation
+//!  this replica leads                --> creates the object; reseals; drives a rotation
 //! ```
 
 use std::path::PathBuf;
@@ -21,28 +21,25 @@ use crate::rotation::Rotation;
 use crate::secrets::{Vault, hub_principal, put, reseal};
 use crate::terraform::StateStore;
 
-/// Between two looks at the clock, the key file, and what is sealed.
+/// Interval between checks of certificate age, the key file and sealed objects.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// What it keeps.
+/// The task that refreshes keys and certificates.
 pub struct Keeper {
-    /// The hub.
     pub hub: Hub,
-    /// Keys.
     pub vault: Vault,
-    /// Terraform's states.
+    /// The store of Terraform states.
     pub states: StateStore,
-    /// Certificates.
     pub certificates: Certificates,
-    /// How one authority takes over from another.
+    /// Certificate authority rotation.
     pub rotation: Rotation,
-    /// Where the sealed copy of the authorities lies.
+    /// Path of the sealed copy of the authorities.
     pub copy: PathBuf,
-    /// The federation.
+    /// The federation's id.
     pub cluster_id: u128,
 }
 
-/// Why authorities of the hub are not in use here.
+/// An error in activating the hub's authorities.
 #[derive(Debug, thiserror::Error)]
 enum KeepError {
     #[error(transparent)]
@@ -98,7 +95,7 @@ impl Keeper {
         }
     }
 
-    /// Takes the hub's authorities into use if they changed since this revision; gives the one they are of.
+    /// Activates the hub's authorities if they changed after `adopted`, and returns the active revision.
     fn adopt(&self, adopted: Revision) -> Result<Revision, KeepError> {
         let state = self.hub.stale();
         let Some(object) = state.get(&authority_key()).filter(|object| object.meta.revision > adopted) else {
@@ -106,10 +103,10 @@ impl Keeper {
         };
         let set = AuthoritySet::unseal(&self.vault, &object.document, self.cluster_id)?;
         if set.since() < self.certificates.set().since() {
-            // This replica's log is behind the copy that it was started with, by which it catches up.
+            // The log is behind the copy that this replica started with and needs in order to catch up.
             return Ok(adopted);
         }
-        // The copy first: a replica that shows a certificate must be able to show it after a restart too.
+        // Write the copy first: a replica must be able to present its certificate after a restart too.
         write_sealed(&self.copy, &object.document)?;
         let (phase, revision) = (set.phase, object.meta.revision);
         self.certificates.adopt(set, revision, now())?;

@@ -1,4 +1,4 @@
-//! The task around the pure leader: while this replica leads, it feeds it and does what it says.
+//! Drives the pure leader while this replica leads: feeds it inputs and executes its actions.
 //!
 //! ```text
 //!  sessions, applied events, ticks, ends of reads and proposals --> Leader::step --> actions
@@ -6,7 +6,7 @@
 //!                            propose, read index, send, close  <-------+
 //! ```
 //!
-//! The leader's state dies with leadership: sessions are closed, and the next leader hears from every member anew.
+//! Leader state is dropped with leadership: sessions are closed, and every member reports again to the next leader.
 
 mod inbox;
 
@@ -35,31 +35,30 @@ pub use inbox::{Explained, JobQuery, LeaderInbox, Opened, Taken, Waiting, Waitin
 
 /// Messages that may wait for the task.
 const INBOX_MAX: usize = 8_192;
-/// Between two looks at the time.
+/// Interval between leader ticks.
 const TICK: Duration = Duration::from_millis(100);
 
-/// Between two looks at what the leader cannot know by itself.
+/// Interval between updates of the facts that the pure leader cannot compute.
 const FACTS: Duration = Duration::from_secs(1);
 
-/// What the task needs.
+/// The dependencies of the leader task.
 pub struct LeaderParts {
-    /// The hub.
     pub hub: Hub,
-    /// Everything that is applied.
+    /// Receives the applied batches.
     pub happened: HappenedReceiver,
     /// Sessions by member, for logs.
     pub sessions: Sessions,
-    /// Pods, for people.
+    /// Pod mirrors served to users.
     pub mirrors: Arc<Mirrors>,
     /// Settings of the pure leader.
     pub config: Config,
     /// Names of all replicas.
     pub replicas: Vec<Arc<str>>,
-    /// Opens the Secrets that pods name.
+    /// Decrypts the Secrets that pods reference.
     pub vault: Vault,
 }
 
-/// Ends of what the leader asked for, with the number of its reign: what an earlier one asked for is nobody's.
+/// Completion of a request by the leader, tagged with its reign. Completions from earlier reigns are ignored.
 enum Ended {
     Read { round: RoundId, index: u64, reign: u64 },
     Proposal { id: ProposalId, outcome: muster_leader::Outcome, reign: u64 },
@@ -71,7 +70,7 @@ struct Held {
     member: MemberName,
     outbox: SessionOutbox,
     over: CancellationToken,
-    /// From its hello until it has its full set.
+    /// The handshake slot, held from the member's hello until it has its full set.
     place: Option<Place>,
 }
 
@@ -80,13 +79,13 @@ struct Task {
     status: watch::Receiver<RuntimeStatus>,
     leader: Option<Reign>,
     next_session: u64,
-    /// How often this replica began to lead.
+    /// Number of times that this replica began to lead.
     reigns: u64,
     held: BTreeMap<SessionId, Held>,
     documents: TravellingDocuments,
     ended: (mpsc::UnboundedSender<Ended>, mpsc::UnboundedReceiver<Ended>),
     proposals: mpsc::UnboundedSender<Proposal>,
-    /// What came of the last submission, until the leader was told; `None` inside: one is under way.
+    /// The last probe submission's result, until it is passed to the leader. `Some(None)` while one is running.
     submission: Option<Option<Result<(), Arc<str>>>>,
 }
 
@@ -97,13 +96,13 @@ struct Proposal {
     bytes: Bytes,
 }
 
-/// One leadership.
+/// One period of leadership.
 struct Reign {
     leader: Leader,
     term: u64,
-    /// Unlike the term it is another one after events were lost and the leader began anew.
+    /// Unlike the term, this also changes when the leader restarts after lost events.
     number: u64,
-    /// Events up to this index were in the state that the leader began with, or were told.
+    /// The leader has seen all events up to this index, in its initial state or as input.
     told: u64,
 }
 
@@ -212,7 +211,7 @@ impl Task {
                     self.send(session, message);
                 }
             }
-            // Events were lost, or a snapshot took their place: if it leads still, it begins anew.
+            // Events were lost or replaced by a snapshot: restart the leader if this replica still leads.
             None => {
                 self.step_down();
                 self.follow_role();
@@ -228,8 +227,8 @@ impl Task {
         }
     }
 
-    /// Members need not keep pods and logs of jobs that are gone. A message that is lost is sent again when the member shows
-    /// such a pod the next time.
+    /// Tells members to drop the pods and logs of deleted jobs. A lost message is resent when the member next reports
+    /// such a pod.
     fn forget_jobs(&self, events: &[Event]) {
         for event in events {
             let Event::Changed { key, old: Some(old), new: None, .. } = event else { continue };
@@ -244,15 +243,15 @@ impl Task {
         }
     }
 
-    /// Whoever heard that something was applied is answered by a leader that was told of it.
+    /// Feeds pending batches to the leader, so that its answers reflect every write that a caller has seen applied.
     fn catch_up(&mut self) {
         while let Some(happened) = self.parts.happened.try_recv() {
             self.applied(&happened);
         }
     }
 
-    /// The end of a read or proposal. What was applied before it is told first, and so is the end of a leadership: a round
-    /// that the next leader confirmed renews nothing here.
+    /// Handles a completed read or proposal. Earlier applied events and any loss of leadership are processed first, so
+    /// a round confirmed by the next leader renews nothing here.
     fn ended(&mut self, ended: Ended) {
         self.follow_role();
         self.catch_up();
@@ -335,7 +334,7 @@ impl Task {
         held.over.cancel();
     }
 
-    /// What the leader's game-day timer cannot know by itself.
+    /// Passes the leader's game-day timer the facts that it cannot compute itself.
     fn tell_facts(&mut self) {
         let Some(Reign { leader, number: reign, .. }) = &self.leader else {
             self.submission = None;
@@ -411,7 +410,7 @@ impl Task {
     fn read(&self, round: RoundId, reign: u64) {
         let (hub, ended) = (self.parts.hub.clone(), self.ended.0.clone());
         tokio::spawn(async move {
-            // One that fails is begun anew by the leader.
+            // The leader retries a failed read.
             if let ReadOutcome::Ready { index } = hub.consensus().read_index().await {
                 let _ = ended.send(Ended::Read { round, index, reign });
             }
@@ -419,7 +418,7 @@ impl Task {
     }
 }
 
-/// Puts proposals into the log in the order given: each is handed over before the next one is looked at.
+/// Submits proposals to consensus in queue order, each before the next is taken.
 async fn propose_in_order(
     hub: Hub,
     mut queue: mpsc::UnboundedReceiver<Proposal>,
@@ -428,7 +427,7 @@ async fn propose_in_order(
     while let Some(Proposal { id, reign, bytes }) = queue.recv().await {
         let handle = hub.consensus().clone();
         let mut proposed = Box::pin(async move { handle.propose(bytes).await });
-        // The first poll hands it over.
+        // The first poll submits the proposal.
         let first = futures::poll!(&mut proposed);
         let ended = ended.clone();
         tokio::spawn(async move {
@@ -468,12 +467,12 @@ fn waiting(leader: &Leader, limit: usize) -> Waiting {
     Waiting { total: leader.waiting() as u64, first: jobs.collect() }
 }
 
-/// The namespace `default` is always there.
+/// Creates the namespace `default` if it is missing.
 async fn found_default_namespace(hub: Hub) {
     let Ok(state) = hub.linearizable().await else { return };
     let key = Key::namespace("default");
     if state.get(&key).is_none() {
-        // Another leader may do the same at the same time: one of them is told that it exists.
+        // Another leader may race with this one; the loser gets `AlreadyExists`.
         let result: Result<Answer, HubError> = hub.propose(muster_kubeapi::kinds::default_namespace()).await;
         if let Err(error) = result {
             tracing::warn!(%error, "the namespace default could not be made; the next leader tries again");

@@ -1,18 +1,18 @@
-//! One replica of the hub: edges and wiring. Whatever decides lives in the pure crates; here are sockets, certificates,
-//! threads and clocks.
+//! One replica of the hub: sockets, certificates, threads, clocks and wiring. All decisions are made in the pure
+//! crates.
 //!
 //! ```text
 //!   API port     https   api/      kubeapi facade over Hub                 users: certificates, bearer tokens
 //!   agents port  grpc    agents/   join, renew, session                    members: SPIFFE certificates
 //!   raft port    grpc    peers/    raft frames, forwarded proposals        replicas: SPIFFE certificates
-//!   ops port     http    ops.rs    livez, readyz, metrics                  nobody's identity
+//!   ops port     http    ops.rs    livez, readyz, metrics                  unauthenticated
 //!                          |
 //!                        Hub     propose, linearizable view, watch
 //!                          |
 //!   consensus::Runtime -> machine.rs (core::State) -> watch cache, leader task, history
 //! ```
 //!
-//! It must not decide: an edge that needs a rule asks a pure crate for it.
+//! This crate must not contain rules: its I/O code asks a pure crate for each decision.
 
 pub mod address;
 mod agents;

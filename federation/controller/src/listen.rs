@@ -1,5 +1,5 @@
-//! One TLS port: accepts, reads who the peer is from its certificate, and serves HTTP with that in each request's
-//! extensions. Handshakes are bounded in number and time, so that strangers cannot use the port up.
+//! A TLS listener that serves HTTP with the peer's certificate identity in each request's extensions. Handshakes are
+//! limited in number and duration, so that unauthenticated clients cannot exhaust the port.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -18,19 +18,18 @@ use crate::certificates::Certificates;
 use crate::identity::Peer;
 use crate::tls::ClientAuth;
 
-/// Handshakes under way at a time.
+/// Maximum concurrent TLS handshakes.
 const HANDSHAKES_MAX: usize = 256;
-/// How long one may take.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Connections at a time, each with its own task and buffers.
 const CONNECTIONS_MAX: usize = 16_384;
 /// HTTP/2 streams of one connection.
 const STREAMS_MAX: u32 = 2_048;
 
-/// Who is at the other end of the connection that a request came by. `None`: it showed no certificate.
+/// Request extension that identifies the connection's peer.
 #[derive(Clone, Debug)]
 pub struct Connection {
-    /// The peer.
+    /// `None` if the peer presented no certificate.
     pub peer: Option<Peer>,
 }
 
@@ -48,7 +47,7 @@ pub async fn serve(
             accepted = listener.accept() => accepted,
             () = cancel.cancelled() => return,
         };
-        // An error here is of one connection, or a lack of file descriptors: the next one may do.
+        // An accept error concerns one connection or a lack of file descriptors, so keep trying.
         let Ok((tcp, address)) = accepted else {
             tokio::time::sleep(Duration::from_millis(10)).await;
             continue;

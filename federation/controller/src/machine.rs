@@ -29,19 +29,18 @@ const ANSWERS_MAX: usize = 16_384;
 /// The state as of an index.
 #[derive(Clone, Debug)]
 pub struct View {
-    /// The state.
     pub state: State,
-    /// The last entry in it.
+    /// Index of the last applied entry.
     pub applied: u64,
 }
 
-/// What the rest of the replica sees of the machine.
+/// The state machine's outputs, read by the rest of the replica.
 pub struct Published {
     /// The newest view.
     pub view: watch::Receiver<View>,
     /// Changes by kind.
     pub watch_cache: Arc<WatchCache>,
-    /// Everything that happens, for the leader.
+    /// Applied batches, for the leader task.
     pub happened: HappenedReceiver,
     /// Answers of the last entries by index.
     pub answers: Arc<RecentAnswers>,
@@ -79,12 +78,12 @@ pub struct HubMachine {
     history: History,
     archive: Archive,
     emitted: Vec<Item>,
-    /// Whether the entry that opens a restored hub was among the last: what was watched before is of another hub.
+    /// Whether this batch contains a restored hub's first entry, which invalidates earlier watches.
     reopened: bool,
 }
 
 impl HubMachine {
-    /// A machine with an empty state, and what it publishes. What it emits goes into `history`.
+    /// Creates a machine with an empty state, and its outputs. Emitted records are written to `history`.
     pub fn new(history: History, archive: Archive) -> (HubMachine, Published) {
         let state = State::new(0);
         let (view, view_receiver) = watch::channel(View { state: state.clone(), applied: 0 });
@@ -114,7 +113,7 @@ impl HubMachine {
         (machine, published)
     }
 
-    /// Hands over what was emitted up to now.
+    /// Passes pending records to history.
     fn hand_over(&mut self) {
         if !self.emitted.is_empty() {
             self.history.append(std::mem::take(&mut self.emitted), self.state.revision().0);
@@ -183,7 +182,7 @@ pub struct Frozen {
 
 impl FrozenState for Frozen {
     fn write_to(self, out: &mut dyn Write) -> std::io::Result<()> {
-        // The log is cut behind a snapshot: what apply emitted before must not be lost with it.
+        // The log is truncated after a snapshot, so earlier history must be durable first.
         if !muster_model::mutant!(snapshot_before_history) {
             self.history.sync().map_err(std::io::Error::other)?;
         }
@@ -192,7 +191,7 @@ impl FrozenState for Frozen {
     }
 }
 
-/// A snapshot's header as the durable format has it.
+/// Converts a snapshot header to the durable format.
 pub(crate) fn to_wire(header: Header) -> log::Header {
     log::Header {
         revision: header.revision,
@@ -211,7 +210,7 @@ pub(crate) fn to_wire(header: Header) -> log::Header {
     }
 }
 
-/// A snapshot's header as the core has it.
+/// Converts a snapshot header from the durable format.
 pub(crate) fn from_wire(header: log::Header) -> Header {
     Header {
         revision: header.revision,
@@ -236,7 +235,7 @@ mod tests {
     use super::*;
     use crate::history::HistoryConfig;
 
-    /// The log is cut behind a snapshot, so one is not written when history could not be.
+    /// The log is truncated after a snapshot, so no snapshot is written if history has failed.
     #[test]
     fn no_snapshot_without_its_history() {
         let written = |progress: &str| {

@@ -61,7 +61,7 @@ pub fn ready(hub: &Hub) -> (StatusCode, &'static str) {
     (StatusCode::OK, "ok")
 }
 
-/// Prometheus text: gauges read from what is there, no counters kept twice.
+/// Renders Prometheus text. Gauges are read from existing state, so no counter is duplicated.
 pub(crate) fn metrics(hub: &Hub, denials: &Denials) -> String {
     let status = hub.status().borrow().clone();
     let view = hub.view().borrow().clone();
@@ -125,7 +125,7 @@ fn alarmed(state: &State) -> u64 {
     clusters.filter(drifting).count() as u64
 }
 
-/// Of the leader: how the members' clocks run, and by how much that may be wrong.
+/// Appends the members' clock drifts and their error bounds. Only the leader has values.
 fn drifts(hub: &Hub, text: &mut String) {
     let drifts = hub.drifts();
     let mut family = |name: &str, help: &str, value: &dyn Fn(&Drift) -> i64| {

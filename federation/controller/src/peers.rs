@@ -23,7 +23,7 @@ use tonic::{Code, Status, Streaming};
 
 #[cfg(not(test))]
 use tokio::net::TcpStream;
-// Tests of this package reach no replica but on the simulated network of turmoil.
+// This package's tests reach replicas only over turmoil's simulated network.
 #[cfg(test)]
 use turmoil::net::TcpStream;
 
@@ -33,11 +33,11 @@ use crate::config::ControllerConfig;
 
 /// Raft messages that may wait for one peer; more are dropped and repeated by raft.
 const OUTBOX_MAX: usize = 4_096;
-/// Bytes of one batch, about.
+/// Approximate batch size.
 const BATCH_BYTES: usize = 4 << 20;
-/// Between two tries to reach a peer.
+/// Pause between tries to reach a peer.
 const REDIAL: Duration = Duration::from_millis(50);
-/// How long a replica may take to say something of itself, and how much it may say.
+/// Timeout and size limit for a replica's status response.
 const ANSWER_PATIENCE: Duration = Duration::from_secs(2);
 const ANSWER_MAX_BYTES: usize = 1 << 20;
 /// The longest message between replicas.
@@ -48,18 +48,17 @@ pub const MESSAGE_MAX: usize = 64 << 20;
 pub enum Forwarded {
     /// Committed at this index.
     Committed(u64),
-    /// Not done, and never will be.
+    /// The proposal was not committed and never will be.
     Refused {
-        /// Why.
         reason: String,
         /// Whether another leader may take it.
         retry: bool,
         /// Whether too much is in flight there.
         busy: bool,
     },
-    /// It did not reach the peer: not done.
+    /// The proposal did not reach the peer and was not committed.
     NotSent,
-    /// It may or may not be done.
+    /// The proposal may or may not have been committed.
     Unknown,
 }
 
@@ -95,7 +94,7 @@ impl Peers {
         Peers { channels: Arc::new(channels), dials: Arc::new(dials) }
     }
 
-    /// A new connection to another replica, dialled when it is used: for what may be read slowly. `None`: no such replica.
+    /// Returns a dedicated lazy connection for streams that may be read slowly, or `None` for an unknown replica.
     pub fn connection_of_its_own(&self, to: ReplicaId) -> Option<Channel> {
         Some(lazy_channel(self.dials.get(&to)?.clone()))
     }
@@ -113,7 +112,7 @@ impl Peers {
 
     /// Asks another replica over HTTP, for a user whose identity was checked here.
     pub async fn http(&self, at: ReplicaId, request: HttpRequest) -> Result<Streaming<HttpChunk>, Status> {
-        // What lies unread of some logs would fill the window of the connection that everything else takes.
+        // Unread log data would fill the flow-control window of the shared connection.
         let channel = match is_log(&request.uri) {
             true => self.connection_of_its_own(at),
             false => self.channels.get(&at).cloned(),
@@ -125,7 +124,7 @@ impl Peers {
         client.http(request).await.map(tonic::Response::into_inner)
     }
 
-    /// What another replica says of itself at one of our own paths; `None` if it does not answer in time.
+    /// Fetches JSON from one of another replica's own endpoints. Returns `None` on failure or timeout.
     pub async fn get_json(&self, at: ReplicaId, path: &str) -> Option<serde_json::Value> {
         let request = HttpRequest {
             method: "GET".to_owned(),
@@ -194,7 +193,7 @@ async fn carry(channel: Channel, hello: Hello, mut messages: mpsc::Receiver<Byte
         }
         drop(frames);
         call.abort();
-        // What waited while the peer was away is old: raft sends what matters again.
+        // Drop stale messages queued while the peer was unreachable; raft resends as needed.
         while messages.try_recv().is_ok() {}
         tokio::time::sleep(REDIAL).await;
     }
@@ -242,7 +241,7 @@ fn is_log(uri: &str) -> bool {
     uri.split('?').next().is_some_and(|path| path.ends_with("/log"))
 }
 
-/// Whether a failed call surely never left: the connection could not be made.
+/// Returns whether a failed call was certainly never sent, because the connection was refused.
 pub fn never_sent(status: &Status) -> bool {
     let connect_failed = || {
         let mut source = std::error::Error::source(status);
@@ -274,7 +273,7 @@ fn endpoint(address: &Address) -> Endpoint {
 fn lazy_channel(dial: Dial) -> Channel {
     let Dial { address, replica, certificates } = dial;
     endpoint(&address).connect_with_connector_lazy(tower::service_fn(move |_: http::Uri| {
-        // What is shown and trusted may have changed since the last time.
+        // The certificate and trust roots may have changed since the last dial.
         let tls = certificates.client_to_replica(&replica).map_err(std::io::Error::other);
         let Address { host, port } = address.clone();
         async move {

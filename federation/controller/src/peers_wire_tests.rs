@@ -17,11 +17,11 @@ type Test = Result<(), Box<dyn std::error::Error>>;
 
 const PEER: &str = "peer";
 const PORT: u16 = 7461;
-/// Raft says something this often.
+/// Interval between raft messages.
 const BEAT: Duration = Duration::from_millis(100);
-/// A keepalive of five seconds that is not answered for five, and what an event takes.
+/// Time to detect a dead link: 5 s keepalive interval, 5 s timeout, and slack for the event.
 const NOTICED: Duration = Duration::from_millis(10_500);
-/// A dial that was under way, and the pause after it.
+/// Time to reconnect: a dial in progress plus the pause after it.
 const BACK: Duration = Duration::from_secs(3);
 
 /// A message as it arrived: on which stream, its number, when it was sent and when it came, in milliseconds of the simulation.
@@ -83,7 +83,7 @@ fn now_ms() -> u64 {
     u64::try_from(turmoil::sim_elapsed().expect("in a simulation").as_millis()).expect("small")
 }
 
-/// A replica that says something every tenth of a second.
+/// A replica that sends a message every 100 ms.
 struct Speaker {
     queue: mpsc::Sender<Bytes>,
     number: u64,
@@ -102,7 +102,7 @@ impl Speaker {
         Speaker { queue, number: 0 }
     }
 
-    /// As the outbox does it: what does not fit is lost.
+    /// Queues a message, dropping it if the queue is full, like the real outbox.
     fn say(&mut self) -> bool {
         self.number += 1;
         let bytes = [self.number.to_be_bytes(), now_ms().to_be_bytes()].concat();
@@ -117,7 +117,7 @@ impl Speaker {
         }
     }
 
-    /// Goes on until something is heard on this stream; gives how long that took.
+    /// Keeps sending until a message arrives on `stream`, and returns the elapsed time.
     async fn until_heard_on(&mut self, peer: &FakePeer, stream: u64) -> Duration {
         let began = Instant::now();
         while peer.last().is_none_or(|last| last.stream < stream) {
@@ -157,7 +157,7 @@ fn silence_is_noticed_and_what_waited_meanwhile_is_not_sent_late() -> Test {
         let back = own.until_heard_on(&peer, before + 1).await;
         assert!(back <= BACK, "{back:?}");
         own.until_said_for(Duration::from_secs(20)).await;
-        // Streams that were dialled in silence are dead; on the one that lives everything is young.
+        // Streams dialled during the outage are dead; the live one carries only recent messages.
         let newest = peer.last().expect("it is heard").stream;
         let arrived = peer.arrived.lock();
         let on_newest = arrived.iter().filter(|one| one.stream == newest);

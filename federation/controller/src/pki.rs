@@ -17,7 +17,7 @@ pub const CERTIFICATE_LIFETIME: DurationMs = DurationMs::from_secs(48 * 3600);
 const USER_LIFETIME: DurationMs = DurationMs::from_secs(365 * 24 * 3600);
 /// How long the authority is good.
 const CA_LIFETIME: DurationMs = DurationMs::from_secs(10 * 365 * 24 * 3600);
-/// Certificates are valid from a little before, since clocks differ.
+/// Certificates are backdated to allow for clock skew.
 const BACKDATE: DurationMs = DurationMs::from_secs(60);
 
 /// Why no certificate was made.
@@ -29,12 +29,13 @@ pub enum PkiError {
     /// The authority's PEM files cannot be read.
     #[error("cannot read the certificate authority")]
     Read(#[source] rcgen::Error),
-    /// A request for a certificate is not one, or is not signed by its key.
+    /// A certificate request is malformed or not signed by its key.
     #[error("the certificate request is refused")]
     Request(#[source] rcgen::Error),
 }
 
-/// What a joining agent knows the hub's authority by: `sha256:` and the hexadecimal hash of its certificate in DER.
+/// Returns the pin by which a joining agent verifies the hub's authority: `sha256:` and the hex hash of its DER
+/// certificate.
 pub fn ca_pin(certificate: &str) -> String {
     let der = CertificateDer::from_pem_slice(certificate.as_bytes());
     let der = der.map(|der| der.to_vec()).unwrap_or_default();
@@ -43,7 +44,7 @@ pub fn ca_pin(certificate: &str) -> String {
     format!("sha256:{hex}")
 }
 
-/// Whether a certificate (PEM) has half of its life before it and was issued by this authority (PEM).
+/// Returns whether a certificate (PEM) is in the first half of its lifetime and was issued by this authority (PEM).
 pub fn is_fresh(certificate: &str, authority: &str, now: TimeMs) -> bool {
     let der = |text: &str| CertificateDer::from_pem_slice(text.as_bytes());
     let (Ok(own), Ok(issuer)) = (der(certificate), der(authority)) else { return false };
@@ -61,13 +62,12 @@ pub fn is_fresh(certificate: &str, authority: &str, now: TimeMs) -> bool {
 /// A certificate and its key, in PEM.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Issued {
-    /// The certificate.
     pub certificate: String,
-    /// The key. Secret.
+    /// The private key, which must stay secret.
     pub key: String,
 }
 
-/// The authority.
+/// A certificate authority with its signing key.
 pub struct Authority {
     issuer: Issuer<'static, KeyPair>,
     certificate: String,
@@ -92,7 +92,7 @@ impl Authority {
         Ok(Authority { issuer, certificate: certificate.to_owned() })
     }
 
-    /// Its certificate, in PEM.
+    /// Returns the authority's certificate in PEM.
     pub fn certificate(&self) -> &str {
         &self.certificate
     }
@@ -122,7 +122,7 @@ impl Authority {
         self.issue(&params)
     }
 
-    /// A user's certificate for the key that signed this request, in PEM. What the request says of names is not looked at.
+    /// Signs a user certificate (PEM) for the request's key. Names in the request are ignored.
     pub fn sign_user(
         &self,
         request: &[u8],
@@ -139,7 +139,7 @@ impl Authority {
         Ok(certificate.pem())
     }
 
-    /// A member's certificate for the key that signed this request. What the request says of names is not looked at.
+    /// Signs a member certificate for the request's key. Names in the request are ignored.
     pub fn sign_member(
         &self,
         request: &[u8],

@@ -1,4 +1,4 @@
-//! Requests that another replica passed on because only the leader can answer them.
+//! Serves requests that another replica forwarded because only the leader can answer them.
 
 use std::sync::Arc;
 
@@ -16,13 +16,11 @@ use crate::exec_relay;
 /// A user whose identity was checked by the replica that took the request.
 #[derive(Clone, Debug)]
 pub struct CheckedUser {
-    /// The user.
     pub name: String,
-    /// Its groups.
     pub groups: Vec<String>,
 }
 
-/// Answers passed-on requests with the API's own router, once that is there.
+/// Answers forwarded requests with the API router, once it is set.
 #[derive(Clone, Default)]
 pub struct Proxy {
     api: Arc<RwLock<Option<axum::Router>>>,
@@ -34,10 +32,10 @@ impl Proxy {
         *self.api.write() = Some(api);
     }
 
-    /// Opens a conversation with a command.
+    /// Opens an exec session.
     ///
     /// # Errors
-    /// What the API refuses it with.
+    /// The API's error response.
     pub async fn exec(&self, request: HttpRequest) -> Result<ExecPipe, ExecRefused> {
         let api = self.api.read().clone();
         let handoff = Handoff::default();

@@ -1,5 +1,5 @@
-//! The raft port's services: frames of raft, forwarded proposals, requests that only the leader answers. Only the replica
-//! that a certificate names may speak, and only in its own name.
+//! The raft port's services: raft frames, forwarded proposals and leader-only requests. A caller must present a replica
+//! certificate and may act only as that replica.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -30,7 +30,7 @@ pub struct RaftService {
 }
 
 impl RaftService {
-    /// The services of this hub; `names` are the replicas that may speak.
+    /// Creates the services; `names` lists the replicas that may connect.
     pub fn new(hub: Hub, cluster_id: u128, names: BTreeMap<String, ReplicaId>, proxy: Proxy) -> RaftService {
         RaftService { hub, cluster_id, names, proxy }
     }

@@ -1,4 +1,4 @@
-//! One replica, from its configuration to its end.
+//! Starts, runs and shuts down one replica.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -44,33 +44,32 @@ use crate::terraform::{Runner, RunnerParts, StateStore};
 use crate::tls::ClientAuth;
 use crate::upgrade::{level_since, upgrade};
 
-/// How long the end of a replica may take before its process goes anyway.
+/// Time allowed for graceful shutdown before the process exits anyway.
 const GOODBYE: Duration = Duration::from_secs(3);
 
-/// What keeps a replica from starting, where callers tell one cause from another: a context in the error of [`run`].
+/// Startup failures that callers distinguish, attached as context to the error of [`run`].
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum StartError {
-    /// Its folder is not what it left there, another's, in use, or out of room.
+    /// The data folder was altered, belongs to another replica, is in use, or is full.
     #[error("state folder {}", .0.display())]
     Folder(PathBuf),
-    /// Its sealing keys are missing, cannot be read, or are another hub's.
+    /// The sealing keys are missing, unreadable, or belong to another hub.
     #[error("secrets key file {}", .0.display())]
     Keys(PathBuf),
-    /// One of its ports is taken.
+    /// A port is already in use.
     #[error("{what} port: cannot listen on {address}")]
     Port {
-        /// Which one.
+        /// The port's name.
         what: &'static str,
-        /// Where.
         address: SocketAddr,
     },
 }
 
-/// Runs a replica until `cancel`, or until its consensus cannot go on.
+/// Runs a replica until `cancel` fires or consensus fails. `guard` starts the process that pauses this replica for a
+/// fault.
 ///
 /// # Errors
-/// The configuration, a certificate, a port or the data folder: each with what was tried.
-/// `guard` starts what holds this replica still when that is asked for.
+/// If the configuration, a certificate, a port or the data folder is unusable. The error names the failed operation.
 pub async fn run(
     config: ControllerConfig,
     guard: GuardCommand,
@@ -81,7 +80,7 @@ pub async fn run(
     let id = ReplicaId::new(own.id).context("replicas: id 0")?;
     let group = config.group().with_context(|| StartError::Folder(config.data_dir.clone()))?;
     let identity = Identity { cluster: ClusterId(group), replica: id };
-    // First of all: nothing of another replica's folder is opened, and nothing is said of its keys.
+    // Check ownership first, so that another replica's folder is never opened or reported as a key error.
     log_store::check_owner(&config.data_dir.join("raft"), identity)
         .with_context(|| StartError::Folder(config.data_dir.clone()))?;
     let (vault, certificates) = Certificates::open(&config)?;
@@ -185,7 +184,7 @@ struct Sealing {
 }
 
 impl Sealing {
-    /// Begins to keep them up to date.
+    /// Starts the task that refreshes keys and certificates.
     fn start(
         config: &ControllerConfig,
         hub: &Hub,
@@ -216,7 +215,7 @@ impl Sealing {
     }
 }
 
-/// What stands behind the ports.
+/// The services behind the ports.
 struct Edges {
     hub: Hub,
     api: axum::Router,

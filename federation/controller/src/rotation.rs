@@ -1,8 +1,8 @@
-//! A rotation of the hub's authority: who still has to move, and the next step when nobody has.
+//! Rotates the hub's authority: tracks lagging replicas and members, and advances when none remain.
 //!
-//! The leader asks the other replicas, and looks at the certificates that members opened their sessions with: a certificate
-//! that was issued after a step began came together with that step's authorities. Members are told to renew; their sessions
-//! change, their leases and jobs do not.
+//! The leader queries the other replicas and checks the certificates of member sessions: a certificate issued after a
+//! step began was delivered with that step's authorities. Members are asked to renew, which replaces their sessions but
+//! not their leases or jobs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,24 +26,22 @@ use crate::identity::authority_key_id;
 use crate::pki::ca_pin;
 use crate::secrets::{Vault, hub_principal, precondition, put};
 
-/// Between two times that a member is told.
+/// Interval between renewal requests to one member.
 const TELL_AGAIN: Duration = Duration::from_secs(5);
-/// Members told in one look: their renewals come at once.
+/// Maximum members asked per pass, since they all renew at once.
 const TELL_MAX: usize = 200;
-/// How long after a rotation members are told to renew once more. Not for ever: a replica whose clock is behind issues what
-/// looks old.
+/// How long after a rotation members are asked to renew once more. Limited because a replica whose clock is behind
+/// issues certificates that look old.
 const FORGET_WITHIN: DurationMs = DurationMs::from_secs(600);
-/// Where a replica says what it shows and trusts.
+/// The endpoint that reports a replica's issuer and trusted authorities.
 pub const IDENTITY_PATH: &str = "/muster/v1/replica/identity";
 
-/// Someone who still has to move.
+/// A replica or member that has not completed the current rotation step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Laggard {
     /// `replica` or `member`.
     pub kind: &'static str,
-    /// Its name.
     pub name: String,
-    /// What is missing.
     pub reason: &'static str,
 }
 
@@ -56,7 +54,7 @@ pub enum RotationError {
     /// The authorities cannot be read or sealed here.
     #[error(transparent)]
     Authority(#[from] AuthorityError),
-    /// There are none in the log yet.
+    /// The authorities are not in the log yet.
     #[error("the hub's authorities are not in the log yet; try again in a second")]
     NotFounded,
     /// The object changed meanwhile.
@@ -71,24 +69,21 @@ pub struct Rotation {
     told: Arc<Mutex<BTreeMap<MemberName, Instant>>>,
 }
 
-/// What it needs.
+/// The dependencies of a rotation.
 pub struct RotationParts {
-    /// The hub.
     pub hub: Hub,
-    /// Keys.
     pub vault: Vault,
     /// Certificates of this replica.
     pub certificates: Certificates,
     /// Sessions of members with this replica.
     pub sessions: Sessions,
-    /// All replicas.
+    /// The names of all replicas, by id.
     pub replicas: BTreeMap<ReplicaId, String>,
-    /// The federation.
+    /// The federation's id.
     pub cluster_id: u128,
 }
 
 impl Rotation {
-    /// A rotation of these parts.
     pub fn new(parts: RotationParts) -> Rotation {
         Rotation { parts: Arc::new(parts), told: Arc::default() }
     }
@@ -96,7 +91,7 @@ impl Rotation {
     /// The authorities in this state.
     ///
     /// # Errors
-    /// If there are none, or without the key.
+    /// If the state has no authorities or the sealing key is missing.
     pub fn authorities(&self, state: &State) -> Result<AuthoritySet, RotationError> {
         let object = state.get(&authority_key()).ok_or(RotationError::NotFounded)?;
         Ok(AuthoritySet::unseal(&self.parts.vault, &object.document, self.parts.cluster_id)?)
@@ -105,7 +100,7 @@ impl Rotation {
     /// Begins a rotation.
     ///
     /// # Errors
-    /// During one, and what keeps it from being committed.
+    /// If a rotation is in progress or the commit fails.
     pub async fn begin(&self, by: Principal) -> Result<AuthoritySet, RotationError> {
         let state = self.parts.hub.linearizable().await?;
         let next = self.authorities(&state)?.begin(now())?;
@@ -113,10 +108,10 @@ impl Rotation {
         Ok(next)
     }
 
-    /// Goes on without those who have not moved.
+    /// Advances the rotation without waiting for laggards.
     ///
     /// # Errors
-    /// Without a rotation, and what keeps it from being committed.
+    /// If no rotation is in progress or the commit fails.
     pub async fn leave_behind(&self, by: Principal) -> Result<AuthoritySet, RotationError> {
         let state = self.parts.hub.linearizable().await?;
         let next = self.authorities(&state)?.advance(now());
@@ -125,10 +120,10 @@ impl Rotation {
         Ok(next)
     }
 
-    /// The leader's part: tells members to renew, and makes the next step when everybody is there.
+    /// Runs on the leader: asks members to renew, and advances once no laggards remain.
     ///
     /// # Errors
-    /// What keeps the step from being committed; it is tried again.
+    /// If the step cannot be committed; it is retried.
     pub async fn drive(&self) -> Result<(), RotationError> {
         let own = self.parts.certificates.set();
         if own.phase == Phase::Stable {
@@ -145,10 +140,10 @@ impl Rotation {
         Ok(())
     }
 
-    /// Who has not made the present step, replicas first.
+    /// Returns the replicas, then the members, that have not completed the current step.
     ///
     /// # Errors
-    /// If the authorities are of no use.
+    /// If the authorities are unusable.
     pub async fn laggards(&self, state: &State, set: &AuthoritySet) -> Result<Vec<Laggard>, RotationError> {
         if set.phase == Phase::Stable {
             return Ok(Vec::new());
@@ -174,7 +169,7 @@ impl Rotation {
     }
 
     fn members(&self, state: &State, set: &AuthoritySet, issuer_key: &[u8]) -> Vec<Laggard> {
-        // Certificates tell whole seconds: one of the second in which the step began may be of before.
+        // Certificate times are whole seconds, so one from the step's first second may predate the step.
         let since = TimeMs((set.since().0 / 1000 + 1) * 1000);
         let joined = state
             .list(&Kind::new(kinds::CLUSTER), None, None)
@@ -193,10 +188,10 @@ impl Rotation {
         joined.filter_map(|object| laggard(&object.key.name)).collect()
     }
 
-    /// At the end members still trust the old authority: what they renew now knows the new one only.
+    /// Asks members to renew once more after a rotation, so that they stop trusting the old authority.
     fn tell_to_forget(&self, set: &AuthoritySet) -> Result<(), AuthorityError> {
         let state = self.parts.hub.stale();
-        // The hub's first authorities are older than their object: there is no other to forget.
+        // The initial authorities predate their object and have no predecessor to forget.
         let rotated = state.get(&authority_key()).is_some_and(|object| object.meta.created < set.since());
         if rotated && now().since(set.since()) < FORGET_WITHIN {
             let issuer_key = authority_key_id(set.issuing()?.certificate());
@@ -231,7 +226,7 @@ impl Rotation {
     }
 }
 
-/// What a replica shows and trusts.
+/// Returns the pins of a replica's issuer and trusted authorities.
 pub fn identity(certificates: &Certificates) -> Value {
     json!({
         "authorities": certificates.set().pins(),

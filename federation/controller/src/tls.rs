@@ -32,18 +32,18 @@ pub struct TlsMaterial {
     pub issuer: String,
     /// This process's certificate.
     pub certificate: String,
-    /// Its key.
+    /// This process's private key.
     pub key: String,
 }
 
 /// How a server port treats client certificates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientAuth {
-    /// Users may have one.
+    /// Users may present a certificate.
     Optional,
-    /// Members may have none when they join, or an expired one when they renew.
+    /// Members may present no certificate when they join, or an expired one when they renew.
     Members,
-    /// Replicas must have one.
+    /// Replicas must present a certificate.
     Required,
 }
 
@@ -87,7 +87,7 @@ impl TlsMaterial {
             .with_client_cert_verifier(verifier)
             .with_single_cert(self.chain()?, self.key()?)
             .map_err(TlsError::Config)?;
-        // A resumed session would show the certificate of the first one, expired or not.
+        // Disable resumption: a resumed session would reuse the original certificate even after it expired.
         config.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
         config.alpn_protocols = match auth {
@@ -113,8 +113,8 @@ impl TlsMaterial {
     }
 }
 
-/// Takes a member's certificate that has expired, if it was good in its last second: it still proves possession, for
-/// renewal and nothing else. What it may do is checked per call.
+/// Accepts an expired member certificate that was valid in its last second. It still proves key possession, for renewal
+/// only; each call checks its permissions.
 #[derive(Debug)]
 struct ExpiredMembers(Arc<dyn ClientCertVerifier>);
 
@@ -173,7 +173,7 @@ impl ClientCertVerifier for ExpiredMembers {
     }
 }
 
-/// Takes only the certificate of one replica, whatever address it was reached at.
+/// Accepts only one replica's certificate, regardless of the address dialled.
 #[derive(Debug)]
 struct OnlyReplica {
     inner: Arc<rustls::client::WebPkiServerVerifier>,

@@ -1,13 +1,13 @@
-//! Upgrades of a hub that goes on serving: what every replica that votes can do is committed, and then what an older version
-//! read from documents is read again.
+//! Rolling hub upgrades: commits the feature level that all voters support, then reparses the documents that an older
+//! version parsed.
 //!
 //! ```text
-//!  every replica says what it can do --the least of all--> RaiseFeatureLevel, after a day or when an operator finishes
+//!  every replica reports its level --minimum--> RaiseFeatureLevel, after a day or when an operator finishes
 //!  committed level allows this reading --> objects of an older typed_version --reread--> Put, a few at a time
 //! ```
 //!
-//! The leader raises the level. Until then each replica can go back to the older version; afterwards an older replica stops
-//! at the entry that raised the level, and names it. A replica that does not answer holds the level: it may be an older one.
+//! The leader raises the level. Until then each replica can roll back; afterwards an older replica stops at the entry
+//! that raised the level and reports it. An unreachable replica blocks the raise, since it may run an older version.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -27,17 +27,17 @@ use crate::clocks::REPLICA_PATH;
 use crate::hub::{Hub, HubError, now};
 use crate::secrets::hub_principal;
 
-/// Between two looks while there is something to do, and while there is not: all objects are looked at.
+/// Intervals between passes while busy and while idle. A pass scans all objects.
 const LOOK: Duration = Duration::from_secs(1);
 const REST: Duration = Duration::from_secs(60);
 /// How often and how long a new hub looks for its other replicas before it reports itself ready without a feature level.
 const FIRST_LOOK: Duration = Duration::from_millis(20);
 const FIRST_PATIENCE: DurationMs = DurationMs::from_secs(5);
-/// How long every replica runs a new version before the level rises by itself: the time to go back.
+/// The rollback window: how long every replica must run a new version before the level rises automatically.
 const TRIAL: DurationMs = DurationMs::from_secs(24 * 3600);
-/// The file in a replica's folder that says since when it runs a version of this level.
+/// The file in a replica's folder that records when it began running a version of this level.
 const LEVEL_FILE: &str = "feature-level.json";
-/// Objects read again in one pass, and changes under way at a time.
+/// Objects reparsed per pass, and maximum concurrent writes.
 const BATCH: usize = 256;
 const CONCURRENT: usize = 16;
 
@@ -73,7 +73,7 @@ pub(crate) fn awaits_first_level(hub: &Hub) -> bool {
     hub.stale().feature_level() == 0 && now().0.abs_diff(hub.level_since().0) < FIRST_PATIENCE.0
 }
 
-/// Since when a replica runs versions of one feature level.
+/// A feature level and the time at which the replica began running it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct LevelSince {
@@ -81,7 +81,8 @@ struct LevelSince {
     since_ms: u64,
 }
 
-/// Since when the replica in this folder runs a version of [`FEATURE_LEVEL`]. Restarts do not change it, another version does.
+/// Returns when the replica in this folder began running a version of [`FEATURE_LEVEL`]. The time survives restarts and
+/// resets with the level.
 ///
 /// # Errors
 /// The folder cannot be written.
@@ -98,26 +99,26 @@ pub(crate) fn level_since(data_dir: &Path) -> std::io::Result<TimeMs> {
     Ok(since)
 }
 
-/// What all replicas of a hub can do.
+/// The feature level that all replicas support.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Agreed {
-    /// The least level of all.
+    /// The minimum level across replicas.
     pub level: u32,
-    /// Since when the last of them can do it.
+    /// The latest time at which a replica began running its level.
     pub since: TimeMs,
 }
 
 impl Agreed {
-    /// When the level rises without an operator. A new hub begins with all that its replicas can do.
+    /// Returns when the level rises automatically. A new hub skips the trial period.
     pub fn rises_at(&self, committed: u32) -> TimeMs {
         if committed == 0 { self.since } else { self.since.plus(TRIAL) }
     }
 }
 
-/// Commits what all replicas can do, if that is more than before and the trial is over.
+/// Commits the level that all replicas support, if it is higher and the trial period is over.
 ///
 /// # Errors
-/// The hub's: it is tried again.
+/// If the proposal fails; it is retried.
 pub(crate) async fn raise(hub: &Hub, others: &[ReplicaId]) -> Result<(), HubError> {
     let committed = hub.stale().feature_level();
     if committed >= FEATURE_LEVEL {
@@ -134,21 +135,21 @@ pub(crate) async fn raise(hub: &Hub, others: &[ReplicaId]) -> Result<(), HubErro
 /// Commits a level that every replica has.
 ///
 /// # Errors
-/// The hub's.
+/// If the proposal fails.
 pub(crate) async fn raise_to(hub: &Hub, level: u32) -> Result<(), HubError> {
     hub.propose(Command::RaiseFeatureLevel { level }).await?;
     tracing::info!(level, "the feature level is raised: replicas cannot go back to an older version");
     Ok(())
 }
 
-/// What all replicas can do; `None` while one does not answer.
+/// Returns the level that all replicas support, or `None` if one does not answer.
 pub(crate) async fn agreed_level(hub: &Hub, others: &[ReplicaId]) -> Option<Agreed> {
     let answers = join_all(others.iter().map(|id| hub.peers().get_json(*id, REPLICA_PATH))).await;
     let own = Agreed { level: FEATURE_LEVEL, since: hub.level_since() };
     least(own, answers.iter().map(|answer| answer.as_ref().map(level_of_answer)))
 }
 
-/// Replicas of the first release say no level, and those before level 12 not since when.
+/// Parses a replica's level. The first release reports no level, and versions before level 12 no start time.
 fn level_of_answer(answer: &Value) -> Agreed {
     let level = answer["featureLevel"].as_u64().unwrap_or(0);
     let since = answer["featureLevelSinceMs"].as_u64().unwrap_or(0);
@@ -169,11 +170,11 @@ fn least(own: Agreed, others: impl Iterator<Item = Option<Agreed>>) -> Option<Ag
     Some(least)
 }
 
-/// Stores up to a batch of objects as this version reads them, once the hub has committed the level that this needs; gives
-/// how many were stored. One that somebody changes meanwhile is read by that change.
+/// Reparses and stores up to one batch of objects, once `needs_level` is committed, and returns their number. An object
+/// that changes meanwhile is reparsed by that write.
 ///
 /// # Errors
-/// The hub's: nothing is lost, it is tried again.
+/// If a proposal fails. Nothing is lost, and it is retried.
 pub(crate) async fn read_again(hub: &Hub, needs_level: u32) -> Result<usize, HubError> {
     let state = hub.stale();
     if state.feature_level() < needs_level {
@@ -194,7 +195,7 @@ pub(crate) async fn read_again(hub: &Hub, needs_level: u32) -> Result<usize, Hub
     Ok(puts.len())
 }
 
-/// Objects that an older version read, as this one reads them.
+/// Returns puts that reparse objects stored by an older version.
 fn older(state: &State) -> Vec<Put> {
     let is_older = |object: &&Arc<Object>| object.meta.typed_version.0 < TYPED_VERSION;
     let mut refused = 0;

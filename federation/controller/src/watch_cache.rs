@@ -1,4 +1,5 @@
-//! What changed lately, by kind: each watch reads its own way through it. Older than the ring is 410 Gone.
+//! Ring buffers of recent changes by kind, which each watch reads at its own pace. A revision older than the ring gets
+//! 410 Gone.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -15,15 +16,14 @@ const RING_MAX: usize = 8_192;
 pub struct Change {
     /// The object's name.
     pub key: Key,
-    /// As it was.
+    /// The object before the change.
     pub old: Option<Arc<Object>>,
-    /// As it is.
+    /// The object after the change.
     pub new: Option<Arc<Object>>,
-    /// When.
     pub revision: Revision,
 }
 
-/// The ring does not reach back so far.
+/// The requested revision is no longer in the ring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Gone;
 
@@ -31,7 +31,7 @@ struct Ring {
     changes: VecDeque<Arc<Change>>,
     /// Every change after this revision is in the ring.
     complete_after: Revision,
-    /// The last change: what watches of this kind wait on, so that no other kind wakes them.
+    /// The latest change's revision. Watches of this kind wait on it, so other kinds do not wake them.
     moved: watch::Sender<Revision>,
 }
 
@@ -50,7 +50,7 @@ pub struct WatchCache {
 }
 
 impl WatchCache {
-    /// Takes the changes of one batch of entries.
+    /// Records the changes of one batch of entries.
     pub fn push(&self, events: &[Event]) {
         let mut rings = self.rings.write();
         let start = *self.start.read();
@@ -73,7 +73,8 @@ impl WatchCache {
         }
     }
 
-    /// Moves with each batch that changes this kind. It ends when everything is forgotten: look again, and ask anew.
+    /// Subscribes to batches that change this kind. The channel closes on reset; callers must then reread and
+    /// resubscribe.
     pub fn moved(&self, kind: &Kind) -> watch::Receiver<Revision> {
         if let Some(ring) = self.rings.read().get(kind) {
             return ring.moved.subscribe();

@@ -1,5 +1,5 @@
-//! Members that come all at once, as after an election: greeted a few at a time, so that those who are there already are
-//! answered meanwhile (L9).
+//! Limits concurrent handshakes when many members connect at once, as after an election, so that connected members are
+//! still served (L9).
 //!
 //! ```text
 //!  hello --> [ at most WAITING_MAX wait, for PATIENCE at most ] --> [ at most AT_ONCE are greeted ] --> has its full set
@@ -11,21 +11,21 @@ use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Members that are greeted at a time: from their hello until they have their full set.
+/// Maximum concurrent handshakes. One lasts from the member's hello until it has its full desired set.
 const AT_ONCE: usize = 128;
-/// Members that wait for that.
+/// Maximum members waiting for a handshake.
 const WAITING_MAX: usize = 4_096;
-/// How long. An agent that hears nothing for ten seconds gives its session up.
+/// Maximum wait for a handshake. An agent drops its session after ten seconds without a message.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Places for members that come. Clones share them.
+/// Handshake slots for connecting members, shared between clones.
 #[derive(Clone)]
 pub struct Arrivals {
     greeted: Arc<Semaphore>,
     waiting: Arc<Semaphore>,
 }
 
-/// A place among those that are greeted; free again when it is dropped.
+/// A handshake slot, released on drop.
 pub struct Place(OwnedSemaphorePermit);
 
 impl Default for Arrivals {
@@ -40,7 +40,7 @@ impl Arrivals {
         Arrivals { greeted: places(at_once), waiting: places(waiting_max) }
     }
 
-    /// A place, in the order of coming; `None` if too many wait, or it takes too long.
+    /// Acquires a slot in arrival order. Returns `None` on timeout or if too many members are waiting.
     pub async fn enter(&self) -> Option<Place> {
         let _waits = self.waiting.try_acquire().ok()?;
         let place = tokio::time::timeout(PATIENCE, Arc::clone(&self.greeted).acquire_owned()).await;

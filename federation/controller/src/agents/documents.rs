@@ -1,13 +1,13 @@
-//! What pod templates name travels with the job: the leader's edge resolves names and sends the documents along.
+//! Resolves the objects that pod templates reference, at the leader, and sends them to the member with the job.
 //!
 //! ```text
 //!  Full, Delta --references of each attempt--> state --open--> Documents, before the message itself
 //!  one of them changed --------------------------------------> Documents again, to sessions that were told of it
 //! ```
 //!
-//! [`open`] is the one place where a reference becomes values. Nothing here is kept beyond names: values go into one
-//! message, to the one member that holds the attempt, which keeps them in memory. A Secret whose key this replica lacks is
-//! not there for the pod, which waits; it is sent when the key comes.
+//! Only [`open`] resolves a reference to values. This module stores only names: values are sent in one message to the
+//! member that holds the attempt, which keeps them in memory. If this replica lacks a Secret's key, the pod waits, and
+//! the Secret is sent when the key arrives.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,32 +27,31 @@ const CONFIG_MAPS: &str = "configmaps";
 const SECRETS: &str = "secrets";
 /// The model's name of Services.
 const SERVICES: &str = "services";
-/// The most bytes of values for one attempt: what is over it is left out, and the pod says that it is missing.
+/// Maximum bytes of values per attempt. Documents over the limit are omitted, and the pod reports them as missing.
 const ATTEMPT_MAX_BYTES: usize = 16 << 20;
-/// Values in one message; an attempt is not cut.
+/// Bytes of values per message; an attempt is never split across messages.
 const MESSAGE_BYTES: usize = 16 << 20;
 
-/// What one attempt's template names.
+/// The objects that an attempt's template references.
 struct Named {
     namespace: Arc<str>,
     references: BTreeSet<Reference>,
 }
 
-/// Who was told of what, by names.
+/// Tracks, by name, the documents sent to each session.
 pub struct TravellingDocuments {
     vault: Vault,
-    /// The keys that were there when it was last looked.
+    /// The vault's key ids at the last check.
     keys: Vec<KeyId>,
     told: BTreeMap<SessionId, BTreeMap<Epoch, Named>>,
 }
 
 impl TravellingDocuments {
-    /// Nobody was told of anything yet.
     pub fn new(vault: Vault) -> TravellingDocuments {
         TravellingDocuments { keys: vault.ids(), vault, told: BTreeMap::new() }
     }
 
-    /// What has to be sent over the session before this message.
+    /// Returns the documents that must be sent on the session before `message`.
     pub fn before(&mut self, session: SessionId, message: &ToMember, state: &State) -> Vec<HubMessage> {
         match message {
             ToMember::Full { attempts, .. } => {
@@ -72,7 +71,8 @@ impl TravellingDocuments {
         }
     }
 
-    /// What has to be sent because objects changed: attempts whose templates name one get it again, a pod may wait for it.
+    /// Returns messages that resend changed objects to the attempts that reference them, since a pod may be waiting for
+    /// one.
     pub fn changed(&self, events: &[Event], state: &State) -> Vec<(SessionId, HubMessage)> {
         let keys = events.iter().filter_map(|event| match event {
             Event::Changed { key, .. } => Some(key),
@@ -94,7 +94,7 @@ impl TravellingDocuments {
         self.again(names_it, state)
     }
 
-    /// What has to be sent because the keys of this replica changed: attempts whose templates name Secrets get them again.
+    /// Returns messages that resend Secrets to the attempts that reference them, if this replica's keys have changed.
     pub fn keys_changed(&mut self, state: &State) -> Vec<(SessionId, HubMessage)> {
         let keys = self.vault.ids();
         if std::mem::replace(&mut self.keys, keys) == self.keys {
@@ -114,7 +114,7 @@ impl TravellingDocuments {
         messages
     }
 
-    /// The session is over.
+    /// Forgets a closed session.
     pub fn closed(&mut self, session: SessionId) {
         self.told.remove(&session);
     }
@@ -155,7 +155,7 @@ impl TravellingDocuments {
     }
 }
 
-/// The values of what a template names, if it is there: the one place where they are read.
+/// Reads the values of a referenced object, if it exists. No other code reads them.
 fn open(
     vault: &Vault,
     state: &State,

@@ -1,5 +1,5 @@
-//! Commands that people run in pods. The hub asks over the member's session; the member dials a call of its own for the
-//! answer, which shows the ticket that came with the request.
+//! Exec and attach in pods. The hub sends a request with a ticket over the member's session; the member opens a
+//! separate call and presents the ticket.
 //!
 //! ```text
 //!  open --ExecRequest, ticket--> session --> member
@@ -7,8 +7,7 @@
 //!   +--frames, bounded both ways--- accept <---+ Exec call, on a connection of its own
 //! ```
 //!
-//! A call lives as long as the member's session: a member that was revoked or lost, or a leader that is none any more, has
-//! no calls.
+//! A call ends with the member's session, so revoked or lost members and deposed leaders have no calls.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,22 +25,22 @@ use super::sessions::{SessionOutbox, Sessions};
 
 /// Frames that may wait in each direction.
 const FRAMES_MAX: usize = 4;
-/// Commands at a time, over all members.
+/// Maximum concurrent commands across all members.
 const OPEN_MAX: usize = 1_024;
-/// Requests for logs are numbered from 0, and one cancel serves both.
+/// First exec request id. Log requests are numbered from 0, and both use the same cancel message.
 const FIRST_REQUEST: u64 = 1 << 63;
 /// How long a member may take to dial.
 const DIAL_PATIENCE: Duration = Duration::from_secs(10);
 
-/// A conversation with a command. Dropping it kills the command.
+/// A two-way channel to a command. Dropping it kills the command.
 pub struct ExecPipe {
-    /// What goes to the command.
+    /// Frames sent to the command.
     pub to_pod: mpsc::Sender<ExecFrame>,
-    /// What comes from it; the last frame says how it ended.
+    /// Frames from the command; the last one reports how it ended.
     pub from_pod: mpsc::Receiver<ExecFrame>,
 }
 
-/// Both ends of a conversation.
+/// Creates both ends of an exec pipe.
 pub fn pipe() -> (ExecPipe, ExecPipe) {
     let (to_pod, at_pod) = mpsc::channel(FRAMES_MAX);
     let (to_user, at_user) = mpsc::channel(FRAMES_MAX);
@@ -57,7 +56,7 @@ pub enum ExecUnavailable {
     /// Too many commands run.
     #[error("too many commands run by exec and attach; try again in a second")]
     TooMany,
-    /// It has a session and did not dial.
+    /// The member has a session but did not call back.
     #[error("the member did not answer within 10 s; nothing is known to run; try again")]
     NoAnswer,
 }
@@ -69,11 +68,9 @@ struct Expected {
     caller: oneshot::Sender<Caller>,
 }
 
-/// A member's call: what it says, and what is said to it.
+/// The two streams of a member's exec call.
 pub struct Caller {
-    /// What it says.
     pub incoming: Streaming<pb::ExecFrame>,
-    /// What is said to it.
     pub outgoing: mpsc::Sender<Result<pb::ExecFrame, tonic::Status>>,
 }
 
@@ -92,7 +89,7 @@ impl Default for Execs {
     }
 }
 
-/// One of [`OPEN_MAX`].
+/// One of the [`OPEN_MAX`] command slots, released on drop.
 struct Place(Arc<AtomicU64>);
 
 impl Drop for Place {
@@ -101,7 +98,7 @@ impl Drop for Place {
     }
 }
 
-/// Takes a request back when it is given up.
+/// Guard that removes a pending request on drop.
 struct Waiting {
     request: u64,
     expected: Arc<Mutex<BTreeMap<u64, Expected>>>,
@@ -141,13 +138,13 @@ impl Execs {
         tokio::spawn(async move {
             let _place = place;
             relay(&member, caller, &session, theirs).await;
-            // Out of band: what the command does not read keeps the end of its call from being seen.
+            // Cancel out of band: input that the command has not read hides the end of the call.
             session.try_send(HubMessage::Cancel { request });
         });
         Ok(ours)
     }
 
-    /// Takes a member's call. False if nobody asked this member for it.
+    /// Accepts a member's call. Returns false if no matching request was sent to this member.
     pub fn accept(&self, member: &MemberName, (request, ticket): (u64, u128), caller: Caller) -> bool {
         let mut expected = self.expected.lock();
         let is_it = |expected: &Expected| expected.ticket == ticket && expected.member == *member;
@@ -163,14 +160,14 @@ impl Execs {
     }
 }
 
-/// Carries frames between a member's call and a conversation until one of them or the session ends.
+/// Relays frames between a member's call and a pipe until either of them or the session ends.
 async fn relay(member: &MemberName, caller: Caller, session: &SessionOutbox, pipe: ExecPipe) {
     let Caller { mut incoming, outgoing } = caller;
     let ExecPipe { to_pod: to_user, from_pod: mut from_user } = pipe;
     let inward = async {
         while let Some(frame) = from_user.recv().await {
             if outgoing.send(Ok(frame.into())).await.is_err() {
-                // The member's call is over; its last word may still be on its way.
+                // The member's call has ended, but its last frame may still be in flight.
                 std::future::pending::<()>().await;
             }
         }
@@ -195,7 +192,7 @@ async fn relay(member: &MemberName, caller: Caller, session: &SessionOutbox, pip
     };
     let reason = tokio::select! {
         () = inward => return,
-        // Seen also while the command takes no input.
+        // Detects a departed client even while the command reads no input.
         () = to_user.closed() => return,
         reason = outward => reason,
         () = session.closed() => "its session ended".to_owned(),
@@ -205,7 +202,7 @@ async fn relay(member: &MemberName, caller: Caller, session: &SessionOutbox, pip
     }
 }
 
-/// The last word on a command whose end nobody told.
+/// Returns the final frame for a command whose exit was not reported.
 pub fn broken(reason: &str) -> ExecFrame {
     let message = format!(
         "{reason}; how the command ended is not known; it is killed as soon as its member notices; try again"

@@ -17,14 +17,14 @@ use crate::hub::{Hub, now};
 use crate::identity::MemberCertificate;
 use crate::leader_task::{LeaderInbox, Opened, Taken};
 
-/// Between two looks at whether a session's certificate is still good (S20: 5 s).
+/// Interval between validity checks of a session's certificate (S20: 5 s).
 const CERTIFICATE_CHECK: Duration = Duration::from_secs(2);
 
 /// Why a message ends its session.
 enum End {
-    /// It says what it must not.
+    /// The message is invalid or not permitted.
     Bad(String),
-    /// Too many others come at the same time.
+    /// Too many members are connecting at once.
     Busy,
 }
 
@@ -59,7 +59,7 @@ impl Session {
             let frame = tokio::select! {
                 frame = stream.message() => frame,
                 () = over.cancelled() => break,
-                // One that says nothing hears of it too.
+                // Check on a timer, so that idle sessions are closed too.
                 _ = checks.tick() => match self.check_certificate() {
                     Ok(()) => continue,
                     Err(reason) => {
@@ -98,7 +98,7 @@ impl Session {
         self.close(reason).await;
     }
 
-    /// Whether the certificate that opened the session is still good.
+    /// Checks that the session's certificate has neither expired nor been revoked.
     fn check_certificate(&self) -> Result<(), String> {
         if now() > self.member.not_after {
             return Err("the certificate has expired; renew it".to_owned());
@@ -148,7 +148,7 @@ impl Session {
         Err(format!("capacity.member: {named} is not {}, whom the certificate names", self.member.name))
     }
 
-    /// Shows pods, and tells the member of those whose job is gone.
+    /// Updates the pod mirrors and tells the member to forget deleted jobs.
     fn show(&self, updates: PodUpdates) {
         let state = self.hub.stale();
         let is_gone = |pod: &&PodMirror| state.load(&pod.job).is_none_or(|job| job.meta.uid != pod.job_uid);
@@ -161,7 +161,7 @@ impl Session {
         }
     }
 
-    /// A note about a job that this member has an attempt of becomes an Event.
+    /// Records a note as an Event if this member holds the job's attempt.
     async fn note(&self, note: JobNote) {
         let state = self.hub.stale();
         let attempt = state.get(&note.job).and_then(|object| object.job()?.attempt.clone());
@@ -177,7 +177,7 @@ impl Session {
             severity: note.severity,
             source: format!("member {}", self.member.name).into(),
         };
-        // Told to people if it can be; nothing depends on it.
+        // Best effort: the Event is only informational.
         let _ = self.hub.propose(command).await;
     }
 

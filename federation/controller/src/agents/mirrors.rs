@@ -1,7 +1,7 @@
-//! Pods of our attempts as their members show them: for people, served by the leader, not in the log.
+//! Mirrors of the pods that members report. The leader serves them to users; they are not stored in the log.
 //!
-//! A mirror's resource version is `term << 40 | sequence`: under another leader every version is another, and a watch that
-//! resumes with an older term hears 410.
+//! A mirror's resource version is `term << 40 | sequence`, so all versions change with the leader, and a watch that
+//! resumes from an older term gets 410.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use super::sessions::CONTACT;
 use super::silent_pods;
 use crate::watch_cache::Gone;
 
-/// Pods kept per member; a member that shows more is cut, and says so in the log of this process.
+/// Maximum mirrored pods across all members. Further pods are dropped with a logged warning.
 const PODS_MAX: usize = 100_000;
 /// Changes kept for watches.
 const RING_MAX: usize = 8_192;
@@ -27,20 +27,19 @@ const SEQUENCE_BITS: u32 = 40;
 /// A pod and where it is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MirroredPod {
-    /// The member that shows it.
+    /// The member that reports the pod.
     pub member: MemberName,
-    /// What it shows.
     pub pod: PodMirror,
-    /// Its resource version.
+    /// The pod's resource version.
     pub version: u64,
 }
 
 /// One change of one mirror.
 #[derive(Clone, Debug)]
 pub struct MirrorChange {
-    /// As it was.
+    /// The pod before the change.
     pub old: Option<Arc<MirroredPod>>,
-    /// As it is.
+    /// The pod after the change.
     pub new: Option<Arc<MirroredPod>>,
     /// Resource version of the change.
     pub version: u64,
@@ -59,12 +58,12 @@ struct Inner {
     /// The hub's newest state, which says which members are silent.
     state: Arc<State>,
     ring: VecDeque<MirrorChange>,
-    /// Who showed pods of which job.
+    /// The members that reported pods of each job.
     members: BTreeMap<Uid, BTreeSet<MemberName>>,
-    /// Pods that somebody evicted here, by job: what is left of them is not shown.
+    /// Pods evicted through this hub, by job. They are hidden once they have ended.
     evicted: BTreeMap<Uid, BTreeSet<String>>,
     complete_after: u64,
-    /// Who has shown all of its pods in this term.
+    /// Members that have reported all their pods in this term.
     shown: BTreeSet<MemberName>,
     /// When the term began here.
     since: Option<Instant>,
@@ -83,7 +82,7 @@ impl Default for Mirrors {
 }
 
 impl Mirrors {
-    /// Starts anew under a term.
+    /// Clears all mirrors for a new term.
     pub fn reset(&self, term: u64) {
         let version = term << SEQUENCE_BITS;
         let since = Some(Instant::now());
@@ -91,12 +90,12 @@ impl Mirrors {
         self.version.send_replace(version);
     }
 
-    /// Whether the term is so young that members may not have shown their pods yet.
+    /// Returns whether the term began so recently that members may not have reported their pods yet.
     pub fn is_young(&self) -> bool {
         self.inner.read().since.is_some_and(|since| since.elapsed() < CONTACT)
     }
 
-    /// Waits until these members have shown their pods, while the term is young: a new leader knows no pod before.
+    /// Waits, early in a term, until these members have reported their pods. A new leader starts with none.
     pub async fn settled(&self, members: &[MemberName]) {
         let mut version = self.version();
         while self.is_young() {
@@ -112,7 +111,7 @@ impl Mirrors {
         }
     }
 
-    /// Takes what a member shows.
+    /// Applies a member's pod updates.
     pub fn update(&self, member: &MemberName, updates: PodUpdates) {
         let mut inner = self.inner.write();
         if updates.resync {
@@ -152,14 +151,14 @@ impl Mirrors {
         self.version.send_replace(inner.version());
     }
 
-    /// The members that showed pods of a job, which is gone: each is told once.
+    /// Forgets a deleted job and returns the members that reported its pods, so that each is notified once.
     pub fn forget_job(&self, job: Uid) -> BTreeSet<MemberName> {
         let mut inner = self.inner.write();
         inner.evicted.remove(&job);
         inner.members.remove(&job).unwrap_or_default()
     }
 
-    /// A pod was evicted: it is gone from here as soon as it has ended, as from a cluster.
+    /// Marks a pod as evicted. As on a cluster, it is removed as soon as it has ended.
     pub fn evicted(&self, pod: &MirroredPod) {
         let mut inner = self.inner.write();
         inner.evicted.entry(pod.pod.job_uid).or_default().insert(pod.pod.name.clone());
@@ -170,7 +169,6 @@ impl Mirrors {
         }
     }
 
-    /// One pod.
     pub fn get(&self, namespace: &str, name: &str) -> Option<Arc<MirroredPod>> {
         self.inner.read().pods.get(&(namespace.into(), name.to_owned())).cloned()
     }
@@ -196,7 +194,7 @@ impl Mirrors {
         Ok(inner.ring.range(first..).take(limit).cloned().collect())
     }
 
-    /// The version, to wait on.
+    /// Subscribes to the resource version.
     pub fn version(&self) -> watch::Receiver<u64> {
         self.version.subscribe()
     }
@@ -207,7 +205,7 @@ impl Inner {
         (self.term << SEQUENCE_BITS) | self.sequence
     }
 
-    /// Whether it is what is left of an evicted pod.
+    /// Returns whether the pod was evicted and has ended.
     fn is_over(&self, pod: &PodMirror) -> bool {
         let has_ended = matches!(pod.phase, PodPhase::Succeeded | PodPhase::Failed);
         has_ended && self.evicted.get(&pod.job_uid).is_some_and(|names| names.contains(&pod.name))

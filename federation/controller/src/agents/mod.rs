@@ -1,10 +1,10 @@
 //! The agents port: members join, renew, and hold one session each with the leader.
 //!
 //! ```text
-//!  Session stream --> service --> leader task (pure Leader)   what decides
-//!                        |          + documents               what templates name, sent along
+//!  Session stream --> service --> leader task (pure Leader)   decisions
+//!                        |          + documents               objects that templates reference
 //!                        |------> mirrors                     Pods, for people
-//!                        +------> streams                     chunks of logs that somebody waits for
+//!                        +------> streams                     chunks of requested logs
 //!  Exec stream ------> service --> execs                       a command that somebody runs in a pod
 //! ```
 

@@ -1,4 +1,4 @@
-//! The service of the agents port. Identity comes from the certificate, never from what a message says.
+//! The service of the agents port. Identity comes from the certificate, never from message contents.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -36,21 +36,20 @@ use crate::leader_task::LeaderInbox;
 use crate::listen::Connection;
 use crate::pki::CERTIFICATE_LIFETIME;
 
-/// How long a call may stay silent before it says what it answers.
+/// Timeout for a call's first frame, which identifies the request that it answers.
 const FIRST_FRAME_PATIENCE: Duration = Duration::from_secs(5);
 /// How long a new certificate that is not valid yet is held back.
 const VALID_PATIENCE: Duration = Duration::from_secs(2);
 /// How long a renewal waits for the newest authorities.
 const AUTHORITIES_PATIENCE: Duration = Duration::from_secs(5);
 
-/// How often a member's entry is written again after a conflict.
+/// Maximum tries to write a member's entry when writes conflict.
 const ENTRY_TRIES: usize = 8;
-/// Frames on their way to one member.
+/// Maximum queued frames per member.
 const FRAMES_MAX: usize = 16;
 
-/// What the service needs.
+/// The gRPC service for member agents.
 pub struct AgentService {
-    /// The hub.
     pub hub: Hub,
     /// Signs members' certificates.
     pub certificates: Certificates,
@@ -58,15 +57,15 @@ pub struct AgentService {
     pub addresses: Vec<String>,
     /// Agent port by replica number.
     pub address_of: std::collections::BTreeMap<u64, String>,
-    /// Where sessions go.
+    /// The leader task's inbox, which receives new sessions.
     pub leader: LeaderInbox,
-    /// Pods for people.
+    /// Pod mirrors served to users.
     pub mirrors: Arc<Mirrors>,
-    /// Logs for people.
+    /// Log streams served to users.
     pub streams: Streams,
-    /// Commands that people run.
+    /// Running exec and attach commands.
     pub execs: Execs,
-    /// Members that come.
+    /// Limits concurrent handshakes.
     pub arrivals: Arrivals,
 }
 
@@ -191,7 +190,7 @@ impl AgentService {
         Err(Status::aborted("the Cluster keeps changing"))
     }
 
-    /// Where to find the leader, best first.
+    /// Returns the addresses at which to look for the leader, most likely first.
     fn leader_hint(&self) -> HubMessage {
         let leader = self.hub.leader().and_then(|id| self.address_of.get(&id.get()));
         let others = self.addresses.iter().filter(|address| Some(*address) != leader);
@@ -199,14 +198,14 @@ impl AgentService {
     }
 }
 
-/// A certificate that follows what was refused within the same second is issued for the next one, and opens nothing before.
-/// Longer than that waits only who has a clock that is behind; then it is others who say what time it is.
+/// Waits until a new certificate is valid. One issued in the same second as a revocation is valid only from the next
+/// second. The wait is capped: a longer one means that this clock is behind, and then other clocks decide validity.
 async fn until_valid(from: TimeMs) {
     let wait = Duration::from_millis(from.0.saturating_sub(now().0));
     tokio::time::sleep(wait.min(VALID_PATIENCE)).await;
 }
 
-/// What the hub knows of a member; nothing of one that has not joined.
+/// Returns a member's status, or the default if it has not joined.
 fn status_of(state: &State, member: &MemberName) -> ClusterStatus {
     let found = state.get(&Key::cluster(member.as_str())).and_then(|object| object.cluster());
     found.map(|cluster| cluster.status.clone()).unwrap_or_default()
@@ -259,7 +258,7 @@ impl pb::federation_server::Federation for AgentService {
         // A revocation that is committed must be seen here, whichever replica was dialled.
         let state = self.hub.linearizable().await.map_err(hub_status)?;
         self.check_not_revoked(&member)?;
-        // So must the authorities: whoever renews after a step of a rotation has what that step asks for.
+        // So must the newest authorities: a renewal after a rotation step must meet that step's requirements.
         if let Some(authorities) = state.get(&authority_key()) {
             let newest = self.certificates.until(authorities.meta.revision);
             let late = |_| Status::unavailable("this replica lacks the hub's newest authorities; try again");
@@ -363,7 +362,7 @@ impl pb::federation_server::Federation for AgentService {
     }
 }
 
-/// Messages as frames.
+/// Encodes outgoing messages as a stream of frames.
 fn outgoing(
     mut messages: mpsc::Receiver<HubMessage>,
 ) -> <AgentService as pb::federation_server::Federation>::SessionStream {

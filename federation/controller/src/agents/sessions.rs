@@ -1,4 +1,4 @@
-//! The sessions that members hold with this replica, and the way to each.
+//! The member sessions of this replica and their outboxes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,15 +17,15 @@ use crate::identity::MemberCertificate;
 const OUTBOX_MAX: usize = 1_024;
 /// How long a member without a session is waited for.
 pub const CONTACT: Duration = Duration::from_secs(3);
-/// Between two looks for it.
+/// Polling interval while waiting for a member's session.
 const LOOK: Duration = Duration::from_millis(50);
 
-/// The way to one member.
+/// The queue of outgoing messages for one member.
 #[derive(Clone)]
 pub struct SessionOutbox(mpsc::Sender<HubMessage>);
 
 impl SessionOutbox {
-    /// An outbox and what comes out of it.
+    /// Creates an outbox and its receiver.
     pub fn new() -> (SessionOutbox, mpsc::Receiver<HubMessage>) {
         let (sender, receiver) = mpsc::channel(OUTBOX_MAX);
         (SessionOutbox(sender), receiver)
@@ -36,7 +36,8 @@ impl SessionOutbox {
         self.0.send(message).await.is_ok()
     }
 
-    /// Sends without waiting. False if the session is over or the member does not read: then it is better closed.
+    /// Sends without waiting. Returns false if the session has ended or the outbox is full; the session should then be
+    /// closed.
     pub fn try_send(&self, message: HubMessage) -> bool {
         self.0.try_send(message).is_ok()
     }
@@ -47,14 +48,12 @@ impl SessionOutbox {
     }
 }
 
-/// A session as other edges see it.
+/// A session as other components see it.
 #[derive(Clone)]
 pub struct OpenSession {
-    /// Its number.
     pub session: SessionId,
-    /// The way to the member.
     pub outbox: SessionOutbox,
-    /// What the member showed.
+    /// The certificate that the member presented.
     pub certificate: MemberCertificate,
 }
 
@@ -65,13 +64,13 @@ pub struct Sessions {
 }
 
 impl Sessions {
-    /// The way to a member, if it has a session here.
+    /// Returns the member's outbox if it has a session here.
     pub fn outbox(&self, member: &MemberName) -> Option<SessionOutbox> {
         self.of(member).map(|open| open.outbox)
     }
 
-    /// The way to a member. One that just renewed its certificate, or follows a new leader, is back in a moment, and is
-    /// waited for.
+    /// Returns the member's outbox, waiting briefly in case it is reconnecting after a certificate renewal or leader
+    /// change.
     pub async fn contact(&self, member: &MemberName) -> Option<SessionOutbox> {
         let deadline = Instant::now() + CONTACT;
         loop {
@@ -87,13 +86,13 @@ impl Sessions {
         self.by_member.read().get(member).cloned()
     }
 
-    /// The member's session is this one now.
+    /// Sets the member's current session.
     pub fn set(&self, session: SessionId, outbox: SessionOutbox, certificate: MemberCertificate) {
         let open = OpenSession { session, outbox, certificate };
         self.by_member.write().insert(open.certificate.name.clone(), open);
     }
 
-    /// The session is over. One that took its place stays.
+    /// Removes the session, unless another one has replaced it.
     pub fn clear(&self, member: &MemberName, session: SessionId) {
         let mut by_member = self.by_member.write();
         if by_member.get(member).is_some_and(|open| open.session == session) {

@@ -1,5 +1,5 @@
-//! Answers that travel in chunks over a member's stream: logs, Nodes, and whether a pod was evicted. Who asked reads them from a
-//! bounded channel; when it goes away the member is told to stop.
+//! Chunked responses on a member's stream: logs, Nodes and eviction results. The requester reads them from a bounded
+//! channel; when it disconnects, the member is told to stop.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,9 +15,9 @@ use tokio::sync::mpsc;
 
 use super::sessions::{SessionOutbox, Sessions};
 
-/// Chunks that may wait for a slow reader: what a member sends unasked, and its last word.
+/// Chunks buffered for a slow reader: the member's send window plus the final chunk.
 const CHUNKS_MAX: usize = ANSWER_WINDOW as usize + 1;
-/// The member is asked for more when so many were read.
+/// Number of chunks read before the member is asked for more.
 const ASK_AFTER: u32 = ANSWER_WINDOW / 2;
 /// Requests open at a time.
 const REQUESTS_MAX: usize = 4_096;
@@ -41,13 +41,13 @@ pub struct AnswerStream {
     read: u32,
 }
 
-/// Why an answer ends before its end.
+/// The reason that an answer was cut short.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AnswerCut {
-    /// The member says so.
+    /// The member reported an error.
     #[error("{}", .0.message)]
     Told(StreamError),
-    /// Its session ended.
+    /// The member's session ended.
     #[error("contact with the member was lost; what follows is not shown; ask again")]
     Lost,
 }
@@ -75,8 +75,8 @@ impl Streams {
         self.ask(outbox, |request| HubMessage::Log(LogRequest { request, ..ask })).await
     }
 
-    /// Asks a member for its Nodes: one JSON text a line. One without a session is not waited for. The request's number is
-    /// set here.
+    /// Requests a member's Nodes as JSON lines, and assigns the request id. Does not wait for a member without a
+    /// session.
     pub async fn nodes(
         &self,
         sessions: &Sessions,
@@ -87,7 +87,8 @@ impl Streams {
         self.ask(outbox, |request| HubMessage::Nodes(NodesRequest { request, ..ask })).await
     }
 
-    /// Asks a member to end a pod: an answer without chunks says that it will. The request's number is set here.
+    /// Asks a member to evict a pod, and assigns the request id. An answer without chunks means that the member
+    /// accepted.
     pub async fn evict(
         &self,
         sessions: &Sessions,
@@ -123,8 +124,8 @@ impl Streams {
         sent.then_some(stream).ok_or(AnswerUnavailable::OutOfContact)
     }
 
-    /// Hands a chunk to who waits for it. There is room for all that a member sends unasked, so that nothing else that it says
-    /// waits for a slow reader.
+    /// Delivers a chunk to its reader. The buffer holds the whole send window, so a slow reader never blocks the
+    /// member's other messages.
     pub async fn deliver(&self, chunk: StreamChunk) {
         let sender = self.waiting.lock().get(&chunk.request).cloned();
         let Some(sender) = sender else { return };

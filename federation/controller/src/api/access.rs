@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::call::Call;
 use super::respond::{self, Answered};
 
-/// Whether a path is of a review, and which.
+/// Returns the kind of review served at a path, if any.
 pub fn review_of(path: &str) -> Option<Review> {
     match path {
         "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews" => Some(Review::Access),
@@ -21,19 +21,19 @@ pub fn review_of(path: &str) -> Option<Review> {
     }
 }
 
-/// What is asked.
+/// The kind of self-review.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Review {
-    /// May I do this?
+    /// `kubectl auth can-i`.
     Access,
-    /// What may I do?
+    /// `kubectl auth can-i --list`.
     Rules,
-    /// Who am I?
+    /// `kubectl auth whoami`.
     Subject,
 }
 
 impl Review {
-    /// The published definition of its body: kubectl writes it in protobuf.
+    /// Returns the schema name of the body, needed because kubectl sends protobuf.
     fn definition(self) -> &'static str {
         match self {
             Review::Access => "io.k8s.api.authorization.v1.SelfSubjectAccessReview",
@@ -73,7 +73,7 @@ fn access(call: &Call) -> Value {
     json!({"allowed": false, "reason": "only members of the group system:masters may do this until RBAC is served"})
 }
 
-/// All of what a user may do, in the form that RBAC will have.
+/// Returns all of the user's permissions in RBAC form.
 fn rules(call: &Call) -> Value {
     let (resources, paths) = match call.user.is_master() {
         true => (

@@ -1,4 +1,4 @@
-//! Between a body and what is proposed: what only the hub says is taken away, and the kind's own admission is asked.
+//! Admission of a request body before it is proposed: strips server-owned fields and runs the kind's own admission.
 
 use aws_lc_rs::digest;
 use muster_kubeapi::kinds::{self, Admitted, StoredKind};
@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 
 use crate::agents::random_uid;
 
-/// What only the hub says of an object.
+/// Metadata fields that only the hub sets.
 const SYSTEM_FIELDS: [&str; 7] = [
     "creationTimestamp",
     "deletionGracePeriodSeconds",
@@ -19,23 +19,21 @@ const SYSTEM_FIELDS: [&str; 7] = [
     "resourceVersion",
 ];
 
-/// Of these, and of the rest of `metadata`, what a change takes over from the stored object.
+/// Fields of `metadata` that an update copies from the stored object.
 const KEPT: [&str; 5] =
     ["uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds", "generateName"];
 
-/// Carries the runtime that it names.
+/// The kind that embeds the runtime that it references.
 pub const TRAIN_JOB: &str = "TrainJob";
 
-/// What a client said in fields that only the hub sets.
+/// Client-supplied values of fields that only the hub sets.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Given {
-    /// `metadata.uid`.
     pub uid: String,
-    /// `metadata.resourceVersion`.
     pub resource_version: String,
 }
 
-/// Takes away what only the hub says: `status`, and parts of `metadata`.
+/// Removes the fields that only the hub sets: `status` and parts of `metadata`.
 pub fn take_system_fields(object: &mut Value) -> Given {
     if let Some(map) = object.as_object_mut() {
         map.remove("status");
@@ -51,7 +49,7 @@ pub fn take_system_fields(object: &mut Value) -> Given {
     given
 }
 
-/// Completes and checks a new object. Gives the uid it will have.
+/// Defaults and validates a new object, and assigns its uid.
 ///
 /// # Errors
 /// 422 with every field that is wrong.
@@ -99,7 +97,7 @@ pub fn check_size(admitted: &Admitted, max_bytes: usize) -> Result<(), Status> {
     Err(Status::too_large(&format!("the object takes {bytes} bytes, at most {max_bytes} are stored")))
 }
 
-/// What a retry is recognised by: nobody else's key of the same text.
+/// Hashes an idempotency key with its principal, so that equal keys of different users do not collide.
 pub fn idempotency(principal: &Principal, key: &str) -> DocumentHash {
     let mut context = digest::Context::new(&digest::SHA256);
     context.update(&(principal.as_str().len() as u64).to_be_bytes());
@@ -110,7 +108,7 @@ pub fn idempotency(principal: &Principal, key: &str) -> DocumentHash {
     DocumentHash(u128::from_be_bytes(first))
 }
 
-/// `metadata`, made if it is missing.
+/// Returns `metadata`, creating it if missing.
 pub fn meta_of(object: &mut Value) -> Option<&mut Map<String, Value>> {
     let meta = object.as_object_mut()?.entry("metadata").or_insert_with(|| Value::Object(Map::new()));
     if meta.is_null() {
@@ -119,7 +117,7 @@ pub fn meta_of(object: &mut Value) -> Option<&mut Map<String, Value>> {
     meta.as_object_mut()
 }
 
-/// `metadata.name`.
+/// Returns `metadata.name`, or an empty string.
 pub fn name_of(object: &Value) -> &str {
     object.pointer("/metadata/name").and_then(Value::as_str).unwrap_or_default()
 }

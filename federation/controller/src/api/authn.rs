@@ -1,4 +1,4 @@
-//! Who asks: a user's certificate, or a bearer token whose hash is stored.
+//! Authentication by user certificate, or by a bearer token whose hash is stored.
 //!
 //! A certificate that names a replica or a member is never a user, whatever else the request carries.
 
@@ -18,33 +18,31 @@ use crate::proxy::CheckedUser;
 
 /// The group whose members may do everything.
 pub const MASTERS: &str = "system:masters";
-/// What the names of all headers of an impersonation begin with.
+/// Prefix of all impersonation headers.
 const IMPERSONATE: &str = "impersonate-";
 
-/// A user.
+/// An authenticated user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct User {
-    /// Its name.
     pub name: String,
-    /// Its groups.
     pub groups: Vec<String>,
-    /// Whether another replica passed the request on: it is not passed on again.
+    /// Whether another replica forwarded the request, in which case it is not forwarded again.
     pub passed_on: bool,
 }
 
 impl User {
-    /// As the audit log names it.
+    /// Returns the user's name for the audit log.
     pub fn principal(&self) -> Principal {
         Principal::new(self.name.as_str())
     }
 
-    /// Whether it may do everything.
+    /// Returns whether the user has all permissions.
     pub fn is_master(&self) -> bool {
         self.groups.iter().any(|group| group == MASTERS)
     }
 }
 
-/// Finds out who asks. `state` is looked into for bearer tokens only.
+/// Authenticates a request. `state` is read only for bearer tokens.
 ///
 /// # Errors
 /// 401, the same for every cause.
@@ -62,11 +60,11 @@ pub fn authenticate(parts: &Parts, state: impl FnOnce() -> State) -> Result<User
     }
 }
 
-/// Refuses requests that are made in the name of somebody else (`kubectl --as`): nobody has been given a right to that yet, and
-/// the audit log names only who was authenticated.
+/// Rejects impersonation (`kubectl --as`): no user has that permission yet, and the audit log records only the
+/// authenticated user.
 ///
 /// # Errors
-/// 403 in the words of the real server.
+/// 403, worded like kube-apiserver's.
 pub fn refuse_impersonation(parts: &Parts, user: &User) -> Result<(), Status> {
     let wanted = parts.headers.iter().find_map(|(name, value)| {
         let what = name.as_str().strip_prefix(IMPERSONATE)?;

@@ -1,4 +1,5 @@
-//! What a user may do. Until RBAC exists: members of `system:masters` everything, others only look at what is served.
+//! Authorization. Until RBAC exists, `system:masters` may do everything, and other users may only read discovery,
+//! OpenAPI and version.
 
 use muster_kubeapi::path::{Request, Route};
 use muster_kubeapi::status::{Attempt, Status};
@@ -7,10 +8,10 @@ use super::authn::User;
 
 const ADVICE: &str = "only members of the group system:masters may do this until RBAC is served";
 
-/// Whether the user may ask for this. `method` and `path` are for paths that are no resource.
+/// Authorizes a request. `method` and `path` are used for non-resource paths.
 ///
 /// # Errors
-/// 403 in the words of the real server.
+/// 403, worded like kube-apiserver's.
 pub fn check(user: &User, route: &Route, method: &str, path: &str) -> Result<(), Status> {
     if user.is_master() {
         return Ok(());
@@ -29,7 +30,7 @@ pub fn check(user: &User, route: &Route, method: &str, path: &str) -> Result<(),
 /// Whether the user may use one of our own endpoints.
 ///
 /// # Errors
-/// 403.
+/// 403 unless the user is in `system:masters`.
 pub fn check_path(user: &User, method: &str, path: &str) -> Result<(), Status> {
     if user.is_master() { Ok(()) } else { Err(forbidden_path(user, method, path)) }
 }

@@ -1,7 +1,6 @@
 //! `GET /muster/v1/backup`: the whole state as it is now, as a file. For `muster backup`.
 //!
-//! The state is a frozen view, written out on a thread of its own: the hub goes on meanwhile, and nobody waits for a reader
-//! that is slow.
+//! A frozen view of the state is written on a separate thread, so a slow reader does not block the hub.
 
 use std::io::{self, Write};
 
@@ -21,7 +20,7 @@ const PART: usize = 256 << 10;
 /// Parts that may wait for the reader.
 const PARTS_WAITING: usize = 4;
 
-/// Sends what is written to whoever reads the answer.
+/// Writer that streams its bytes into the response body.
 struct Parts {
     part: Vec<u8>,
     sender: mpsc::Sender<io::Result<Bytes>>,
@@ -38,12 +37,12 @@ impl Write for Parts {
 
     fn flush(&mut self) -> io::Result<()> {
         let part = std::mem::take(&mut self.part);
-        // Whoever asked for it went away: the rest need not be written.
+        // Stop writing if the client has disconnected.
         self.sender.blocking_send(Ok(part.into())).map_err(|_| io::ErrorKind::BrokenPipe.into())
     }
 }
 
-/// Answers with a backup of what is committed now.
+/// Responds with a backup of the committed state.
 ///
 /// # Errors
 /// 503 without a leader.
@@ -62,7 +61,7 @@ pub async fn answer(call: &Call) -> Answered {
     tokio::task::spawn_blocking(move || {
         let mut out = Parts { part: line.into_bytes(), sender };
         if let Err(error) = write_state(&view.state, false, &mut out).and_then(|()| out.flush()) {
-            // The connection breaks off, so that half a backup is not taken for one.
+            // Abort the connection, so that a partial backup is not mistaken for a complete one.
             let _ = out.sender.blocking_send(Err(error));
         }
     });

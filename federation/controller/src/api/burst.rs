@@ -1,4 +1,4 @@
-//! Questions to the leader about burst pools, and what is asked of them beyond objects.
+//! Burst pool endpoints beyond the object API: queries to the leader, and actions.
 
 use bytes::Bytes;
 use http::StatusCode;
@@ -20,7 +20,7 @@ use super::refusal;
 use super::respond::{self, Answered};
 use crate::hub::now;
 
-/// GET of what a pool would do now, and why.
+/// Handles GET of a pool's current scaling decision and its reason.
 ///
 /// # Errors
 /// 404, 503 without a leader.
@@ -86,7 +86,7 @@ struct DestroyRequest {
     member: Option<String>,
 }
 
-/// POST of the wish that members of a pool go.
+/// Handles the POST that requests destruction of a pool's members.
 ///
 /// # Errors
 /// 404, 422 for a member that the pool does not have.
@@ -109,8 +109,8 @@ pub async fn destroy(call: &Call, name: &str, body: &Bytes) -> Answered {
     Ok(respond::json(StatusCode::OK, &json!({"pool": name, "going": going})))
 }
 
-/// Refuses a pool whose cap is below the price that its members have by the price books as they are. Prices that change later
-/// are told by the pool's condition.
+/// Rejects a pool whose cap is below its member price in the current price books. Later price changes are reported in
+/// the pool's condition.
 ///
 /// # Errors
 /// 422 with the field.
@@ -123,7 +123,7 @@ pub async fn check_price(call: &Call, name: &str, spec: &Spec) -> Result<(), Sta
     over_cap(&view, pool).map_or(Ok(()), |error| Err(Status::invalid(&kind.resource, name, &[error])))
 }
 
-/// What is wrong with a pool's cap; a member without a price is none of its business.
+/// Returns an error if the member price exceeds the pool's cap. A missing price is not an error here.
 fn over_cap(view: &View, pool: &BurstPoolSpec) -> Option<FieldError> {
     let hourly = pool_price(view, pool).ok().filter(|hourly| *hourly > pool.price_cap)?;
     let rule = format!(

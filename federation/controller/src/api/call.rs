@@ -1,4 +1,4 @@
-//! One request on its way: who asks, what came in its head, and what it may use.
+//! The context of one request: user, request head and shared API state.
 
 use std::sync::Arc;
 
@@ -19,19 +19,18 @@ use super::router::Api;
 use super::write::check_level;
 use crate::hub::now;
 
-/// How many times the limit is read of a body that is too large.
+/// An oversized body is drained up to this multiple of the limit.
 const PATIENCE_WITH_TOO_LARGE: usize = 8;
 
 /// A request whose user is known.
 #[derive(Clone)]
 pub struct Call {
-    /// What this replica's API is made of.
+    /// The shared state of this replica's API.
     pub api: Arc<Api>,
-    /// Who asks.
     pub user: User,
     /// The head of the request.
     pub parts: Arc<Parts>,
-    /// The place it takes; held on by answers that outlive the call.
+    /// The request's concurrency slot, also held by responses that outlive the call.
     pub ticket: Ticket,
 }
 
@@ -41,10 +40,10 @@ impl Call {
         header(&self.parts.headers, name)
     }
 
-    /// Commits a command, or finds out what it would do.
+    /// Commits a command, or with `dry_run` applies it to a copy of the state.
     ///
     /// # Errors
-    /// As the hub's; a business "no" is an [`Answer`].
+    /// Hub errors only; a rejection is returned as an [`Answer`].
     pub async fn propose(&self, command: Command, dry_run: bool) -> Result<Answer, Status> {
         if !dry_run {
             return self.api.hub.propose(command).await.map_err(|error| refusal::of_hub(&error));
@@ -53,8 +52,8 @@ impl Call {
         Ok(state.apply(&Entry { time: now(), command }).answer)
     }
 
-    /// Puts what is about to be done to a pod, or without a namespace to a Node, into the audit chain. Nothing is done that is
-    /// not there.
+    /// Records an action on a pod, or on a Node if the namespace is empty, in the audit chain. Actions run only after
+    /// they are recorded.
     ///
     /// # Errors
     /// 503 without a leader, or while a replica could not read it.
@@ -71,10 +70,10 @@ impl Call {
         self.propose(command, false).await.map(drop)
     }
 
-    /// Does something to a pod or Node between two records: that it is tried, and if it comes to nothing also that.
+    /// Audits and runs an action on a pod or Node. A failure adds a second audit record.
     ///
     /// # Errors
-    /// As [`Call::record`], and those of what is done.
+    /// The errors of [`Call::record`] and of the action.
     pub async fn recorded<T>(
         &self,
         verb: AuditVerb,
@@ -92,7 +91,7 @@ impl Call {
         done
     }
 
-    /// A state in which nothing acknowledged before this call is missing.
+    /// Returns a linearizable state, which includes every write acknowledged before this call.
     ///
     /// # Errors
     /// 503 without a leader.
@@ -106,11 +105,11 @@ pub fn header<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> 
     headers.get(name).and_then(|value| value.to_str().ok())
 }
 
-/// Reads a body to its end. One that is too long is read on for a while and thrown away: over HTTP/1 a client that is still
-/// sending when the connection closes never sees the answer.
+/// Reads a whole body. An oversized one is drained for a while and discarded: over HTTP/1, a client that is still
+/// sending when the connection closes never sees the response.
 ///
 /// # Errors
-/// 413 for one that is too long, 400 for one that breaks off.
+/// 413 for an oversized body, 400 for a truncated one.
 pub async fn read_body(mut body: Body, max_bytes: usize) -> Result<Bytes, Status> {
     let (mut kept, mut length) = (BytesMut::new(), 0);
     while let Some(frame) = body.frame().await {

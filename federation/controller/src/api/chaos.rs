@@ -8,7 +8,7 @@
 //!  POST /muster/v1/clusters/NAME/drain {owner, deadline} | undrain {owner}
 //!  GET  /muster/v1/gamedays/NAME/plan            a dry run
 //!  POST /muster/v1/gamedays/NAME/run {planHash} | approve {planHash, for} | abort
-//!  GET  /muster/v1/replicas/NAME/faults          what the hub wants of a replica, for the replica itself
+//!  GET  /muster/v1/replicas/NAME/faults          a replica's fault orders, read by that replica
 //! ```
 
 use std::sync::Arc;
@@ -34,36 +34,36 @@ use crate::agents::{random_id, random_uid};
 use crate::chaos::{DayAnswer, OrderJson};
 use crate::hub::now;
 
-/// How long an approval holds unless it says otherwise, and at most.
+/// Default and maximum validity of an approval.
 const APPROVAL: DurationMs = DurationMs::from_secs(7 * 24 * 3600);
 const APPROVAL_MAX: DurationMs = DurationMs::from_secs(90 * 24 * 3600);
 
-/// One of the endpoints.
+/// A fault or game day endpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChaosVerb {
-    /// All faults.
+    /// List all faults.
     List,
-    /// Inject one.
+    /// Inject a fault.
     Inject,
-    /// End one.
+    /// Abort a fault.
     Abort(String),
-    /// End all of them.
+    /// Abort all faults.
     AbortAll,
-    /// End all, and refuse new ones.
+    /// Abort all faults and reject new ones.
     Stop,
-    /// Take new ones again.
+    /// Accept new faults again.
     Resume,
-    /// Drain a member, or let go of it.
+    /// Drain or undrain a member.
     Drain(String, bool),
     /// A game day's plan.
     Plan(String),
     /// Run a game day.
     Run(String),
-    /// Agree to its plan.
+    /// Approve a game day's plan.
     Approve(String),
-    /// End its run.
+    /// Abort a game day's run.
     AbortDay(String),
-    /// What the hub wants of a replica.
+    /// Get a replica's fault orders.
     Orders(String),
 }
 
@@ -91,7 +91,7 @@ pub fn route(method: &Method, parts: &[&str]) -> Option<(ChaosVerb, Method)> {
 /// Answers one of the endpoints.
 ///
 /// # Errors
-/// As the endpoint says.
+/// Depends on the endpoint.
 pub async fn answer(call: &Call, verb: ChaosVerb, body: &[u8]) -> Answered {
     let principal = call.user.principal();
     match verb {
@@ -157,7 +157,7 @@ async fn inject(call: &Call, body: &[u8]) -> Answered {
     }
     let principal = call.user.principal();
     let start = StartFault {
-        // Read aloud by people, so short; a second one of the same name is refused and nothing else.
+        // The id is short because people read it aloud. A collision only rejects the second fault.
         id: format!("{}-{}-{:06x}", kind.word(), target.name(), random_id() & 0xff_ffff).into(),
         uid: random_uid(),
         spec: FaultSpec { kind, target, ttl },
@@ -170,7 +170,7 @@ async fn inject(call: &Call, body: &[u8]) -> Answered {
     faults_of(call, command).await
 }
 
-/// `member/NAME`, `replica/NAME`, or a name that is one of both: a member goes first.
+/// Parses `member/NAME`, `replica/NAME` or a bare name, for which members take precedence.
 async fn target(call: &Call, text: &str) -> Result<FaultTarget, Status> {
     if let Some(name) = text.strip_prefix("member/") {
         return Ok(FaultTarget::Member(MemberName::new(name)));
@@ -186,7 +186,7 @@ async fn target(call: &Call, text: &str) -> Result<FaultTarget, Status> {
     }
 }
 
-/// Apply counts faults; here also replicas that are down without one.
+/// Checks that a quorum remains. Apply counts only faults; this also counts replicas that are down for other reasons.
 async fn keeps_quorum(call: &Call, name: &str) -> Result<(), Status> {
     let all = replicas_json(call).await;
     let all = all["replicas"].as_array().cloned().unwrap_or_default();
@@ -306,7 +306,7 @@ async fn done(call: &Call, command: Command) -> Answered {
     Ok(respond::json(StatusCode::OK, &json!({"status": "Success"})))
 }
 
-/// The fault that a command was about.
+/// Commits a command and responds with the affected fault.
 async fn faults_of(call: &Call, command: Command) -> Answered {
     match committed(call, command).await? {
         Answer::Stored(object) => match object.fault() {

@@ -1,4 +1,4 @@
-//! Which container of a Pod a request means.
+//! Selects the container of a Pod that a request refers to.
 
 use muster_kubeapi::status::Status;
 
@@ -7,7 +7,7 @@ use crate::agents::MirroredPod;
 /// The container that is asked for.
 ///
 /// # Errors
-/// 400 in the words of the real server if there is none of that name, or none is named and there are several.
+/// 400, worded like kube-apiserver's, if the container does not exist, or none is named and there are several.
 pub fn named<'a>(pod: &'a MirroredPod, wanted: &str) -> Result<&'a str, Status> {
     let name = &pod.pod.name;
     let of_kind = |init| {

@@ -15,7 +15,7 @@ use super::lists::{self, Page};
 use super::respond::{self, Answered, Wanted};
 use super::{objects, read, refusal};
 
-/// Deletes of one collection under way at a time.
+/// Maximum concurrent deletes per collection.
 const CONCURRENT: usize = 64;
 
 /// DELETE of one object.
@@ -43,10 +43,10 @@ pub async fn one(call: &Call, request: &Request, body: &Bytes) -> Answered {
     }
 }
 
-/// DELETE of a collection: each object by itself; one that is gone by then, or was made anew, is passed over.
+/// Handles DELETE of a collection, object by object. Skips objects that were deleted or recreated meanwhile.
 ///
 /// # Errors
-/// The first "no" of the hub; objects before it are deleted.
+/// The hub's first rejection; earlier objects stay deleted.
 pub async fn collection(call: &Call, request: &Request, body: &Bytes) -> Answered {
     let wanted = Wanted::of(call, Endpoint::Collection, &request.query)?;
     let options = options(call, request, body)?;
@@ -64,7 +64,7 @@ pub async fn collection(call: &Call, request: &Request, body: &Bytes) -> Answere
     lists::respond(request.resource, &wanted, page, &call.ticket)
 }
 
-/// Deletes one of a collection; `None` if it is gone, or was made anew.
+/// Deletes one item of a collection. Returns `None` if it was already deleted or recreated.
 async fn delete_item(call: &Call, options: &Options, item: &Item) -> Result<Option<Item>, Status> {
     let loaded = item.loaded();
     let Item::Stored(_, object, _) = &*loaded else { return Ok(None) };
@@ -83,7 +83,7 @@ fn options(call: &Call, request: &Request, body: &Bytes) -> Result<Options, Stat
 
 fn precondition(options: &Options, key: &Key) -> Result<Precondition, Status> {
     let uid = options.preconditions.uid.as_deref().map(|text| {
-        // What is no uid is nobody's.
+        // A malformed uid matches no object.
         text.parse::<Uid>().map_err(|_| refusal::uid_changed(key, text, "another"))
     });
     Ok(Precondition { uid: uid.transpose()?, revision: options.preconditions.resource_version.map(Revision) })

@@ -1,5 +1,5 @@
-//! Requests that authorization denied: counted by principal, verb and resource, and committed to the audit chain once a
-//! second, one record each. Requests without identity are counted and no more: nobody can be named.
+//! Counts denied requests by principal, verb and resource, and commits one audit record for each once a second.
+//! Unauthenticated requests are only counted, since they have no principal.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,11 +14,11 @@ use tokio_util::sync::CancellationToken;
 
 use crate::hub::Hub;
 
-/// How long denials alike are counted into one record.
+/// Period in which equal denials are merged into one record.
 const WINDOW: Duration = Duration::from_secs(1);
-/// Different ones in a window; those beyond are counted together.
+/// Maximum distinct denials per window; the rest are counted together.
 const DISTINCT_MAX: usize = 1_024;
-/// Records of one entry of the log.
+/// Maximum records per log entry.
 const ENTRY_MAX: usize = 256;
 /// Characters of a path or a name that are kept.
 const TEXT_MAX: usize = 128;
@@ -34,12 +34,12 @@ pub struct Denials {
 }
 
 impl Denials {
-    /// A request of nobody.
+    /// Counts an unauthenticated request.
     pub fn nobody(&self) {
         self.without_identity.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Requests of nobody since the start.
+    /// Returns the number of unauthenticated requests since startup.
     pub fn without_identity(&self) -> u64 {
         self.without_identity.load(Ordering::Relaxed)
     }
@@ -49,7 +49,7 @@ impl Denials {
         self.denied.load(Ordering::Relaxed)
     }
 
-    /// A request that was denied. `route` is none for a path that is no resource.
+    /// Counts a denied request. `route` is `None` for a non-resource path.
     pub fn deny(&self, user: &str, route: Option<&Route>, path: &str) {
         self.denied.fetch_add(1, Ordering::Relaxed);
         let (verb, resource) = match route {
@@ -71,7 +71,7 @@ impl Denials {
         std::mem::take(&mut *self.open.lock())
     }
 
-    /// Commits them, second by second, until it is cancelled.
+    /// Commits pending denials once a second until cancelled.
     pub async fn commit(self: Arc<Self>, hub: Hub, cancel: CancellationToken) {
         let mut ticks = tokio::time::interval(WINDOW);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -91,7 +91,7 @@ impl Denials {
                 let denials = part.iter().map(denial).collect();
                 if let Err(error) = hub.propose(Command::Deny { denials }).await {
                     tracing::warn!(%error, "denied requests are not in the audit log yet");
-                    // Unknown may have been done; then they are counted twice rather than not at all.
+                    // A proposal with an unknown outcome may have committed; counting twice is better than not at all.
                     part.iter().for_each(|(what, count)| self.add(what.clone(), *count));
                 }
             }

@@ -1,4 +1,4 @@
-//! What is served: discovery, OpenAPI, version.
+//! The discovery, OpenAPI and version endpoints.
 
 use axum::body::Body;
 use http::header::{ACCEPT, ETAG, HOST, IF_NONE_MATCH};
@@ -12,7 +12,7 @@ use muster_kubeapi::status::Status;
 use super::call::Call;
 use super::respond::{self, Answered};
 
-/// `/version`.
+/// Handles GET `/version`.
 pub fn version() -> Response<Body> {
     respond::json(StatusCode::OK, &discovery::version(env!("CARGO_PKG_VERSION")))
 }
@@ -71,7 +71,7 @@ pub fn openapi(call: &Call, document: Option<&Document>) -> Answered {
     Ok(response)
 }
 
-/// `/openapi/v2`, in protobuf for who accepts that.
+/// Serves `/openapi/v2`, in protobuf if the client accepts it.
 pub fn openapi_v2(call: &Call) -> Response<Body> {
     let accepted = call.header(&ACCEPT).unwrap_or_default();
     if !v2::PROTOBUF.iter().any(|media_type| accepted.contains(media_type)) {

@@ -16,11 +16,11 @@ use super::respond::{self, Answered};
 use super::{pods, refusal};
 use crate::agents::{AnswerCut, MirroredPod};
 
-/// Has a pod evicted. It is gone from lists when it has ended, as clients wait for; its job gets another one.
+/// Evicts a pod. Once ended it disappears from lists, which clients wait for, and its job gets a replacement.
 ///
 /// # Errors
-/// 400 for what is no `Eviction`, 404 also for a pod that has ended, 409 for another pod of this name, 429 while a budget wants it
-/// to stay, 503 without contact to its member.
+/// 400 if the body is not an `Eviction`, 404 for a missing or ended pod, 409 for a uid mismatch, 429 while a disruption
+/// budget forbids it, 503 without contact to the member.
 pub async fn evict(call: &Call, request: &Request, body: &Bytes) -> Answered {
     let pod = pods::find(call, request)?;
     let options = options(request, body)?;
@@ -48,14 +48,14 @@ pub async fn evict(call: &Call, request: &Request, body: &Bytes) -> Answered {
     Ok(respond::json(StatusCode::CREATED, &done))
 }
 
-/// Returns when the pod is being ended.
+/// Sends the eviction to the member and returns once the pod is terminating.
 async fn ask_member(call: &Call, pod: &MirroredPod, ask: EvictRequest) -> Result<(), Status> {
     let answer = call.api.streams.evict(&call.api.sessions, &pod.member, ask).await;
     let mut answer = answer.map_err(|error| refusal::not_asked(&pod.member, error))?;
     answer.next().await.map_or(Ok(()), |told| told.map(drop).map_err(|cut| held_back(&cut)))
 }
 
-/// The options in the body count more than those in the query.
+/// Reads the delete options; the body overrides the query.
 fn options(request: &Request, body: &Bytes) -> Result<Options, Status> {
     let eviction: Value = serde_json::from_slice(body)
         .map_err(|error| Status::bad_request(format!("the body is no Eviction of policy/v1: {error}")))?;
@@ -68,7 +68,8 @@ fn options(request: &Request, body: &Bytes) -> Result<Options, Status> {
     }
 }
 
-/// Without a time after which to come back: with one, clients would try again by themselves and not say why they wait.
+/// Converts a refused eviction to a status. A 429 has no `Retry-After`, or clients would retry without showing why they
+/// wait.
 fn held_back(cut: &AnswerCut) -> Status {
     match cut {
         AnswerCut::Told(error) if error.code == StreamErrorCode::TooMany => {

@@ -1,29 +1,28 @@
-//! Why pods of a job wait or have failed: the layer that is at fault, by what their members tell. Pure.
+//! Finds the layer at fault for a job's waiting or failed pods, from their members' reports. Pure.
 //!
-//! Words are those of the kubelet, the scheduler and the API server of a member, and of its agent.
+//! Messages come from the member's kubelet, scheduler, API server and agent.
 
 use std::collections::BTreeMap;
 
 use muster_model::{Layer, MemberName, PodFailed};
 use muster_proto::federation::{ContainerState, PodMirror, PodPhase};
 
-/// The most different lines that are shown.
+/// Maximum distinct lines shown.
 const LINES_MAX: usize = 8;
-/// The longest evidence.
+/// Maximum characters of evidence.
 const EVIDENCE_MAX: usize = 400;
 
-/// What pods of one member have in common.
+/// A problem shared by pods of one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {
-    /// What is at fault.
+    /// The layer at fault.
     pub layer: Layer,
-    /// Where.
     pub member: MemberName,
-    /// What was said of the first of them.
+    /// The message reported for the first affected pod.
     pub evidence: String,
-    /// The first of them.
+    /// The name of the first affected pod.
     pub pod: String,
-    /// How many there are.
+    /// The number of affected pods.
     pub pods: u32,
 }
 
@@ -44,7 +43,7 @@ pub fn lines<'a>(pods: impl Iterator<Item = (&'a MemberName, &'a PodMirror)>) ->
     lines.into_values().take(LINES_MAX).collect()
 }
 
-/// What keeps a pod from running, or ended it, with what says so.
+/// Returns the layer that blocks or ended a pod, with the evidence.
 fn fault(pod: &PodMirror) -> Option<(Layer, String)> {
     match pod.phase {
         PodPhase::Succeeded => None,
@@ -57,7 +56,7 @@ fn fault(pod: &PodMirror) -> Option<(Layer, String)> {
     }
 }
 
-/// By the pod's reason, else by that of its first container that waits.
+/// Classifies a waiting pod by its own reason, or else by that of its first waiting container.
 fn waits(pod: &PodMirror) -> Option<(Layer, String)> {
     let waiting = pod.containers.iter().find_map(|container| match &container.state {
         ContainerState::Waiting { reason, message } => Some((reason.as_str(), message.as_str())),

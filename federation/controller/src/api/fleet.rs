@@ -1,4 +1,5 @@
-//! The fleet at a glance: what waits and why (`muster queue`), and what runs where at what price (`muster top`).
+//! Fleet overviews: waiting jobs with reasons (`muster queue`), and running jobs with members and prices (`muster
+//! top`).
 
 use std::collections::BTreeMap;
 
@@ -13,15 +14,15 @@ use super::query::Query;
 use super::respond::{self, Answered};
 use super::{lost, proxy_out, refusal};
 
-/// Jobs that one answer explains; each is priced on every cluster.
+/// Maximum jobs explained per response; each is priced on every cluster.
 const EXPLAINED_MAX: u64 = 200;
-/// Jobs that an answer explains unless it is asked for more.
+/// Default number of jobs explained per response.
 const EXPLAINED: u64 = 20;
 
-/// What waits, in order, with the reason of the first ones.
+/// Lists waiting jobs in order, with reasons for the first ones.
 ///
 /// # Errors
-/// 400 for a number that is none, 503 without a leader.
+/// 400 for an invalid number, 503 without a leader.
 pub async fn queue(call: &Call) -> Answered {
     if let Some(answered) = proxy_out::at_leader(call, &Bytes::new()).await {
         return answered;

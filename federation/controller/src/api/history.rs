@@ -1,4 +1,4 @@
-//! What history holds: who changed what, what it cost, and whether the records are whole.
+//! History endpoints: audit log, cost and integrity checks.
 //!
 //! ```text
 //!  GET /muster/v1/cost?by=namespace|cluster|job|run|label[:KEY]&since=TIME   muster cost
@@ -33,7 +33,7 @@ use crate::history::{
     frame_records, hex, sha256,
 };
 
-/// Audit records of one answer.
+/// Maximum audit records per response.
 const AUDIT_MAX: usize = 1_000;
 /// How long another replica may take to read its history.
 const CHECK_PATIENCE: Duration = Duration::from_secs(50);
@@ -45,7 +45,7 @@ fn refused(error: &HistoryError) -> Status {
     }
 }
 
-/// Runs what reads files where it may block.
+/// Runs a file read on the blocking thread pool.
 ///
 /// # Errors
 /// 503 if history cannot be read.
@@ -56,7 +56,7 @@ pub async fn blocking<T: Send + 'static>(
     done.map_err(|error| Status::internal(&error.to_string()))?.map_err(|error| refused(&error))
 }
 
-/// A state in which nothing acknowledged is missing, and a history that has all of it.
+/// Returns a linearizable state after history has caught up with it.
 ///
 /// # Errors
 /// 503 without a leader or history.
@@ -66,10 +66,10 @@ pub async fn caught_up(call: &Call) -> Result<State, Status> {
     Ok(state)
 }
 
-/// What attempts cost: those that are over from the ledger, those that are alive up to now.
+/// Reports costs: from the ledger for finished attempts, and accrued so far for live ones.
 ///
 /// # Errors
-/// 400 for a question that cannot be read, 503 without a leader or history.
+/// 400 for an invalid query, 503 without a leader or history.
 pub async fn cost(call: &Call) -> Answered {
     let query = Query::of(call);
     let by = by(query.get("by").unwrap_or("namespace"))?;
@@ -125,7 +125,7 @@ fn by_text(by: &By) -> String {
     }
 }
 
-/// One row: what is booked and what is open.
+/// A cost row with booked and still accruing amounts.
 #[derive(Default)]
 struct Row {
     booked: Sums,
@@ -167,7 +167,7 @@ impl Row {
     }
 }
 
-/// The rows with what live attempts have cost up to now.
+/// Adds the cost that live attempts have accrued to the booked rows.
 fn with_open(booked: Vec<CostRow>, state: &State, by: &By, now: TimeMs) -> BTreeMap<Arc<str>, Row> {
     let mut rows: BTreeMap<Arc<str>, Row> =
         booked.into_iter().map(|row| (row.name, Row { booked: row.sums, ..Row::default() })).collect();
@@ -215,10 +215,10 @@ fn thousandths(amount: u128) -> String {
     format!("{}.{:03}", amount / 1000, amount % 1000)
 }
 
-/// Audit records behind one, or the last ones.
+/// Lists the audit records after a sequence number, or the latest ones.
 ///
 /// # Errors
-/// 400 for a number that is none, 503 without history.
+/// 400 for an invalid number, 503 without history.
 pub async fn audit(call: &Call) -> Answered {
     let query = Query::of(call);
     let limit = query.number("limit")?.unwrap_or(100).min(AUDIT_MAX as u64);
@@ -267,7 +267,7 @@ fn shown_record(record: &AuditRecord) -> Value {
     })
 }
 
-/// Whether the history of every replica is whole, and all agree.
+/// Verifies that every replica's history is intact and that all agree.
 ///
 /// # Errors
 /// 503 without a leader or history.
@@ -301,7 +301,7 @@ pub async fn verify(call: &Call) -> Answered {
     Ok(respond::json(StatusCode::OK, &value))
 }
 
-/// Adds a problem if a replica's chain ends in another link than the state's.
+/// Adds a problem if a replica's chain head differs from the state's.
 fn compare(replica: &mut Value, name: &str, head: ChainHead) {
     let found = replica[name]["hash"].as_str().map(str::to_owned);
     let Some(problems) = replica[name]["problems"].as_array_mut() else { return };
@@ -334,10 +334,10 @@ fn unread(call: &Call, id: ReplicaId, reason: &str) -> Value {
     json!({"name": call.api.name_of(id), "error": reason})
 }
 
-/// Whether the history of this replica is whole up to these records.
+/// Verifies this replica's history up to the given sequence numbers.
 ///
 /// # Errors
-/// 400 for a number that is none, 503 without history.
+/// 400 for an invalid number, 503 without history.
 pub async fn check(call: &Call) -> Answered {
     let query = Query::of(call);
     let own = own_check(
@@ -349,7 +349,7 @@ pub async fn check(call: &Call) -> Answered {
 }
 
 async fn own_check(call: &Call, audit: u64, ledger: u64) -> Result<Value, Status> {
-    // Not before it has what is asked for.
+    // Wait until this replica has applied the requested records.
     let mut view = call.api.hub.view();
     let has_it =
         view.wait_for(|view| view.state.audit().sequence >= audit && view.state.ledger().sequence >= ledger);
@@ -378,7 +378,7 @@ fn shown_verdict(verdict: &Verdict) -> Value {
 /// The segments of a stream that may hold these keys.
 ///
 /// # Errors
-/// 404 for a stream that is none, 400 for a number that is none.
+/// 404 for an unknown stream, 400 for an invalid number.
 pub async fn segments(call: &Call, stream: &str) -> Answered {
     let name = StreamName::parse(stream).ok_or_else(Status::path_not_found)?;
     let query = Query::of(call);

@@ -1,4 +1,4 @@
-//! What lists and watches are of: stored objects, or mirrors of Pods and Nodes.
+//! The items of lists and watches: stored objects, or mirrors of Pods and Nodes.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -18,13 +18,13 @@ use crate::agents::MirroredPod;
 /// One object of a list or watch. Cheap to clone.
 #[derive(Clone, Debug)]
 pub enum Item {
-    /// An object of the state; of a member also its lease, where it is known.
+    /// A stored object, with its lease if it is a member and the lease is known.
     Stored(&'static StoredKind, Arc<Object>, Option<Lease>),
     /// A finished job or run on disk. It is read when it is rendered, so a long list does not hold all of them.
     Archived(&'static StoredKind, Archived),
-    /// A Pod as its member shows it, and what its job's template says.
+    /// A Pod as its member reports it, with its job's template.
     Pod(Arc<MirroredPod>, Arc<Template>),
-    /// A Node as its member tells it.
+    /// A Node as its member reports it.
     Node(Arc<MirroredNode>),
 }
 
@@ -34,7 +34,7 @@ impl Item {
         Item::Stored(kind, object, None)
     }
 
-    /// The same item in memory, for callers that look at it several times.
+    /// Loads the item into memory, for callers that read it several times.
     pub fn loaded(&self) -> Cow<'_, Item> {
         match self {
             Item::Archived(kind, archived) => Cow::Owned(Item::stored(kind, archived.load())),
@@ -42,7 +42,6 @@ impl Item {
         }
     }
 
-    /// Its name.
     pub fn name(&self) -> &str {
         match self {
             Item::Stored(_, object, _) => &object.key.name,
@@ -52,7 +51,7 @@ impl Item {
         }
     }
 
-    /// Its namespace; empty at cluster scope.
+    /// Returns the namespace, which is empty at cluster scope.
     pub fn namespace(&self) -> &str {
         match self {
             Item::Stored(_, object, _) => &object.key.namespace,
@@ -62,7 +61,7 @@ impl Item {
         }
     }
 
-    /// Its resource version.
+    /// Returns the resource version.
     pub fn revision(&self) -> u64 {
         match self {
             Item::Stored(_, object, _) => object.meta.revision.0,
@@ -89,14 +88,14 @@ impl Item {
         }
     }
 
-    /// As JSON.
+    /// Renders the item as JSON.
     pub fn render(&self) -> String {
         let mut out = String::with_capacity(2048);
         self.render_into(&mut out);
         out
     }
 
-    /// As JSON, at least its `metadata`: what rows of a Table need.
+    /// Renders at least `metadata` as JSON, for Table rows.
     pub fn render_metadata(&self) -> String {
         match self {
             Item::Stored(kind, object, _) => {
@@ -110,7 +109,7 @@ impl Item {
         }
     }
 
-    /// Its cells in a Table.
+    /// Returns the item's Table cells.
     pub fn cells(&self, rows: &mut Rows, now: TimeMs) -> Vec<Value> {
         match self {
             Item::Stored(kind, object, _) => (kind.cells)(object, rows),
@@ -120,7 +119,7 @@ impl Item {
         }
     }
 
-    /// The same at another resource version: how a watch shows what is gone.
+    /// Returns a copy at another resource version, for a watch's deletion event.
     pub fn at(&self, revision: u64) -> Item {
         match self {
             Item::Stored(kind, object, lease) => {
@@ -138,14 +137,12 @@ impl Item {
     }
 }
 
-/// Which objects of a kind are wanted.
+/// Selects objects of one kind.
 #[derive(Clone, Debug, Default)]
 pub struct Filter {
-    /// Of this namespace; `None` for all.
+    /// The namespace to match, or `None` for all.
     pub namespace: Option<String>,
-    /// With these labels.
     pub labels: LabelSelector,
-    /// With these fields.
     pub fields: FieldSelector,
 }
 
@@ -164,7 +161,6 @@ impl Filter {
         !self.labels.is_empty() || !self.fields.is_empty()
     }
 
-    /// Whether this one is wanted.
     pub fn matches(&self, item: &Item) -> bool {
         if self.namespace.as_deref().is_some_and(|namespace| namespace != item.namespace()) {
             return false;

@@ -1,4 +1,4 @@
-//! How much the API takes on at a time.
+//! Concurrency and size limits of the API.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,10 +37,10 @@ impl Default for Limits {
     }
 }
 
-/// A place in flight, held until the last clone is dropped.
+/// A concurrency slot, held until the last clone is dropped.
 pub type Ticket = Arc<OwnedSemaphorePermit>;
 
-/// Counts what is in flight.
+/// Limits the requests, streams and commands in flight.
 pub struct Gate {
     requests: Arc<Semaphore>,
     streams: Arc<Semaphore>,
@@ -58,26 +58,26 @@ impl Gate {
         }
     }
 
-    /// A place for a request.
+    /// Acquires a slot for a request.
     ///
     /// # Errors
-    /// 429 when there is none.
+    /// 429 if no slot is free.
     pub fn request(&self) -> Result<Ticket, Status> {
         enter(&self.requests)
     }
 
-    /// A place for a watch or a followed log.
+    /// Acquires a slot for a watch or a followed log.
     ///
     /// # Errors
-    /// 429 when there is none.
+    /// 429 if no slot is free.
     pub fn stream(&self) -> Result<Ticket, Status> {
         enter(&self.streams)
     }
 
-    /// A place for a command that is run by exec or attach.
+    /// Acquires a slot for an exec or attach.
     ///
     /// # Errors
-    /// 429 when there is none.
+    /// 429 if no slot is free.
     pub fn exec(&self) -> Result<Ticket, Status> {
         enter(&self.execs)
     }

@@ -1,4 +1,4 @@
-//! A list on its way to the client: rendered in chunks as they are read, never as one tree or one buffer.
+//! List responses, rendered in chunks as the client reads them, never as one tree or buffer.
 
 use axum::body::Body;
 use bytes::Bytes;
@@ -16,10 +16,10 @@ use super::limits::Ticket;
 use super::respond::{self, Answered, Wanted};
 use crate::hub::now;
 
-/// About how large a chunk is.
+/// Approximate chunk size.
 const CHUNK_BYTES: usize = 64 << 10;
 
-/// What a list says of itself, and what is in it.
+/// The metadata and items of one list page.
 pub struct Page {
     /// Revision, token of the next page, number of those left.
     pub meta: ListMeta,
@@ -30,7 +30,7 @@ pub struct Page {
 /// Answers with a list.
 ///
 /// # Errors
-/// 500 if what was rendered cannot be read again for another encoding, which it can.
+/// 500 if the rendered list cannot be parsed for re-encoding, which should not happen.
 pub fn respond(resource: &'static Resource, wanted: &Wanted, page: Page, ticket: &Ticket) -> Answered {
     let chunks = Chunks::new(resource, wanted, page, ticket.clone());
     if wanted.is_rewritten() {
@@ -53,7 +53,7 @@ fn streamed(mut chunks: Chunks) -> Response<Body> {
 /// The chunks of a list.
 struct Chunks {
     items: std::vec::IntoIter<Item>,
-    /// Gone with the last chunk.
+    /// `None` after the last chunk.
     writer: Option<Writer>,
     now: TimeMs,
     rows: Rows,
@@ -138,7 +138,7 @@ impl Writer {
         }
     }
 
-    /// What was written since the last time.
+    /// Takes the bytes written since the last call.
     fn take(&mut self) -> Vec<u8> {
         match self {
             Writer::Items { out, .. } => {

@@ -18,7 +18,7 @@ use super::{containers, lost, pods, refusal};
 use crate::agents::{AnswerStream, MirroredPod};
 use crate::hub::now;
 
-/// How long the answer to a followed log waits for its first line, so that an error can still be told by its code.
+/// How long a followed log waits for its first line before responding, so that an error can still set the status code.
 const FIRST_CHUNK: Duration = Duration::from_secs(2);
 
 /// GET of a log, at the leader.

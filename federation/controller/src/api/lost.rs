@@ -18,7 +18,7 @@ use super::{plans, refusal};
 use crate::agents::MirroredPod;
 use crate::hub::now;
 
-/// Members that the warnings of one answer name.
+/// Maximum members named in the warnings of one response.
 const WARNINGS_MAX: usize = 5;
 
 /// The message about a job whose state is unknown.

@@ -1,4 +1,4 @@
-//! Members: what is stored of them, and their leases, which only the leader knows.
+//! Reads of members: the stored objects plus their leases, which only the leader knows.
 
 use axum::body::Body;
 use bytes::Bytes;
@@ -12,7 +12,7 @@ use super::call::Call;
 use super::items::Item;
 use super::proxy_out;
 
-/// The leader's answer to a read of members. `None`: answer it here, with leases if this replica leads, else without.
+/// Forwards a read of members to the leader. `None` means answer locally, with leases only if this replica leads.
 pub async fn at_leader(call: &Call, request: &Request) -> Option<Response<Body>> {
     let reads = matches!(request.verb, Verb::Get | Verb::List);
     let stale_will_do = request.options.resource_version == Some(0);
@@ -24,7 +24,7 @@ pub async fn at_leader(call: &Call, request: &Request) -> Option<Response<Body>>
     proxy_out::pass_on(call, leader, Bytes::new()).await.ok()
 }
 
-/// Adds what this replica knows of leases; nothing if it does not lead.
+/// Adds leases to member items if this replica leads.
 pub async fn with_leases(call: &Call, items: &mut [Item]) {
     for item in items {
         if let Item::Stored(_, object, lease) = item

@@ -7,8 +7,8 @@
 //!  only the leader can answer (Pods, logs, plans) --proxy_out--> the leader's own router
 //! ```
 //!
-//! What bytes mean is decided in `muster-kubeapi`, what becomes of an object in `muster-core`. Here is who may ask, which
-//! state answers, how long it may take, and how an answer travels. Nothing here keeps state that a restart would lose.
+//! `muster-kubeapi` interprets requests and `muster-core` decides their effect on objects. This module handles access
+//! control, read consistency, timeouts and response transport. It keeps no state that a restart would lose.
 
 mod access;
 mod admission;

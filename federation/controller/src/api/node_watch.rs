@@ -1,12 +1,13 @@
-//! Watches of Nodes: members are asked again and again while somebody watches, and what they tell is compared with what they told.
+//! Node watches: while a watch is open, members are polled and each result is compared with the previous one.
 //!
 //! ```text
-//!  list at version 12 --remembered: what it had--+
-//!  watch after 12 ----------------------------> Feed: look at 14, compare, events; rest; look at 16, ...
+//!  list at version 12 --digests are remembered---+
+//!  watch after 12 ----------------------------> Feed: poll at 14, compare, events; rest; poll at 16, ...
 //! ```
 //!
-//! All watches share one look. It takes a twentieth of the time at most, so that members with thousands of Nodes are asked less often.
-//! Events carry the version below that of their look, which nobody can go on from: who has heard half of a look lists again.
+//! All watches share one poll (a "look"). Polling takes at most a twentieth of the time, so members with thousands of
+//! Nodes are polled less often. Events carry their poll's version minus one, from which no watch can resume: a client
+//! that received only part of a poll relists.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -22,19 +23,19 @@ use super::router::Api;
 use super::standing::Standing;
 use super::watch_source::{Found as Seen, Moved};
 
-/// The least time between two looks.
+/// Minimum interval between polls.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
-/// How many times longer than a look the time between two is.
+/// The pause between polls as a multiple of a poll's duration.
 const REST_FACTOR: u32 = 20;
-/// Looks that a watch can go on from.
+/// Number of past polls from which a watch can resume.
 const KEPT_MAX: usize = 16;
 
 /// Member and name.
 type NodeKey = (MemberName, String);
-/// What a look found: digests of Nodes.
+/// The Node digests from one poll.
 type Digests = BTreeMap<NodeKey, u64>;
 
-/// Looks at the Nodes of all members.
+/// Polls of the Nodes of all members.
 #[derive(Default)]
 pub struct NodeLooks {
     kept: Mutex<Kept>,
@@ -47,7 +48,7 @@ struct Kept {
     looks: VecDeque<(u64, Arc<Digests>)>,
 }
 
-/// The newest look of those who watch, for as long as one of them has it.
+/// The latest shared poll, kept while a watch holds it.
 #[derive(Default)]
 struct Shared {
     found: Weak<Found>,
@@ -55,14 +56,15 @@ struct Shared {
 }
 
 impl NodeLooks {
-    /// The version of a new look under a leadership whose mirrors are at `mirrors`. The one below it is that of its Nodes.
+    /// Allocates the version of a new poll, above the mirror version `mirrors`. The poll's Nodes get that version minus
+    /// one.
     pub fn version(&self, mirrors: u64) -> u64 {
         let mut kept = self.lock();
         kept.last = kept.last.max(mirrors) + 2;
         kept.last
     }
 
-    /// Remembers what a look at all Nodes found.
+    /// Stores the digests from a poll of all Nodes.
     pub fn keep(&self, found: &Found) {
         let key = |node: &Arc<MirroredNode>| ((node.member.clone(), node.name.clone()), node.digest);
         let digests = Arc::new(found.nodes.iter().map(key).collect());
@@ -82,7 +84,7 @@ impl NodeLooks {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The next look of those who watch; whoever is first takes it for all.
+    /// Returns the next shared poll. The first watch to ask runs it for all.
     async fn next(&self, api: &Api, after: u64) -> Arc<Found> {
         let mut shared = self.shared.lock().await;
         if let Some(found) = shared.found.upgrade().filter(|found| found.version > after) {
@@ -100,37 +102,37 @@ impl NodeLooks {
     }
 }
 
-/// What one watch knows, and has yet to tell.
+/// The state and pending events of one Node watch.
 pub struct Feed {
     api: Arc<Api>,
     standing: watch::Receiver<Standing>,
     term: u64,
-    /// Where it began.
+    /// The version at which the watch started.
     start: u64,
-    /// The newest look that it has compared.
+    /// The latest poll compared.
     look: Option<Arc<Found>>,
     client: Client,
     events: VecDeque<Moved>,
 }
 
-/// What the client has.
+/// The Nodes known to the client.
 enum Client {
-    /// What a look had of which nothing but digests is left.
+    /// The Nodes of an earlier poll, of which only digests remain.
     Listed(Arc<Digests>),
-    /// These.
+    /// The full Node objects.
     Has(BTreeMap<NodeKey, Arc<MirroredNode>>),
-    /// Nobody knows.
+    /// The client's state is unknown, so it must relist.
     Lost,
 }
 
 impl Feed {
-    /// Goes on from a list, or from an earlier watch. `None` if this replica does not lead.
+    /// Resumes from a list or an earlier watch. Returns `None` if this replica does not lead.
     pub fn after(api: &Arc<Api>, version: u64) -> Option<Feed> {
         let client = api.node_looks.at(version).map_or(Client::Lost, Client::Listed);
         Feed::new(api, client, version)
     }
 
-    /// Goes on from what was just found. `None` if this replica does not lead.
+    /// Starts from a fresh poll. Returns `None` if this replica does not lead.
     pub fn from(api: &Arc<Api>, found: &Found) -> Option<Feed> {
         Feed::new(api, Client::Has(by_key(&found.nodes)), found.version)
     }
@@ -141,7 +143,7 @@ impl Feed {
         Some(Feed { api: Arc::clone(api), standing, term, start, look: None, client, events })
     }
 
-    /// The next event: one at a time, since those of a look share a version.
+    /// Returns one event at a time, since the events of a poll share a version.
     pub fn next(&mut self) -> Seen {
         if self.api.hub.leads() != Some(self.term) || matches!(self.client, Client::Lost) {
             return Seen::Gone;
@@ -150,7 +152,7 @@ impl Feed {
         event.map_or_else(|| Seen::NothingUpTo(self.version()), |event| Seen::Changes(vec![event]))
     }
 
-    /// Looks again. False when the replica is being shut down.
+    /// Polls again. Returns false when the replica is shutting down.
     pub async fn moved(&mut self) -> bool {
         let (term, after) = (self.term, self.version());
         let over = |standing: &Standing| !standing.running || standing.leads != Some(term);
@@ -170,7 +172,7 @@ impl Feed {
 }
 
 impl Client {
-    /// What it has to hear to have what was found.
+    /// Returns the events that bring the client up to date with `found`.
     fn take(&mut self, found: &Found) -> VecDeque<Moved> {
         let is_silent = |key: &NodeKey| found.silent.iter().any(|(member, _)| *member == key.0);
         let event = |old: Option<&Arc<MirroredNode>>, new: Option<&Arc<MirroredNode>>| Moved {
@@ -183,7 +185,7 @@ impl Client {
         match self {
             Client::Lost => return events,
             Client::Listed(had) => {
-                // The end of a Node is told with what it was last, which nobody has any more.
+                // A deletion event needs the Node's last state, which is no longer stored.
                 if had.keys().any(|key| !now.contains_key(key) && !is_silent(key)) {
                     *self = Client::Lost;
                     return events;
@@ -200,7 +202,7 @@ impl Client {
                 }
                 for (key, old) in std::mem::take(had) {
                     if is_silent(&key) {
-                        // It is there until its member says otherwise.
+                        // Keep the Node until its member reports otherwise.
                         now.insert(key, old);
                     } else if !now.contains_key(&key) {
                         events.push_back(event(Some(&old), None));
@@ -221,7 +223,7 @@ fn by_key(nodes: &[Arc<MirroredNode>]) -> BTreeMap<NodeKey, Arc<MirroredNode>> {
 mod tests {
     use super::*;
 
-    /// Nodes by member, name and digest, and who is silent.
+    /// Builds a poll result from (member, name, digest) triples and silent members.
     fn found(nodes: &[(&str, &str, u64)], silent: &[&str]) -> Found {
         let node = |(member, name, digest): &(&str, &str, u64)| {
             let (name, member) = ((*name).to_owned(), MemberName::new(*member));

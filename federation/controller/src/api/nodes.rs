@@ -1,4 +1,4 @@
-//! Nodes: the members in contact are asked for theirs when somebody looks. A Node is closed and opened at its own cluster.
+//! Nodes are fetched on demand from connected members. Cordon and uncordon are applied at the Node's own cluster.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
@@ -28,27 +28,25 @@ use super::watch_source::Source;
 use super::{pods, proxy_out, refusal};
 use crate::agents::AnswerStream;
 
-/// How long a member may take to tell its Nodes.
+/// Timeout for a member to report its Nodes.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// The most that one member may tell: about ten thousand Nodes.
+/// Maximum response size per member: about ten thousand Nodes.
 const ANSWER_MAX_BYTES: usize = 64 << 20;
 
 /// A Node of a member, as the hub shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MirroredNode {
-    /// Its name in its cluster.
+    /// The Node's name in its cluster.
     pub name: String,
-    /// The member.
     pub member: MemberName,
     /// The object, as JSON.
     pub json: String,
-    /// Its resource version, of the look that it was found in.
+    /// The resource version, derived from the poll that found the Node.
     pub version: u64,
-    /// Of what its member told.
+    /// Hash of the Node as its member reported it.
     pub digest: u64,
 }
 
-/// Whether these are the Nodes.
 pub fn are_nodes(resource: &Resource) -> bool {
     resource.group.is_empty() && resource.plural == "nodes"
 }
@@ -56,8 +54,8 @@ pub fn are_nodes(resource: &Resource) -> bool {
 /// A request about Nodes, answered by the leader, which has the members' sessions.
 ///
 /// # Errors
-/// 404, 405, 409 if several members have a Node of the name or it cannot be closed, 503 without a leader, or if it may be at a
-/// silent member.
+/// 404, 405, 409 if several members have a Node of this name or it cannot be cordoned, 503 without a leader or if it
+/// may belong to a silent member.
 pub async fn answer(call: &Call, request: &Request, body: &Bytes) -> Answered {
     if let Some(answered) = proxy_out::at_leader(call, body).await {
         return answered;
@@ -92,13 +90,13 @@ pub fn cells(node: &MirroredNode, now: TimeMs) -> Vec<Value> {
     node_cells(&serde_json::from_str(&node.json).unwrap_or_default(), now)
 }
 
-/// What members told, and who told nothing.
+/// The result of polling members for their Nodes.
 pub struct Found {
-    /// By member and name.
+    /// Sorted by member and name.
     pub nodes: Vec<Arc<MirroredNode>>,
-    /// Members whose Nodes are not among them, and why.
+    /// Members whose Nodes are missing, with the reason.
     pub silent: Vec<(MemberName, String)>,
-    /// Version of the look.
+    /// The version of the poll.
     pub version: u64,
 }
 
@@ -127,7 +125,7 @@ async fn find(call: &Call, request: &Request) -> Result<Arc<MirroredNode>, Statu
     }
 }
 
-/// PATCH of the one field that can be changed: whether new pods are kept from the Node.
+/// Handles PATCH of `spec.unschedulable`, the only mutable field.
 async fn close(call: &Call, request: &Request, body: &Bytes) -> Answered {
     let wanted = Wanted::of(call, Endpoint::Object, &request.query)?;
     let closed = unschedulable(body).ok_or_else(read_only)?;
@@ -140,7 +138,7 @@ async fn close(call: &Call, request: &Request, body: &Bytes) -> Answered {
     respond::object(request.resource, &wanted, StatusCode::OK, &Item::Node(node))
 }
 
-/// Has it closed or opened; gives it as it is then.
+/// Cordons or uncordons the Node at its member and returns the updated Node.
 async fn close_at_member(
     call: &Call,
     request: &Request,
@@ -162,7 +160,7 @@ async fn close_at_member(
     Ok(Arc::new(changed))
 }
 
-/// What a merge patch of nothing else wants.
+/// Returns `spec.unschedulable` from a merge patch that sets nothing else.
 fn unschedulable(patch: &[u8]) -> Option<bool> {
     let patch: Value = serde_json::from_slice(patch).ok()?;
     let spec = patch.as_object().filter(|whole| whole.len() == 1)?.get("spec")?.as_object()?;
@@ -205,7 +203,7 @@ async fn follow(call: &Call, request: &Request) -> Answered {
     watch::respond(call, request, Source::nodes(&call.api, feed), initial)
 }
 
-/// Asks every member at the same time. Nodes come by member and name.
+/// Polls all members concurrently. Nodes are sorted by member and name.
 pub async fn ask_all(api: &Api, name: Option<&str>) -> Found {
     let version = api.node_looks.version(*api.mirrors.version().borrow());
     let members = pods::joined(&api.hub.stale());
@@ -245,7 +243,7 @@ async fn whole_answer(api: &Api, member: &MemberName, ask: NodesRequest) -> Resu
     Ok(text)
 }
 
-/// The Nodes in an answer. A line that is none is passed over.
+/// Parses the Nodes in a response, skipping invalid lines.
 fn read(member: &MemberName, text: &[u8], joined: TimeMs, version: u64) -> Vec<MirroredNode> {
     let since = exact_time(joined);
     let lines = text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());

@@ -1,4 +1,4 @@
-//! From what a request names to what the state holds.
+//! Resolves requests to stored kinds, keys and objects.
 
 use std::sync::Arc;
 
@@ -38,7 +38,7 @@ pub fn resource_of(kind: &Kind) -> Option<&'static Resource> {
 /// The object that a request names, as it is stored.
 ///
 /// # Errors
-/// 404.
+/// 404 if the object does not exist.
 pub fn find(state: &State, request: &Request) -> Result<Arc<Object>, Status> {
     let key = key_of(request);
     state.load(&key).ok_or_else(|| Status::not_found(request.resource, &key.name))
@@ -47,7 +47,7 @@ pub fn find(state: &State, request: &Request) -> Result<Arc<Object>, Status> {
 /// The object as an item of its kind, opened if it is stored sealed.
 ///
 /// # Errors
-/// 404 for mirrors, 500 for what cannot be opened.
+/// 404 for mirrors, 500 if the object cannot be decrypted.
 pub fn item(vault: &Vault, resource: &Resource, object: &Arc<Object>) -> Result<Item, Status> {
     Ok(Item::stored(kind_of(resource)?, open(vault, object)?))
 }

@@ -25,13 +25,13 @@ use super::respond::{self, Answered};
 use crate::hub::now;
 use crate::leader_task::{Explained, JobQuery};
 
-/// Jobs of one review; each is priced on every cluster.
+/// Maximum jobs per review; each is priced on every cluster.
 const JOBS_MAX: usize = 1_000;
 
-/// POST of a Job, or a List of documents, that is to be reviewed and not stored.
+/// Handles POST of a Job or a List to plan without storing it.
 ///
 /// # Errors
-/// Whatever a create of the same body would be refused for; 503 without a leader.
+/// Any error of a create with the same body; 503 without a leader.
 pub async fn review(call: &Call, namespace: &str, body: &Bytes) -> Answered {
     if let Some(answered) = proxy_out::at_leader(call, body).await {
         return answered;
@@ -55,7 +55,7 @@ pub async fn review(call: &Call, namespace: &str, body: &Bytes) -> Answered {
     Ok(respond::with_warnings(response, &left_out.collect::<Vec<_>>()))
 }
 
-/// GET of why a stored job is where it is.
+/// Handles GET of the explanation of a stored job's state.
 ///
 /// # Errors
 /// 404, 503 without a leader.
@@ -99,7 +99,7 @@ fn add_wait(value: &mut Value, Explained { report, position }: &Explained) {
         .collect();
     value["summary"] = json!(report.summary());
     value["smallestFix"] = json!(report.smallest_fix());
-    // A job that can never be placed is not next, wherever it stands.
+    // An unplaceable job gets no queue position.
     value["position"] = json!(position.filter(|_| report.verdict != Verdict::Never));
 }
 
@@ -112,7 +112,7 @@ pub fn named(call: &Call, state: &State, namespace: &str, name: &str) -> Key {
     keys.find(|key| state.load(key).is_some()).unwrap_or_else(|| Key::job(namespace, name))
 }
 
-/// What keeps pods of a job from running, or ended them; nothing once it is complete.
+/// Returns the reasons why a job's pods wait or failed; empty once the job has completed.
 fn pods_of(call: &Call, key: &Key, job: &Job) -> Vec<Value> {
     if matches!(&job.phase, JobPhase::Finished(finish) if finish.failure.is_none()) {
         return Vec::new();
@@ -132,7 +132,7 @@ async fn explained(call: &Call, query: JobQuery) -> Result<Explained, Status> {
     call.api.leader.explain(query).await.ok_or_else(changed)
 }
 
-/// The jobs of a body, and the kinds of what is none.
+/// Lists the work kinds, for messages.
 fn work_kinds() -> String {
     kinds::WORK.map(|(.., kind)| kind).join(", ")
 }
@@ -159,7 +159,7 @@ fn jobs_of(value: Value) -> Result<(Vec<Value>, Vec<String>), Status> {
     Ok((jobs, others.iter().map(kind).collect()))
 }
 
-/// The kind of jobs that an object's `kind` means.
+/// Maps an object's `kind` to the model's work kind.
 fn work_kind(word: &str) -> Option<&'static str> {
     kinds::WORK.iter().find(|(.., kind)| *kind == word).map(|(kind, ..)| *kind)
 }
@@ -244,7 +244,7 @@ fn phase(job: &Job) -> &'static str {
     }
 }
 
-/// The first dataset that a job with a place still waits for.
+/// Describes the first dataset transfer that a placed job is waiting for.
 fn data_on_its_way(state: &State, job: &Key, it: &Job) -> Option<String> {
     let attempt = it.attempt.as_deref().filter(|attempt| attempt.state.is_to_begin())?;
     let member = &attempt.assignment.member;
@@ -262,7 +262,7 @@ fn data_on_its_way(state: &State, job: &Key, it: &Job) -> Option<String> {
     })
 }
 
-/// What there is to say of a job that does not wait for a place.
+/// Summarizes a job that is not waiting for placement.
 fn summary(job: &Job) -> String {
     let attempt = job.attempt.as_ref();
     match (&job.phase, attempt) {

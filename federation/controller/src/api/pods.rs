@@ -1,4 +1,4 @@
-//! Pods: mirrors that the leader has of what members run.
+//! The Pod API, served from the leader's mirrors of the members' pods.
 
 use std::sync::Arc;
 
@@ -25,7 +25,6 @@ use super::watch_source::Source;
 use super::{evictions, exec, logs, lost, proxy_out, refusal};
 use crate::agents::MirroredPod;
 
-/// Whether these are the mirrors.
 pub fn are_pods(resource: &Resource) -> bool {
     resource.group.is_empty() && resource.plural == "pods"
 }
@@ -59,7 +58,7 @@ pub fn read_only() -> Status {
     Status::new(Reason::MethodNotAllowed, why)
 }
 
-/// Returns when the members that come back to a new leader have shown their pods: before, it knows none.
+/// Waits until reconnecting members have reported their pods to a new leader, which starts with none.
 pub async fn settled(call: &Call) {
     if call.api.mirrors.is_young() {
         let members: Vec<MemberName> =
@@ -79,17 +78,17 @@ pub fn joined(state: &State) -> Vec<(MemberName, TimeMs)> {
 /// The mirror that a request names.
 ///
 /// # Errors
-/// 404.
+/// 404 if the pod does not exist.
 pub fn find(call: &Call, request: &Request) -> Result<Arc<MirroredPod>, Status> {
     let (namespace, name) =
         (request.namespace.as_deref().unwrap_or_default(), request.name.as_deref().unwrap_or_default());
     call.api.mirrors.get(namespace, name).ok_or_else(|| Status::not_found(request.resource, name))
 }
 
-/// Whether it is the pod that a client means, and not a later one of its name.
+/// Checks the pod's uid, to rule out a later pod with the same name.
 ///
 /// # Errors
-/// 409 if not.
+/// 409 if the uid differs.
 pub fn has_uid(request: &Request, pod: &MirroredPod, expected: &str) -> Result<(), Status> {
     let found = shown(pod, &Template::default()).uid().to_string();
     let changed = || refusal::uid_differs(request.resource, &pod.pod.name, expected, &found);
@@ -115,7 +114,7 @@ fn shown(mirrored: &MirroredPod, template: &Template) -> kinds::PodMirror {
         job_kind: pod.job.work().unwrap_or_default(),
         job_uid: pod.job_uid,
         epoch: pod.epoch.0,
-        // One of a child job has its index there among its own labels.
+        // A child job's pod carries its index within that job in its own labels.
         index: pod.index.filter(|_| pod.labels.is_empty()),
         cluster: mirrored.member.to_string(),
         node: pod.node.clone(),
@@ -134,7 +133,7 @@ fn shown(mirrored: &MirroredPod, template: &Template) -> kinds::PodMirror {
         streams: template.streams_of(&pod.container),
         asks: template.asks_of(&pod.container).resources,
         whole: template.whole.clone(),
-        // Members of before do not tell it.
+        // Older members do not report the creation time.
         created: pod.created.or(template.granted).or(pod.started),
         settings: template.settings.clone(),
         started: pod.started,
@@ -150,7 +149,7 @@ fn shown(mirrored: &MirroredPod, template: &Template) -> kinds::PodMirror {
     }
 }
 
-/// Those of the template, and those that the pod has beside them.
+/// Merges the template's labels with the pod's own, which take precedence.
 fn labels(pod: &PodMirror, template: &Template) -> Vec<(String, String)> {
     let is_own = |name: &String| pod.labels.iter().any(|(own, _)| own == name);
     let given = template.labels.iter().filter(|(name, _)| !is_own(name));

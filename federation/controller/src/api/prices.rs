@@ -52,7 +52,7 @@ pub fn for_this_hub(call: &Call, mut put: Put) -> Result<Put, Status> {
 /// POST of a PriceBook that is reviewed and not stored. An empty body reviews the stored prices.
 ///
 /// # Errors
-/// Whatever a write of the book would be refused for.
+/// Any error that a write of the book would return.
 pub async fn review(call: &Call, body: &Bytes) -> Answered {
     let state = call.newest().await?;
     let book = if body.is_empty() { None } else { Some(imagined(call, &state, body).await?) };

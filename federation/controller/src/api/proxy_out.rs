@@ -1,4 +1,4 @@
-//! Passes a request on to the leader and its answer back, as it comes.
+//! Forwards a request to the leader and streams the response back.
 
 use std::time::Duration;
 
@@ -19,15 +19,15 @@ use super::respond::Answered;
 
 /// How long a request waits for a leader that can be reached. Longer than an election.
 pub const PATIENCE: Duration = Duration::from_secs(5);
-/// How long one that was passed on waits for this replica to know that it leads.
+/// How long a forwarded request waits for this replica to learn that it leads.
 const PASSED_ON_PATIENCE: Duration = Duration::from_secs(1);
-/// Between two tries.
+/// Pause between retries.
 pub const RETRY: Duration = Duration::from_millis(50);
 
-/// The answer of the leader to a request that only it can answer, and that changes nothing. `None`: this replica leads.
+/// Forwards a read-only request that only the leader can answer. Returns `None` if this replica leads.
 ///
 /// # Errors
-/// 503 if no leader can be reached in time, or if another replica took this one for the leader and it is not.
+/// 503 if no leader is reached in time, or if the request was forwarded here and this replica does not lead.
 pub async fn at_leader(call: &Call, body: &Bytes) -> Option<Answered> {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -52,7 +52,7 @@ pub async fn leader(call: &Call, deadline: Instant) -> Result<ReplicaId, Status>
     let mut status = hub.status();
     let deadline = if call.user.passed_on { Instant::now() + PASSED_ON_PATIENCE } else { deadline };
     let known = status.wait_for(|status| match status.replica.leader {
-        // A request is passed on once; who got it so answers it or nobody does.
+        // A request is forwarded at most once.
         Some(leader) => !call.user.passed_on || leader == hub.id(),
         None => false,
     });
@@ -61,7 +61,7 @@ pub async fn leader(call: &Call, deadline: Instant) -> Result<ReplicaId, Status>
     found.ok_or_else(|| refusal::unavailable("no leader was found; nothing was changed; try again"))
 }
 
-/// Asks another replica the same, and streams its answer.
+/// Forwards the request to another replica and streams its response.
 ///
 /// # Errors
 /// 503 if it cannot be reached.
@@ -70,7 +70,7 @@ pub async fn pass_on(call: &Call, to: ReplicaId, body: Bytes) -> Answered {
     ask(call, to, (call.parts.method.as_str(), uri), body).await
 }
 
-/// Asks another replica by a method for a path, for the same user.
+/// Sends a request with the given method and path to another replica, as the same user.
 ///
 /// # Errors
 /// 503 if it cannot be reached.
@@ -89,7 +89,7 @@ pub async fn ask(call: &Call, to: ReplicaId, (method, uri): (&str, String), body
     }
 }
 
-/// The request as another replica reads it.
+/// Converts the request to its forwarded form.
 pub fn as_passed_on(call: &Call, uri: String, body: &Bytes) -> HttpRequest {
     let text = |name| call.header(&name).unwrap_or_default().to_owned();
     HttpRequest {

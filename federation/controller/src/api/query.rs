@@ -6,7 +6,7 @@ use muster_kubeapi::status::Status;
 
 use super::call::Call;
 
-/// Names and values, each name once: the last one counts.
+/// Query parameters. If a name repeats, the last value wins.
 pub struct Query(BTreeMap<String, String>);
 
 impl Query {
@@ -28,14 +28,14 @@ impl Query {
     /// A number, if it is there.
     ///
     /// # Errors
-    /// 400 for anything else.
+    /// 400 if the value is not a number.
     pub fn number(&self, name: &str) -> Result<Option<u64>, Status> {
         let wrong = |_| Status::bad_request(format!("{name}: must be a number of at most 64 bits"));
         self.get(name).map(str::parse).transpose().map_err(wrong)
     }
 }
 
-/// Percent-decoded; what is no UTF-8 then is replaced.
+/// Percent-decodes text, replacing invalid UTF-8.
 fn decoded(text: &str) -> String {
     let bytes = text.as_bytes();
     let (mut out, mut at) = (Vec::with_capacity(bytes.len()), 0);

@@ -1,7 +1,7 @@
 //! GET of one object and of collections.
 //!
-//! The newest state answers, found by a ReadIndex round; `resourceVersion=0` is content with what this replica has. Pages of
-//! one list come from one frozen state.
+//! Reads use the newest state, confirmed by a ReadIndex round; `resourceVersion=0` accepts this replica's local state.
+//! All pages of a list come from one frozen state.
 
 use std::time::Instant;
 
@@ -24,7 +24,7 @@ use super::{lost, members};
 /// GET of one object.
 ///
 /// # Errors
-/// 404, 406, and what keeps the state from being read.
+/// 404, 406, or an error from reading the state.
 pub async fn get(call: &Call, request: &Request) -> Answered {
     let wanted = Wanted::of(call, Endpoint::Object, &request.query)?;
     let state = state_for(call, &request.options).await?;
@@ -38,7 +38,7 @@ pub async fn get(call: &Call, request: &Request) -> Answered {
 /// GET of a collection.
 ///
 /// # Errors
-/// 406, 410 for a page that is gone, and what keeps the state from being read.
+/// 406, 410 for an expired page, or an error from reading the state.
 pub async fn list(call: &Call, request: &Request) -> Answered {
     let wanted = Wanted::of(call, Endpoint::Collection, &request.query)?;
     let scope = scope(call, request);
@@ -92,7 +92,7 @@ async fn list_state(call: &Call, options: &Options) -> Result<State, Status> {
     })
 }
 
-/// The frozen state that a token goes on with, and the key behind which it does.
+/// Resolves a continue token to its frozen state and the last key returned.
 fn continued(call: &Call, token: &str, scope: &str) -> Result<(State, Option<Key>), Status> {
     let token = ContinueToken::open(token, &token_key(call), scope)?;
     let now = call.api.hub.stale();
@@ -134,10 +134,10 @@ fn page(
     Ok(Page { meta: ListMeta { revision, continue_token: Some(token), remaining }, items })
 }
 
-/// At most `limit` objects that a request selects, behind `after`.
+/// Returns at most `limit` matching objects with keys after `after`.
 ///
 /// # Errors
-/// 404 for mirrors, 500 for what cannot be opened.
+/// 404 for mirrors, 500 if an object cannot be decrypted.
 pub fn select(
     call: &Call,
     state: &State,
@@ -166,13 +166,13 @@ pub fn select(
     listed.map(item).filter(matches).take(limit).collect()
 }
 
-/// What a token is good for: the path and what selects, not how many.
+/// Returns the scope of a continue token: path and selectors, but not the limit.
 fn scope(call: &Call, request: &Request) -> String {
     let selectors = ["labelSelector", "fieldSelector"].map(|key| request.query.text(key));
     format!("{}?{}&{}", call.parts.uri.path(), selectors[0], selectors[1])
 }
 
-/// All replicas of a federation seal alike.
+/// Returns the key for continue tokens, which all replicas share.
 fn token_key(call: &Call) -> TokenKey {
     call.api.token_key
 }

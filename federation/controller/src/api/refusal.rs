@@ -1,4 +1,4 @@
-//! The hub's "no" as a `Status`, with the reason and code that the real server would give.
+//! Converts hub errors and rejections to a `Status` with kube-apiserver's reason and code.
 
 use muster_kubeapi::resource::Resource;
 use muster_kubeapi::status::{Cause, Details, Reason, Status};
@@ -13,7 +13,7 @@ use crate::secrets::SealError;
 /// Seconds after which a client may try again.
 const RETRY_AFTER_S: u32 = 1;
 
-/// Why the hub did not answer.
+/// Converts a hub error to a status.
 pub fn of_hub(error: &HubError) -> Status {
     let text = error.to_string();
     match error {
@@ -24,18 +24,18 @@ pub fn of_hub(error: &HubError) -> Status {
     }
 }
 
-/// Why a document cannot be sealed or opened here.
+/// Converts an encryption or decryption error to a status.
 pub fn of_seal(error: &SealError) -> Status {
     Status::internal(&error.to_string())
 }
 
-/// 503 with the advice to come back.
+/// Returns 503 with `Retry-After`.
 pub fn unavailable(why: &str) -> Status {
     let details = Details { retry_after_seconds: RETRY_AFTER_S, ..Details::default() };
     Status { details: Some(Box::new(details)), ..Status::service_unavailable(why) }
 }
 
-/// Why a member cannot be asked.
+/// Returns the status for a request that could not be sent to a member.
 pub fn not_asked(member: &MemberName, error: AnswerUnavailable) -> Status {
     let why = format!("{member}: {error}");
     match error {
@@ -44,7 +44,7 @@ pub fn not_asked(member: &MemberName, error: AnswerUnavailable) -> Status {
     }
 }
 
-/// Why a member's answer ends before its end.
+/// Returns the status for a member's answer that was cut short.
 pub fn of_member(cut: &AnswerCut) -> Status {
     let AnswerCut::Told(error) = cut else { return unavailable(&cut.to_string()) };
     match error.code {
@@ -55,7 +55,7 @@ pub fn of_member(cut: &AnswerCut) -> Status {
     }
 }
 
-/// Why apply did not do it.
+/// Converts a rejection by apply to a status.
 pub fn of_apply(rejection: &Rejection) -> Status {
     match rejection {
         Rejection::NotFound(key) => with_resource(key, Status::not_found),
@@ -82,7 +82,7 @@ pub fn uid_changed(key: &Key, expected: &str, found: &str) -> Status {
     with_resource(key, |resource, name| uid_differs(resource, name, expected, found))
 }
 
-/// The same of what is no object of the state.
+/// Returns 409 for a uid mismatch, also for objects that are not stored in the state.
 pub fn uid_differs(resource: &Resource, name: &str, expected: &str, found: &str) -> Status {
     let why = format!("Precondition failed: UID in precondition: {expected}, UID in object meta: {found}");
     Status::conflict_because(resource, name, &why)
@@ -98,7 +98,7 @@ fn terminating(namespace: &str) -> Status {
     detailed(Status::new(Reason::Forbidden, why), vec![cause])
 }
 
-/// 403 for this object, whoever asks.
+/// Returns a 403 that is due to the object, regardless of the user.
 pub fn forbidden(resource: &Resource, name: &str, why: &str) -> Status {
     let details = Details {
         name: name.to_owned(),

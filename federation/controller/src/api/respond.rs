@@ -1,4 +1,4 @@
-//! Answers: objects, lists and failures as the client wants to read them.
+//! Renders objects, lists and failures in the format that the client requested.
 
 use axum::body::Body;
 use bytes::Bytes;
@@ -20,45 +20,45 @@ use super::call::Call;
 use super::items::Item;
 use crate::hub::now;
 
-/// An answer, or why there is none.
+/// A response or an error status.
 pub type Answered = Result<Response<Body>, Status>;
 
-/// All warnings of an answer together, as the real server has it: clients refuse heads that are too large.
+/// Total size of a response's warnings, as in kube-apiserver: clients reject oversized headers.
 const WARNINGS_MAX_BYTES: usize = 4 << 10;
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
-/// How the client wants to read the answer.
+/// The response format that the client requested.
 #[derive(Clone, Copy, Debug)]
 pub struct Wanted {
     /// Encoding and shape.
     pub accepted: Accepted,
-    /// What rows of a Table carry.
+    /// The part of each object to include in Table rows.
     pub include: IncludeObject,
-    /// Indented, for people.
+    /// Whether to indent the output.
     pub pretty: bool,
 }
 
 impl Wanted {
-    /// Reads it from the head of a request.
+    /// Reads the format from the request's headers and query.
     ///
     /// # Errors
-    /// 406 if nothing of what is accepted is served, 400 for an option that cannot be read.
+    /// 406 if no accepted media type is served, 400 for an invalid option.
     pub fn of(call: &Call, endpoint: Endpoint, query: &Query) -> Result<Wanted, Status> {
         let accepted = negotiate::accept(call.header(&http::header::ACCEPT), endpoint)?;
         let include = IncludeObject::parse(query)?;
         Ok(Wanted { accepted, include, pretty: query.flag("pretty") })
     }
 
-    /// Whether rendered bytes must be read again before they are sent.
+    /// Returns whether rendered JSON must be re-encoded before it is sent.
     pub fn is_rewritten(&self) -> bool {
         self.pretty || self.accepted.encoding == Encoding::Yaml
     }
 }
 
-/// One object in the shape that is wanted.
+/// Responds with one object in the requested shape.
 ///
 /// # Errors
-/// 500 if what was rendered is not JSON, which it is.
+/// 500 if the rendered object is not JSON, which should not happen.
 pub fn object(resource: &Resource, wanted: &Wanted, code: StatusCode, item: &Item) -> Answered {
     let bytes = match wanted.accepted.shape {
         Shape::Table(version) => {
@@ -90,10 +90,10 @@ pub fn row(table: &mut TableWriter, include: IncludeObject, item: &Item, rows: &
     table.row(&item.cells(rows, now), object.as_bytes());
 }
 
-/// JSON bytes in the encoding that is wanted.
+/// Responds with JSON converted to the requested encoding.
 ///
 /// # Errors
-/// 500 if the bytes are not JSON, which they are.
+/// 500 if the bytes are not JSON, which should not happen.
 pub fn finish(wanted: &Wanted, code: StatusCode, json: Vec<u8>) -> Answered {
     let bytes = match wanted.accepted.encoding {
         Encoding::Yaml => negotiate::to_yaml(&json)?,
@@ -109,12 +109,12 @@ pub fn json(code: StatusCode, value: &Value) -> Response<Body> {
     response(code, JSON, value.to_string().into())
 }
 
-/// JSON text.
+/// Responds with already serialized JSON.
 pub fn json_bytes(code: StatusCode, bytes: impl Into<Bytes>) -> Response<Body> {
     response(code, JSON, bytes.into())
 }
 
-/// Plain text.
+/// Responds with plain text.
 pub fn text(code: StatusCode, text: &str) -> Response<Body> {
     response(
         code,
@@ -123,14 +123,14 @@ pub fn text(code: StatusCode, text: &str) -> Response<Body> {
     )
 }
 
-/// A JSON stream whose parts are made as they are read.
+/// Responds with a body that is produced as the client reads it.
 pub fn stream(content_type: &'static str, body: Body) -> Response<Body> {
     let mut response = Response::new(body);
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     response
 }
 
-/// A failure.
+/// Responds with an error status, adding `Retry-After` if it has one.
 pub fn failure(status: &Status) -> Response<Body> {
     let code = StatusCode::from_u16(status.code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let mut response = json_bytes(code, status.to_bytes());
@@ -140,8 +140,8 @@ pub fn failure(status: &Status) -> Response<Body> {
     response
 }
 
-/// Adds a `Warning` header for each text. One that cannot be a header is left out, and so is what does not fit into
-/// [`WARNINGS_MAX_BYTES`]: the last one says how many.
+/// Adds a `Warning` header per text, skipping invalid header values. Warnings beyond [`WARNINGS_MAX_BYTES`] are
+/// replaced by one that counts them.
 pub fn with_warnings(mut response: Response<Body>, warnings: &[String]) -> Response<Body> {
     let mut add = |text: &str| {
         if let Ok(value) = HeaderValue::from_str(&warning_header(text)) {
@@ -160,15 +160,15 @@ pub fn with_warnings(mut response: Response<Body>, warnings: &[String]) -> Respo
     response
 }
 
-/// What we rendered, as a value.
+/// Parses JSON that the hub rendered.
 ///
 /// # Errors
-/// 500 if it is not JSON, which it is.
+/// 500 if the bytes are not JSON, which should not happen.
 pub fn parsed(rendered: &[u8]) -> Result<Value, Status> {
     serde_json::from_slice(rendered).map_err(|error| Status::internal(&error.to_string()))
 }
 
-/// Indents JSON.
+/// Pretty-prints JSON with a trailing newline.
 ///
 /// # Errors
 /// 500 if it is not JSON.

@@ -1,4 +1,4 @@
-//! From a request to whoever answers it.
+//! Routes requests to their handlers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,79 +38,75 @@ use crate::rotation::Rotation;
 use crate::secrets::Vault;
 use crate::terraform::{STATE_MAX_BYTES, StateStore};
 
-/// What the API is made of.
+/// The components from which the API is built.
 pub struct ApiState {
-    /// The hub.
     pub hub: Hub,
-    /// Pods, for people.
+    /// Pod mirrors served to users.
     pub mirrors: Arc<Mirrors>,
     /// Sessions of members.
     pub sessions: Sessions,
-    /// Logs under way.
+    /// Open log streams.
     pub streams: Streams,
-    /// Commands that people run.
+    /// Running exec and attach commands.
     pub execs: Execs,
     /// The leader's task on this replica.
     pub leader: LeaderInbox,
-    /// Terraform's states.
+    /// The store of Terraform states.
     pub states: StateStore,
     /// Keys that Secrets are sealed with.
     pub vault: Vault,
-    /// Certificates, whose pin join lines carry.
+    /// The replica's certificates, which supply the CA pin for join commands.
     pub certificates: Certificates,
-    /// How one authority takes over from another.
+    /// Certificate authority rotation.
     pub rotation: Rotation,
-    /// The configuration.
     pub config: Arc<ControllerConfig>,
     /// Requests that were denied.
     pub denials: Arc<Denials>,
 }
 
-/// The parts, ready to be used by every request.
+/// The state shared by all requests.
 pub struct Api {
-    /// The hub.
     pub hub: Hub,
-    /// Pods, for people.
+    /// Pod mirrors served to users.
     pub mirrors: Arc<Mirrors>,
     /// Sessions of members.
     pub sessions: Sessions,
-    /// Logs under way.
+    /// Open log streams.
     pub streams: Streams,
-    /// Commands that people run.
+    /// Running exec and attach commands.
     pub execs: Execs,
     /// The leader's task on this replica.
     pub leader: LeaderInbox,
-    /// Terraform's states.
+    /// The store of Terraform states.
     pub states: StateStore,
-    /// The federation.
+    /// The federation's id.
     pub cluster_id: u128,
     /// All replicas by number.
     pub replicas: BTreeMap<ReplicaId, String>,
     /// Keys that Secrets are sealed with.
     pub vault: Vault,
-    /// Certificates, whose pin join lines carry.
+    /// The replica's certificates, which supply the CA pin for join commands.
     pub certificates: Certificates,
-    /// How one authority takes over from another.
+    /// Certificate authority rotation.
     pub rotation: Rotation,
-    /// Where a joining agent goes first.
+    /// The URL that a joining agent contacts first.
     pub join_url: String,
-    /// What is served.
+    /// The served resources.
     pub registry: Registry,
-    /// Its OpenAPI documents.
+    /// OpenAPI documents of the served resources.
     pub openapi: OpenApi,
-    /// Looks at the Nodes of members.
+    /// Polls of the members' Nodes.
     pub node_looks: NodeLooks,
     /// Frozen states for pages.
     pub snapshots: Snapshots,
-    /// Seals `continue` tokens, on all replicas alike.
+    /// Key for `continue` tokens, the same on all replicas.
     pub token_key: TokenKey,
     /// Whether this replica runs and leads.
     pub standing: watch::Receiver<Standing>,
-    /// Bounds.
     pub limits: Limits,
     /// Requests that were denied.
     pub denials: Arc<Denials>,
-    /// Counts what is in flight.
+    /// Enforces the concurrency limits.
     pub gate: Gate,
 }
 
@@ -119,7 +115,7 @@ pub fn router(state: ApiState) -> Router {
     router_within(state, Limits::default())
 }
 
-/// The API's router with bounds of its own.
+/// Builds the API router with custom limits.
 pub fn router_within(state: ApiState, limits: Limits) -> Router {
     Router::new().fallback(handle).with_state(Arc::new(Api::new(state, limits)))
 }
@@ -184,7 +180,7 @@ async fn handle(State(api): State<Arc<Api>>, request: axum::extract::Request) ->
     }
 }
 
-/// Health and version are nobody's secret.
+/// Serves health and version, which need no authentication.
 fn without_identity(api: &Api, method: &Method, path: &str) -> Option<Response<Body>> {
     if !matches!(*method, Method::GET | Method::HEAD) {
         return None;
@@ -203,7 +199,7 @@ fn without_identity(api: &Api, method: &Method, path: &str) -> Option<Response<B
     }
 }
 
-/// Where an identified request goes.
+/// The handler for an authenticated request.
 enum Target {
     Api(Route),
     Own(verbs::Verb),
@@ -212,7 +208,7 @@ enum Target {
 }
 
 impl Target {
-    /// Whether the answer goes on for as long as the client wants.
+    /// Returns whether the response is a long-lived stream.
     fn is_stream(&self) -> bool {
         let Target::Api(Route::Resource(request)) = self else { return false };
         let streams = match request.subresource.map_or("", |sub| sub.name) {
@@ -247,7 +243,7 @@ async fn identified(api: &Arc<Api>, parts: http::request::Parts, body: Body) -> 
     answered
 }
 
-/// Finds out where a request goes, and whether its user may go there.
+/// Routes and authorizes a request.
 fn target(api: &Api, user: &User, parts: &http::request::Parts) -> Result<Target, Status> {
     let (method, path) = (&parts.method, parts.uri.path());
     if let Some(review) = access::review_of(path) {
@@ -266,7 +262,7 @@ fn target(api: &Api, user: &User, parts: &http::request::Parts) -> Result<Target
     }
     let route = match path::route(&api.registry, method, path, parts.uri.query().unwrap_or_default()) {
         Ok(route) => route,
-        // What is served is nobody's business who may not do anything with it.
+        // Authorize first, so that routing errors reveal nothing to unauthorized users.
         Err(status) => {
             check_path(api, user, parts)?;
             return Err(of_mirrors(&status, path).unwrap_or(status));
@@ -277,7 +273,7 @@ fn target(api: &Api, user: &User, parts: &http::request::Parts) -> Result<Target
     Ok(Target::Api(route))
 }
 
-/// What to do instead where mirrors do not take a method.
+/// Adds advice to a 405 for mirrored Pods or Nodes.
 fn of_mirrors(status: &Status, path: &str) -> Option<Status> {
     let below = path.strip_prefix("/api/v1/").filter(|_| status.reason == Reason::MethodNotAllowed)?;
     match (below.starts_with("nodes"), below.contains("/pods")) {

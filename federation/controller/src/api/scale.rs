@@ -30,7 +30,7 @@ pub async fn answer(call: &Call, request: &Request, body: &Bytes) -> Answered {
     Ok(respond::json(StatusCode::OK, &scale_of(&render::value(kind, &object))))
 }
 
-/// What the client sent, as a merge patch: a whole `Scale` is one, too.
+/// Parses the body as a merge patch; a full `Scale` is also a valid one.
 fn given(call: &Call, verb: Verb, body: &Bytes) -> Result<Value, Status> {
     let content_type = call.header(&CONTENT_TYPE).unwrap_or_default();
     if verb == Verb::Patch && !content_type.starts_with("application/merge-patch+json") {
@@ -41,7 +41,7 @@ fn given(call: &Call, verb: Verb, body: &Bytes) -> Result<Value, Status> {
         .map_err(|error| Status::bad_request(format!("the body is no Scale of autoscaling/v1: {error}")))
 }
 
-/// The object with as many replicas as were given, if it is the one that is meant.
+/// Returns the object with the requested replica count, after checking its resource version.
 fn scaled(current: &Value, given: &Value) -> Result<Value, Status> {
     let expected = &given["metadata"]["resourceVersion"];
     if expected.as_str().is_some_and(|version| !version.is_empty())

@@ -1,12 +1,12 @@
 //! Sealing keys, authorities and certificates of users, for `muster secrets`, `muster ca` and `muster kubeconfig`.
 //!
 //! ```text
-//!  GET  /muster/v1/secrets                      keys, what is sealed with each, which replica has which
-//!  POST /muster/v1/secrets/rotate {to}          seal with another key from now on, and everything anew
-//!  GET  /muster/v1/authority                    authorities, and who still has to move
+//!  GET  /muster/v1/secrets                      keys, their usage, and the replicas that have them
+//!  POST /muster/v1/secrets/rotate {to}          switch to another key and reseal everything
+//!  GET  /muster/v1/authority                    authorities and rotation progress
 //!  POST /muster/v1/authority/rotate {leaveBehind}
 //!  POST /muster/v1/kubeconfig {request}         a certificate for the user who asks
-//!  GET  /muster/v1/replica/identity             what this replica has, shows and trusts
+//!  GET  /muster/v1/replica/identity             this replica's keys, issuer and trusted authorities
 //! ```
 
 use base64::Engine;
@@ -26,27 +26,27 @@ use crate::pki::ca_pin;
 use crate::rotation::{self, IDENTITY_PATH, Laggard, RotationError};
 use crate::secrets::{KeyId, Progress, choose};
 
-/// One of these endpoints.
+/// A key or certificate endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verb {
-    /// Keys.
+    /// List sealing keys.
     Secrets,
-    /// Another key.
+    /// Rotate the sealing key.
     RotateSecrets,
-    /// Authorities.
+    /// List certificate authorities.
     Authority,
-    /// Another authority.
+    /// Rotate the certificate authority.
     RotateAuthority,
     /// A certificate for the user who asks.
     Kubeconfig,
-    /// What this replica has, shows and trusts.
+    /// Show this replica's keys, issuer and trusted authorities.
     Identity,
 }
 
-/// Answers one of them.
+/// Handles a key or certificate endpoint.
 ///
 /// # Errors
-/// As the endpoint says.
+/// Depends on the endpoint.
 pub async fn answer(call: &Call, verb: Verb, body: Bytes) -> Answered {
     match verb {
         Verb::Secrets => Ok(respond::json(StatusCode::OK, &secrets(call).await?)),
@@ -64,7 +64,7 @@ pub async fn answer(call: &Call, verb: Verb, body: Bytes) -> Answered {
 }
 
 fn own_identity(call: &Call) -> Value {
-    // What was just written into the file counts: nobody has to wait for the next look.
+    // Reload the key file now, so that a new key counts without waiting for the next poll.
     call.api.vault.follow_file();
     let mut identity = rotation::identity(&call.api.certificates);
     identity["name"] = json!(call.api.name_of(call.api.hub.id()));
@@ -72,7 +72,7 @@ fn own_identity(call: &Call) -> Value {
     identity
 }
 
-/// What every replica has; `null` for one that does not answer.
+/// Returns each replica's identity, or `null` if it does not answer.
 async fn identities(call: &Call) -> Vec<(String, Value)> {
     let asked = call.api.replicas.iter().map(async |(id, name)| {
         let said = if *id == call.api.hub.id() {
@@ -102,7 +102,7 @@ struct RotateSecrets {
     to: Option<KeyId>,
 }
 
-/// Chooses a key that every replica has. The leader seals everything anew from then on.
+/// Switches to a key that every replica has. The leader then reseals everything.
 async fn rotate_secrets(call: &Call, body: &[u8]) -> Answered {
     let RotateSecrets { to } = parsed(body)?;
     let state = call.newest().await?;
@@ -176,7 +176,7 @@ fn refused(error: &RotationError) -> Status {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct KubeconfigRequest {
-    /// A request for a certificate, DER in base64: the key stays with who asks.
+    /// A certificate signing request, DER in base64. The private key stays with the client.
     request: String,
 }
 
@@ -198,7 +198,7 @@ fn parsed<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Status> {
         .map_err(|error| Status::bad_request(format!("the body cannot be read: {error}")))
 }
 
-/// The endpoint at these segments below `/muster/v1`, and whether it changes something.
+/// Returns the endpoint for these path segments below `/muster/v1`, and its method.
 pub fn route(parts: &[&str]) -> Option<(Verb, http::Method)> {
     use http::Method;
     Some(match parts {

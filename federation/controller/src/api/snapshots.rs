@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 use muster_core::State;
 use parking_lot::Mutex;
 
-/// States kept at a time. Each pins what has changed since.
+/// Maximum frozen states. Each keeps the old versions of changed objects in memory.
 const STATES_MAX: usize = 8;
-/// How long one is kept after it was last used, as etcd's compaction interval in kube-apiserver.
+/// How long a state is kept after its last use; matches kube-apiserver's etcd compaction interval.
 const KEPT_FOR: Duration = Duration::from_secs(300);
 
 /// States by revision, the one used last at the back.

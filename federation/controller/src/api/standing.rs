@@ -1,4 +1,4 @@
-//! Whether this replica runs and leads, told only when that changes: what every open watch waits on.
+//! Publishes whether this replica runs and leads, only on change. Every open watch waits on this.
 //!
 //! Consensus publishes its figures many times a second; thousands of watches must not wake each time.
 
@@ -7,7 +7,7 @@ use tokio::sync::watch;
 
 use crate::hub::Hub;
 
-/// How a replica stands, as far as open streams are concerned.
+/// The part of a replica's status that open streams depend on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Standing {
     /// False once the replica is being shut down.
@@ -22,7 +22,7 @@ impl Standing {
         Standing { running: status.running, leads: leads.then_some(status.replica.term) }
     }
 
-    /// Follows a hub until it ends or nobody listens any more.
+    /// Tracks a hub's status until it stops or all receivers are dropped.
     pub fn follow(hub: &Hub) -> watch::Receiver<Standing> {
         let mut status = hub.status();
         let (sender, receiver) = watch::channel(Standing::of(&status.borrow()));

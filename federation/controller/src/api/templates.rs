@@ -1,4 +1,4 @@
-//! What a Pod has from its job's template: labels, image, when it was granted. Members do not send it along.
+//! Pod fields taken from the job because members do not send them: labels, image, grant time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,15 +12,13 @@ use super::items::Item;
 use crate::agents::MirroredPod;
 use crate::hub::Hub;
 
-/// Templates kept; beyond, all are read again.
+/// Maximum cached templates; the cache is cleared when full.
 const KEPT_MAX: usize = 4_096;
 
-/// A job's template as far as Pods show it.
+/// The parts of a job's template that Pods show.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Template {
-    /// Labels.
     pub labels: Vec<(String, String)>,
-    /// Annotations.
     pub annotations: Vec<(String, String)>,
     /// Image of the first container.
     pub image: String,
@@ -28,20 +26,20 @@ pub struct Template {
     pub images: BTreeMap<String, String>,
     /// Standard streams of containers by name; those that have the usual ones are left out.
     pub streams: BTreeMap<String, ContainerStreams>,
-    /// What containers ask for, by name.
+    /// Container resources by name.
     pub asks: BTreeMap<String, ContainerAsks>,
-    /// What the pod asks for beside them.
+    /// Pod-level resources, in addition to the containers'.
     pub whole: PodAsks,
-    /// What it says of the pod itself.
+    /// Pod-level settings, such as the restart policy.
     pub settings: PodSettings,
     /// When the attempt was granted, while it is the job's attempt.
     pub granted: Option<TimeMs>,
 }
 
-/// What clients count of a container, as `kubectl describe node` does.
+/// A container's resources, which clients such as `kubectl describe node` add up.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ContainerAsks {
-    /// Its `resources` as JSON; empty: none.
+    /// The container's `resources` as JSON, or empty if it has none.
     pub resources: String,
     /// Whether it is an init container that runs as long as the pod.
     pub is_sidecar: bool,
@@ -50,12 +48,11 @@ pub struct ContainerAsks {
 /// Templates of the attempts of one answer, each read once.
 pub struct Templates {
     hub: Hub,
-    /// By attempt, and where the template lies in the job's document.
+    /// Keyed by attempt and by the template's JSON pointer in the job's document.
     read: BTreeMap<(Uid, Epoch, String), Arc<Template>>,
 }
 
 impl Templates {
-    /// Nothing read yet.
     pub fn new(hub: &Hub) -> Templates {
         Templates { hub: hub.clone(), read: BTreeMap::new() }
     }
@@ -85,12 +82,12 @@ impl Template {
         self.streams.get(container).copied().unwrap_or_default()
     }
 
-    /// What the container of this name asks for.
+    /// Returns the named container's resources.
     pub fn asks_of(&self, container: &str) -> ContainerAsks {
         self.asks.get(container).cloned().unwrap_or_default()
     }
 
-    /// Of the Pod's job, if that is still there.
+    /// Reads the template from the Pod's job, or returns the default if the job was deleted.
     fn of(state: &State, pod: &MirroredPod, place: &str) -> Template {
         let object = state.load(&pod.pod.job).filter(|object| object.meta.uid == pod.pod.job_uid);
         let (Some(object), Some(kind)) = (object, StoredKind::of(&pod.pod.job.kind)) else {
@@ -181,7 +178,7 @@ fn completed(resources: &Value, is_requested: impl Fn(&str) -> bool) -> String {
     text_of(&resources)
 }
 
-/// JSON; empty for what says nothing.
+/// Serializes a non-empty object; returns an empty string otherwise.
 fn text_of(value: &Value) -> String {
     match value.as_object() {
         Some(fields) if !fields.is_empty() => value.to_string(),

@@ -20,16 +20,16 @@ use super::refusal;
 use super::respond::{self, Answered};
 use crate::terraform::{Locked, StoreError};
 
-/// Where states are.
+/// URL prefix of Terraform states.
 pub const PREFIX: &str = "/terraform/state/";
-/// Characters of a state's name.
+/// Maximum length of a state's name.
 const NAME_MAX: usize = 63;
 
-/// The state that a path is of; `None` if it is another path.
+/// Returns the state name in a path, or `None` if it is not a Terraform path.
 ///
 /// # Errors
-/// 400 for an address that no state can have: Terraform takes 404 for "no state yet" and would create everything again. 403 for a
-/// user who may not use the state.
+/// 400 for an invalid state address: Terraform treats 404 as "no state yet" and would create everything again. 403 if
+/// the user may not use the state.
 pub fn route(user: &User, method: &Method, path: &str) -> Option<Result<String, Status>> {
     if path.split('/').find(|part| !part.is_empty()) != Some("terraform") {
         return None;
@@ -48,10 +48,10 @@ pub fn route(user: &User, method: &Method, path: &str) -> Option<Result<String, 
     Some(Ok(name.to_owned()))
 }
 
-/// Answers Terraform.
+/// Handles a request from Terraform's `http` backend.
 ///
 /// # Errors
-/// As Terraform expects them.
+/// The status codes that Terraform expects.
 pub async fn answer(call: &Call, name: &str, body: &Bytes) -> Answered {
     let store = &call.api.states;
     let (user, by) = (call.user.name.as_str(), call.user.principal());

@@ -1,4 +1,4 @@
-//! What people were told, from history: longer than the hour for which an Event is an object.
+//! Events from history, which outlast the hour for which an Event object exists.
 //!
 //! ```text
 //!  GET /muster/v1/events?namespace=NS&name=NAME&since=TIME&limit=N     muster events
@@ -20,13 +20,13 @@ use super::query::Query;
 use super::respond::{self, Answered};
 use crate::history::{HistoryError, StreamName, frame_records};
 
-/// Events of one answer, the newest.
+/// Maximum events per response; the newest are kept.
 const EVENTS_MAX: usize = 1_000;
 
-/// Events since a time, each once as it was told last, the newest last.
+/// Lists the latest version of each event since a given time, newest last.
 ///
 /// # Errors
-/// 400 for a question that cannot be read, 503 without a leader or history.
+/// 400 for an invalid query, 503 without a leader or history.
 pub async fn events(call: &Call) -> Answered {
     let query = Query::of(call);
     let since = match query.get("since") {
@@ -62,7 +62,7 @@ pub async fn events(call: &Call) -> Answered {
     Ok(respond::json(StatusCode::OK, &json!({"events": shown, "leftOut": cut})))
 }
 
-/// Which events are asked for.
+/// The filter of an events query.
 struct Wanted {
     namespace: Option<String>,
     name: Option<String>,

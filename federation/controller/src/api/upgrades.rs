@@ -1,4 +1,4 @@
-//! How far an upgrade of the hub is, and its end:
+//! Endpoints to inspect and finish a hub upgrade:
 //!
 //! ```text
 //!  GET  /muster/v1/upgrade           committed and possible feature level, and when it rises by itself
@@ -18,7 +18,7 @@ fn others(call: &Call) -> Vec<ReplicaId> {
     call.api.replicas.keys().copied().filter(|id| *id != call.api.hub.id()).collect()
 }
 
-/// How far it is.
+/// Reports upgrade progress.
 pub async fn status(call: &Call) -> Answered {
     let committed = call.api.hub.stale().feature_level();
     let agreed = agreed_level(&call.api.hub, &others(call)).await;
@@ -31,7 +31,7 @@ pub async fn status(call: &Call) -> Answered {
     Ok(respond::json(StatusCode::OK, &answer))
 }
 
-/// Raises the level to what every replica can do.
+/// Raises the feature level to the highest that all replicas support.
 pub async fn finish(call: &Call) -> Answered {
     let hub = &call.api.hub;
     let agreed = agreed_level(hub, &others(call)).await.ok_or_else(|| {

@@ -1,18 +1,18 @@
-//! What is asked of the hub beyond objects. All of it is for `system:masters`.
+//! Muster's own endpoints beyond the object API. All require `system:masters`.
 //!
 //! ```text
 //!  POST /apis/muster.sh/v1alpha1/namespaces/NS/placementreviews   where would these jobs go    muster plan
 //!  GET  /muster/v1/namespaces/NS/jobs/NAME/why                    why does it wait             muster why
 //!  POST /muster/v1/namespaces/NS/jobs/NAME/declare-lost           its attempt is over          muster declare-lost
-//!  GET  /muster/v1/replicas                                       how the replicas stand       muster replicas
-//!  GET  /muster/v1/replica                                        how this one stands
+//!  GET  /muster/v1/replicas                                       status of all replicas       muster replicas
+//!  GET  /muster/v1/replica                                        status of this replica
 //!  .... /muster/v1/upgrade                                        see `upgrades`                   muster upgrade
 //!  GET  /muster/v1/backup                                         all of the state, as a file      muster backup
 //!  POST /muster/v1/jointokens {name, ttlSeconds}                  a token for a new member     muster cluster join
 //!  POST /muster/v1/credentials {user, groups}                     a bearer token for a user
-//!  GET  /muster/v1/queue | top                                    what waits, what runs           muster queue, top
+//!  GET  /muster/v1/queue | top                                    waiting | running jobs       muster queue, top
 //!  GET  /muster/v1/cost, events, audit..., history/... as `history` and `told` say
-//!  GET  /muster/v1/burstpools/NAME/why | POST .../destroy         what it would do | members go  muster burst
+//!  GET  /muster/v1/burstpools/NAME/why | POST .../destroy         explain | destroy members    muster burst
 //!  .... /muster/v1/secrets, authority, kubeconfig                 see `sealing`
 //!  POST /muster/v1/clusters/NAME/revoke | declare-lost            its certificates | attempts are over
 //!  ...                                                            faults and game days: see `chaos`
@@ -42,12 +42,12 @@ use crate::clocks::REPLICA_PATH;
 use crate::hub::now;
 use crate::pki::ca_pin;
 
-/// How long a join token lives unless it says otherwise, and at most.
+/// Default and maximum lifetime of a join token.
 const TOKEN_TTL_S: u64 = 300;
 const TOKEN_TTL_MAX_S: u64 = 24 * 3600;
-/// How long another replica may take to say how it stands.
+/// Timeout for another replica's status.
 const REPLICA_PATIENCE: Duration = Duration::from_secs(2);
-/// The version of what is read from these documents.
+/// The typed version stored with join tokens and credentials.
 const TYPED_VERSION: u16 = 1;
 
 /// One of our own endpoints.
@@ -57,13 +57,13 @@ pub enum Verb {
     Review(String),
     /// Explain a job.
     Why(String, String),
-    /// How all replicas stand.
+    /// Status of all replicas.
     Replicas,
-    /// How this replica stands.
+    /// Status of this replica.
     Replica,
-    /// How far an upgrade is.
+    /// Progress of an upgrade.
     Upgrade,
-    /// Switch on what a new version adds.
+    /// Enable the features of a new version.
     FinishUpgrade,
     /// The whole state, as a file.
     Backup,
@@ -81,25 +81,25 @@ pub enum Verb {
     DeclareLost(String),
     /// Declare one job's attempt dead.
     DeclareJobLost(String, String),
-    /// What waits.
+    /// List waiting jobs.
     Queue,
-    /// What runs where.
+    /// Show running jobs by member.
     Top,
     /// The effects of a PriceBook on jobs and members.
     PriceReview,
-    /// What it cost.
+    /// Report the cost of attempts.
     Cost,
-    /// What people were told.
+    /// List events from history.
     Events,
-    /// Audit records.
+    /// List audit records.
     Audit,
-    /// Whether all replicas have them whole.
+    /// Verify the history of all replicas.
     AuditVerify,
-    /// Whether this one has.
+    /// Verify the history of this replica.
     AuditCheck,
     /// Segments of a stream of history.
     Segments(String),
-    /// One of them.
+    /// One history segment.
     Segment(String, String),
     /// Faults and game days.
     Chaos(ChaosVerb),
@@ -163,7 +163,7 @@ pub fn route(method: &Method, path: &str) -> Option<Result<Verb, Status>> {
 /// Answers one of our own endpoints.
 ///
 /// # Errors
-/// As the endpoint says.
+/// Depends on the endpoint.
 pub async fn answer(call: &Call, verb: Verb, body: axum::body::Body) -> Answered {
     let body = read_body(body, call.api.limits.body_max_bytes).await?;
     match verb {
@@ -223,19 +223,19 @@ fn own_replica(call: &Call) -> Value {
     })
 }
 
-/// How all replicas stand.
+/// Returns the status of all replicas.
 pub async fn replicas_json(call: &Call) -> Value {
     let others = call.api.replicas.keys().filter(|id| **id != call.api.hub.id());
     let others = others.map(|id| other_replica(call, *id));
     let mut all = futures::future::join_all(others).await;
     all.push(own_replica(call));
     all.sort_by_key(|replica| replica["name"].as_str().unwrap_or_default().to_owned());
-    // Who leads is said by who knows the newest term: a leader of before does not stand beside a term that is not his.
+    // Take the leader from the replica with the newest term, so that an old leader is never shown with a newer term.
     let newest = all.iter().max_by_key(|replica| (replica["term"].as_u64(), replica["leader"].is_string()));
     let (term, leader) =
         newest.map(|replica| (replica["term"].clone(), replica["leader"].clone())).unwrap_or_default();
     for replica in &mut all {
-        // What replicas tell each other.
+        // Remove fields that are only used between replicas.
         for field in ["leader", "term", "timeMs", "featureLevelSinceMs"] {
             replica.as_object_mut().map(|map| map.remove(field));
         }
@@ -244,7 +244,7 @@ pub async fn replicas_json(call: &Call) -> Value {
     json!({"leader": leader, "term": term, "featureLevel": level, "replicas": all})
 }
 
-/// How another replica stands; without figures if it does not say in time.
+/// Returns another replica's status, or marks it unreachable if it does not answer in time.
 async fn other_replica(call: &Call, id: ReplicaId) -> Value {
     let asked = async {
         let response = proxy_out::ask(call, id, ("GET", REPLICA_PATH.to_owned()), Bytes::new()).await.ok()?;
@@ -344,7 +344,7 @@ async fn changed(call: &Call, command: Command) -> Answered {
     }
 }
 
-/// A body of ours.
+/// Parses the JSON body of one of Muster's own endpoints.
 pub fn parsed<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Status> {
     serde_json::from_slice(body)
         .map_err(|error| Status::bad_request(format!("the body cannot be read: {error}")))

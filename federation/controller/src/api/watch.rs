@@ -1,5 +1,4 @@
-//! A watch: what there is, if that is asked for, then every change in order until the client, the clock or the replica
-//! ends it.
+//! Watches: existing objects if requested, then every change in order until disconnect, timeout or shutdown.
 //!
 //! ```text
 //!  Initial(items) --> Following: look --changes--> events
@@ -7,8 +6,8 @@
 //!                        +---+ wait: change | bookmark | deadline
 //! ```
 //!
-//! It is pulled by the connection: a client that does not read costs its place in the ring, and no memory. When the ring
-//! has passed it by, it hears 410.
+//! The connection pulls events, so a client that does not read uses no memory. Once the ring has overwritten its
+//! position, it gets 410.
 
 use std::time::Duration;
 
@@ -35,23 +34,23 @@ use super::templates::Templates;
 use super::watch_source::{Found, Moved, Source};
 use crate::agents::random_id;
 
-/// Between two bookmarks, as kube-apiserver's.
+/// Interval between bookmarks, as in kube-apiserver.
 const BOOKMARK_EVERY: Duration = Duration::from_secs(60);
-/// The last bookmark comes so long before the end of the watch: the client goes on from there.
+/// The last bookmark is sent this long before the watch ends, so the client can resume from it.
 const LAST_BOOKMARK: Duration = Duration::from_secs(2);
-/// How long a watch may take if it does not say; the real one draws between this and twice this.
+/// Default watch timeout; kube-apiserver picks a random value between this and twice this.
 const DEFAULT_TIMEOUT_S: u64 = 1_800;
-/// At most: who wants to see more watches again.
+/// Maximum watch timeout; clients must then start a new watch.
 const TIMEOUT_MAX_S: u64 = 24 * 3_600;
-/// About how large a chunk of events is.
+/// Approximate size of a chunk of events.
 const CHUNK_BYTES: usize = 64 << 10;
 
 /// GET of a collection with `watch=true`, of a stored kind.
 ///
 /// # Errors
-/// 406, 410, and what keeps the state from being read.
+/// 406, 410, or an error from reading the state.
 pub async fn stored(call: &Call, request: &Request) -> Answered {
-    // Before the state is read, so that nothing between the two is missed.
+    // Subscribe before reading the state, so that no change in between is missed.
     let source = Source::stored(&call.api, kind_of(request.resource)?);
     let start = Start::of(&request.options);
     let state = match start {
@@ -74,7 +73,7 @@ pub async fn stored(call: &Call, request: &Request) -> Answered {
 /// Where a watch begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Start {
-    /// With everything there is.
+    /// With all existing objects.
     Everything,
     /// With the next change.
     Now,
@@ -83,7 +82,7 @@ pub enum Start {
 }
 
 impl Start {
-    /// By the rules of the API's `resourceVersion` and `sendInitialEvents` for watches.
+    /// Applies the Kubernetes rules for `resourceVersion` and `sendInitialEvents`.
     pub fn of(options: &Options) -> Start {
         match (options.send_initial_events, options.resource_version) {
             (Some(true), _) | (None, None | Some(0)) => Start::Everything,
@@ -93,18 +92,17 @@ impl Start {
     }
 }
 
-/// What is sent first, and the revision behind which changes follow.
+/// A watch's initial items, and the revision after which changes follow.
 pub struct Initial {
-    /// What there is.
     pub items: Vec<Item>,
-    /// The revision that they are of.
+    /// The revision of the items.
     pub after: u64,
 }
 
 /// Answers with the stream of a watch.
 ///
 /// # Errors
-/// 406 and options that cannot be read.
+/// 406, or an error for invalid options.
 pub fn respond(call: &Call, request: &Request, source: Source, initial: Initial) -> Answered {
     let wanted = Wanted::of(call, Endpoint::Collection, &request.query)?;
     let options = &request.options;
@@ -215,7 +213,7 @@ impl Watch {
         out
     }
 
-    /// About a chunk of events; what does not fit is looked at again.
+    /// Renders about one chunk of events; remaining changes are fetched again later.
     fn events(&mut self, changes: &[Moved]) -> Vec<u8> {
         let mut out = Vec::new();
         for moved in changes {
@@ -257,7 +255,7 @@ impl Watch {
     }
 }
 
-/// How events are written.
+/// Encodes watch events.
 struct Frames {
     resource: &'static Resource,
     shape: Shape,

@@ -1,4 +1,4 @@
-//! Where a watch learns what changed: the ring of a kind, the mirrors of Pods of one leadership, or looks at the Nodes of members.
+//! Sources of watch events: a kind's ring buffer, the Pod mirrors of one term, or polls of the members' Nodes.
 
 use std::sync::Arc;
 
@@ -17,20 +17,19 @@ use crate::agents::Mirrors;
 use crate::hub::Hub;
 use crate::secrets::Vault;
 
-/// Changes looked at in one go.
+/// Maximum changes read at once.
 const BATCH: usize = 256;
 
 /// One change of one object.
 pub struct Moved {
-    /// As it was.
+    /// The object before the change.
     pub old: Option<Item>,
-    /// As it is.
+    /// The object after the change.
     pub new: Option<Item>,
-    /// When.
     pub revision: u64,
 }
 
-/// What a look at the source found.
+/// The result of reading a source.
 pub enum Found {
     /// Changes, oldest first; perhaps more follow.
     Changes(Vec<Moved>),
@@ -38,11 +37,11 @@ pub enum Found {
     NothingUpTo(u64),
     /// A change cannot be shown.
     Failed(Status),
-    /// The source does not reach back so far, or is of another leadership.
+    /// The revision is too old or belongs to another term.
     Gone,
 }
 
-/// What one watch reads.
+/// The source of one watch's changes.
 pub struct Source {
     hub: Hub,
     vault: Vault,
@@ -50,11 +49,11 @@ pub struct Source {
     of: Of,
 }
 
-/// Of what.
+/// The kind of source.
 enum Of {
-    /// Objects of the state: the kind, how the model names it, and what moves when one of them changes.
+    /// Stored objects: the kind, its name in the model, and a change notifier.
     Stored(&'static StoredKind, Kind, watch::Receiver<Revision>),
-    /// Mirrors of Pods under one term, and what moves when one of them changes.
+    /// Pod mirrors, their term, and a change notifier.
     Pods(Arc<Mirrors>, u64, watch::Receiver<u64>),
     /// Nodes of members.
     Nodes(Box<Feed>),
@@ -104,7 +103,7 @@ impl Source {
         }
     }
 
-    /// Waits until another look may find something. False when the replica is being shut down.
+    /// Waits until there may be new changes. Returns false when the replica is shutting down.
     pub async fn moved(&mut self) -> bool {
         match &mut self.of {
             Of::Stored(_, kind, moved) => tokio::select! {
@@ -132,7 +131,7 @@ fn look_at_ring(
     (kind, model_kind): (&'static StoredKind, &Kind),
     after: u64,
 ) -> Found {
-    // Before the ring: whatever this shows is in the ring by then.
+    // Read the revision first: all changes up to it are then already in the ring.
     let seen = hub.view().borrow().state.revision().0;
     let item = |object: &Option<Arc<Object>>| {
         let opened = object.as_ref().map(|object| objects::open(vault, object)).transpose()?;

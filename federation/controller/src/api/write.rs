@@ -28,15 +28,15 @@ use crate::secrets::is_sealed;
 
 /// The header by which a client makes a create safe to repeat.
 const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
-/// Longest key that is taken.
+/// Maximum length of an idempotency key.
 const IDEMPOTENCY_KEY_MAX_BYTES: usize = 256;
-/// How often a name is drawn, and how often a change is computed again, before the client hears of the conflict.
+/// Tries at generating a name or recomputing a change before the client gets a conflict.
 const TRIES: u32 = 5;
 
 /// POST to a collection.
 ///
 /// # Errors
-/// Whatever is wrong with the body, and the hub's "no".
+/// An invalid body, or a rejection by the hub.
 pub async fn create(call: &Call, request: &Request, body: &Bytes) -> Answered {
     let wanted = Wanted::of(call, Endpoint::Object, &request.query)?;
     let decoded = decoded(call, request, body)?;
@@ -51,7 +51,7 @@ pub async fn create(call: &Call, request: &Request, body: &Bytes) -> Answered {
     answer(call, request, &wanted, (StatusCode::CREATED, written, decoded.warnings))
 }
 
-/// Creates it, under a drawn name if it asks for one.
+/// Creates the object, generating a name if it has only `generateName`.
 async fn create_named(
     call: &Call,
     request: &Request,
@@ -63,7 +63,7 @@ async fn create_named(
         _ => return create_once(call, request, object, key).await,
     };
     for attempt in 0..TRIES {
-        // A retry under the same idempotency key must find what the first try made.
+        // A retry with the same idempotency key must generate the same name.
         let random = key.map_or_else(random_id, |key| key.0.rotate_left(attempt * 7));
         let name = names::generated(&prefix, u64::try_from(random >> 64).unwrap_or_default());
         if let Some(meta) = admission::meta_of(&mut object) {
@@ -100,7 +100,7 @@ async fn create_once(
     Ok(Written { object, warnings })
 }
 
-/// A TrainJob comes with the runtime that it names, if that is stored here.
+/// Embeds the referenced runtime in a TrainJob, if the hub stores that runtime.
 pub(super) async fn with_runtime(call: &Call, namespace: &str, object: &mut Value) -> Result<(), Status> {
     let Some((kind, name)) = kinds::named_runtime(object) else { return Ok(()) };
     let Some(kind) = kinds::STORED.iter().find(|stored| stored.resource.kind == kind) else { return Ok(()) };
@@ -115,7 +115,7 @@ pub(super) async fn with_runtime(call: &Call, namespace: &str, object: &mut Valu
 /// PUT of an object.
 ///
 /// # Errors
-/// Whatever is wrong with the body, and the hub's "no".
+/// An invalid body, or a rejection by the hub.
 pub async fn update(call: &Call, request: &Request, body: &Bytes) -> Answered {
     let wanted = Wanted::of(call, Endpoint::Object, &request.query)?;
     let decoded = decoded(call, request, body)?;
@@ -133,12 +133,12 @@ pub async fn update(call: &Call, request: &Request, body: &Bytes) -> Answered {
 /// PATCH of an object.
 ///
 /// # Errors
-/// Whatever is wrong with the patch or its result, and the hub's "no".
+/// An invalid patch or result, or a rejection by the hub.
 pub async fn patch(call: &Call, request: &Request, body: &Bytes) -> Answered {
     let wanted = Wanted::of(call, Endpoint::Object, &request.query)?;
     let kind = patch_kind(call, request)?;
     let mut warnings = Vec::new();
-    // A patch that names a revision finds it changed when it is computed again, and ends there.
+    // A patch that specifies a revision fails its precondition on the retry.
     let written = retried(call, request, true, |old, current| {
         let mode = request.options.field_validation;
         let patched = patch::apply(request.resource, kind, current, body, mode)?;
@@ -152,7 +152,7 @@ pub async fn patch(call: &Call, request: &Request, body: &Bytes) -> Answered {
     answer(call, request, &wanted, (StatusCode::OK, written, warnings))
 }
 
-/// Computes a change from the stored object and how it is shown, and again if another one came first.
+/// Computes and writes a change from the stored and rendered object. Retries on conflict if `again` is set.
 pub(super) async fn retried(
     call: &Call,
     request: &Request,
@@ -174,7 +174,7 @@ pub(super) async fn retried(
             admitted.put(old.key.clone(), PutMode::Replace(precondition), call.user.principal(), None);
         warnings.extend(kinds::downgrade(&mut put, state.feature_level()));
         if put.document == opened.document {
-            // Sealed anew it would be another text, and the change one that changes something.
+            // Resealing would produce new ciphertext and turn a no-op into a change.
             put.document = old.document.clone();
         } else {
             seal(call, &mut put, old.meta.uid)?;
@@ -188,7 +188,7 @@ pub(super) async fn retried(
     Err(Status::conflict(request.resource, request.name.as_deref().unwrap_or_default()))
 }
 
-/// Seals the document of a kind that must not lie open in the log.
+/// Seals the document if its kind must not be stored as plaintext in the log.
 fn seal(call: &Call, put: &mut Put, uid: Uid) -> Result<(), Status> {
     if !is_sealed(&put.key.kind) {
         return Ok(());
@@ -199,7 +199,7 @@ fn seal(call: &Call, put: &mut Put, uid: Uid) -> Result<(), Status> {
     Ok(())
 }
 
-/// Whether the stored object is the one that the client means.
+/// Checks the client's uid and resource version against the stored object.
 fn check_given(request: &Request, given: &Given, old: &Object) -> Result<(), Status> {
     let found = old.meta.uid.to_string();
     if !given.uid.is_empty() && given.uid != found {
@@ -211,7 +211,7 @@ fn check_given(request: &Request, given: &Given, old: &Object) -> Result<(), Sta
     Ok(())
 }
 
-/// Proposes, and gives what is stored then. A dry run shows it at the revision that is really there.
+/// Proposes a put and returns the stored object. A dry run keeps the object's current revision.
 async fn propose(call: &Call, request: &Request, put: Put) -> Result<Result<Arc<Object>, Rejection>, Status> {
     let before = match put.mode {
         PutMode::Replace(precondition) => precondition.revision,
@@ -237,10 +237,10 @@ async fn propose(call: &Call, request: &Request, put: Put) -> Result<Result<Arc<
     }
 }
 
-/// Refuses what a replica of an older version could not apply. Clients try again by themselves.
+/// Rejects commands that an older replica could not apply. Clients retry automatically.
 ///
 /// # Errors
-/// 503, with what is awaited.
+/// 503 naming the required feature level.
 pub fn check_level(needed: u32, committed: u32) -> Result<(), Status> {
     if needed <= committed || mutant!(written_before_all_can_read) {
         return Ok(());
@@ -252,11 +252,11 @@ pub fn check_level(needed: u32, committed: u32) -> Result<(), Status> {
     Err(refusal::unavailable(&why))
 }
 
-/// What a write made of an object.
+/// The result of a write.
 pub(super) struct Written {
-    /// As it is stored.
+    /// The stored object.
     pub(super) object: Arc<Object>,
-    /// One text per `Warning` header, from reading the object's meaning.
+    /// Warnings from interpreting the object, one per `Warning` header.
     warnings: Vec<String>,
 }
 

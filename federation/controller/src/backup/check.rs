@@ -1,4 +1,4 @@
-//! Checks a backup as its bytes go by: for whoever writes it down, and for whoever reads it.
+//! Streaming verification of a backup, used both when saving and when reading it.
 
 use aws_lc_rs::digest;
 
@@ -8,7 +8,7 @@ use crate::history::hex;
 /// The longest label.
 const LABEL_MAX: usize = 4 << 10;
 
-/// A backup of which some bytes went by.
+/// Incremental verifier of a backup.
 pub struct Check {
     line: Vec<u8>,
     label: Option<Label>,
@@ -16,36 +16,34 @@ pub struct Check {
     digest: digest::Context,
 }
 
-/// What is wrong with a backup.
+/// The reason that a backup is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoBackup {
-    /// It begins with something else.
+    /// The file does not start with a backup label.
     #[error("it is not a backup of a hub")]
     Other,
-    /// Another version wrote it.
+    /// The format version is unsupported.
     #[error(
         "it has format {found}, and this version knows up to {VERSION}: use the version that wrote it, {written_by}"
     )]
     UnknownVersion {
-        /// The format.
+        /// The backup's format version.
         found: u32,
         /// The version of Muster.
         written_by: String,
     },
-    /// Something is missing.
+    /// The backup is truncated.
     #[error("it is cut off: {found} of {expected} bytes are there")]
     Short {
-        /// As the label says.
+        /// The size in the label.
         expected: u64,
-        /// As found.
         found: u64,
     },
-    /// Something is another.
+    /// The content does not match its hash.
     #[error("it is damaged: its content has the hash {found}, and its label says {expected}")]
     Damaged {
-        /// As the label says.
+        /// The hash in the label.
         expected: String,
-        /// As found.
         found: String,
     },
 }
@@ -58,10 +56,10 @@ impl Default for Check {
 }
 
 impl Check {
-    /// The next bytes.
+    /// Feeds the next bytes to the verifier.
     ///
     /// # Errors
-    /// It is no backup that this version can read.
+    /// If the data is not a backup that this version can read.
     pub fn take(&mut self, mut part: &[u8]) -> Result<(), NoBackup> {
         if self.label.is_none() {
             let end = part.iter().position(|byte| *byte == b'\n');
@@ -82,15 +80,15 @@ impl Check {
         Ok(())
     }
 
-    /// The label, once it went by.
+    /// Returns the label once it has been read.
     pub fn label(&self) -> Option<&Label> {
         self.label.as_ref()
     }
 
-    /// Nothing comes any more.
+    /// Verifies size and hash at the end of the input.
     ///
     /// # Errors
-    /// It is not whole.
+    /// If the backup is incomplete or damaged.
     pub fn finish(self) -> Result<Label, NoBackup> {
         let label = self.label.ok_or(NoBackup::Other)?;
         if self.bytes != label.bytes {
@@ -105,7 +103,7 @@ impl Check {
     }
 }
 
-/// The version first: a newer label may have other fields.
+/// Parses the label, checking the version first because a newer label may have other fields.
 fn read_label(line: &[u8]) -> Result<Label, NoBackup> {
     let value: serde_json::Value = serde_json::from_slice(line).map_err(|_| NoBackup::Other)?;
     if value["format"] != FORMAT {

@@ -1,11 +1,11 @@
 //! A backup: the whole state of a hub at one index, as one file; and a new hub from it.
 //!
 //! ```text
-//!  backup := label '\n' snapshot     the label is one line of JSON: whose, of when, and the snapshot's size and hash
+//!  backup := label '\n' snapshot     the label is one line of JSON: federation, time, snapshot size and hash
 //! ```
 //!
-//! What is sealed in the state is sealed in the file: without the hub's sealing key it is worth nothing. Who reads it checks
-//! the hash, then the snapshot's own checksums, then the digest of the state.
+//! Sealed objects stay sealed in the file, so a backup is useless without the hub's sealing key. Readers verify the
+//! hash, then the snapshot's checksums, then the state digest.
 
 mod check;
 mod restore;
@@ -23,7 +23,7 @@ use crate::machine::{View, to_wire};
 pub use check::Check;
 pub use restore::{Backup, Place};
 
-/// What the label says the file is.
+/// The value of the label's `format` field.
 const FORMAT: &str = "muster-backup";
 /// The version that is written, and the newest that is read.
 const VERSION: u32 = 1;
@@ -32,27 +32,27 @@ const VERSION: u32 = 1;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Label {
-    /// What the file is.
+    /// Identifies the file as a Muster backup.
     pub format: String,
-    /// Of which version.
+    /// The format version.
     pub version: u32,
     /// The version of Muster that wrote it.
     pub written_by: String,
     /// The federation: 32 hexadecimal digits.
     pub cluster_id: String,
-    /// The last entry of the log that is in it.
+    /// Index of the last log entry included.
     pub applied: u64,
     /// The state's revision.
     pub revision: u64,
     /// The time of that entry.
     pub time: String,
-    /// Bytes behind this line.
+    /// Number of bytes after the label line.
     pub bytes: u64,
     /// SHA-256 of those bytes, in hexadecimal digits.
     pub sha256: String,
 }
 
-/// Counts and hashes what goes through.
+/// Writer that counts and hashes its bytes.
 struct Measured<W> {
     inner: W,
     bytes: u64,
@@ -73,7 +73,8 @@ impl<W: Write> Write for Measured<W> {
 }
 
 impl Label {
-    /// The label of a backup of this state. Costs as much as writing it: so the size is known before the first byte is sent.
+    /// Computes the label for a state. This costs a full serialization, but gives the size before the first byte is
+    /// sent.
     ///
     /// # Errors
     /// An object is larger than a record may be.
@@ -94,7 +95,7 @@ impl Label {
         })
     }
 
-    /// The line.
+    /// Serializes the label as one line of JSON.
     pub(crate) fn line(&self) -> String {
         format!("{}\n", serde_json::to_string(self).expect("plain data is JSON"))
     }

@@ -17,28 +17,26 @@ use crate::config::{ControllerConfig, GROUP_FILE};
 use crate::machine::from_wire;
 use crate::secrets::{Vault, write_private};
 
-/// What a backup is read by at a time.
+/// Size of the read buffer.
 const PART: usize = 1 << 20;
 
-/// A backup that was read and checks out.
+/// A backup that has been read and verified.
 pub struct Backup {
-    /// Its first line.
     pub label: Label,
     state: State,
 }
 
-/// Where one replica of the new hub will be.
+/// The restore target for one replica of the new hub.
 pub struct Place {
-    /// Its data folder.
     pub data_dir: PathBuf,
-    /// Its number.
+    /// The replica's raft id.
     pub id: u64,
     /// The numbers of all replicas.
     pub founders: Vec<u64>,
 }
 
 impl Place {
-    /// Where the replica of a configuration is.
+    /// Returns the restore target of a configured replica.
     pub fn of(config: &ControllerConfig) -> anyhow::Result<Place> {
         let own = config.own().context("name is not among replicas")?;
         let founders = config.replicas.iter().map(|replica| replica.id).collect();
@@ -71,7 +69,6 @@ impl Backup {
         Ok(Backup { label, state })
     }
 
-    /// The state in it.
     pub fn state(&self) -> &State {
         &self.state
     }
@@ -81,10 +78,11 @@ impl Backup {
         u128::from_str_radix(&self.label.cluster_id, 16).context("the backup's label names no federation")
     }
 
-    /// Whether these keys open it: said before anything is written, since nobody could use the hub.
+    /// Checks that these keys unseal the backup. Runs before anything is written, since the hub would be unusable
+    /// otherwise.
     ///
     /// # Errors
-    /// They cannot be read, or a key is missing.
+    /// If the key file is unreadable or lacks a key.
     pub fn check_keys(&self, key_file: &Path) -> anyhow::Result<()> {
         let vault = Vault::open(key_file)?;
         let sealed = self.state.get(&authority_key()).context("the backup holds no certificate authority")?;
@@ -113,7 +111,7 @@ impl Backup {
         let founders: Vec<ReplicaId> = place.founders.iter().filter_map(|id| ReplicaId::new(*id)).collect();
         ensure!(founders.contains(&replica), "the replica is not among the founders");
         let group = self.group();
-        // Under another name until it is whole: a replica that finds half of it would found an empty hub.
+        // Use a temporary name until complete: a replica that found a partial folder would bootstrap an empty hub.
         let unfinished = folder.join("raft.restoring");
         if unfinished.exists() {
             fs::remove_dir_all(&unfinished)?;
@@ -131,8 +129,8 @@ impl Backup {
         Ok(File::open(folder)?.sync_all()?)
     }
 
-    /// The raft group of the new hub: another one than that of the lost hub, whose replicas may still be somewhere and know
-    /// more than this one. All that are made from one file agree.
+    /// Derives the new hub's raft group, the same for all replicas restored from one file. It differs from the lost
+    /// hub's group, whose replicas may still exist with newer data.
     pub(super) fn group(&self) -> u128 {
         let of = format!("{} {}", self.label.cluster_id, self.label.sha256);
         let hash = digest::digest(&digest::SHA256, of.as_bytes());

@@ -1,4 +1,4 @@
-//! A backup is read back as it was written, and anything else is refused by name.
+//! A backup round-trips, and any other input is rejected with a specific error.
 
 use std::path::PathBuf;
 

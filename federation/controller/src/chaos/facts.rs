@@ -1,4 +1,4 @@
-//! What the pure leader cannot know: the next times of schedules, by zones that only an edge reads.
+//! Inputs that the pure leader cannot compute: the next scheduled times, which need time zone data.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use muster_kubeapi::cron::Schedule;
 use muster_leader::ChaosFacts;
 use muster_model::{Kind, TimeMs, kinds};
 
-/// The facts at a time. A schedule that is held has no next time; nor has one whose zone this replica does not know.
+/// Returns the facts at `now`. A schedule has no next time if it is suspended or its zone is unknown to this replica.
 pub fn facts(
     state: &State,
     replicas: &[Arc<str>],

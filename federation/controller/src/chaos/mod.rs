@@ -1,4 +1,4 @@
-//! Faults on purpose, at the edge of one replica.
+//! The I/O side of fault injection on one replica.
 //!
 //! ```text
 //!  state --orders--> push: members by their sessions      agents port: Faults, reports and orders beside the session

@@ -1,4 +1,4 @@
-//! A game day's plan as the leader has it now, for people: steps, hash, predicted effect.
+//! Renders the leader's current plan for a game day: steps, hash, predicted effect.
 
 use muster_core::State;
 use muster_kubeapi::cron::Schedule;
@@ -9,14 +9,14 @@ use serde_json::{Value, json};
 
 use crate::hub::now;
 
-/// Times of the schedule that a plan tells.
+/// Number of upcoming scheduled times shown in a plan.
 const TIMES_TOLD: usize = 3;
 
-/// The leader's answer: a plan, or what is in its way.
+/// The leader's plan for a game day, or the reason that there is none.
 pub struct DayAnswer(Result<DayPlan, String>);
 
 impl DayAnswer {
-    /// What this leader says; `None`: there is no such game day.
+    /// Asks the leader for a plan. Returns `None` if the game day does not exist.
     pub fn of(leader: &Leader, day: &str) -> Option<DayAnswer> {
         Some(DayAnswer(leader.day_plan(day)?.map_err(|error| error.to_string())))
     }
@@ -24,7 +24,7 @@ impl DayAnswer {
     /// The plan, if it may run.
     ///
     /// # Errors
-    /// The first field that is in its way, and why.
+    /// The first field that prevents the run, with the reason.
     pub fn may_run(self) -> Result<DayPlan, String> {
         let planned = self.0?;
         match planned.verdict.clone() {
@@ -33,7 +33,7 @@ impl DayAnswer {
         }
     }
 
-    /// As `muster gameday plan -o json` prints it.
+    /// Renders the output of `muster gameday plan -o json`.
     pub fn json(&self, day: &str, state: &State) -> Value {
         let mut out = json!({"gameDay": day, "mayRun": false, "next": next(day, state)});
         match &self.0 {
@@ -61,7 +61,7 @@ fn step_json(step: &FaultStep, state: &State) -> Value {
     })
 }
 
-/// What a step would do, by what runs there now.
+/// Predicts a step's effect from the jobs now running on its target.
 fn effect(step: &FaultStep, state: &State) -> String {
     let FaultTarget::Member(member) = &step.target else {
         return match step.kind {

@@ -1,4 +1,5 @@
-//! Orders to members, over their sessions. One that is lost is asked for, or sent again with the next change.
+//! Sends fault orders to members over their sessions. A lost order is fetched by the member or resent with the next
+//! change.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +10,7 @@ use muster_proto::federation::HubMessage;
 use crate::agents::Sessions;
 use crate::hub::now;
 
-/// What the hub wants of a member now.
+/// Returns a member's current fault orders.
 pub fn orders_of(state: &State, member: &MemberName) -> Vec<FaultOrder> {
     state.fault_orders(&FaultTarget::Member(member.clone()), now())
 }
@@ -25,7 +26,7 @@ pub fn told_members(events: &[Event]) -> BTreeSet<MemberName> {
     events.iter().filter_map(target).collect()
 }
 
-/// The members whose hosts have not done what they were told: the message may have been lost.
+/// Returns the members that have not carried out an order, possibly because the message was lost.
 pub fn late_members(state: &State) -> BTreeSet<MemberName> {
     let late = state.open_faults().filter_map(|object| {
         let fault = object.fault()?;

@@ -1,4 +1,4 @@
-//! Faults done to this replica: its host while it runs, its guard while it stands still, its hold after a kill.
+//! Faults injected into this replica: the host while it runs, the guard while it is paused, the hold after a kill.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -25,7 +25,7 @@ use crate::peers::Peers;
 /// How long another replica may take to answer.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// An order as replicas tell each other.
+/// A fault order as exchanged between replicas.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct OrderJson {
@@ -38,7 +38,6 @@ pub struct OrderJson {
 }
 
 impl OrderJson {
-    /// The form of an order.
     pub fn of(order: &FaultOrder) -> OrderJson {
         OrderJson {
             id: order.id.to_string(),
@@ -62,7 +61,7 @@ impl OrderJson {
     }
 }
 
-/// The way of a replica that runs: its own hub.
+/// The fault link of a running replica, through its own hub.
 struct OwnLink {
     hub: Hub,
     own: FaultTarget,
@@ -79,7 +78,7 @@ impl FaultLink for OwnLink {
     }
 }
 
-/// Commits what a host says of its fault, and says what is left of the fault's time then.
+/// Commits a host's fault report and returns the fault's remaining time.
 pub async fn report_fault(hub: &Hub, report: ReportFault) -> Result<ReportReply, LinkError> {
     let (id, host) = (Arc::clone(&report.id), report.host.clone());
     let answer = hub.propose(Command::ReportFault(report)).await;
@@ -89,7 +88,7 @@ pub async fn report_fault(hub: &Hub, report: ReportFault) -> Result<ReportReply,
     }
 }
 
-/// The way of a replica that does not run: the others, over the raft port.
+/// The fault link of a stopped replica, through its peers' raft ports.
 struct PeerLink {
     peers: Peers,
     others: Vec<ReplicaId>,
@@ -141,10 +140,10 @@ impl FaultLink for PeerLink {
     }
 }
 
-/// Waits until no kill of this replica is in effect. Before anything else of it starts.
+/// Waits until no kill fault targets this replica. Runs before the rest of the replica starts.
 ///
 /// # Errors
-/// Its folder or its certificates cannot be used.
+/// If the replica's folder or certificates are unusable.
 pub async fn hold_replica(
     config: &ControllerConfig,
     certificates: &Certificates,
@@ -154,14 +153,14 @@ pub async fn hold_replica(
     Ok(hold(&folder, &PeerLink::new(config, certificates), cancel).await?)
 }
 
-/// Starts the host of what is done to this replica.
+/// Starts the host that injects faults into this replica.
 ///
 /// # Errors
-/// Its folder cannot be used.
+/// If the replica's folder is unusable.
 pub fn start_host(hub: &Hub, config: &ControllerConfig, guard: &GuardCommand) -> anyhow::Result<()> {
     let own = FaultTarget::Replica(config.name.as_str().into());
     let (orders, wanted) = watch::channel(Vec::new());
-    // Nothing is partitioned here: nobody looks at the gate.
+    // Replicas are never partitioned, so the gate is unused.
     let (closed, _gate) = Gate::new();
     let link = OwnLink { hub: hub.clone(), own: own.clone() };
     let folder = FaultFolder::open(&config.data_dir)?;
@@ -172,12 +171,12 @@ pub fn start_host(hub: &Hub, config: &ControllerConfig, guard: &GuardCommand) ->
     Ok(())
 }
 
-/// Hands on what the state wants of this replica, whenever a fault changed.
+/// Publishes this replica's fault orders whenever a fault changes.
 async fn follow(hub: Hub, own: FaultTarget, orders: watch::Sender<Vec<FaultOrder>>) {
     let mut moved = hub.moved(&Kind::new(kinds::FAULT));
     let mut view = hub.view();
     loop {
-        // The view is published after the change is told.
+        // The view is published after the change notification.
         let revision = *moved.borrow_and_update();
         if view.wait_for(|view| view.state.revision() >= revision).await.is_err() {
             return;
@@ -192,10 +191,10 @@ async fn follow(hub: Hub, own: FaultTarget, orders: watch::Sender<Vec<FaultOrder
     }
 }
 
-/// Holds a replica still until the fault is over.
+/// Pauses a replica until the fault ends.
 ///
 /// # Errors
-/// Its configuration, its certificates or the fault's record cannot be read; then nothing was done.
+/// If the configuration, certificates or fault record cannot be read; the replica is then untouched.
 pub async fn guard_replica(config: &ControllerConfig, args: GuardArgs) -> anyhow::Result<()> {
     let (_, certificates) = Certificates::open(config)?;
     Ok(guard(args, PeerLink::new(config, &certificates)).await?)

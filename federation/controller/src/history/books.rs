@@ -1,5 +1,5 @@
-//! The ledger added up: by day, namespace and member, so that a question over a year reads no record but those of the day
-//! at its edge. By label, job or run the records themselves are read.
+//! Ledger totals by day, namespace and member, so that a query over a year reads only the records of its boundary day.
+//! Queries by label, job or run read the records themselves.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -12,15 +12,15 @@ use super::frame;
 use super::stream::Page;
 
 const DAY_MS: u64 = 24 * 3600 * 1000;
-/// Rows of an answer by job or run; a question with more must be narrowed.
+/// Maximum rows of a result by job or run; a larger query must be narrowed.
 pub const ROWS_MAX: usize = 20_000;
 
-/// What costs are added up by.
+/// The grouping of a cost query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum By {
-    /// The tenant.
+    /// The tenant's namespace.
     Namespace,
-    /// The member.
+    /// The member that ran the attempt.
     Cluster,
     /// The job, `NAMESPACE/NAME`.
     Job,
@@ -32,10 +32,10 @@ pub enum By {
     Labels,
 }
 
-/// Sums of some bookings. Wide enough that nothing is ever cut off.
+/// Totals of bookings, in integers wide enough never to overflow.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Sums {
-    /// Attempts.
+    /// Number of attempts.
     pub runs: u64,
     /// Micro-dollars by [`CostKind`].
     pub lines: [i128; 5],
@@ -46,7 +46,7 @@ pub struct Sums {
 }
 
 impl Sums {
-    /// Takes lines of a bill in.
+    /// Adds the lines of a bill.
     pub fn add_lines(&mut self, lines: &[CostLine]) {
         for line in lines {
             self.lines[line.kind as usize] += i128::from(line.amount.0);
@@ -58,12 +58,12 @@ impl Sums {
         self.lines.iter().sum()
     }
 
-    /// One line.
+    /// Returns the total for one cost kind, in micro-dollars.
     pub fn line(&self, kind: CostKind) -> i128 {
         self.lines[kind as usize]
     }
 
-    /// Takes others in.
+    /// Adds `other` to these totals.
     pub fn plus(&mut self, other: &Sums) {
         self.runs += other.runs;
         self.lines.iter_mut().zip(other.lines).for_each(|(line, more)| *line += more);
@@ -79,23 +79,22 @@ impl Sums {
     }
 }
 
-/// What is asked of the books.
+/// The parameters of a cost query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CostQuery {
-    /// Added up by this.
+    /// The grouping of the rows.
     pub by: By,
-    /// Attempts that were booked from here on.
+    /// Include attempts booked at or after this time.
     pub since: TimeMs,
-    /// Bookings up to this one: the ledger as a state has it, however far the books are.
+    /// The last booking to include, so that the result matches one state even if the books are ahead.
     pub up_to: u64,
 }
 
 /// One row of the answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CostRow {
-    /// Of whom.
+    /// The value that the row is grouped by.
     pub name: Arc<str>,
-    /// How much.
     pub sums: Sums,
 }
 
@@ -109,12 +108,12 @@ pub struct Books {
 }
 
 impl Books {
-    /// Takes a booking in.
+    /// Adds a booking to the totals.
     pub fn add(&mut self, booked: &Booked) {
         self.cells.entry(cell_of(booked)).or_default().plus(&sums_of(booked));
     }
 
-    /// Takes a booking out that retention drops.
+    /// Subtracts a booking that retention drops.
     pub fn forget(&mut self, booked: &Booked) {
         let cell = cell_of(booked);
         let Some(sums) = self.cells.get_mut(&cell) else { return };
@@ -124,7 +123,7 @@ impl Books {
         }
     }
 
-    /// Sums of whole days, this one and those behind it.
+    /// Returns the totals from `day` onwards.
     pub fn since_day(&self, day: u64, by: &By) -> BTreeMap<Arc<str>, Sums> {
         let mut rows: BTreeMap<Arc<str>, Sums> = BTreeMap::new();
         for ((_, namespace, cluster), sums) in self.cells.range((day, "".into(), "".into())..) {
@@ -138,19 +137,18 @@ impl Books {
     }
 }
 
-/// What must be read to answer a question, taken at one moment.
+/// A point-in-time snapshot of the data needed for a cost query.
 #[derive(Clone, Debug)]
 pub struct Question {
-    /// The question.
     pub query: CostQuery,
-    /// Sums of whole days, where they serve.
+    /// Totals of whole days, if the grouping can use them.
     pub days: BTreeMap<Arc<str>, Sums>,
     /// The ledger's segments, oldest first.
     pub pages: Vec<Page>,
 }
 
 impl Question {
-    /// A question to these books.
+    /// Prepares a query against these books.
     pub fn new(query: CostQuery, books: &Books, pages: Vec<Page>) -> Question {
         let days = match query.by {
             By::Namespace | By::Cluster => books.since_day(first_whole_day(query.since), &query.by),
@@ -159,10 +157,10 @@ impl Question {
         Question { query, days, pages }
     }
 
-    /// The rows in order of name; `None`: there are too many.
+    /// Returns the rows sorted by name, or `None` if there are too many.
     ///
     /// # Errors
-    /// The disk's.
+    /// If disk I/O fails.
     pub fn answer(self) -> io::Result<Option<Vec<CostRow>>> {
         let CostQuery { by, since, up_to } = &self.query;
         let is_summed = matches!(by, By::Namespace | By::Cluster);
@@ -170,7 +168,7 @@ impl Question {
         let mut rows = self.days;
         let ends = self.pages.iter().skip(1).map(|next| (next.segment.first_time_ms, next.name.0));
         for (page, (end_ms, next_key)) in self.pages.iter().zip(ends.chain([(u64::MAX, u64::MAX)])) {
-            // What the sums hold is not read, unless it was booked behind the state that asks.
+            // Skip records covered by the totals, unless they are newer than `up_to` and must be subtracted.
             let holds_edge = end_ms >= since.0 && (!is_summed || page.segment.first_time_ms < edge);
             let holds_newer = is_summed && next_key > *up_to;
             if !holds_edge && !holds_newer {

@@ -1,5 +1,5 @@
-//! Fetches from peers what a snapshot skipped here: which segments they have, by hash; then the bytes, which must have that
-//! hash, and whose links must follow from what is here.
+//! Fetches from peers the history that a snapshot skipped. Lists their segments with hashes, then downloads them and
+//! verifies the hashes and that the chain continues the local one.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -19,11 +19,11 @@ use super::stream::StreamName;
 use super::writer::History;
 use crate::hub::Hub;
 
-/// Between two tries to close a gap.
+/// Pause between tries to close a gap.
 const RETRY: Duration = Duration::from_secs(2);
-/// The longest segment that is taken.
+/// Maximum accepted size of a segment.
 const SEGMENT_MAX_BYTES: usize = 256 << 20;
-/// The longest list of segments that is taken.
+/// Maximum accepted size of a segment list.
 const LIST_MAX_BYTES: usize = 8 << 20;
 /// How long a peer may take to answer.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -31,18 +31,18 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// A segment as a replica offers it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Offered {
-    /// Its name.
+    /// The segment's name.
     pub segment: String,
-    /// Bytes that it has now; more may come.
+    /// The current size; the segment may still grow.
     pub bytes: u64,
     /// SHA-256 of those bytes, in hexadecimal digits.
     pub sha256: String,
 }
 
-/// What a replica offers of a stream.
+/// The segments of a stream that a replica offers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Offer {
-    /// Its segments in the range that was asked for.
+    /// The segments in the requested range.
     pub segments: Vec<Offered>,
 }
 
@@ -107,7 +107,7 @@ async fn fetch_gap(
     Ok(new)
 }
 
-/// The links of a chained stream as they are fetched.
+/// Verifies the hash chain of fetched records.
 struct Links {
     name: StreamName,
     wanted: RangeInclusive<u64>,
@@ -115,7 +115,7 @@ struct Links {
 }
 
 impl Links {
-    /// From the record before a gap.
+    /// Starts the chain at the record before a gap.
     fn before(history: &History, name: StreamName, gap: Gap) -> Result<Links, String> {
         let wanted = gap.from..=gap.to;
         let sequence = gap.from.saturating_sub(1);
@@ -159,7 +159,7 @@ impl Links {
         }
     }
 
-    /// Whether the last one that was wanted is there.
+    /// Checks that the last requested record was received.
     fn end(&self) -> Result<(), String> {
         if self.name != StreamName::Events && self.head.sequence < *self.wanted.end() {
             return Err(format!("the peer has records up to {} only", self.head.sequence));
@@ -168,7 +168,7 @@ impl Links {
     }
 }
 
-/// Asks a peer in the hub's own name.
+/// Sends a GET to a peer as `system:hub`.
 async fn ask(hub: &Hub, peer: ReplicaId, uri: String, max_bytes: usize) -> Result<Vec<u8>, String> {
     let request = HttpRequest {
         method: "GET".to_owned(),

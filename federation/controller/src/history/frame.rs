@@ -4,32 +4,30 @@
 //!  frame := length:u32le crc32c:u32le key:u64le time_ms:u64le payload      the checksum is of all but itself
 //! ```
 //!
-//! A reader that meets damage says where, and goes on at the next frame that is whole.
+//! The reader reports the offset of any damage and resumes at the next intact frame.
 
 /// Bytes before the payload.
 pub const HEAD_BYTES: usize = 24;
 /// The longest payload; a length above it is damage.
 pub const PAYLOAD_MAX_BYTES: usize = 8 << 20;
 
-/// One record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Record<'a> {
-    /// Rises from record to record.
+    /// The key, which increases with each record.
     pub key: u64,
     /// When it happened, by the log's clock.
     pub time_ms: u64,
-    /// What happened.
     pub payload: &'a [u8],
 }
 
-/// What stands at an offset.
+/// The content found at an offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Found<'a> {
-    /// A record.
+    /// An intact record.
     Record(Record<'a>),
-    /// Bytes that are no record, with more records behind them.
+    /// Invalid bytes followed by more records.
     Damage,
-    /// Bytes that are no record, up to the end: the last write was cut off, or the end is damaged.
+    /// Invalid bytes up to the end, from a torn last write or a damaged tail.
     Torn,
 }
 
@@ -46,7 +44,7 @@ pub fn push(out: &mut Vec<u8>, record: &Record<'_>) {
     out[start + 4..start + 8].copy_from_slice(&crc.to_le_bytes());
 }
 
-/// Everything in these bytes, with its offset.
+/// Iterates over records and damaged ranges, with their offsets.
 pub fn scan(bytes: &[u8]) -> impl Iterator<Item = (u64, Found<'_>)> {
     let mut at = 0;
     std::iter::from_fn(move || {
@@ -64,7 +62,7 @@ pub fn scan(bytes: &[u8]) -> impl Iterator<Item = (u64, Found<'_>)> {
     })
 }
 
-/// The records in these bytes, without what is damaged.
+/// Iterates over the intact records, skipping damage.
 pub fn records(bytes: &[u8]) -> impl Iterator<Item = Record<'_>> {
     scan(bytes).filter_map(|(_, found)| match found {
         Found::Record(record) => Some(record),
@@ -72,7 +70,7 @@ pub fn records(bytes: &[u8]) -> impl Iterator<Item = Record<'_>> {
     })
 }
 
-/// The whole record at this offset, and its bytes.
+/// Returns the intact record at this offset and its frame length.
 fn record_at(bytes: &[u8], at: usize) -> Option<(Record<'_>, usize)> {
     let rest = &bytes[at..];
     let number = |from: usize| Some(u64::from_le_bytes(rest.get(from..from + 8)?.try_into().ok()?));

@@ -1,4 +1,4 @@
-//! From what apply emits to what is kept: audit records, bookings with the labels of their job, and what people were told.
+//! Converts apply's output to history records: audit records, bookings with their job's labels, and Events.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ pub enum Item {
     Told(Arc<Object>, Revision),
 }
 
-/// What is kept of the events of one entry.
+/// Appends the history items for one entry's events to `out`.
 pub fn items_of(events: &[Event], out: &mut Vec<Item>) {
     for (at, event) in events.iter().enumerate() {
         match event {
@@ -50,13 +50,11 @@ fn job_of(booking: &Booking, behind: &[Event]) -> Option<Arc<Object>> {
 
 /// A record that is ready to be written.
 pub struct Encoded {
-    /// Where it goes.
     pub stream: StreamName,
-    /// Its key.
+    /// The sequence number, or the revision of an event.
     pub key: u64,
     /// When it happened.
     pub time_ms: u64,
-    /// Its bytes.
     pub payload: Vec<u8>,
 }
 

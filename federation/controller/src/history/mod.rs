@@ -1,16 +1,17 @@
-//! History: what apply emits and the state does not keep. Append-only files of this replica, equal on all replicas.
+//! History stores the output of apply that the state does not keep, in local append-only files that are equal on all
+//! replicas.
 //!
 //! ```text
 //!  consensus thread --items--> writer thread --frames--> data_dir/history/audit/0000000000001000.seg
 //!   (machine.rs)     bounded        |                                     ledger/...   events/...
 //!                                   +--> books: sums of the ledger by day, namespace and member
-//!  snapshot  --waits for fsync of all before it--^        fetch: what a snapshot of a peer skipped, by hash
+//!  snapshot  --waits for fsync of all before it--^        fetch: records skipped by a peer's snapshot, by hash
 //! ```
 //!
-//! A record has a key that apply gives it: audit records and bookings a sequence without gaps, events their revision. What
-//! was written already is not written again, so a replay of the log changes nothing. Nothing is synced to disk record by
-//! record: the log is, and it is replayed from the last snapshot; so a snapshot is written only once all history before it
-//! is durable. It must not decide anything: nobody's request waits for it, and apply never reads it.
+//! Apply gives each record a key: a gapless sequence number for audit records and bookings, the revision for events.
+//! Existing keys are skipped, so log replay is idempotent. Records are not synced one by one, because the log is
+//! durable and is replayed from the last snapshot; a snapshot is therefore written only once all earlier history is
+//! durable. History must not decide anything: no request waits for it, and apply never reads it.
 
 mod books;
 mod fetch;

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-/// A segment by the first key it may hold.
+/// Identifies a segment by the first key that it may hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SegmentName(pub u64);
 
@@ -13,7 +13,7 @@ impl SegmentName {
         SegmentName(key - key % span)
     }
 
-    /// The segment that a file name means.
+    /// Parses a segment's file name.
     pub fn parse(file: &str) -> Option<SegmentName> {
         let digits = file.strip_suffix(".seg").unwrap_or(file);
         if digits.len() != 16 {
@@ -22,7 +22,6 @@ impl SegmentName {
         u64::from_str_radix(digits, 16).ok().map(SegmentName)
     }
 
-    /// Its file.
     pub fn path(self, folder: &Path) -> PathBuf {
         folder.join(format!("{self}.seg"))
     }
@@ -34,11 +33,11 @@ impl fmt::Display for SegmentName {
     }
 }
 
-/// What is known of a segment without reading it.
+/// A segment's metadata, available without reading the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Segment {
-    /// Time of its first record.
+    /// Time of the first record.
     pub first_time_ms: u64,
-    /// Bytes that are written; a reader looks no further.
+    /// Bytes written so far; readers stop there.
     pub bytes: u64,
 }

@@ -1,7 +1,7 @@
-//! All streams of a replica with the books, and what is remembered about them across restarts.
+//! A replica's history streams and ledger totals, with their persisted metadata.
 //!
-//! `progress.json` says what is durable and which keys are missing because a snapshot of a peer skipped them. `anchor.json`
-//! of a chained stream says where the chain stood before its first segment, once retention has dropped some.
+//! `progress.json` records the durable keys and those missing because a peer's snapshot skipped them. Once retention
+//! has dropped segments of a chained stream, its `anchor.json` holds the chain head before the first remaining segment.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -18,25 +18,22 @@ use super::item::Encoded;
 use super::segment::SegmentName;
 use super::stream::{Page, Stream, StreamName, write_by_rename};
 
-/// How long and how much of a stream is kept.
+/// Retention limits of one stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct StreamConfig {
-    /// Older segments go, by the log's clock.
+    /// Older segments are deleted, measured by the log's clock.
     pub keep_ms: u64,
-    /// Past this, the oldest segments go.
+    /// Above this size, the oldest segments are deleted.
     pub max_bytes: u64,
 }
 
-/// How long and how much of history is kept.
+/// Retention limits of all history streams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct HistoryConfig {
-    /// Audit records.
     pub audit: StreamConfig,
-    /// Bookings.
     pub ledger: StreamConfig,
-    /// Events.
     pub events: StreamConfig,
 }
 
@@ -63,12 +60,12 @@ impl HistoryConfig {
     }
 }
 
-/// Where the streams of a state end: what a restored state says must be in history.
+/// The last key of each stream according to a state. After a restore, history must reach these keys.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Heads {
-    /// Of the audit chain.
+    /// Head of the audit chain.
     pub audit: ChainHead,
-    /// Of the ledger.
+    /// Head of the ledger.
     pub ledger: ChainHead,
     /// Events up to this revision were emitted.
     pub revision: u64,
@@ -85,26 +82,24 @@ impl Heads {
     }
 }
 
-/// Keys that a snapshot of a peer skipped, both included.
+/// An inclusive range of keys that a peer's snapshot skipped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gap {
-    /// The first.
     pub from: u64,
-    /// The last.
     pub to: u64,
 }
 
-/// What is remembered across restarts.
+/// The contents of `progress.json`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Progress {
     /// By stream: everything up to this key that was emitted here is durable.
     synced: BTreeMap<String, u64>,
-    /// By stream: what is missing.
+    /// Missing key ranges by stream.
     gaps: BTreeMap<String, Vec<Gap>>,
 }
 
-/// Where a chain stood before the first segment that is kept.
+/// The chain head before the first retained segment.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Anchor {
     sequence: u64,
@@ -126,7 +121,7 @@ impl Store {
     /// Opens the store in this folder. Reads the whole ledger, to add it up.
     ///
     /// # Errors
-    /// The disk's.
+    /// If disk I/O fails.
     pub fn open(root: &Path, config: &HistoryConfig) -> io::Result<Store> {
         fs::create_dir_all(root)?;
         let progress: Progress = read_json(&root.join("progress.json"))?.unwrap_or_default();
@@ -152,7 +147,7 @@ impl Store {
         Ok(store)
     }
 
-    /// The books.
+    /// Returns the ledger totals.
     pub fn books(&self) -> &Books {
         &self.books
     }
@@ -172,7 +167,7 @@ impl Store {
         self.streams.get(&name).map_or((0, 0), |stream| (stream.last_key(), stream.bytes()))
     }
 
-    /// What is missing of a stream.
+    /// Returns a stream's missing key ranges.
     pub fn gaps(&self, name: StreamName) -> Vec<Gap> {
         self.progress.gaps.get(name.as_str()).cloned().unwrap_or_default()
     }
@@ -180,7 +175,7 @@ impl Store {
     /// Where a chained stream starts: the link before its first segment.
     ///
     /// # Errors
-    /// The disk's.
+    /// If disk I/O fails.
     pub fn anchor(&self, name: StreamName) -> io::Result<ChainHead> {
         let Some(stream) = self.streams.get(&name) else { return Ok(ChainHead::default()) };
         let anchor: Option<Anchor> = read_json(&stream.folder().join("anchor.json"))?;
@@ -190,10 +185,10 @@ impl Store {
         }))
     }
 
-    /// Takes records in, in the order in which apply emitted them.
+    /// Appends records in the order in which apply emitted them.
     ///
     /// # Errors
-    /// The disk's.
+    /// If disk I/O fails.
     pub fn append(&mut self, records: Vec<Encoded>) -> io::Result<()> {
         let mut by_stream: BTreeMap<StreamName, Vec<Encoded>> = BTreeMap::new();
         for record in records {
@@ -211,16 +206,16 @@ impl Store {
         Ok(())
     }
 
-    /// Everything up to these heads was handed over.
+    /// Records that all events up to `revision` were passed to the store.
     pub fn handed_over(&mut self, revision: u64) {
         self.revision = self.revision.max(revision);
     }
 
-    /// A state was restored: what it has and history has not, is missing. Remembered durably before anything behind it
-    /// is written.
+    /// Records as gaps the keys that a restored state has and history lacks. Gaps are persisted before later records
+    /// are written.
     ///
     /// # Errors
-    /// The disk's.
+    /// If disk I/O fails.
     pub fn restored(&mut self, heads: &Heads) -> io::Result<()> {
         let mut is_changed = false;
         for name in StreamName::ALL {
@@ -247,10 +242,10 @@ impl Store {
         last.max(missing).max(told)
     }
 
-    /// Makes everything durable, and remembers how far that is.
+    /// Syncs all streams and persists the synced keys.
     ///
     /// # Errors
-    /// The disk's.
+    /// If disk I/O fails.
     pub fn sync(&mut self) -> io::Result<()> {
         for stream in self.streams.values_mut() {
             stream.sync()?;
@@ -262,10 +257,10 @@ impl Store {
         self.remember()
     }
 
-    /// Takes a peer's segment in, as far as it was missing here. `is_last`: the gaps in it are closed.
+    /// Merges the missing records from a peer's segment and returns their number.
     ///
     /// # Errors
-    /// The disk's.
+    /// If disk I/O fails.
     pub fn merge(&mut self, name: StreamName, segment: SegmentName, bytes: &[u8]) -> io::Result<usize> {
         let Some(stream) = self.streams.get_mut(&name) else { return Ok(0) };
         let new = stream.merge(segment, bytes)?;
@@ -275,10 +270,10 @@ impl Store {
         Ok(new.len())
     }
 
-    /// A gap is closed as far as anybody can.
+    /// Removes a gap that has been filled as far as possible.
     ///
     /// # Errors
-    /// The disk's.
+    /// If disk I/O fails.
     pub fn close(&mut self, name: StreamName, gap: Gap) -> io::Result<()> {
         if let Some(gaps) = self.progress.gaps.get_mut(name.as_str()) {
             gaps.retain(|open| *open != gap);
@@ -291,7 +286,7 @@ impl Store {
         write_by_rename(&self.root.join("progress.json"), &bytes)
     }
 
-    /// Drops what retention does not keep. The chain's place is remembered first.
+    /// Drops expired segments, persisting the chain anchor first.
     fn retain(&mut self, name: StreamName) -> io::Result<()> {
         let Some(stream) = self.streams.get_mut(&name) else { return Ok(()) };
         for page in stream.expired() {
@@ -320,7 +315,7 @@ impl Store {
     }
 }
 
-/// The link that a record of a chained stream is.
+/// Returns the chain head stored in a record of a chained stream.
 pub fn head_of(name: StreamName, payload: &[u8]) -> Option<ChainHead> {
     match name {
         StreamName::Audit => {

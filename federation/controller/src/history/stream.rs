@@ -10,22 +10,21 @@ use super::item::Encoded;
 use super::segment::{Segment, SegmentName};
 use super::store::StreamConfig;
 
-/// The streams.
+/// Identifies a history stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StreamName {
     /// Links of the audit chain, by sequence.
     Audit,
     /// Bookings, by sequence.
     Ledger,
-    /// What people were told, by revision.
+    /// Kubernetes Events, by revision.
     Events,
 }
 
 impl StreamName {
-    /// All of them.
     pub const ALL: [StreamName; 3] = [StreamName::Audit, StreamName::Ledger, StreamName::Events];
 
-    /// Its folder.
+    /// Returns the stream's folder name.
     pub fn as_str(self) -> &'static str {
         match self {
             StreamName::Audit => "audit",
@@ -39,7 +38,7 @@ impl StreamName {
         StreamName::ALL.into_iter().find(|name| name.as_str() == text)
     }
 
-    /// How many keys a segment may hold. Of the format: files are compared between replicas.
+    /// Returns the number of keys per segment. This is part of the format, because replicas compare files.
     pub fn span(self) -> u64 {
         match self {
             StreamName::Audit | StreamName::Ledger => 4_096,
@@ -48,14 +47,12 @@ impl StreamName {
     }
 }
 
-/// One segment as a reader finds it.
+/// A reader's view of one segment.
 #[derive(Clone, Debug)]
 pub struct Page {
-    /// Which one.
     pub name: SegmentName,
-    /// Its file.
     pub path: PathBuf,
-    /// What is known of it.
+    /// The segment's start time and size.
     pub segment: Segment,
 }
 
@@ -63,7 +60,7 @@ impl Page {
     /// The bytes that were written by the time the page was taken. A segment that retention has dropped since is empty.
     ///
     /// # Errors
-    /// The disk's.
+    /// If disk I/O fails.
     pub fn read(&self) -> io::Result<Vec<u8>> {
         let mut bytes = match fs::read(&self.path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
@@ -88,10 +85,10 @@ pub struct Stream {
 }
 
 impl Stream {
-    /// Opens a stream. What stands behind `synced_key` may be torn and is cut there: the log brings it again.
+    /// Opens a stream. Torn data after `synced_key` is truncated; log replay restores it.
     ///
     /// # Errors
-    /// The disk's.
+    /// If disk I/O fails.
     pub fn open(root: &Path, name: StreamName, config: StreamConfig, synced_key: u64) -> io::Result<Stream> {
         let folder = root.join(name.as_str());
         fs::create_dir_all(&folder)?;
@@ -118,7 +115,7 @@ impl Stream {
         Ok(stream)
     }
 
-    /// Segments that were durable are taken by their first record; those behind are read to the end.
+    /// Loads the segments, reading only the first record of durable ones and scanning later ones fully.
     fn take_in(&mut self, names: &BTreeSet<SegmentName>, synced_key: u64) -> io::Result<()> {
         let newest = names.last().copied();
         let mut is_cut = false;
@@ -135,7 +132,8 @@ impl Stream {
             }
             let bytes = fs::metadata(&path)?.len();
             let first = frame::records(&read_start(&path)?).next().map(|record| record.time_ms);
-            // One whose start is damaged counts as old as the one before it: no reader is misled, retention only waits.
+            // A segment with a damaged start takes its predecessor's time: readers stay correct, and retention only
+            // waits.
             let first_time_ms = first.unwrap_or(self.last_time_ms);
             self.last_time_ms = self.last_time_ms.max(first_time_ms);
             self.segments.insert(*name, Segment { first_time_ms, bytes });
@@ -155,7 +153,8 @@ impl Stream {
                     self.last_time_ms = self.last_time_ms.max(record.time_ms);
                     first_time_ms.get_or_insert(record.time_ms);
                 }
-                // Damage among what was durable stays, to be named; behind it the log brings everything again.
+                // Keep damage in the synced range so that it is reported. Log replay restores everything after that
+                // range.
                 Found::Damage if self.last_key < synced_key => {}
                 Found::Damage | Found::Torn => {
                     (whole, is_cut) = (offset, true);
@@ -176,7 +175,7 @@ impl Stream {
         self.last_key
     }
 
-    /// Keys up to this one come from a peer or not at all; whatever is appended next is behind it.
+    /// Skips keys up to `key`, which only a peer can now supply. Appends continue after it.
     pub fn skip_to(&mut self, key: u64) {
         self.last_key = self.last_key.max(key);
     }
@@ -191,7 +190,6 @@ impl Stream {
         self.segments.iter().map(page).collect()
     }
 
-    /// One segment.
     pub fn page(&self, name: SegmentName) -> Option<Page> {
         let segment = *self.segments.get(&name)?;
         Some(Page { name, path: name.path(&self.folder), segment })
@@ -202,11 +200,10 @@ impl Stream {
         self.segments.values().map(|segment| segment.bytes).sum()
     }
 
-    /// Appends records in the order of their keys. Those that are there already are passed over: a replay of the log
-    /// brings them again. Gives those that are new.
+    /// Appends records in key order and returns the new ones. Skips existing keys, which log replay emits again.
     ///
     /// # Errors
-    /// The disk's.
+    /// If disk I/O fails.
     pub fn append<'a>(&mut self, records: &'a [Encoded]) -> io::Result<Vec<&'a Encoded>> {
         let known = if muster_model::mutant!(history_not_idempotent) { 0 } else { self.last_key };
         let new: Vec<&Encoded> = records.iter().filter(|record| record.key > known).collect();
@@ -244,7 +241,7 @@ impl Stream {
     /// Makes everything durable.
     ///
     /// # Errors
-    /// The disk's. Then nothing that depends on it may be promised.
+    /// If disk I/O fails. The caller must then not promise durability.
     pub fn sync(&mut self) -> io::Result<()> {
         if self.unsynced.is_empty() {
             return Ok(());
@@ -260,10 +257,10 @@ impl Stream {
         File::open(&self.folder)?.sync_all()
     }
 
-    /// Puts records of a peer into a segment, beside those that are there. Gives those that are new.
+    /// Merges a peer's records into a segment and returns the new ones.
     ///
     /// # Errors
-    /// The disk's.
+    /// If disk I/O fails.
     pub fn merge(&mut self, name: SegmentName, bytes: &[u8]) -> io::Result<Vec<Encoded>> {
         let own = match fs::read(name.path(&self.folder)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
@@ -313,20 +310,20 @@ impl Stream {
     /// Drops a segment.
     ///
     /// # Errors
-    /// The disk's.
+    /// If disk I/O fails.
     pub fn drop_segment(&mut self, name: SegmentName) -> io::Result<()> {
         self.segments.remove(&name);
         self.unsynced.remove(&name);
         fs::remove_file(name.path(&self.folder))
     }
 
-    /// Where its anchor is kept.
+    /// Returns the stream's folder, which also holds its anchor.
     pub fn folder(&self) -> &Path {
         &self.folder
     }
 }
 
-/// Enough of a file to hold its first record in all but odd cases; then all of it.
+/// Reads the start of a file, or all of it if the start holds no complete record.
 fn read_start(path: &Path) -> io::Result<Vec<u8>> {
     use std::io::Read;
     let mut start = Vec::new();
@@ -334,7 +331,7 @@ fn read_start(path: &Path) -> io::Result<Vec<u8>> {
     if frame::records(&start).next().is_some() { Ok(start) } else { fs::read(path) }
 }
 
-/// Writes a file so that it is there whole or not at all, durably.
+/// Writes a file atomically and durably.
 pub fn write_by_rename(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let draft = path.with_extension("tmp");
     let mut file = File::create(&draft)?;

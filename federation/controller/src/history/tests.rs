@@ -71,7 +71,7 @@ fn a_replay_writes_nothing_twice_and_goes_on() {
     store.append(part(&all, 1, 5_000)).unwrap();
     store.sync().unwrap();
     store.append(part(&all, 5_001, 6_000)).unwrap();
-    // A crash: what apply emits after the last snapshot comes again.
+    // Simulate a crash: records since the last snapshot are emitted again.
     drop(store);
     let mut store = open(&folder);
     store.append(part(&all, 4_000, 9_000)).unwrap();
@@ -225,7 +225,7 @@ fn encoded(booked: &Booked) -> Encoded {
     Encoded { stream: StreamName::Ledger, key, time_ms, payload: encode_booking(booked) }
 }
 
-/// What a question must be answered with, by adding up bookings one by one.
+/// Computes a query's expected result by summing the bookings one by one.
 fn added_up(all: &[Booked], query: &CostQuery) -> BTreeMap<Arc<str>, i128> {
     let mut rows: BTreeMap<Arc<str>, i128> = BTreeMap::new();
     let wanted = |b: &&Booked| b.booking.time >= query.since && b.booking.sequence <= query.up_to;

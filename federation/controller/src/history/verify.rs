@@ -1,5 +1,4 @@
-//! Whether a chained stream is whole: every record there, every byte as it was written, every link the hash of the one
-//! before it.
+//! Verifies a chained stream: no record is missing or damaged, and each hash follows from the previous one.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,42 +10,35 @@ use muster_proto::history::{decode_audit, decode_booking};
 use super::frame::{self, Found};
 use super::stream::{Page, StreamName};
 
-/// Problems that are told; a stream that is lost as a whole needs no more.
+/// Maximum problems reported; enough even for a completely lost stream.
 const PROBLEMS_MAX: usize = 100;
 
-/// What is wrong.
+/// An integrity problem in a stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Problem {
-    /// Bytes that are no record.
+    /// Bytes that are not a valid record.
     Damaged {
-        /// The file.
         file: String,
-        /// Where in it.
+        /// Byte offset in the file.
         offset: u64,
     },
-    /// Records that are not there.
+    /// An inclusive range of missing records.
     Missing {
-        /// The first.
         from: u64,
-        /// The last.
         to: u64,
     },
-    /// A record whose hash is not that of its content behind the one before it: it, or that one, was changed.
+    /// A record whose hash does not follow from its content and its predecessor; one of the two was changed.
     Broken {
-        /// The record.
         sequence: u64,
-        /// Its file.
         file: String,
-        /// Where in it.
+        /// Byte offset in the file.
         offset: u64,
     },
     /// A record that is there twice, or out of order.
     OutOfOrder {
-        /// The record.
         sequence: u64,
-        /// Its file.
         file: String,
-        /// Where in it.
+        /// Byte offset in the file.
         offset: u64,
     },
 }
@@ -68,23 +60,23 @@ impl fmt::Display for Problem {
     }
 }
 
-/// What was found.
+/// The result of verifying a stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verdict {
-    /// Records that were read and are as they were written.
+    /// Number of intact records read.
     pub records: u64,
-    /// The first one that is kept.
+    /// Sequence number of the first retained record.
     pub first: u64,
-    /// The link at the end that was asked for.
+    /// The chain head at the end of the verified range.
     pub head: ChainHead,
-    /// What is wrong, the first hundred of it.
+    /// The first hundred problems.
     pub problems: Vec<Problem>,
 }
 
-/// Reads a chained stream from where it starts up to a record, which must be there.
+/// Verifies a chained stream from its anchor to record `up_to`, which must exist.
 ///
 /// # Errors
-/// The disk's.
+/// If disk I/O fails.
 pub fn verify(name: StreamName, anchor: ChainHead, pages: &[Page], up_to: u64) -> io::Result<Verdict> {
     let head = anchor;
     let mut check = Check { name, head, records: 0, problems: Vec::new(), is_linked: true };
@@ -106,10 +98,10 @@ pub fn verify(name: StreamName, anchor: ChainHead, pages: &[Page], up_to: u64) -
     Ok(Verdict { records, first: anchor.sequence + 1, head, problems })
 }
 
-/// The hashes of some records, to compare replicas by.
+/// Returns the chain hash of one record, if it exists.
 ///
 /// # Errors
-/// The disk's.
+/// If disk I/O fails.
 pub fn hash_at(name: StreamName, pages: &[Page], sequence: u64) -> io::Result<Option<[u8; 32]>> {
     let by_start: BTreeMap<u64, &Page> = pages.iter().map(|page| (page.name.0, page)).collect();
     let Some((_, page)) = by_start.range(..=sequence).next_back() else { return Ok(None) };
@@ -146,7 +138,7 @@ impl Check {
         (self.head, self.is_linked) = (found, true);
     }
 
-    /// The link as it is written, and as it must be behind the one before.
+    /// Returns a record's stored link and the hash expected from its predecessor.
     fn linked(&self, payload: &[u8]) -> Option<(ChainHead, [u8; 32])> {
         let before = self.head.hash;
         match self.name {

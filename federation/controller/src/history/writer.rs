@@ -1,4 +1,4 @@
-//! The writer thread, and the way to it.
+//! The history writer thread and its handle.
 
 use std::io;
 use std::path::Path;
@@ -16,13 +16,13 @@ use super::store::{Gap, Heads, HistoryConfig, Store};
 use super::stream::{Page, StreamName};
 use super::verify::{self, Verdict};
 
-/// Batches that may wait to be written. When they do, the consensus thread waits too: the log would fill the disk as fast.
+/// Maximum queued batches. A full queue blocks the consensus thread: the log would fill the disk just as fast.
 const QUEUE_MAX: usize = 4_096;
 
 /// Why history cannot answer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HistoryError {
-    /// Writing or reading it failed once: it is not trusted any more until the replica starts again.
+    /// A read or write failed. History is not trusted again until the replica restarts.
     #[error("the history of this replica cannot be used: {0}")]
     Failed(String),
     /// The replica is ending.
@@ -47,7 +47,7 @@ enum Work {
     Close { name: StreamName, gap: Gap },
 }
 
-/// The history of a replica. Clones share it; the last one to go ends its thread.
+/// A shared handle to a replica's history. Dropping the last clone stops the writer thread.
 #[derive(Clone)]
 pub struct History {
     work: SyncSender<Work>,
@@ -60,7 +60,7 @@ struct Shared {
     /// `None` until the writer has opened it.
     store: Mutex<Option<Store>>,
     failed: RwLock<Option<String>>,
-    /// Told once, when it has failed.
+    /// Notified once, on the first failure.
     told: Notify,
 }
 
@@ -82,11 +82,11 @@ impl Shared {
 }
 
 impl History {
-    /// Starts the writer of a folder. The folder is made at once; what is in it is read by the thread, which takes as long
-    /// as the ledger is large.
+    /// Creates the folder and starts the writer thread. The thread loads existing data, in time proportional to the
+    /// ledger's size.
     ///
     /// # Errors
-    /// The folder cannot be made, or no thread can.
+    /// If the folder or the thread cannot be created.
     pub fn start(folder: &Path, config: HistoryConfig) -> io::Result<History> {
         std::fs::create_dir_all(folder)?;
         let (work, queue) = sync_channel(QUEUE_MAX);
@@ -104,7 +104,8 @@ impl History {
         Ok(History { work, shared, gaps, thread: Arc::new(Mutex::new(Some(thread))) })
     }
 
-    /// Waits until it has failed. Only for one waiter: without a history a replica could take no snapshot, so it ends.
+    /// Waits until history fails; supports only one waiter. The replica then exits, since it cannot take snapshots
+    /// without history.
     pub async fn failed(&self) -> HistoryError {
         self.shared.told.notified().await;
         self.failure()
@@ -116,18 +117,18 @@ impl History {
         let thread = self.thread.lock().take();
         drop(self);
         if let Some(thread) = thread {
-            // A writer that panicked has said so.
+            // A panic in the writer has already been reported.
             let _ = thread.join();
         }
     }
 
-    /// Hands over what apply emitted, in order, with the revision of the state behind it.
+    /// Queues apply's output in order, with the revision of the resulting state.
     pub fn append(&self, items: Vec<Item>, revision: u64) {
         // The thread lives as long as this handle.
         let _ = self.work.send(Work::Items { items, revision });
     }
 
-    /// A state was restored: what it has and history has not, must come from a peer.
+    /// Reports a restored state. Records that history lacks up to `heads` must be fetched from a peer.
     pub fn restored(&self, heads: Heads) {
         let _ = self.work.send(Work::Restored(heads));
     }
@@ -156,7 +157,7 @@ impl History {
         self.check()
     }
 
-    /// Puts a peer's segment beside what is here. Gives how many records were new.
+    /// Merges a peer's segment and returns the number of new records.
     ///
     /// # Errors
     /// History has failed.
@@ -173,17 +174,17 @@ impl History {
         merged.await.map_err(|_| self.failure())
     }
 
-    /// A gap is closed.
+    /// Marks a gap as closed.
     pub fn close(&self, name: StreamName, gap: Gap) {
         let _ = self.work.send(Work::Close { name, gap });
     }
 
-    /// Moves when something is found to be missing.
+    /// Subscribes to notifications of new gaps.
     pub fn gaps_moved(&self) -> watch::Receiver<u64> {
         self.gaps.clone()
     }
 
-    /// What is missing of a stream.
+    /// Returns a stream's missing key ranges.
     pub fn gaps(&self, name: StreamName) -> Vec<Gap> {
         self.with(|store| store.gaps(name)).unwrap_or_default()
     }
@@ -219,7 +220,7 @@ impl History {
         question.answer().map_err(failed)?.ok_or(HistoryError::TooManyRows)
     }
 
-    /// Reads a chained stream up to a record. Blocks: it reads all of it.
+    /// Verifies a chained stream up to a record. Blocks while it reads the whole stream.
     ///
     /// # Errors
     /// History has failed.
@@ -260,7 +261,7 @@ fn failed(error: io::Error) -> HistoryError {
     HistoryError::Failed(error.to_string())
 }
 
-/// Writes what comes until nobody can send any more; then makes it durable.
+/// Processes queued work until all senders are dropped, then syncs.
 fn write(queue: &Receiver<Work>, shared: &Shared, told: &watch::Sender<u64>) {
     while let Ok(work) = queue.recv() {
         if let Err(error) = step(work, shared, told) {
@@ -276,7 +277,7 @@ fn write(queue: &Receiver<Work>, shared: &Shared, told: &watch::Sender<u64>) {
 }
 
 fn step(work: Work, shared: &Shared, told: &watch::Sender<u64>) -> io::Result<()> {
-    // Encoded before the lock is taken: readers wait for the write alone.
+    // Encode before locking, so that readers wait only for the write.
     let work = match work {
         Work::Items { items, revision } => {
             let records: Vec<_> = items.iter().filter_map(Item::encode).collect();
@@ -302,7 +303,7 @@ fn step(work: Work, shared: &Shared, told: &watch::Sender<u64>) -> io::Result<()
             if durably {
                 store.sync()?;
             }
-            // Who asked may have gone.
+            // The caller may have stopped waiting.
             let _ = done.send(Flushed);
         }
         Work::Merge { name, segment, bytes, done } => {

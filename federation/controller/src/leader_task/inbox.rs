@@ -1,4 +1,4 @@
-//! The way to the leader's task: what sessions, people and other edges hand in.
+//! The leader task's inbox, for messages from sessions, users and other components.
 
 use std::sync::Arc;
 
@@ -14,58 +14,54 @@ use crate::identity::MemberCertificate;
 
 /// A session that a member opened.
 pub struct Opened {
-    /// Who.
+    /// The certificate that identifies the member.
     pub member: MemberCertificate,
-    /// The way to it.
     pub outbox: SessionOutbox,
 }
 
-/// A session that the leader took.
+/// A session that the leader accepted.
 #[derive(Clone)]
 pub struct Taken {
-    /// Its number.
     pub session: SessionId,
     /// Cancelled when the leader wants it closed.
     pub over: CancellationToken,
 }
 
-/// What people ask the leader about a job.
+/// The job that a user asks the leader to explain.
 pub enum JobQuery {
     /// A job that is stored.
     Stored(Key),
-    /// A job that need not be: as if it were next.
+    /// A job that need not be stored, planned as if it were next.
     Planned(Key, Arc<JobSpec>),
 }
 
-/// What the leader says of a job.
+/// The leader's explanation of a job.
 pub struct Explained {
     /// Where it could run, at what price, and why not elsewhere.
     pub report: PlacementReport,
-    /// Its number in the queue, from 1, if it waits.
+    /// The 1-based queue position, if the job is waiting.
     pub position: Option<u64>,
 }
 
-/// What waits, in order.
+/// The waiting jobs, in queue order.
 #[derive(Clone, Debug, Default)]
 pub struct Waiting {
     /// How many jobs wait.
     pub total: u64,
-    /// The first ones.
+    /// The jobs at the head of the queue.
     pub first: Vec<WaitingJob>,
 }
 
 /// A job that waits.
 #[derive(Clone, Debug)]
 pub struct WaitingJob {
-    /// The job.
     pub key: Key,
-    /// Its number, from 1.
+    /// The 1-based queue position.
     pub position: u64,
-    /// Why.
     pub reason: String,
 }
 
-/// What is handed in.
+/// A message to the leader task.
 pub(super) enum Message {
     Open { opened: Opened, reply: oneshot::Sender<Option<Taken>> },
     From { session: SessionId, message: ToHub, place: Option<Place> },
@@ -77,7 +73,7 @@ pub(super) enum Message {
     DayPlan { day: Arc<str>, reply: oneshot::Sender<Option<DayAnswer>> },
 }
 
-/// The way to the task.
+/// A handle for sending to the leader task.
 #[derive(Clone)]
 pub struct LeaderInbox(pub(super) mpsc::Sender<Message>);
 
@@ -89,12 +85,13 @@ impl LeaderInbox {
         taken.await.ok()?
     }
 
-    /// Hands in a message of a session; a hello with its place, which is free again when the member has its full set.
+    /// Sends a session's message to the leader. A hello carries its handshake slot, released once the member has its
+    /// full set.
     pub async fn message(&self, session: SessionId, message: ToHub, place: Option<Place>) {
         let _ = self.0.send(Message::From { session, message, place }).await;
     }
 
-    /// The session is over.
+    /// Reports that a session has ended.
     pub async fn close(&self, session: SessionId) {
         let _ = self.0.send(Message::Close { session }).await;
     }
@@ -113,7 +110,7 @@ impl LeaderInbox {
         waiting.await.ok()?
     }
 
-    /// What a burst pool would do; `None` if this replica does not lead, or the pool is not there.
+    /// Returns a burst pool's scaling decision, or `None` if this replica does not lead or the pool does not exist.
     pub async fn pool_outlook(&self, pool: Key) -> Option<PoolOutlook> {
         let (reply, outlook) = oneshot::channel();
         self.0.send(Message::Pool { pool, reply }).await.ok()?;

@@ -17,7 +17,7 @@ use crate::secrets::hub_principal;
 const INTERVAL: Duration = Duration::from_secs(30);
 /// The least time between two checks.
 const PAUSE: Duration = Duration::from_millis(500);
-/// Events of one check; the next check goes on.
+/// Maximum Events per check; the rest wait for the next one.
 const EVENTS_MAX: usize = 1_000;
 
 /// Runs until it is dropped. An Event expires after an hour and is then created again.

@@ -1,7 +1,7 @@
-//! How a sealed document looks in the log: the fragment `"sealed":{"key":ID,"bytes":BASE64}` as its body, and nothing else.
+//! The format of a sealed document in the log: its body is only the fragment `"sealed":{"key":ID,"bytes":BASE64}`.
 //!
-//! What is sealed is both fragments of the document, and with them kind, namespace, name, uid and key: an envelope that was
-//! moved to another object does not open.
+//! Both fragments are encrypted and bound to kind, namespace, name, uid and key, so an envelope moved to another object
+//! does not open.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -37,25 +37,25 @@ impl Envelope {
         STANDARD.decode(&self.bytes).ok()
     }
 
-    /// As a document.
+    /// Encodes the envelope as a document.
     pub fn document(&self) -> Document {
         let body = format!("\"sealed\":{{\"key\":\"{}\",\"bytes\":\"{}\"}}", self.key, self.bytes);
         Document { metadata: "".into(), body: body.into() }
     }
 
-    /// The envelope in a document; `None` if it is none.
+    /// Parses the envelope in a document, or returns `None` if it has none.
     pub fn of(document: &Document) -> Option<Envelope> {
         let body: Body = serde_json::from_str(&format!("{{{}}}", document.body)).ok()?;
         Some(body.sealed)
     }
 }
 
-/// What an envelope is bound to.
+/// Returns the associated data that binds an envelope to its object and key.
 pub fn context(key: &Key, uid: Uid, with: KeyId) -> Vec<u8> {
     format!("muster.sealed.v1\n{}\n{}\n{}\n{uid}\n{with}", key.kind, key.namespace, key.name).into_bytes()
 }
 
-/// What sealed bytes are bound to that lie beside the document of an object.
+/// Returns the associated data for sealed bytes stored alongside an object's document.
 pub fn bytes_context(key: &Key, with: KeyId) -> Vec<u8> {
     format!("muster.sealed-bytes.v1\n{}\n{}\n{}\n{with}", key.kind, key.namespace, key.name).into_bytes()
 }
@@ -66,7 +66,7 @@ pub fn plain(document: &Document) -> Vec<u8> {
     [&length.to_be_bytes(), document.metadata.as_bytes(), document.body.as_bytes()].concat()
 }
 
-/// The fragments that [`plain`] made bytes of; `None` if they are none.
+/// Decodes the output of [`plain`], or returns `None` if it is malformed.
 pub fn document(plain: &[u8]) -> Option<Document> {
     let (length, rest) = plain.split_first_chunk::<8>()?;
     let (metadata, body) = rest.split_at_checked(usize::try_from(u64::from_be_bytes(*length)).ok()?)?;

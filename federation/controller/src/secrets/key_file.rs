@@ -1,4 +1,4 @@
-//! The file that keys come from. Text, for people to distribute:
+//! The sealing key file, a text file that operators distribute:
 //!
 //! ```text
 //! # any comment
@@ -26,51 +26,43 @@ const FILE_MAX_BYTES: u64 = 64 << 10;
 /// Why a key file is not usable.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyFileError {
-    /// It cannot be read.
+    /// The file cannot be read.
     #[error(
         "secrets key file {}: {source}; without its keys nothing that is sealed can be read: bring the file back from where \
          you keep it",
         .path.display()
     )]
     Read {
-        /// The file.
         path: PathBuf,
-        /// Why.
         #[source]
         source: io::Error,
     },
-    /// Others may read it.
+    /// Other users have access to the file.
     #[error("secrets key file {}: others may read it (mode {mode:o}); chmod 600 it", .path.display())]
     Mode {
-        /// The file.
         path: PathBuf,
-        /// Its permissions.
+        /// The file's permission bits.
         mode: u32,
     },
-    /// A line is no key.
+    /// A line is not a valid key.
     #[error("secrets key file {}, line {line}: {reason}", .path.display())]
     Line {
-        /// The file.
         path: PathBuf,
-        /// Which line, from 1.
+        /// The 1-based line number.
         line: usize,
-        /// What is wrong with it.
         reason: &'static str,
     },
-    /// There is no key in it, or there are too many.
+    /// The file has no keys or too many.
     #[error("secrets key file {}: holds {keys} keys; 1 to {KEYS_MAX} are possible", .path.display())]
     Count {
-        /// The file.
         path: PathBuf,
-        /// How many there are.
+        /// The number of keys.
         keys: usize,
     },
-    /// It cannot be written.
+    /// The file cannot be written.
     #[error("secrets key file {}: {source}", .path.display())]
     Write {
-        /// The file.
         path: PathBuf,
-        /// Why.
         #[source]
         source: io::Error,
     },
@@ -79,7 +71,7 @@ pub enum KeyFileError {
 /// Reads a key file.
 ///
 /// # Errors
-/// What is wrong with it; never what is in it.
+/// If the file is unusable. The error never includes its contents.
 pub(super) fn read(path: &Path) -> Result<Keyring, KeyFileError> {
     Ok(Keyring::new(&keys(path, &text(path)?)?))
 }
@@ -126,11 +118,11 @@ fn key(line: &str) -> Result<[u8; KEY_BYTES], &'static str> {
     Ok(key)
 }
 
-/// Adds a new random key at the end of a key file, which is made if it is not there; nobody else may read it. The file is
-/// replaced by rename: the old keys are in it whatever happens.
+/// Appends a random key to an owner-only key file, creating it if needed. The file is replaced by rename, so old keys
+/// are never lost.
 ///
 /// # Errors
-/// What is wrong with the file that is there, or keeps it from being written.
+/// If the existing file is unusable or the new one cannot be written.
 pub fn add_key(path: &Path) -> Result<KeyId, KeyFileError> {
     let mut content = match path.try_exists() {
         Ok(false) => "# Keys that this hub seals Secrets and its certificate authority with. Keep a copy in a safe place:\n\
@@ -157,7 +149,7 @@ pub fn add_key(path: &Path) -> Result<KeyId, KeyFileError> {
     Ok(id)
 }
 
-/// Writes a file that only its owner may read, by rename, synced: the old one or the new one is there.
+/// Writes an owner-only file atomically and durably.
 pub(crate) fn write_private(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let folder = path.parent().unwrap_or(Path::new("."));
     fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)?;

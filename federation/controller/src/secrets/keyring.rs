@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// Bytes of a key.
 pub const KEY_BYTES: usize = 32;
 
-/// What a key is known by: the first eight bytes of a hash of it, so that a key and its id cannot be mixed up.
+/// A key's id: the first eight bytes of its hash, so that key and id cannot be mismatched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct KeyId(u64);
@@ -84,7 +84,8 @@ impl Keyring {
         Some([nonce.as_slice(), &bytes].concat())
     }
 
-    /// Opens what [`Keyring::seal`] made in the same context. `None` without this key; an inner `None` if a bit differs.
+    /// Decrypts the output of [`Keyring::seal`] with the same context. Returns `None` for an unknown key, and
+    /// `Some(None)` if authentication fails.
     pub fn open(&self, id: KeyId, context: &[u8], sealed: &[u8]) -> Option<Option<Vec<u8>>> {
         let key = self.key(id)?;
         let Some((nonce, rest)) = sealed.split_first_chunk::<NONCE_LEN>() else { return Some(None) };

@@ -1,12 +1,12 @@
-//! Documents that must not lie open in log, snapshots or history: sealed before they are proposed, opened at the edge that
-//! answers.
+//! Encryption of documents that must not be plaintext in the log, snapshots or history. They are sealed before they are
+//! proposed and opened when a response is built.
 //!
 //! ```text
 //!  body --admit--> Document --Vault::seal--> envelope { key id, nonce | ciphertext | tag } --> log, state, watch cache
 //!  answer <--render-- Document <--Vault::open-- envelope <-- state
 //! ```
 //!
-//! Apply sees envelopes only. The keys come from a file and go nowhere: not into the log, not into a message.
+//! Apply sees only envelopes. Keys are read from a file and never enter the log or any message.
 
 mod envelope;
 mod key_file;

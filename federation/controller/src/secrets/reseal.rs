@@ -1,5 +1,5 @@
-//! Seals anew what is sealed with another key than the current one: ordinary changes with the revision as precondition, so
-//! that one that somebody else made first wins, and is sealed with the current key anyway.
+//! Reseals objects with the current key. Each is an ordinary write with a revision precondition, so a concurrent write
+//! wins, and it uses the current key anyway.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,11 +14,11 @@ use crate::agents::random_uid;
 use crate::hub::{Hub, HubError};
 use crate::terraform;
 
-/// Objects sealed anew in one pass, before the state is looked at again.
+/// Objects resealed per pass, before the state is read again.
 const BATCH: usize = 256;
-/// Changes under way at a time.
+/// Maximum concurrent writes.
 const CONCURRENT: usize = 16;
-/// The version of what is read from these documents.
+/// The typed version stored with these documents.
 const TYPED_VERSION: u16 = 1;
 
 /// How many objects are sealed with which key.
@@ -32,7 +32,7 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// As this state has it. Costs the number of sealed objects.
+    /// Counts a state's sealed objects, in time linear in their number.
     pub fn of(vault: &Vault, state: &State) -> Progress {
         let mut sealed_with: BTreeMap<KeyId, u64> = BTreeMap::new();
         let states = state.list(&Kind::new(kinds::TERRAFORM_STATE), None, None);
@@ -78,22 +78,22 @@ pub(crate) fn choose(state: &State, id: KeyId, by: Principal) -> Command {
     Command::Put(Box::new(put(chosen_key(), mode, choice(id), by)))
 }
 
-/// That the object is as it was read.
+/// Returns a precondition that the object is unchanged.
 pub(crate) fn precondition(object: &Object) -> Precondition {
     Precondition { revision: Some(object.meta.revision), uid: Some(object.meta.uid) }
 }
 
-/// Seals up to a batch of objects with the current key; gives how many are left, which is 0 at the end. What this replica
-/// has no key for is left too, and told of.
+/// Reseals up to one batch with the current key. Returns the number of objects that needed it, which is 0 when done.
+/// Objects whose key this replica lacks are counted and logged but skipped.
 ///
 /// # Errors
-/// The hub's: nothing is lost, it is tried again.
+/// If a proposal fails. Nothing is lost, and it is retried.
 pub(crate) async fn reseal(hub: &Hub, vault: &Vault) -> Result<usize, HubError> {
     let state = hub.stale();
     let current = vault.current(&state);
     let is_old = |object: &&Arc<Object>| sealed_with(object).is_some_and(|id| id != current);
     let old: Vec<Arc<Object>> = sealed(&state).filter(is_old).cloned().collect();
-    // What needs a key that is not here must not stand in the way of the rest.
+    // Objects with a missing key must not block the rest.
     let known = vault.ids();
     let (can, cannot): (Vec<_>, Vec<_>) =
         old.iter().partition(|object| sealed_with(object).is_some_and(|id| known.contains(&id)));

@@ -19,7 +19,7 @@ pub fn is_sealed(kind: &Kind) -> bool {
     [kinds::SECRET, kinds::AUTHORITY].contains(&kind.as_str())
 }
 
-/// Why a document could not be sealed or opened. It names the object and the key, and nothing of what is in it.
+/// An error in sealing or opening a document. It names the object and key, never the contents.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SealError {
     /// This replica does not have the key.
@@ -29,27 +29,27 @@ pub enum SealError {
         .file.display()
     )]
     UnknownKey {
-        /// The object.
+        /// The affected object.
         what: Key,
-        /// The key.
+        /// The missing key.
         id: KeyId,
-        /// Where it should be.
+        /// The key file that lacks it.
         file: PathBuf,
     },
-    /// What is stored is not what was sealed for this object.
+    /// The stored data is damaged or was sealed for another object.
     #[error(
         "{what} cannot be opened: what is stored was not sealed for it with the key {id}, or was damaged"
     )]
     Damaged {
-        /// The object.
+        /// The affected object.
         what: Key,
-        /// The key that it names.
+        /// The key named in the envelope.
         id: KeyId,
     },
-    /// What is stored is not sealed.
+    /// The stored document is not sealed.
     #[error("{what} is not sealed, as it has to be")]
     NotSealed {
-        /// The object.
+        /// The affected object.
         what: Key,
     },
 }
@@ -76,7 +76,7 @@ impl Vault {
     /// A vault with the keys of a file.
     ///
     /// # Errors
-    /// What is wrong with the file.
+    /// If the key file is unusable.
     pub fn open(file: &Path) -> Result<Vault, KeyFileError> {
         let keyring = key_file::read(file)?;
         let inner = Inner {
@@ -87,7 +87,7 @@ impl Vault {
         Ok(Vault { inner: Arc::new(inner) })
     }
 
-    /// Reads the file again if it was changed. One that is wrong changes nothing, and is told of once.
+    /// Reloads the key file if it changed. An invalid file is logged once and ignored.
     pub fn follow_file(&self) {
         let changed = changed(&self.inner.file);
         if std::mem::replace(&mut *self.inner.read_as_of.lock(), changed) == changed {
@@ -122,7 +122,7 @@ impl Vault {
     /// Seals the document of an object with this key.
     ///
     /// # Errors
-    /// Without the key.
+    /// If the key is missing.
     pub fn seal(&self, with: KeyId, key: &Key, uid: Uid, document: &Document) -> Result<Document, SealError> {
         let context = envelope::context(key, uid, with);
         let sealed = self.inner.keyring.load().seal(with, &context, envelope::plain(document));
@@ -130,10 +130,10 @@ impl Vault {
         Ok(Envelope::new(with, &sealed).document())
     }
 
-    /// An object of a sealed kind with its document opened; one of another kind as it is.
+    /// Returns the object with its document decrypted, or unchanged if its kind is not sealed.
     ///
     /// # Errors
-    /// Without the key, or if what is stored was not sealed for this object.
+    /// If the key is missing or the data was not sealed for this object.
     pub fn open_object(&self, object: &Arc<Object>) -> Result<Arc<Object>, SealError> {
         if !is_sealed(&object.key.kind) {
             return Ok(Arc::clone(object));
@@ -145,7 +145,7 @@ impl Vault {
     /// Opens the document of an object.
     ///
     /// # Errors
-    /// As [`Vault::open_object`].
+    /// The same errors as [`Vault::open_object`].
     pub fn open_document(&self, key: &Key, uid: Uid, sealed: &Document) -> Result<Document, SealError> {
         let envelope = Envelope::of(sealed).ok_or_else(|| SealError::NotSealed { what: key.clone() })?;
         let damaged = || SealError::Damaged { what: key.clone(), id: envelope.key };
@@ -156,20 +156,20 @@ impl Vault {
         envelope::document(&plain).ok_or_else(damaged)
     }
 
-    /// Seals what belongs to an object and is no document of its own; the object need not be there yet.
+    /// Seals raw bytes that belong to an object, which need not exist yet.
     ///
     /// # Errors
-    /// Without the key.
+    /// If the key is missing.
     pub fn seal_bytes(&self, with: KeyId, key: &Key, bytes: &[u8]) -> Result<Vec<u8>, SealError> {
         let context = envelope::bytes_context(key, with);
         let sealed = self.inner.keyring.load().seal(with, &context, bytes.to_vec());
         sealed.ok_or_else(|| self.unknown(key, with))
     }
 
-    /// Opens what [`Vault::seal_bytes`] made.
+    /// Decrypts the output of [`Vault::seal_bytes`].
     ///
     /// # Errors
-    /// Without the key, or if it was not sealed for this object.
+    /// If the key is missing or the data was not sealed for this object.
     pub fn open_bytes(&self, with: KeyId, key: &Key, sealed: &[u8]) -> Result<Vec<u8>, SealError> {
         let opened = self.inner.keyring.load().open(with, &envelope::bytes_context(key, with), sealed);
         let opened = opened.ok_or_else(|| self.unknown(key, with))?;

@@ -1,4 +1,4 @@
-//! One child process: its output bounded, its time bounded, ended when it is cancelled, and when this process dies.
+//! Runs a child process with limits on output and time. It is killed on cancellation or when this process dies.
 
 use std::ffi::OsString;
 use std::io::Read;
@@ -19,67 +19,63 @@ use tokio_util::sync::CancellationToken;
 /// Output that is kept of one child: the first and the last part.
 const OUTPUT_MAX_BYTES: usize = 256 << 10;
 
-/// What to run.
+/// The command and limits of a child process.
 #[derive(Clone, Debug, Default)]
 pub struct ChildSpec {
-    /// The program.
     pub program: PathBuf,
-    /// Its arguments.
     pub args: Vec<OsString>,
-    /// Where.
+    /// The working directory.
     pub folder: PathBuf,
-    /// Variables besides those of this process, less `TF_*`.
+    /// Variables added to this process's environment, after its `TF_*` variables are removed.
     pub env: Vec<(String, OsString)>,
-    /// How long it may take.
+    /// Maximum run time.
     pub limit: Duration,
-    /// Bytes of standard output that must be whole; 0: it goes with the errors, bounded.
+    /// Bytes of standard output to capture verbatim. With 0, it is truncated and combined with standard error.
     pub stdout_max_bytes: usize,
 }
 
-/// How it ended.
+/// The result of a child process.
 #[derive(Debug)]
 pub struct Ended {
-    /// Its status.
     pub status: ExitStatus,
     /// Standard output, where it was asked for.
     pub stdout: Vec<u8>,
-    /// What it said, cut in the middle if it was much.
+    /// The diagnostic output, truncated in the middle if long.
     pub output: String,
 }
 
-/// Why it has no end of its own.
+/// The reason that a child did not run to completion.
 #[derive(Debug, thiserror::Error)]
 pub enum ChildError {
-    /// It could not be started.
+    /// The child could not be started.
     #[error("cannot run {0}: {1}")]
     Start(PathBuf, std::io::Error),
-    /// Its time ran out.
+    /// The child timed out.
     #[error("it did not end within {0:?}")]
     TooLong(Duration),
-    /// It was cancelled.
     #[error("it was cancelled")]
     Cancelled,
 }
 
-/// What there is to kill.
+/// Shared state for killing the child.
 #[derive(Debug, Default)]
 struct Target {
     /// The child, from its start until it is reaped.
     pid: Option<Pid>,
-    /// Nobody waits for it any more: one that is only being started must not live either.
+    /// Set once the caller stops waiting, so that a child that is still starting is killed too.
     is_unwanted: bool,
 }
 
-/// Runs it to its end, or kills it and what it started.
+/// Runs a child to completion, or kills its process group on timeout or cancellation.
 ///
 /// # Errors
-/// See [`ChildError`].
+/// Returns [`ChildError`] on a failed start, timeout or cancellation.
 pub async fn run(spec: ChildSpec, cancel: &CancellationToken) -> Result<Ended, ChildError> {
     let limit = spec.limit;
     let target: Arc<Mutex<Target>> = Arc::default();
     let (sender, ended) = oneshot::channel();
     let shared = Arc::clone(&target);
-    // A thread that lives as long as the child: the signal that a parent's death sends is that of the parent's thread.
+    // Use a thread that lives as long as the child: the parent-death signal fires when the spawning thread exits.
     std::thread::spawn(move || {
         let _ = sender.send(run_here(&spec, &shared));
     });
@@ -94,14 +90,14 @@ pub async fn run(spec: ChildSpec, cancel: &CancellationToken) -> Result<Ended, C
         target.is_unwanted = true;
         kill(&target);
     }
-    // Whatever still holds the pipes is not waited for without end.
+    // Bound the wait, since another process may still hold the pipes.
     let _ = tokio::time::timeout(Duration::from_secs(5), ended).await;
     Err(why)
 }
 
 fn kill(target: &Target) {
     if let Some(pid) = target.pid {
-        // Gone already: the thread is about to say so.
+        // If the child has already exited, the thread is about to report it.
         let _ = killpg(pid, Signal::SIGKILL);
     }
 }
@@ -130,7 +126,7 @@ fn run_here(spec: &ChildSpec, shared: &Mutex<Target>) -> Result<Ended, ChildErro
     let errors = std::thread::spawn(move || errors.map(|pipe| bounded(pipe, 0)).unwrap_or_default());
     let (stdout, said) =
         child.stdout.take().map(|pipe| bounded(pipe, spec.stdout_max_bytes)).unwrap_or_default();
-    // Its number stays its own until it is reaped: nobody else is killed in its place.
+    // Wait without reaping, so that the pid cannot be reused while it may still be killed.
     let _ = waitid(Id::Pid(pid), WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT);
     shared.lock().pid = None;
     let status = child.wait().map_err(start)?;
@@ -138,7 +134,7 @@ fn run_here(spec: &ChildSpec, shared: &Mutex<Target>) -> Result<Ended, ChildErro
     Ok(Ended { status, stdout, output: format!("{said}{errors}") })
 }
 
-/// Reads to the end: the first `whole` bytes as they are, or, without any, a text that is cut in the middle.
+/// Reads a pipe to its end. Returns the first `whole` bytes, or if `whole` is 0, text truncated in the middle.
 fn bounded(mut pipe: impl Read, whole: usize) -> (Vec<u8>, String) {
     let (mut kept, mut first, mut last) = (Vec::new(), Vec::new(), Vec::new());
     let mut buffer = vec![0; 16 << 10];

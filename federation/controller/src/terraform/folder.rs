@@ -1,5 +1,5 @@
-//! The working folder of one member: the module's files and the values of its variables. Beside it lies the log of its runs,
-//! which stays for a while. Nothing here is needed by another replica: what must outlive this one is in the hub.
+//! A member's working folder, with the module's files and variable values. The run log is stored next to it and kept
+//! for a while. No other replica needs these files: durable state is in the hub.
 
 use std::fs;
 use std::io::{self, Write};
@@ -11,26 +11,24 @@ use serde_json::{Map, Value, json};
 
 use super::modules;
 
-/// Bytes of a member's log after which it begins anew.
+/// Size at which a member's log is rotated.
 const LOG_MAX_BYTES: u64 = 4 << 20;
 
-/// What the values of a module's variables are made of.
+/// The inputs for a module's variables.
 pub struct Values<'a> {
     /// The pool's name.
     pub pool: &'a str,
-    /// What was asked for.
     pub spec: &'a BurstPoolSpec,
-    /// The member.
     pub member: &'a MemberName,
-    /// What everything is tagged with.
+    /// The intent with which all resources are tagged.
     pub tag: IntentId,
     /// Where the member joins.
     pub join_urls: &'a str,
     /// The pin of the hub's authority.
     pub ca_pin: &'a str,
-    /// The executable.
+    /// Path of the `muster` executable.
     pub muster: &'a Path,
-    /// Where members lie unless the pool says otherwise.
+    /// Default root folder for members, unless the pool overrides it.
     pub root: &'a Path,
 }
 
@@ -41,10 +39,10 @@ const LOGS_MAX: usize = 32;
 pub struct Folder(PathBuf);
 
 impl Folder {
-    /// Makes the folder and what Terraform reads in it.
+    /// Creates the folder and Terraform's input files.
     ///
     /// # Errors
-    /// The file system, or a module that is not there.
+    /// If file I/O fails or the module is unknown.
     pub fn prepare(base: &Path, values: &Values<'_>) -> io::Result<Folder> {
         let path = base.join(values.pool).join(values.member.as_str());
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&path)?;
@@ -56,19 +54,18 @@ impl Folder {
             folder.write(file.name, file.text)?;
         }
         folder.write("backend.tf.json", &json!({"terraform": {"backend": {"http": {}}}}).to_string())?;
-        // Values in this file are taken as they are: what looks like an expression is text.
+        // Values in this file are literals; expressions are not evaluated.
         folder.write("terraform.tfvars.json", &variables(values).to_string())?;
-        // Neither a user's configuration nor a plugin cache has a say.
+        // Keep the user's configuration and plugin cache from taking effect.
         folder.write("terraformrc", "disable_checkpoint = true\n")?;
         Ok(folder)
     }
 
-    /// Its path.
     pub fn path(&self) -> &Path {
         &self.0
     }
 
-    /// Adds to its log.
+    /// Appends to the member's run log.
     pub fn log(&self, title: &str, text: &str) {
         let path = self.0.with_extension("log");
         if fs::metadata(&path).is_ok_and(|meta| meta.len() > LOG_MAX_BYTES) {
@@ -79,7 +76,7 @@ impl Folder {
         let _ = file.and_then(|mut file| writeln!(file, "== {} {title}\n{text}", crate::hub::now()));
     }
 
-    /// Removes it, and logs of members that are long gone.
+    /// Removes the folder and the pool's oldest logs.
     pub fn remove(self) {
         let _ = fs::remove_dir_all(&self.0);
         let pool = self.0.parent().and_then(|pool| fs::read_dir(pool).ok());
@@ -103,7 +100,7 @@ impl Folder {
     }
 }
 
-/// The values of all variables: the pool's, and over them those of the hub.
+/// Returns all variable values; the hub's override the pool's.
 fn variables(values: &Values<'_>) -> Value {
     let mut all = Map::new();
     all.insert("root".to_owned(), json!(values.root));
@@ -123,7 +120,7 @@ fn variables(values: &Values<'_>) -> Value {
     Value::Object(all)
 }
 
-/// Where members of this pool lie.
+/// Returns the root folder of this pool's members.
 pub fn root_of(spec: &BurstPoolSpec, default: &Path) -> PathBuf {
     let given = spec.variables.get("root").and_then(|text| serde_json::from_str::<String>(text).ok());
     given.map_or_else(|| default.to_owned(), PathBuf::from)

@@ -1,4 +1,4 @@
-//! Terraform at the leader's edge: what a burst pool's intents ask for is made and removed here.
+//! Runs Terraform on the leader to create and destroy members for a burst pool's intents.
 //!
 //! ```text
 //!  committed intents --Runner--> Run: init, plan within limits, apply | destroy, sweep --> IntentStep
@@ -7,9 +7,9 @@
 //!                    /terraform/state/NAME (api::terraform) --> StateStore: sealed, locked, through raft
 //! ```
 //!
-//! Nothing is decided here: which intents there are and how far they are is in the log, which runs follow from that
-//! `muster_leader::RunDesk` says, and each end of a run is proposed as a step that apply checks. A leader that dies leaves
-//! intent, lock and state behind; the next one runs the same again, and every run may be repeated.
+//! This module makes no decisions: the log holds the intents and their progress, `muster_leader::RunDesk` chooses the
+//! runs, and each result is proposed as a step that apply checks. Intent, lock and state survive a leader's death; the
+//! next leader repeats the run, which is always safe.
 
 mod child;
 mod folder;

@@ -2,9 +2,8 @@
 
 /// A file of a module.
 pub struct File {
-    /// Its name in the module's folder.
+    /// The file's name in the module's folder.
     pub name: &'static str,
-    /// What is in it.
     pub text: &'static str,
 }
 

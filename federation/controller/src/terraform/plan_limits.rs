@@ -1,6 +1,6 @@
-//! What a plan may do before it is carried out: a bounded number of new resources, and nothing that is there changed or
-//! removed. A module that asks for more has a mistake, and money hangs on it. Only a resource whose creation failed
-//! may be replaced.
+//! Limits checked before a plan is applied: a bounded number of new resources, and no changes to or deletions of
+//! existing ones. A module that exceeds them has a bug that can cost money. Only a resource whose creation failed may
+//! be replaced.
 
 use serde_json::Value;
 
@@ -15,10 +15,10 @@ pub enum OverLimits {
         "the plan makes {0} resources, at most {RESOURCES_MAX} are allowed for one member: see the module"
     )]
     TooMany(usize),
-    /// Something that is there would go.
+    /// An existing resource would be changed or deleted.
     #[error("the plan would {1} {0}, and a member is only ever added: see the module")]
     Touches(String, String),
-    /// `terraform show -json` said something else.
+    /// The output of `terraform show -json` is not a plan.
     #[error("the plan cannot be read: {0}")]
     Unreadable(String),
 }
@@ -26,7 +26,7 @@ pub enum OverLimits {
 /// Checks the output of `terraform show -json` of a plan.
 ///
 /// # Errors
-/// See [`OverLimits`].
+/// Returns [`OverLimits`] if the plan is unreadable or breaks a limit.
 pub fn check(shown: &[u8]) -> Result<(), OverLimits> {
     let plan: Value =
         serde_json::from_slice(shown).map_err(|error| OverLimits::Unreadable(error.to_string()))?;

@@ -1,5 +1,5 @@
-//! What the object of a state says, and who may change it. Decided on the record alone, for whoever stores it by compare and
-//! swap: the hub, and the simulator.
+//! The stored record of a Terraform state, and its locking rules. The rules depend only on the record, which both the
+//! hub and the simulator store by compare and swap.
 
 use muster_leader::Holder;
 use serde::{Deserialize, Serialize};
@@ -10,31 +10,31 @@ use crate::secrets::KeyId;
 /// Bytes of a lock document at most.
 pub(super) const LOCK_MAX_BYTES: usize = 64 << 10;
 
-/// How a lock was got.
+/// The way in which a lock was acquired.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Locked {
-    /// It was free, or held already by the same ID.
+    /// The lock was free or already held with the same ID.
     Free,
-    /// A run that is over had it.
+    /// The lock was taken from a dead run.
     Broken(Box<Holder>),
 }
 
-/// What the object of a state says.
+/// The stored record of a Terraform state.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StateRecord {
     pub(super) lock: Option<LockRecord>,
-    /// Bytes of the state; none: there is no state.
+    /// The state's size in bytes, or `None` if there is no state.
     pub(super) size: Option<usize>,
     /// The key that seals it.
     pub(super) key: Option<KeyId>,
     /// The sealed state in base64, if it is small.
     pub(super) inline: Option<String>,
-    /// Id and number of its pieces, if it is not.
+    /// Id and count of the pieces of a large state.
     pub(super) pieces: Option<(String, usize)>,
 }
 
-/// A lock.
+/// A Terraform state lock.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LockRecord {
@@ -48,11 +48,10 @@ pub struct LockRecord {
 /// A state that was sealed: the key, and where the bytes are.
 #[derive(Clone, Debug)]
 pub struct Sealed {
-    /// The key.
     pub key: KeyId,
-    /// The bytes in base64, if they are few.
+    /// The bytes in base64, for a small state.
     pub inline: Option<String>,
-    /// Id and number of the pieces, if they are many.
+    /// Id and count of the pieces, for a large state.
     pub pieces: Option<(String, usize)>,
 }
 
@@ -60,7 +59,7 @@ impl LockRecord {
     /// The lock that this user asks for.
     ///
     /// # Errors
-    /// It is no lock document.
+    /// If the lock document is invalid.
     pub fn new(document: &[u8], user: &str) -> Result<LockRecord, StoreError> {
         let id = lock_id(document).ok_or(StoreError::BadLock)?;
         let text = String::from_utf8(document.to_vec()).map_err(|_| StoreError::BadLock)?;
@@ -72,12 +71,12 @@ impl StateRecord {
     /// The record in an object's document.
     ///
     /// # Errors
-    /// It cannot be read.
+    /// If the document is not a valid record.
     pub fn read(document: &str) -> Result<StateRecord, StoreError> {
         serde_json::from_str(document).map_err(|error| StoreError::Damaged(error.to_string()))
     }
 
-    /// The document that says it.
+    /// Serializes the record as JSON.
     pub fn document(&self) -> String {
         serde_json::to_string(self).expect("a record is plain data")
     }
@@ -87,10 +86,10 @@ impl StateRecord {
         self.inline.as_deref()
     }
 
-    /// Takes the lock. One that a run of the hub left behind is broken by the run that goes on where it ended.
+    /// Acquires the lock. A lock left by one of the hub's runs is broken by that run's successor.
     ///
     /// # Errors
-    /// Somebody else holds it; their document.
+    /// If someone else holds the lock; the error carries their lock document.
     pub fn take_lock(&mut self, wanted: &LockRecord) -> Result<Locked, StoreError> {
         let mut locked = Locked::Free;
         if let Some(held) = self.lock.as_ref().filter(|held| held.id != wanted.id) {
@@ -102,10 +101,10 @@ impl StateRecord {
         Ok(locked)
     }
 
-    /// Gives the lock of this ID back; without one, whoever holds it.
+    /// Releases the lock with this ID, or any lock if `id` is `None`.
     ///
     /// # Errors
-    /// Another one is held.
+    /// If a lock with another ID is held.
     pub fn give_lock_back(&mut self, id: Option<&str>) -> Result<(), StoreError> {
         match (&self.lock, id) {
             (Some(held), Some(id)) if held.id != id => Err(StoreError::LockLost(id.to_owned())),
@@ -116,10 +115,10 @@ impl StateRecord {
         }
     }
 
-    /// Whether a state may be written by who holds the lock of this ID, or, without one, by anybody.
+    /// Checks that a write is allowed: `lock` must be the held lock's ID, or `None` if the state is unlocked.
     ///
     /// # Errors
-    /// Somebody else holds it, or it was lost.
+    /// If someone else holds the lock or it was lost.
     pub fn check_lock(&self, lock: Option<&str>) -> Result<(), StoreError> {
         match (&self.lock, lock) {
             (None, None) => Ok(()),
@@ -129,10 +128,10 @@ impl StateRecord {
         }
     }
 
-    /// Names a sealed state of so many bytes as the one that counts.
+    /// Makes a sealed state of `size` bytes the current one.
     ///
     /// # Errors
-    /// As [`StateRecord::check_lock`].
+    /// The same errors as [`StateRecord::check_lock`].
     pub fn write(&mut self, lock: Option<&str>, size: usize, sealed: &Sealed) -> Result<(), StoreError> {
         self.check_lock(lock)?;
         self.size = Some(size);
@@ -140,7 +139,7 @@ impl StateRecord {
         Ok(())
     }
 
-    /// The same state, sealed anew.
+    /// Replaces the key and sealed content, keeping size and lock.
     pub(super) fn take(&mut self, sealed: &Sealed) {
         self.key = Some(sealed.key);
         self.inline.clone_from(&sealed.inline);
@@ -148,7 +147,7 @@ impl StateRecord {
     }
 }
 
-/// The run that left a lock behind, if it is known to be over: the one that asks goes on where it ended.
+/// Returns the lock's holder if it is known to be dead because the requesting run succeeds it.
 fn dead_holder(held_by: &str, asks: &str) -> Option<Holder> {
     let (held_by, asks): (Holder, Holder) = (held_by.parse().ok()?, asks.parse().ok()?);
     asks.follows(&held_by).then_some(held_by)

@@ -1,5 +1,5 @@
-//! Seals states anew after the sealing key changed. One that is locked is left to the run that holds it, which writes it with
-//! the current key, or to the next look.
+//! Reseals Terraform states after a key change. A locked state is left to its holder, which writes with the current
+//! key, or to the next pass.
 
 use muster_core::State;
 use muster_model::{Kind, kinds};
@@ -8,10 +8,10 @@ use super::store::{StateStore, StoreError, find, sealed_with};
 use crate::secrets::{KeyId, hub_principal};
 
 impl StateStore {
-    /// Seals anew what is sealed with another key than the current one.
+    /// Reseals the states that do not use the current key.
     ///
     /// # Errors
-    /// The first state's that could not be; it is tried again at the next look.
+    /// The first state's error; it is retried on the next pass.
     pub async fn reseal(&self) -> Result<(), StoreError> {
         let state = self.hub.stale();
         let current = self.vault.current(&state);
@@ -41,7 +41,8 @@ impl StateStore {
         });
         match changed.await {
             Ok(()) => self.drop_pieces(name, before.pieces, &by).await,
-            // Certainly not made. After another error it may have been: the pieces stay until the next write.
+            // The change certainly failed. After other errors it may have succeeded, so the pieces stay until the next
+            // write.
             Err(StoreError::Contended) => self.drop_pieces(name, sealed.pieces, &by).await,
             Err(error) => Err(error),
         }

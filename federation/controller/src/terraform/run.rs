@@ -1,4 +1,4 @@
-//! One run for one intent: what is done with Terraform and the module's sweep, step by step.
+//! The steps of one run for an intent: Terraform commands and the module's sweep script.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -20,35 +20,33 @@ const SWEEP_LIMIT: Duration = Duration::from_secs(300);
 const PLAN_MAX_BYTES: usize = 16 << 20;
 /// Bytes of a list of intents that are read.
 const LIST_MAX_BYTES: usize = 1 << 20;
-/// Lines of a failure that are told; all of them are in the log.
+/// Lines of a failure that are reported; the log has all of them.
 const TOLD_LINES: usize = 3;
 const TOLD_CHARS: usize = 400;
 
-/// Why a run came to nothing.
+/// The reason that a run failed.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
-    /// Leadership was lost, or the replica ends: whoever leads next goes on.
+    /// Leadership was lost or the replica is stopping; the next leader continues.
     #[error("it was cancelled")]
     Cancelled,
-    /// A part of it failed.
+    /// A step of the run failed.
     #[error("{part}: {reason}")]
     Failed {
-        /// Which.
+        /// The failed step.
         part: &'static str,
-        /// What was said.
         reason: String,
     },
 }
 
-/// One run.
+/// One Terraform run.
 pub struct Run {
-    /// The program.
+    /// The Terraform executable.
     pub terraform: PathBuf,
-    /// Its working folder.
+    /// The working folder.
     pub folder: Folder,
-    /// Access to the state, and what the module takes from the environment.
+    /// Environment variables for state access and for the module.
     pub env: Vec<(String, OsString)>,
-    /// Ends it.
     pub cancel: CancellationToken,
 }
 
@@ -56,7 +54,7 @@ impl Run {
     /// Makes the member: init, plan, check the plan, apply.
     ///
     /// # Errors
-    /// See [`RunError`].
+    /// Returns [`RunError`] if a step fails or is cancelled.
     pub async fn apply(&self) -> Result<(), RunError> {
         self.init().await?;
         self.terraform("plan", &["plan", "-input=false", "-no-color", "-out=plan.bin"], PLAN_LIMIT).await?;
@@ -67,10 +65,10 @@ impl Run {
         Ok(())
     }
 
-    /// Removes the member: what the state says, and then what has the tag and no state.
+    /// Destroys the member: first the resources in the state, then tagged ones that the state lacks.
     ///
     /// # Errors
-    /// See [`RunError`].
+    /// Returns [`RunError`] if a step fails or is cancelled.
     pub async fn destroy(&self) -> Result<(), RunError> {
         self.init().await?;
         self.terraform("destroy", &["destroy", "-auto-approve", "-input=false", "-no-color"], APPLY_LIMIT)
@@ -78,20 +76,20 @@ impl Run {
         self.script("destroy", None, 0).await.map(drop)
     }
 
-    /// What there is with the pool's tag, by intent.
+    /// Lists the intents of existing resources with the pool's tag.
     ///
     /// # Errors
-    /// See [`RunError`].
+    /// Returns [`RunError`] if the script fails or is cancelled.
     pub async fn list(&self) -> Result<Vec<IntentId>, RunError> {
         let listed = self.script("list", None, LIST_MAX_BYTES).await?;
         let text = String::from_utf8_lossy(&listed.stdout);
         Ok(text.lines().filter_map(|line| u64::from_str_radix(line, 16).ok().map(IntentId)).collect())
     }
 
-    /// Removes what has the tag of this intent.
+    /// Removes the resources tagged with this intent.
     ///
     /// # Errors
-    /// See [`RunError`].
+    /// Returns [`RunError`] if the script fails or is cancelled.
     pub async fn remove_tagged(&self, intent: IntentId) -> Result<(), RunError> {
         self.script("destroy", Some(intent), 0).await.map(drop)
     }
@@ -158,7 +156,7 @@ impl Run {
     }
 }
 
-/// What a failed child said that helps: its errors, without frames and empty lines.
+/// Extracts the error from a failed child's output, without box drawing and empty lines.
 fn told(output: &str) -> String {
     let bare = |line: &str| line.trim_start_matches(['│', '╷', '╵', ' ']).trim().to_owned();
     let lines: Vec<String> = output.lines().map(bare).filter(|line| !line.is_empty()).collect();

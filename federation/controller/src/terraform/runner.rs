@@ -24,35 +24,34 @@ use crate::certificates::Certificates;
 use crate::hub::{Hub, HubError, now};
 use crate::pki::ca_pin;
 
-/// Between two looks when nothing changed.
+/// Polling interval while nothing changes.
 const LOOK: Duration = Duration::from_secs(1);
 /// A join token lives this much longer than the member may take to join.
 const TOKEN_SLACK: DurationMs = DurationMs::from_secs(1800);
 
-/// What the task needs.
+/// The dependencies of the Terraform runner.
 pub struct RunnerParts {
-    /// The hub.
     pub hub: Hub,
-    /// The states.
+    /// The store of Terraform states.
     pub store: StateStore,
     /// This replica's own API, `https://HOST:PORT`.
     pub api: String,
     /// Agents ports of all replicas, this one's first, as join URLs separated by commas.
     pub join_urls: String,
-    /// What a joining agent and Terraform know the hub by.
+    /// The certificates by which joining agents and Terraform verify the hub.
     pub certificates: Certificates,
     /// The program, or its name on PATH.
     pub terraform: PathBuf,
-    /// Where working folders lie.
+    /// Parent of the working folders.
     pub folders: PathBuf,
-    /// Where members lie unless their pool says otherwise.
+    /// Default root folder for members, unless their pool overrides it.
     pub root: PathBuf,
 }
 
-/// The task.
+/// The task that runs Terraform on the leader.
 pub struct Runner(Arc<RunnerParts>);
 
-/// One leadership.
+/// The runner's state for one term of leadership.
 struct Reign {
     parts: Arc<RunnerParts>,
     term: u64,
@@ -63,7 +62,6 @@ struct Reign {
 }
 
 impl Runner {
-    /// A task of these parts.
     pub fn new(parts: RunnerParts) -> Runner {
         Runner(Arc::new(parts))
     }
@@ -83,7 +81,7 @@ impl Runner {
         }
     }
 
-    /// Carries out what is committed, until this replica leads no more.
+    /// Executes committed intents until this replica loses leadership.
     async fn reign(&self, term: u64, cancel: CancellationToken) {
         let hub = &self.0.hub;
         let mut reign = Reign {
@@ -98,7 +96,7 @@ impl Runner {
         let is_over = || hub.leads() != Some(term);
         let mut next = RunInput::Begin;
         while !is_over() {
-            // The first look must not miss what earlier leaders committed.
+            // The first read must include all commits of earlier leaders.
             let is_first = matches!(next, RunInput::Begin);
             let state = if is_first { hub.linearizable().await } else { Ok(hub.stale()) };
             if let Ok(state) = state {
@@ -118,7 +116,7 @@ impl Runner {
 }
 
 impl Reign {
-    /// Does what the desk decides, in order.
+    /// Feeds an input to the `RunDesk` and executes its actions in order.
     async fn step(&mut self, input: RunInput, state: &State) {
         let mut inputs = vec![input];
         while let Some(input) = inputs.pop() {
@@ -155,7 +153,7 @@ impl Reign {
     }
 }
 
-/// One run on its way.
+/// A run in progress.
 struct Job {
     parts: Arc<RunnerParts>,
     order: Box<RunOrder>,
@@ -205,7 +203,7 @@ impl Job {
         Ok(())
     }
 
-    /// Removes what has this pool's tag and belongs to no intent.
+    /// Removes resources that have this pool's tag but belong to no intent.
     async fn sweep(&self) -> Result<(), RunError> {
         let run = self.prepare(&MemberName::new("sweep"), self.script_env())?;
         let swept = self.remove_strays(&run).await;
@@ -247,7 +245,7 @@ impl Job {
         Ok(Run { terraform, folder, env: all, cancel: self.cancel.clone() })
     }
 
-    /// What the module's script needs outside of Terraform.
+    /// Returns the environment that the module's script needs outside Terraform.
     fn script_env(&self) -> Vec<(String, OsString)> {
         let spec = &self.order.pool.spec;
         let root = root_of(spec, &self.parts.root);
@@ -262,7 +260,7 @@ impl Job {
         env
     }
 
-    /// A token for this member: the one that an earlier run had is known to nobody any more.
+    /// Creates a join token for the member, since an earlier run's token cannot be recovered.
     async fn make_token(&self, intent: &Intent) -> Result<String, RunError> {
         let secret = secret();
         let expires = now().plus(self.order.pool.spec.join_timeout).plus(TOKEN_SLACK);
@@ -274,7 +272,7 @@ impl Job {
 }
 
 impl RunnerParts {
-    /// Access to one state, for one run.
+    /// Creates a credential that gives one run access to one state.
     async fn make_credential(&self, holder: &Holder) -> Result<(Key, String), RunError> {
         let secret = secret();
         let user = holder.to_string().into();
@@ -284,7 +282,7 @@ impl RunnerParts {
         Ok((key, secret))
     }
 
-    /// How Terraform reaches the state: by environment, never by arguments or files.
+    /// Returns Terraform's backend settings, which are passed by environment, never by arguments or files.
     fn state_env(&self, holder: &Holder, password: String) -> Vec<(String, OsString)> {
         let address = format!("{}/terraform/state/{}", self.api, holder.member);
         let given = ["NO_PROXY", "no_proxy"].into_iter().filter_map(|name| std::env::var(name).ok());
@@ -295,7 +293,7 @@ impl RunnerParts {
             ("TF_HTTP_ADDRESS", address.clone()),
             ("TF_HTTP_LOCK_ADDRESS", address.clone()),
             ("TF_HTTP_UNLOCK_ADDRESS", address),
-            // Any name does, but one with a colon ends at it (RFC 7617).
+            // Any user name works, but a colon would end it (RFC 7617).
             ("TF_HTTP_USERNAME", holder.member.clone()),
             ("TF_HTTP_PASSWORD", password),
             ("TF_HTTP_CLIENT_CA_CERTIFICATE_PEM", self.certificates.set().bundle()),

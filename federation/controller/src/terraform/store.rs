@@ -5,8 +5,8 @@
 //!  terraformstates.muster.sh/NAME.ID.0000    a piece of a state that is too large for one log entry
 //! ```
 //!
-//! Pieces are written first and named after a random id, so that a writer that dies leaves the old state whole; what nobody
-//! names is removed by the next write.
+//! Pieces are written first, under a random id, so a writer that dies leaves the old state intact. The next write under
+//! a lock removes unreferenced pieces.
 
 use std::sync::Arc;
 
@@ -29,34 +29,34 @@ pub const STATE_MAX_BYTES: usize = 16 << 20;
 /// Sealed bytes that fit the object itself, and bytes of one piece: an entry takes 4 MiB, and base64 adds a third.
 const INLINE_MAX_BYTES: usize = 1 << 20;
 const PIECE_BYTES: usize = 2 << 20;
-/// How often a change is tried again when another one came first.
+/// Maximum tries of a change when writes conflict.
 const TRIES: usize = 8;
 
 /// Why a state was not read or changed.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// The hub did not do it.
+    /// The hub request failed.
     #[error(transparent)]
     Hub(#[from] HubError),
     /// Someone else holds the lock; their lock document.
     #[error("the state is locked")]
     Locked(String),
-    /// Whoever writes or unlocks does not hold the lock any more.
+    /// The caller no longer holds the lock.
     #[error("the lock {0:?} is not held any more: it was broken, or another run has it")]
     LockLost(String),
-    /// It is larger than a state may be.
+    /// The state exceeds the size limit.
     #[error("a state has at most {STATE_MAX_BYTES} bytes")]
     TooLarge,
-    /// A lock document that is none.
+    /// The lock document is invalid.
     #[error("the lock document must be a JSON object with an ID, of at most {LOCK_MAX_BYTES} bytes")]
     BadLock,
-    /// It cannot be sealed or opened with the keys of this replica.
+    /// The state cannot be sealed or opened with this replica's keys.
     #[error(transparent)]
     Sealed(#[from] SealError),
-    /// What is stored cannot be read.
+    /// The stored state is unreadable.
     #[error("the stored state cannot be read: {0}")]
     Damaged(String),
-    /// Others keep changing it.
+    /// Concurrent writes keep conflicting.
     #[error("the state keeps changing; try again")]
     Contended,
 }
@@ -77,13 +77,13 @@ impl StateStore {
     /// A state, if there is one.
     ///
     /// # Errors
-    /// The hub, or what is stored is damaged.
+    /// If the hub request fails or the stored state is damaged.
     pub async fn read(&self, name: &str) -> Result<Option<Vec<u8>>, StoreError> {
         let state = self.hub.linearizable().await?;
         self.opened(&state, name, &find(&state, name)?.1)
     }
 
-    /// The state that a record says of, opened.
+    /// Loads and decrypts the state that a record references.
     pub(super) fn opened(
         &self,
         state: &State,
@@ -109,7 +109,7 @@ impl StateStore {
     /// Writes a state. If it is locked, `lock` must be the lock's ID; if it is not, there must be none.
     ///
     /// # Errors
-    /// See [`StoreError`].
+    /// Returns [`StoreError`], for example for an oversized state or a lock mismatch.
     pub async fn write(
         &self,
         name: &str,
@@ -131,12 +131,12 @@ impl StateStore {
         .await?;
         match lock {
             Some(_) => self.drop_strays(name, by).await,
-            // Another write may be under way, whose pieces nothing names yet.
+            // A concurrent write may have pieces that are not referenced yet.
             None => self.drop_pieces(name, replaced, by).await,
         }
     }
 
-    /// Seals a state; what is too large for its object is written as pieces, which nothing names yet.
+    /// Seals a state. One too large to inline is written as pieces, which are not referenced yet.
     pub(crate) async fn sealed(
         &self,
         with: KeyId,
@@ -151,7 +151,7 @@ impl StateStore {
         Ok(Sealed { key: with, inline: None, pieces: Some(self.put_pieces(name, &sealed, by).await?) })
     }
 
-    /// Takes the lock. One that a run of the hub left behind is broken by the run that goes on, and told.
+    /// Acquires the lock. A lock left by one of the hub's runs is broken by that run's successor, and this is reported.
     ///
     /// # Errors
     /// [`StoreError::Locked`] with the document of whoever holds it.
@@ -169,7 +169,7 @@ impl StateStore {
         Ok(locked)
     }
 
-    /// Gives the lock back. Without a document, which is how `terraform force-unlock` asks, whoever holds it.
+    /// Releases the lock. An empty document, as `terraform force-unlock` sends, releases any holder's lock.
     ///
     /// # Errors
     /// [`StoreError::LockLost`] if another one is held.
@@ -181,13 +181,13 @@ impl StateStore {
     /// Removes a state, its lock included.
     ///
     /// # Errors
-    /// The hub.
+    /// If a hub request fails.
     pub async fn remove(&self, name: &str, by: &Principal) -> Result<(), StoreError> {
         self.delete(key(name), by).await?;
         self.drop_strays(name, by).await
     }
 
-    /// Changes the object of a state, again if another change came first.
+    /// Updates a state's record, retrying on conflict.
     pub(super) async fn change(
         &self,
         name: &str,
@@ -241,7 +241,7 @@ impl StateStore {
         Ok((id, pieces.len()))
     }
 
-    /// Removes pieces that the state does not name.
+    /// Removes pieces that the state does not reference.
     async fn drop_strays(&self, name: &str, by: &Principal) -> Result<(), StoreError> {
         let state = self.hub.linearizable().await?;
         let named = find(&state, name)?.1.pieces.map(|(id, _)| format!("{name}.{id}."));
@@ -257,7 +257,7 @@ impl StateStore {
         Ok(())
     }
 
-    /// Removes these pieces, and no others: a write that is under way has some that nothing names yet.
+    /// Removes only these pieces, since a concurrent write may have others that are not referenced yet.
     pub(super) async fn drop_pieces(
         &self,
         name: &str,
@@ -352,7 +352,7 @@ fn decoded(text: &str) -> Result<Vec<u8>, StoreError> {
     BASE64_STANDARD.decode(text).map_err(|error| StoreError::Damaged(error.to_string()))
 }
 
-/// A record names only what is there: who held the lock meanwhile may have removed pieces that nothing named.
+/// Checks that a record's pieces exist: a lock holder may have removed them while they were unreferenced.
 fn check_pieces(state: &State, name: &str, record: &StateRecord) -> Result<(), StoreError> {
     let Some((id, count)) = &record.pieces else { return Ok(()) };
     let whole = (0..*count).all(|number| state.get(&piece_key(name, id, number)).is_some());

@@ -1,4 +1,4 @@
-//! Whether Terraform is there, and new enough.
+//! Checks that Terraform is installed and new enough.
 
 use std::path::Path;
 use std::time::Duration;
@@ -12,7 +12,7 @@ const OLDEST: (u64, u64) = (1, 5);
 const NEXT_STEP: &str =
     "install Terraform 1.5 or newer on every replica's machine, or set MUSTER_TERRAFORM to its path";
 
-/// The version of this program, or what to do about its absence.
+/// Returns the program's version, or an error with installation advice.
 pub async fn version_of(program: &Path, cancel: &CancellationToken) -> Result<String, String> {
     let spec = ChildSpec {
         program: program.to_owned(),

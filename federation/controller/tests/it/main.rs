@@ -1,3 +1,3 @@
-//! What earlier releases stored, opened by this version.
+//! Tests that this version reads data stored by earlier releases.
 
 mod released;

@@ -51,7 +51,7 @@ impl Release {
         releases
     }
 
-    /// The recorded text, which the release itself writes when it is asked to.
+    /// Returns a recorded file, rewriting it first if `UPDATE_RELEASED` names this release.
     fn recorded(&self, file: &str, found: &str) -> String {
         let path = self.folder.join(file);
         if std::env::var("UPDATE_RELEASED").is_ok_and(|name| name == self.name) {
@@ -60,7 +60,7 @@ impl Release {
         fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
     }
 
-    /// The entries of its log, read from files of their full size.
+    /// Reads the release's log entries from copies padded to their full size.
     fn entries(&self) -> Vec<LogEntry> {
         let copy = TempDir::new().expect("a folder");
         for entry in fs::read_dir(self.folder.join("raft")).expect("the log") {
@@ -107,7 +107,7 @@ fn shown(state: &State) -> Value {
     shown.into()
 }
 
-/// The first place where something of `old` is missing or different. What `new` has besides is allowed.
+/// Returns the first path at which a value of `old` is missing or different. Additions in `new` are allowed.
 fn difference(old: &Value, new: &Value, at: &str) -> Option<String> {
     match (old, new) {
         (Value::Object(old), Value::Object(new)) => old.iter().find_map(|(name, value)| {

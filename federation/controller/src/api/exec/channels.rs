@@ -29,22 +29,22 @@ const STDOUT: u8 = 1;
 const STDERR: u8 = 2;
 const STATUS: u8 = 3;
 const RESIZE: u8 = 4;
-/// Of version 5: the second byte names the channel that the client has closed.
+/// Version 5 only: the second byte names the channel that the client has closed.
 const CLOSE: u8 = 255;
 
 /// The longest message of a client; kubectl sends 32 KiB.
 const MESSAGE_MAX: usize = 1 << 20;
 /// The most bytes of one frame to the pod.
 const PART_BYTES: usize = 32 << 10;
-/// Between two signs of life to the client.
+/// Interval between pings to the client.
 const PING: Duration = Duration::from_secs(5);
 /// How long a client may take to show that it reads.
 const GREETING: Duration = Duration::from_millis(250);
 
-/// How long a client may take to say goodbye.
+/// Timeout for the client's side of the closing handshake.
 const GOODBYE: Duration = Duration::from_secs(5);
 
-/// Carries a conversation until one side ends it. Dropping its pipe kills the command.
+/// Serves an exec session until either side ends it. Dropping the pipe kills the command.
 pub async fn serve(connection: Upgraded, protocol: Protocol, pipe: ExecPipe, still_known: impl Fn() -> bool) {
     let config =
         WebSocketConfig::default().max_message_size(Some(MESSAGE_MAX)).max_frame_size(Some(MESSAGE_MAX));
@@ -69,10 +69,10 @@ pub async fn serve(connection: Upgraded, protocol: Protocol, pipe: ExecPipe, sti
     }
 }
 
-/// Says that streams are open, as Kubernetes does by an empty message, once the client reads them.
+/// Signals that the streams are open with an empty message, as Kubernetes does, once the client is reading.
 ///
-/// kubectl before 1.34 begins to read before it has made its streams, and drops what comes in between. When its answer to a
-/// ping is here it has made them.
+/// kubectl before 1.34 starts reading before it has created its streams and drops messages in between. By the time its
+/// pong arrives, the streams exist.
 async fn greet(
     client: &mut (impl Sink<Message, Error = Error> + Unpin),
     heard: &Notify,
@@ -84,7 +84,7 @@ async fn greet(
     client.send(message(STDOUT, &[])).await
 }
 
-/// To the client until the command has ended.
+/// Forwards output to the client until the command ends.
 async fn speak(
     client: &mut (impl Sink<Message, Error = Error> + Unpin),
     mut from_pod: mpsc::Receiver<ExecFrame>,
@@ -101,8 +101,8 @@ async fn speak(
                     client.send(message_of(&outcome::failed(&revoked))).await?;
                     return close(client, CloseCode::Normal, "").await;
                 }
-                // A ping finds out that the client is gone while nothing else is said. A pong that nobody asked for tells a
-                // client alive whose own pings wait behind input that the command does not read.
+                // The ping detects a dead client on an idle connection. The unsolicited pong keeps a client alive whose
+                // own pings are queued behind input that the command does not read.
                 client.feed(Message::Ping(Bytes::new())).await?;
                 client.send(Message::Pong(Bytes::new())).await?;
                 continue;
@@ -135,7 +135,7 @@ async fn close(
     client.send(Message::Close(Some(CloseFrame { code, reason: reason.into() }))).await
 }
 
-/// From the client until it goes, or says what is not understood.
+/// Forwards client input until the client disconnects or sends an invalid message.
 async fn listen(
     client: &mut (impl Stream<Item = Result<Message, Error>> + Unpin),
     protocol: Protocol,
@@ -156,7 +156,7 @@ async fn listen(
         };
         for frame in frames {
             if to_pod.send(frame).await.is_err() {
-                // The command takes nothing more; it may still have something to say.
+                // The command accepts no more input but may still produce output.
                 break;
             }
         }
@@ -164,7 +164,7 @@ async fn listen(
     None
 }
 
-/// What a message of the client says.
+/// Parses a client message into frames.
 fn read(protocol: Protocol, mut bytes: Bytes) -> Result<Vec<ExecFrame>, &'static str> {
     let Some(channel) = bytes.first().copied() else { return Ok(Vec::new()) };
     let rest = bytes.split_off(1);
@@ -186,7 +186,7 @@ fn parts(mut bytes: Bytes) -> Vec<ExecFrame> {
     parts
 }
 
-/// `{"Width":80,"Height":24}`.
+/// A resize message, such as `{"Width":80,"Height":24}`.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Size {

@@ -4,9 +4,9 @@
 //!  kubectl <--WebSocket, channels--> this replica <--frames--> the leader <--frames--> the member's own call
 //! ```
 //!
-//! The replica that was asked holds the socket; the leader finds the pod and has the way to its member. Frames travel on
-//! connections of their own, each way bounded: a client that does not read holds back its own command and nothing else.
-//! SPDY is not spoken: its clients hear what would help, after everything else that is wrong.
+//! The replica that received the request holds the socket; the leader finds the pod and reaches its member. Frames use
+//! dedicated connections, bounded in both directions, so a client that does not read blocks only its own command. SPDY
+//! is unsupported: its clients get advice once all other checks pass.
 
 mod channels;
 mod outcome;
@@ -37,23 +37,22 @@ use upgrade::{Asked, Upgrade};
 const NO_SPDY: &str = "this hub speaks WebSocket for exec and attach (v5.channel.k8s.io or v4.channel.k8s.io), not SPDY: use \
                        kubectl 1.31 or newer without KUBECTL_REMOTE_COMMAND_WEBSOCKETS=false, or `muster exec`";
 
-/// Where the leader puts a conversation for the replica that passed the request on.
+/// Slot in which the leader leaves the exec pipe for the replica that forwarded the request.
 #[derive(Clone, Default)]
 pub struct Handoff(Arc<Mutex<Option<ExecPipe>>>);
 
 impl Handoff {
-    /// What was put there.
     pub fn take(&self) -> Option<ExecPipe> {
         self.0.lock().take()
     }
 }
 
-/// Whether this is about a command.
+/// Returns whether the request is an exec or attach.
 pub fn is_exec(request: &Request) -> bool {
     matches!(request.subresource.map_or("", |sub| sub.name), "exec" | "attach")
 }
 
-/// Answers with a conversation, or says why there is none.
+/// Opens an exec or attach session.
 ///
 /// # Errors
 /// 400 for options that do not fit the pod and for other protocols, 404, 429 with too many, 503 without the leader or the
@@ -67,7 +66,7 @@ pub async fn answer(call: &Call, request: &Request) -> Answered {
         *handoff.0.lock() = Some(pipe);
         return Ok(respond::text(StatusCode::OK, ""));
     }
-    // Only a check of one who speaks SPDY is passed on like other requests.
+    // Only the checks for a SPDY client are forwarded like ordinary requests.
     let asked = if call.user.passed_on { Asked::Spdy } else { upgrade::asked(&call.parts)? };
     let Asked::WebSocket(upgrade) = asked else { return without_websocket(call, request).await };
     let place = call.api.gate.exec()?;
@@ -77,7 +76,7 @@ pub async fn answer(call: &Call, request: &Request) -> Answered {
     }
 }
 
-/// What else is wrong, and if nothing is, that SPDY is not spoken.
+/// Rejects a SPDY request, reporting any other problem before the lack of SPDY support.
 async fn without_websocket(call: &Call, request: &Request) -> Answered {
     if let Some(answered) = proxy_out::at_leader(call, &Bytes::new()).await {
         return answered;
@@ -91,7 +90,7 @@ async fn without_websocket(call: &Call, request: &Request) -> Answered {
     Err(Status::bad_request(NO_SPDY))
 }
 
-/// Switches the connection to WebSocket and carries the conversation on it.
+/// Upgrades the connection to WebSocket and serves the exec session on it.
 fn begin(call: &Call, upgrade: Upgrade, pipe: ExecPipe, place: super::limits::Ticket) -> Response<Body> {
     let Upgrade { response, connection, protocol } = upgrade;
     let call = call.clone();
@@ -104,7 +103,7 @@ fn begin(call: &Call, upgrade: Upgrade, pipe: ExecPipe, place: super::limits::Ti
     response
 }
 
-/// A conversation, from here or through the leader; or the leader's refusal.
+/// Opens an exec pipe locally or through the leader, or returns the leader's refusal.
 async fn open(
     call: &Call,
     request: &Request,
@@ -124,7 +123,7 @@ async fn open(
                 let code = StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_GATEWAY);
                 return Ok(Err(respond::json_bytes(code, body)));
             }
-            // Nothing has begun: another leader may take it.
+            // Nothing has started, so it is safe to retry with another leader.
             Err(NotTaken::NotSent) if Instant::now() < deadline => tokio::time::sleep(proxy_out::RETRY).await,
             Err(NotTaken::NotSent) => {
                 return Err(refusal::unavailable("the leader was not reached; nothing was run; try again"));
@@ -139,7 +138,7 @@ async fn open(
     }
 }
 
-/// A conversation over a session of this replica, which leads.
+/// Opens an exec pipe over a member session of this replica, the leader.
 async fn open_here(call: &Call, request: &Request, options: &ExecOptions) -> Result<ExecPipe, Status> {
     let pod = in_contact(call, request).await?;
     check(&pod)?;
@@ -154,7 +153,7 @@ async fn open_here(call: &Call, request: &Request, options: &ExecOptions) -> Res
     })
 }
 
-/// The pod, as soon as its member is in contact: one that just renewed its certificate is back in a moment.
+/// Returns the pod, waiting briefly for its member, which may be reconnecting after a certificate renewal.
 async fn in_contact(call: &Call, request: &Request) -> Result<Arc<MirroredPod>, Status> {
     pods::settled(call).await;
     let deadline = Instant::now() + CONTACT;
@@ -168,7 +167,7 @@ async fn in_contact(call: &Call, request: &Request) -> Result<Arc<MirroredPod>, 
     }
 }
 
-/// Puts it into the audit chain. Nothing is run that is not there.
+/// Records the exec or attach in the audit chain. A command runs only after it is recorded.
 async fn record(call: &Call, pod: &MirroredPod, options: &ExecOptions) -> Result<(), Status> {
     let container = if options.container.is_empty() { &pod.pod.container } else { &options.container };
     let (verb, detail) = match options.command.is_empty() {
@@ -178,7 +177,7 @@ async fn record(call: &Call, pod: &MirroredPod, options: &ExecOptions) -> Result
     call.record(verb, (&pod.pod.job.namespace, &pod.pod.name), &detail).await
 }
 
-/// Whether it runs. Its member knows its containers.
+/// Checks that the pod is running. The member validates the container.
 fn check(pod: &MirroredPod) -> Result<(), Status> {
     let name = &pod.pod.name;
     let why = match pod.pod.phase {

@@ -3,7 +3,7 @@
 use muster_proto::federation::StreamError;
 use serde_json::{Value, json};
 
-/// The command ended with this code.
+/// Returns the status for an exit code.
 pub fn exited(code: i32) -> Value {
     if code == 0 {
         return json!({"metadata": {}, "status": "Success"});
@@ -17,7 +17,7 @@ pub fn exited(code: i32) -> Value {
     })
 }
 
-/// It was not run, or how it ended is not known.
+/// Returns the status for a command that did not run or whose outcome is unknown.
 pub fn failed(error: &StreamError) -> Value {
     json!({"metadata": {}, "status": "Failure", "message": error.message, "reason": "InternalError", "code": 500})
 }

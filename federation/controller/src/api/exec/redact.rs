@@ -1,11 +1,11 @@
-//! A command as the audit log shows it: what looks like the value of a secret is left out.
+//! Redacts likely secrets from a command for the audit log.
 //!
-//! Nobody can tell a secret from other text for certain. What is named like one is left out, rather too much than too little;
-//! secrets belong into standard input or files.
+//! Secrets cannot be detected reliably. Values with secret-like names are redacted, erring towards too many; secrets
+//! belong in standard input or files.
 
-/// What stands for a value.
+/// Placeholder for a redacted value.
 const LEFT_OUT: &str = "***";
-/// What names of secrets contain, in lower case.
+/// Lowercase substrings that mark a name as secret.
 const NAMES: [&str; 8] = ["secret", "token", "passw", "pwd", "key", "credential", "auth", "bearer"];
 /// The most bytes that are shown.
 const BYTES_MAX: usize = 1_024;
@@ -30,7 +30,7 @@ pub fn shown(command: &[String]) -> String {
     out
 }
 
-/// One word. A name without a value makes the next word one.
+/// Redacts one word. After a secret-like name without a value, the next word is treated as the value.
 fn of_word(word: &str, next_is_secret: &mut bool) -> String {
     if std::mem::take(next_is_secret) {
         // `Authorization: Bearer x` has its value one word later.
@@ -58,7 +58,7 @@ fn is_named_like_a_secret(name: &str) -> bool {
     NAMES.iter().any(|part| name.contains(part))
 }
 
-/// A record is one line.
+/// Replaces control characters, so that an audit record stays on one line.
 fn clean(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { '?' } else { c }).collect()
 }

@@ -11,17 +11,17 @@ use hyper::upgrade::OnUpgrade;
 use muster_kubeapi::status::{Reason, Status};
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 
-/// What version the channels have.
+/// The version of the channel protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
     /// Standard input cannot be closed by the client.
     V4,
-    /// It can.
+    /// The client can close standard input.
     V5,
 }
 
 impl Protocol {
-    /// As it is negotiated.
+    /// Returns the WebSocket subprotocol name.
     fn name(self) -> &'static str {
         match self {
             Protocol::V4 => "v4.channel.k8s.io",
@@ -30,28 +30,28 @@ impl Protocol {
     }
 }
 
-/// What the client wants the connection to become.
+/// The protocol upgrade that the client requested.
 pub enum Asked {
-    /// What we speak.
+    /// The supported protocol.
     WebSocket(Upgrade),
-    /// What older clients speak.
+    /// The unsupported protocol of older clients.
     Spdy,
 }
 
-/// An answer that switches protocols, and the connection it comes to.
+/// An upgrade response and the resulting connection.
 pub struct Upgrade {
-    /// 101.
+    /// The 101 Switching Protocols response.
     pub response: Response<Body>,
     /// The connection, once the answer was sent.
     pub connection: OnUpgrade,
-    /// What is spoken on it.
+    /// The negotiated subprotocol.
     pub protocol: Protocol,
 }
 
-/// Reads what is asked for.
+/// Parses the upgrade request.
 ///
 /// # Errors
-/// 400 for what is neither, 403 for a page of another origin.
+/// 400 if it is neither WebSocket nor SPDY, 403 for a cross-origin request.
 pub fn asked(parts: &Parts) -> Result<Asked, Status> {
     let headers = &parts.headers;
     if has_word(headers, &UPGRADE, "websocket") && has_word(headers, &CONNECTION, "upgrade") {
@@ -93,7 +93,7 @@ fn websocket(parts: &Parts) -> Result<Upgrade, Status> {
     Ok(Upgrade { response, connection, protocol })
 }
 
-/// A browser shows client certificates for any page, so a page of another origin must not connect.
+/// Rejects cross-origin requests, because a browser presents client certificates for any page.
 fn check_origin(headers: &HeaderMap) -> Result<(), Status> {
     let text = |name| headers.get(name).and_then(|value: &HeaderValue| value.to_str().ok());
     let Some(origin) = text(ORIGIN) else { return Ok(()) };

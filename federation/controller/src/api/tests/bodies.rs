@@ -79,7 +79,7 @@ async fn large_bodies_and_objects_are_refused() {
         (413, "RequestEntityTooLarge"),
         "{answer:?}"
     );
-    // The same without a length in its head.
+    // Repeat without a Content-Length header.
     let chunks = futures::stream::iter([Ok::<_, std::io::Error>(Bytes::from(large))]);
     let answer = world.send(admin("POST", MAPS).body(Body::from_stream(chunks)).unwrap()).await;
     assert_eq!(answer.code, 413, "{answer:?}");

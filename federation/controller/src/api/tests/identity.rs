@@ -1,4 +1,4 @@
-//! Who may ask.
+//! Tests of authentication and authorization.
 
 use http::Request;
 use serde_json::json;

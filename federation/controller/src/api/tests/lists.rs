@@ -183,7 +183,7 @@ async fn every_verb_that_discovery_lists_works() {
             }));
         }
     }
-    // All that a Node takes.
+    // The only patch that a Node accepts.
     let body = r#"{"spec":{"unschedulable":true}}"#;
     let answers = futures::future::join_all(asked.iter().map(|(method, path)| world.ask(method, path, body)));
     for ((method, path), answer) in asked.iter().zip(answers.await) {

@@ -49,7 +49,7 @@ pub(super) fn shows(world: &World, pods: Vec<PodMirror>, removed: Vec<PodRef>) {
     world.mirrors.update(&MemberName::new("onprem-a"), updates);
 }
 
-/// A member that is in contact: what the hub says to it.
+/// Connects a member and returns the messages that the hub sends to it.
 pub(super) fn in_contact(world: &World) -> mpsc::Receiver<HubMessage> {
     let (outbox, messages) = SessionOutbox::new();
     world.sessions.set(SessionId(1), outbox, MemberCertificate::ageless("onprem-a"));
@@ -104,7 +104,7 @@ async fn a_pod_has_its_jobs_labels() {
     assert_eq!(list["items"][0]["spec"]["containers"][0]["image"], "busybox");
 }
 
-/// `kubectl describe node` adds up what the Pods there ask for.
+/// `kubectl describe node` sums the requests of the Node's Pods.
 #[tokio::test]
 async fn a_pod_asks_for_what_it_does_on_its_cluster() {
     let world = World::new().await;
@@ -139,7 +139,7 @@ async fn a_pod_asks_for_what_it_does_on_its_cluster() {
     let pod = world.get(&format!("{PODS}/train-a")).await;
     assert_eq!(pod.text("/metadata/creationTimestamp"), "2026-11-21T10:00:05Z", "as on the cluster");
     let spec = &pod.json()["spec"];
-    // Limits are requests, too, where there are none.
+    // Missing requests default to the limits.
     let asks = json!({"limits": {"nvidia.com/gpu": "8", "cpu": "4"}, "requests": {"cpu": "2", "nvidia.com/gpu": "8"}});
     assert_eq!(spec["containers"][0]["resources"], asks);
     assert_eq!(spec["initContainers"][0]["restartPolicy"], "Always");
@@ -216,7 +216,7 @@ async fn a_log_comes_from_its_member() {
     plays.await.unwrap();
 }
 
-/// Its member renews its certificate as somebody asks, and is lost as the log is on its way.
+/// The member renews its certificate during the request, then disconnects while the log is streaming.
 #[tokio::test]
 async fn a_log_waits_for_a_member_that_is_just_back_and_never_ends_early_in_silence() {
     let world = World::new().await;

@@ -1,4 +1,4 @@
-//! Secrets: whole to their readers, sealed in everything that is kept.
+//! Secrets are returned in full to readers and sealed in all storage.
 
 use muster_model::{Key, kinds};
 use serde_json::json;
@@ -18,7 +18,7 @@ fn secret(name: &str) -> String {
     .to_string()
 }
 
-/// What is stored under a name, as the log and every snapshot have it.
+/// Returns a Secret as it is stored in the log and in snapshots.
 fn stored(world: &World, name: &str) -> String {
     let state = world.hub.stale();
     let object = state.get(&Key::new(kinds::SECRET, "default", name)).expect("it is stored").clone();

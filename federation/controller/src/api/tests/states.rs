@@ -6,7 +6,7 @@ use super::world::World;
 use crate::secrets::hub_principal;
 use crate::terraform::StateStore;
 
-/// Two pieces, sealed.
+/// Large enough for two sealed pieces.
 const LARGE_BYTES: usize = 3 << 20;
 
 #[tokio::test]
@@ -35,7 +35,7 @@ async fn who_holds_the_lock_removes_what_nobody_names() {
     let states = StateStore::new(world.hub.clone(), world.vault.clone());
     let by = hub_principal();
     let large = vec![7; LARGE_BYTES];
-    // A writer that died before it named them.
+    // Simulate a writer that died before it referenced its pieces.
     states.sealed(world.vault.first(), "mine", &large, &by).await.unwrap();
     assert_eq!(pieces(&world), 2);
     states.lock("mine", br#"{"ID":"1"}"#, "somebody").await.unwrap();

@@ -1,10 +1,10 @@
-//! Many members that come at once, at the leader's own session layer: those that are there already are answered meanwhile (L9).
+//! Connection storms at the leader's session layer: connected members are still served meanwhile (L9).
 //!
 //! ```text
 //! MUSTER_STORM=10000 cargo test -p muster-controller --lib storms -- --nocapture
 //! ```
 //!
-//! Without that they are a thousand.
+//! The default is a thousand members.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,11 +27,11 @@ use crate::leader_task::Opened;
 
 /// Members that hold a session before the others come.
 const HEALTHY: usize = 50;
-/// They beat so often, so that a delay is seen.
+/// Heartbeat interval, short enough to reveal delays.
 const BEAT: Duration = Duration::from_millis(100);
-/// A member that is silent for so long gets no new jobs: an acknowledgement must never take near to it.
+/// A member that is silent for this long gets no new jobs, so acknowledgements must be much faster.
 const LATEST: Duration = Duration::from_secs(3);
-/// Proposals under way while the fleet is made.
+/// Concurrent proposals while the fleet is created.
 const TOGETHER: usize = 256;
 
 fn name(number: usize) -> MemberName {
@@ -112,7 +112,7 @@ struct Member {
 }
 
 impl Member {
-    /// Comes, and comes again while it is sent away, until it has its full set; and how often it was sent away.
+    /// Connects, retrying until the member has its full set. Also returns the number of refusals.
     async fn come(world: &World, arrivals: &Arrivals, number: usize) -> (Member, u32) {
         let mut away = 0;
         loop {
@@ -143,7 +143,7 @@ impl Member {
         }
     }
 
-    /// A heartbeat; gives how long its acknowledgement took.
+    /// Sends a heartbeat and returns the acknowledgement latency.
     async fn beat(&mut self, world: &World) -> Duration {
         self.seq += 1;
         let began = Instant::now();
@@ -158,13 +158,13 @@ impl Member {
     }
 }
 
-/// As an agent does it: longer each time, up to two seconds, and not all at the same time.
+/// Backs off like an agent: exponentially, with jitter, up to two seconds.
 async fn wait_to_come_again(away: u32, number: usize) {
     let longest = 50u64.saturating_mul(1 << away.min(6)).min(2_000);
     tokio::time::sleep(Duration::from_millis(longest / 2 + (number as u64 * 7919) % (longest / 2))).await;
 }
 
-/// Beats of healthy members until `done`; each time that one took.
+/// Sends heartbeats from healthy members until `done`, and returns their latencies.
 async fn beats(world: &World, members: &mut [Member], done: impl Future<Output = ()>) -> Vec<Duration> {
     let counted: Arc<parking_lot::Mutex<Vec<Duration>>> = Arc::default();
     let beating = members.iter_mut().map(|member| {

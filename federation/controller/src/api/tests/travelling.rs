@@ -1,4 +1,4 @@
-//! What travels with attempts: a Secret goes to the one session whose attempt names it, opened.
+//! Documents sent with attempts: a decrypted Secret goes only to the session whose attempt references it.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! A log that an older version wrote, under this one.
+//! Runs this version on a log written by an older one.
 
 use bytes::Bytes;
 use muster_kubeapi::kinds::TYPED_VERSION;
@@ -12,7 +12,7 @@ use crate::upgrade::{raise, read_again};
 
 const JOBS: usize = 300;
 
-/// Jobs that were read by this version. Others, such as events, are not read from documents.
+/// Counts jobs parsed with `version`. Other objects, such as events, are not parsed from documents.
 fn of_version(world: &World, version: u16) -> usize {
     let state = world.hub.stale();
     let jobs = state.objects().filter(|object| object.job().is_some());
@@ -28,7 +28,7 @@ async fn what_an_older_version_read_is_read_again_once_the_level_allows_it() {
     assert_eq!(of_version(&world, TYPED_VERSION - 1), JOBS);
     let before: Vec<_> = world.hub.stale().objects().filter(|o| o.job().is_some()).cloned().collect();
 
-    // This reading needs a level that is not committed.
+    // Reparsing needs a feature level that is not committed yet.
     assert_eq!(world.hub.stale().feature_level(), 0);
     assert_eq!(read_again(&world.hub, FEATURE_LEVEL).await, Ok(0));
     assert_eq!(of_version(&world, TYPED_VERSION - 1), JOBS, "nothing was touched");

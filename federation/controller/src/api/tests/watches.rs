@@ -149,7 +149,7 @@ async fn a_table_has_its_columns_once() {
     assert_eq!(events[1]["object"]["rows"][0]["cells"][0], "b");
 }
 
-/// One that does not read loses its place, and is told; it holds nothing meanwhile.
+/// A client that does not read falls out of the ring and gets 410; nothing is buffered for it.
 #[tokio::test]
 async fn who_does_not_read_is_told_that_it_is_too_late() {
     let world = World::new().await;

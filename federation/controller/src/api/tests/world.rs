@@ -1,4 +1,4 @@
-//! A hub of one replica behind the router, and how the tests speak to it.
+//! Test fixture: a single-replica hub behind the router, with request helpers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,10 +33,10 @@ use crate::proxy::CheckedUser;
 use crate::rotation::{Rotation, RotationParts};
 use crate::secrets::{Vault, add_key};
 
-/// How long anything that is waited for may take.
+/// Timeout for all waits.
 pub(super) const PATIENCE: Duration = Duration::from_secs(20);
 
-/// One replica.
+/// A single-replica test hub.
 pub(super) struct World {
     pub(super) router: Router,
     pub(super) hub: Hub,
@@ -80,7 +80,7 @@ impl World {
         World::within(Limits::default()).await
     }
 
-    /// The same with bounds of its own.
+    /// Creates a test hub with custom limits.
     pub(super) async fn within(limits: Limits) -> World {
         let folder = TempDir::new().unwrap();
         let id = ReplicaId::new(1).unwrap();
@@ -142,7 +142,7 @@ impl World {
         world
     }
 
-    /// Where the sealing keys lie.
+    /// Returns the path of the sealing key file.
     pub(super) fn key_file(&self) -> std::path::PathBuf {
         config(&self.folder).key_file()
     }
@@ -159,7 +159,6 @@ impl World {
         self.send(admin(method, uri).body(body.into()).unwrap()).await
     }
 
-    /// GET.
     pub(super) async fn get(&self, uri: &str) -> Answer {
         self.ask("GET", uri, "").await
     }
@@ -174,7 +173,7 @@ impl World {
         self.send(admin("PATCH", uri).header(CONTENT_TYPE, kind).body(body.to_owned().into()).unwrap()).await
     }
 
-    /// Any request.
+    /// Sends a request and reads the whole response.
     pub(super) async fn send(&self, request: Request<Body>) -> Answer {
         let answered = tokio::time::timeout(PATIENCE, self.router.clone().oneshot(request));
         let (head, body) = answered.await.expect("an answer in time").unwrap().into_parts();
