@@ -47,13 +47,13 @@ use crate::tls::Credentials;
 
 const TICK: Duration = Duration::from_millis(100);
 const TURN_OVER: &str = "the Lease muster-agent was not renewed in time";
-/// Grace of pods when the agent goes down.
+/// Grace period for pods when the agent shuts down.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 /// After the grace: time for SIGKILL to be seen.
 const SHUTDOWN_KILL: Duration = Duration::from_secs(2);
 /// Time for the hub to take the last reports.
 const SHUTDOWN_REPORT: Duration = Duration::from_secs(2);
-/// What a session says to the agent's loop.
+/// An event from a session to the agent's loop.
 pub(crate) enum Event {
     Input(Input),
     Opened(Outbox),
@@ -66,9 +66,10 @@ pub(crate) enum Event {
     Exec(Box<ExecCall>),
 }
 
-/// Runs the agent until `shutdown` is cancelled, if it is one of several when it is its turn; then running attempts are stopped, with
-/// at most 5 s of grace. Dropping the future instead leaves them running under their shims, for the next agent to adopt. Needs a
-/// runtime with several threads: it blocks in place while it syncs its journal.
+/// Runs the agent until `shutdown` is cancelled, then stops running attempts with at most 5 s of grace. One of several
+/// replicas first waits to win the leader election. Dropping the future instead leaves attempts running under their
+/// shims, for the next agent to adopt. Needs a multi-threaded runtime, because it blocks in place while it syncs its
+/// journal.
 pub async fn run(config: AgentConfig, shutdown: CancellationToken) -> anyhow::Result<()> {
     let Some(pod) = &config.replica else { return Box::pin(work(config, shutdown)).await };
     let turn = Turn::open(&config.access, pod).await?;
@@ -85,7 +86,7 @@ pub async fn run(config: AgentConfig, shutdown: CancellationToken) -> anyhow::Re
     ended
 }
 
-/// The same for the agent whose turn it is.
+/// Runs the agent after any leader election is won.
 async fn work(config: AgentConfig, shutdown: CancellationToken) -> anyhow::Result<()> {
     let unusable = || UnusableFolder(config.state.clone());
     let (folder, _lock) = StateFolder::open(&config.state).with_context(unusable)?;
@@ -109,7 +110,7 @@ async fn work(config: AgentConfig, shutdown: CancellationToken) -> anyhow::Resul
     let (capacity, gpus) = tokio::select! {
         biased;
         found = found(&opened, &folder, &member, &config) => found.with_context(unusable)?,
-        // A member that cannot be heard of in that time is left as it is.
+        // If the member is still unreachable after the grace period, exit without touching it.
         () = after(&shutdown, SHUTDOWN_GRACE) => return Err(anyhow!("stopped before the member was heard of")),
     };
     let (journal, records) = Journal::open(folder.path()).with_context(unusable)?;
@@ -158,7 +159,7 @@ async fn work(config: AgentConfig, shutdown: CancellationToken) -> anyhow::Resul
     result
 }
 
-/// So long after it is cancelled.
+/// Completes `grace` after `shutdown` is cancelled.
 async fn after(shutdown: &CancellationToken, grace: Duration) {
     shutdown.cancelled().await;
     tokio::time::sleep(grace).await;
@@ -175,11 +176,11 @@ struct Agent {
     give_up: watch::Sender<GiveUp>,
     answers: Answers,
     execs: Execs,
-    /// What people see of pods beside what the machine knows.
+    /// User-facing pod details that the machine does not track.
     details: BTreeMap<PodId, PodDetail>,
     /// Mirrors to send after this step.
     changed: PodUpdates,
-    /// What lies here of datasets, and how transfers are.
+    /// Local dataset copies and the state of transfers.
     data: DataReport,
     /// Why GPUs of this machine are not offered.
     gpu_faults: Vec<String>,
@@ -191,7 +192,7 @@ fn now() -> Clock {
 }
 
 impl Agent {
-    /// One that has no session yet.
+    /// Creates an agent without a session.
     fn new(
         (machine, journal): (Machine, Journal),
         (pods, backend): (Pods, Arc<dyn Backend>),
@@ -217,17 +218,17 @@ impl Agent {
         }
     }
 
-    /// Makes itself ready for the first session. The hub must never count on a GPU that is known to be broken.
+    /// Prepares for the first session. The hub must never count on a GPU that is known to be broken.
     async fn begin(&mut self, gpus: &mut GpuWatch) -> anyhow::Result<()> {
         self.adopt().await?;
         gpus.look().map_or(Ok(()), |news| self.take(news))
     }
 
-    /// Takes over what earlier agents started.
+    /// Adopts the pods that earlier agents started.
     async fn adopt(&mut self) -> anyhow::Result<()> {
         let observed = self.backend.observe().await.context("pods of earlier agents")?;
         let mut pods = self.known(&observed);
-        // A folder that is there and was not read says nothing: only a missing one says that nothing was started.
+        // An unread folder proves nothing. Only a missing one proves that the pod never started.
         for view in self.machine.pods().filter(|view| view.pod.is_live()) {
             let id = backend_id(view.attempt.uid, view.id, view.pod.index);
             let spec = self.folder.path().join("pods").join(id.as_str()).join(crate::shim::spec::SPEC_FILE);
@@ -269,7 +270,7 @@ impl Agent {
         }
     }
 
-    /// Whether the agent may go, so long after it was told to.
+    /// Returns whether the agent may exit, `waited` after shutdown began.
     fn may_leave(&self, waited: Duration) -> bool {
         let longest = SHUTDOWN_GRACE + SHUTDOWN_KILL;
         self.machine.is_settled()
@@ -327,7 +328,7 @@ impl Agent {
         Ok(())
     }
 
-    /// Takes what became of something here.
+    /// Handles a local change.
     fn take(&mut self, news: News) -> anyhow::Result<()> {
         match news {
             News::PodChanged { pod, seen } => {
@@ -365,7 +366,7 @@ impl Agent {
         Ok(())
     }
 
-    /// No more calls come for a pod that has ended, but one that nobody here knows of is removed.
+    /// Releases the worker of an ended pod, and removes the pod if the machine does not know it.
     fn ended(&mut self, pod: PodId) {
         if let Some(id) = self.pods.id(pod) {
             self.backend.recorded(&id);
@@ -376,7 +377,7 @@ impl Agent {
         }
     }
 
-    /// The backend's name of the pod that people know by this one.
+    /// Returns the backend id of the pod with this user-facing name.
     fn pod_named(&self, namespace: &str, name: &str) -> Option<crate::backend::PodId> {
         let is_it = |view: &muster_member_machine::PodView<'_>| {
             *view.attempt.job.namespace == *namespace && view.name() == name
@@ -384,8 +385,8 @@ impl Agent {
         self.machine.pods().find(is_it).and_then(|view| self.pods.id(view.id))
     }
 
-    /// One step of the machine, carried out. What is persisted is on disk before the next action: a failure to write is
-    /// the end of the agent, never a guess.
+    /// Steps the machine and runs its actions. Records are on disk before the next action, and a failed write stops the
+    /// agent.
     fn step(&mut self, input: Input) -> anyhow::Result<()> {
         for action in self.machine.step(input, now()) {
             self.act(action)?;
@@ -418,7 +419,7 @@ impl Agent {
         Ok(())
     }
 
-    /// What lies here of datasets changed: pods may wait for it.
+    /// Handles a change of local datasets, which pods may be waiting for.
     fn take_data(&mut self, report: DataReport) {
         let whole = |report: &DataReport| -> Vec<HeldCopy> {
             report.copies.iter().filter(|held| held.copy.is_whole()).cloned().collect()
@@ -440,7 +441,7 @@ impl Agent {
         self.give_up.send_replace(give_up);
     }
 
-    /// Queues a message; a hub that does not take any is a lost one.
+    /// Queues a message. Drops the session if the queue does not accept it.
     fn send(&mut self, session: u64, message: MemberMessage) {
         let Some(outbox) = self.outbox.as_ref().filter(|outbox| outbox.session == session) else { return };
         if outbox.control.try_send(message).is_err() {

@@ -1,4 +1,4 @@
-//! What the hub asked for and gets in chunks, as fast as it takes them: logs, read from the backend, and Nodes.
+//! Chunked, flow-controlled responses to the hub's requests for logs and Nodes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use tokio::task::AbortHandle;
 use crate::backend::{Backend, BackendError, LogOptions, PodId};
 use crate::session::{LogCall, Outbox};
 
-/// Answers that are under way at the same time.
+/// Maximum number of concurrent responses.
 const MAX_OPEN: usize = 64;
 /// The largest chunk.
 const CHUNK_BYTES: usize = 64 << 10;
@@ -31,11 +31,11 @@ struct Answer {
     window: Arc<Semaphore>,
 }
 
-/// Where the chunks of one answer go.
+/// The sender for the chunks of one response.
 pub(crate) struct Reply {
     outbox: Outbox,
     request: u64,
-    /// How many may be sent before the hub asks for more.
+    /// Number of chunks that may be sent before the hub asks for more.
     window: Arc<Semaphore>,
 }
 
@@ -50,7 +50,7 @@ impl Answers {
         });
     }
 
-    /// Begins an answer.
+    /// Spawns a task that sends a response.
     pub(crate) fn begin<A>(&mut self, outbox: Outbox, request: u64, answer: impl FnOnce(Reply) -> A)
     where
         A: Future<Output = Result<(), StreamError>> + Send + 'static,
@@ -73,21 +73,21 @@ impl Answers {
         self.open.insert(key, Answer { task: task.abort_handle(), window });
     }
 
-    /// Who reads an answer took so many chunks.
+    /// Extends a response's window by the chunks that the reader consumed.
     pub(crate) fn more(&self, session: u64, request: u64, chunks: u32) {
         if let Some(answer) = self.open.get(&(session, request)) {
             answer.window.add_permits(chunks.min(ANSWER_WINDOW) as usize);
         }
     }
 
-    /// Nobody waits for it any more.
+    /// Aborts a response that is no longer needed.
     pub(crate) fn cancel(&mut self, session: u64, request: u64) {
         if let Some(answer) = self.open.remove(&(session, request)) {
             answer.task.abort();
         }
     }
 
-    /// A session is over, and its answers with it.
+    /// Aborts all responses of a lost session.
     pub(crate) fn session_lost(&mut self, session: u64) {
         self.open.retain(|(of, _), answer| {
             if *of == session {
@@ -99,7 +99,7 @@ impl Answers {
 }
 
 impl Reply {
-    /// Sends a piece of the answer, as fast as it is read; whether anybody still takes it.
+    /// Sends part of the response within the window. Returns false if the receiver is gone.
     pub(crate) async fn send(&self, mut piece: Bytes) -> bool {
         while !piece.is_empty() {
             if !mutant!(answers_wait_at_the_hub) {
@@ -187,7 +187,7 @@ mod tests {
             for _ in 0..chunks {
                 assert!(matches!(sent.recv().await, Some(MemberMessage::Chunk(chunk)) if !chunk.eof));
             }
-            // The task has had its turn: on one thread it runs until it has to wait.
+            // On a single thread, yielding lets the task run until it blocks.
             tokio::task::yield_now().await;
             sent.is_empty()
         };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// The next delays.
+/// Exponential backoff with jitter.
 #[derive(Clone, Debug)]
 pub(crate) struct Backoff {
     first: Duration,
@@ -20,7 +20,7 @@ impl Backoff {
 
     /// The next delay: between half of the current one and all of it.
     pub(crate) fn next(&mut self) -> Duration {
-        // xorshift64: only spread is asked of it.
+        // xorshift64 is random enough for jitter.
         self.random ^= self.random << 13;
         self.random ^= self.random >> 7;
         self.random ^= self.random << 17;
@@ -29,7 +29,7 @@ impl Backoff {
         delay
     }
 
-    /// It worked: begin anew.
+    /// Returns to the initial delay after a success.
     pub(crate) fn reset(&mut self) {
         self.current = self.first;
     }

@@ -1,5 +1,5 @@
-//! What pods of child jobs carry: names and labels by which programs find their place and each other. Which labels there are
-//! comes with the job; the agent fills them in.
+//! Names and labels for pods of child jobs, by which programs find their role and their peers. The job defines the
+//! labels and the agent fills in their variables.
 
 use std::fmt::Write;
 
@@ -13,9 +13,9 @@ use crate::pod_names;
 pub(crate) struct ChildPod<'a> {
     attempt: &'a DesiredAttempt,
     child: ChildJob,
-    /// Its number in the whole job.
+    /// The pod's rank in the whole job.
     rank: u32,
-    /// How often all started anew before it was started.
+    /// The number of whole-job restarts before this pod started.
     restarts: u32,
 }
 
@@ -31,13 +31,13 @@ impl<'a> ChildPod<'a> {
         Some(ChildPod { attempt, child, rank: index?, restarts })
     }
 
-    /// Its completion index in the child job, if its pods have one.
+    /// Returns the pod's completion index, if the child job is indexed.
     pub(crate) fn index(&self) -> Option<u32> {
         let set = &self.attempt.spec.rules.child_jobs.as_ref()?.sets[self.child.set];
         set.completion.indexed.then(|| self.rank - self.child.pods.start)
     }
 
-    /// All labels that it has beside its template's.
+    /// Returns the labels that the pod gets in addition to its template's.
     pub(crate) fn labels(&self) -> Vec<(String, String)> {
         let mut labels = self.told();
         labels.extend([
@@ -52,12 +52,12 @@ impl<'a> ChildPod<'a> {
         labels
     }
 
-    /// Names of those that its kind gives it.
+    /// Returns the names of the labels that the job's kind adds.
     pub(crate) fn given_labels(&self) -> Vec<String> {
         self.told().into_iter().map(|(name, _)| name).collect()
     }
 
-    /// The template with what the pod adds to it.
+    /// Adds the pod's labels, annotations, host name and subdomain to the template.
     pub(crate) fn dress(&self, template: &mut Value) {
         for (map, entries) in [("labels", self.labels()), ("annotations", self.told())] {
             let metadata = template.as_object_mut().and_then(|template| object_in(template, "metadata"));
@@ -79,7 +79,7 @@ impl<'a> ChildPod<'a> {
         self.attempt.spec.child_name(&self.attempt.job.name, &self.child)
     }
 
-    /// What the job tells its pods to carry, as labels and as annotations.
+    /// Returns the entries that the job defines for its pods, used as both labels and annotations.
     fn told(&self) -> Vec<(String, String)> {
         let Some(all) = &self.attempt.spec.rules.child_jobs else { return Vec::new() };
         let labels = all.sets[self.child.set].labels.iter();

@@ -1,5 +1,5 @@
-//! How far this machine's clock is from the hub's, for messages. Certificates that are not valid by a wrong clock look like a
-//! hub that is not there.
+//! Measures clock skew against the hub, for error messages. A wrong clock invalidates certificates, which looks like an
+//! unreachable hub.
 
 use std::error::Error;
 use std::fmt;
@@ -14,9 +14,9 @@ use tonic::metadata::MetadataMap;
 use crate::dial::dial;
 use crate::join::wall_clock;
 
-/// How long the hub may take to say what time it is.
+/// Timeout for querying the hub's time.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// Less than this is ordinary.
+/// The smallest skew worth reporting, in seconds.
 const GRAVE_S: u64 = 60;
 
 /// The difference between two clocks.
@@ -24,12 +24,12 @@ const GRAVE_S: u64 = 60;
 pub(crate) struct ClockOff {
     /// Seconds that the hub's clock is ahead of this one.
     hub_ahead_s: i64,
-    /// Whether it may be more.
+    /// Whether the value is only a lower bound.
     is_least: bool,
 }
 
 impl ClockOff {
-    /// What a failed connection tells: the hub's certificate is not valid yet, or not any more.
+    /// Infers a minimum skew from a hub certificate that appears expired or not yet valid.
     pub(crate) fn by_certificate(error: &anyhow::Error) -> Option<ClockOff> {
         let found = error.chain().find_map(tls_error)?;
         let rustls::Error::InvalidCertificate(certificate) = found else { return None };
@@ -44,7 +44,7 @@ impl ClockOff {
         Some(ClockOff { hub_ahead_s, is_least: true })
     }
 
-    /// What an answer of the hub tells.
+    /// Computes the skew from the `date` header of a hub response.
     pub(crate) fn by_date(headers: &MetadataMap) -> Option<ClockOff> {
         let date = headers.get("date")?.to_str().ok()?;
         let date = jiff::fmt::rfc2822::DateTimeParser::new().parse_timestamp(date).ok()?;
@@ -62,7 +62,7 @@ impl ClockOff {
         tokio::time::timeout(PATIENCE, asked).await.ok()?
     }
 
-    /// Whether it explains a certificate that is not valid, and is worth a word otherwise.
+    /// Returns whether the skew is large enough to explain an invalid certificate and to warn about.
     pub(crate) fn is_grave(&self) -> bool {
         self.hub_ahead_s.unsigned_abs() >= GRAVE_S
     }
@@ -77,7 +77,8 @@ impl fmt::Display for ClockOff {
     }
 }
 
-/// The error of TLS in a cause of a failed connection. An `io::Error` does not name what it wraps as its source.
+/// Extracts the TLS error from a cause of a failed connection. `io::Error` does not expose the wrapped error as its
+/// source.
 pub(crate) fn tls_error<'a>(cause: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> {
     match cause.downcast_ref::<std::io::Error>().and_then(std::io::Error::get_ref) {
         Some(wrapped) => tls_error(wrapped),
@@ -85,7 +86,7 @@ pub(crate) fn tls_error<'a>(cause: &'a (dyn Error + 'static)) -> Option<&'a rust
     }
 }
 
-/// The two largest units.
+/// Formats a duration in its two largest units.
 fn span(seconds: u64) -> String {
     let units = [("d", 86_400), ("h", 3_600), ("min", 60), ("s", 1)];
     let first = units.iter().position(|(_, unit)| seconds >= *unit).unwrap_or(units.len() - 1);

@@ -1,5 +1,4 @@
-//! Tells the machine and the hub what changed on a cluster: its Nodes, what others take from them, whether it answers, and
-//! whether it keeps fence deadlines.
+//! Reports cluster changes to the machine and the hub: Nodes, other Pods' resource use, reachability and fence support.
 
 use std::time::Duration;
 
@@ -8,7 +7,7 @@ use muster_model::CapacityChange;
 use crate::backend::kubernetes::KubernetesBackend;
 use crate::events::{Events, News};
 
-/// The least time between two looks: many changes at once are one.
+/// Minimum interval between updates, which coalesces bursts of changes.
 const AT_MOST_EVERY: Duration = Duration::from_millis(100);
 
 /// Follows a cluster. Runs until it is dropped.
@@ -33,7 +32,7 @@ pub(crate) async fn watch_cluster(cluster: KubernetesBackend, mut known: Capacit
         tokio::time::sleep(AT_MOST_EVERY).await;
         tokio::select! {
             () = inventory.changed() => {}
-            // Without a sender its last word stands.
+            // If the sender is gone, the last value remains.
             Ok(()) = fencing.changed() => {}
         }
     }

@@ -14,27 +14,27 @@ use tonic::transport::{Channel, Endpoint, Uri};
 
 #[cfg(not(test))]
 use tokio::net::TcpStream;
-// Tests of this package reach nobody but on the simulated network of turmoil.
+// This package's tests connect only over turmoil's simulated network.
 #[cfg(test)]
 use turmoil::net::TcpStream;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const KEEPALIVE: Duration = Duration::from_secs(5);
 
-/// Bytes on their way to us that a call of its own may have.
+/// The receive window of a bulk call.
 const BULK_WINDOW_BYTES: u32 = 256 << 10;
 
-/// A replica that a session was opened with, to be dialled again for a call of its own.
+/// A session's replica, which is dialled again for calls that need a separate connection.
 #[derive(Clone, Debug)]
 pub(crate) struct Replica {
-    /// `HOST:PORT`.
+    /// The address as `HOST:PORT`.
     pub(crate) address: String,
-    /// As for the session.
+    /// The session's TLS configuration.
     pub(crate) tls: Arc<ClientConfig>,
 }
 
 impl Replica {
-    /// A connection of its own, whose flow control holds back nothing else.
+    /// Opens a separate connection, whose flow control blocks nothing else.
     pub(crate) async fn dial_bulk(&self) -> anyhow::Result<FederationClient<Channel>> {
         connected(endpoint(&self.address)?.initial_stream_window_size(BULK_WINDOW_BYTES), self.tls.clone())
             .await
@@ -66,7 +66,7 @@ async fn connected(endpoint: Endpoint, tls: Arc<ClientConfig>) -> anyhow::Result
 
 type Stream = TokioIo<tokio_rustls::client::TlsStream<TcpStream>>;
 
-/// Its errors keep what TLS found wrong, for [`crate::clock_off`].
+/// Opens a TLS connection. Errors keep their TLS cause, for [`crate::clock_off`].
 async fn connect(uri: Uri, tls: Arc<ClientConfig>) -> io::Result<Stream> {
     let host = uri.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
     let port = uri.port_u16().unwrap_or(443);

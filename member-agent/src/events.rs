@@ -1,4 +1,4 @@
-//! What the agent's loop hears, bounded.
+//! The bounded inbox of the agent's loop.
 //!
 //! ```text
 //!  session --Event--> [ at most EVENTS_MAX, in order ] ------------+
@@ -7,9 +7,9 @@
 //!                                   newer news takes the place of older
 //! ```
 //!
-//! The hub's words are in order and each counts, so a loop that is behind holds the hub back, by the stream's own flow
-//! control. News of this machine says how something stands: of each subject only the newest counts, so nobody who has some
-//! waits, and there is never more of it than there are subjects.
+//! Hub messages are ordered and none may be dropped, so a lagging loop slows the hub through the stream's flow control.
+//! Local updates describe state, so only the newest per subject is kept. Their senders never block, and the number of
+//! subjects bounds the queue.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,10 +22,10 @@ use tokio::sync::{Notify, mpsc};
 use crate::agent::Event;
 use crate::mirror::PodDetail;
 
-/// Words of the hub that may wait for the loop.
+/// Capacity of the queue of hub messages.
 const EVENTS_MAX: usize = 1_024;
 
-/// How something on this machine stands.
+/// A local state update.
 #[derive(Clone, Debug)]
 pub(crate) enum News {
     PodChanged {
@@ -45,30 +45,30 @@ pub(crate) enum News {
         reason: &'static str,
         message: String,
     },
-    /// Something new can be started here, for this attempt.
+    /// The backend can start pods for this attempt.
     MayAccept {
         epoch: Epoch,
     },
-    /// Who wants the pods of an attempt to stay that the hub moves, if anybody does: one word and a sentence.
+    /// The result of a move check, with a reason and a message if the move is blocked.
     MoveAnswered {
         epoch: Epoch,
         held_back: Option<(String, String)>,
     },
-    /// Which GPUs have failed, by the positions of Node and GPU, and what is left.
+    /// The failed GPUs, by Node and GPU position, and the remaining capacity.
     Gpus {
         failed: std::collections::BTreeSet<(u32, u32)>,
         capacity: CapacityChange,
         /// Why GPUs of this machine are not offered, a sentence for each.
         reasons: Vec<String>,
     },
-    /// What the Nodes of a cluster can give.
+    /// The current capacity of the cluster's Nodes.
     Capacity(CapacityChange),
     Data(DataReport),
-    /// There is a new certificate that the hub asked for: it is shown by opening a new session.
+    /// The certificate was renewed at the hub's request. A new session must present it.
     Renewed,
 }
 
-/// What news is about.
+/// The key by which updates are coalesced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Subject {
     Pod(PodId),
@@ -83,24 +83,24 @@ enum Subject {
     Certificate,
 }
 
-/// What the loop hears next.
+/// The next input of the agent's loop.
 pub(crate) enum Heard {
     FromHub(Event),
     Here(News),
 }
 
-/// Where events are put in. Clones share it.
+/// The sending side of the inbox. Clones share it.
 #[derive(Clone)]
 pub(crate) struct Events {
     from_hub: mpsc::Sender<Event>,
     here: Arc<Board>,
 }
 
-/// Where they come out.
+/// The receiving side, read by the agent's loop.
 pub(crate) struct Inbox {
     from_hub: mpsc::Receiver<Event>,
     here: Arc<Board>,
-    /// The hub comes first the next time: neither of both waits for more than one of the other.
+    /// Whether hub messages have priority next time. Alternating keeps either source from starving the other.
     hub_first: bool,
 }
 
@@ -110,7 +110,7 @@ struct Board {
     changed: Notify,
 }
 
-/// The newest of each subject, and in which order they came.
+/// The newest update of each subject, in arrival order.
 #[derive(Default)]
 struct Newest {
     next: u64,
@@ -119,20 +119,19 @@ struct Newest {
 }
 
 impl Events {
-    /// A way into a loop, and its other end.
     pub(crate) fn new() -> (Events, Inbox) {
         let (sender, from_hub) = mpsc::channel(EVENTS_MAX);
         let here = Arc::<Board>::default();
         (Events { from_hub: sender, here: here.clone() }, Inbox { from_hub, here, hub_first: false })
     }
 
-    /// The hub said something. Waits while the loop is behind.
+    /// Queues an event from the hub. Waits while the queue is full.
     pub(crate) async fn hear(&self, event: Event) {
         // The loop ends before the sessions do.
         let _ = self.from_hub.send(event).await;
     }
 
-    /// Something here changed. Never waits.
+    /// Posts a local update. Never waits.
     pub(crate) fn tell(&self, news: News) {
         self.here.news.lock().put(news);
         self.here.changed.notify_one();
@@ -140,7 +139,6 @@ impl Events {
 }
 
 impl Inbox {
-    /// What comes next.
     pub(crate) async fn next(&mut self) -> Heard {
         loop {
             if std::mem::take(&mut self.hub_first)
@@ -165,7 +163,7 @@ impl Newest {
         let subject = news.subject();
         let at = self.next;
         self.next += 1;
-        // It stands behind what came since, as if the older one had never been there.
+        // The update moves to the back of the queue, as if the older one had never existed.
         if let Some((old, _)) = self.of.insert(subject, (at, news)) {
             self.by_age.remove(&old);
         }
@@ -253,7 +251,7 @@ mod tests {
             tokio::task::yield_now().await;
         }
         assert!(!hub.is_finished(), "it waits");
-        // News is not held back by it, and both come through.
+        // A full hub queue does not block local updates, and both are delivered.
         events.tell(changed(1, 1));
         assert!(next(&mut inbox).await.starts_with('1'));
         for request in 0..sent {

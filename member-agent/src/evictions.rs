@@ -1,4 +1,4 @@
-//! Pods that people evict one by one at the hub, as `kubectl drain` does it.
+//! Evictions of single pods that users request at the hub, for example with `kubectl drain`.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use muster_proto::federation::{EvictRequest, StreamError, StreamErrorCode};
 use crate::answers::error;
 use crate::backend::{Backend, BackendError, PodId};
 
-/// Has a pod evicted, unless somebody at its cluster wants it to stay.
+/// Evicts a pod, unless a disruption budget blocks it.
 pub(crate) async fn evict(
     request: EvictRequest,
     pod: Option<PodId>,

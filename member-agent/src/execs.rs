@@ -1,5 +1,5 @@
-//! Commands that people run in pods: each has a call of its own to the replica that asked, on a connection of its own, so
-//! that bytes that nobody reads hold back nothing else. A call that ends takes its command along.
+//! Exec requests from the hub. Each uses a separate connection to the requesting replica, so that unread output blocks
+//! nothing else. The command is killed when its call ends.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,9 +15,9 @@ use tonic::Streaming;
 use crate::backend::{Backend, BackendError, Exec, ExecInput, ExecOptions, ExecOutput, PodId};
 use crate::dial::Replica;
 
-/// Commands that run at the same time.
+/// Maximum number of concurrent commands.
 const MAX_OPEN: usize = 64;
-/// Frames on their way to the hub.
+/// Capacity of the frame queue to the hub.
 const FRAMES: usize = 4;
 /// How long the hub may take to accept the call.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -51,14 +51,14 @@ impl Execs {
         self.open.insert(key, task.abort_handle());
     }
 
-    /// Nobody waits for it any more.
+    /// Aborts a command that is no longer needed.
     pub(crate) fn cancel(&mut self, session: u64, request: u64) {
         if let Some(task) = self.open.remove(&(session, request)) {
             task.abort();
         }
     }
 
-    /// A session is over: its replica no longer speaks for the hub.
+    /// Aborts the commands of a lost session, whose replica no longer represents the hub.
     pub(crate) fn session_lost(&mut self, session: u64) {
         self.open.retain(|(of, _), task| {
             if *of == session {
@@ -98,7 +98,7 @@ async fn carry_out(
         Ok(exec) => converse(exec, &mut incoming, &out).await?,
         Err(error) => out.send(ExecFrame::Failed(error).into()).await?,
     }
-    // A call that is dropped loses what it has not sent yet: the hub ends it when it has the last frame.
+    // Dropping the call would lose unsent frames, so wait for the hub to end it after the last frame.
     drop(out);
     while incoming.message().await?.is_some() {}
     Ok(())
@@ -124,7 +124,7 @@ async fn converse(
     }
 }
 
-/// Input until the call ends. An end of what comes in is the end of the call: nobody is there any more.
+/// Forwards input until the incoming stream ends, which means that the caller is gone.
 async fn take(incoming: &mut Streaming<pb::ExecFrame>, input: mpsc::Sender<ExecInput>) -> anyhow::Result<()> {
     while let Some(frame) = incoming.message().await? {
         let part = match ExecFrame::try_from(frame)? {
@@ -133,7 +133,7 @@ async fn take(incoming: &mut Streaming<pb::ExecFrame>, input: mpsc::Sender<ExecI
             ExecFrame::Resize(size) => ExecInput::Resize(size),
             other => anyhow::bail!("{other:?} is not for a member"),
         };
-        // Whoever does not take input any more still has output.
+        // A command that no longer reads input can still produce output.
         let _not_taken = input.send(part).await;
     }
     anyhow::bail!("the hub ended the call")
@@ -171,7 +171,7 @@ fn refused(error: &BackendError, pod: &str) -> StreamError {
         _ => StreamErrorCode::Internal,
     };
     let message = match error {
-        // People know pods by their names, not by their folders.
+        // Users know pods by name, not by backend id.
         BackendError::NoSuchContainer { container, known, .. } => {
             format!("container {container} is not valid for pod {pod}; it has: {known}")
         }

@@ -1,4 +1,4 @@
-//! Faults on purpose, done to this agent: its way to the hub beside the session, and its guard.
+//! Fault injection into this agent: the control link to the hub, separate from the session, and the guard.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -21,10 +21,10 @@ use crate::dial::dial;
 use crate::state_folder::StateFolder;
 use crate::tls::Credentials;
 
-/// How long one question to the hub may take.
+/// Timeout for one request to the hub.
 const PATIENCE: Duration = Duration::from_secs(4);
 
-/// Questions to any replica, each over a connection of its own: sessions and their gate know nothing of it.
+/// Sends fault requests to any replica, each on its own connection, independently of sessions and their gate.
 pub(crate) struct ControlLink {
     addresses: Vec<String>,
     tls: Arc<ClientConfig>,
@@ -68,17 +68,17 @@ impl FaultLink for ControlLink {
     }
 }
 
-/// What sessions know of faults.
+/// The fault handles that sessions use.
 #[derive(Clone, Debug)]
 pub(crate) struct Faults {
     /// Closed while a partition is in effect.
     pub(crate) gate: Gate,
-    /// Where orders go.
+    /// The sender for the hub's fault orders.
     pub(crate) orders: Arc<watch::Sender<Vec<FaultOrder>>>,
 }
 
-/// The host of this agent's faults, and what sessions have to know of it. Waits first until a kill of this agent is over.
-/// `cluster` is told what to do to its Kubernetes cluster, if it has one.
+/// Creates the agent's fault host and the handles for sessions, after waiting for any active kill fault to end.
+/// `cluster` receives the faults for the Kubernetes cluster, if there is one.
 pub(crate) async fn host(
     state: &Path,
     link: ControlLink,
@@ -95,17 +95,16 @@ pub(crate) async fn host(
     Ok((host, Faults { gate, orders: Arc::new(orders) }))
 }
 
-/// What a guard of an agent is started with.
+/// The configuration of an agent's fault guard.
 pub struct AgentGuard {
     /// The agent's state folder.
     pub state: PathBuf,
     /// Agent ports of the hub; empty: those that the hub named when the member joined.
     pub hub_addresses: Vec<String>,
-    /// What it guards.
     pub args: GuardArgs,
 }
 
-/// Holds an agent still until the fault is over.
+/// Freezes an agent until the fault is over.
 ///
 /// # Errors
 /// The agent's identity or the fault's record cannot be read; then nothing was done.

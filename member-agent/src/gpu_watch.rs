@@ -18,15 +18,15 @@ use muster_model::{CapacityChange, GpuSource};
 use crate::events::{Events, News};
 use crate::gpus::MachineGpus;
 
-/// Between two looks.
+/// Interval between GPU checks.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
-/// Of declared GPUs: which have failed.
+/// File that lists failed simulated GPUs.
 const FILE: &str = "failed-gpus";
 
 /// The positions of Node and GPU.
 type Places = BTreeSet<(u32, u32)>;
 
-/// Looks at the GPUs now and then.
+/// Checks the GPUs periodically.
 pub(crate) struct GpuWatch {
     whole: CapacityChange,
     gpus: MachineGpus,
@@ -34,7 +34,7 @@ pub(crate) struct GpuWatch {
     known: Faults,
 }
 
-/// What one look found.
+/// The result of one GPU check.
 #[derive(Default, PartialEq, Eq)]
 struct Faults {
     failed: Places,
@@ -59,7 +59,7 @@ impl GpuWatch {
         }
     }
 
-    /// Tells what changed since the last look. Blocks in place.
+    /// Returns an update if anything changed since the last check. Blocks in place.
     pub(crate) fn look(&mut self) -> Option<News> {
         let found = tokio::task::block_in_place(|| self.faults());
         if found == self.known {
@@ -101,7 +101,7 @@ impl GpuWatch {
     }
 }
 
-/// Lines `NODE GPU`, and lines that are none.
+/// Parses lines of the form `NODE GPU`, and also returns the malformed lines.
 fn places(text: &str) -> (Places, BTreeSet<String>) {
     let place = |line: &str| {
         let (node, gpu) = line.split_once(char::is_whitespace)?;

@@ -4,9 +4,9 @@
 //!  NVML's index --uuid--> number on the Node (kept in `gpus.json`) --uuid--> CUDA_VISIBLE_DEVICES
 //! ```
 //!
-//! Each GPU is asked by itself: one that does not answer is left out, the others are offered. NVML's indexes are never used
-//! beyond one look, because they differ from CUDA's and change with the hardware. One NVML handle lives as long as the agent:
-//! the driver sets its volatile ECC counts back when the last client leaves.
+//! Each GPU is queried separately, so an unresponsive one does not hide the others. NVML's indexes are never used
+//! beyond one scan, because they differ from CUDA's and change with the hardware. One NVML handle lives as long as the
+//! agent, because the driver resets its volatile ECC counts when the last client leaves.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -52,7 +52,7 @@ struct Gpu {
     model: String,
 }
 
-/// What pods are told of GPUs by their numbers: UUIDs of real ones, the number itself of declared ones.
+/// Maps GPU numbers to the names that pods get: the UUID for real GPUs, the number for declared ones.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct GpuNames(Arc<[String]>);
 
@@ -64,7 +64,7 @@ impl GpuNames {
 }
 
 impl MachineGpus {
-    /// Looks for GPUs. Those that an agent offered since this boot keep their numbers in `state`, even if they are gone.
+    /// Discovers the GPUs. Any GPU offered since this boot keeps its number in `state`, even if it has disappeared.
     pub(crate) fn open(state: &Path, boot: u128, library: Option<PathBuf>) -> anyhow::Result<MachineGpus> {
         let nvml = open(library.as_deref());
         let nvml = nvml.inspect_err(|error| tracing::info!(%error, "no GPUs by NVML")).ok();
@@ -86,17 +86,16 @@ impl MachineGpus {
         Ok(MachineGpus { library, nvml, numbering, left_out })
     }
 
-    /// Their model, if there are any.
+    /// Returns the GPU model, if there are any GPUs.
     pub(crate) fn model(&self) -> Option<GpuModel> {
         (!self.numbering.uuids.is_empty()).then(|| GpuModel::new(self.numbering.model.as_str()))
     }
 
-    /// How many have numbers.
+    /// Returns how many GPUs are numbered.
     pub(crate) fn count(&self) -> u64 {
         self.numbering.uuids.len() as u64
     }
 
-    /// How pods are told of them.
     pub(crate) fn names(&self) -> GpuNames {
         GpuNames(self.numbering.uuids.clone().into())
     }
@@ -166,7 +165,7 @@ fn look_at(nvml: &Nvml, index: u32) -> Result<Gpu, String> {
     if is_partitioned(&device) {
         return Err(MIG_MODE.to_owned());
     }
-    // GPUs that share the machine's memory have none of their own to tell.
+    // GPUs with unified memory report no memory of their own.
     let memory_bytes = device.memory_info().ok().map(|memory| memory.total);
     tracing::info!(index, uuid, name, memory_bytes, "GPU found");
     Ok(Gpu { uuid, model: product(&name) })
@@ -177,7 +176,7 @@ fn is_partitioned(device: &Device<'_>) -> bool {
     device.mig_mode().is_ok_and(|mode| mode.current == 1)
 }
 
-/// Why a GPU does not work; none: it works.
+/// Returns why a GPU is unusable, or `None` if it works.
 fn fault(nvml: &Nvml, uuid: &str) -> Result<Option<String>, NvmlError> {
     let device = nvml.device_by_uuid(uuid)?;
     if is_partitioned(&device) {
@@ -186,7 +185,7 @@ fn fault(nvml: &Nvml, uuid: &str) -> Result<Option<String>, NvmlError> {
     match device.total_ecc_errors(MemoryError::Uncorrected, EccCounter::Volatile) {
         Ok(0) => Ok(None),
         Ok(_) => Ok(Some("uncorrected ECC errors since the agent started".to_owned())),
-        // The question cannot be asked. That says nothing about the GPU.
+        // An unavailable query says nothing about the GPU's health.
         Err(
             NvmlError::NotSupported
             | NvmlError::NoPermission
@@ -200,7 +199,7 @@ fn fault(nvml: &Nvml, uuid: &str) -> Result<Option<String>, NvmlError> {
 /// Gives new GPUs the next numbers. One Node has one model: at first the one that most GPUs have.
 fn number(mut known: Numbering, found: &[Gpu]) -> Numbering {
     if !found.is_empty() && !found.iter().any(|gpu| known.uuids.contains(&gpu.uuid)) {
-        // None of the old ones is here, as in a container that was given others.
+        // None of the known GPUs is present, for example in a container that was assigned different ones.
         known.uuids.clear();
         let mut models = BTreeMap::<&str, usize>::new();
         found.iter().for_each(|gpu| *models.entry(&gpu.model).or_default() += 1);

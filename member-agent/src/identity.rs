@@ -1,4 +1,4 @@
-//! The identity that an agent starts with: the one in its folder while it is of use, else a new one by joining.
+//! The agent's identity at startup: the stored one if it is usable, or else a new one obtained by joining.
 
 use std::path::Path;
 use std::time::Duration;
@@ -12,19 +12,18 @@ use crate::join::{JoinInfo, join, wall_clock};
 use crate::state_folder::StateFolder;
 use crate::tls::has_pin;
 
-/// What a stored identity is good for.
+/// Whether a stored identity is usable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Standing {
-    /// The hub takes it, or renews it.
+    /// The hub accepts or renews the certificate.
     Good,
-    /// It ended too long ago for a renewal.
+    /// The certificate expired too long ago to be renewed.
     Ended,
-    /// The hub that is to be joined has an authority that it does not know.
+    /// The hub to join has a CA that the identity does not know.
     OtherAuthority,
 }
 
-/// Whether the member whose state lies in this folder has to join the hub of this authority: it never did, or what it has
-/// is of no use any more.
+/// Returns whether the member in this state folder must join the hub with this CA, because it has no usable identity.
 pub fn needs_join(folder: &Path, ca_pin: &str) -> bool {
     let own = StateFolder::read_only(folder).ok().and_then(|folder| folder.identity().ok().flatten());
     own.is_none_or(|own| standing(&own, ca_pin, wall_clock()) != Standing::Good)
@@ -52,7 +51,7 @@ pub(crate) async fn identity(
         Standing::Good => Ok(own),
         Standing::Ended => join(folder, info, member, spec).await,
         Standing::OtherAuthority => {
-            // Either this member was left behind when the authority was replaced, or the line is older than that.
+            // Either this member missed a CA rotation, or the join command predates one.
             let once = JoinInfo { patience: Duration::ZERO, ..info.clone() };
             join(folder, &once, member, spec).await.or_else(|error| {
                 tracing::warn!(error = format!("{error:#}"), "not joined anew; going on with what is there");
@@ -73,7 +72,7 @@ fn standing(own: &Identity, ca_pin: &str, now: TimeMs) -> Standing {
     }
 }
 
-/// When the certificate ends.
+/// Returns the certificate's expiry time.
 fn ends(own: &Identity) -> Option<TimeMs> {
     let (_, leaf) = X509Certificate::from_der(own.certificate_chain.first()?).ok()?;
     Some(TimeMs(u64::try_from(leaf.validity().not_after.timestamp()).unwrap_or(0) * 1000))

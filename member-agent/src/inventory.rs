@@ -1,4 +1,4 @@
-//! What the member has: by its entry in the members file, or what NVML and the kernel see.
+//! The member's capacity, from its entry in the members file or from NVML and the kernel.
 
 use std::collections::BTreeMap;
 
@@ -14,9 +14,9 @@ use crate::gpus::MachineGpus;
 pub struct MemberEntry {
     /// How the member describes itself when it joins.
     pub spec: ClusterSpec,
-    /// Nobody said where it is and how it is paid: what its cluster's Nodes tell goes before what `spec` has.
+    /// Whether location and price class were left unset, so that values inferred from the Nodes override `spec`.
     pub asks_nodes: bool,
-    /// Its Nodes by shape; empty: this machine, as it is found.
+    /// The declared Nodes by shape. If empty, this machine is detected.
     pub nodes: Vec<NodeShape>,
 }
 
@@ -33,9 +33,9 @@ pub(crate) fn default_spec(name: &str) -> ClusterSpec {
     }
 }
 
-/// The member's capacity: what its cluster's Nodes have, if it has one. `fence_refusal` says why it keeps no fence
-/// deadlines, if it does not. GPUs of an entry are declared, not looked for, and
-/// labelled so; `gpus` are those of this machine otherwise.
+/// Returns the member's capacity: from its cluster's Nodes, else from the Nodes declared in its entry, whose GPUs are
+/// labelled as simulated, else from this machine and `gpus`. `fence_refusal` is the reason if fence deadlines are not
+/// enforced.
 pub(crate) fn capacity(
     member: &MemberName,
     incarnation: Incarnation,

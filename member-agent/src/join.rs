@@ -21,17 +21,17 @@ use crate::inventory::MemberEntry;
 use crate::state_folder::StateFolder;
 use crate::tls::{Credentials, Times, TlsError, pinned};
 
-/// Between two renewals, even if the hub's clock makes every certificate look old.
+/// Minimum interval between renewals, even if the hub's clock makes every certificate look old.
 const SHORTEST_WAIT: Duration = Duration::from_secs(1);
 
-/// Between the first two tries to join, and at most between two.
+/// Initial and maximum delay between tries to join.
 const FIRST_WAIT: Duration = Duration::from_millis(100);
 const LONGEST_WAIT: Duration = Duration::from_secs(2);
 
 /// The longest wait for the answer to a declared entry, and between two tries.
 const DECLARE_PATIENCE: Duration = Duration::from_secs(30);
 
-/// Where and with what to join.
+/// The address and credentials for joining a hub.
 #[derive(Clone)]
 pub struct JoinInfo {
     /// `https://HOST:PORT` of an agent port; several, separated by commas, are tried in turn.
@@ -40,12 +40,12 @@ pub struct JoinInfo {
     pub token: String,
     /// `sha256:HEX` of the hub's authority.
     pub ca_pin: String,
-    /// How long to go on while no hub answers, or none can decide.
+    /// How long to retry while no hub answers or can decide.
     pub patience: Duration,
 }
 
-/// Joins under `name` and stores the identity. A refusal is final: the token is used or wrong. What is not final is tried
-/// again at the next address for as long as there is patience.
+/// Joins under `name` and stores the identity. A refusal is final: the token is used or wrong. Transient errors are
+/// retried at the next address until `patience` runs out.
 pub(crate) async fn join(
     folder: &StateFolder,
     info: &JoinInfo,
@@ -102,11 +102,11 @@ pub(crate) async fn declare(entry: MemberEntry, addresses: Vec<String>, tls: Arc
     }
 }
 
-/// Why a try to join came to nothing.
+/// A failed try to join.
 enum NotJoined {
-    /// Another try may do.
+    /// A retry may succeed.
     Retry(anyhow::Error),
-    /// None will.
+    /// Retrying cannot help.
     Final(anyhow::Error),
 }
 
@@ -125,7 +125,7 @@ async fn ask(address: &str, info: &JoinInfo, request: &JoinRequest) -> Result<Id
     Identity::try_from(response.into_inner()).map_err(|error| NotJoined::Final(error.into()))
 }
 
-/// Why the hub cannot be talked to. A wrong clock comes first: the hub is there, and its certificate is not valid by that clock.
+/// Explains a failed connection. Reports clock skew first, because it makes a reachable hub's certificate look invalid.
 async fn not_reached(address: &str, info: &JoinInfo, error: anyhow::Error) -> anyhow::Error {
     let least = ClockOff::by_certificate(&error);
     let off = match (least, pinned(&info.ca_pin, Times::Ignored)) {
@@ -142,7 +142,7 @@ async fn not_reached(address: &str, info: &JoinInfo, error: anyhow::Error) -> an
 #[error("{0}, so that the hub's certificate is not valid here; set this clock, and start the agent again")]
 struct WrongClock(ClockOff);
 
-/// The hub refused a credential, for good: a context in the error of [`crate::run`].
+/// The hub permanently refused a credential. Attached as context to the error of [`crate::run`].
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("the hub refused to take {name} in: {reason}; get a new line with `muster cluster join {name}`")]
 pub struct Refused {
@@ -150,14 +150,14 @@ pub struct Refused {
     reason: String,
 }
 
-/// What a join that failed means: only some answers are about the token or the name.
+/// Classifies a failed join. Only some status codes concern the token or the name.
 fn not_joined(name: &MemberName, status: &tonic::Status) -> NotJoined {
     let reason = status.message();
     match status.code() {
         Code::PermissionDenied | Code::Unauthenticated => {
             NotJoined::Final(Refused { name: name.clone(), reason: reason.to_owned() }.into())
         }
-        // Nothing was decided, or nobody knows: a token that was used after all is refused for good.
+        // The outcome is undecided or unknown. If the token was consumed after all, the retry is refused permanently.
         Code::Unavailable | Code::Unknown | Code::Aborted | Code::Cancelled => NotJoined::Retry(
             anyhow::anyhow!("the hub could not take {name} in: {reason}; start the agent again"),
         ),
@@ -173,16 +173,16 @@ fn request(key_pem: &str, name: &MemberName) -> anyhow::Result<Vec<u8>> {
     Ok(params.serialize_request(&key)?.der().to_vec())
 }
 
-/// Keeps the certificate fresh: at half-life, give or take a tenth, and after its end too.
+/// Renews the certificate at 40 % to 60 % of its lifetime, and also after it has expired.
 pub(crate) struct Renewal {
     pub(crate) folder: StateFolder,
     pub(crate) name: MemberName,
     pub(crate) credentials: Arc<Credentials>,
     pub(crate) tls: Arc<ClientConfig>,
     pub(crate) addresses: Vec<String>,
-    /// Closed while a partition is done to this agent on purpose.
+    /// Closed during an injected partition.
     pub(crate) gate: Gate,
-    /// Told when the hub wants it renewed now.
+    /// Notified when the hub requests an immediate renewal.
     pub(crate) asked: Arc<Notify>,
     pub(crate) events: Events,
 }

@@ -6,8 +6,8 @@
 //!  processes <-- shim <-- backend -----+   (decides) +--> pods, mirrors, logs
 //! ```
 //!
-//! The agent carries out; what is decided is decided in `muster-member-machine`. It keeps nothing that the hub needs to be
-//! right: whatever it says is said again until it was taken.
+//! The agent only executes; `muster-member-machine` makes the decisions. The hub's correctness does not depend on the
+//! agent's state, and every report is repeated until the hub accepts it.
 
 mod agent;
 mod answers;

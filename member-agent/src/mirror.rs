@@ -1,4 +1,4 @@
-//! A pod as it is shown to people through the hub.
+//! Pod mirrors, which the hub shows to users.
 
 use muster_member_machine::{EndReason, PodState, PodView};
 use muster_model::{DesiredAttempt, Epoch, Layer, MemberName, TimeMs};
@@ -8,25 +8,25 @@ use serde_json::Value;
 use crate::backend::{self, ContainerStatus};
 use crate::child_pod::ChildPod;
 
-/// What the machine has no use for, but people have.
+/// Pod details that users see but the machine does not need.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PodDetail {
-    /// Its containers, init containers first; empty when nobody knows.
+    /// Container statuses, init containers first. Empty if unknown.
     pub(crate) containers: Vec<ContainerStatus>,
     /// Restarts that count against the job's backoff limit.
     pub(crate) restarts: u32,
-    /// What it waits for before it can run: one word and a sentence.
+    /// Why the pod is waiting: a reason and a message.
     pub(crate) waits_for: Option<(String, String)>,
     /// The Node it is on, where the backend knows Nodes by name.
     pub(crate) node: Option<String>,
     /// When its object on a cluster was created.
     pub(crate) created: Option<TimeMs>,
-    /// Who wants it to stay while the hub moves its job: one word and a sentence.
+    /// Why the pod's move is blocked: a reason and a message.
     pub(crate) held_back: Option<(String, String)>,
 }
 
 impl PodDetail {
-    /// What keeps the pod from running and does not pass by itself: the layer at fault, one word and a sentence.
+    /// Returns the layer, reason and message of a wait that will not resolve by itself.
     pub(crate) fn fault(&self) -> Option<(Layer, &str, &str)> {
         let of_container = || {
             self.containers.iter().find_map(|container| match &container.state {
@@ -40,7 +40,7 @@ impl PodDetail {
     }
 }
 
-/// Why a pod waits for its data.
+/// The wait reason for a missing dataset.
 pub(crate) const DATA_MISSING: &str = "WaitsForData";
 /// The kubelet's word for a pod whose ConfigMaps and Secrets are not all there.
 pub(crate) const CONFIG_ERROR: &str = "CreateContainerConfigError";
@@ -50,7 +50,7 @@ pub(crate) fn node_name(member: &MemberName, node: u32) -> String {
     format!("{member}-{node}")
 }
 
-/// The mirror of a pod on a Node; an empty name: on none yet.
+/// Builds a pod's mirror. An empty `node` means that the pod is not bound yet.
 pub(crate) fn mirror(view: &PodView<'_>, detail: &PodDetail, node: String) -> PodMirror {
     let end = view.pod.end();
     let waits_for = detail.waits_for.as_ref().filter(|_| view.pod.state == PodState::Starting);
@@ -92,7 +92,7 @@ pub(crate) fn mirror(view: &PodView<'_>, detail: &PodDetail, node: String) -> Po
     }
 }
 
-/// What the backend tells of containers; before it does, what the template says of them.
+/// Returns the containers that the backend reports, or until then those of the template.
 fn containers(
     view: &PodView<'_>,
     detail: &PodDetail,

@@ -1,5 +1,5 @@
-//! The member's Nodes, as `kubectl get nodes` at the hub shows them: those of its cluster as they are there, or what the member
-//! itself counts as Nodes.
+//! The member's Nodes for `kubectl get nodes` at the hub: the cluster's real Nodes, or ones generated from the member's
+//! capacity.
 
 use std::sync::Arc;
 
@@ -12,8 +12,8 @@ use crate::answers::{Reply, error};
 use crate::backend::{Backend, BackendError, NodeQuery};
 use crate::mirror::node_name;
 
-/// Answers with the Nodes of the backend's cluster, one JSON text a line, or with `own` where it has none. One that is to be
-/// closed or opened is so before.
+/// Sends the cluster's Nodes as JSON lines, or `own` if there is no cluster. Applies a requested cordon or uncordon
+/// first.
 pub(crate) async fn send_nodes(
     request: NodesRequest,
     reply: Reply,
@@ -49,7 +49,8 @@ pub(crate) async fn send_nodes(
     }
 }
 
-/// What a member without a cluster has, as `v1 Node` objects. `gpu_faults` says why GPUs of its only Node are not offered.
+/// Builds `v1 Node` objects for a member without a cluster. `gpu_faults` says why GPUs of its only Node are not
+/// offered.
 pub(crate) fn own_nodes(capacity: &CapacityChange, gpu_faults: &[String]) -> Vec<Value> {
     let mut conditions = vec![json!({
         "type": "Ready", "status": "True", "reason": "AgentReady", "message": "the member's agent answers",

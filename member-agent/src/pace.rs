@@ -1,15 +1,15 @@
-//! Pauses between looks at everything there is: however often something changes, they take a fifth of the time at most.
+//! Pauses between full scans, so that they take at most a fifth of the time however often something changes.
 
 use std::time::Duration;
 
-/// So much longer than the look is the pause after it.
+/// The pause as a multiple of the scan's duration.
 const REST: u32 = 4;
-/// Nothing is noticed later than that because of a pause.
+/// The longest pause, which bounds the delay in noticing a change.
 const LONGEST: Duration = Duration::from_secs(1);
-/// Shorter ones are not worth a timer.
+/// Pauses shorter than this are skipped.
 const SHORTEST: Duration = Duration::from_millis(1);
 
-/// Waits after a look that took so long.
+/// Pauses in proportion to the duration of the last scan.
 pub(crate) async fn rest_after(look: Duration) {
     let rest = (look * REST).min(LONGEST);
     if rest >= SHORTEST {

@@ -16,7 +16,8 @@ pub(crate) fn host(job: &str, index: u32) -> String {
     format!("{job}-{index}")
 }
 
-/// Gives a pod of a job without child jobs its host name. Names that are none, of jobs from before this was checked, stay away.
+/// Sets the host name of a pod in a job without child jobs. Skips invalid names, which jobs from before name validation
+/// can have.
 pub(crate) fn dress(attempt: &DesiredAttempt, index: u32, template: &mut Value) {
     let host = host(&attempt.job.name, index);
     if let Some(spec) = template["spec"].as_object_mut()
@@ -46,7 +47,7 @@ pub(crate) fn service(attempt: &DesiredAttempt, template: &Value) -> Option<Head
     })
 }
 
-/// The host names of a gang's pods by rank, as far as others are told of them; none if some have no name, or want none.
+/// Returns a gang's advertised host names by rank. Empty if any pod has no name or the job disables names.
 pub(crate) fn of_gang(attempt: &DesiredAttempt, size: u32) -> Vec<String> {
     let children = attempt.spec.rules.child_jobs.as_ref();
     let have_names = children.is_none_or(|children| children.network.is_some());
@@ -54,7 +55,7 @@ pub(crate) fn of_gang(attempt: &DesiredAttempt, size: u32) -> Vec<String> {
     names.collect::<Option<_>>().unwrap_or_default()
 }
 
-/// The host names of all pods that have one; none of a very large job.
+/// Returns the host names of all pods that have one. Empty for a very large job.
 fn hosts(attempt: &DesiredAttempt) -> Vec<String> {
     let pods = attempt.spec.completion.completions.filter(|pods| *pods <= HOSTS_MAX);
     (0..pods.unwrap_or(0)).filter_map(|rank| of_rank(attempt, rank)).collect()

@@ -1,4 +1,4 @@
-//! Makes the calls on one pod, one after the other, and tries a start again that was not taken.
+//! Runs the backend calls for one pod in order, and retries starts that the backend did not accept.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::events::{Events, News};
 use crate::mirror::{CONFIG_ERROR, DATA_MISSING};
 use crate::shim::clock::{Clock as _, SystemClock};
 
-/// A start that was not taken is tried again after so long at first, then twice as long, and so on.
+/// Initial delay before retrying a start, doubled each time.
 const FIRST_RETRY: Duration = Duration::from_millis(250);
 /// The longest wait between two tries.
 const LONGEST_RETRY: Duration = Duration::from_secs(10);
@@ -22,9 +22,9 @@ pub(crate) enum Call {
     Start(Box<PodSpec>),
     Stop(Stop),
     Renew(FenceGrant),
-    /// What the template names came, or changed.
+    /// Referenced documents arrived or changed.
     Documents(Documents),
-    /// A dataset came.
+    /// A dataset arrived.
     Data,
     Remove,
 }
@@ -34,16 +34,15 @@ pub(crate) struct PodWorker {
     backend: Arc<dyn Backend>,
     pod: PodId,
     id: backend::PodId,
-    /// The pod, while something that its template names is not there, or the backend does not take it.
+    /// The pod's spec while a dependency is missing or the backend does not accept it.
     waiting: Option<Box<PodSpec>>,
-    /// When the backend did not take it: how long until it is asked again.
+    /// The retry delay, if the backend did not accept the pod.
     retry: Option<Duration>,
     events: Events,
     look: Arc<Notify>,
 }
 
 impl PodWorker {
-    /// One that has nothing to do yet.
     pub(crate) fn new(
         backend: Arc<dyn Backend>,
         (pod, id): (PodId, backend::PodId),
@@ -53,7 +52,7 @@ impl PodWorker {
         PodWorker { backend, pod, id, waiting: None, retry: None, events, look }
     }
 
-    /// Makes the calls of its queue, and ends with it.
+    /// Runs queued calls until the queue closes.
     pub(crate) async fn run(mut self, mut calls: mpsc::UnboundedReceiver<Call>) {
         while let Some(call) = self.next_call(&mut calls).await {
             let result = match call {
@@ -66,7 +65,8 @@ impl PodWorker {
                     Ok(())
                 }
                 Call::Stop(stop) => match self.backend.stop(self.id.clone(), stop).await {
-                    // Its start failed before anything was there, on a full disk for one: no look will ever find it.
+                    // The start failed before anything was created, for example on a full disk, so the watch will never
+                    // see the pod.
                     Err(BackendError::NotFound(_)) => {
                         self.never_started();
                         Ok(())
@@ -78,7 +78,7 @@ impl PodWorker {
                 Call::Data => Ok(()),
                 Call::Remove => self.backend.remove(self.id.clone()).await,
             };
-            // The machine asks again, and the watch tells what became of it.
+            // The machine retries, and the watch reports the outcome.
             if let Err(error) = result {
                 tracing::debug!(pod = %self.id, %error, "call on a pod not carried out");
             }
@@ -86,7 +86,7 @@ impl PodWorker {
         }
     }
 
-    /// The next call; one that was not taken comes again when it is time.
+    /// Returns the next queued call, or the pending start when its retry is due.
     async fn next_call(&mut self, calls: &mut mpsc::UnboundedReceiver<Call>) -> Option<Call> {
         let Some(delay) = self.retry.filter(|_| self.waiting.is_some()) else { return calls.recv().await };
         match tokio::time::timeout(delay, calls.recv()).await {
@@ -123,7 +123,7 @@ impl PodWorker {
         }
     }
 
-    /// A call on a pod that waits: the backend does not know of it.
+    /// Handles a call for a pod that the backend has not accepted yet.
     async fn call_waiting(&mut self, call: Call) {
         let Some(mut spec) = self.waiting.take() else { return };
         match call {
@@ -136,7 +136,7 @@ impl PodWorker {
                 spec.fence = spec.fence.map(|_| grant);
                 self.waiting = Some(spec);
             }
-            // It may have been taken without a word: only the backend can say that nothing runs.
+            // The start may have succeeded unacknowledged, so only the backend can confirm that nothing runs.
             Call::Stop(stop) if self.retry.is_some() => {
                 match self.backend.stop(self.id.clone(), stop).await {
                     Err(BackendError::NotFound(_)) => self.never_started(),
@@ -158,7 +158,7 @@ impl PodWorker {
     }
 }
 
-/// What a failed start says of the pod. Where it is not certain that nothing runs, it is unknown.
+/// Converts a failed start to an observation, which is unknown unless it is certain that nothing runs.
 fn not_started(error: &BackendError) -> Observation {
     let end = |reason| {
         Observation::Ended(PodEnd {

@@ -1,4 +1,4 @@
-//! Carries out on the backend what the machine asks for, and tells the machine what the backend sees.
+//! Runs the machine's pod actions on the backend, and reports the backend's observations to the machine.
 //!
 //! ```text
 //!  machine --StartPod, StopPod, ...--> one queue per pod --> Backend
@@ -31,15 +31,15 @@ use crate::pod_names;
 use crate::pod_worker::{Call, PodWorker, tell};
 use crate::shim::clock::ClockReading;
 
-/// The backend is looked at at least so often.
+/// Maximum interval between observations of the backend.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
-/// A pod is said to be unknown after so many looks: a shim may be slow once.
+/// Observations needed before a pod is reported as unknown, since a shim may be slow once.
 const UNKNOWN_LOOKS: u32 = 3;
 
-/// The word of Kubernetes' scheduler for a pod that no Node takes.
+/// The scheduler's reason for a pod that fits on no Node.
 const UNSCHEDULABLE: &str = "Unschedulable";
 
-/// The machine's hands.
+/// Executes the machine's pod actions.
 pub(crate) struct Pods {
     backend: Arc<dyn Backend>,
     data: DataFolder,
@@ -47,7 +47,7 @@ pub(crate) struct Pods {
     gpus: GpuNames,
     ids: BTreeMap<PodId, backend::PodId>,
     queues: BTreeMap<PodId, mpsc::UnboundedSender<Call>>,
-    /// What templates name, by attempt. In memory only: Secrets are among it.
+    /// Referenced documents by attempt. Kept in memory only, because they include Secrets.
     documents: BTreeMap<Epoch, Documents>,
     events: Events,
     look: Arc<Notify>,
@@ -65,7 +65,7 @@ impl Pods {
         Pods { backend, data, member, gpus, ids, queues, documents, events, look }
     }
 
-    /// Remembers a pod that an earlier life started.
+    /// Registers a pod that an earlier agent started.
     pub(crate) fn know(&mut self, pod: &ObservedPod) -> Option<PodId> {
         let id = machine_id(&pod.id)?;
         self.ids.insert(id, pod.id.clone());
@@ -101,7 +101,7 @@ impl Pods {
         self.call(pod, Call::Stop(Stop { grace_ms: grace.0, reason, is_move }));
     }
 
-    /// Asks whether something new can be started.
+    /// Asks the backend whether it can start new pods.
     pub(crate) fn ask_to_accept(&self, epoch: Epoch) {
         let (backend, events) = (self.backend.clone(), self.events.clone());
         tokio::spawn(async move {
@@ -111,7 +111,7 @@ impl Pods {
         });
     }
 
-    /// Asks who wants the pods of an attempt to stay.
+    /// Asks the backend whether an attempt's pods may be moved.
     pub(crate) fn ask_to_move(&self, epoch: Epoch) {
         let pods = self.ids.range(PodId { epoch, serial: 0 }..=PodId { epoch, serial: u32::MAX });
         let pods = pods.map(|(_, id)| id.clone()).collect();
@@ -130,7 +130,7 @@ impl Pods {
         self.call(pod, Call::Renew(grant(base, fence_after)));
     }
 
-    /// Takes what the templates of attempts name. Pods that wait for it are tried again.
+    /// Stores the documents of attempts and retries the pods that wait for them.
     pub(crate) fn take_documents(&mut self, attempts: Vec<AttemptDocuments>) {
         for AttemptDocuments { epoch, documents } in attempts {
             let documents = Documents::new(documents);
@@ -142,14 +142,14 @@ impl Pods {
         }
     }
 
-    /// A dataset came. Pods that wait for one are tried again.
+    /// Retries the pods that wait for a dataset.
     pub(crate) fn data_changed(&mut self) {
         for queue in self.queues.values() {
             let _ = queue.send(Call::Data);
         }
     }
 
-    /// Lets go of what no pod will be started with any more.
+    /// Drops the documents of attempts that will start no more pods.
     pub(crate) fn forget_documents(&mut self, is_kept: impl Fn(Epoch) -> bool) {
         self.documents.retain(|epoch, _| is_kept(*epoch));
     }
@@ -161,7 +161,7 @@ impl Pods {
         self.documents.remove(&pod.epoch);
     }
 
-    /// No more calls but `remove` come for a pod that has ended.
+    /// Closes the queue of an ended pod. Only `remove` can follow.
     pub(crate) fn ended(&mut self, pod: PodId) {
         self.queues.remove(&pod);
     }
@@ -180,7 +180,7 @@ impl Pods {
     }
 }
 
-/// Looks at the backend whenever something may have changed, and tells what did. Runs until it is dropped.
+/// Observes the backend whenever pods may have changed, and reports the changes. Runs until dropped.
 pub(crate) async fn watch(backend: Arc<dyn Backend>, look: Arc<Notify>, events: Events) {
     let mut told = BTreeMap::<PodId, Observation>::new();
     let mut details = BTreeMap::<PodId, PodDetail>::new();
@@ -189,7 +189,7 @@ pub(crate) async fn watch(backend: Arc<dyn Backend>, look: Arc<Notify>, events: 
         let began = Instant::now();
         match backend.observe_changed().await {
             Ok(pods) => {
-                // First: the mirror that a change causes tells of containers too.
+                // Send details first, so that the mirror for a state change includes the containers.
                 tell_details(&pods, &mut details, &events);
                 tell_changes(&pods, &mut told, &mut unknown, &events);
             }
@@ -251,7 +251,7 @@ fn tell_changes(
     *told = seen_now;
 }
 
-/// A backend's state in the machine's words.
+/// Converts a backend's pod state to the machine's observation.
 pub(crate) fn observation(state: &PodState, is_ready: bool) -> Observation {
     match state {
         PodState::Running { started_at_ms } => {
@@ -289,7 +289,7 @@ fn pod_end(record: &ExitRecord) -> PodEnd {
     }
 }
 
-/// What the containers of a pod exited with, where that is known: rules of the job may mean one of them.
+/// Returns the known exit codes of a pod's containers, since job rules may refer to a specific container.
 fn exits(record: &ExitRecord) -> Vec<ContainerExit> {
     let exit = |status: &ContainerStatus| match &status.state {
         ContainerState::Ended(end) => {
@@ -300,14 +300,14 @@ fn exits(record: &ExitRecord) -> Vec<ContainerExit> {
     record.containers.iter().filter_map(exit).collect()
 }
 
-/// `UID8-EPOCH-INDEX-SERIAL`.
+/// Returns the backend id, of the form `UID8-EPOCH-INDEX-SERIAL`.
 pub(crate) fn backend_id(uid: Uid, pod: PodId, index: Option<u32>) -> backend::PodId {
     let (epoch, serial) = (pod.epoch.0.to_string(), pod.serial.to_string());
     backend::PodId::new(&uid.to_string(), &epoch, index.unwrap_or(0), &serial)
         .expect("hexadecimal and decimal digits")
 }
 
-/// Back from the folder's name.
+/// Parses the machine's pod id from a backend id.
 fn machine_id(id: &backend::PodId) -> Option<PodId> {
     let mut parts = id.as_str().split('-').skip(1);
     let epoch = parts.next()?.parse().ok().map(Epoch)?;

@@ -8,8 +8,8 @@
 //!
 //! Exec calls have connections of their own.
 //!
-//! Nothing waits for a slow hub but logs: when the control queue is full the session is given up, and a new one says
-//! everything again.
+//! Only logs wait for a slow hub. When the control queue is full, the session is dropped and a new one resends
+//! everything.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -42,40 +42,40 @@ const CONTROL_MESSAGES: usize = 4096;
 const BULK_MESSAGES: usize = 4;
 const FRAMES: usize = 4;
 
-/// Where messages of one session go.
+/// The outgoing queues of one session.
 #[derive(Clone, Debug)]
 pub(crate) struct Outbox {
     /// The session's number.
     pub(crate) session: u64,
-    /// What must not wait.
+    /// Priority messages, whose senders must not wait.
     pub(crate) control: mpsc::Sender<MemberMessage>,
-    /// What waits for the hub.
+    /// Bulk messages, whose senders wait for the hub.
     pub(crate) bulk: mpsc::Sender<MemberMessage>,
-    /// Who is at the other end.
+    /// The connected replica.
     pub(crate) replica: Replica,
 }
 
-/// What the agent asks of sessions and they of it.
+/// The session task's configuration and its channels to the agent.
 pub(crate) struct Sessions {
     pub(crate) addresses: Vec<String>,
     pub(crate) tls: Arc<ClientConfig>,
     pub(crate) events: Events,
     /// The last session that shall end.
     pub(crate) give_up: watch::Receiver<GiveUp>,
-    /// Told when the hub wants the certificate renewed.
+    /// Notified when the hub requests a certificate renewal.
     pub(crate) renew: Arc<Notify>,
     pub(crate) seed: u128,
-    /// Faults that are done to this agent on purpose.
+    /// Faults injected into this agent.
     pub(crate) faults: Faults,
-    /// Where orders of transfers go.
+    /// Receives the hub's transfer orders.
     pub(crate) datasets: DatasetsLink,
 }
 
-/// The session of this number shall end, and those before it.
+/// A request to end this session and all earlier ones.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct GiveUp {
     pub(crate) session: u64,
-    /// Nothing is wrong with the replica: it is the first to be dialled again.
+    /// Whether the replica is healthy and should be dialled again first.
     pub(crate) same: bool,
 }
 
@@ -90,7 +90,7 @@ enum SessionEnd {
 }
 
 impl Sessions {
-    /// One session after another. Runs until it is dropped.
+    /// Opens one session after another, until dropped.
     pub(crate) async fn run(mut self) {
         let mut backoff = Backoff::new(self.seed, FIRST_DELAY, LONGEST_DELAY);
         let (mut session, mut troubles) = (0, Troubles::default());
@@ -171,7 +171,7 @@ impl Sessions {
     }
 }
 
-/// Why there is no session, by address. The same reason is logged once: it comes again with every try.
+/// The last connection error per address, so that a repeated error is logged only once.
 #[derive(Default)]
 struct Troubles(BTreeMap<String, String>);
 
@@ -184,7 +184,7 @@ impl Troubles {
     }
 }
 
-/// What keeps a session from being opened, as people should read it.
+/// Formats a connection error for users.
 fn why(error: &anyhow::Error) -> String {
     match (ClockOff::by_certificate(error), error.downcast_ref::<tonic::Status>()) {
         (Some(clock_off), _) => format!("{clock_off}: {error:#}"),
@@ -193,14 +193,14 @@ fn why(error: &anyhow::Error) -> String {
     }
 }
 
-/// The way to the hub.
+/// The outgoing stream to the hub.
 struct Wire {
     frames: mpsc::Sender<pb::MemberMessage>,
-    /// None: the hub wants to hear of all Nodes each time.
+    /// `None` if the hub needs the full Node list in every capacity report.
     capacity: Option<CapacityStream>,
 }
 
-/// Sends what is queued, control first. Ends when the stream does.
+/// Sends queued messages, control first, until the stream ends.
 async fn pump(
     mut control: mpsc::Receiver<MemberMessage>,
     mut bulk: mpsc::Receiver<MemberMessage>,
@@ -225,7 +225,7 @@ async fn pump(
     }
 }
 
-/// Takes what the hub says, until it stops or says something that cannot be read.
+/// Receives hub messages until the stream ends or a message cannot be decoded.
 async fn receive(mut stream: Streaming<pb::HubMessage>, outbox: Outbox, sessions: &Sessions) -> SessionEnd {
     let mut assembler = Assembler::default();
     loop {
@@ -283,26 +283,26 @@ async fn receive(mut stream: Streaming<pb::HubMessage>, outbox: Outbox, sessions
                 return SessionEnd::Lost;
             }
         };
-        // A loop that is behind holds this stream back, and the hub ends a session that does not read.
+        // A lagging loop applies backpressure to this stream, and the hub ends a session that does not read.
         sessions.events.hear(event).await;
     }
 }
 
-/// A log that the hub asked for, and where it goes.
+/// A log request from the hub, with the outbox for the response.
 #[derive(Debug)]
 pub(crate) struct LogCall {
     pub(crate) request: LogRequest,
     pub(crate) outbox: Outbox,
 }
 
-/// Nodes that the hub asked for, and where they go.
+/// A Node request from the hub, with the outbox for the response.
 #[derive(Debug)]
 pub(crate) struct NodesCall {
     pub(crate) request: NodesRequest,
     pub(crate) outbox: Outbox,
 }
 
-/// A pod that the hub wants evicted, and where it is told.
+/// An eviction request from the hub, with the outbox for the response.
 #[derive(Debug)]
 pub(crate) struct EvictCall {
     pub(crate) request: EvictRequest,

@@ -1,4 +1,4 @@
-//! The pump of a session, polled by hand: what goes first, and what a stream that stalls or breaks does to what waits.
+//! Tests of the session pump, polled by hand: priorities, and stalled or broken streams.
 
 use muster_model::ToHub;
 use muster_proto::federation::StreamChunk;
@@ -37,7 +37,7 @@ fn chunk() -> MemberMessage {
 }
 
 impl<P: Future<Output = ()>> Line<P> {
-    /// What the stream carries next.
+    /// Reads the next message from the stream.
     fn carried(&mut self) -> MemberMessage {
         let frame = self.stream.try_recv().expect("a frame");
         let message = Assembler::default().push(frame).expect("a whole frame").expect("a whole message");
@@ -64,7 +64,7 @@ fn a_stalled_stream_fills_its_queue_and_then_loses_nothing() {
         line.control.try_send(beat(seq)).expect("room");
     }
     assert_pending!(line.pump.poll());
-    // One lies in the stream and one in the hands of the pump; the agent gives a session up when there is no room.
+    // One message is in the stream and one in the pump. The agent drops a session whose queue is full.
     for seq in 4..=5 {
         line.control.try_send(beat(seq)).expect("room");
     }

@@ -1,5 +1,5 @@
-//! Sessions on a simulated network that holds, loses and delays: turmoil moves bytes and time, TLS, HTTP/2 and the session are
-//! the product's own.
+//! Tests of sessions on a network that holds, drops and delays packets. Turmoil simulates network and time; TLS, HTTP/2
+//! and the session are real.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -28,12 +28,12 @@ type Test = Result<(), Box<dyn std::error::Error>>;
 /// Hub names on the simulated network.
 const HUBS: [&str; 2] = ["hub-1", "hub-2"];
 const PORT: u16 = 7451;
-/// A keepalive of five seconds that is not answered for five, and what an event takes.
+/// Time to detect a dead link: a 5 s keepalive interval, a 5 s timeout, and event delivery.
 const NOTICED: Duration = Duration::from_millis(10_500);
-/// A dial that was under way when the link came back, the longest pause, and a dial.
+/// Time to reconnect: a dial in flight, the longest backoff, and another dial.
 const BACK: Duration = Duration::from_secs(9);
 
-/// What a hub heard on which of its streams.
+/// The messages that a hub received, with their stream numbers.
 type Said = Arc<Mutex<Vec<(u64, MemberMessage)>>>;
 
 /// A hub that acknowledges heartbeats.
@@ -42,9 +42,9 @@ struct FakeHub {
     said: Said,
     streams: Arc<AtomicU64>,
     connections: Arc<AtomicU64>,
-    /// It takes connections and ends them at once.
+    /// Makes the hub close connections right after accepting them.
     hangs_up: Arc<AtomicBool>,
-    /// It takes streams and does not read them.
+    /// Makes the hub accept streams without reading them.
     is_deaf: Arc<AtomicBool>,
 }
 
@@ -101,7 +101,7 @@ impl Federation for FakeHub {
     }
 }
 
-/// A hub that is deaf hears nothing before it is deaf no more, or the stream is gone.
+/// Waits until `is_deaf` is cleared or the stream closes.
 async fn wait_while<T>(is_deaf: &AtomicBool, stream: &mpsc::Sender<T>) {
     while is_deaf.load(Ordering::Relaxed) && !stream.is_closed() {
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -168,12 +168,12 @@ impl Identities {
     }
 }
 
-/// What a member's loop would hear, and what it does: a heartbeat every two seconds.
+/// A stand-in for the agent's loop that records session events and sends a heartbeat every two seconds.
 struct Member {
     inbox: Inbox,
     outbox: Option<Outbox>,
     give_up: watch::Sender<GiveUp>,
-    /// Everything heard of sessions, in order.
+    /// All session events, in order.
     log: Vec<(Instant, Word)>,
     next_beat: Instant,
     seq: u64,
@@ -184,7 +184,7 @@ struct Member {
 enum Word {
     Opened(u64),
     Lost(u64),
-    /// The hub said something on this session.
+    /// A message from the hub arrived on this session.
     Told(u64),
 }
 
@@ -209,7 +209,7 @@ impl Member {
         Member { inbox, outbox: None, give_up, log, next_beat, seq: 0, _gate: closed }
     }
 
-    /// Goes on until the newest word is this one; gives how long that took.
+    /// Runs until this event occurs, and returns the elapsed time.
     async fn until(&mut self, want: Word) -> Duration {
         let began = Instant::now();
         loop {
@@ -220,7 +220,6 @@ impl Member {
         }
     }
 
-    /// Goes on for so long.
     async fn run_for(&mut self, time: Duration) {
         let end = Instant::now() + time;
         while Instant::now() < end {
@@ -266,7 +265,7 @@ impl Member {
     }
 }
 
-/// About 1 KiB.
+/// Returns a message of about 1 KiB.
 fn note() -> MemberMessage {
     MemberMessage::Note(JobNote {
         job: Key::job("default", "j"),
@@ -365,7 +364,7 @@ fn what_an_old_session_says_late_reaches_nobody() -> Test {
         let mut member = Member::start(tls, &HUBS);
         member.until(Word::Told(1)).await;
         turmoil::hold("member", HUBS[0]);
-        // Under way in both directions when the session ends: acknowledgements, and this.
+        // These notes and the hub's acknowledgements are in flight when the session ends.
         let filled = member.fill(50);
         assert_eq!(filled, 50);
         member.until(Word::Opened(2)).await;
@@ -396,7 +395,7 @@ fn a_hub_that_does_not_read_fills_a_bounded_queue_and_no_more() -> Test {
             taken += member.fill(100_000);
             member.run_for(Duration::from_millis(20)).await;
         }
-        // The queue, the hub's window of 1 MiB in messages of 1 KiB, and what is between.
+        // The queue, the hub's 1 MiB window in messages of 1 KiB, and the buffers between them.
         assert!(
             (4_096..4_096 + 1_100).contains(&taken),
             "{taken} messages wait for a hub that does not read"
@@ -412,7 +411,8 @@ fn a_hub_that_does_not_read_fills_a_bounded_queue_and_no_more() -> Test {
     })
 }
 
-/// As after a renewal of the certificate: the leader is where it was. One that took nothing more is left for another.
+/// After a certificate renewal the agent redials the same replica. It switches if that replica stopped accepting
+/// messages.
 #[test]
 fn a_session_that_is_made_anew_is_with_the_same_hub() -> Test {
     let (first, second) = (FakeHub::default(), FakeHub::default());

@@ -5,7 +5,7 @@
 //!  DIR/folder-id      made once: half of the incarnation
 //!  DIR/key.pem        0600, made here, never leaves
 //!  DIR/identity.json  certificate chain, hub CAs, hub addresses; replaced by rename
-//!  DIR/journal        what the machine remembers
+//!  DIR/journal        the machine's durable state
 //!  DIR/pods/          the backend's
 //! ```
 
@@ -29,7 +29,7 @@ const IDENTITY_FILE: &str = "identity.json";
 /// Why a state folder is not usable.
 #[derive(Debug, thiserror::Error)]
 pub enum StateFolderError {
-    /// Another agent runs on it.
+    /// Another agent holds the folder's lock.
     #[error(
         "{0} is in use by another agent: stop that one first, or give this one a folder of its own with --state"
     )]
@@ -37,20 +37,16 @@ pub enum StateFolderError {
     /// A file could not be read or written.
     #[error("cannot {action} {path}")]
     File {
-        /// What was tried.
         action: &'static str,
-        /// On which file.
         path: PathBuf,
-        /// Why it failed.
         #[source]
         source: io::Error,
     },
-    /// A file is not what the agent wrote.
+    /// A file is corrupt.
     #[error("{path} is damaged: {reason}. Restore it, or join again with an empty folder")]
     Damaged {
-        /// The file.
         path: PathBuf,
-        /// What is wrong.
+        /// The check that the file's content failed.
         reason: String,
     },
 }
@@ -62,7 +58,7 @@ pub struct StateFolder {
     id: u128,
 }
 
-/// Keeps other agents out as long as it lives: held by the agent itself, not by what it started.
+/// Locks other agents out until dropped. The agent's child processes do not hold the lock.
 #[derive(Debug)]
 pub struct FolderLock(#[expect(dead_code, reason = "held for its drop")] Flock<File>);
 
@@ -76,7 +72,7 @@ struct StoredIdentity {
 }
 
 impl StateFolder {
-    /// Opens the folder, and makes what is not there.
+    /// Opens and locks the folder, creating it and its id if needed.
     pub fn open(path: &Path) -> Result<(StateFolder, FolderLock), StateFolderError> {
         fs::DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(file("make", path))?;
         let lock_path = path.join("lock");
@@ -87,17 +83,16 @@ impl StateFolder {
         Ok((StateFolder { path: path.to_owned(), id: folder_id(path)? }, FolderLock(lock)))
     }
 
-    /// The folder of an agent that may be running: to read its identity only.
+    /// Opens the folder without locking it, only to read the identity of an agent that may be running.
     pub fn read_only(path: &Path) -> Result<StateFolder, StateFolderError> {
         Ok(StateFolder { path: path.to_owned(), id: folder_id(path)? })
     }
 
-    /// Where it is.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The id that was made with it.
+    /// Returns the random id generated when the folder was created.
     pub fn id(&self) -> u128 {
         self.id
     }
@@ -138,7 +133,7 @@ impl StateFolder {
         Ok(Some(Identity { certificate_chain, hub_cas, hub_addresses: stored.hub_addresses }))
     }
 
-    /// Stores an identity: the old one or the new one is there, whatever happens.
+    /// Replaces the stored identity atomically.
     pub fn store_identity(&self, identity: &Identity) -> Result<(), StateFolderError> {
         let encode = |all: &[Bytes]| all.iter().map(|der| STANDARD.encode(der)).collect();
         let stored = StoredIdentity {
@@ -185,7 +180,7 @@ pub(crate) fn write_secret(folder: &Path, name: &str, bytes: &[u8]) -> Result<()
     write().map_err(file("write", &path))
 }
 
-/// For `map_err`.
+/// Returns a `map_err` closure for file errors.
 pub(crate) fn file(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> StateFolderError {
     let path = path.to_owned();
     move |source| StateFolderError::File { action, path, source }

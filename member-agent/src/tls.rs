@@ -22,7 +22,7 @@ const HUB_URI: &str = "spiffe://muster/hub/";
 /// Why TLS cannot be set up.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// The pin is not one.
+    /// The CA pin is malformed.
     #[error("--ca-pin: must be sha256: and 64 hexadecimal digits, as `muster cluster join` prints it")]
     Pin,
     /// Key, certificate or authority do not fit.
@@ -33,7 +33,7 @@ pub enum TlsError {
     Key(#[source] rustls_pki_types::pem::Error),
 }
 
-/// The certificate shown to the hub and the authorities it is known by. Replaced while connections live.
+/// The member's client certificate and the hub's trusted CAs. They can be replaced while connections are open.
 #[derive(Debug)]
 pub(crate) struct Credentials {
     current: RwLock<Arc<Current>>,
@@ -47,7 +47,6 @@ struct Current {
 }
 
 impl Credentials {
-    /// Credentials of this key and identity.
     pub(crate) fn new(key_pem: &str, identity: &Identity) -> Result<Arc<Credentials>, TlsError> {
         let provider = provider();
         let current = RwLock::new(Arc::new(current(&provider, key_pem, identity)?));
@@ -61,7 +60,7 @@ impl Credentials {
         Ok(())
     }
 
-    /// How to connect with them.
+    /// Returns a client configuration that uses these credentials.
     pub(crate) fn config(self: &Arc<Self>) -> Result<Arc<ClientConfig>, TlsError> {
         let (trust, provider) = (Trust::Known(self.clone()), self.provider.clone());
         let verifier = HubVerifier { trust, times: Times::Checked, provider };
@@ -84,7 +83,7 @@ impl ResolvesClientCert for Credentials {
     }
 }
 
-/// How to connect without a certificate to a hub whose authority has this hash.
+/// Returns a client configuration without a certificate that trusts the CA with this hash.
 pub(crate) fn pinned(ca_pin: &str, times: Times) -> Result<Arc<ClientConfig>, TlsError> {
     let provider = provider();
     let pin = parse_pin(ca_pin).ok_or(TlsError::Pin)?;
@@ -146,9 +145,9 @@ fn parse_pin(text: &str) -> Option<[u8; 32]> {
 /// Whether the hub's certificate must be valid by this machine's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Times {
-    /// It must.
+    /// The validity period is enforced.
     Checked,
-    /// It need not: the hub is only asked what time it is, and told nothing.
+    /// The validity period is ignored. Used only to query the hub's time, without sending any data.
     Ignored,
 }
 
@@ -160,7 +159,7 @@ enum Trust {
     Pinned([u8; 32]),
 }
 
-/// Takes a server that has a hub's SPIFFE id under a trusted authority.
+/// Accepts a server that has a hub's SPIFFE id under a trusted CA.
 #[derive(Debug)]
 struct HubVerifier {
     trust: Trust,

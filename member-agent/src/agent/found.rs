@@ -1,4 +1,4 @@
-//! What an agent finds out of its member before it starts: where it is, and what it has.
+//! Discovers the member's location and capacity before the agent starts.
 
 use muster_model::{CapacityChange, ClusterSpec, Incarnation, MemberName};
 
@@ -8,7 +8,7 @@ use crate::gpus::MachineGpus;
 use crate::inventory::capacity;
 use crate::state_folder::StateFolder;
 
-/// A member that has yet to join, with the place that its Nodes tell, if nobody else says it.
+/// Fills in a joining member's location from its Nodes, unless one is configured.
 pub(super) async fn placed(
     spec: ClusterSpec,
     opened: &Opened,
@@ -20,7 +20,7 @@ pub(super) async fn placed(
     Ok(if is_new && asks_nodes { opened.placed(spec).await } else { spec })
 }
 
-/// What the member has. Of a cluster that is not until it was heard of.
+/// Returns the member's capacity and GPUs. For a cluster, waits for the first contact.
 pub(super) async fn found(
     opened: &Opened,
     folder: &StateFolder,

@@ -1,4 +1,4 @@
-//! What people see of what runs here: pods, what they wait for, and who holds back a move.
+//! User-facing status: pod mirrors, why pods wait, and why a move is blocked.
 
 use std::sync::Arc;
 
@@ -11,11 +11,11 @@ use crate::mirror::{DATA_MISSING, PodDetail, mirror, node_name};
 
 /// Pods in one message of mirrors.
 const MIRRORS: usize = 200;
-/// The longest sentence at a job about what keeps its pods from running.
+/// Maximum length of a job's message about why its pods wait.
 const WAITING_MAX: usize = 400;
 
 impl Agent {
-    /// What people shall see of a pod, with the next mirrors.
+    /// Queues a pod's mirror for the next update.
     pub(super) fn show(&mut self, pod: PodId) {
         if let Some(view) = self.machine.pod(pod) {
             let mut detail = self.details.get(&pod).cloned().unwrap_or_default();
@@ -52,7 +52,7 @@ impl Agent {
         if fault_changed { self.tell_waiting(pod) } else { Ok(()) }
     }
 
-    /// The job says what keeps a pod from running, too.
+    /// Copies the reason why a pod waits to its job.
     fn tell_waiting(&mut self, pod: PodId) -> anyhow::Result<()> {
         let Some(name) = self.machine.pod(pod).map(|view| view.name()) else { return Ok(()) };
         let fault = self.details.get(&pod).and_then(PodDetail::fault);
@@ -65,7 +65,7 @@ impl Agent {
         self.step(Input::PodWaits { pod, waiting })
     }
 
-    /// People see at pods and at the job who keeps it from being moved.
+    /// Shows on the pods and the job why a move is blocked.
     pub(super) fn show_held_back(&mut self, epoch: Epoch, held_back: &Option<(String, String)>) {
         let live = self.machine.pods().filter(|view| view.id.epoch == epoch && view.pod.is_live());
         let live: Vec<(PodId, Arc<DesiredAttempt>)> =
@@ -85,7 +85,7 @@ impl Agent {
         }
     }
 
-    /// Something that the pod's template names is not there.
+    /// Reports why a pod's start is delayed.
     pub(super) fn start_waits(
         &mut self,
         pod: PodId,
@@ -106,7 +106,7 @@ impl Agent {
         self.tell_waiting(pod)
     }
 
-    /// Somebody at the cluster took a pod away: the job says so, and whether another one takes its place.
+    /// Adds an Event to the job when the cluster disrupted a pod, and states whether the pod is replaced.
     pub(super) fn tell_disruption(&mut self, pod: PodId) {
         let Some(view) = self.machine.pod(pod) else { return };
         let Some(end) = view.pod.end() else { return };
@@ -141,7 +141,7 @@ impl Agent {
         }
     }
 
-    /// After a hello: every pod, so that the hub forgets what is gone.
+    /// Resends all pods after a hello, so that the hub drops stale mirrors.
     pub(super) fn show_all(&mut self) {
         let all: Vec<_> = self
             .machine
@@ -161,7 +161,7 @@ impl Agent {
 
     pub(super) fn warn_of_start(&mut self, pod: PodId, warnings: &[String]) {
         let Some(attempt) = self.machine.pod(pod).map(|view| view.attempt.clone()) else { return };
-        // Every pod of a template says the same: the first one is enough.
+        // All pods of a template have the same warnings, so only the first reports them.
         if pod.serial > 0 {
             return;
         }

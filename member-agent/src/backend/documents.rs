@@ -1,4 +1,5 @@
-//! What a pod template names, as it travelled with the job. In memory only: Secrets are among it.
+//! The documents that a pod template references, as sent with the job. Kept in memory only, because they include
+//! Secrets.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,17 +12,15 @@ pub use muster_proto::federation::{DocumentKind, PodDocument};
 pub struct Documents(Arc<Vec<PodDocument>>);
 
 impl Documents {
-    /// These documents and no others.
     pub fn new(documents: Vec<PodDocument>) -> Documents {
         Documents(Arc::new(documents))
     }
 
-    /// Adds one that did not travel with the job.
+    /// Adds a document that the hub did not send.
     pub(crate) fn add(&mut self, document: PodDocument) {
         Arc::make_mut(&mut self.0).push(document);
     }
 
-    /// All of them.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &PodDocument> {
         self.0.iter()
     }
@@ -32,7 +31,7 @@ impl Documents {
         found.map(|document| &document.data)
     }
 
-    /// The same as far as anybody may write it down: every Secret is there and holds nothing.
+    /// Returns a copy that is safe to persist: Secrets keep their keys but have empty values.
     pub(crate) fn without_secrets(&self) -> Documents {
         let blank = |document: &PodDocument| match document.kind {
             DocumentKind::ConfigMap | DocumentKind::Service => document.clone(),
@@ -45,7 +44,7 @@ impl Documents {
     }
 }
 
-/// The kind as messages of Kubernetes say it.
+/// Returns the kind as spelled in Kubernetes messages.
 pub(crate) fn word(kind: DocumentKind) -> &'static str {
     match kind {
         DocumentKind::ConfigMap => "configmap",

@@ -1,4 +1,4 @@
-//! The answers of a backend that are not "done": refused, gone, or unknown.
+//! Backend errors: the call was refused, the pod is gone, or the outcome is unknown.
 
 use std::io;
 
@@ -6,23 +6,23 @@ use super::pod::PodId;
 use crate::shim::client::ClientError;
 use crate::shim::error::ShimError;
 
-/// Why a call was not carried out, or whether it was is unknown.
+/// A backend call that failed or whose outcome is unknown.
 #[derive(Debug, thiserror::Error)]
 pub enum BackendError {
-    /// The template asks for what this backend does not do. Starting it again gives the same answer.
+    /// The template needs a feature that this backend lacks. Retrying does not help.
     #[error("{field}: {message}")]
     Refused {
         /// For conditions and Events.
         reason: RefusalReason,
         /// The template's field.
         field: String,
-        /// Why, and what would help.
+        /// The cause and the remedy.
         message: String,
     },
-    /// The template names something that is not there yet; nothing ran. Starting it again may do.
+    /// The template references an object that does not exist yet. Nothing ran, and a retry may succeed.
     #[error("{message}")]
     Missing {
-        /// What, as the kubelet says it.
+        /// The missing object, in the kubelet's wording.
         message: String,
     },
     /// The grant had lapsed before the command was executed; nothing ran.
@@ -46,14 +46,13 @@ pub enum BackendError {
     /// The pod has no container of that name.
     #[error("container {container} is not in pod {pod}; it has: {known}")]
     NoSuchContainer {
-        /// The pod.
         pod: PodId,
-        /// What was asked for.
+        /// The requested container.
         container: String,
-        /// What there is.
+        /// The names of the pod's containers.
         known: String,
     },
-    /// The container has no log now, as the kubelet says why.
+    /// The container's log is unavailable, for this reason.
     #[error("{0}")]
     NoLog(String),
     /// There is nothing to run a command in, or to attach to.
@@ -65,21 +64,20 @@ pub enum BackendError {
     /// The launcher failed; nothing ran. The pod is observed as unknown until it is started again or stopped.
     #[error("the shim could not be started: {0}")]
     Launch(String),
-    /// The system failed; whether the call was carried out is unknown, `observe` tells.
+    /// A system error. The outcome is unknown until the next `observe`.
     #[error("{0}")]
     System(&'static str, #[source] io::Error),
     /// The pod's folder is not usable; whether the call was carried out is unknown.
     #[error("the pod's folder can not be used")]
     Folder(#[from] ShimError),
-    /// The cluster does not take the pod now; nothing of it runs that was not started before. Starting it again may do.
+    /// The cluster does not accept the pod now. Nothing new was started, and a retry may succeed.
     #[error("{message}")]
     Unavailable {
-        /// One word.
+        /// A one-word reason.
         reason: &'static str,
-        /// What was said.
         message: String,
     },
-    /// The pod was started, and its object is gone from the cluster without a word about its end. It may run.
+    /// The pod was started, but its object disappeared without a reported end. It may still be running.
     #[error("pod {0} is gone from the cluster, and nobody reported its end")]
     Vanished(PodId),
     /// The shim did not answer; whether it carried the request out is unknown.
@@ -90,14 +88,14 @@ pub enum BackendError {
 /// Why a template is refused, as one word.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RefusalReason {
-    /// It names no command; images are not run here.
+    /// The template has no command, and this backend does not run images.
     NoCommand,
-    /// An environment variable comes from where nothing can be had.
+    /// An environment variable has an unsupported source.
     UnsupportedEnv,
-    /// A volume of a kind that is not had here.
+    /// A volume has an unsupported kind.
     UnsupportedVolume,
-    /// A field is not what the Kubernetes API says.
+    /// A field does not conform to the Kubernetes API.
     Malformed,
-    /// The attempt has a fence deadline, which nobody here would keep.
+    /// The attempt has a fence deadline that cannot be enforced here.
     NoFence,
 }

@@ -1,4 +1,4 @@
-//! A command that somebody runs in a pod, or what already runs there, as a conversation.
+//! Exec and attach sessions with a pod.
 
 use bytes::Bytes;
 use futures::StreamExt;
@@ -10,55 +10,50 @@ use super::logs::LogStream;
 
 /// Parts that may wait for a slow reader in each direction.
 pub(crate) const PARTS_MAX: usize = 4;
-/// The most bytes of one part.
+/// Maximum size of one part.
 pub(crate) const PART_BYTES: usize = 32 << 10;
 
-/// What is asked for.
+/// An exec or attach request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExecOptions {
     /// Which container; none means the only one.
     pub container: Option<String>,
-    /// Program and arguments; empty: attach to what runs.
+    /// Program and arguments. Empty means attach to the running container.
     pub command: Vec<String>,
-    /// What is connected.
+    /// The streams to connect.
     pub streams: ExecStreams,
 }
 
-/// What goes in.
+/// Input to an exec session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ExecInput {
-    /// To standard input.
     Stdin(Bytes),
-    /// Nothing more comes.
+    /// End of standard input.
     StdinClosed,
     /// The terminal's size.
     Resize(TerminalSize),
 }
 
-/// What comes out; [`ExecOutput::Exited`] or [`ExecOutput::Failed`] is the last.
+/// Output of an exec session, ending with [`ExecOutput::Exited`] or [`ExecOutput::Failed`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ExecOutput {
-    /// Of standard output.
     Stdout(Bytes),
-    /// Of standard error.
     Stderr(Bytes),
-    /// Its exit code, 128 + signal if it was killed.
+    /// The exit code, or 128 + signal if the command was killed.
     Exited(i32),
-    /// It was not run, or how it ended is not known.
+    /// The command did not run, or its result is unknown.
     Failed(String),
 }
 
-/// A conversation. Both ways are bounded: who does not read holds the other back. When the output's end is dropped the
-/// command is killed; what was attached to runs on.
+/// An exec or attach session, with backpressure in both directions. Dropping `output` kills an executed command but
+/// leaves an attached container running.
 #[derive(Debug)]
 pub struct Exec {
-    /// What goes in.
     pub input: mpsc::Sender<ExecInput>,
-    /// What comes out.
     pub output: mpsc::Receiver<ExecOutput>,
 }
 
-/// What is written from now on, as a conversation. It ends with the streams, or when `typing` has.
+/// Builds an attach session from log streams. It ends when the streams end or `typing` completes.
 pub(crate) fn listen(
     stdout: Option<LogStream>,
     stderr: Option<LogStream>,

@@ -10,9 +10,9 @@ use super::pod::PodId;
 use crate::shim::durable::{self, Durability};
 use crate::shim::spec::SPEC_FILE;
 
-/// Where a pod's processes begin.
+/// The initial working directory of a pod's processes.
 const WORK_FOLDER: &str = "work";
-/// What a removal in progress is renamed to; no pod id begins with a dot.
+/// Prefix of folders that are being removed. No pod id starts with a dot.
 const REMOVED_PREFIX: &str = ".removed-";
 
 /// All pods of one member.
@@ -37,7 +37,7 @@ impl PodFolders {
         Ok(PodFolders { root })
     }
 
-    /// The folder of a pod, there or not.
+    /// Returns the path of a pod's folder, which need not exist.
     pub(crate) fn of(&self, pod: &PodId) -> PathBuf {
         self.root.join(pod.as_str())
     }
@@ -53,7 +53,7 @@ impl PodFolders {
         if dir.join(SPEC_FILE).exists() { Ok(dir) } else { Err(BackendError::NotFound(pod.clone())) }
     }
 
-    /// Every folder with a spec, by id. One without is a start that never got far enough to run anything.
+    /// Lists the pods whose folder has a spec, sorted by id. A folder without one never ran anything.
     pub(crate) fn list(&self) -> Result<Vec<PodId>, BackendError> {
         let names = names(&self.root).map_err(system("list the folder of pods"))?;
         let mut pods: Vec<PodId> = names.iter().filter_map(|name| PodId::parse(name)).collect();
@@ -71,7 +71,7 @@ impl PodFolders {
         Ok(dir)
     }
 
-    /// Removes the folder; at once as far as `list` is concerned.
+    /// Removes the folder, atomically from the viewpoint of `list`.
     pub(crate) fn remove(&self, pod: &PodId) -> Result<(), BackendError> {
         let removed = self.root.join(format!("{REMOVED_PREFIX}{pod}"));
         match fs::rename(self.of(pod), &removed) {
@@ -82,7 +82,7 @@ impl PodFolders {
     }
 }
 
-/// For `map_err`.
+/// Returns a `map_err` closure that wraps an I/O error.
 pub(crate) fn system(what: &'static str) -> impl FnOnce(io::Error) -> BackendError {
     move |error| BackendError::System(what, error)
 }

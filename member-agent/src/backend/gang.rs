@@ -1,19 +1,19 @@
-//! What the pods of a gang know of each other: rank, world size, addresses.
+//! Environment variables for the pods of a gang: rank, world size and addresses.
 
 use std::collections::BTreeMap;
 
 use super::pod::Gang;
 
-/// Of larger gangs the first pod only is known to the others: a list of peers must fit into a variable.
+/// Larger gangs advertise only their first pod, because the peer list must fit into a variable.
 const PEERS_MAX: u32 = 256;
 
-/// Of how many pods of a gang the others know the address.
+/// Returns how many pod addresses a gang of this size advertises.
 pub(crate) fn known_peers(size: u32) -> u32 {
     if size > PEERS_MAX { 1 } else { size }
 }
 
-/// What a job can rely on and can not override. `peers` are the addresses of the pods by rank, host and port: of all of
-/// them, of the first, or none.
+/// Returns the gang variables, which a job cannot override. `peers` holds host and port by rank, for all pods, only the
+/// first, or none.
 pub(super) fn own_variables(gang: &Gang, peers: &[(String, u16)]) -> BTreeMap<String, String> {
     let mut own = BTreeMap::from([
         ("MUSTER_RANK".to_owned(), gang.rank.to_string()),
@@ -33,7 +33,7 @@ pub(super) fn own_variables(gang: &Gang, peers: &[(String, u16)]) -> BTreeMap<St
     own
 }
 
-/// The same under the names that PyTorch reads, for what the template leaves unset.
+/// Returns the gang variables under PyTorch's names, as defaults that the template can override.
 pub(super) fn torch_variables(own: &BTreeMap<String, String>) -> BTreeMap<String, String> {
     let torch = ["RANK", "WORLD_SIZE", "LOCAL_RANK", "LOCAL_WORLD_SIZE", "MASTER_ADDR", "MASTER_PORT"];
     let known = torch.iter().filter_map(|name| {

@@ -1,4 +1,4 @@
-//! From stored entries to what a reader asked for. Pure: entries in, bytes out.
+//! Applies a reader's log options to stored entries. Pure: entries in, bytes out.
 
 use jiff::Timestamp;
 
@@ -48,7 +48,7 @@ impl LogFilter {
         self.bytes_left == Some(0)
     }
 
-    /// Appends what is wanted of an entry (without its newline) to `out`.
+    /// Filters an entry, given without its newline, and appends the result to `out`.
     pub(crate) fn push(&mut self, entry: &[u8], out: &mut Vec<u8>) {
         let Some(line) = LogLine::parse(entry).filter(|line| self.is_wanted(line)) else { return };
         let continues = self.unfinished.contains(&line.stream);

@@ -23,14 +23,14 @@ struct OpenFile {
 }
 
 impl LogReader {
-    /// At the oldest entry. A log that does not exist yet is empty.
+    /// Opens a log at its oldest entry. A log that does not exist yet is empty.
     pub(crate) fn open(path: &Path) -> io::Result<LogReader> {
         let mut reader = LogReader { path: path.to_owned(), files: VecDeque::new(), pending: Vec::new() };
         reader.open_newer_than(None)?;
         Ok(reader)
     }
 
-    /// The next whole entry without its newline; `None` at the end of what is there now.
+    /// Returns the next complete entry without its newline, or `None` at the current end of the log.
     pub(crate) fn next_entry(&mut self) -> io::Result<Option<Vec<u8>>> {
         loop {
             if let Some(entry) = self.read_from_first()? {
@@ -51,8 +51,8 @@ impl LogReader {
         Ok(Some(std::mem::take(&mut self.pending)))
     }
 
-    /// To the next file, when the first one is no longer the one that grows. It is looked at once more before
-    /// it is left, since it may have grown between the last read and the rotation.
+    /// Moves to the next file after a rotation. The old file is read once more first, since it may have grown after the
+    /// last read.
     fn advance(&mut self) -> io::Result<bool> {
         if self.files.len() <= 1 {
             let last = self.files.front().map(|file| file.inode);
@@ -63,7 +63,7 @@ impl LogReader {
             return Ok(!self.files.is_empty() && (last.is_none() || self.files.len() > 1));
         }
         self.files.pop_front();
-        // A writer takes a torn entry back; what is left over of one is not the beginning of the next file's.
+        // The writer truncates torn entries, so a leftover must not be joined to the next file's first entry.
         self.pending.clear();
         Ok(true)
     }

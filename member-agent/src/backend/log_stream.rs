@@ -13,9 +13,9 @@ use super::log_filter::{LineCount, LogFilter};
 use super::log_reader::LogReader;
 use super::logs::{LogOptions, LogStream};
 
-/// How often a followed log is looked at.
+/// Default poll interval for a followed log.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
-/// About how much is handed on at once.
+/// Approximate size of an output chunk.
 const CHUNK_BYTES: usize = 64 * 1024;
 
 /// Tells whether nothing more will be written. Called on a thread that may block.
@@ -24,12 +24,12 @@ pub(crate) type HasEnded = Box<dyn Fn() -> bool + Send>;
 /// How a log is followed.
 pub(crate) struct Following {
     pub(crate) has_ended: HasEnded,
-    /// How often it is looked at.
+    /// The poll interval.
     pub(crate) look_again: Duration,
 }
 
 impl Following {
-    /// Until something has ended.
+    /// Follows until `has_ended` returns true.
     pub(crate) fn new(has_ended: HasEnded) -> Following {
         Following { has_ended, look_again: LOOK_AGAIN }
     }
@@ -54,7 +54,7 @@ enum Step {
     End,
 }
 
-/// A stream item with what is left to read; nothing is left after an error.
+/// A stream item and the remaining read state, which is `None` after an error.
 type Item = Option<(io::Result<Bytes>, Option<Reading>)>;
 
 async fn next_chunk(mut reading: Reading) -> Item {

@@ -1,4 +1,4 @@
-//! What may be asked of a pod's log, as `PodLogOptions` of the Kubernetes API says it.
+//! Log request options, modelled on Kubernetes' `PodLogOptions`.
 
 use bytes::Bytes;
 use futures::stream::BoxStream;
@@ -9,20 +9,19 @@ pub use crate::shim::log_line::Stream as LogOutput;
 /// A log as it is read, in chunks of any size.
 pub type LogStream = BoxStream<'static, std::io::Result<Bytes>>;
 
-/// Which part of a log, and how.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogOptions {
     /// Which container; none means the only one.
     pub container: Option<String>,
     /// Whether to go on until the pod has ended.
     pub follow: bool,
-    /// Only so many lines from the end; new ones are not counted.
+    /// Number of existing lines to return from the end. New lines are not counted.
     pub tail_lines: Option<u64>,
-    /// Only what is at most so old. With `since_time` the later of both counts.
+    /// Maximum age of lines. If `since_time` is also set, the later time applies.
     pub since_seconds: Option<u64>,
-    /// Only what is not older.
+    /// The earliest time of lines to return.
     pub since_time: Option<Timestamp>,
-    /// Only what was written there; none means both.
+    /// The stream to return. `None` means both.
     pub output: Option<LogOutput>,
     /// Whether each line begins with its time.
     pub timestamps: bool,

@@ -7,9 +7,9 @@
 //!     +----ObservedPod-----+
 //! ```
 //!
-//! A backend carries out and observes; it decides nothing about jobs. It keeps what it knows on disk, so that a
-//! new agent adopts what an earlier one started. Under `restartPolicy: OnFailure` it starts containers again in place
-//! and counts; when that is enough is the machine's to say.
+//! A backend executes and observes; it makes no decisions about jobs. Its state is on disk, so that a new agent adopts
+//! the pods of an earlier one. Under `restartPolicy: OnFailure` it restarts containers in place and counts the
+//! restarts; the machine enforces the limit.
 
 mod documents;
 mod error;
@@ -50,10 +50,8 @@ pub use pod::{
 
 /// A place that runs pods.
 ///
-/// Every call may be repeated: starting what was started, stopping what has ended and removing what is gone are
-/// done, not errors.
+/// Calls are idempotent: starting a started pod, stopping an ended pod and removing a removed pod all succeed.
 pub trait Backend: Send + Sync {
-    /// What this backend can promise here.
     fn capabilities(&self) -> Capabilities;
 
     /// Starts a pod and returns once its command was executed or found impossible to execute, or, where a scheduler comes
@@ -62,16 +60,16 @@ pub trait Backend: Send + Sync {
     /// pod is not taken for another reason.
     fn start(&self, pod: PodSpec) -> BoxFuture<'_, Result<Started, BackendError>>;
 
-    /// Asks a pod to end: SIGTERM to all its processes, SIGKILL to what is left after the grace. Returns when the
-    /// demand was taken, not when the pod has ended. Also settles a pod whose state is unknown.
+    /// Sends SIGTERM to all of a pod's processes, and SIGKILL after the grace period. Returns when the request is
+    /// accepted, not when the pod has ended. Also resolves an unknown pod state.
     fn stop(&self, pod: PodId, stop: Stop) -> BoxFuture<'_, Result<(), BackendError>>;
 
-    /// Whether something new can be started here now: asked before the hub is told that an attempt is here.
+    /// Returns whether new pods can start now. Checked before an attempt is acknowledged to the hub.
     fn may_accept(&self) -> BoxFuture<'_, bool> {
         Box::pin(async { true })
     }
 
-    /// Whether these pods of one attempt may be moved now. [`BackendError::Unavailable`] says who wants them to stay.
+    /// Checks whether these pods of one attempt may be moved now. [`BackendError::Unavailable`] names the blocker.
     fn may_move(&self, _pods: Vec<PodId>) -> BoxFuture<'_, Result<(), BackendError>> {
         Box::pin(async { Ok(()) })
     }
@@ -82,7 +80,7 @@ pub trait Backend: Send + Sync {
     /// Every pod that was not removed, those of earlier agents included, by id.
     fn observe(&self) -> BoxFuture<'_, Result<Vec<ObservedPod>, BackendError>>;
 
-    /// The pods that may have changed: all of them at first, and later none whose end an earlier call told. For one watcher.
+    /// Returns the pods that may have changed, omitting those whose end an earlier call reported. Supports one caller.
     fn observe_changed(&self) -> BoxFuture<'_, Result<Vec<ObservedPod>, BackendError>> {
         self.observe()
     }
@@ -93,39 +91,39 @@ pub trait Backend: Send + Sync {
     /// Forgets an ended pod, with its log and folder. Only after its end was reported.
     fn remove(&self, pod: PodId) -> BoxFuture<'_, Result<(), BackendError>>;
 
-    /// The end of a pod is on record, whatever becomes of it here.
+    /// Notifies the backend that a pod's end is in the journal.
     fn recorded(&self, _pod: &PodId) {}
 
     /// A pod's output, as the kubelet serves it.
     fn logs(&self, pod: PodId, options: LogOptions) -> BoxFuture<'_, Result<LogStream, BackendError>>;
 
-    /// Runs a command beside the pod's own, with its environment, folder and limits, or attaches to what runs. A command
-    /// dies with the pod, and when nobody reads its output any more. [`BackendError::NoExec`] where there is nothing to run
-    /// it in.
+    /// Runs a command with the pod's environment, folder and limits, or attaches to a container. The command is killed
+    /// when the pod ends or its output is dropped. Fails with [`BackendError::NoExec`] if there is nothing to run it
+    /// in.
     fn exec(&self, pod: PodId, options: ExecOptions) -> BoxFuture<'_, Result<Exec, BackendError>>;
 
-    /// What the template of a started pod names changed, or came only now.
+    /// Delivers new or changed documents to a started pod.
     fn documents(&self, _pod: PodId, _documents: Documents) -> BoxFuture<'_, Result<(), BackendError>> {
         Box::pin(async { Ok(()) })
     }
 
-    /// Takes what is done to its Kubernetes cluster on purpose. None where there is no such cluster.
+    /// Returns the sender for injecting faults into the Kubernetes cluster, if there is one.
     fn faults(&self) -> Option<watch::Sender<ClusterFaults>> {
         None
     }
 
-    /// The Nodes of its cluster, or the one of this name, some at a time; none where the member has no cluster.
+    /// Returns a page of the cluster's Nodes that match the query, or `None` if the member has no cluster.
     fn nodes(&self, _query: NodeQuery) -> BoxFuture<'_, Result<Option<NodeList>, BackendError>> {
         Box::pin(async { Ok(None) })
     }
 
-    /// Keeps new pods from a Node of its cluster, or lets them come again. Nothing happens where there is no such Node.
+    /// Cordons or uncordons a Node of the cluster. A missing Node is ignored.
     fn close_node(&self, _name: String, _closed: bool) -> BoxFuture<'_, Result<(), BackendError>> {
         Box::pin(async { Ok(()) })
     }
 
-    /// Has a pod ended as if its Node were drained, with its own grace if none is given. [`BackendError::Unavailable`] while a
-    /// disruption budget wants it to stay, [`BackendError::NoCluster`] where pods are not evicted one by one.
+    /// Evicts a pod, by default with its own grace period. Fails with [`BackendError::Unavailable`] while a disruption
+    /// budget blocks it, and with [`BackendError::NoCluster`] if the backend cannot evict single pods.
     fn evict(&self, _pod: PodId, _grace_seconds: Option<u32>) -> BoxFuture<'_, Result<(), BackendError>> {
         Box::pin(async { Err(BackendError::NoCluster) })
     }

@@ -1,19 +1,18 @@
-//! Nodes as people see them through the hub.
+//! Node listings that users request through the hub.
 
-/// Which Nodes are asked for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeQuery {
-    /// Only the one of this name.
+    /// Restricts the list to the Node of this name.
     pub name: Option<String>,
-    /// Those after an earlier answer.
+    /// The continue token of the previous page.
     pub after: Option<String>,
 }
 
-/// Some Nodes of a cluster.
+/// One page of a cluster's Nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeList {
     /// Each a `v1 Node` as JSON.
     pub nodes: Vec<String>,
-    /// Where those begin that are left; none at the end.
+    /// The continue token, or `None` on the last page.
     pub next: Option<String>,
 }

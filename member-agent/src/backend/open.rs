@@ -16,12 +16,12 @@ use crate::shim::durable::{self, Durability};
 use crate::shim::identity::boot_id;
 use crate::shim::isolation::IsolationRequest;
 
-/// In the state folder of an agent of a cluster: which one.
+/// File that records which cluster the state folder belongs to.
 const CLUSTER_FILE: &str = "cluster.json";
-/// Between two tries to reach a cluster.
+/// Retry interval for reaching the cluster.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
 
-/// How a member's pods are run.
+/// Parameters for opening a backend.
 pub(crate) struct Opening<'a> {
     /// The member's name.
     pub(crate) member: &'a str,
@@ -31,7 +31,7 @@ pub(crate) struct Opening<'a> {
     pub(crate) shim: &'a ShimCommand,
     /// How its cluster is reached.
     pub(crate) access: &'a Access,
-    /// What Pods of a cluster get that their templates do not say.
+    /// Member settings for Pods on a cluster.
     pub(crate) extras: &'a PodExtras,
 }
 
@@ -46,7 +46,7 @@ pub(crate) enum Opened {
 /// The backend of this kind on a state folder.
 pub(crate) async fn open_backend(kind: BackendKind, opening: &Opening<'_>) -> anyhow::Result<Opened> {
     let state = opening.state;
-    // Pods that are its children inherit it.
+    // Pods that run as child processes inherit this setting.
     huge_pages(kind != BackendKind::Kubernetes);
     Ok(match kind {
         BackendKind::Process => Opened::Here(Arc::new(ProcessBackend::open(ProcessConfig {
@@ -66,7 +66,7 @@ pub(crate) async fn open_backend(kind: BackendKind, opening: &Opening<'_>) -> an
     })
 }
 
-/// Whether this process may be given huge pages: an agent that needs 4 MiB of memory would hold 18.
+/// Enables or disables transparent huge pages. With them, an agent that needs 4 MiB of memory holds 18 MiB.
 pub fn huge_pages(may: bool) {
     if let Err(error) = nix::sys::prctl::set_thp_disable(!may) {
         tracing::debug!(%error, may, "huge pages stay as they are");
@@ -74,7 +74,6 @@ pub fn huge_pages(may: bool) {
 }
 
 impl Opened {
-    /// The backend.
     pub(crate) fn backend(&self) -> Arc<dyn Backend> {
         match self {
             Opened::Here(backend) => backend.clone(),
@@ -82,7 +81,7 @@ impl Opened {
         }
     }
 
-    /// The Nodes, of a cluster.
+    /// Returns the Node inventory, if the backend is a cluster.
     pub(crate) fn inventory(&self) -> Option<Inventory> {
         match self {
             Opened::Here(_) => None,
@@ -90,7 +89,7 @@ impl Opened {
         }
     }
 
-    /// Why fence deadlines are not kept; none: they are. Of a cluster that is not known until it was tried.
+    /// Returns why fence deadlines are not enforced, or `None` if they are. For a cluster, waits for the first trial.
     pub(crate) async fn fence_refusal(&self) -> Option<String> {
         match self {
             Opened::Here(backend) => (!backend.capabilities().fence)
@@ -99,7 +98,7 @@ impl Opened {
         }
     }
 
-    /// Why its pods cannot read datasets; none: they can.
+    /// Returns why pods cannot read datasets, or `None` if they can.
     pub(crate) fn data_refusal(&self) -> Option<&'static str> {
         match self {
             Opened::Here(_) => None,
@@ -107,7 +106,7 @@ impl Opened {
         }
     }
 
-    /// The member with the place that its cluster's Nodes tell, if they do.
+    /// Fills in the location and price class from the cluster's Nodes, if possible.
     pub(crate) async fn placed(&self, spec: ClusterSpec) -> ClusterSpec {
         let Opened::Cluster(cluster) = self else { return spec };
         match cluster.place().await {
@@ -116,8 +115,8 @@ impl Opened {
         }
     }
 
-    /// What tells one life of the pods' machines from the next: this machine's boot, or the cluster itself, whose pods do not
-    /// end with any machine. Waits until a cluster was heard of once: before that nothing can be said of its pods.
+    /// Returns the machine's boot id, or the UID of a cluster, whose pods survive reboots. For a cluster, waits for the
+    /// first list, since its pods are unknown until then.
     pub(crate) async fn boot(&self, state: &Path) -> anyhow::Result<u128> {
         let Opened::Cluster(backend) = self else {
             return Ok(boot_id().context("boot id")?.parse::<Uid>().context("boot id")?.0);
@@ -135,7 +134,7 @@ impl Opened {
     }
 }
 
-/// A folder belongs to one cluster: pods of another one must not be taken for ended.
+/// Binds the state folder to one cluster, so that the pods of another are never mistaken for ended.
 fn remember(state: &Path, uid: &str) -> anyhow::Result<()> {
     match durable::read_json::<String>(state, CLUSTER_FILE)? {
         Some(known) if known != uid => bail!(

@@ -1,17 +1,17 @@
-//! Pods that have to be looked at: those whose end the agent was not told yet. Ended pods never change, and there may be tens of
-//! thousands of them.
+//! Tracks the pods whose end has not been reported to the agent. Only these need checking: ended pods never change, and
+//! there may be tens of thousands.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::pod::PodId;
 
-/// The set of them. Clones share it.
+/// The set of pods that still need checking. Clones share it.
 #[derive(Clone, Default)]
 pub(crate) struct OpenPods(Arc<Mutex<BTreeSet<PodId>>>);
 
 impl OpenPods {
-    /// After a start of the agent any pod may have news.
+    /// Starts with all given pods, since any may have changed while the agent was down.
     pub(crate) fn new(pods: Vec<PodId>) -> OpenPods {
         OpenPods(Arc::new(Mutex::new(pods.into_iter().collect())))
     }
@@ -20,7 +20,7 @@ impl OpenPods {
         self.lock().insert(pod.clone());
     }
 
-    /// Its end was told, or it was removed.
+    /// Stops tracking a pod that was reported as ended or removed.
     pub(crate) fn close(&self, pod: &PodId) {
         self.lock().remove(pod);
     }
@@ -29,7 +29,6 @@ impl OpenPods {
         self.lock().contains(pod)
     }
 
-    /// All of them, by id.
     pub(crate) fn list(&self) -> Vec<PodId> {
         self.lock().iter().cloned().collect()
     }

@@ -1,4 +1,4 @@
-//! What goes into a backend and what comes out.
+//! The input and output types of backends.
 
 use std::fmt;
 
@@ -11,7 +11,7 @@ use crate::shim::protocol::StopReason;
 use crate::shim::record::{ContainerState, ContainerStatus, ExitRecord};
 use crate::shim::spec::PodIdentity;
 
-/// Names one pod on this member for good: the name of its folder.
+/// The permanent id of a pod on this member, also used as its folder name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PodId(String);
 
@@ -23,7 +23,7 @@ impl PodId {
         PodId::parse(&format!("{uid8}-{epoch}-{index}-{suffix}"))
     }
 
-    /// Takes a name that is safe as a folder's.
+    /// Accepts only text that is safe as a folder name.
     pub fn parse(text: &str) -> Option<PodId> {
         let allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
         let sound =
@@ -51,9 +51,7 @@ impl fmt::Display for PodId {
 /// One pod to run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PodSpec {
-    /// Which folder.
     pub id: PodId,
-    /// Which pod of which attempt.
     pub identity: PodIdentity,
     /// Name of the Node it counts on, for the downward API.
     pub node: String,
@@ -61,25 +59,25 @@ pub struct PodSpec {
     pub template: Value,
     /// The gang it belongs to.
     pub gang: Option<Gang>,
-    /// What the template names.
+    /// The documents that the template references.
     pub documents: Documents,
-    /// Until when it may live; none when the attempt is not fenced.
+    /// The fence grant, or `None` if the attempt is not fenced.
     pub fence: Option<FenceGrant>,
     /// Datasets that it reads.
     pub data: Vec<PodData>,
     /// The Service by which the pods of its job find each other.
     pub service: Option<HeadlessService>,
-    /// Labels of the template that controllers of the job's kind would have given it. A cluster is not told of them before the pod
-    /// starts: a controller that runs there changes or refuses new pods that it takes for its own.
+    /// Template labels that the controllers of the job's kind would have added. They are set only when the pod starts,
+    /// because such a controller on the cluster would mutate or reject new pods that it mistakes for its own.
     pub given_labels: Vec<String>,
 }
 
-/// A Service without an address of its own: pods of a job that name it as their subdomain have names in it.
+/// A headless Service, which gives DNS names to the pods that use it as their subdomain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HeadlessService {
-    /// Its name.
     pub name: String,
-    /// The user brings it, among the documents, or has it on the cluster. Others are made where they are needed.
+    /// Whether the user supplies the Service, as a document or on the cluster. Otherwise the agent creates it as
+    /// needed.
     pub is_users: bool,
     /// Whether pods have names before they are ready.
     pub publish_not_ready: bool,
@@ -92,18 +90,18 @@ pub struct HeadlessService {
 pub struct Gang {
     /// The pod's own number.
     pub rank: u32,
-    /// How many pods it has.
+    /// The number of pods.
     pub size: u32,
-    /// Their host names, by rank; that of rank 0 only in a very large gang, none where some have no name.
+    /// Host names by rank. Only rank 0 in a very large gang, and empty if any pod has no name.
     pub hosts: Vec<String>,
-    /// Ports for them on one machine, in the same way. Reserved by the backend.
+    /// Ports by rank for pods on one machine, limited like `hosts`. Reserved by the backend.
     pub ports: Vec<u16>,
 }
 
 /// A start that was carried out.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Started {
-    /// What of the template is not honoured here, for Events; each a sentence.
+    /// One sentence for each template setting that is not honoured, for Events.
     pub warnings: Vec<String>,
 }
 
@@ -114,22 +112,18 @@ pub struct Stop {
     pub grace_ms: u64,
     /// Becomes the reason on record.
     pub reason: StopReason,
-    /// The pod runs again elsewhere: who wants it to stay may refuse its end for a while.
+    /// Whether the pod will run again elsewhere. A disruption budget may then delay the stop.
     pub is_move: bool,
 }
 
-/// One pod as found.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObservedPod {
-    /// Which folder.
     pub id: PodId,
-    /// Which pod of which attempt.
     pub identity: PodIdentity,
-    /// Where it stands.
     pub state: PodState,
-    /// Whether it is ready, by its readiness probes and gates; none where nobody plays them.
+    /// Readiness according to probes and gates, or `None` if they are not evaluated.
     pub ready: Option<bool>,
-    /// Its containers, in the order of the template, init containers first; empty when nobody knows.
+    /// Container statuses in template order, init containers first. Empty if unknown.
     pub containers: Vec<ContainerStatus>,
     /// Restarts in place that stand for failures of the job: those under `restartPolicy: OnFailure`.
     pub restarts: u32,
@@ -140,56 +134,54 @@ pub struct ObservedPod {
 }
 
 impl ObservedPod {
-    /// One of which nothing more is known.
+    /// Creates an observation with only identity and state.
     pub fn new(id: PodId, identity: PodIdentity, state: PodState) -> ObservedPod {
         let (ready, containers, restarts, node, created_ms) = (None, Vec::new(), 0, None, None);
         ObservedPod { id, identity, state, ready, containers, restarts, node, created_ms }
     }
 
-    /// Whether it is ready.
     pub fn is_ready(&self) -> bool {
         is_ready(self.ready, &self.containers)
     }
 }
 
-/// Whether a pod is ready. Where nobody plays probes, that is while all of its ordinary containers run: they start when the init
-/// containers are done.
+/// Returns whether a pod is ready. Without probes, it is ready while all main containers run, which start after the
+/// init containers finish.
 pub(crate) fn is_ready(told: Option<bool>, containers: &[ContainerStatus]) -> bool {
     let runs = |container: &ContainerStatus| matches!(container.state, ContainerState::Running { .. });
     let mut ordinary = containers.iter().filter(|container| !container.init).peekable();
     told.unwrap_or_else(|| ordinary.peek().is_some() && ordinary.all(runs))
 }
 
-/// Three-valued, because absence of evidence is not death.
+/// The state of a pod. Missing evidence yields `Unknown`, never `Ended`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PodState {
-    /// Its processes run.
     Running {
-        /// Unix milliseconds.
+        /// Start time in Unix milliseconds.
         started_at_ms: u64,
     },
-    /// Nothing of it is left, and this is how it ended.
+    /// All processes of the pod have ended.
     Ended(ExitRecord),
-    /// It may run or not. `stop` settles it.
+    /// The pod may or may not be running. `stop` resolves this.
     Unknown {
-        /// What is missing, a sentence.
+        /// A sentence that names the missing evidence.
         why: String,
     },
-    /// The backend has it, and nothing of it runs yet.
+    /// The backend has accepted the pod, but nothing runs yet.
     Pending {
-        /// One word, as the kubelet or the scheduler says it.
+        /// A one-word reason in the kubelet's or scheduler's terms.
         reason: String,
-        /// What it waits for; may be empty.
+        /// Details of the wait; may be empty.
         message: String,
     },
 }
 
-/// What a backend can promise on this machine.
+/// The guarantees of a backend on this machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Capabilities {
     /// Whether a fence deadline is kept even when agent and shim are killed.
     pub fence: bool,
-    /// Whether pods are only played.
+    /// Whether pods are only simulated.
     pub simulated: bool,
 }
 

@@ -1,4 +1,4 @@
-//! The shim and the sidecar of fences alone, small, for tests of this package; `muster shim` and `muster fence` are the same.
+//! A small standalone build of `muster shim` and `muster fence`, for this package's tests.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use muster_member_agent::backend::PodId;
 use muster_member_agent::fence::{PodKey, Sidecar, run};
 
-/// Usage errors, as the `muster` executable answers them.
+/// The exit code for usage errors, as in the `muster` executable.
 const EXIT_USAGE: u8 = 64;
 
 fn main() -> ExitCode {
@@ -26,7 +26,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// With its key by environment.
+/// Runs the fence sidecar, with the key from the environment.
 fn hold_fence([pod, agent, grace_ms, folder]: [&String; 4]) -> ExitCode {
     let key = std::env::var("MUSTER_FENCE_KEY").unwrap_or_default();
     let folder = PathBuf::from(folder);

@@ -1,4 +1,4 @@
-//! The task that keeps datasets: looks at what lies here, runs the transfers that the hub orders, and says how all of it is.
+//! The dataset task: scans local copies, runs the transfers that the hub orders, and reports on both.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,16 +13,16 @@ use super::folder::{DataFolder, DataId};
 use super::scan::scan;
 use crate::events::{Events, News};
 
-/// The folder is looked at so often, or as seldom as takes a twentieth of the time.
+/// Interval between folder scans. It is extended so that scanning takes at most a twentieth of the time.
 const SCAN_PERIOD: Duration = Duration::from_secs(2);
 const SCAN_REST: u32 = 20;
-/// Reports go out at most so often.
+/// Minimum interval between reports.
 const REPORT_PERIOD: Duration = Duration::from_millis(250);
 
-/// How others reach the task.
+/// A handle to the dataset task.
 #[derive(Clone)]
 pub(crate) struct DatasetsLink {
-    /// Where the hub's orders go.
+    /// The sender for the hub's transfer orders.
     pub(crate) orders: Arc<watch::Sender<Vec<TransferOrder>>>,
 }
 
@@ -53,7 +53,7 @@ impl Drop for Running {
 }
 
 impl Datasets {
-    /// Of this folder; what it has to say goes to the agent's loop.
+    /// Creates the task for a folder. Its reports go to the agent's loop.
     pub(crate) fn new(root: DataFolder, events: Events) -> (Datasets, DatasetsLink) {
         let (sender, orders) = watch::channel(Vec::new());
         let datasets = Datasets {
@@ -87,7 +87,7 @@ impl Datasets {
                 },
                 Some(copy) = self.finished.1.recv() => {
                     self.take_finished(copy);
-                    // What is being looked at now may be older than this.
+                    // The running scan may predate this copy.
                     scanning.abort();
                     scanning = self.begin_scan(Duration::ZERO);
                 }
@@ -114,7 +114,7 @@ impl Datasets {
         })
     }
 
-    /// Begins what is new, and ends what is not wanted any more; what lies here of it stays.
+    /// Starts newly ordered transfers and aborts withdrawn ones, keeping their partial data.
     fn follow_orders(&mut self) {
         let orders = self.orders.borrow_and_update().clone();
         let wanted = |transfer: &Key, running: &Running| {

@@ -13,15 +13,15 @@ use super::incoming::{Incoming, read_chunk};
 use super::manifest::{Manifest, hash};
 use super::scan::{held, published, read};
 
-/// Between two looks while nothing may be read.
+/// Poll interval while reading is paused.
 const LOOK: Duration = Duration::from_millis(20);
-/// Left free on this disk beside what is fetched.
+/// Disk space that must remain free after a transfer.
 const SPARE_BYTES: u64 = 64 << 20;
 /// How long the source's manifest is waited for.
 const MANIFEST_TRIES: u32 = 10;
 const MANIFEST_PAUSE: Duration = Duration::from_millis(300);
 
-/// What others see of a transfer.
+/// The shared progress of a transfer.
 #[derive(Clone)]
 pub(crate) struct Progress(Arc<Mutex<TransferNews>>);
 
@@ -32,7 +32,7 @@ pub(crate) struct Fetcher {
     pub(crate) root: DataFolder,
     pub(crate) limit: watch::Receiver<Option<u64>>,
     pub(crate) progress: Progress,
-    /// Woken when others should look at the progress.
+    /// Notified when the progress changes.
     pub(crate) changed: Arc<Notify>,
 }
 
@@ -56,7 +56,7 @@ impl Progress {
     }
 }
 
-/// What the blocking side holds between two actions.
+/// The state that blocking I/O keeps between two actions.
 struct Hands {
     source: DataFolder,
     incoming: Incoming,
@@ -68,7 +68,7 @@ struct Hands {
 }
 
 impl Fetcher {
-    /// Runs to the end; the copy if it is whole. Dropped, it leaves what it stored for the next one.
+    /// Runs the transfer and returns the copy if it is complete. If dropped, the stored chunks remain for the next try.
     pub(crate) async fn run(mut self) -> Option<HeldCopy> {
         let result = self.fetch().await;
         let copy = match result {
@@ -128,12 +128,12 @@ impl Fetcher {
         }
     }
 
-    /// What lies here already: an earlier life died after it put the files in their place, or people put them there.
+    /// Finds an existing complete copy, put there by a user or by an agent that died after publishing it.
     async fn published(&self) -> Option<Manifest> {
         let (root, id, digest) = (self.root.clone(), self.id.clone(), self.order.data.digest);
         let look = move || {
             let manifest = published(&root, &id, digest)?;
-            // What is left of a transfer would be taken for one under way.
+            // Leftovers would be mistaken for a transfer in progress.
             drop(std::fs::remove_dir_all(root.incoming(&id)));
             Some(manifest)
         };
@@ -148,7 +148,7 @@ impl Fetcher {
         }
     }
 
-    /// The manifest whose hash was asked for: an earlier life may have left it, else the source has it.
+    /// Loads the manifest with the ordered digest, from an interrupted transfer or else from the source.
     async fn manifest(&self) -> Result<Manifest, String> {
         let left = tokio::task::block_in_place(|| Incoming::look(&self.root, &self.id));
         if let Some((manifest, _)) = left.filter(|(left, _)| left.digest() == self.order.data.digest) {
@@ -181,7 +181,7 @@ impl Fetcher {
     }
 }
 
-/// Says before the first byte that a disk is too small.
+/// Fails before the transfer starts if the disk has too little space.
 fn check_room(path: &Path, missing: u64) -> Result<(), String> {
     let found = nix::sys::statvfs::statvfs(path).map_err(|error| format!("{}: {error}", path.display()))?;
     let free = found.blocks_available().saturating_mul(found.fragment_size());
@@ -261,7 +261,7 @@ mod tests {
         std::fs::write(root.files(&id).join("a"), "whole").unwrap();
         let manifest = Manifest::of_folder(&root.files(&id)).unwrap();
         data.digest = manifest.digest();
-        // What the life before left: the record of a transfer whose files are not below it any more.
+        // Simulate a previous run that moved the files but left the transfer's record.
         Incoming::open(&root, &id, &manifest).unwrap();
         let order = TransferOrder {
             transfer: Key::transfer("n", "d", "here"),

@@ -1,4 +1,4 @@
-//! Where things lie in the folder of datasets.
+//! The layout of the dataset folder.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -23,16 +23,14 @@ pub(crate) struct DataId {
     pub(crate) version: String,
 }
 
-/// A dataset as a pod has it.
+/// A dataset that a pod reads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodData {
-    /// Its name.
     pub name: String,
-    /// Its version.
     pub version: String,
-    /// Its files.
+    /// The folder with the dataset's files.
     pub files: PathBuf,
-    /// There when the files are whole.
+    /// The manifest's path, which exists once the copy is complete.
     pub manifest: PathBuf,
 }
 
@@ -50,7 +48,7 @@ impl PodData {
 }
 
 impl DataId {
-    /// `None` if one of the names is not safe as a folder's.
+    /// Returns `None` if any name is unsafe as a folder name.
     pub(crate) fn new(namespace: &str, data: &DataUse) -> Option<DataId> {
         let names = [namespace, &data.dataset, &data.version];
         let is_safe = |name: &&str| !name.is_empty() && !name.starts_with('.') && !name.contains(['/', '\0']);
@@ -67,8 +65,8 @@ impl DataId {
 }
 
 impl DataFolder {
-    /// Of the agent with this state folder; made if it is not there. What an agent that died was writing is removed, so
-    /// that no other one may be at work here.
+    /// Opens or creates the dataset folder in `state`. Deletes unfinished writes, so no other agent may be using the
+    /// folder.
     pub(crate) fn of_state(state: &Path) -> io::Result<DataFolder> {
         let folder = DataFolder(std::path::absolute(state)?.join("datasets"));
         let writing = folder.0.join(WRITING);
@@ -79,7 +77,7 @@ impl DataFolder {
         Ok(folder)
     }
 
-    /// Of another agent.
+    /// Refers to another agent's dataset folder.
     pub(crate) fn of_other(path: &str) -> DataFolder {
         DataFolder(path.into())
     }
@@ -93,7 +91,7 @@ impl DataFolder {
         id.below(&self.0)
     }
 
-    /// What the files of a version are.
+    /// Returns the path of a version's manifest.
     pub(crate) fn manifest(&self, id: &DataId, digest: ContentDigest) -> PathBuf {
         self.manifests(id).join(digest.to_string())
     }
@@ -103,12 +101,12 @@ impl DataFolder {
         id.below(&self.0.join(MANIFESTS))
     }
 
-    /// A transfer of a version.
+    /// Returns the staging folder for a version's transfer.
     pub(crate) fn incoming(&self, id: &DataId) -> PathBuf {
         id.below(&self.0.join(INCOMING))
     }
 
-    /// Writes a file in here: complete or absent, whatever happens, and whoever else writes or removes the same one.
+    /// Writes a file atomically, even under crashes and concurrent writes or removals.
     pub(crate) fn write(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
         static WRITES: AtomicU64 = AtomicU64::new(0);
         let number = WRITES.fetch_add(1, Ordering::Relaxed);
@@ -120,7 +118,7 @@ impl DataFolder {
         path.parent().map(|folder| File::open(folder)?.sync_all()).unwrap_or(Ok(()))
     }
 
-    /// A dataset as a pod of this namespace has it; `None` if its names are not safe.
+    /// Resolves a dataset for a pod in this namespace. Returns `None` if its names are unsafe.
     pub(crate) fn pod_data(&self, namespace: &str, data: &DataUse) -> Option<PodData> {
         let id = DataId::new(namespace, data)?;
         Some(PodData {

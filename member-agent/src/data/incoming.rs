@@ -1,8 +1,8 @@
 //! A transfer on disk: files that are being filled, the manifest, and a record of the chunks that are there.
 //!
-//! The record is a file of entries of 12 bytes, each with its checksum, appended after the chunk itself was synced. What is
-//! behind the first entry that is torn or damaged counts as not there. A chunk that is on record and not on disk is found
-//! when everything is read back, before any of it is published.
+//! The record consists of checksummed 12-byte entries, each appended after its chunk is synced. Everything from the
+//! first torn or damaged entry on is ignored. All data is read back before publishing, which detects recorded chunks
+//! that are not on disk.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
@@ -26,19 +26,19 @@ pub(crate) struct Incoming {
     folder: PathBuf,
     places: Vec<(ChunkPlace, [u8; 32])>,
     record: File,
-    /// Chunks that earlier lives left.
+    /// Chunks that earlier runs stored.
     pub(crate) held: BTreeSet<usize>,
-    /// Bytes that earlier lives stored, some perhaps more than once.
+    /// Bytes that earlier runs stored, including repeats.
     pub(crate) stored_bytes: u64,
 }
 
 impl Incoming {
-    /// Goes on with what lies there, or begins.
+    /// Resumes the transfer on disk, or starts a new one.
     pub(crate) fn open(root: &DataFolder, id: &DataId, manifest: &Manifest) -> io::Result<Incoming> {
         let folder = root.incoming(id);
         let text = manifest.text();
         if fs::read_to_string(folder.join(MANIFEST)).is_ok_and(|there| there != text) {
-            // Of other content under the same version: nothing of it is of use.
+            // The folder holds different content under the same version, so discard it.
             fs::remove_dir_all(&folder)?;
         }
         fs::create_dir_all(folder.join(FILES))?;
@@ -51,12 +51,12 @@ impl Incoming {
         let places = manifest.places();
         let record = OpenOptions::new().read(true).append(true).create(true).open(folder.join(RECORD))?;
         let Recorded { held, stored_bytes, good } = read_record(&record, &places)?;
-        // What is behind is cut off, so that new entries are found again.
+        // Truncate the damaged tail, so that new entries are readable.
         record.set_len(good)?;
         Ok(Incoming { folder, places, record, held, stored_bytes })
     }
 
-    /// What of a transfer that is not under way lies here: its manifest and the bytes that are missing.
+    /// Returns the manifest and the number of missing bytes of an interrupted transfer.
     pub(crate) fn look(root: &DataFolder, id: &DataId) -> Option<(Manifest, u64)> {
         let folder = root.incoming(id);
         let manifest = Manifest::read(&fs::read_to_string(folder.join(MANIFEST)).ok()?).ok()?;
@@ -77,7 +77,7 @@ impl Incoming {
         self.record.sync_data()
     }
 
-    /// Reads everything back: the chunks that are not what they should be.
+    /// Reads all chunks back and returns those with a wrong hash.
     pub(crate) fn damaged(&self) -> io::Result<BTreeSet<usize>> {
         let mut damaged = BTreeSet::new();
         for (chunk, (place, expected)) in self.places.iter().enumerate() {
@@ -89,12 +89,12 @@ impl Incoming {
         Ok(damaged)
     }
 
-    /// Puts the files where pods find them: all of them at once, and nobody is to write to them.
+    /// Atomically moves the files to where pods read them, and makes them read-only.
     pub(crate) fn publish(&self, root: &DataFolder, id: &DataId, manifest: &Manifest) -> io::Result<()> {
         let target = root.files(id);
         target.parent().map(fs::create_dir_all).transpose()?;
         fs::rename(self.folder.join(FILES), &target)?;
-        // Not before: the next try of a transfer that fails here opens them for writing.
+        // Only after the rename: if that fails, the retry must open the files for writing.
         for (path, _) in manifest.files() {
             fs::set_permissions(target.join(path), fs::Permissions::from_mode(0o444))?;
         }
@@ -103,7 +103,7 @@ impl Incoming {
         fs::remove_dir_all(&self.folder)
     }
 
-    /// Where a chunk lies, and what it is.
+    /// Returns a chunk's location and hash.
     pub(crate) fn place(&self, chunk: usize) -> &(ChunkPlace, [u8; 32]) {
         &self.places[chunk]
     }
@@ -128,7 +128,7 @@ pub(crate) fn read_chunk(path: &Path, place: &ChunkPlace) -> io::Result<Vec<u8>>
     Ok(bytes)
 }
 
-/// Writes down what the files of a version are. From then on pods may read them.
+/// Stores a version's manifest, which allows pods to read its files.
 pub(crate) fn keep_manifest(root: &DataFolder, id: &DataId, manifest: &Manifest) -> io::Result<()> {
     fs::create_dir_all(root.manifests(id))?;
     root.write(&root.manifest(id, manifest.digest()), manifest.text().as_bytes())
@@ -142,12 +142,12 @@ fn entry(chunk: usize) -> [u8; ENTRY_BYTES] {
     entry
 }
 
-/// What a record says.
+/// The parsed record of a transfer.
 struct Recorded {
     held: BTreeSet<usize>,
-    /// Bytes of chunks as often as they are on record.
+    /// Total bytes of the recorded chunks, including repeats.
     stored_bytes: u64,
-    /// Its length up to the first bad entry.
+    /// The record's length up to the first bad entry.
     good: u64,
 }
 

@@ -1,5 +1,5 @@
-//! What a copy is: its files in order of their paths, with sizes and the SHA-256 of each chunk. The dataset's digest is the
-//! SHA-256 of the manifest's text, so that one hash stands for all bytes.
+//! A manifest lists a dataset's files sorted by path, with sizes and the SHA-256 of each chunk. The dataset's digest is
+//! the SHA-256 of the manifest's text, so one hash covers all bytes.
 //!
 //! ```text
 //!  muster-dataset 1
@@ -21,25 +21,24 @@ use muster_model::ContentDigest;
 const HEAD: &str = "muster-dataset 1";
 /// Bytes of a chunk; the last one of a file may be shorter.
 pub(crate) const CHUNK_BYTES: u64 = 1 << 20;
-/// Bytes of the text of a manifest: of some 4 TiB.
+/// Maximum size of a manifest's text, enough for about 4 TiB of data.
 pub(crate) const TEXT_MAX_BYTES: u64 = 256 << 20;
 
-/// What a copy is.
+/// The files, sizes and chunk hashes of a dataset version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Manifest {
     files: Vec<DataFile>,
 }
 
-/// One file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct DataFile {
-    /// Below the version's folder, with `/`.
+    /// The path relative to the version's folder, separated by `/`.
     path: String,
     bytes: u64,
     hashes: Vec<[u8; 32]>,
 }
 
-/// Where a chunk lies.
+/// The file and byte range of a chunk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ChunkPlace {
     pub(crate) path: String,
@@ -47,32 +46,28 @@ pub(crate) struct ChunkPlace {
     pub(crate) bytes: u64,
 }
 
-/// Why there is no manifest.
+/// A failure to build or parse a manifest.
 #[derive(Debug, thiserror::Error)]
 pub enum ManifestError {
     /// A file could not be read.
     #[error("cannot read {path}")]
     Io {
-        /// Which.
         path: PathBuf,
-        /// Why.
         #[source]
         source: io::Error,
     },
     /// Something in the folder cannot be part of a dataset.
     #[error("{path}: {why}")]
     Unfit {
-        /// What.
+        /// The offending entry of the folder.
         path: PathBuf,
-        /// Why.
         why: &'static str,
     },
     /// The text is not a manifest.
     #[error("line {line} of the manifest: {why}")]
     Malformed {
-        /// From 1.
+        /// The line number, starting at 1.
         line: usize,
-        /// Why.
         why: &'static str,
     },
 }
@@ -83,7 +78,7 @@ pub(crate) fn hash(bytes: &[u8]) -> [u8; 32] {
 }
 
 impl Manifest {
-    /// The manifest of what lies in a folder. Reads all of it.
+    /// Builds a manifest by reading every file in a folder.
     ///
     /// # Errors
     /// Something cannot be read, or is neither a plain file nor a folder.
@@ -95,7 +90,7 @@ impl Manifest {
         Ok(Manifest { files })
     }
 
-    /// Its text, which the digest is of.
+    /// Returns the text from which the digest is computed.
     pub fn text(&self) -> String {
         let mut text = format!("{HEAD}\n");
         for file in &self.files {
@@ -120,10 +115,10 @@ impl Manifest {
         self.files.iter().map(|file| file.bytes).sum()
     }
 
-    /// Reads what [`Manifest::text`] wrote, or another agent. Nothing outside of a folder can be named by it.
+    /// Parses the output of [`Manifest::text`], possibly from another agent. Rejects paths that escape the folder.
     ///
     /// # Errors
-    /// It is not a manifest.
+    /// The text is not a valid manifest.
     pub fn read(text: &str) -> Result<Manifest, ManifestError> {
         let mut lines = text.lines().enumerate().map(|(at, line)| (at + 1, line)).peekable();
         let malformed = |line, why| ManifestError::Malformed { line, why };
@@ -145,12 +140,12 @@ impl Manifest {
         Ok(Manifest { files })
     }
 
-    /// Its chunks in order, for the machine.
+    /// Returns the chunks in order, for the machine.
     pub(crate) fn chunks(&self) -> Vec<Chunk> {
         self.places().into_iter().map(|(place, hash)| Chunk { bytes: place.bytes, hash }).collect()
     }
 
-    /// Its chunks in order, with where they lie and what they are.
+    /// Returns the location and hash of each chunk, in order.
     pub(crate) fn places(&self) -> Vec<(ChunkPlace, [u8; 32])> {
         let of_file = |file: &DataFile| {
             let (path, size) = (file.path.clone(), file.bytes);
@@ -170,7 +165,7 @@ impl Manifest {
     }
 }
 
-/// The plain files below a folder by their paths with `/`, in order, and what the system says of each.
+/// Returns the regular files below a folder with their metadata, sorted by relative path.
 pub(crate) fn plain_files(folder: &Path) -> Result<Vec<(String, fs::Metadata)>, ManifestError> {
     let mut found = Vec::new();
     let mut folders = vec![folder.to_owned()];

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  STATE/datasets/NAMESPACE/NAME/VERSION/...                     files: put there by people, or by a transfer
-//!  STATE/datasets/.manifests/NAMESPACE/NAME/VERSION/DIGEST       what they are: sizes and hashes of chunks
+//!  STATE/datasets/.manifests/NAMESPACE/NAME/VERSION/DIGEST       manifests: sizes and hashes of chunks
 //!  STATE/datasets/.incoming/NAMESPACE/NAME/VERSION/              a transfer under way, or cut off
 //!
 //!  hub --orders--> Datasets --one task each--> Fetch (pure) --read, hash, store--> .incoming --rename--> files
@@ -10,8 +10,8 @@
 //!   +--- DataReport --+---- whole copies ----> pods that wait for them
 //! ```
 //!
-//! What decides about a transfer is `Fetch` in the member machine; here is what touches files. Bytes come from the folder
-//! of the source's agent, so both must see the same disk: members of one machine, or of one shared file system.
+//! `Fetch` in the member machine makes the decisions about a transfer; this module does the file I/O. Data is read from
+//! the source agent's folder, so both members must share a machine or a file system.
 
 mod datasets;
 mod fetcher;

@@ -1,4 +1,4 @@
-//! What lies in the folder of datasets. A version without a manifest, or with files that changed since, is read as a whole.
+//! Scans the dataset folder. A version is read in full if it has no manifest or its files have changed.
 
 use std::fs;
 use std::path::Path;
@@ -11,7 +11,7 @@ use super::folder::{DataFolder, DataId};
 use super::incoming::{Incoming, keep_manifest};
 use super::manifest::{Manifest, ManifestError, TEXT_MAX_BYTES, plain_files};
 
-/// Everything that is here, whole or in part. Reads what it has no manifest of: that may take long.
+/// Returns all complete and partial copies. Hashes versions without a manifest, which can take long.
 pub(crate) fn scan(root: &DataFolder) -> Vec<HeldCopy> {
     let mut found = Vec::new();
     for id in root.versions() {
@@ -28,7 +28,7 @@ pub(crate) fn scan(root: &DataFolder) -> Vec<HeldCopy> {
     found
 }
 
-/// A copy as the hub is told of it.
+/// Describes a copy for the report to the hub.
 pub(crate) fn held(root: &DataFolder, id: &DataId, manifest: &Manifest, missing_bytes: u64) -> HeldCopy {
     HeldCopy {
         dataset: Key::new(kinds::DATASET, &id.namespace, &id.name),
@@ -42,13 +42,13 @@ pub(crate) fn held(root: &DataFolder, id: &DataId, manifest: &Manifest, missing_
     }
 }
 
-/// The whole copy of a version that lies here, if there is one with this digest. Reads it if nothing says what it is.
+/// Returns the manifest of the complete local copy with this digest, if any. Hashes the files if they have no manifest.
 pub(crate) fn published(root: &DataFolder, id: &DataId, digest: ContentDigest) -> Option<Manifest> {
     let is_there = root.files(id).is_dir();
     is_there.then(|| whole(root, id).ok()).flatten().filter(|manifest| manifest.digest() == digest)
 }
 
-/// The manifest of a version: the one that was written down, if nothing changed since.
+/// Returns a version's stored manifest, or rebuilds it if the files have changed.
 fn whole(root: &DataFolder, id: &DataId) -> Result<Manifest, ManifestError> {
     let files = plain_files(&root.files(id))?;
     let written = fs::read_dir(root.manifests(id)).into_iter().flatten().flatten();
@@ -56,7 +56,7 @@ fn whole(root: &DataFolder, id: &DataId) -> Result<Manifest, ManifestError> {
     for path in written.map(|entry| entry.path()) {
         match read(&path).filter(|manifest| is_of(manifest, &files, &path)) {
             Some(manifest) => known = Some(manifest),
-            // Pods must not take changed files for what they were.
+            // Remove the stale manifest, so that pods do not mistake changed files for the original.
             None => drop(fs::remove_file(&path)),
         }
     }

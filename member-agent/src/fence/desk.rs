@@ -1,4 +1,4 @@
-//! The agent's side: which Pods have how long, and which are dead for certain.
+//! The agent's side of fencing: tracks each Pod's remaining time and which Pods are certainly dead.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -11,12 +11,13 @@ use crate::backend::{FenceGrant, PodId};
 use crate::shim::clock::ClockReading;
 use crate::shim::deadline::{Deadline, Due, Final};
 
-/// How far two clocks may drift apart: one part in so many. Those of agent and Node may be off by 200 ppm each.
+/// Divisor for the maximum relative clock drift. The agent's and the Node's clocks may each be off by 200 ppm.
 const DRIFT: u64 = 2_000;
-/// Beside the drift: time for a busy Node to carry the kill out, and for its kubelet to tell of it first, who knows more.
+/// Margin beyond the drift, for a busy Node to complete the kill and for its kubelet's more detailed report to arrive
+/// first.
 const MARGIN_MS: u64 = 4_000;
 
-/// What a Pod's fence is made of.
+/// The timing parameters of a Pod's fence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Terms {
     /// From the last contact until the last process is dead.
@@ -34,21 +35,21 @@ pub struct Desk {
 #[derive(Default)]
 struct Known {
     pods: BTreeMap<PodId, Held>,
-    /// When the last call was made that the cluster answered.
+    /// The send time of the last call that the cluster answered.
     contact: Option<ClockReading>,
 }
 
 struct Held {
     terms: Terms,
-    /// As the hub renewed it; none until this agent heard of that.
+    /// The deadline granted by the hub. `None` for an adopted Pod until the first renewal.
     deadline: Option<Deadline>,
     kill_budget_ms: u64,
-    /// Its end was asked for: it gets no more time.
+    /// Whether a stop was requested, after which the Pod gets no more time.
     is_let_go: bool,
     given: Option<Given>,
 }
 
-/// The most that a sidecar may count on.
+/// The latest deadline that a sidecar may have received.
 #[derive(Clone, Copy)]
 struct Given {
     at: ClockReading,
@@ -56,18 +57,16 @@ struct Given {
 }
 
 impl Desk {
-    /// One that knows no Pod.
     pub fn new(key: MemberKey) -> Desk {
         Desk { key, known: Mutex::default() }
     }
 
-    /// The key of a Pod.
     pub fn key(&self, pod: &PodId) -> PodKey {
         self.key.pod(pod)
     }
 
-    /// Takes a Pod that this agent starts under a grant. One that was not given any time yet has not run, however often its start
-    /// was tried.
+    /// Registers a Pod that this agent starts under a grant. A Pod that was never given time has not run, however often
+    /// its start was tried.
     pub fn admit(&self, pod: &PodId, terms: Terms, grant: FenceGrant) {
         let mut known = self.lock();
         if known.pods.get(pod).is_none_or(|held| held.given.is_none()) {
@@ -78,14 +77,14 @@ impl Desk {
         }
     }
 
-    /// Takes a Pod of an earlier agent, which may have given it all of its time just now.
+    /// Adopts a Pod of an earlier agent, assuming that it was just given its full time.
     pub fn adopt(&self, pod: &PodId, terms: Terms, now: ClockReading) {
         let given = Some(Given { at: now, left_ms: terms.after_ms });
         let held = Held { terms, deadline: None, kill_budget_ms: 0, is_let_go: false, given };
         self.lock().pods.entry(pod.clone()).or_insert(held);
     }
 
-    /// The hub renewed a Pod's grant. None: it has no fence.
+    /// Applies the hub's renewal of a grant. Returns `None` if the Pod is not fenced.
     pub fn renew(&self, pod: &PodId, grant: FenceGrant, now: ClockReading) -> Option<Result<(), Final>> {
         let mut known = self.lock();
         let held = known.pods.get_mut(pod)?;
@@ -94,14 +93,13 @@ impl Desk {
         Some(held.deadline.get_or_insert_with(|| Deadline::new(grant, grace_ms)).renew(grant, now))
     }
 
-    /// From now on a Pod gets no more time: its end was asked for, and may not reach it otherwise.
+    /// Stops giving a Pod more time, because a stop request may not reach it otherwise.
     pub fn let_go(&self, pod: &PodId) {
         if let Some(held) = self.lock().pods.get_mut(pod) {
             held.is_let_go = true;
         }
     }
 
-    /// A Pod is no more.
     pub fn forget(&self, pod: &PodId) {
         self.lock().pods.remove(pod);
     }
@@ -111,9 +109,11 @@ impl Desk {
         self.lock().contact = Some(sent);
     }
 
-    /// Since when nothing of a Pod can be alive, in Unix milliseconds. None: it may be, or never had a deadline.
+    /// Returns since when the Pod is certainly dead, in Unix milliseconds. `None` if it may be alive or never had a
+    /// deadline.
     ///
-    /// By CLOCK_BOOTTIME alone: a clock of day that is set forward must end a Pod early, and never say that it has ended.
+    /// Uses only CLOCK_BOOTTIME. A wall clock that jumps forward must end a Pod early, but never prove that it has
+    /// ended.
     pub fn dead_since(&self, pod: &PodId, now: ClockReading) -> Option<u64> {
         let given = self.lock().pods.get(pod)?.given?;
         let sure_after_ms = given.left_ms.saturating_add(given.left_ms / DRIFT).saturating_add(MARGIN_MS);
@@ -126,7 +126,7 @@ impl Desk {
         (elapsed_ms >= sure_after_ms).then(|| given.at.real_ms.saturating_add(given.left_ms))
     }
 
-    /// The answer to a datagram; none for who gets no time, and for who is not who it says.
+    /// Returns the reply to a datagram, or `None` if it is not authentic or the Pod gets no more time.
     pub fn answer(&self, question: &[u8], now: ClockReading) -> Option<Vec<u8>> {
         let (pod, key) = message::asker(question, |pod| self.key.pod(pod))?;
         let mut known = self.lock();
@@ -143,7 +143,7 @@ impl Desk {
 }
 
 impl Held {
-    /// What is left by the hub's word and by the cluster's.
+    /// Returns the remaining time, limited by both the hub's grant and the last contact with the cluster.
     fn left_ms(&mut self, contact: ClockReading, now: ClockReading) -> Option<u64> {
         let deadline = self.deadline.as_mut().filter(|_| !self.is_let_go)?;
         if deadline.check(now) != Due::Nothing {

@@ -1,4 +1,4 @@
-//! The desk, by the clocks of agent and Node.
+//! Tests of the fence desk against the clocks of agent and Node.
 
 use super::super::message::{question, remaining};
 use super::*;
@@ -27,7 +27,7 @@ impl Rig {
         Rig { desk, pod: PodId::parse("a").unwrap(), _folder: folder }
     }
 
-    /// With a Pod that was granted its time at 0, and a cluster that was heard of then.
+    /// Returns a rig with a grant and a cluster contact at time 0.
     fn started() -> Rig {
         let rig = Rig::new();
         rig.desk.heard(at(0));
@@ -35,7 +35,7 @@ impl Rig {
         rig
     }
 
-    /// What the Pod's sidecar is told.
+    /// Asks as the Pod's sidecar and returns the remaining milliseconds.
     fn ask(&self, now_ms: u64) -> Option<u64> {
         let key = self.desk.key(&self.pod);
         let question = question(&self.pod, &key).unwrap();

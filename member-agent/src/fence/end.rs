@@ -1,4 +1,4 @@
-//! What a sidecar writes down about a fence, for whoever reads the Pod's status.
+//! The fence sidecar's termination message, which appears in the Pod's status.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 pub struct FenceEnd {
     /// When the first signal went out, in Unix milliseconds.
     pub fenced_at_ms: u64,
-    /// When nothing of the Pod was left; none: not yet.
+    /// When the Pod's last process was gone. `None` until then.
     pub dead_at_ms: Option<u64>,
 }
 

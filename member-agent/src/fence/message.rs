@@ -1,12 +1,12 @@
-//! What a sidecar and its agent say to each other: one datagram each way, both signed with the Pod's own key.
+//! The protocol between sidecar and agent: one datagram each way, both signed with the Pod's key.
 //!
 //! | datagram | bytes |
 //! |---|---|
 //! | question | `mf1?`, 16 random ones, the pod's id; HMAC-SHA256 of all that |
 //! | answer | `mf1!`, remaining ms, kill budget ms (8 each, big-endian); HMAC-SHA256 of that after the question |
 //!
-//! An answer is good for its question only, so an old one that is sent again gives no time. It is never longer than the
-//! question. What is said is no secret, and is not hidden.
+//! An answer is bound to its question, so a replay grants no time. It is never longer than the question. The content is
+//! not secret and is not encrypted.
 
 use std::io;
 use std::path::Path;
@@ -22,29 +22,29 @@ const ANSWER: &[u8; 4] = b"mf1!";
 const NONCE: usize = 16;
 const MAC: usize = 32;
 const KEY: usize = 32;
-/// The longest datagram that is looked at.
+/// Maximum datagram length.
 pub(super) const LONGEST: usize = 4 + NONCE + 128 + MAC;
-/// In the state folder of the agent.
+/// The member key's file in the state folder.
 const KEY_FILE: &str = "fence-key";
 
-/// Made once for a state folder. Keys of Pods follow from it, so that the next agent knows them too.
+/// The root key, generated once per state folder. Pod keys are derived from it, so the next agent knows them too.
 pub struct MemberKey(Key);
 
-/// What one Pod and the agent know.
+/// The secret that one Pod shares with the agent.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PodKey([u8; KEY]);
 
-/// A text that is no key.
+/// The text is not a valid key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a key is 64 hexadecimal digits")]
 pub struct KeyError;
 
-/// What an answer says.
+/// The payload of an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Remaining {
     /// Until the last process must be dead, from when the question was sent.
     pub(super) remaining_ms: u64,
-    /// Of that, between SIGKILL and the deadline.
+    /// The part of the remaining time between SIGKILL and the deadline.
     pub(super) kill_budget_ms: u64,
 }
 
@@ -72,7 +72,7 @@ impl MemberKey {
         Ok(MemberKey(Key::new(HMAC_SHA256, &bytes)))
     }
 
-    /// The key of a Pod.
+    /// Derives the key of a Pod.
     pub fn pod(&self, pod: &PodId) -> PodKey {
         let mut key = [0; KEY];
         key.copy_from_slice(sign(&self.0, pod.as_str().as_bytes()).as_ref());
@@ -81,15 +81,15 @@ impl MemberKey {
 }
 
 impl PodKey {
-    /// As it is handed to the sidecar.
+    /// Encodes the key for the sidecar.
     pub fn to_hex(&self) -> String {
         self.0.iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    /// Back from that.
+    /// Parses a hexadecimal key.
     ///
     /// # Errors
-    /// The text is no key.
+    /// The text is not 64 hexadecimal digits.
     pub fn parse(text: &str) -> Result<PodKey, KeyError> {
         let mut key = [0; KEY];
         if text.len() != 2 * KEY || !text.is_ascii() {
@@ -111,7 +111,7 @@ impl PodKey {
     }
 }
 
-/// A question of a Pod: unlike any other.
+/// Builds a signed question with a fresh nonce.
 pub(super) fn question(pod: &PodId, key: &PodKey) -> io::Result<Vec<u8>> {
     let mut nonce = [0; NONCE];
     rand::fill(&mut nonce).map_err(io::Error::other)?;
@@ -120,7 +120,7 @@ pub(super) fn question(pod: &PodId, key: &PodKey) -> io::Result<Vec<u8>> {
     Ok(question)
 }
 
-/// Who asks, if it is who it says.
+/// Verifies a question and returns the Pod that sent it, with its key.
 pub(super) fn asker(question: &[u8], key: impl FnOnce(&PodId) -> PodKey) -> Option<(PodId, PodKey)> {
     let (said, mac) = question.split_at_checked(question.len().checked_sub(MAC)?)?;
     let pod = said.strip_prefix(QUESTION)?.get(NONCE..)?;
@@ -138,7 +138,7 @@ pub(super) fn answer(question: &[u8], key: &PodKey, remaining: Remaining) -> Vec
     answer
 }
 
-/// What an answer says, if it is the agent's to this question.
+/// Verifies that an answer is the agent's reply to this question, and returns its payload.
 pub(super) fn remaining(question: &[u8], answer: &[u8], key: &PodKey) -> Option<Remaining> {
     let (said, mac) = answer.split_at_checked(answer.len().checked_sub(MAC)?)?;
     verify(&key.key(), &[question, said].concat(), mac).ok()?;

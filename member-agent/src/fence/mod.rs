@@ -7,10 +7,10 @@
 //!                                   +--> dead for certain: the last answer is over, with room for both clocks
 //! ```
 //!
-//! The counting itself is the shim's (`shim::deadline`, `shim::clock`). The sidecar is the Pod's first container: what comes
-//! after it starts only when it holds a deadline. Rules that a change must keep: the sidecar counts from when it *asked*; it
-//! looks at the deadline before any answer; its death ends the Pod; the desk gives no more time than the hub gave, and none
-//! while the cluster is not heard of.
+//! The deadline logic is shared with the shim (`shim::deadline`, `shim::clock`). The sidecar is the Pod's first
+//! container, and the others start only once it holds a deadline. Invariants: the sidecar counts from when it *asked*;
+//! it checks the deadline before reading any answer; its death ends the Pod; the desk grants no more time than the hub
+//! did, and no extension while the cluster is unreachable.
 
 mod desk;
 mod end;

@@ -16,7 +16,7 @@ const OF_THE_MACHINE: &str = "pid:[4026531836]";
 /// A fork may have raced the last SIGKILL.
 const KILL_AGAIN_MS: u16 = 5;
 
-/// Why the Pod's processes cannot be reached, or those of others would be.
+/// Returns a reason if signals would miss the Pod's processes or reach processes outside it.
 pub(super) fn unfit() -> Option<&'static str> {
     if std::fs::read_link("/proc/self/ns/pid").is_ok_and(|link| link.as_os_str() == OF_THE_MACHINE) {
         return Some(
@@ -27,17 +27,17 @@ pub(super) fn unfit() -> Option<&'static str> {
         .then_some("it does not see the Pod's other processes; the Pod needs shareProcessNamespace")
 }
 
-/// To every process of the Pod but its first one, which only holds the namespace, and this one.
+/// Signals every process of the Pod except this one and PID 1, which only holds the namespace.
 pub(super) fn signal_all(signal: Signal) {
     // ESRCH: nobody is left.
     let _nobody_left = kill(Pid::from_raw(-1), signal);
 }
 
-/// Kills until nobody is left.
+/// Sends SIGKILL until no other process is left.
 pub(super) fn sweep() {
     while !is_alone(None) {
         signal_all(Signal::SIGKILL);
-        // Nothing to wait for but time.
+        // A poll without descriptors is a sleep.
         let _interrupted = poll(&mut [], PollTimeout::from(KILL_AGAIN_MS));
     }
 }
@@ -48,15 +48,15 @@ pub(super) fn is_alone(guardian: Option<&Guardian>) -> bool {
     all_processes().iter().all(|(pid, stat)| stat.is_dead() || own.contains(&Some(Pid::from_raw(*pid))))
 }
 
-/// A second process that kills the Pod when this one dies without a word: a Pod has no first process that would take
-/// the others along.
+/// A watchdog process that kills the Pod if the sidecar dies unexpectedly. The sidecar is not PID 1, so its death alone
+/// would not end the others.
 pub(super) struct Guardian {
     pid: Pid,
     line: File,
 }
 
 impl Guardian {
-    /// Starts one. The caller has one thread.
+    /// Forks the guardian. The caller must be single-threaded.
     pub(super) fn start() -> io::Result<Guardian> {
         let (reader, writer) = pipe2(OFlag::O_CLOEXEC)?;
         // SAFETY: this process has one thread, so the child may use everything that the parent could.
@@ -69,12 +69,12 @@ impl Guardian {
         }
     }
 
-    /// Whether it is this one that ended.
+    /// Returns whether `pid` is the guardian's.
     pub(super) fn is(&self, pid: i32) -> bool {
         self.pid == Pid::from_raw(pid)
     }
 
-    /// Tells it that all is well.
+    /// Makes the guardian exit without killing the Pod.
     pub(super) fn dismiss(mut self) {
         let _gone_already = self.line.write_all(b".");
     }

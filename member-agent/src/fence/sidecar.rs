@@ -1,4 +1,5 @@
-//! The Pod's side: asks, counts, and ends the Pod in time. It uses no async runtime, because it exists once per Pod.
+//! The Pod's side of fencing: requests time, tracks the deadline and ends the Pod in time. It uses no async runtime,
+//! because it runs once per Pod.
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -20,34 +21,32 @@ use crate::shim::wakes::Wakes;
 
 /// The volume that only the sidecar has.
 pub const FOLDER: &str = "/muster-fence";
-/// In it: there is a deadline, so that the Pod's other containers may start.
+/// Marker file: a deadline is held, so the Pod's other containers may start.
 const READY: &str = "ready";
-/// In it: a sidecar of this Pod has begun before.
+/// Marker file: a sidecar has already started in this Pod.
 const BEGAN: &str = "began";
-/// Where the kubelet looks for a container's last words.
+/// The path from which the kubelet reads a container's termination message.
 pub const LAST_WORDS: &str = "/dev/termination-log";
-/// From one question that was answered to the next.
+/// Interval after an answered question.
 const ASK_EVERY_MS: u64 = 1_000;
-/// From one that was not answered to the next, doubled each time.
+/// Initial retry delay after an unanswered question, doubled each time.
 const FIRST_RETRY_MS: u64 = 100;
-/// The longest wait between two.
+/// Maximum retry delay.
 const LONGEST_RETRY_MS: u64 = 2_000;
-/// How often it is looked whether something is left while the Pod ends, and killed again.
+/// Interval at which remaining processes are checked and killed again while the Pod ends.
 const LOOK_AGAIN_MS: u16 = 20;
 
-/// What a sidecar is told.
+/// The sidecar's configuration.
 pub struct Sidecar {
-    /// The Pod.
     pub pod: PodId,
-    /// Its own.
     pub key: PodKey,
     /// Where the agent answers.
     pub agent: SocketAddr,
     /// Between SIGTERM and SIGKILL.
     pub grace_ms: u64,
-    /// For its marks; [`FOLDER`] in a Pod. It has to be there.
+    /// An existing folder for marker files; [`FOLDER`] in a Pod.
     pub folder: PathBuf,
-    /// For its last words; [`LAST_WORDS`] in a Pod.
+    /// The termination message file; [`LAST_WORDS`] in a Pod.
     pub last_words: PathBuf,
 }
 
@@ -62,7 +61,7 @@ pub fn run(sidecar: Sidecar) -> ExitCode {
         say(format_args!("{reason}"));
         ExitCode::FAILURE
     };
-    // Before anything is signalled: this must be the Pod, and nothing else.
+    // Check first that signals would reach exactly this Pod.
     if let Some(reason) = unfit() {
         return unusable(&reason);
     }
@@ -75,13 +74,13 @@ pub fn run(sidecar: Sidecar) -> ExitCode {
     }
 }
 
-/// To the log of the container. `eprintln` would panic, and by that end the Pod, when nobody reads the log any more.
+/// Writes to the container's log. `eprintln` would panic, and so end the Pod, if the log's reader is gone.
 fn say(what: std::fmt::Arguments<'_>) {
     let _nobody_reads = writeln!(io::stderr(), "muster fence: {what}");
 }
 
-/// The first one of a Pod comes before everything else in it. One that comes later finds what ran without a deadline since
-/// the last one died, and ends it.
+/// Marks the sidecar's first start, which precedes all other containers. After a restart, kills the processes that ran
+/// without a deadline.
 fn begin(folder: &Path) -> io::Result<()> {
     let began = folder.join(BEGAN);
     if !began.exists() {
@@ -95,9 +94,9 @@ fn begin(folder: &Path) -> io::Result<()> {
 struct Holder {
     sidecar: Sidecar,
     deadline: Option<Deadline>,
-    /// What the deadline demands by now.
+    /// The action that the deadline currently requires.
     due: Due,
-    /// The end of what it was demanded of.
+    /// The record of the fence, once it has signalled processes.
     fence: Option<FenceEnd>,
     asked: Option<Asked>,
     unanswered: u32,
@@ -134,7 +133,7 @@ impl Holder {
     fn run(mut self) -> ExitCode {
         loop {
             let now = SystemClock.now();
-            // Before any answer: one that waited while the Pod was frozen must not revive it.
+            // Enforce first: an answer that was queued while the Pod was frozen must not revive it.
             self.enforce(now);
             self.collect();
             if self.is_told_to_go && is_alone(Some(&self.guardian)) {
@@ -147,7 +146,8 @@ impl Holder {
         }
     }
 
-    /// What the deadline demands. What appears after it is killed too, until the kubelet has given the Pod up.
+    /// Sends the signals that the deadline requires. Processes that appear later are killed too, until the kubelet
+    /// gives up the Pod.
     fn enforce(&mut self, now: ClockReading) {
         self.due = self.deadline.as_mut().map_or(Due::Nothing, |deadline| deadline.check(now));
         if self.due == Due::Nothing {
@@ -155,7 +155,7 @@ impl Holder {
         }
         let before = self.fence;
         if is_alone(Some(&self.guardian)) {
-            // Who was not there was not fenced; who comes later is.
+            // A Pod without processes does not count as fenced, unless some appear later.
             self.fence.iter_mut().for_each(|fence| fence.dead_at_ms = fence.dead_at_ms.or(Some(now.real_ms)));
         } else {
             let fence = self.fence.get_or_insert(FenceEnd { fenced_at_ms: now.real_ms, dead_at_ms: None });
@@ -173,7 +173,7 @@ impl Holder {
 
     fn collect(&mut self) {
         while let Reaped::Child { pid, .. } = reap_one() {
-            // After the deadline it goes with the others, and there is nothing left to guard.
+            // After the deadline the guardian is killed with the others and is no longer needed.
             if self.guardian.is(pid) && self.due == Due::Nothing {
                 match Guardian::start() {
                     Ok(guardian) => self.guardian = guardian,
@@ -183,7 +183,7 @@ impl Holder {
         }
     }
 
-    /// Takes the answer, if it came. It counts from when it was asked for.
+    /// Reads the answer, if it has arrived. Its time counts from when the question was sent.
     fn hear(&mut self, now: ClockReading) {
         let Some(asked) = &self.asked else { return };
         let mut answer = [0; LONGEST];
@@ -195,7 +195,7 @@ impl Holder {
         (self.asked, self.unanswered) = (None, 0);
         let grace_ms = self.sidecar.grace_ms;
         let deadline = self.deadline.get_or_insert_with(|| Deadline::new(grant, grace_ms));
-        // Final: what began goes on.
+        // Once fencing has begun, a renewal cannot stop it.
         let is_held = deadline.renew(grant, now).is_ok();
         if is_held
             && !is_ready(&self.sidecar.folder)
@@ -205,7 +205,7 @@ impl Holder {
         }
     }
 
-    /// Asks when it is time, each time from another port: what stands between forgets old ways.
+    /// Sends a question when due, each time from a new port, so that middleboxes do not reuse a stale route.
     fn ask(&mut self, now: ClockReading) {
         if self.due != Due::Nothing || now.boot_ms < self.ask_at_boot_ms {
             return;
@@ -248,7 +248,7 @@ impl Holder {
         self.is_told_to_go |= signals.iter().any(|signal| *signal != Signal::SIGCHLD);
     }
 
-    /// For the agent, which reads them in the Pod's status.
+    /// Writes the termination message, which the agent reads from the Pod's status.
     fn write_last_words(&self, fence: FenceEnd) {
         let path = &self.sidecar.last_words;
         if let Err(error) = fs::write(path, serde_json::to_vec(&fence).unwrap_or_default()) {

@@ -132,7 +132,7 @@ struct StoredChildFailure {
     seen: Option<StoredClock>,
 }
 
-/// Of a decided end `stop` and `grace_ms`, of an end `at_ms`.
+/// A decided end uses `stop` and `grace_ms`; a completed end uses `at_ms`.
 #[derive(Clone, PartialEq, Message)]
 struct StoredEnding {
     #[prost(uint64, tag = "1")]
@@ -153,7 +153,7 @@ struct StoredEnding {
     at_ms: u64,
 }
 
-/// Numbers of the reasons on disk: the position. Append only.
+/// End reasons, stored by their position in this list. Append only.
 const REASONS: [EndReason; 11] = [
     EndReason::Completed,
     EndReason::Error,
@@ -167,7 +167,7 @@ const REASONS: [EndReason; 11] = [
     EndReason::Evicted,
     EndReason::PodDeadlineExceeded,
 ];
-/// The same for what pods are told.
+/// Stop reasons, stored by their position in this list. Append only.
 const STOPS: [PodStop; 4] = [PodStop::Stopped, PodStop::DeadlineExceeded, PodStop::Fenced, PodStop::Moved];
 
 /// A record as bytes.
@@ -215,7 +215,6 @@ pub(crate) fn encode(record: &Record) -> Vec<u8> {
     Stored { body: Some(body) }.encode_to_vec()
 }
 
-/// The record, or what does not fit.
 pub(crate) fn decode(bytes: &[u8]) -> Result<Record, String> {
     let stored = Stored::decode(bytes).map_err(|error| error.to_string())?;
     Ok(match stored.body.ok_or("a record of a kind that this version does not know")? {

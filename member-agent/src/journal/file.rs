@@ -11,7 +11,7 @@ use super::codec::{decode, encode};
 const HEADER_BYTES: usize = 12;
 /// The largest record; a longer one is damage.
 const MAX_RECORD_BYTES: usize = 16 << 20;
-/// Compacted when it is this large and four times what it was after the last compaction.
+/// The journal is compacted when it exceeds this size and four times its size after the last compaction.
 const MIN_COMPACT_BYTES: u64 = 1 << 20;
 
 /// Why the journal is not usable.
@@ -20,25 +20,20 @@ pub enum JournalError {
     /// The disk failed. Whether the records are durable is unknown, so the agent must end.
     #[error("cannot {action} {path}")]
     Io {
-        /// What was tried.
         action: &'static str,
-        /// The file.
         path: PathBuf,
-        /// Why.
         #[source]
         source: io::Error,
     },
-    /// Something in the middle is not what was written.
+    /// The journal is corrupt in a way that a torn final write cannot explain.
     #[error(
         "{path} is damaged at byte {offset}: {reason}. What runs here is not known from it: restore the file, \
          or stop the member's jobs, remove the state folder and join again"
     )]
     Damaged {
-        /// The file.
         path: PathBuf,
-        /// Where.
+        /// The byte offset of the damaged frame.
         offset: u64,
-        /// What does not fit.
         reason: String,
     },
 }
@@ -83,7 +78,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Whether most of it is history that nothing needs.
+    /// Returns whether the journal has grown enough to be compacted.
     pub fn wants_compaction(&self) -> bool {
         self.bytes > MIN_COMPACT_BYTES && self.bytes / 4 > self.compacted_bytes
     }

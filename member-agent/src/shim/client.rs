@@ -13,16 +13,16 @@ use nix::sys::socket::{ControlMessageOwned, MsgFlags, recvmsg};
 use super::protocol::{Reply, Request};
 use super::spec::SOCKET_FILE;
 
-/// Why there is no answer. Whether the request was carried out is unknown, except for `NotListening`.
+/// A failed shim request. Whether it was carried out is unknown, except for `NotListening`.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
     /// No shim is there: it has ended, or has not begun.
     #[error("no shim listens in this folder")]
     NotListening(#[source] io::Error),
-    /// It took the request and did not answer in time: frozen, or the machine is overloaded.
+    /// The shim did not answer in time. It is frozen, or the machine is overloaded.
     #[error("the shim does not answer")]
     Unresponsive(#[source] io::Error),
-    /// It answered in another language.
+    /// The shim's reply cannot be parsed.
     #[error("the shim's answer is not understood")]
     Malformed(#[source] serde_json::Error),
 }
@@ -30,14 +30,13 @@ pub enum ClientError {
 /// The longest answer that comes with a descriptor; it arrives in one piece.
 const MAX_ANSWER_BYTES: usize = 4 * 1024;
 
-/// What came of [`Request::Attach`].
+/// The result of [`Request::Attach`].
 #[derive(Debug)]
 pub struct Attachment {
-    /// What the shim says.
     pub reply: Reply,
-    /// Its end of what the container reads.
+    /// The shim's end of the container's stdin.
     pub descriptor: Option<OwnedFd>,
-    /// Open as long as somebody is attached.
+    /// Stays open while the client is attached.
     pub connection: UnixStream,
 }
 
@@ -49,7 +48,7 @@ pub fn request(dir: &Path, request: &Request, timeout: Duration) -> Result<Reply
     serde_json::from_str(&answer).map_err(ClientError::Malformed)
 }
 
-/// Asks for a container's input, and keeps the connection that says how long somebody is there.
+/// Requests a container's stdin, and keeps the connection open to show that the client is attached.
 pub fn attach(dir: &Path, request: &Request, timeout: Duration) -> Result<Attachment, ClientError> {
     let mut connection = connect(dir)?;
     let line = line(request)?;

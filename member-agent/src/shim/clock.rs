@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// One reading of both clocks, in milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockReading {
-    /// CLOCK_BOOTTIME.
+    /// CLOCK_BOOTTIME, milliseconds since boot.
     pub boot_ms: u64,
     /// CLOCK_REALTIME, milliseconds since the Unix epoch.
     pub real_ms: u64,
@@ -29,7 +29,7 @@ impl ClockReading {
     }
 }
 
-/// Where a reading comes from, so that simulated backends and tests can step time.
+/// A source of clock readings, so that simulated backends and tests can step time.
 pub trait Clock: Send + Sync {
     /// Both clocks now.
     fn now(&self) -> ClockReading;

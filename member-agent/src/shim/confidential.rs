@@ -1,4 +1,4 @@
-//! What the shim needs and no disk may hold: it comes over the launcher's standard input, and stays in memory.
+//! Shim input that must never reach the disk. It arrives on the launcher's standard input and stays in memory.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,21 +14,21 @@ use super::error::ShimError;
 /// The most that a pod's confidential part may be, encoded.
 pub const MAX_BYTES: u64 = 48 << 20;
 
-/// What comes from ConfigMaps and Secrets.
+/// A pod's data from ConfigMaps and Secrets.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Confidential {
-    /// Of containers, by name.
+    /// Secret values by container name.
     pub containers: BTreeMap<String, ConfidentialContainer>,
     /// Files of volumes, by the volume's name.
     pub files: BTreeMap<String, Vec<ProjectedFile>>,
 }
 
-/// What a container's spec leaves out.
+/// The secret values omitted from a container's spec.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfidentialContainer {
-    /// Variables that hold something of a Secret.
+    /// Variables that contain data from a Secret.
     pub env: BTreeMap<String, String>,
-    /// Program and arguments, if they do.
+    /// Program and arguments, if they contain data from a Secret.
     pub argv: Option<Vec<String>>,
 }
 
@@ -37,9 +37,7 @@ pub struct ConfidentialContainer {
 pub struct ProjectedFile {
     /// Inside the volume; relative, without `..`.
     pub path: PathBuf,
-    /// Permission bits.
     pub mode: u32,
-    /// What it holds.
     #[serde(serialize_with = "to_base64", deserialize_with = "from_base64")]
     pub content: Vec<u8>,
 }
@@ -50,12 +48,12 @@ impl Confidential {
         self.containers.is_empty() && self.files.is_empty()
     }
 
-    /// Reads it to the end of `input`.
+    /// Reads `input` to its end and parses it.
     pub(crate) fn read(input: impl Read) -> Result<Confidential, ShimError> {
         let mut text = Vec::new();
         let read = input.take(MAX_BYTES + 1).read_to_end(&mut text);
         read.map_err(ShimError::system("read the confidential part"))?;
-        // The reason names positions only, never what is there.
+        // The error gives only the position, never the content.
         serde_json::from_slice(&text).map_err(|error| ShimError::Malformed {
             path: PathBuf::from("standard input"),
             reason: format!("line {}, column {}", error.line(), error.column()),
@@ -63,7 +61,7 @@ impl Confidential {
     }
 }
 
-/// Names only: what it holds is nobody's business.
+/// Prints only names, because the values are secret.
 impl fmt::Debug for Confidential {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (containers, files) = (self.containers.keys(), self.files.keys());

@@ -13,7 +13,7 @@ use super::error::ShimError;
 use super::protocol::{Reply, Request};
 
 const MAX_CONNECTIONS: usize = 16;
-/// Of these, connections that last as long as somebody is attached.
+/// Maximum number of long-lived attach connections, out of `MAX_CONNECTIONS`.
 const MAX_ATTACHED: usize = 8;
 const MAX_LINE_BYTES: usize = 8 * 1024;
 
@@ -33,8 +33,7 @@ struct Connection {
 }
 
 impl ControlServer {
-    /// Listens on `path`, replacing what a dead process left there. A short relative path: the system's limit is
-    /// 107 bytes.
+    /// Listens on `path`, replacing a stale socket. Use a short relative path, since the system's limit is 107 bytes.
     pub(crate) fn bind(path: &Path) -> Result<ControlServer, ShimError> {
         let _none_left = fs::remove_file(path);
         let listener = UnixListener::bind(path).map_err(ShimError::file("bind", path))?;
@@ -42,7 +41,7 @@ impl ControlServer {
         Ok(ControlServer { listener, connections: Vec::new(), left: Vec::new() })
     }
 
-    /// What to poll for reading.
+    /// Returns the descriptors to poll for reading.
     pub(crate) fn descriptors(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
         let connections = self.connections.iter().map(|connection| connection.stream.as_fd());
         std::iter::once(self.listener.as_fd()).chain(connections)
@@ -61,22 +60,22 @@ impl ControlServer {
         }
     }
 
-    /// Containers that somebody was attached to who is gone since this was asked before.
+    /// Returns the containers from which a client has detached since the last call.
     pub(crate) fn take_left(&mut self) -> Vec<usize> {
         std::mem::take(&mut self.left)
     }
 
-    /// Whether one more may be attached.
+    /// Returns whether another client may attach.
     pub(crate) fn has_room(&self) -> bool {
         self.connections.iter().filter(|connection| connection.attached.is_some()).count() < MAX_ATTACHED
     }
 
-    /// From now on this connection's end is told by [`ControlServer::take_left`].
+    /// Marks a connection as attached, so that [`ControlServer::take_left`] reports its end.
     pub(crate) fn attach(&mut self, connection: usize, container: usize) {
         self.connections[connection].attached = Some(container);
     }
 
-    /// Closes the connections of those who are attached to a container.
+    /// Closes the connections attached to a container.
     pub(crate) fn let_go(&mut self, container: usize) {
         for connection in self.connections.iter_mut().filter(|it| it.attached == Some(container)) {
             connection.attached = None;

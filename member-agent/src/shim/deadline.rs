@@ -1,19 +1,19 @@
-//! The fence deadline of one pod, as pure counting: readings in, what is due out.
+//! The fence deadline of one pod. Pure: clock readings in, the due action out.
 //!
 //! ```text
 //!  base ------------------------ terminate ------- kill ---- deadline
 //!                                   |<-- grace -->|<-budget->|
 //! ```
 //!
-//! The deadline means *dead*: grace and kill happen before it. Once `terminate` was reached the fence is final;
-//! nothing read here later makes it go back. It reads no clock itself.
+//! The pod must be *dead* by the deadline, so grace and kill come before it. Once `terminate` is reached the fence is
+//! final, and no later reading reverts it. This module reads no clock itself.
 
 use muster_model::mutant;
 use serde::{Deserialize, Serialize};
 
 use super::clock::ClockReading;
 
-/// What the agent hands over: `remaining_ms` counted from `base`, when the acknowledged heartbeat was *sent*.
+/// Time granted by the agent: `remaining_ms` counted from `base`, when the acknowledged heartbeat was *sent*.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FenceGrant {
     /// When counting began.
@@ -24,7 +24,7 @@ pub struct FenceGrant {
     pub kill_budget_ms: u64,
 }
 
-/// What the deadline demands at a moment. Ordered: it never goes down.
+/// The action that a deadline requires. It only ever escalates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Due {
     /// The grant holds.
@@ -40,7 +40,7 @@ pub enum Due {
 #[error("the fence deadline has passed; it is final for this epoch")]
 pub struct Final;
 
-/// The counting itself.
+/// Tracks a fence deadline across renewals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Deadline {
     base: ClockReading,
@@ -62,13 +62,13 @@ impl Deadline {
         }
     }
 
-    /// What is due at `now`, remembered: an answer is never followed by a smaller one.
+    /// Returns the action due at `now` and latches it, so that later results are never lower.
     pub fn check(&mut self, now: ClockReading) -> Due {
         self.reached = self.reached.max(self.due(now));
         self.reached
     }
 
-    /// What is due at `now` by the clocks alone. Usable between fork and exec.
+    /// Returns the action due at `now` without latching it. Safe between fork and exec.
     pub fn due(&self, now: ClockReading) -> Due {
         let elapsed_ms = now.elapsed_ms(self.base);
         if elapsed_ms >= self.kill_after_ms() {
@@ -80,8 +80,8 @@ impl Deadline {
         }
     }
 
-    /// Takes a later grant. An older or shorter one is ignored, since acks may overtake each other; none is
-    /// taken once the fence began.
+    /// Extends the deadline. Ignores older or shorter grants, since acks may be reordered, and fails once fencing has
+    /// begun.
     pub fn renew(&mut self, grant: FenceGrant, now: ClockReading) -> Result<(), Final> {
         if self.check(now) != Due::Nothing {
             return Err(Final);
@@ -98,8 +98,7 @@ impl Deadline {
         self.remaining_ms.saturating_sub(now.elapsed_ms(self.base))
     }
 
-    /// The readings at which `check` has to be called next; each clock on its own may bring it on. `None` once
-    /// everything is due.
+    /// Returns when `check` must be called next, by whichever clock gets there first. `None` once SIGKILL is due.
     pub fn next_check(&self) -> Option<ClockReading> {
         match self.reached {
             Due::Nothing => Some(self.base.plus_ms(self.terminate_after_ms())),

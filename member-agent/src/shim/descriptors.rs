@@ -1,4 +1,4 @@
-//! Keeps descriptors that a caller leaked out of what is executed next.
+//! Keeps leaked file descriptors from being inherited across exec.
 //!
 //! A pipe that a job holds by accident keeps its other end waiting for as long as the job lives.
 

@@ -1,4 +1,4 @@
-//! Small records on disk: complete or absent, never half.
+//! Small records on disk, written atomically.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};

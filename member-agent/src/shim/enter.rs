@@ -6,8 +6,8 @@
 //!    +----standard streams or a terminal--+  ends, or when it dies itself
 //! ```
 //!
-//! The shim has no part in it: what runs in its PID namespace dies with it, and where there is none the helper watches it.
-//! The command has the container's environment, working folder and limits. It must not outlive whoever asked for it.
+//! The shim is not involved. The command dies with the shim's PID namespace; without a namespace, the helper watches
+//! the shim. The command gets the container's environment, working folder and limits, and must not outlive its client.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, OpenOptions};
@@ -36,14 +36,14 @@ use super::record::ShimRecord;
 use super::spec::{CONTAINER_VARIABLE, ContainerSpec, SHIM_FILE, ShimSpec};
 use super::streams::take_terminal;
 
-/// Where the helper finds the agent.
+/// The descriptor of the helper's control socket to the agent.
 pub(crate) const CONTROL_FD: RawFd = 3;
 /// Marks every process of one command, so that those that left its process group are found too.
 const MARK_VARIABLE: &str = "MUSTER_EXEC";
-/// Looks for processes that a kill left behind: each may have forked meanwhile.
+/// Maximum rounds of killing leftover processes, which may fork between rounds.
 const KILL_ROUNDS: usize = 8;
 
-/// What to run, as one line of JSON.
+/// The command to run, sent as one line of JSON.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct EnterSpec {
     /// Name of the container.
@@ -52,17 +52,17 @@ pub(crate) struct EnterSpec {
     pub(crate) argv: Vec<String>,
     /// Whether the standard streams are a terminal.
     pub(crate) tty: bool,
-    /// Unique on this machine.
+    /// A marker for the command's processes, unique on this machine.
     pub(crate) mark: String,
 }
 
-/// How it ended, as one line of JSON.
+/// The command's result, sent as one line of JSON.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum EnterEnd {
-    /// Its exit code, 128 + signal if it was killed.
+    /// The exit code, or 128 + signal if the command was killed.
     Exited(i32),
-    /// It was not run: why.
+    /// The command could not be run, for this reason.
     Failed(String),
 }
 
@@ -84,7 +84,7 @@ pub fn enter(dir: &Path) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// `None`: the agent went before it said what to run.
+/// Returns `None` if the agent disconnected.
 fn run(dir: &Path, control: &UnixStream) -> Result<Option<EnterEnd>, ShimError> {
     let mut line = String::new();
     let mut reader = BufReader::new(control);
@@ -116,30 +116,31 @@ fn run(dir: &Path, control: &UnixStream) -> Result<Option<EnterEnd>, ShimError> 
     Ok(command.attend(control, &shim))
 }
 
-/// As shells and container runtimes answer: 127 for a program that does not exist, 126 for one that can not be executed.
+/// Reports a failed exec as shells and container runtimes do: 127 if the program is missing, 126 if it is not
+/// executable.
 fn not_executed(ask: &EnterSpec, error: &io::Error) -> EnterEnd {
     let program = ask.argv.first().map(String::as_str).unwrap_or_default();
-    // The streams are still the asker's: what it reads is what a shell would have said.
+    // Stderr is still connected to the client, so print the error as a shell would.
     let _nobody_reads = writeln!(io::stderr(), "{program}: {error}");
     EnterEnd::Exited(start_error_code(error))
 }
 
-/// The container as the kernel knows it: its first process.
+/// A running container, represented by its first process.
 struct Place {
     process: OwnedFd,
-    /// What it was executed with.
+    /// The process's initial environment.
     env: Vec<(OsString, OsString)>,
-    /// Namespaces of it that this process is not in.
+    /// The container's namespaces that differ from this process's.
     namespaces: CloneFlags,
 }
 
 impl Place {
-    /// The container of this name below a shim, if its first process runs. Where it is `alone` it needs no mark.
+    /// Finds the first process of the named container below a shim. A sole container (`alone`) needs no marker.
     fn of(shim: i32, container: &str, alone: bool) -> io::Result<Option<Place>> {
         let mark = format!("{CONTAINER_VARIABLE}={container}");
         let children = all_processes().into_iter().filter(|(_, stat)| stat.parent == shim && !stat.is_dead());
         let is_it = |pid: i32| alone || has_environment(pid, &mark).unwrap_or(false);
-        // What a container left behind hangs under the shim too, and began later.
+        // A container's orphans are also children of the shim, but they started later.
         let first =
             children.filter(|(pid, _)| is_it(*pid)).min_by_key(|(pid, stat)| (stat.start_ticks, *pid));
         let Some((pid, _)) = first else { return Ok(None) };
@@ -166,7 +167,7 @@ impl Place {
     }
 }
 
-/// What a process was executed with. One that overwrote it has told what it wanted to tell.
+/// Reads a process's initial environment. If the process has overwritten it, the result is used as is.
 fn environment_of(pid: i32) -> io::Result<Vec<(OsString, OsString)>> {
     let bytes = fs::read(format!("/proc/{pid}/environ"))?;
     let pairs = bytes.split(|byte| *byte == 0).filter_map(|entry| {
@@ -180,7 +181,7 @@ fn environment_of(pid: i32) -> io::Result<Vec<(OsString, OsString)>> {
 fn spawn(ask: &EnterSpec, container: &ContainerSpec, place: &Place) -> io::Result<Child> {
     let program = ask.argv.first().ok_or_else(|| io::Error::other("a command is needed"))?;
     let mut command = Command::new(program);
-    // What is in no spec, because it comes from Secrets, is known by the container's process only.
+    // Values from Secrets are not in the spec, so copy them from the container's process.
     command.args(&ask.argv[1..]).env_clear().envs(place.env.iter().map(|(name, value)| (name, value)));
     command.envs(&container.env).env(MARK_VARIABLE, &ask.mark);
     if ask.tty && !container.env.contains_key("TERM") {
@@ -210,7 +211,7 @@ fn spawn(ask: &EnterSpec, container: &ContainerSpec, place: &Place) -> io::Resul
     command.spawn()
 }
 
-/// Lets go of the command's streams, so that they close when it closes them.
+/// Releases our copies of the command's streams, so that they close when the command closes them.
 fn leave_streams() -> Result<(), ShimError> {
     let null = OpenOptions::new().read(true).write(true).open("/dev/null");
     let null: File = null.map_err(ShimError::file("open", "/dev/null"))?;
@@ -226,7 +227,7 @@ struct Entered {
 }
 
 impl Entered {
-    /// Until it has ended; `None` when nobody waits for it any more.
+    /// Waits for the command to end. Returns `None` if the agent disconnected.
     fn attend(mut self, control: &UnixStream, shim: &OwnedFd) -> Option<EnterEnd> {
         let Ok(child) = pidfd(self.pid()) else {
             self.kill_all();
@@ -253,7 +254,7 @@ impl Entered {
         i32::try_from(self.child.id()).expect("Linux pids fit")
     }
 
-    /// SIGKILL to its group, then to all that carry its mark.
+    /// Sends SIGKILL to the command's process group, then to all processes with its marker.
     fn kill_all(&mut self) {
         let _gone_meanwhile = killpg(Pid::from_raw(self.pid()), Signal::SIGKILL);
         for _ in 0..KILL_ROUNDS {

@@ -1,4 +1,4 @@
-//! What can go wrong before the job's first process exists.
+//! Errors that occur before the job's first process exists.
 
 use std::path::PathBuf;
 
@@ -8,28 +8,25 @@ pub enum ShimError {
     /// A file of the pod's folder could not be used.
     #[error("{action} {}", path.display())]
     File {
-        /// What was tried, for example `read`.
+        /// The failed operation, for example `read`.
         action: &'static str,
         /// The file, relative to the pod's folder or absolute.
         path: PathBuf,
-        /// The system's reason.
         #[source]
         source: std::io::Error,
     },
-    /// A record is not what this version writes.
+    /// A record does not match this version's format.
     #[error("{} is not a record of this version: {reason}", path.display())]
     Malformed {
-        /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The parse error, or a note that the file is missing.
         reason: String,
     },
     /// A system call failed.
     #[error("{call}")]
     System {
-        /// Its name and purpose.
+        /// The call's name and purpose.
         call: &'static str,
-        /// The system's reason.
         #[source]
         source: std::io::Error,
     },
@@ -38,7 +35,7 @@ pub enum ShimError {
     Spec {
         /// The field at fault.
         field: &'static str,
-        /// Why, and what would help.
+        /// The cause and the remedy.
         reason: String,
     },
     /// The folder was used before: a shim runs one command once.
@@ -50,7 +47,7 @@ pub enum ShimError {
 }
 
 impl ShimError {
-    /// With every cause, in one line.
+    /// Formats the error and all its causes on one line.
     pub(crate) fn with_causes(&self) -> String {
         let mut text = self.to_string();
         let mut cause = std::error::Error::source(self);

@@ -1,4 +1,4 @@
-//! Which process a pid means. A pid alone is never trusted: it is reused, and it means nothing after a reboot.
+//! Identifies processes reliably. A pid alone is never trusted: it is reused, and it means nothing after a reboot.
 
 use std::fs;
 use std::io;
@@ -8,7 +8,7 @@ use std::path::Path;
 use nix::libc;
 use serde::{Deserialize, Serialize};
 
-/// One process, for good.
+/// Identifies one process across pid reuse and reboots.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessIdentity {
     /// Process id in the namespace of the recorder's parent.
@@ -19,15 +19,14 @@ pub struct ProcessIdentity {
     pub start_ticks: u64,
 }
 
-/// What `/proc` says about a process now.
+/// The current state of a process according to `/proc`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Liveness {
-    /// It is there.
     Alive,
     /// Gone, or only a zombie. For the init of a PID namespace the kernel shows this only after every
     /// process inside is gone.
     Dead,
-    /// The machine was booted since.
+    /// The machine has rebooted since the process started.
     EarlierBoot,
 }
 

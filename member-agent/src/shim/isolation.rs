@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::error::ShimError;
 
-/// What the agent asks for.
+/// The isolation that the agent requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum IsolationRequest {
     /// A PID namespace where it is permitted.
@@ -26,10 +26,10 @@ pub enum IsolationRequest {
     Subreaper,
 }
 
-/// What was had.
+/// The isolation that the shim obtained.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Isolation {
-    /// The shim is init: its death is the death of all.
+    /// The shim is init, so its death kills all processes of the pod.
     PidNamespace,
     /// The shim adopts orphans; its own death may leave some behind.
     Subreaper,
@@ -52,7 +52,7 @@ pub(crate) fn enter(request: IsolationRequest) -> Result<Isolation, ShimError> {
     if unshare(NAMESPACES).is_ok() {
         return Ok(Isolation::PidNamespace);
     }
-    // No process can leave a user namespace, so a child finds out whether this one would be of use.
+    // A process cannot leave a user namespace, so probe in a child first.
     if probe() == Isolation::Subreaper {
         return Ok(Isolation::Subreaper);
     }
@@ -84,7 +84,7 @@ impl UserNamespace {
     }
 }
 
-/// The rest, inside the new process.
+/// Completes the isolation setup inside the forked process.
 pub(crate) fn settle(isolation: Isolation) -> Result<(), ShimError> {
     match isolation {
         Isolation::PidNamespace => {
@@ -106,7 +106,8 @@ fn mount_own_proc() -> nix::Result<()> {
     mount(Some("proc"), "/proc", Some("proc"), flags, NONE)
 }
 
-/// What [`IsolationRequest::Auto`] would give on this machine. Tried in a child that executes nothing.
+/// Returns the isolation that [`IsolationRequest::Auto`] yields on this machine, probed in a child that executes
+/// nothing.
 pub fn probe() -> Isolation {
     let user_namespace = UserNamespace::of_caller();
     let mut attempt = Command::new("/proc/self/exe");

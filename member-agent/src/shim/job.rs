@@ -29,22 +29,22 @@ pub(crate) struct Job {
     pub(crate) streams: Kept,
 }
 
-/// Why nothing runs.
+/// Why a container's process was not started.
 pub(crate) enum NotStarted {
     /// The fence deadline came first.
     TooLate,
     /// The system refused, most often because the program does not exist.
     Refused {
-        /// As shells answer: 127 for a command that does not exist, 126 for one that can not be executed; 128 for
-        /// mounts that can not be had, as container runtimes do.
+        /// As in shells, 127 for a missing command and 126 for one that is not executable. As in container runtimes,
+        /// 128 for failed mounts.
         code: i32,
-        /// What was tried, and the system's reason.
+        /// The failed operation and the system error.
         message: String,
     },
 }
 
-/// Executes the container's command, unless `deadline` is due by then: it is looked at once more between fork
-/// and exec, so that a shim that was frozen in between executes nothing either.
+/// Executes the container's command, unless `deadline` is due. The deadline is rechecked between fork and exec, so that
+/// a shim that was frozen meanwhile executes nothing either.
 pub(crate) fn spawn(
     container: &ContainerSpec,
     confidential: Option<&ConfidentialContainer>,
@@ -80,7 +80,7 @@ pub(crate) fn spawn(
         });
     }
     let spawned = command.spawn();
-    // Holds the other end of the pipe.
+    // The command holds the write end of the pipe.
     drop(command);
     let mut child = spawned.map_err(|error| match error.raw_os_error() {
         Some(libc::ETIME) => NotStarted::TooLate,
@@ -104,7 +104,7 @@ fn command(
         .env_clear()
         .envs(&container.env)
         .envs(confidential.iter().flat_map(|own| &own.env));
-    // With mounts the folder may be there only after them: then it is their last step.
+    // With mounts, the working folder may exist only afterwards, so the mount plan enters it as its last step.
     if container.mounts.is_empty() {
         command.current_dir(&container.working_dir);
     }
@@ -126,8 +126,8 @@ fn failed_step(pipe: OwnedFd) -> Option<u64> {
     Some(u64::from_ne_bytes(number))
 }
 
-/// The shim blocks what it reads from a descriptor, and whoever started the agent may ignore some (nohup, a shell's
-/// background jobs): both would be inherited.
+/// Resets the signal mask and dispositions, which the job would inherit. The shim blocks signals for its signalfd, and
+/// the agent's parent may ignore some (nohup, a shell's background jobs).
 pub(crate) fn reset_signals() -> io::Result<()> {
     for signal in Signal::iterator().filter(|signal| !matches!(signal, Signal::SIGKILL | Signal::SIGSTOP)) {
         // SAFETY: the default disposition runs no code of ours.
@@ -160,7 +160,7 @@ fn refuse_when_due(deadline: Option<Deadline>) -> io::Result<()> {
     }
 }
 
-/// As shells answer: 127 for a command that does not exist, 126 for one that can not be executed.
+/// Returns the shell's exit code for a failed exec: 127 if the command is missing, 126 if it is not executable.
 pub(crate) fn start_error_code(error: &io::Error) -> i32 {
     if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 }
 }

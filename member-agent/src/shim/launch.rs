@@ -1,7 +1,7 @@
-//! From `muster shim --dir DIR` to a shim on its own.
+//! Launches a detached shim from `muster shim --dir DIR`.
 //!
-//! The process that was called is only the launcher: it forks the shim, waits until the job's first process was
-//! executed or refused, and returns. The shim is then nobody's child but init's and outlives the agent.
+//! The invoked process is only the launcher: it forks the shim, waits until the job's first process is executed or
+//! refused, and returns. The shim is then reparented to init and outlives the agent.
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{Read, Write};
@@ -24,7 +24,7 @@ use super::spec::{EXIT_FILE, LOCK_FILE, SHIM_FILE, ShimSpec};
 use super::supervisor::{Supervisor, TooLate};
 use super::volumes;
 
-/// What the launcher learns from the shim, as the one byte that the ready pipe carries.
+/// Status bytes that the shim sends to the launcher over the ready pipe.
 const STARTED: u8 = b'S';
 const REFUSED: u8 = b'R';
 
@@ -83,8 +83,8 @@ fn launch(dir: &Path) -> Result<u8, ShimError> {
     }
 }
 
-/// The folder's lock, held by exactly one shim or by whoever settles a dead one's end; `None` when it is taken.
-/// It belongs to the open file, so the launcher's end does not release what the shim holds.
+/// Takes the folder's lock, or returns `None` if it is held. The holder is the one shim, or the code that records a
+/// dead shim's end. The lock belongs to the open file, so the shim keeps it when the launcher exits.
 pub(crate) fn take_lock(dir: &Path) -> Result<Option<File>, ShimError> {
     let path = dir.join(LOCK_FILE);
     let opened = OpenOptions::new().write(true).create(true).truncate(false).open(&path);
@@ -105,7 +105,7 @@ fn wait_until_ready(ready: OwnedFd) -> Result<u8, ShimError> {
     }
 }
 
-/// What a shim is made from.
+/// The state that the launcher passes to the forked shim.
 struct Parts {
     spec: ShimSpec,
     confidential: Confidential,
@@ -132,7 +132,7 @@ fn become_shim(parts: Parts, mut ready: File) -> i32 {
     }
 }
 
-/// `None`: the end is on record already, nothing runs.
+/// Starts the pod. Returns `None` if nothing runs and the end is already recorded.
 fn start(parts: Parts) -> Result<Option<Supervisor>, ShimError> {
     let Parts { spec, confidential, isolation, lock } = parts;
     detach()?;
@@ -150,7 +150,7 @@ fn start(parts: Parts) -> Result<Option<Supervisor>, ShimError> {
         .map_err(ShimError::file("write", SHIM_FILE))?;
     match supervisor.begin(now) {
         Err(TooLate) => refuse("the grant lapsed during the start").map(|()| None),
-        // Its only commands could not be executed: then the record is there before anybody is told.
+        // No command could be executed, so write the exit record before notifying the launcher.
         Ok(()) if supervisor.is_done() => {
             supervisor.run();
             Ok(None)
@@ -159,7 +159,7 @@ fn start(parts: Parts) -> Result<Option<Supervisor>, ShimError> {
     }
 }
 
-/// Nothing was executed, because the fence deadline came first.
+/// Records that the fence deadline passed before anything was executed.
 fn refuse(message: &str) -> Result<(), ShimError> {
     let record = ExitRecord {
         started_at_ms: None,
@@ -175,7 +175,7 @@ fn refuse(message: &str) -> Result<(), ShimError> {
         .map_err(ShimError::file("write", EXIT_FILE))
 }
 
-/// Away from the caller's session and standard streams, so that nobody waits for ours to close.
+/// Detaches from the caller's session and standard streams, so that the caller does not wait for them to close.
 fn detach() -> Result<(), ShimError> {
     setsid().map_err(ShimError::system("setsid"))?;
     let null = OpenOptions::new().read(true).write(true).open("/dev/null");

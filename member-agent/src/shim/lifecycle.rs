@@ -13,9 +13,9 @@ use super::spec::{ContainerRole, ContainerSpec, RestartPolicy};
 
 /// The second restart's delay.
 const BACKOFF_FIRST_MS: u64 = 10_000;
-/// The longest.
+/// The maximum restart delay.
 const BACKOFF_MAX_MS: u64 = 300_000;
-/// A container that ran so long begins anew.
+/// Running for this long resets a container's backoff.
 const BACKOFF_RESET_MS: u64 = 600_000;
 
 /// All containers of one pod.
@@ -29,12 +29,12 @@ struct Container {
     role: ContainerRole,
     state: State,
     restarts: u32,
-    /// Restarts since it last ran for long.
+    /// Restarts since the backoff was last reset.
     in_row: u32,
     last: Option<ContainerEnd>,
 }
 
-/// Boot milliseconds throughout, but for `since_ms`, which is for people.
+/// A container's state. Times are boot milliseconds, except `since_ms`, which is for display.
 enum State {
     Waiting { from_boot_ms: u64 },
     Running { pid: i32, since_boot_ms: u64, since_ms: u64 },
@@ -60,7 +60,7 @@ impl Lifecycle {
         self.startable().find(|index| due(&self.containers[*index]))
     }
 
-    /// When a container that waits has to be looked at.
+    /// Returns the earliest start time of a waiting container.
     pub(crate) fn next_start(&self) -> Option<u64> {
         let waits = self.startable().filter_map(|index| match self.containers[index].state {
             State::Waiting { from_boot_ms } => Some(from_boot_ms),
@@ -125,7 +125,7 @@ impl Lifecycle {
             .position(|container| matches!(container.state, State::Running { pid, .. } if pid == wanted))
     }
 
-    /// When a running container was started, for people.
+    /// Returns a running container's start time, for display.
     pub(crate) fn since_ms(&self, index: usize) -> Option<u64> {
         if let State::Running { since_ms, .. } = self.containers[index].state { Some(since_ms) } else { None }
     }
@@ -146,7 +146,6 @@ impl Lifecycle {
         self.failed_init().or(failed).or_else(|| mains().find_map(Container::last_end))
     }
 
-    /// Every container as it stands.
     pub(crate) fn statuses(&self) -> Vec<ContainerStatus> {
         let waits_for_init = self.containers.iter().any(|container| {
             container.role == ContainerRole::Init && !matches!(container.state, State::Ended(_))

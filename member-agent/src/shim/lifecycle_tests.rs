@@ -1,4 +1,4 @@
-//! Pods played on paper: one line per thing that happens, and what is started then.
+//! Lifecycle tests without processes. Each line shows an event and the containers that it starts.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -6,9 +6,7 @@ use jiff::Timestamp;
 /// Which output a line came from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stream {
-    /// Standard output.
     Stdout,
-    /// Standard error.
     Stderr,
 }
 
@@ -35,11 +33,9 @@ pub enum Piece {
 pub struct LogLine<'a> {
     /// RFC 3339 with nine digits of a second, UTC: sorts as text.
     pub stamp: &'a str,
-    /// Where it was written to.
     pub stream: Stream,
     /// Whether the line ends here.
     pub piece: Piece,
-    /// What the job wrote.
     pub text: &'a [u8],
 }
 
@@ -72,7 +68,7 @@ impl<'a> LogLine<'a> {
     }
 }
 
-/// A time as entries carry it.
+/// Formats the timestamp of a log entry.
 pub fn stamp(time: Timestamp) -> String {
     format!("{time:.9}")
 }

@@ -21,7 +21,7 @@ const MAX_TEXT_BYTES: usize = 16 * 1024;
 const BATCH_BYTES: usize = 32 * 1024;
 /// How long the beginning of a line waits for its end. A progress bar may write for hours before it ends its line.
 const HOLD_BACK: Duration = Duration::from_millis(500);
-/// The same of a terminal: a prompt has no end of line.
+/// The hold-back time for terminals, whose prompts have no newline.
 const TERMINAL_HOLD_BACK: Duration = Duration::from_millis(10);
 /// The thread needs no deep stack, and there is one per pod.
 const STACK_BYTES: usize = 128 * 1024;
@@ -81,7 +81,7 @@ impl Pipe {
 /// Waits for output once; false when both pipes are closed.
 fn pump_once(pipes: &mut [Pipe; 2], batch: &mut Batch) -> bool {
     let due = pipes.iter().filter_map(|pipe| pipe.splitter.due()).min();
-    // Rounded up: one that wakes a moment too early would find nothing due.
+    // Round up, because waking too early would find nothing due.
     let timeout = due.map(|due| due.saturating_duration_since(Instant::now()) + Duration::from_millis(1));
     let timeout =
         timeout.map_or(PollTimeout::NONE, |wait| PollTimeout::try_from(wait).unwrap_or(PollTimeout::MAX));
@@ -114,7 +114,7 @@ struct LineSplitter {
     hold_back: Duration,
     /// The beginning of a line.
     held: Vec<u8>,
-    /// When its first byte came.
+    /// When the first held byte arrived.
     held_since: Option<Instant>,
 }
 
@@ -123,7 +123,7 @@ impl LineSplitter {
         LineSplitter { stream, hold_back, held: Vec::new(), held_since: None }
     }
 
-    /// When what is held has to be written, complete or not.
+    /// Returns when the held partial line must be written.
     fn due(&self) -> Option<Instant> {
         self.held_since.map(|since| since + self.hold_back)
     }
@@ -158,7 +158,7 @@ impl LineSplitter {
         }
     }
 
-    /// The line will not be completed soon, or ever.
+    /// Writes the held text as a partial entry, because its line may not end soon.
     fn give_up_held(&mut self, batch: &mut Batch) {
         if !self.held.is_empty() {
             batch.push(&stamp(Timestamp::now()), self.stream, Piece::Partial, &self.held);

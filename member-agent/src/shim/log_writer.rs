@@ -1,6 +1,6 @@
 //! A log that keeps the newest bytes: two files of half the cap each, the older one replaced by rename.
 //!
-//! It never blocks or fails its caller: what the disk does not take is dropped and counted.
+//! The writer never blocks or fails its caller. Bytes that the disk rejects are dropped and counted.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::Write;
@@ -55,7 +55,7 @@ impl LogWriter {
         Ok(())
     }
 
-    /// A batch that fits only in part is taken back: no torn entry stays in the file.
+    /// Appends a batch. A partial write is truncated, so that no torn entry remains.
     fn append(&mut self, batch: &[u8]) -> std::io::Result<()> {
         let Some(current) = &mut self.current else { return Err(std::io::ErrorKind::NotFound.into()) };
         match current.file.write_all(batch) {

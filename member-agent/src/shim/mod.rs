@@ -10,8 +10,8 @@
 //! the agent removes the folder. As init of a PID namespace its own death kills every process of the pod; where
 //! that is not permitted it is a subreaper and says so, and the backend then offers no fencing.
 //!
-//! It plays the containers of one pod by the template's rules, restarts in place included, and decides nothing about
-//! jobs; `exec` puts commands beside it (`enter`). It uses no async runtime, because it exists once per pod.
+//! The shim runs the containers of one pod by the template's rules, including restarts in place, and makes no decisions
+//! about jobs. `enter` adds commands for `exec`. The shim uses no async runtime, because it runs once per pod.
 
 pub mod client;
 pub mod clock;

@@ -25,16 +25,16 @@ use super::volumes::folder_of;
 
 /// The most entries of a folder that is replaced by one in memory.
 const MAX_ENTRIES: usize = 4_096;
-/// What may be written into such a folder.
+/// Mount options, including the size limit, of a tmpfs that shadows a folder.
 const SHADOW_OPTIONS: &std::ffi::CStr = c"mode=0755,size=16m";
 
-/// What to do, in order.
+/// The ordered steps that build a container's file tree.
 pub(crate) struct MountPlan {
     steps: Vec<Step>,
 }
 
 enum Step {
-    /// A mount namespace of its own, from which nothing spreads.
+    /// Enters a new mount namespace with private propagation.
     Detach,
     Folder(CString),
     File(CString),
@@ -50,7 +50,7 @@ enum Step {
     ReadOnly(CString),
     /// Makes this the root.
     Enter(CString),
-    /// Begins here.
+    /// Changes to this working folder.
     Into(CString),
 }
 
@@ -135,7 +135,7 @@ impl Step {
     }
 }
 
-/// A return value of libc.
+/// Converts a libc return value to a `Result`.
 fn check(answer: libc::c_int) -> Result<(), Errno> {
     if answer == 0 { Ok(()) } else { Err(Errno::last()) }
 }
@@ -207,7 +207,7 @@ struct Target<'a> {
     is_folder: bool,
     /// The deepest part that exists, without symbolic links.
     existing: PathBuf,
-    /// What is missing below it.
+    /// The rest of the path, which does not exist.
     missing: PathBuf,
 }
 
@@ -217,7 +217,7 @@ impl Planner {
         for spec in mounts {
             targets.push(self.look_up(pod, spec)?);
         }
-        // Parents first, so that what lies deeper is mounted into what is there by then.
+        // Mount parents first, so that nested mounts end up inside them.
         targets.sort_by_key(|target| target.path().components().count());
         self.lay_ground(&targets)?;
         for target in &targets {
@@ -239,14 +239,14 @@ impl Planner {
         let volume = pod.join(folder_of(&spec.volume));
         let source = volume.join(&spec.sub_path);
         if !source.exists() {
-            // A part of a volume that nobody has made yet is a folder, as the kubelet makes it.
+            // Create a missing subPath as a folder, as the kubelet does.
             fs::create_dir_all(&source)?;
         }
         let (existing, missing) = deepest_existing(&spec.target)?;
         Ok(Target { spec, is_folder: source.is_dir(), source, existing, missing })
     }
 
-    /// The root, and folders in memory where something has to be made that the machine does not have.
+    /// Plans the root mount, and a tmpfs over each folder in which a missing path must be created.
     fn lay_ground(&mut self, targets: &[Target<'_>]) -> io::Result<()> {
         let earlier = |target: &Target<'_>| {
             let path = target.path();
@@ -261,7 +261,7 @@ impl Planner {
             let at = c_path(&self.root)?;
             self.steps.push(Step::Bind { from: c"/".to_owned(), at });
         }
-        // In the order of paths: a folder comes before what is in it.
+        // Path order puts each folder before its children.
         for folder in in_memory {
             self.shadow(folder)?;
         }
@@ -336,7 +336,7 @@ impl Planner {
         Ok(())
     }
 
-    /// A path of the container, while its tree is put together.
+    /// Maps a container path into the tree under construction.
     fn inside(&self, path: &Path) -> io::Result<CString> {
         c_path(&self.root.join(path.strip_prefix("/").unwrap_or(path)))
     }

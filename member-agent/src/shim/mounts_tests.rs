@@ -1,10 +1,10 @@
-//! Plans for trees that are there and trees that are not. Nothing is mounted.
+//! Tests of mount plans for existing and missing paths. Nothing is mounted.
 
 use expect_test::{Expect, expect};
 
 use super::*;
 
-/// What a container with these mounts (`VOLUME[/SUB] TARGET`) does, with the temporary folder of the test left out.
+/// Checks the planned steps for these mounts (`VOLUME[/SUB] TARGET`), with the test's temporary folder elided.
 fn check(mounts: &[&str], want: &Expect) {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path().canonicalize().unwrap();

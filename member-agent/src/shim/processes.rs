@@ -44,27 +44,26 @@ pub(crate) fn reap_one() -> Reaped {
     }
 }
 
-/// What [`reap_one`] found.
+/// The result of [`reap_one`].
 pub(crate) enum Reaped {
-    /// This one ended.
+    /// A child has ended.
     Child { pid: i32, status: ExitStatus },
     /// All children still run.
     NoneYet,
-    /// There are none.
     NoChildren,
 }
 
-/// What ended containers left behind while others of the pod go on: their process groups, and processes that carry
-/// their mark, wherever they detached to.
+/// Processes left by ended containers while the pod keeps running: their process groups, and detached processes with
+/// their marker.
 pub(crate) struct Remains {
     marks: Vec<[String; 2]>,
-    /// Whether `/proc` numbers processes as this one does; if not, marks can not be looked for.
+    /// Whether `/proc` belongs to this PID namespace. Otherwise markers cannot be searched.
     can_look: bool,
     ended: Vec<(usize, i32)>,
 }
 
 impl Remains {
-    /// Of the containers of a pod; nothing yet.
+    /// Creates an empty tracker for a pod's containers.
     pub(crate) fn of(spec: &ShimSpec, isolation: Isolation) -> Remains {
         let own_proc =
             || fs::read_link("/proc/self").is_ok_and(|link| link.to_str() == Some(&getpid().to_string()));
@@ -94,7 +93,7 @@ impl Remains {
         self.ended.clear();
     }
 
-    /// SIGKILL to all of it; what has none left is done.
+    /// Sends SIGKILL to all leftovers, and forgets containers that have none.
     pub(crate) fn kill(&mut self) {
         if self.ended.is_empty() {
             return;

@@ -1,37 +1,35 @@
-//! The control socket's language: one JSON line asks, one answers, any number per connection.
+//! The control socket's protocol: one JSON line per request and per reply, any number per connection.
 
 use serde::{Deserialize, Serialize};
 
 use super::deadline::FenceGrant;
 use super::isolation::Isolation;
 
-/// What the agent may ask of a shim.
+/// A request from the agent to a shim.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "op", rename_all = "camelCase", deny_unknown_fields)]
 pub enum Request {
-    /// How is it.
     Status,
     /// A later fence deadline.
     Renew(FenceGrant),
-    /// SIGTERM to everything, SIGKILL to what is left after the grace.
+    /// Sends SIGTERM to all processes, and SIGKILL after the grace period.
     Stop {
-        /// Milliseconds between the two.
+        /// Milliseconds between SIGTERM and SIGKILL.
         grace_ms: u64,
         /// Becomes the reason of the exit record.
         reason: StopReason,
-        /// Becomes its message.
+        /// Becomes the message of the exit record.
         #[serde(default)]
         message: String,
     },
     /// One signal to the groups of all running containers, for example to write a checkpoint.
     Signal {
-        /// Linux's number.
+        /// The Linux signal number.
         number: i32,
     },
-    /// A copy of our end of a container's input. The connection stays with it: when it closes, whoever attached is gone;
-    /// the shim closes it when the container has ended.
+    /// Requests a copy of the shim's end of a container's stdin. The client detaches by closing the connection, and the
+    /// shim closes it when the container ends.
     Attach {
-        /// Its name.
         container: String,
         /// Whether something is to be written, or only the terminal's size is to be set.
         input: bool,
@@ -47,7 +45,7 @@ pub enum StopReason {
     DeadlineExceeded,
     /// The agent found the fence deadline passed.
     Fenced,
-    /// It used more disk than it may.
+    /// The pod exceeded a disk limit.
     Evicted,
     /// The pod's own `activeDeadlineSeconds` passed.
     PodDeadlineExceeded,
@@ -57,20 +55,18 @@ pub enum StopReason {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "answer", rename_all = "camelCase")]
 pub enum Reply {
-    /// To [`Request::Status`].
+    /// The reply to [`Request::Status`].
     Status(ShimStatus),
-    /// Done.
     Done,
     /// Understood and refused.
     Refused {
-        /// Why.
         reason: Refusal,
-        /// For people.
+        /// A human-readable explanation.
         message: String,
     },
-    /// To [`Request::Attach`].
+    /// The reply to [`Request::Attach`].
     Attached {
-        /// Whether bytes are taken. A descriptor comes with the answer if they are, or if there is a terminal.
+        /// Whether the container accepts input. The reply carries a descriptor if it does, or if there is a terminal.
         takes_bytes: bool,
     },
 }
@@ -86,16 +82,14 @@ pub enum Refusal {
     NotFenced,
     /// The pod is over.
     Ended,
-    /// As many are attached as the shim takes.
+    /// The limit of attached clients is reached.
     TooMany,
 }
 
 /// A shim's view of its pod.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShimStatus {
-    /// Where it stands.
     pub phase: ShimPhase,
-    /// How its processes are held together.
     pub isolation: Isolation,
     /// Milliseconds until the fence deadline.
     pub fence_left_ms: Option<u64>,
@@ -106,12 +100,11 @@ pub struct ShimStatus {
 /// The life of a pod's processes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ShimPhase {
-    /// Its containers run.
     Running,
     /// SIGTERM went out.
     Stopping,
     /// The pod is over or SIGKILL went out; the rest is being collected.
     Ending,
-    /// Over; only the record is not on disk yet.
+    /// The pod has ended, but its exit record is not on disk yet.
     Ended,
 }

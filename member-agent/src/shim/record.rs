@@ -1,4 +1,4 @@
-//! What the shim leaves behind: who it is, and how the pod ended.
+//! The records that the shim writes: its identity and the pod's end.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,9 +12,8 @@ use super::protocol::StopReason;
 pub struct ShimRecord {
     /// The shim, as processes outside its namespace see it.
     pub shim: ProcessIdentity,
-    /// How the pod's processes are held together.
     pub isolation: Isolation,
-    /// Unix milliseconds.
+    /// Start time in Unix milliseconds.
     pub started_at_ms: u64,
 }
 
@@ -23,19 +22,18 @@ pub struct ShimRecord {
 pub struct ExitRecord {
     /// Unix milliseconds; none when nothing ran.
     pub started_at_ms: Option<u64>,
-    /// Unix milliseconds.
+    /// End time in Unix milliseconds.
     pub finished_at_ms: u64,
     /// Exit code as a shell and Kubernetes give it, 128 + signal for a killed process; none when nobody saw it.
     pub code: Option<i32>,
     /// The signal that ended the main process.
     pub signal: Option<i32>,
-    /// Why it ended.
     pub reason: ExitReason,
-    /// For people; empty when the reason says it all.
+    /// Human-readable details. Empty if the reason suffices.
     pub message: String,
     /// Bytes of output that could not be stored.
     pub dropped_log_bytes: u64,
-    /// Every container, in the order of the spec; empty when nobody knows.
+    /// All containers in spec order. Empty if unknown.
     #[serde(default)]
     pub containers: Vec<ContainerStatus>,
 }
@@ -43,44 +41,41 @@ pub struct ExitRecord {
 /// One container of a pod: an entry of `containers.json` while the pod runs, of `exit.json` afterwards.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ContainerStatus {
-    /// Its name in the template.
+    /// The container's name in the template.
     pub name: String,
     /// Whether it is an init container, sidecars included.
     pub init: bool,
-    /// How often it was started again in place.
+    /// The number of restarts in place.
     pub restarts: u32,
-    /// Where it stands.
     pub state: ContainerState,
-    /// How it ended before it was started again.
+    /// The end of the previous run, after a restart.
     pub last: Option<ContainerEnd>,
-    /// What its readiness probe says; none where nobody plays probes.
+    /// The result of the readiness probe, or `None` if probes are not run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready: Option<bool>,
 }
 
-/// Where a container stands.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ContainerState {
     /// Not started, or not started again yet.
     Waiting {
-        /// One word, as the kubelet says it.
+        /// A one-word reason in the kubelet's terms.
         reason: String,
     },
-    /// Its process runs.
     Running {
-        /// Unix milliseconds.
+        /// Start time in Unix milliseconds.
         since_ms: u64,
     },
     /// Ended, and is not started again.
     Ended(ContainerEnd),
 }
 
-/// How a container ended once.
+/// The end of one run of a container.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ContainerEnd {
     /// Unix milliseconds; none when its command could not be executed.
     pub started_at_ms: Option<u64>,
-    /// Unix milliseconds.
+    /// End time in Unix milliseconds.
     pub finished_at_ms: u64,
     /// Exit code, 128 + signal for a killed process.
     pub code: Option<i32>,
@@ -88,7 +83,7 @@ pub struct ContainerEnd {
     pub signal: Option<i32>,
     /// `Completed`, `Error` or `StartError`.
     pub reason: ExitReason,
-    /// For people; empty when the reason says it all.
+    /// Human-readable details. Empty if the reason suffices.
     pub message: String,
 }
 
@@ -113,7 +108,7 @@ pub enum ExitReason {
     NotStarted,
     /// Stopped because it used more disk than it may.
     Evicted,
-    /// Stopped because the pod's own active deadline passed: other than that of its job, it fails the pod alone.
+    /// Stopped because the pod's own active deadline passed. Unlike the job's deadline, this fails only the pod.
     PodDeadlineExceeded,
 }
 

@@ -1,4 +1,4 @@
-//! What the agent writes before it starts a shim, and the names inside a pod's folder.
+//! The spec that the agent writes before it starts a shim, and the file names in a pod's folder.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -14,11 +14,11 @@ use super::isolation::IsolationRequest;
 pub const SPEC_FILE: &str = "spec.json";
 /// The lock that a shim holds as long as it lives.
 pub const LOCK_FILE: &str = "lock";
-/// Which process the shim is.
+/// The shim's process identity.
 pub const SHIM_FILE: &str = "shim.json";
 /// How the pod ended, written durably by the shim.
 pub const EXIT_FILE: &str = "exit.json";
-/// How the containers of a running pod stand; means nothing after a reboot.
+/// The container statuses of a running pod. Invalid after a reboot.
 pub const CONTAINERS_FILE: &str = "containers.json";
 /// The folder of the pod's volumes.
 pub const VOLUMES_FOLDER: &str = "volumes";
@@ -29,16 +29,16 @@ pub const SOCKET_FILE: &str = "shim.sock";
 /// The log of a pod with one container; the older half is beside it with [`OLD_LOG_SUFFIX`]. With several containers
 /// each has its own, with its name behind a dash.
 pub const LOG_FILE: &str = "log";
-/// What the older half of a log is called.
+/// The file name suffix of a log's older half.
 pub const OLD_LOG_SUFFIX: &str = ".1";
 /// Marks every process of a pod, so that leftovers can be found where there is no PID namespace.
 pub const POD_VARIABLE: &str = "MUSTER_POD";
 /// Marks every process of a container within its pod.
 pub const CONTAINER_VARIABLE: &str = "MUSTER_CONTAINER";
-/// The least that a log may be capped at: several batches of the log writer.
+/// The smallest allowed log cap: several batches of the log writer.
 pub const MIN_LOG_CAP_BYTES: u64 = 128 * 1024;
 
-/// Which pod of which attempt: what every record about a pod carries.
+/// Identifies a pod and its attempt in every record about the pod.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PodIdentity {
     /// Name of the Pod as users see it.
@@ -57,13 +57,12 @@ pub struct PodIdentity {
     pub gpus: Vec<String>,
 }
 
-/// One pod, ready to run: nothing in here is expanded or looked up any more. It lies on disk, so what comes from a Secret
-/// is not in here but in [`super::confidential::Confidential`].
+/// A fully resolved pod, ready to run. The spec is stored on disk, so values from Secrets are kept in
+/// [`super::confidential::Confidential`] instead.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShimSpec {
     /// Version of this record.
     pub version: u32,
-    /// Which pod.
     pub pod: PodIdentity,
     /// The boot that the fence's clock readings belong to.
     pub boot_id: String,
@@ -73,18 +72,16 @@ pub struct ShimSpec {
     pub grace_ms: u64,
     /// The fence deadline; none when the attempt is not fenced.
     pub fence: Option<FenceGrant>,
-    /// How to hold the processes together.
     pub isolation: IsolationRequest,
-    /// What happens when a container fails.
     #[serde(default)]
     pub restart: RestartPolicy,
     /// Volumes that containers mount.
     #[serde(default)]
     pub volumes: Vec<VolumeSpec>,
-    /// Whether the rest comes over the launcher's standard input.
+    /// Whether confidential data follows on the launcher's standard input.
     #[serde(default)]
     pub is_confidential: bool,
-    /// How much disk it may use; looked after by the agent.
+    /// The pod's disk limits, which the agent enforces.
     #[serde(default)]
     pub disk: DiskLimits,
     /// How long the pod may be active, init containers and restarts included (Kubernetes API,
@@ -102,17 +99,16 @@ pub struct DiskLimits {
     pub pod_bytes: Option<u64>,
 }
 
-/// What happens when an init or main container fails (Kubernetes API, `PodSpec.restartPolicy`).
+/// The reaction to a failed init or main container (Kubernetes API, `PodSpec.restartPolicy`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RestartPolicy {
     /// The pod fails.
     #[default]
     Never,
-    /// It is started again in place, with a back-off.
+    /// The container is restarted in place, with a backoff.
     OnFailure,
 }
 
-/// What a container is to its pod.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ContainerRole {
     /// Has to complete before the next container is started.
@@ -127,47 +123,45 @@ pub enum ContainerRole {
 /// A volume of the pod.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VolumeSpec {
-    /// Its name in the template, a DNS label.
+    /// The volume's name in the template, a DNS label.
     pub name: String,
-    /// Where its content is.
     pub kind: VolumeKind,
 }
 
-/// Where a volume's content is.
+/// The storage behind a volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum VolumeKind {
     /// In a folder of the pod's folder.
     Folder,
-    /// In memory.
+    /// In a tmpfs.
     Memory {
-        /// The most it may hold; none: what the kernel gives by default.
+        /// The size limit. `None` uses the kernel's default.
         limit_bytes: Option<u64>,
     },
     /// Files of ConfigMaps, Secrets and the downward API, in memory that only the pod sees.
     Files,
 }
 
-/// Where a container sees a volume.
+/// A container's volume mount.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MountSpec {
     /// The volume's name.
     pub volume: String,
-    /// What of the volume; empty: all of it. Relative, without `..`.
+    /// The path to mount within the volume, relative and without `..`. Empty for the whole volume.
     pub sub_path: PathBuf,
     /// Absolute path in the container.
     pub target: PathBuf,
-    /// Whether it can not be written to.
     pub read_only: bool,
 }
 
 /// One command of a pod.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ContainerSpec {
-    /// Its name in the template.
+    /// The container's name in the template.
     pub name: String,
     /// Program and arguments, expanded.
     pub argv: Vec<String>,
-    /// The environment less what comes from Secrets; nothing is inherited from the agent.
+    /// The environment without values from Secrets. Nothing is inherited from the agent.
     pub env: BTreeMap<String, String>,
     /// Absolute path of the working folder.
     pub working_dir: PathBuf,
@@ -177,13 +171,10 @@ pub struct ContainerSpec {
     pub log: PathBuf,
     /// Bytes of log that are kept, at least [`MIN_LOG_CAP_BYTES`].
     pub log_cap_bytes: u64,
-    /// What it is to the pod.
     #[serde(default)]
     pub role: ContainerRole,
-    /// Where it sees volumes.
     #[serde(default)]
     pub mounts: Vec<MountSpec>,
-    /// What it reads.
     #[serde(default)]
     pub input: InputSpec,
     /// Whether its standard streams are a terminal.
@@ -191,15 +182,15 @@ pub struct ContainerSpec {
     pub tty: bool,
 }
 
-/// What a container reads (Kubernetes API, `Container.stdin` and `stdinOnce`).
+/// A container's stdin mode (Kubernetes API, `Container.stdin` and `stdinOnce`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum InputSpec {
-    /// The end, at once.
+    /// Reads return EOF immediately.
     #[default]
     Nothing,
-    /// What everybody who attaches writes; it never ends.
+    /// Stdin stays open for all clients that attach.
     Open,
-    /// What is written until the first client that attaches goes.
+    /// Stdin closes when the first attached client leaves.
     Once,
 }
 
@@ -216,7 +207,7 @@ impl ShimSpec {
     /// The version this build reads and writes.
     pub const VERSION: u32 = 1;
 
-    /// Reads the spec in `dir` and checks what the shim relies on.
+    /// Reads and validates the spec in `dir`.
     pub fn read(dir: &Path) -> Result<ShimSpec, ShimError> {
         let spec: ShimSpec = durable::read_json(dir, SPEC_FILE)?.ok_or_else(|| ShimError::Malformed {
             path: dir.join(SPEC_FILE),

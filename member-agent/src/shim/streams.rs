@@ -1,13 +1,13 @@
-//! The standard streams of a container: what its first process gets, and what the shim keeps.
+//! The standard streams between a container's first process and the shim.
 //!
 //! ```text
 //!  shim keeps: input --pipe---> 0        or  terminal <--both ways--> 0, 1, 2
 //!              log <--pipes---- 1, 2         (log and input are the same descriptor)
 //! ```
 //!
-//! The shim never writes to an input. It hands a copy of its end to an agent that asks (`control`), so that what somebody
-//! types is held back by the pipe itself, and outlives neither the agent that carries it nor the container. As long as the
-//! shim keeps its own copy the container sees no end of its input.
+//! The shim never writes to stdin. It hands a copy of its end to the agent on request (`control`), so the pipe itself
+//! applies backpressure, and pending input outlives neither that agent nor the container. The container sees no EOF
+//! while the shim keeps its own copy.
 
 use std::fs::File;
 use std::io;
@@ -21,7 +21,7 @@ use nix::unistd::pipe2;
 
 use super::spec::{ContainerSpec, InputSpec};
 
-/// What the shim keeps of a container's streams.
+/// The shim's ends of a container's streams.
 pub(crate) struct Kept {
     pub(crate) stdout: File,
     /// None with a terminal: it has one output.
@@ -29,7 +29,7 @@ pub(crate) struct Kept {
     pub(crate) input: Option<Input>,
 }
 
-/// The shim's end of what a container reads.
+/// The shim's end of a container's stdin.
 pub(crate) struct Input {
     end: OwnedFd,
     spec: InputSpec,
@@ -43,7 +43,7 @@ pub(crate) enum Streams {
 }
 
 impl Streams {
-    /// Opens what the container wants and gives the command its ends.
+    /// Opens pipes or a terminal, as the container specifies, and connects the command to them.
     pub(crate) fn open(container: &ContainerSpec, command: &mut Command) -> io::Result<Streams> {
         if container.tty {
             return Streams::terminal(container.input, command);
@@ -78,7 +78,7 @@ impl Streams {
         matches!(self, Streams::Terminal { .. })
     }
 
-    /// What is ours, once the command runs.
+    /// Returns the shim's ends once the command has been spawned.
     pub(crate) fn keep(self, child: &mut Child) -> Kept {
         match self {
             Streams::Terminal { output, input } => Kept { stdout: output, stderr: None, input: Some(input) },
@@ -93,7 +93,7 @@ impl Streams {
 }
 
 impl Input {
-    /// What somebody who attaches may have.
+    /// Returns the descriptor to share with an attaching client.
     pub(crate) fn end(&self) -> BorrowedFd<'_> {
         self.end.as_fd()
     }
@@ -108,7 +108,8 @@ impl Input {
         self.spec != InputSpec::Nothing
     }
 
-    /// Whether it ends with the first client. A terminal does not: its end would be the container's.
+    /// Returns whether stdin closes when the first client leaves. A terminal stays open, since closing it would end the
+    /// container.
     pub(crate) fn ends_with_client(&self) -> bool {
         self.spec == InputSpec::Once && !self.is_terminal
     }

@@ -35,7 +35,7 @@ const OVERDUE: &str = "Pod was active on the node longer than the specified dead
 /// How long the end waits for the disk to take the last output.
 const LOG_PATIENCE: Duration = Duration::from_secs(2);
 
-/// Everything that one shim holds.
+/// The state of one shim.
 pub(crate) struct Supervisor {
     spec: ShimSpec,
     confidential: Confidential,
@@ -43,7 +43,7 @@ pub(crate) struct Supervisor {
     deadline: Option<Deadline>,
     stop: Option<Stop>,
     life: Lifecycle,
-    /// What ended containers left behind while others go on.
+    /// Processes left by ended containers while others still run.
     remains: Remains,
     children_left: bool,
     started_at_ms: u64,
@@ -52,9 +52,9 @@ pub(crate) struct Supervisor {
     dropped: DroppedBytes,
     /// The log of each container's run, by its position in the spec.
     pumps: Vec<Option<LogPump>>,
-    /// What running containers read, likewise.
+    /// The stdin of each running container, by its position in the spec.
     inputs: Vec<Option<Input>>,
-    /// What `containers.json` says.
+    /// The statuses last written to `containers.json`.
     told: Vec<ContainerStatus>,
     control: ControlServer,
     wakes: Wakes,
@@ -64,7 +64,7 @@ pub(crate) struct Supervisor {
 
 /// A stop in progress.
 struct Stop {
-    /// None: the pod is over by itself, and its sidecars are let go.
+    /// `None` if the pod finished by itself and only its sidecars are being stopped.
     reason: Option<StopReason>,
     message: String,
     kill_at_boot_ms: u64,
@@ -75,7 +75,7 @@ struct Stop {
 pub(crate) struct TooLate;
 
 impl Supervisor {
-    /// Everything that can fail, done before anything runs.
+    /// Does all fallible setup before any container runs.
     pub(crate) fn new(
         spec: ShimSpec,
         confidential: Confidential,
@@ -102,18 +102,18 @@ impl Supervisor {
             confidential,
             _lock: lock,
         };
-        // Before anything runs: from its first moment on a stop of this process must not delay the fence.
+        // Arm the timers before anything runs, so that freezing the shim can never delay the fence.
         supervisor.wakes.arm(supervisor.next_check());
         Ok(supervisor)
     }
 
-    /// Starts what is to be started first.
+    /// Starts the first containers.
     pub(crate) fn begin(&mut self, now: ClockReading) -> Result<(), TooLate> {
         self.started_at_ms = now.real_ms;
         self.overdue_at_boot_ms = self.spec.active_deadline_ms.map(|ms| now.boot_ms.saturating_add(ms));
         self.start_due(now)?;
         self.tell_containers();
-        // Before anybody hears that it runs: what was set until now was the time of this start.
+        // Rearm before the start is reported, because the timers are still set to the time of this start.
         self.wakes.arm(self.next_check());
         Ok(())
     }
@@ -123,7 +123,7 @@ impl Supervisor {
         !self.children_left && (self.life.is_over() || self.stop.is_some())
     }
 
-    /// Until nothing of the pod is left and its end is on disk.
+    /// Runs until all processes of the pod are gone and its end is on disk.
     pub(crate) fn run(mut self) {
         while !self.is_done() {
             let signals = self.wait();
@@ -133,7 +133,7 @@ impl Supervisor {
             self.enforce_deadline(now);
             self.enforce_grace(now);
             self.collect(now);
-            // After the ends: what completed in time has completed, however late this process looks.
+            // Check after reaping, so that a pod that finished in time counts as completed even if the shim runs late.
             self.enforce_active_deadline(now);
             if signals.iter().any(|signal| [Signal::SIGTERM, Signal::SIGINT].contains(signal)) {
                 self.begin_stop(StopReason::Stopped, "", now.boot_ms.saturating_add(self.spec.grace_ms));
@@ -141,11 +141,11 @@ impl Supervisor {
             self.answer_requests();
             self.let_sidecars_go(now);
             self.sweep();
-            // One that comes too late for its deadline is ended by it in the next turn.
+            // If a start misses the fence deadline, the next iteration ends the pod.
             let _too_late = self.start_due(SystemClock.now());
             self.tell_containers();
         }
-        // Nothing is due any more but the record: a stop before it is written must not last either.
+        // Only the exit record remains. Arm the timers so that a shim frozen before writing it is resumed.
         self.wakes.arm(Some(in_ms(0)));
         let logged = self.finish_logs();
         let record = self.exit_record(logged);
@@ -154,12 +154,12 @@ impl Supervisor {
 
     fn wait(&mut self) -> Vec<Signal> {
         let busy = self.is_killing() || !self.remains.is_empty();
-        // While it kills, a stop of this process must not last either.
+        // Keep the timers armed while killing, so that a frozen shim is resumed.
         self.wakes.arm(if busy { Some(in_ms(KILL_AGAIN_MS)) } else { self.next_check() });
         self.wakes.wait(self.control.descriptors(), busy.then_some(KILL_AGAIN_MS))
     }
 
-    /// When the clocks alone make something due.
+    /// Returns the next time at which a timed action is due.
     fn next_check(&self) -> Option<ClockReading> {
         let fence = self.deadline.as_ref().and_then(Deadline::next_check);
         let grace = self.stop.as_ref().filter(|stop| !stop.killed).map(|stop| stop.kill_at_boot_ms);
@@ -170,7 +170,7 @@ impl Supervisor {
         Some(ClockReading { boot_ms, real_ms: fence.map_or(u64::MAX, |fence| fence.real_ms) })
     }
 
-    /// Starts what is due, unless the pod is being stopped or an ended container is still being cleared away.
+    /// Starts due containers, unless the pod is stopping or an ended container's leftovers are still being killed.
     fn start_due(&mut self, now: ClockReading) -> Result<(), TooLate> {
         while self.stop.is_none() && self.remains.is_empty() {
             let Some(index) = self.life.due(now.boot_ms) else { break };
@@ -232,8 +232,8 @@ impl Supervisor {
         }
     }
 
-    /// SIGTERM to everything at the first demand. Later ones may only bring SIGKILL closer, and a fence takes
-    /// over whatever was asked before.
+    /// Sends SIGTERM on the first stop request. Later requests can only advance SIGKILL, and a fence overrides the
+    /// earlier reason.
     fn begin_stop(&mut self, reason: StopReason, message: &str, kill_at_boot_ms: u64) {
         match &mut self.stop {
             Some(stop) => {
@@ -303,7 +303,7 @@ impl Supervisor {
         }
     }
 
-    /// Gives a copy of our end of what a container reads. From then on its client has it: see [`super::streams`].
+    /// Sends the client a copy of the shim's end of a container's stdin: see [`super::streams`].
     fn attach(&mut self, connection: usize, container: &str, wants_input: bool) {
         let index = self.spec.containers.iter().position(|known| known.name == container);
         let Some(index) = index.filter(|index| self.life.since_ms(*index).is_some()) else {
@@ -354,7 +354,7 @@ impl Supervisor {
         if sent > 0 { Reply::Done } else { refused(Refusal::Ended, "no container runs") }
     }
 
-    /// What containers left behind goes with them: all of it at the pod's end, else what is known to be theirs.
+    /// Kills leftover processes: all of them when the pod ends, otherwise those of ended containers.
     fn sweep(&mut self) {
         if self.is_killing() {
             self.remains.clear();
@@ -373,7 +373,7 @@ impl Supervisor {
         }
     }
 
-    /// How the containers stand, for the agent. A disk that does not take it is tried again at the next change.
+    /// Writes changed container statuses for the agent. A failed write is retried on the next call.
     fn tell_containers(&mut self) {
         let statuses = self.life.statuses();
         if statuses != self.told {
@@ -403,7 +403,7 @@ impl Supervisor {
         }
     }
 
-    /// Waits until what was written is stored; false when the disk did not take it in time.
+    /// Waits until all output is stored. Returns false on timeout.
     fn finish_logs(&self) -> bool {
         let until = Instant::now() + LOG_PATIENCE;
         let left = || until.saturating_duration_since(Instant::now());
@@ -431,7 +431,7 @@ impl Supervisor {
         }
     }
 
-    /// The record is the only proof of the end: it is tried until the disk takes it or the folder is gone.
+    /// Writes the exit record, the only proof of the end. Retries until it succeeds or the folder is gone.
     fn persist(&mut self, record: &ExitRecord) {
         while durable::write_json(Path::new("."), EXIT_FILE, record, Durability::Synced).is_err() {
             if !Path::new(SPEC_FILE).exists() {
@@ -444,7 +444,7 @@ impl Supervisor {
     }
 }
 
-/// So many milliseconds from now.
+/// Returns the boot clock reading `ms` milliseconds from now.
 fn in_ms(ms: u16) -> ClockReading {
     ClockReading { boot_ms: SystemClock.now().boot_ms.saturating_add(ms.into()), real_ms: u64::MAX }
 }

@@ -6,7 +6,7 @@
 //!  Files   pods/ID/volumes/NAME        the same, with files of ConfigMaps, Secrets, downward API
 //! ```
 //!
-//! What lies in memory goes with the namespace, whatever becomes of the shim: nothing has to be wiped.
+//! In-memory volumes vanish with the namespace however the shim ends, so they need no wiping.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;
@@ -60,7 +60,7 @@ fn write_file(path: &Path, file: &ProjectedFile) -> std::io::Result<()> {
     let mut options = OpenOptions::new();
     let mut opened = options.write(true).create(true).truncate(true).mode(0o600).open(path)?;
     opened.write_all(&file.content)?;
-    // Not by the mode of creation, which the umask would cut.
+    // Set the mode explicitly, because the umask would restrict it at creation.
     opened.set_permissions(std::os::unix::fs::PermissionsExt::from_mode(file.mode))
 }
 

@@ -1,4 +1,4 @@
-//! What ends a wait of the shim, besides its sockets: signals, and times on either clock.
+//! The shim's wake-up sources besides its sockets: signals, and timers on both clocks.
 
 use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Duration;
@@ -15,8 +15,8 @@ use nix::time::ClockId as Clocks;
 use super::clock::{Clock, ClockReading, SystemClock};
 use super::error::ShimError;
 
-/// When a shim that stands still though something is due is signalled, in milliseconds after it is: at once, and again in
-/// case somebody stops it before it has done what is due and set the next time.
+/// Delays after a due time, in milliseconds, at which the shim gets SIGCONT. The repeats cover a shim that is stopped
+/// again before it has acted and rearmed its timers.
 const THAWS_MS: [u64; 8] = [0, 100, 200, 400, 800, 1_600, 3_200, 6_400];
 /// The longest wait while the system refuses to set a timer: the clocks are read again after it.
 const UNARMED_MS: u16 = 100;
@@ -28,13 +28,13 @@ pub(crate) struct Wakes {
     real: TimerFd,
     /// One for each of [`THAWS_MS`].
     thaws: Vec<Timer>,
-    /// Whether all timers stand at the time that was asked for last.
+    /// Whether the last call to `arm` set all timers.
     is_armed: bool,
 }
 
 impl Wakes {
-    /// Blocks the signals that it listens to. Without a fence deadline to keep it does without the timers that continue a
-    /// stopped process: they count against the user's limit of pending signals, which may be low.
+    /// Blocks the signals that the shim reads. Without a fence, the SIGCONT timers are optional: they count against the
+    /// user's limit of pending signals, which may be low.
     pub(crate) fn new(is_fenced: bool) -> Result<Wakes, ShimError> {
         let mask = SigSet::from_iter([Signal::SIGCHLD, Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP]);
         // Blocked, not ignored: an ignored signal would stay ignored in the job.
@@ -52,16 +52,16 @@ impl Wakes {
         })
     }
 
-    /// Wakes at `at` on either clock, and when somebody sets the realtime clock. Never fails: this process may be the first
-    /// of the pod, which would end with it.
+    /// Sets a wake-up at `at` on either clock, and for any change of the realtime clock. Never fails, because this
+    /// process may be the pod's init and its exit would end the pod.
     pub(crate) fn arm(&mut self, at: Option<ClockReading>) {
         let absolute = TimerSetTimeFlags::TFD_TIMER_ABSTIME;
-        // There is no unset for the third: nothing is ever due in the far future.
+        // The SIGCONT timers cannot be unset, so use a time in the far future.
         let at = at.unwrap_or(ClockReading { boot_ms: u64::MAX, real_ms: u64::MAX });
         let boot = self.boot.set(Expiration::OneShot(instant(at.boot_ms)), absolute);
         let on_set = absolute | TimerSetTimeFlags::TFD_TIMER_CANCEL_ON_SET;
         let real = self.real.set(Expiration::OneShot(instant(at.real_ms)), on_set);
-        // What was due long ago is as good as due now: none of the signals may be spent already.
+        // Treat a past due time as now, so that none of the SIGCONT timers has already expired.
         let due_ms = at.boot_ms.max(SystemClock.now().boot_ms);
         let thaws = self.thaws.iter_mut().zip(THAWS_MS).try_for_each(|(thaw, after_ms)| {
             thaw.set(Expiration::OneShot(instant(due_ms.saturating_add(after_ms))), absolute)
@@ -69,10 +69,10 @@ impl Wakes {
         self.is_armed = boot.and(rearmed(real)).and(thaws).is_ok();
     }
 
-    /// Until something comes, or the timeout passed; gives the signals that came.
+    /// Waits for an event or the timeout, and returns the signals received.
     ///
-    /// They are taken here, before anybody looks at children: a child that ends later is told by a new signal. Taken after
-    /// that look, one signal for two ends would be spent on the first, and nobody would wake for the second.
+    /// Signals are drained before children are reaped, so a child that ends later raises a new signal. Draining
+    /// afterwards could consume that signal, and the shim would never wake for the second child.
     pub(crate) fn wait<'a>(
         &'a self,
         sockets: impl Iterator<Item = BorrowedFd<'a>>,
@@ -83,15 +83,15 @@ impl Wakes {
         let mut descriptors: Vec<PollFd<'_>> = all.map(|fd| PollFd::new(fd, PollFlags::POLLIN)).collect();
         let longest_ms = (!self.is_armed).then_some(UNARMED_MS);
         let timeout = PollTimeout::from([timeout_ms, longest_ms].into_iter().flatten().min());
-        // An interrupted wait is a wake like any other: whoever waits looks at everything.
+        // An interrupted poll counts as a wake-up, since the caller rechecks everything.
         let _interrupted = poll(&mut descriptors, timeout);
         let taken = std::iter::from_fn(|| self.signals.read_signal().ok().flatten());
         taken.filter_map(|taken| Signal::try_from(taken.ssi_signo.cast_signed()).ok()).collect()
     }
 }
 
-/// What setting a timer with `TFD_TIMER_CANCEL_ON_SET` came to. The first call after somebody set the clock, or after the
-/// machine was suspended, returns ECANCELED although it sets the timer (timerfd_create(2), BUGS).
+/// Treats ECANCELED as success. With `TFD_TIMER_CANCEL_ON_SET`, the first call after a clock change or a suspend
+/// returns it although the timer is set (timerfd_create(2), BUGS).
 fn rearmed(set: nix::Result<()>) -> nix::Result<()> {
     set.or_else(|error| if error == Errno::ECANCELED { Ok(()) } else { Err(error) })
 }
@@ -101,10 +101,9 @@ fn timer(clock: ClockId) -> Result<TimerFd, ShimError> {
     TimerFd::new(clock, flags).map_err(ShimError::system("timerfd_create"))
 }
 
-/// A process that somebody stopped reads no clock, while its job runs on. So the kernel sends it SIGCONT when
-/// something is due: that continues a stopped process and does nothing to a running one. A timer with an interval would
-/// not do: it is set anew when its signal is taken, and a stop takes SIGCONT out of the queue (and Linux 6.13 sets none
-/// anew whose signal has no handler).
+/// Creates timers that send SIGCONT when an action is due, because a stopped shim reads no clock while its job keeps
+/// running. SIGCONT does not affect a running process. An interval timer would not work: it is rearmed on signal
+/// delivery, and a stop discards a pending SIGCONT (and Linux 6.13 does not rearm timers whose signal has no handler).
 fn thaw_timers() -> Result<Vec<Timer>, ShimError> {
     let event = || SigEvent::new(SigevNotify::SigevSignal { signal: Signal::SIGCONT, si_value: 0 });
     let timers = THAWS_MS.iter().map(|_| Timer::new(Clocks::CLOCK_BOOTTIME, event()));

@@ -1,4 +1,4 @@
-//! Writing to what a container reads, on real processes, under both isolations.
+//! Tests of attaching to a container's stdin, with real processes under both isolations.
 
 use std::time::Duration;
 
@@ -38,7 +38,7 @@ async fn write(exec: &Exec, text: &str) {
     exec.input.send(ExecInput::Stdin(Bytes::copy_from_slice(text.as_bytes()))).await.unwrap();
 }
 
-/// Its standard output up to where this is in it.
+/// Reads stdout until it contains `wanted`.
 async fn read_to(exec: &mut Exec, wanted: &str) -> String {
     let mut text = String::new();
     while !text.contains(wanted) {
@@ -51,7 +51,7 @@ async fn read_to(exec: &mut Exec, wanted: &str) -> String {
     text
 }
 
-/// What it still says, and how it ended.
+/// Returns the remaining stdout and the final result.
 async fn rest(mut exec: Exec) -> (String, ExecOutput) {
     let mut text = String::new();
     loop {
@@ -74,7 +74,7 @@ async fn an_input_stays_open_between_clients_and_over_a_new_agent() {
         let mut first = attach(&backend, &spec, ALL).await;
         write(&first, "one\n").await;
         assert_eq!(read_to(&mut first, "one\n").await, "got one\n", "{isolation:?}");
-        // The client's input ends: so does the conversation, and the container's input does not.
+        // Closing the client's input ends the session, but not the container's stdin.
         first.input.send(ExecInput::StdinClosed).await.unwrap();
         assert_eq!(rest(first).await, (String::new(), ExecOutput::Exited(0)));
         drop(backend);
@@ -102,7 +102,7 @@ async fn an_input_for_once_ends_with_the_first_client() {
         let once = json!({"stdin": true, "stdinOnce": true});
         let told = talker("told", ECHO, &once);
         backend.start(told.clone()).await.unwrap();
-        // One that only looks is not the first.
+        // An output-only client does not count as the first.
         drop(attach(&backend, &told, OUTPUT).await);
         let client = attach(&backend, &told, ALL).await;
         write(&client, "one\ntwo\n").await;
@@ -110,7 +110,7 @@ async fn an_input_for_once_ends_with_the_first_client() {
         let said = rest(client).await;
         assert_eq!(said, ("got one\ngot two\nend\n".to_owned(), ExecOutput::Exited(0)), "{isolation:?}");
         assert_eq!(await_end(&world, &backend, &told.id).await.code, Some(3));
-        // One whose client goes without a word.
+        // This client disconnects without closing stdin.
         let left = talker("left", ECHO, &once);
         backend.start(left.clone()).await.unwrap();
         let mut client = attach(&backend, &left, ALL).await;
@@ -198,7 +198,7 @@ async fn who_does_not_read_holds_its_client_back_and_nothing_is_kept() {
         };
         tokio::time::timeout(Duration::from_millis(500), full).await.unwrap_err();
         assert!((64 << 10..1 << 20).contains(&taken), "{taken} bytes were taken without a reader");
-        // What was taken arrives; what was not is the client's.
+        // All accepted input arrives. The rest stays with the client.
         std::fs::write(world.dir(&spec.id).join("work/go"), "").unwrap();
         client.input.send(ExecInput::StdinClosed).await.unwrap();
         let (said, _) = rest(client).await;

@@ -13,12 +13,12 @@ use tempfile::TempDir;
 
 use crate::worlds::{PATIENCE, World, stop};
 
-/// How Pods of the first cluster reach whoever is beside it.
+/// The address at which Pods of the first cluster reach the test's agent.
 const AGENT: &str = "10.77.1.1:0";
 /// The image with the executable on its Node.
 const MUSTER: &str = "docker.io/local/muster:1";
 
-/// A member of its own on the first cluster that `cargo xtask kube` started. Its Pods go with it.
+/// A separate member on the first cluster that `cargo xtask kube` started. Its Pods are deleted on drop.
 pub struct ClusterWorld {
     owner: String,
     state: TempDir,
@@ -100,7 +100,7 @@ async fn await_clean(backend: &KubernetesBackend) {
     }
 }
 
-/// Whether nothing is left.
+/// Stops or removes each pod, and returns whether none was left.
 async fn clean(backend: &KubernetesBackend) -> bool {
     let pods = backend.observe().await.unwrap();
     for pod in &pods {

@@ -1,4 +1,4 @@
-//! What every backend does alike. Each case runs in every world below.
+//! Conformance tests that all backends must pass. Each case runs in every world below.
 
 use muster_member_agent::backend::{
     BackendError, ExecOptions, ExitReason, LogOptions, PodId, PodState, RefusalReason,
@@ -196,7 +196,7 @@ async fn a_renewal_keeps_a_pod_alive(world: &dyn World) {
     spec.fence = Some(grant(sent, first_ms));
     backend.start(spec.clone()).await.unwrap();
     backend.renew(spec.id.clone(), grant(world.now(), 60_000)).await.unwrap();
-    // An ack that was overtaken does not take the longer one back.
+    // A reordered older ack does not shorten the deadline.
     backend.renew(spec.id.clone(), grant(sent, first_ms)).await.unwrap();
     await_start(world, &*backend, &spec.id).await;
     let past_first_deadline = |state: &PodState| {
@@ -234,7 +234,7 @@ async fn a_new_agent_adopts_what_runs_and_what_ended(world: &dyn World) {
     assert_eq!(await_end(world, &*second, &running.id).await.reason, ExitReason::Stopped);
 }
 
-/// What a look costs must not depend on how many pods have ended. A cluster is looked at as a whole.
+/// The cost of an observation must not grow with the number of ended pods. Skipped on clusters.
 async fn an_end_is_told_once_to_who_watches(world: &dyn World) {
     let backend = world.open().await;
     if world.starts_later() {

@@ -1,4 +1,4 @@
-//! A command beside a pod's own, on real processes, under both isolations.
+//! Tests of exec in a pod, with real processes under both isolations.
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ async fn next(exec: &mut Exec) -> ExecOutput {
     part.expect("it says something in time").expect("its end comes last")
 }
 
-/// Everything it says: standard output, standard error, and how it ended.
+/// Collects a command's stdout, stderr and final result.
 async fn said(mut exec: Exec) -> (String, String, ExecOutput) {
     let (mut out, mut err) = (Vec::new(), Vec::new());
     let last = loop {

@@ -1,5 +1,5 @@
-//! The sidecar of a fenced Pod with real processes, in a PID namespace as a Pod has one. Elsewhere these tests say that they are
-//! skipped: a signal to all processes must not leave it.
+//! Tests of the fence sidecar with real processes in a PID namespace, like a Pod's. They are skipped without one,
+//! because a signal to all processes must stay contained.
 //!
 //! ```text
 //!  unshare --pid: sh (first process, as a Pod's pause container)
@@ -32,7 +32,7 @@ struct Pod {
 }
 
 impl Pod {
-    /// Its first process runs `script`, in which `$sidecar` is the command of the sidecar.
+    /// Starts a Pod whose first process runs `script`, in which `$sidecar` is the sidecar's command.
     fn start(script: &str) -> Option<Pod> {
         let permitted = Command::new("unshare").args(["--pid", "--mount-proc", "--fork", "true"]).status();
         if !permitted.is_ok_and(|status| status.success()) {
@@ -60,7 +60,8 @@ impl Pod {
         Some(Pod { desk, id, folder, first })
     }
 
-    /// Renews its time until `holds`, as long as that takes on a busy machine. When it was renewed last, in Unix milliseconds.
+    /// Renews the grant until `holds` is true, which may take long on a busy machine. Returns the last renewal time in
+    /// Unix milliseconds.
     async fn wait_renewing(&self, what: &str, holds: impl Fn() -> bool) -> u64 {
         let last_ms = std::cell::Cell::new(0);
         await_condition(what, || {
@@ -129,7 +130,7 @@ async fn nothing_starts_before_there_is_a_deadline_and_nothing_outlives_it() {
     assert!(dead_ms < TERMS.after_ms && last_beat_ms < since + TERMS.after_ms, "dead after {dead_ms} ms");
 }
 
-/// The end of it, once nothing is left.
+/// Returns the sidecar's termination message once all processes are dead.
 fn last_words(folder: &Path) -> Option<FenceEnd> {
     let words = std::fs::read_to_string(folder.join("last-words")).ok()?;
     FenceEnd::parse(&words).filter(|end| end.dead_at_ms.is_some())
@@ -148,7 +149,7 @@ async fn the_death_of_the_sidecar_is_that_of_the_pod() {
 
 #[tokio::test]
 async fn a_sidecar_that_comes_again_ends_what_ran_without_it() {
-    // Its volume says that another one was there.
+    // The marker files simulate an earlier sidecar.
     let script = format!(
         "touch $folder/began $folder/ready; ({PROGRAM}) & main=$!; while [ ! -e $folder/beats ]; do sleep 0.01; done; \
          $sidecar & wait $main; echo $? > $folder/code; wait"

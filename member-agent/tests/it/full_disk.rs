@@ -24,13 +24,13 @@ fn a_full_disk_neither_stops_a_job_nor_loses_its_end() {
         }
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(fill_and_free(&world));
-        // What something is mounted on cannot be removed with the world.
+        // A mount point could not be deleted with the test's folder.
         umount2(&world.config.state, MntFlags::MNT_DETACH).unwrap();
     });
     thread.join().unwrap();
 }
 
-/// The mount belongs to this thread and those it starts, and goes with them.
+/// Mounts a small tmpfs that only this thread and its children see. It vanishes when they exit.
 fn mount_small_disk(at: &Path) -> bool {
     const NONE: Option<&str> = None;
     unshare(CloneFlags::CLONE_NEWNS)
@@ -51,11 +51,11 @@ async fn fill_and_free(world: &ProcessWorld) {
     let filler = world.config.state.join("filler");
     let mut file = fs::File::create(&filler).unwrap();
     while file.write_all(&[0; 4096]).is_ok() {}
-    // While it is open its room is not given back.
+    // An open file's space is not freed.
     drop(file);
     fs::write(&go, "").unwrap();
 
-    // Over two megabytes of output went nowhere, the job went on to its end, and the shim waits with it.
+    // Over two megabytes of output were dropped and the job finished. The shim now waits to write the exit record.
     let dir = world.dir(&spec.id);
     let is_ended = || {
         let status = client::request(&dir, &Request::Status, Duration::from_secs(10));

@@ -52,7 +52,7 @@ fn set_the_clock() -> std::io::Result<()> {
     checked(unsafe { libc::prctl(libc::PR_SET_SECCOMP, libc::SECCOMP_MODE_FILTER, &raw const program) })
 }
 
-/// Takes from root what it needs to map itself into a user namespace. It can still make one.
+/// Drops the capabilities that root needs to map itself into a user namespace. It can still create one.
 fn refuse_mappings() -> std::io::Result<()> {
     const VERSION: u32 = 0x2008_0522;
     const SYS_ADMIN: u32 = 21;

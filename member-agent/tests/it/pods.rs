@@ -1,4 +1,4 @@
-//! Pods as people write them: several containers, volumes, restarts in place, and what must not get out of hand.
+//! Tests of realistic pods: several containers, volumes, restarts in place, and limits.
 
 use std::time::{Duration, Instant};
 
@@ -141,7 +141,7 @@ async fn a_failed_container_is_started_again_in_place() {
     assert_eq!(observed[0].restarts, 1);
 }
 
-/// One signal may tell of several ends, and the last container ends while the shim looks at the one before.
+/// One SIGCHLD may stand for several exits, and the last container may end while the shim handles the previous one.
 #[tokio::test]
 async fn containers_that_end_together_are_all_seen() {
     const PODS: usize = 60;

@@ -1,4 +1,4 @@
-//! What only real processes show: environment, detached children, start errors, big logs.
+//! Tests that need real processes: environment, detached children, start errors and big logs.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::worlds::{
     shim_pid, stop,
 };
 
-/// A pod of a gang of three, and the addresses that it was told.
+/// Starts one pod of a gang of three, and returns it with the peer addresses that it received.
 async fn gang_pod(world: &ProcessWorld, name: &str) -> (PodSpec, String) {
     let mut spec = shell(name, "echo $MUSTER_PEERS.; exec sleep 3600");
     spec.gang = Some(Gang { rank: 2, size: 3, hosts: Vec::new(), ports: Vec::new() });
@@ -29,7 +29,7 @@ async fn gang_pod(world: &ProcessWorld, name: &str) -> (PodSpec, String) {
 async fn ports_of_a_gang_stay_its_own_while_its_agent_is_away() {
     let (world, beside) = (ProcessWorld::new(), ProcessWorld::new());
     let (first, peers) = gang_pod(&world, "rank").await;
-    // Of the same epoch, so that the search for ports begins at the same one.
+    // Both pods have the same epoch, so their port searches start at the same port.
     let (_, others) = gang_pod(&beside, "other").await;
     let ports = |peers: &str| -> Vec<String> {
         peers.trim().trim_end_matches('.').split(',').map(str::to_owned).collect()
@@ -199,7 +199,7 @@ async fn a_progress_bar_is_seen_while_it_moves() {
 async fn a_pod_ends_by_its_own_deadline_whatever_its_restart_policy() {
     let world = ProcessWorld::new();
     let backend = world.backend();
-    // One that runs on, and one that waits to be started again.
+    // Covers a running container and one that waits for a restart.
     for (policy, script) in [("Never", "sleep 3600"), ("OnFailure", "sleep 3600"), ("OnFailure", "exit 3")] {
         let container = json!({"name": "main", "command": ["sh", "-c", script]});
         let spec = json!({"activeDeadlineSeconds": 1, "restartPolicy": policy, "containers": [container],
@@ -269,7 +269,7 @@ async fn a_command_inherits_no_descriptor_and_no_signal_setting() {
         let (settings, descriptors) = log.split_at(log.find("0\n1\n").unwrap_or(0));
         for line in settings.lines() {
             let mask = u64::from_str_radix(line.rsplit('\t').next().unwrap(), 16).unwrap();
-            // Above 31 are the C library's own.
+            // Signals above 31 belong to the C library.
             assert_eq!(mask & 0x7fff_ffff, 0, "{line}");
         }
         assert_eq!(settings.lines().count(), 2, "{log}");

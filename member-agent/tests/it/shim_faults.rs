@@ -69,8 +69,8 @@ async fn a_frozen_shim_fences_in_time_and_before_anything_else() {
         spec.fence = Some(grant(sent, 3_000));
         backend.start(spec.clone()).await.unwrap();
         kill(shim_pid(&world, &spec.id), "STOP");
-        // While it is frozen a renewal waits for it and the job completes. Nobody thaws it: its own timer does,
-        // when the deadline is due, and then neither counts any more.
+        // While the shim is frozen, a renewal is queued and the job completes. Its own timer resumes it when the
+        // deadline is due, and then neither counts.
         let dir = world.dir(&spec.id);
         let offer = Request::Renew(grant(world.now(), 60_000));
         let renewal = tokio::task::spawn_blocking(move || client::request(&dir, &offer, ANSWER));
@@ -107,7 +107,7 @@ async fn a_shim_thawed_after_its_deadline_gives_no_second_grace() {
     let sent = world.now();
     spec.fence = Some(grant(sent, 3_000));
     backend.start(spec.clone()).await.unwrap();
-    // Held down by repetition, as its own timer would continue it.
+    // Repeat SIGSTOP, because the shim's own timer would resume it.
     let shim = shim_pid(&world, &spec.id);
     await_condition("the deadline", || {
         kill(shim, "STOP");
@@ -130,7 +130,7 @@ async fn a_shim_that_is_stopped_each_time_its_timer_continues_it_is_continued_ag
     spec.fence = Some(grant(sent, 3_000));
     backend.start(spec.clone()).await.unwrap();
     let shim = shim_pid(&world, &spec.id);
-    // From before SIGTERM is due until after SIGKILL was, it is left no moment to do either. Then nobody thaws it.
+    // Keep the shim stopped from before SIGTERM is due until after SIGKILL is due, and do not resume it.
     let held = tokio::task::spawn_blocking(move || {
         while SystemClock.now().elapsed_ms(sent) < 3_000 {
             kill(shim, "STOP");
@@ -209,7 +209,7 @@ async fn a_pod_of_an_earlier_boot_is_lost_and_not_mistaken_for_a_process_of_this
     let mut written: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
     written["boot_id"] = "an earlier one".into();
     std::fs::write(&path, written.to_string()).unwrap();
-    // What a power failure leaves of a record that was not synced.
+    // Simulate an unsynced record after a power failure.
     std::fs::write(world.dir(&spec.id).join("shim.json"), "").unwrap();
     let exit = await_end(&world, &backend, &spec.id).await;
     assert_eq!((exit.reason, exit.code), (ExitReason::Lost, None));

@@ -24,7 +24,7 @@ pub const NODE: &str = "kube-a-node";
 /// Longer than anything here takes on a loaded machine.
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Where a backend lives.
+/// A test environment for a backend.
 pub trait World: Send + Sync {
     /// A backend on this world's state: the first agent, or the one after it.
     fn open(&self) -> BoxFuture<'_, Box<dyn Backend>>;
@@ -32,17 +32,17 @@ pub trait World: Send + Sync {
     fn now(&self) -> ClockReading;
     /// Lets a little time pass.
     fn tick(&self) -> BoxFuture<'_, ()>;
-    /// Whether a pod that was started runs a little later only: a scheduler comes first.
+    /// Returns whether pods pass through a scheduler before they run.
     fn starts_later(&self) -> bool {
         false
     }
-    /// By how much longer fences are here than elsewhere, so that a pod runs before they are over.
+    /// The factor by which fence deadlines are stretched, so that a pod runs before they expire.
     fn slower(&self) -> u64 {
         1
     }
 }
 
-/// Real processes in a folder that goes away.
+/// Real processes in a temporary folder.
 pub struct ProcessWorld {
     pub config: ProcessConfig,
     _state: TempDir,
@@ -102,7 +102,7 @@ impl Drop for ProcessWorld {
     }
 }
 
-/// Played pods on a clock that moves only when told.
+/// Simulated pods on a manual clock.
 pub struct SimulatedWorld {
     state: TempDir,
     clock: Arc<ManualClock>,
@@ -143,7 +143,7 @@ impl World for SimulatedWorld {
     }
 }
 
-/// What a pod does, told to both kinds of backend: as a command and as annotations.
+/// A pod's behaviour, as a command for real backends and as annotations for the simulated one.
 pub struct Script {
     pub command: String,
     pub seconds: u64,
@@ -188,7 +188,7 @@ fn template_of(command: &[&str], script: &Script) -> Value {
         "spec": {
             "terminationGracePeriodSeconds": 1,
             "restartPolicy": "Never",
-            // Where a container has a PID namespace of its own, its first process hears no SIGTERM that it does not handle.
+            // In its own PID namespace, a container's first process would ignore an unhandled SIGTERM.
             "shareProcessNamespace": true,
             "containers": [{"name": "main", "image": IMAGE, "command": command}],
         },
@@ -241,12 +241,12 @@ pub fn stop(grace_ms: u64) -> Stop {
     Stop { grace_ms, reason: StopReason::Stopped, is_move: false }
 }
 
-/// Where the pod stands; none when the backend does not know it.
+/// Returns the pod's state, or `None` if the backend does not know the pod.
 pub async fn state(backend: &dyn Backend, id: &PodId) -> Option<PodState> {
     backend.observe().await.unwrap().into_iter().find(|pod| pod.id == *id).map(|pod| pod.state)
 }
 
-/// Lets time pass until `wanted` finds what it looks for.
+/// Lets time pass until `wanted` returns a value.
 pub async fn await_state<T>(
     world: &dyn World,
     backend: &dyn Backend,
@@ -276,7 +276,7 @@ pub async fn await_end(
     .await
 }
 
-/// Waits until a pod that was started runs; no longer than one look where nothing comes before.
+/// Waits until a started pod runs. Without a scheduler, it must run at the first observation.
 pub async fn await_start(world: &dyn World, backend: &dyn Backend, id: &PodId) {
     let look = |state: &PodState| match state {
         PodState::Pending { .. } if world.starts_later() => None,

@@ -39,12 +39,12 @@ use crate::backend::{
 use crate::fence::Desk;
 use crate::shim::clock::{Clock as _, SystemClock};
 
-/// What Pods get that their templates do not say.
+/// Member settings that apply to Pods in addition to their templates.
 #[derive(Clone, Debug, Default)]
 pub struct PodExtras {
     /// How sidecars of fenced Pods reach the agent; none: the cluster keeps no fence deadlines.
     pub fence: Option<FenceConfig>,
-    /// The volume, as a Pod's spec has it, by which Nodes see the agent's folder of datasets; none: Pods cannot read them.
+    /// The Pod volume through which Nodes access the agent's dataset folder. Without it, Pods cannot read datasets.
     pub dataset_volume: Option<Value>,
     /// The namespaces that the agent may use; empty: all.
     pub namespaces: Vec<String>,
@@ -65,15 +65,15 @@ pub(super) struct Inner {
     pub(super) kept_logs: KeptLogs,
     inventory: Inventory,
     pub(super) documents: ClusterDocuments,
-    /// Who has how long.
+    /// The fence deadlines of Pods.
     pub(super) desk: Arc<Desk>,
     pub(super) fencing: watch::Receiver<Fencing>,
-    /// As a Pod's spec has it: the folder of datasets.
+    /// The Pod volume for the dataset folder.
     pub(super) dataset_volume: Option<Value>,
     doorbell: contact::Doorbell,
-    /// One question about moves at a time: a drain asks for each attempt of the member.
+    /// Serializes move checks, because a drain runs one for each attempt on the member.
     pub(super) questions: tokio::sync::Mutex<()>,
-    /// Pods whose start was begun in this life: only their gates are to be taken off.
+    /// Pods whose start this process began. Only their gates may be removed.
     begun: Mutex<BTreeSet<PodId>>,
     /// Pods whose end is in the agent's journal.
     pub(super) recorded: Mutex<BTreeSet<PodId>>,
@@ -81,7 +81,7 @@ pub(super) struct Inner {
     pub(super) gone_since: Timers,
     /// When an owner Job was last requested for a pod.
     pub(super) owner_requested: Timers,
-    /// What is done to the cluster on purpose.
+    /// The faults injected into the cluster.
     faults: watch::Sender<ClusterFaults>,
     /// Whether the first lists of Pods and Nodes came.
     pub(super) listed: [watch::Receiver<bool>; 2],
@@ -92,7 +92,7 @@ impl KubernetesBackend {
     /// Opens the member `owner` of a cluster on a state folder. The cluster need not be reachable yet.
     ///
     /// # Errors
-    /// There is no way to the cluster, or the folder cannot be used.
+    /// The client cannot be configured, or the folder cannot be used.
     pub async fn open(
         access: &Access,
         owner: &str,
@@ -104,7 +104,7 @@ impl KubernetesBackend {
         KubernetesBackend::over(calls, outage, (owner, state), extras)
     }
 
-    /// The same by calls that fail while `outage` is true.
+    /// Opens the backend with a given client, whose calls fail while `outage` is true.
     pub(super) fn over(
         calls: Calls,
         outage: watch::Sender<bool>,
@@ -164,12 +164,13 @@ impl KubernetesBackend {
     /// The uid that stands for the cluster.
     ///
     /// # Errors
-    /// What the API server said, or that it did not answer.
+    /// The API server returned an error or did not respond.
     pub async fn cluster_uid(&self) -> Result<String, String> {
         self.inner.calls.cluster_uid().await.map_err(|error| error.to_string())
     }
 
-    /// Where it is and how it is paid, if its Nodes tell. One that does not answer tells nothing.
+    /// Infers the cluster's location and price class from its Nodes. Returns `None` if they are inconclusive or cannot
+    /// be listed.
     pub async fn place(&self) -> Option<(Location, PriceClass)> {
         let nodes = self.inner.calls.some_nodes().await;
         place(
@@ -179,7 +180,7 @@ impl KubernetesBackend {
         )
     }
 
-    /// Waits until Pods and Nodes were listed once: before that nothing can be said.
+    /// Waits for the first list of Pods and Nodes. The view is incomplete until then.
     pub async fn listed(&self) {
         for mut listed in self.inner.listed.clone() {
             // The sender lives as long as the backend does.
@@ -187,20 +188,19 @@ impl KubernetesBackend {
         }
     }
 
-    /// Whether fence deadlines are kept; the first word that is there is that of a trial.
+    /// Waits for the first trial, then returns a receiver for whether fence deadlines are enforced.
     pub async fn fencing(&self) -> watch::Receiver<Fencing> {
         let mut fencing = self.inner.fencing.clone();
-        // Without a sender the last word stands.
+        // If the sender is gone, the last value remains.
         drop(fencing.wait_for(|known| *known != Fencing::Untried).await);
         fencing
     }
 
-    /// Why its pods cannot read datasets; none: they can.
+    /// Returns why pods cannot read datasets, or `None` if they can.
     pub fn data_refusal(&self) -> Option<&'static str> {
         datasets::refusal(self.inner.dataset_volume.as_ref())
     }
 
-    /// What the Nodes have.
     pub fn inventory(&self) -> Inventory {
         self.inner.inventory.clone()
     }
@@ -208,12 +208,13 @@ impl KubernetesBackend {
 
 impl Inner {
     async fn stop(&self, id: &PodId, stop: Stop) -> Result<(), BackendError> {
-        // The sidecar ends it, if nobody else can. What is moved may have to stay for a while.
+        // Stop renewing, so that the sidecar ends the pod if nothing else can. A moved pod may have to keep running for
+        // a while.
         if !stop.is_move {
             self.desk.let_go(id);
         }
         let Some(seen) = self.pod(id) else {
-            // If a create is under way, what it makes keeps its gate and is swept away.
+            // If a create is in flight, its Pod stays gated and the sweeper deletes it.
             self.lock_begun().remove(id);
             let has_ended = self.marks.get(id).is_some_and(|mark| mark.has_ended);
             return if has_ended { Ok(()) } else { Err(self.not_in_view(id)) };
@@ -227,7 +228,7 @@ impl Inner {
             let marked =
                 self.calls.annotate(target, STOP, &mark).await.map_err(|error| not_done(id, &error))?;
             self.view.apply_pod(&marked);
-            // The annotation goes with the object. A full disk must not keep the pod from ending.
+            // The annotation is lost when the object is deleted. A full disk must not keep the pod from ending.
             if let Err(error) = self.marks.update(id, |kept| kept.stop = Some(mark.reason)).await {
                 tracing::warn!(pod = %id, %error, "the reason for its end is not on disk");
             }
@@ -289,7 +290,7 @@ impl Inner {
     fn observe_changed(&self) -> Vec<ObservedPod> {
         let untold = &self.view.untold;
         let observe = |id: PodId| {
-            // Closed first, so that news that arrives meanwhile opens it again.
+            // Close first, so that a concurrent update reopens the pod.
             untold.close(&id);
             let pod = self.observe_one(id)?;
             if !matches!(pod.state, PodState::Ended(_)) {
@@ -307,7 +308,7 @@ impl Inner {
         Some(ObservedPod { id, identity, state, ready, containers, restarts, node, created_ms })
     }
 
-    /// What a Pod names changed, or came only now.
+    /// Applies new or changed documents that a Pod references.
     async fn take_documents(&self, id: &PodId, documents: &Documents) -> Result<(), BackendError> {
         let Some(seen) = self.view.pod(id) else { return Err(self.not_in_view(id)) };
         let namespace = &seen.identity.namespace;

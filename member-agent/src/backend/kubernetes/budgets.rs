@@ -1,7 +1,7 @@
-//! Who wants Pods to stay that are moved or evicted: the disruption budgets of their namespace.
+//! Checks PodDisruptionBudgets before Pods are moved or evicted.
 //!
-//! A job moves as a whole, so a budget must allow the end of all of its Pods at once. The Eviction API looks at one Pod at a time:
-//! asked first, it would end a part of a gang and refuse the rest.
+//! A job moves as a whole, so a budget must allow evicting all of its Pods at once. The Eviction API checks one Pod at
+//! a time, and on its own could evict part of a gang and refuse the rest.
 
 use std::collections::BTreeSet;
 
@@ -16,11 +16,11 @@ use super::backend::{Inner, target};
 use super::calls::CallError;
 use crate::backend::{BackendError, PodId, PodIdentity};
 
-/// Why a Pod stays.
+/// The reason reported for a blocked eviction.
 const HELD_BACK: &str = "DisruptionBudget";
 
 impl Inner {
-    /// Asks the budgets of the Pods' namespace whether all may go.
+    /// Checks that the namespace's budgets allow evicting all of these Pods.
     pub(super) async fn may_move(&self, pods: &[PodId]) -> Result<(), BackendError> {
         let Some(seen) = pods.iter().find_map(|pod| self.view.pod(pod)) else { return Ok(()) };
         let PodIdentity { namespace, epoch, .. } = &seen.identity;
@@ -40,7 +40,7 @@ impl Inner {
         }
     }
 
-    /// Has one Pod evicted. The Eviction API asks the budgets itself.
+    /// Evicts one Pod. The Eviction API checks the budgets itself.
     pub(super) async fn evict(&self, id: &PodId, grace_seconds: Option<u32>) -> Result<(), BackendError> {
         let seen = self.view.pod(id).ok_or_else(|| self.not_in_view(id))?;
         self.calls.evict(target(&seen), grace_seconds).await.map_err(|error| match error {
@@ -53,7 +53,7 @@ impl Inner {
     }
 }
 
-/// Why these Pods cannot go now, a sentence; none if every budget lets all of them go.
+/// Returns why budgets block the eviction of these Pods, or `None` if all may be evicted.
 pub(super) fn held_back(pods: &[Pod], budgets: &[PodDisruptionBudget]) -> Option<String> {
     let guarded: Vec<&Pod> = pods.iter().filter(|pod| is_guarded(pod)).collect();
     let mut named = BTreeSet::new();
@@ -73,7 +73,7 @@ pub(super) fn held_back(pods: &[Pod], budgets: &[PodDisruptionBudget]) -> Option
     None
 }
 
-/// Whether budgets are about it: one that has not started or has ended may always go.
+/// Returns whether budgets protect the Pod. Pending, ended and terminating Pods can always be evicted.
 fn is_guarded(pod: &Pod) -> bool {
     let runs = pod.status.as_ref().and_then(|status| status.phase.as_deref()) == Some("Running");
     runs && pod.metadata.deletion_timestamp.is_none()
@@ -81,11 +81,11 @@ fn is_guarded(pod: &Pod) -> bool {
 
 fn is_of(pod: &Pod, budget: &PodDisruptionBudget) -> bool {
     let selector = budget.spec.as_ref().and_then(|spec| spec.selector.clone());
-    // One that cannot be read is refused by the API server.
+    // The API server rejects invalid selectors.
     selector.and_then(|selector| Selector::try_from(selector).ok()).is_some_and(|s| s.matches(pod.labels()))
 }
 
-/// What a budget has against the end of its Pods, by the rules of the Eviction API.
+/// Returns why a budget blocks evicting its Pods, by the rules of the Eviction API.
 fn refusal(pods: &[&Pod], budget: &PodDisruptionBudget) -> Option<String> {
     if pods.is_empty() {
         return None;
@@ -98,7 +98,7 @@ fn refusal(pods: &[&Pod], budget: &PodDisruptionBudget) -> Option<String> {
     let [allowed, healthy, needed] =
         [status.disruptions_allowed, status.current_healthy, status.desired_healthy].map(count);
     let policy = budget.spec.as_ref().and_then(|spec| spec.unhealthy_pod_eviction_policy.as_deref());
-    // Pods that are not ready are no loss to it then.
+    // In these cases unready Pods do not count as disruptions.
     let unready_go = policy == Some("AlwaysAllow") || (needed > 0 && healthy >= needed);
     let disrupted = match mutant!(budgets_asked_for_one_pod) {
         true => 1,

@@ -1,6 +1,6 @@
-//! Calls to the cluster's API server, each with a limit in time, and what their failures mean.
+//! Calls to the cluster's API server, with timeouts and error classification.
 //!
-//! Whatever changes a Pod names its uid, so that it never reaches another object of the same name.
+//! Every change to a Pod includes its UID, so that it never affects another object of the same name.
 
 use std::time::Duration;
 
@@ -17,25 +17,25 @@ use crate::backend::{BackendError, NodeList, NodeQuery, RefusalReason};
 
 /// How long a call may take.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// Nodes in one answer, so that thousands are never held at a time.
+/// Page size for Nodes, so that thousands are never in memory at once.
 const NODES_AT_ONCE: u32 = 200;
-/// The least that takes a Pod's object away only after its kubelet has ended it.
+/// The shortest grace period that keeps a Pod's object until its kubelet has ended it.
 pub(super) const NO_GRACE_SECONDS: u32 = 1;
 /// The object of that name belongs to somebody else.
 pub(super) const NAME_TAKEN: &str = "NameTaken";
 
-/// Why a call came to nothing, or whether it did is unknown.
+/// An API call that failed or whose outcome is unknown.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CallError {
-    /// The server said no.
+    /// The server returned an error status.
     #[error("{}", .0.message)]
     Said(Box<Status>),
-    /// Nobody knows.
+    /// The outcome is unknown.
     #[error("{0}")]
     Unknown(String),
 }
 
-/// The way to one cluster.
+/// The API client for one cluster.
 #[derive(Clone)]
 pub(super) struct Calls {
     pub(super) client: Client,
@@ -54,12 +54,12 @@ impl Calls {
         Api::namespaced(self.client.clone(), namespace)
     }
 
-    /// Creates a Pod. As bytes: what this version does not know of the Pod is kept.
+    /// Creates a Pod from raw JSON, which preserves fields unknown to this version.
     pub(super) async fn create(&self, namespace: &str, manifest: &Value) -> Result<Pod, CallError> {
         self.post(namespace, manifest, false).await
     }
 
-    /// Has a Pod checked as if it were created.
+    /// Creates a Pod as a dry run.
     pub(super) async fn check(&self, namespace: &str, manifest: &Value) -> Result<Pod, CallError> {
         self.post(namespace, manifest, true).await
     }
@@ -76,7 +76,7 @@ impl Calls {
         within(self.pods(namespace).get_opt(name)).await
     }
 
-    /// Makes the namespace, if it is not there. An agent that may make none uses those that are.
+    /// Creates the namespace if it is missing. An agent without that permission can still use an existing one.
     pub(super) async fn ensure_namespace(&self, name: &str, owner: &str) -> Result<(), CallError> {
         let namespaces = Api::<Namespace>::all(self.client.clone());
         let wanted = json!({"metadata": {"name": name, "labels": {OWNER: owner}}});
@@ -92,7 +92,7 @@ impl Calls {
         if matches!(there, Ok(Some(_))) { Ok(()) } else { Err(refused) }
     }
 
-    /// Takes our gate off, and gives it these labels; gates of others stay.
+    /// Removes our scheduling gate and adds these labels. Other gates remain.
     pub(super) async fn release(
         &self,
         pod: Target<'_>,
@@ -103,7 +103,7 @@ impl Calls {
         self.patch(pod, json!({"metadata": metadata, "spec": {"schedulingGates": gates}})).await
     }
 
-    /// Writes something down on the Pod.
+    /// Sets an annotation to a JSON value.
     pub(super) async fn annotate(
         &self,
         pod: Target<'_>,
@@ -114,7 +114,7 @@ impl Calls {
         self.patch(pod, json!({"metadata": {"uid": pod.uid, "annotations": {name: text}}})).await
     }
 
-    /// Lets the object go.
+    /// Removes our finalizer.
     pub(super) async fn strip(&self, pod: Target<'_>) -> Result<Pod, CallError> {
         let finalizers = json!([FINALIZER]);
         self.patch(
@@ -129,15 +129,14 @@ impl Calls {
         within(self.pods(pod.namespace).patch(pod.name, &params, &Patch::Strategic(patch))).await
     }
 
-    /// Asks for the end of a Pod; none: it is gone already.
+    /// Deletes a Pod. Returns `None` if it is already gone.
     pub(super) async fn delete(&self, pod: Target<'_>, grace_seconds: u32) -> Result<Option<Pod>, CallError> {
         let deleted =
             within(self.pods(pod.namespace).delete(pod.name, &deletion(pod, Some(grace_seconds)))).await?;
         Ok(deleted.left())
     }
 
-    /// Asks for the end of a Pod, with its own grace if none is given, unless a disruption budget wants it to stay: then the
-    /// answer is 429.
+    /// Evicts a Pod, by default with its own grace period. Fails with 429 if a disruption budget blocks it.
     pub(super) async fn evict(&self, pod: Target<'_>, grace_seconds: Option<u32>) -> Result<(), CallError> {
         let params =
             EvictParams { delete_options: Some(deletion(pod, grace_seconds)), ..EvictParams::default() };
@@ -160,13 +159,13 @@ impl Calls {
         within(budgets.list(&ListParams::default())).await.map(|list| list.items)
     }
 
-    /// So many Nodes as one answer has: enough to know what they are like.
+    /// Returns the first page of Nodes as a sample.
     pub(super) async fn some_nodes(&self) -> Result<Vec<Node>, CallError> {
         let params = ListParams { limit: Some(NODES_AT_ONCE), ..ListParams::default() };
         Ok(within(Api::<Node>::all(self.client.clone()).list(&params)).await?.items)
     }
 
-    /// Some Nodes, without what only their kubelets and controllers have a use for.
+    /// Returns a page of Nodes, without the fields that only kubelets and controllers need.
     pub(super) async fn nodes(&self, NodeQuery { name, after }: NodeQuery) -> Result<NodeList, CallError> {
         let params = ListParams {
             field_selector: name.map(|name| format!("metadata.name={name}")),
@@ -188,7 +187,7 @@ impl Calls {
         })
     }
 
-    /// Keeps new Pods from a Node, or lets them come again. One that is not there is left at that.
+    /// Cordons or uncordons a Node. A missing Node is ignored.
     pub(super) async fn close_node(&self, name: &str, closed: bool) -> Result<(), CallError> {
         let patch = Patch::Strategic(json!({"spec": {"unschedulable": closed}}));
         let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
@@ -198,7 +197,7 @@ impl Calls {
         }
     }
 
-    /// The uid of the namespace that every cluster has, which stands for the cluster.
+    /// Returns the UID of `kube-system`, which identifies the cluster.
     pub(super) async fn cluster_uid(&self) -> Result<String, CallError> {
         let namespaces = Api::<Namespace>::all(self.client.clone());
         let system = within(namespaces.get("kube-system")).await?;
@@ -234,7 +233,7 @@ pub(super) fn with_causes(error: &(dyn std::error::Error + 'static)) -> String {
 }
 
 impl CallError {
-    /// Whether the object is not there, or not this one any more.
+    /// Returns whether the object was deleted or replaced.
     pub(super) fn is_gone(&self) -> bool {
         match self {
             CallError::Said(status) => {
@@ -254,18 +253,18 @@ impl CallError {
         matches!(self, CallError::Said(status) if status.code == 409 && status.reason == "AlreadyExists")
     }
 
-    /// Whether the server has too much to do to look at the call.
+    /// Returns whether the server rejected the call with 429.
     pub(super) fn is_throttled(&self) -> bool {
         matches!(self, CallError::Said(status) if status.code == 429)
     }
 
-    /// Whether the namespace is what is missing.
+    /// Returns whether the call failed because the namespace does not exist.
     pub(super) fn lacks_namespace(&self) -> bool {
         matches!(self, CallError::Said(status)
             if status.code == 404 && status.details.as_ref().is_some_and(|details| details.kind == "namespaces"))
     }
 
-    /// For a start: refused for good, or to be tried again.
+    /// Classifies a failed start as permanent or retryable.
     pub(super) fn of_start(self) -> BackendError {
         let status = match self {
             CallError::Said(status) => status,
@@ -288,13 +287,13 @@ impl CallError {
     }
 }
 
-/// One word for what may change; none for what the template will never be taken with.
+/// Returns a one-word reason for a retryable error, or `None` if the template is invalid.
 fn reason(status: &Status) -> Option<&'static str> {
     let says = |text: &str| status.message.contains(text);
     Some(match status.code {
         _ if says("admission webhook") => "WebhookDenied",
         _ if says("failed calling webhook") => "WebhookFailed",
-        // Admission policies say it with the code that they like, which is 422 if they name none.
+        // Admission policies choose their own status code, by default 422.
         _ if says("denied request: ") => "PolicyDenied",
         _ if says("is being terminated") => "NamespaceTerminating",
         400 | 422 => return None,
@@ -303,7 +302,7 @@ fn reason(status: &Status) -> Option<&'static str> {
         403 if says(" quota") => "QuotaExceeded",
         // A PriorityClass, a RuntimeClass, a service account.
         403 if says(" not found") || says(" was found") => "NotFound",
-        // The right is there, but not for such a pod: PodSecurity, a LimitRange.
+        // The agent is authorized, but PodSecurity or a LimitRange rejects this pod.
         403 => "PolicyDenied",
         404 => "NotFound",
         409 if status.reason == "AlreadyExists" => NAME_TAKEN,

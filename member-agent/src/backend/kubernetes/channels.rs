@@ -1,12 +1,12 @@
-//! The client's side of Kubernetes' channel protocol on a WebSocket, between a cluster and a conversation.
+//! Client of Kubernetes' WebSocket channel protocol, which connects an exec session to a cluster.
 //!
 //! ```text
 //!  input  --0 stdin, 4 resize, 255 close (v5)--> cluster
 //!  output <--1 stdout, 2 stderr, 3 status------- cluster
 //! ```
 //!
-//! Both ways go on by themselves: a cluster that holds back input is still read, and output that nobody takes holds back only
-//! itself. What is not taken stays in the connection, and so holds back the command.
+//! The two directions are independent: blocked input does not stall output, and vice versa. Unread output stays in the
+//! connection and applies backpressure to the command.
 
 use std::time::Duration;
 
@@ -25,15 +25,15 @@ const STDOUT: u8 = 1;
 const STDERR: u8 = 2;
 const STATUS: u8 = 3;
 const RESIZE: u8 = 4;
-/// Of version 5: the second byte names the channel that is closed.
+/// Protocol version 5 only. The second byte is the channel to close.
 const CLOSE: u8 = 255;
 
-/// Between two signs of life to the cluster.
+/// Interval between keepalive pings.
 const PING: Duration = Duration::from_secs(10);
-/// How long a goodbye may take.
+/// Timeout for closing the WebSocket.
 const GOODBYE: Duration = Duration::from_secs(1);
 
-/// Carries a conversation over an open connection. When the output is dropped the connection is closed.
+/// Runs an exec session over an open connection. Dropping the output closes the connection.
 pub(super) fn converse<S>(socket: S) -> Exec
 where
     S: Stream<Item = Result<Message, Error>> + Sink<Message, Error = Error> + Send + Unpin + 'static,
@@ -55,7 +55,7 @@ where
     Exec { input, output }
 }
 
-/// To the cluster. Returns never: how it ended is for the other direction to hear.
+/// Sends input to the cluster. Never returns, because the receiving side detects the end.
 async fn speak(
     cluster: &mut (impl Sink<Message, Error = Error> + Unpin),
     mut parts: mpsc::Receiver<ExecInput>,
@@ -79,7 +79,7 @@ async fn speak(
     }
 }
 
-/// From the cluster, until it says how the command ended.
+/// Forwards output until the cluster reports the command's result.
 async fn listen(
     cluster: &mut (impl Stream<Item = Result<Message, Error>> + Unpin),
     output: &mpsc::Sender<ExecOutput>,
@@ -105,11 +105,11 @@ async fn listen(
     broke("the cluster closed the connection".to_owned())
 }
 
-/// What a message of the cluster says.
+/// A decoded message from the cluster.
 enum Said {
-    /// What the command wrote; nothing at the beginning, when streams are open.
+    /// Command output. Empty for the initial message that opens the streams.
     Output(Vec<ExecOutput>),
-    /// How it ended.
+    /// The command's result.
     End(ExecOutput),
 }
 
@@ -216,7 +216,7 @@ mod tests {
         }
     }
 
-    /// A cluster that says what it is given to say, and takes no input.
+    /// A fake cluster that sends the given messages and accepts no input.
     struct Deaf(mpsc::Receiver<Message>);
 
     impl Stream for Deaf {

@@ -1,7 +1,7 @@
-//! Faults on purpose at the cluster: its API server out of reach, a Node drained or killed, pods killed.
+//! Fault injection on a cluster: API server outage, Node drain, Node kill and pod kill.
 //!
-//! Nodes are struck for Muster alone: nothing is written on them, pods of others stay, and when the fault or this process ends there
-//! is nothing to take back.
+//! Node faults affect only Muster. Node objects and other Pods are untouched, so nothing needs undoing when the fault
+//! or this process ends.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -17,12 +17,12 @@ use super::calls::{CallError, NO_GRACE_SECONDS};
 use super::status::Seen;
 use crate::backend::PodState;
 
-/// Between two looks at what is still on a Node that was struck.
+/// Interval between checks for pods left on a faulted Node.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
-/// Between two pods that are killed.
+/// Interval between pod kills.
 const KILL_EVERY: Duration = Duration::from_secs(10);
 
-/// Does what is wanted until the backend is gone. `outage` keeps every call from the cluster.
+/// Applies the requested faults until the backend is dropped. `outage` blocks all calls to the cluster.
 pub(super) async fn carry_out(
     backend: Weak<Inner>,
     mut faults: watch::Receiver<ClusterFaults>,
@@ -46,7 +46,7 @@ pub(super) async fn carry_out(
     }
 }
 
-/// What the faults in effect have struck.
+/// The state of active faults: chosen Nodes and last kill times.
 #[derive(Default)]
 struct UnderWay {
     nodes: BTreeMap<Arc<str>, String>,
@@ -65,7 +65,7 @@ impl UnderWay {
                 self.nodes.insert(fault.clone(), node);
             }
         }
-        // Closed first, so that nothing new comes while its pods end.
+        // Close the Nodes first, so that no new pods arrive while the old ones end.
         inner.view.set_struck(self.nodes.values().cloned().collect());
         for (fault, kind) in wanted {
             let on_node = |seen: &Seen| seen.node.is_some() && seen.node.as_ref() == self.nodes.get(fault);
@@ -87,7 +87,7 @@ impl UnderWay {
         }
     }
 
-    /// One that runs pods of ours, if there is any; else one that could.
+    /// Chooses a Node that runs our pods, or else a schedulable one.
     fn choose(&self, inner: &Inner, fault: &str) -> Option<String> {
         let is_struck = |name: &String| self.nodes.values().any(|struck| struck == name);
         let used: BTreeSet<String> = pods(inner, |_| true).into_iter().filter_map(|seen| seen.node).collect();
@@ -99,13 +99,13 @@ impl UnderWay {
     }
 }
 
-/// Our Pods that nobody ends yet.
+/// Returns our matching Pods that are neither terminating nor ended.
 fn pods(inner: &Inner, is_meant: impl Fn(&Seen) -> bool) -> Vec<Seen> {
     let live = |seen: &Seen| seen.deletion.is_none() && !matches!(seen.state, PodState::Ended(_));
     inner.view.own().into_iter().filter(|seen| live(seen) && is_meant(seen)).collect()
 }
 
-/// One of these; the same for the same fault.
+/// Picks an element deterministically from the fault's name.
 fn pick<T>(fault: &str, mut from: Vec<T>) -> Option<T> {
     let number = fault.bytes().fold(0usize, |number, byte| number.wrapping_mul(31).wrapping_add(byte.into()));
     (!from.is_empty()).then(|| from.swap_remove(number % from.len()))
@@ -123,7 +123,7 @@ async fn kill(inner: &Inner, pods: Vec<Seen>) {
     }
 }
 
-/// What was refused, by a disruption budget say, is tried again with the next look.
+/// Logs a failure, such as a disruption budget's refusal. A later round tries again.
 fn said(seen: &Seen, result: Result<(), CallError>) {
     if let Err(error) = result {
         tracing::info!(pod = %seen.id, %error, "not ended yet");

@@ -1,4 +1,4 @@
-//! The way to a cluster: a context of a kubeconfig, or the account of the pod that the agent runs in.
+//! Connects to a cluster by a kubeconfig context or the service account of the agent's pod.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -13,7 +13,6 @@ use tokio::sync::watch;
 use super::calls::{Calls, within};
 use super::outage::Outage;
 
-/// How long a connection may take to be made.
 const CONNECT_PATIENCE: Duration = Duration::from_secs(3);
 
 /// How a cluster is reached.
@@ -25,18 +24,18 @@ pub struct Access {
     pub context: Option<String>,
 }
 
-/// Why there is no way to a cluster.
+/// A failure to connect to a cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
-    /// The kubeconfig cannot be used. What is said already holds why.
+    /// The kubeconfig cannot be used. The message already includes the cause.
     #[error("the kubeconfig cannot be used: {0}")]
     Kubeconfig(kube::config::KubeconfigError),
-    /// It has no such context.
+    /// The kubeconfig has no such context.
     #[error("the kubeconfig has no context {context}; it has {known}")]
     NoContext {
-        /// Which one was asked for.
+        /// The requested context.
         context: String,
-        /// Those that are there.
+        /// The available contexts.
         known: String,
     },
     /// The API server does not answer, or refuses the agent.
@@ -48,7 +47,7 @@ pub enum ConnectError {
     /// The agent's state folder cannot be used.
     #[error("what earlier agents left of pods cannot be read")]
     State(#[source] crate::backend::BackendError),
-    /// What the configuration says does not make a client.
+    /// No client can be built from the configuration.
     #[error("the cluster's addresses or credentials cannot be used")]
     Client(#[source] kube::Error),
 }
@@ -69,7 +68,7 @@ impl Access {
         config.connect_timeout = Some(CONNECT_PATIENCE);
         // Each call has a limit of its own; a log that is followed may be silent for hours.
         (config.read_timeout, config.write_timeout) = (None, None);
-        // Whoever calls knows whether and when to try again.
+        // Callers decide whether and when to retry.
         config.default_retry = false;
         let builder = ClientBuilder::try_from(config).map_err(ConnectError::Client)?;
         Ok(builder.with_layer(&Outage(outage)).build())
@@ -78,7 +77,7 @@ impl Access {
     /// Makes the calls that an agent needs for its start.
     ///
     /// # Errors
-    /// What keeps it from being used.
+    /// The cluster is misconfigured or unreachable, or refuses the agent.
     pub async fn check(&self) -> Result<(), ConnectError> {
         let outage = watch::Sender::new(false);
         let calls = Calls { client: self.connect(outage.subscribe()).await? };

@@ -1,5 +1,5 @@
-//! Whether the cluster's API server answers: it is asked all the time, and before a job is accepted. While it does not, its Nodes get
-//! nothing new, and after a while it keeps no deadlines for the hub.
+//! Probes the API server periodically and before a job is accepted. While it does not respond, its Nodes get no new
+//! work, and after a while the member stops offering fence deadlines.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,19 +12,19 @@ use super::view::View;
 use crate::fence::Desk;
 use crate::shim::clock::{Clock as _, SystemClock};
 
-/// Between two calls.
+/// Interval between probes.
 const ASK_EVERY: Duration = Duration::from_secs(2);
-/// Between two, when the last one got no answer.
+/// Interval after a failed probe.
 const ASK_AGAIN: Duration = Duration::from_millis(500);
-/// One that is not answered in that time says as much as one that fails.
+/// Timeout after which a probe counts as failed.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// So long is the answer waited for that a new job needs: another cluster may take it.
+/// Timeout of the probe for a new job. It is short because another cluster could take the job.
 const SOON: Duration = Duration::from_secs(2);
-/// So long after the last call that was answered the cluster is silent. Shorter than any fence deadline: what ends by one is
-/// not placed here again.
+/// Time since the last successful probe after which the cluster counts as silent. It is shorter than any fence
+/// deadline, so that fenced jobs are not placed here again.
 const SILENT_AFTER: Duration = Duration::from_secs(6);
 
-/// Asks until it is dropped. `answers` is false while the cluster is silent.
+/// Probes until dropped. `answers` is false while the cluster is silent.
 pub(super) async fn keep(calls: Calls, desk: Arc<Desk>, view: Arc<View>, answers: watch::Sender<bool>) {
     let mut contact = Instant::now();
     loop {
@@ -43,10 +43,10 @@ pub(super) async fn keep(calls: Calls, desk: Arc<Desk>, view: Arc<View>, answers
     }
 }
 
-/// Asks for those that want to start something: one question for all that came before it.
+/// On-demand probe before a start. One probe serves all callers that arrived before it began.
 #[derive(Default)]
 pub(super) struct Doorbell {
-    /// When the last question was begun, and whether it was answered.
+    /// The start time and success of the last probe.
     last: Mutex<Option<(Instant, bool)>>,
 }
 
@@ -68,7 +68,7 @@ impl Doorbell {
     }
 }
 
-/// When the next call was made that was answered.
+/// Probes until a call succeeds, and returns when that call was sent.
 async fn answer(calls: &Calls, desk: &Desk, view: &View) -> Instant {
     loop {
         let (sent, at) = (Instant::now(), SystemClock.now());
@@ -80,8 +80,7 @@ async fn answer(calls: &Calls, desk: &Desk, view: &View) -> Instant {
     }
 }
 
-/// Whether the server says something that is of use, in time; if not, people are told why. One that has too much to do is there, and
-/// takes calls one after the other.
+/// Returns whether the server responds in time, and records the reason if not. A throttling server counts as reachable.
 async fn is_heard(calls: &Calls, view: &View, patience: Duration) -> bool {
     let why = match timeout(patience, calls.cluster_uid()).await {
         Ok(Ok(_)) => return true,
@@ -90,7 +89,7 @@ async fn is_heard(calls: &Calls, view: &View, patience: Duration) -> bool {
             "its API server refuses the agent's credentials: renew them in the agent's kubeconfig".to_owned()
         }
         Ok(Err(CallError::Said(status))) => format!("its API server refuses the agent: {}", status.reason),
-        // What the network says of it differs from try to try.
+        // Use a fixed text, because network errors vary between tries.
         Ok(Err(CallError::Unknown(_))) | Err(_) => "its API server does not answer".to_owned(),
     };
     view.note_failure(&why);
@@ -118,7 +117,7 @@ mod tests {
     use super::*;
     use crate::fence::MemberKey;
 
-    /// A cluster that answers, or takes questions only.
+    /// Returns a client whose requests hang while `is_deaf` is set.
     fn cluster(is_deaf: &Arc<AtomicBool>) -> Calls {
         let is_deaf = is_deaf.clone();
         let answer = move |_: Request<Body>| {

@@ -1,4 +1,5 @@
-//! Datasets in Pods: Nodes see the folder in which the agent has them through a volume, which the member's entry names.
+//! Mounts datasets into Pods. The member's entry names the volume through which Nodes access the agent's dataset
+//! folder.
 
 use serde_json::{Map, Value, json};
 
@@ -8,7 +9,7 @@ use crate::backend::{BackendError, PodData, PodSpec};
 const VOLUME: &str = "muster-datasets";
 const FOLDER: &str = "/muster/datasets";
 
-/// Why Pods cannot read datasets; none: they can.
+/// Returns why Pods cannot read datasets, or `None` if they can.
 pub(super) fn refusal(volume: Option<&Value>) -> Option<&'static str> {
     volume.is_none().then_some("nothing says by which volume its Nodes see them")
 }

@@ -4,9 +4,9 @@
 //!  DeviceClass --its selectors--> which devices of a Node --less what claims hold--> so many of its resource
 //! ```
 //!
-//! Pods ask for a class by its `extendedResourceName`, as for what a device plugin advertises, or, from 1.35 on, by the name that every
-//! class has. Both need the feature `DRAExtendedResource` (KEP-5004), which is off by default before 1.36: without it Pods wait for good,
-//! or start without a device, so that nothing is offered.
+//! Pods request a class by its `extendedResourceName`, like a device plugin's resource, or, from 1.35 on, by the
+//! class's implicit name. Both need the feature gate `DRAExtendedResource` (KEP-5004), which is off by default before
+//! 1.36. Without it Pods stay pending or start without a device, so no devices are offered.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,19 +24,19 @@ use super::selector::Selectors;
 use super::view::View;
 use super::watch::{Follower, follow};
 
-/// The feature by which Pods get devices of drivers by the name of a resource.
+/// The feature gate that lets Pods request DRA devices by resource name.
 const FEATURE: &str = "DRAExtendedResource";
-/// Between two questions what the API server has switched on: it may have been upgraded.
+/// Interval between checks of the API server's feature gates, which an upgrade may change.
 const LEARN_AGAIN: Duration = Duration::from_secs(3600);
-/// Between two questions whether a cluster has such devices at all: older ones have not, and agents of before may not ask.
+/// Interval between checks for DRA support. Older clusters lack it, and older agent installations lack the permission.
 const ASK_AGAIN: Duration = Duration::from_secs(60);
-/// On a claim that the scheduler made for a Pod which asks by a resource: what that asks for is counted already.
+/// Annotation on claims that the scheduler creates for a Pod's resource request, which is already counted.
 const MADE_BY_SCHEDULER: &str = "resource.kubernetes.io/extended-resource-claim";
 
 /// Driver, pool and name.
 type DeviceId = (String, String, String);
 
-/// What is known of devices.
+/// The cluster's device classes, slices and claims.
 #[derive(Default)]
 pub(super) struct Devices {
     classes: BTreeMap<String, Class>,
@@ -46,40 +46,40 @@ pub(super) struct Devices {
     support: Support,
 }
 
-/// A kind of devices.
+/// A DeviceClass with its selectors compiled.
 struct Class {
-    /// The resource by which it is asked for, if it names one.
+    /// The class's extended resource name, if any.
     resource: Option<String>,
     selectors: Selectors,
 }
 
-/// By which names a cluster gives devices to Pods.
+/// The kinds of resource names by which Pods can request devices on this cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Support {
     /// Whether [`FEATURE`] is on; none if the API server does not say.
     is_on: Option<bool>,
-    /// Whether it knows the names that all classes have.
+    /// Whether the cluster supports the implicit resource names of classes.
     names_of_classes: bool,
 }
 
-/// What a Node has to give by one resource.
+/// A Node's free devices of one resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Offer {
     pub(super) resource: String,
     pub(super) count: u64,
-    /// What the driver calls the product, or the resource.
+    /// The driver's product name, or else the resource name.
     pub(super) model: GpuModel,
 }
 
 impl Devices {
-    /// What a Node has to give. It is counted by one kind, as by device plugins: by whole GPUs if it has any.
+    /// Returns a Node's free devices. As with device plugins, only one kind counts: whole GPUs if the Node has any.
     pub(super) fn on(&self, node: &str) -> Option<&Offer> {
         self.by_node.get(node)
     }
 
-    /// The resources by which classes are asked for here.
+    /// Returns the resource name of each class that Pods can request.
     fn resources(&self) -> BTreeMap<&str, String> {
-        // An API server without the feature keeps no class with the name of a resource.
+        // An API server without the feature does not store a class's resource name.
         let is_proved = || self.classes.values().any(|class| class.resource.is_some());
         if !self.support.is_on.unwrap_or_else(is_proved) {
             return BTreeMap::new();
@@ -91,7 +91,7 @@ impl Devices {
         resources.collect()
     }
 
-    /// Counts again. Whether anything is otherwise than before.
+    /// Recounts the devices and returns whether anything changed.
     fn count(&mut self) -> bool {
         let resources = self.resources();
         let held: BTreeSet<&DeviceId> = self.claimed.values().flatten().collect();
@@ -139,7 +139,7 @@ impl Devices {
     }
 }
 
-/// Follows what there is of devices, if the cluster has any. Runs until it is dropped.
+/// Watches DRA objects, if the cluster supports them. Runs until dropped.
 pub(super) async fn follow_devices(calls: Calls, view: Arc<View>, seed: u128) {
     let classes = || Api::<DeviceClass>::all(calls.client.clone());
     while within(classes().list(&ListParams::default().limit(1))).await.is_err() {
@@ -258,7 +258,7 @@ impl Follower for Slices {
     }
 }
 
-/// Claims that people make. What the scheduler makes for Pods is counted with these.
+/// Tracks user-created claims. Claims that the scheduler creates are counted with their Pods.
 struct Claims(Arc<View>);
 
 impl Follower for Claims {

@@ -1,13 +1,13 @@
-//! ConfigMaps, Secrets, Services and service accounts that templates name, and Services of jobs whose pods find each other: they travel
-//! with the job and go with the last Pod that names them.
+//! ConfigMaps, Secrets, Services and service accounts that templates reference, and jobs' headless Services. They are
+//! sent with the job and deleted with the last Pod that references them.
 //!
 //! ```text
-//!  start, or a document changed --apply--> object with our label      (what is there and is not ours is never touched)
-//!  a Pod went --> who else names it? none --delete--> gone
+//!  start, or a document changed --apply--> object with our label      (objects of other owners are never touched)
+//!  Pod removed --> no references left --delete--> gone
 //! ```
 //!
-//! Which objects are ours is on disk before the first of them is made, so that none stays behind for good. Namespaces that the
-//! agent made stay: others may have put things into them.
+//! Object names are persisted before the objects are created, so that none leaks. Namespaces that the agent created are
+//! never deleted, because others may use them.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -31,10 +31,10 @@ use crate::backend::documents::{Documents, PodDocument};
 use crate::backend::{BackendError, DocumentKind, HeadlessService, PodSpec};
 use crate::shim::durable::{self, Durability};
 
-/// In the state folder: the objects that were made here.
+/// File in the state folder that lists the objects the agent created.
 const FILE: &str = "documents.json";
 
-/// An object beside Pods.
+/// Identifies a supporting object of Pods.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct ObjectName {
     pub(super) namespace: String,
@@ -42,7 +42,6 @@ pub(super) struct ObjectName {
     pub(super) name: String,
 }
 
-/// Its kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) enum ObjectKind {
     ConfigMap,
@@ -51,20 +50,20 @@ pub(super) enum ObjectKind {
     Service,
 }
 
-/// The objects that were made here.
+/// Manages the supporting objects that the agent created.
 pub(super) struct ClusterDocuments {
     calls: Calls,
     owner: String,
     state: PathBuf,
     ours: Mutex<BTreeSet<ObjectName>>,
-    /// Held from the making of objects until the Pod that names them is there, and while what nobody names is removed.
+    /// Held from the creation of objects until their Pod exists, and during garbage collection.
     pub(super) turn: tokio::sync::Mutex<()>,
-    /// Whether a Pod went since what nobody names was removed.
+    /// Whether a Pod was removed since the last garbage collection.
     stale: AtomicBool,
 }
 
 impl ClusterDocuments {
-    /// Of a state folder.
+    /// Loads the object list from the state folder.
     pub(super) fn open(calls: Calls, owner: &str, state: &Path) -> Result<ClusterDocuments, BackendError> {
         let ours = durable::read_json(state, FILE)?.unwrap_or_default();
         Ok(ClusterDocuments {
@@ -77,14 +76,14 @@ impl ClusterDocuments {
         })
     }
 
-    /// Makes what the template names, as far as it travelled with the job.
+    /// Creates the objects that the template references and that were sent with the job.
     pub(super) async fn apply(&self, pod: &PodSpec) -> Result<(), BackendError> {
         self.apply_documents(&pod.identity.namespace, &pod.documents).await?;
         self.apply_service(pod).await?;
         let Some(account) = account(&pod.template) else { return Ok(()) };
         let name = object(&pod.identity.namespace, ObjectKind::ServiceAccount, account);
         match self.put::<ServiceAccount>(&name, json!({})).await {
-            // One of the cluster's own is used as it is.
+            // An existing service account of the cluster is used unchanged.
             Err(BackendError::Unavailable { reason: NAME_TAKEN, .. }) => Ok(()),
             done => done,
         }
@@ -102,7 +101,7 @@ impl ClusterDocuments {
         self.put_service(&name, content).await
     }
 
-    /// One that is there is used as it is, as JobSet's own controller does.
+    /// Creates a Service. Another owner's Service of that name is used unchanged, as JobSet's controller does.
     async fn put_service(&self, name: &ObjectName, content: Value) -> Result<(), BackendError> {
         match self.put::<Service>(name, content).await {
             Err(BackendError::Unavailable { reason: NAME_TAKEN, .. }) => Ok(()),
@@ -135,12 +134,12 @@ impl ClusterDocuments {
         Ok(())
     }
 
-    /// A Pod went: what it named may be nobody's now.
+    /// Schedules garbage collection after a Pod's removal.
     pub(super) fn pod_went(&self) {
         self.stale.store(true, Ordering::SeqCst);
     }
 
-    /// Removes what none of these names, if a Pod went since the last time.
+    /// Deletes our objects that are not in `named`, if a Pod was removed since the last call.
     pub(super) async fn collect(&self, named: impl FnOnce() -> BTreeSet<ObjectName>) {
         if !self.stale.swap(false, Ordering::SeqCst) {
             return;
@@ -162,7 +161,7 @@ impl ClusterDocuments {
         }
     }
 
-    /// By server-side apply: fields that others set on our object stay theirs.
+    /// Writes an object by server-side apply, which preserves fields that others set.
     async fn put<K: Document>(&self, name: &ObjectName, content: Value) -> Result<(), BackendError> {
         let api = api::<K>(&self.calls.client, name);
         let there = within(api.get_metadata_opt(&name.name)).await.map_err(CallError::of_start)?;
@@ -199,7 +198,7 @@ impl ClusterDocuments {
         self.remember(|ours| ours.remove(name))
     }
 
-    /// Changes the list of what is ours; it is on disk when this returns.
+    /// Updates the list of owned objects and syncs it to disk.
     fn remember(&self, change: impl FnOnce(&mut BTreeSet<ObjectName>) -> bool) -> Result<(), BackendError> {
         let mut ours = self.lock();
         if change(&mut ours) {
@@ -214,7 +213,7 @@ impl ClusterDocuments {
     }
 }
 
-/// The kinds that travel.
+/// The object kinds that are sent with a job.
 trait Document:
     Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned
 {
@@ -233,7 +232,7 @@ fn object(namespace: &str, kind: ObjectKind, name: &str) -> ObjectName {
     ObjectName { namespace: namespace.to_owned(), kind, name: name.to_owned() }
 }
 
-/// What a Pod names.
+/// Returns the objects that a Pod references.
 pub(super) fn names(pod: &PodSpec) -> BTreeSet<ObjectName> {
     let namespace = &pod.identity.namespace;
     let account = account(&pod.template).map(|name| object(namespace, ObjectKind::ServiceAccount, name));
@@ -274,7 +273,7 @@ fn config_map(document: &PodDocument) -> Value {
     json!({"data": text, "binaryData": binary})
 }
 
-/// The type is not told; those that a kubelet insists on are known by their keys.
+/// Builds a Secret. The hub does not send its type, so types that the kubelet requires are inferred from the keys.
 fn secret(document: &PodDocument) -> Value {
     let kind = match document.data.keys().map(String::as_str).next() {
         Some(".dockerconfigjson") => "kubernetes.io/dockerconfigjson",

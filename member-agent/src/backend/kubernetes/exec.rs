@@ -1,4 +1,4 @@
-//! Commands in Pods, and what already runs there: the API server's `exec` and `attach` over WebSocket.
+//! The API server's `exec` and `attach` over WebSocket.
 
 use http::{Method, Request, StatusCode, header};
 use http_body_util::BodyExt;
@@ -21,11 +21,11 @@ use crate::backend::{BackendError, ContainerStatus, Exec, ExecOptions, PodId};
 
 /// Versions of the channel protocol, the better one first.
 const PROTOCOLS: &str = "v5.channel.k8s.io, v4.channel.k8s.io";
-/// The only one in which an input can end.
+/// The only protocol version that can close stdin.
 const WITH_AN_END: &str = "v5.channel.k8s.io";
-/// The longest message of a cluster; API servers send 32 KiB.
+/// Maximum incoming message size; API servers send 32 KiB.
 const MESSAGE_MAX: usize = 1 << 20;
-/// The longest refusal that is read.
+/// Maximum size of an error response body.
 const REFUSAL_MAX: usize = 64 << 10;
 
 /// The container that is meant: the named one, or the first main one.
@@ -78,7 +78,7 @@ fn path(pod: Target<'_>, container: &str, options: &ExecOptions) -> String {
     format!("{pods}/{}/{verb}?{}", pod.name, query.join("&"))
 }
 
-/// With everything escaped that could mean something else in a query.
+/// Percent-encodes a query value.
 fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for byte in text.bytes() {
@@ -94,7 +94,7 @@ fn escape(text: &str) -> String {
 
 async fn upgrade(calls: &Calls, path: &str, streams: ExecStreams) -> Result<Upgraded, CallError> {
     let key = generate_key();
-    // Without that version an input would be cut off together with the output.
+    // Older versions cannot close stdin without closing the output too.
     let protocols = if streams.stdin { WITH_AN_END } else { PROTOCOLS };
     let request = Request::builder()
         .method(Method::GET)
@@ -123,7 +123,7 @@ async fn upgrade(calls: &Calls, path: &str, streams: ExecStreams) -> Result<Upgr
     hyper::upgrade::on(response).await.map_err(|error| CallError::Unknown(error.to_string()))
 }
 
-/// Why a server did not take the connection.
+/// Reads the error from a rejected upgrade request.
 async fn refusal(response: http::Response<Body>) -> CallError {
     let code = response.status();
     let body = http_body_util::Limited::new(response.into_body(), REFUSAL_MAX);

@@ -1,4 +1,4 @@
-//! An API server for tests, with Pods in memory. Watches of it never say anything: who wants news lists again.
+//! An in-memory API server for tests. Its watches send no events, so clients must relist to see changes.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -17,7 +17,7 @@ use super::labels::{FINALIZER, GATE, OWNER};
 use super::{FenceConfig, KubernetesBackend, PodExtras};
 use crate::backend::{Documents, PodId, PodIdentity, PodSpec};
 
-/// Of the object of [`pod`].
+/// The object name of [`pod`].
 pub(super) const NAME: &str = "job-abcde";
 
 /// A pod of the Node `n`.
@@ -73,13 +73,13 @@ pub(super) fn refused(code: u16, reason: &str) -> Answer {
     Some((code, status.to_string()))
 }
 
-/// What is done to a Pod when it is created.
+/// A mutating webhook, applied when a Pod is created.
 pub(super) type Webhook = fn(&mut Value);
 
 /// A cluster without Nodes, on which the agent has no rights for Jobs.
 #[derive(Clone)]
 pub(super) struct FakeCluster {
-    /// By name.
+    /// Pods by name.
     pub(super) pods: watch::Sender<BTreeMap<String, Value>>,
     webhook: Webhook,
 }
@@ -89,7 +89,7 @@ impl FakeCluster {
         FakeCluster { pods: watch::Sender::default(), webhook }
     }
 
-    /// The member `m` there, with what earlier agents left in the folder.
+    /// Opens the backend of member `m` on this cluster, with the state in `folder`.
     pub(super) fn member(&self, folder: &TempDir) -> KubernetesBackend {
         let way = watch::Sender::new(false);
         let fence = FenceConfig { address: "127.0.0.1:0".to_owned(), image: "muster".to_owned() };
@@ -109,7 +109,7 @@ impl FakeCluster {
             _ if uri.path().contains("/jobs") => return refused(403, "Forbidden"),
             (&Method::GET, None) if asks_for("watch=true") => return None,
             (&Method::GET, None) if uri.path().ends_with("/pods") => Some(self.list()),
-            // Lists of other objects are empty, and each that is asked for by its name is there.
+            // Lists of other kinds are empty, and every get by name succeeds.
             (&Method::GET, None) => {
                 Some(json!({"metadata": {"uid": "cluster", "labels": {OWNER: "m"}}, "items": []}))
             }
@@ -156,7 +156,7 @@ impl FakeCluster {
     }
 }
 
-/// What the agent patches: its gate, its finalizer, labels and annotations.
+/// Applies the patches that the agent uses: gate, finalizer, labels and annotations.
 fn patch(pod: &mut Value, patch: &Value) {
     for map in ["labels", "annotations"] {
         for (name, text) in patch["metadata"][map].as_object().into_iter().flatten() {

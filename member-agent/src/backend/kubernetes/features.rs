@@ -1,4 +1,4 @@
-//! Which features of Kubernetes a cluster has switched on, as the metrics of its API server tell.
+//! Reads a cluster's feature gates from the API server's metrics.
 
 use std::time::Duration;
 
@@ -7,9 +7,9 @@ use kube::Client;
 
 use super::calls::within;
 
-/// Metrics of large clusters are long: what comes after this much is not looked at.
+/// Read limit for the metrics, which are long on large clusters.
 const MOST_BYTES: u64 = 256 << 20;
-/// How long they may take.
+/// Timeout for reading the metrics.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Whether a feature is on; `None` if the agent may not read the metrics, or they do not name it.
@@ -28,7 +28,7 @@ pub(super) async fn is_on(client: &Client, feature: &str) -> Option<bool> {
     tokio::time::timeout(PATIENCE, search).await.ok().flatten()
 }
 
-/// What a line of the metrics says of the feature: `kubernetes_feature_enabled{name="X",stage="BETA"} 1`.
+/// Parses the feature's state from a line such as `kubernetes_feature_enabled{name="X",stage="BETA"} 1`.
 fn told(line: &str, feature: &str) -> Option<bool> {
     let labels = line.strip_prefix("kubernetes_feature_enabled{name=\"")?;
     let rest = labels.strip_prefix(feature)?.strip_prefix('"')?;

@@ -1,4 +1,4 @@
-//! What the backend does about fence deadlines: a Pod starts under one, is renewed, and has ended when it is over.
+//! Fence deadlines in the backend: sets them at start, renews them, and reports Pods as ended when they expire.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::fence::{Desk, MemberKey};
 use crate::shim::clock::{Clock as _, SystemClock};
 use crate::shim::deadline::{Deadline, Due};
 
-/// The desk of a state folder, with the Pods of earlier agents.
+/// Opens the fence desk and adopts the Pods of earlier agents.
 pub(super) fn open_desk(state: &Path, marks: &Marks) -> Result<Arc<Desk>, BackendError> {
     let key = MemberKey::open(state);
     let key =
@@ -27,7 +27,7 @@ pub(super) fn open_desk(state: &Path, marks: &Marks) -> Result<Arc<Desk>, Backen
     Ok(Arc::new(desk))
 }
 
-/// Says what would help where a namespace's policy does not take the sidecar.
+/// Adds advice to the error when a namespace's policy rejects the sidecar.
 pub(super) fn forbidden(error: BackendError) -> BackendError {
     match error {
         BackendError::Unavailable { reason: "PolicyDenied", message } if message.contains("PodSecurity") => {
@@ -41,7 +41,7 @@ pub(super) fn forbidden(error: BackendError) -> BackendError {
 }
 
 impl Inner {
-    /// The fence under which a Pod is to be created, if any; its key then travels with the Pod.
+    /// Returns the fence for a new Pod, if any, and adds its key to the Pod's documents.
     pub(super) fn fence(&self, pod: &mut PodSpec) -> Result<Option<Fence>, BackendError> {
         let Some(grant) = pod.fence else { return Ok(None) };
         let terms = terms(&pod.template, grant);
@@ -71,12 +71,12 @@ impl Inner {
         }
     }
 
-    /// One of our Pods, as the cluster and its fence tell.
+    /// Returns the state of one of our Pods, taking its fence into account.
     pub(super) fn pod(&self, id: &PodId) -> Option<Seen> {
         self.view.pod(id).map(|seen| self.settled(seen))
     }
 
-    /// A Pod whose kubelet says nothing has ended when its deadline is over, or when its Node is gone for good.
+    /// Treats a Pod with a silent kubelet as ended once its deadline has passed or its Node is permanently gone.
     pub(super) fn settled(&self, seen: Seen) -> Seen {
         let fenced = self.fenced_end(&seen.id, Some(&seen.state));
         match fenced.or_else(|| self.view.end_of_orphan(&seen)) {
@@ -85,7 +85,7 @@ impl Inner {
         }
     }
 
-    /// The end of a Pod by its deadline alone, if that is certain.
+    /// Returns an ended state if the deadline alone proves that the Pod has ended.
     pub(super) fn fenced_end(&self, id: &PodId, state: Option<&PodState>) -> Option<PodState> {
         let started_at_ms = match state {
             Some(PodState::Ended(_)) => return None,

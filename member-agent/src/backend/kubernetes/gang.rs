@@ -24,7 +24,7 @@ pub(super) fn give_service(pod: &mut PodSpec) {
     pod.service = Some(HeadlessService { name, is_users, publish_not_ready, pods: Vec::new() });
 }
 
-/// The addresses of its pods by rank, as far as others are told of them.
+/// Returns the advertised addresses of the gang's pods, by rank.
 pub(super) fn peers(pod: &PodSpec, gang: &Gang) -> Vec<(String, u16)> {
     match &pod.service {
         Some(service) => gang.hosts.iter().map(|host| (format!("{host}.{}", service.name), PORT)).collect(),

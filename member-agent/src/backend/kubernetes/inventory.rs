@@ -1,11 +1,11 @@
-//! The cluster's Nodes as the hub counts them: by shape, each at a position that stays its own.
+//! Reports the cluster's Nodes to the hub by shape, each at a stable position.
 //!
 //! ```text
 //!  view --nodes by name--> places (on disk) --one shape per place, equal neighbours together--> hub
 //! ```
 //!
-//! Claims name a Node by its position, so a Node keeps its position over restarts of the agent. The place of one that is gone,
-//! or takes no pods now, holds nothing; a new Node may take the place of one that is gone.
+//! Claims refer to a Node by position, so positions survive agent restarts. A removed or unschedulable Node has no
+//! capacity at its position. A new Node may reuse the position of a removed one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -21,8 +21,8 @@ use crate::shim::durable::{self, Durability};
 
 /// In the state folder: names by position.
 const FILE: &str = "nodes.json";
-/// Labels that are told, each value counted: of more those with the fewest values. What tells each of many Nodes apart, as its
-/// host name does, is left out then.
+/// Maximum number of label values reported. Keys with the fewest values take precedence, so large clusters omit
+/// per-Node labels such as the host name.
 const MOST_LABELS: usize = 4_096;
 
 /// The Nodes of a cluster. Clones share it.
@@ -30,25 +30,25 @@ const MOST_LABELS: usize = 4_096;
 pub struct Inventory {
     view: Arc<View>,
     places: Arc<Mutex<Places>>,
-    /// Whose jobs may come; empty: those of all.
+    /// Namespaces whose jobs are accepted. Empty means all.
     namespaces: Arc<[String]>,
     state: PathBuf,
     changes: watch::Receiver<()>,
 }
 
-/// What Nodes are where.
+/// The positions and labels of the Nodes.
 #[derive(Default)]
 struct Places {
-    /// By position.
+    /// Node names by position.
     names: Vec<String>,
-    /// What is there by label, and of which state of the view that is.
+    /// Cached labels, with the version of the view they were computed from.
     labels: (u64, NodeLabels),
 }
 
 impl Inventory {
-    /// Of what the view sees, with the positions that earlier agents gave.
+    /// Opens the inventory of a view, keeping the positions that earlier agents assigned.
     pub(super) fn open(view: Arc<View>, state: &Path, namespaces: Vec<String>) -> Inventory {
-        // One that cannot be read is made anew: claims of what runs then count at other Nodes until it ends.
+        // An unreadable file is rebuilt. Claims of running pods then count against other Nodes until they end.
         let names = durable::read_json(state, FILE).ok().flatten().unwrap_or_default();
         let places = Places { names, ..Places::default() };
         let changes = view.capacity_changed.subscribe();
@@ -56,12 +56,12 @@ impl Inventory {
         Inventory { view, places, namespaces, state: state.to_owned(), changes }
     }
 
-    /// What the Nodes can give now, and what they are labelled with. Places of new Nodes are on disk when this returns.
+    /// Returns the Nodes' current capacity and labels, after persisting the positions of new Nodes.
     ///
     /// # Errors
     /// The state folder cannot be written.
     pub fn nodes(&self) -> std::io::Result<(Vec<NodeShape>, NodeLabels)> {
-        // Asked first: what changes in between is looked at again.
+        // Read the version first, so that a concurrent change is picked up next time.
         let relabelled = self.view.relabelled();
         let nodes = self.view.nodes();
         let mut places = self.lock();
@@ -77,7 +77,7 @@ impl Inventory {
         Ok((shapes(&places.names, &nodes), places.labels.1.clone()))
     }
 
-    /// Why nothing can be started on any of them, a sentence; empty: it can.
+    /// Returns why no Node can start pods, or an empty string if there is no problem.
     pub fn trouble(&self) -> Arc<str> {
         self.view.trouble()
     }
@@ -98,7 +98,7 @@ impl Inventory {
     }
 }
 
-/// Gives new Nodes a place: that of a Node that is gone, else a new one. Alike ones come together, so that shapes are few.
+/// Assigns positions to new Nodes, reusing those of removed Nodes. Similar Nodes are grouped to keep shapes few.
 fn settle(places: &[String], nodes: &BTreeMap<String, NodeView>) -> Vec<String> {
     let known: BTreeSet<&String> = places.iter().collect();
     let mut new: Vec<(&String, &NodeView)> = nodes.iter().filter(|(name, _)| !known.contains(name)).collect();
@@ -147,7 +147,7 @@ fn labels(places: &[String], nodes: &BTreeMap<String, NodeView>) -> NodeLabels {
     }
     let mut fewest: Vec<(usize, &Arc<str>)> =
         by_key.iter().map(|(key, values)| (values.len(), *key)).collect();
-    // What keeps jobs away is told in any case.
+    // Taints take precedence, because they keep jobs away.
     fewest.sort_by_key(|(values, key)| (!Taint::is_label(key), *values, *key));
     let mut left = MOST_LABELS;
     for (values, key) in fewest {
@@ -237,7 +237,7 @@ mod tests {
             told(&nodes(&[("b", renamed)]), &places),
             ["kubernetes.io/hostname=ip-1 1", "metadata.name=b 1"]
         );
-        // Of very many Nodes it is not told which is which.
+        // Per-Node labels are omitted when there are too many Nodes.
         let many: Vec<String> = (0..=MOST_LABELS).map(|number| format!("n{number:05}")).collect();
         all = many.iter().map(|name| (name.clone(), labelled("x", name))).collect();
         assert_eq!(told(&all, &many), [format!("rack=x 0-{MOST_LABELS}")]);

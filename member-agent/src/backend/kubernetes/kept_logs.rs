@@ -1,10 +1,11 @@
-//! The last lines of Pods that go: a kubelet removes the log of a Pod that is deleted or evicted together with its containers.
+//! Saves the last log lines of deleted or evicted Pods, because the kubelet removes their logs with the containers.
 //!
 //! ```text
 //!  end asked for --> followed to the end --last lines--> file beside the pod's mark --> served when the cluster has none
 //! ```
 //!
-//! They are kept until the hub lets go of the pod. What a kubelet had removed before the agent heard of the end is gone.
+//! The lines are kept until the hub releases the pod. Logs that the kubelet removed before the agent saw the end are
+//! lost.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
@@ -28,14 +29,14 @@ use crate::shim::log_line::{LogLine, Piece, Stream, stamp};
 
 /// How much of a container's log is kept.
 const KEPT_BYTES: usize = 16 << 10;
-/// How many lines the cluster is asked for before those that are still written.
+/// Number of existing lines to request before following the log.
 const LINES: i64 = 200;
 /// Logs that are followed at the same time; others wait, and may come too late.
 const AT_ONCE: usize = 64;
-/// No log is followed for longer: more than any grace that people give.
+/// Maximum time to follow a log; longer than any usual grace period.
 const LONGEST: Duration = Duration::from_secs(3600);
 
-/// What is kept of whom. Clones share it.
+/// The saved log tails of terminating Pods.
 pub(super) struct KeptLogs {
     marks: Marks,
     begun: Mutex<BTreeSet<PodId>>,
@@ -44,13 +45,13 @@ pub(super) struct KeptLogs {
 }
 
 impl KeptLogs {
-    /// Beside these marks.
+    /// Creates a store that saves logs next to the marks.
     pub(super) fn new(marks: Marks) -> KeptLogs {
         let places = Arc::new(Semaphore::new(AT_ONCE));
         KeptLogs { marks, begun: Mutex::default(), places, tasks: Mutex::default() }
     }
 
-    /// Begins to keep what a Pod says at its end, if that is at risk and it was not begun before.
+    /// Starts saving a Pod's log tail, once, if the kubelet may remove the log.
     pub(super) fn look_at(&self, calls: &Calls, seen: &Seen) {
         if !is_going(seen)
             || !self.begun.lock().unwrap_or_else(PoisonError::into_inner).insert(seen.id.clone())
@@ -89,13 +90,13 @@ impl KeptLogs {
         }
     }
 
-    /// What is kept of a container's log; none if nothing is.
+    /// Returns the saved tail of a container's log, if any.
     pub(super) fn read(&self, id: &PodId, container: &str, options: LogOptions) -> Option<LogStream> {
         let file = self.file(id, container);
         file.exists().then(|| stream_log(file, options, Following::new(Box::new(|| true))))
     }
 
-    /// The pod goes, and its folder with it.
+    /// Forgets a pod that is removed together with its folder.
     pub(super) fn forget(&self, id: &PodId) {
         self.begun.lock().unwrap_or_else(PoisonError::into_inner).remove(id);
     }
@@ -105,7 +106,7 @@ impl KeptLogs {
     }
 }
 
-/// Whether its kubelet may remove its log before the hub lets go of it.
+/// Returns whether the kubelet may remove the Pod's log before the hub releases the Pod.
 fn is_going(seen: &Seen) -> bool {
     let evicted = |reason| matches!(reason, ExitReason::Evicted | ExitReason::Lost);
     let was_ended = matches!(&seen.state, PodState::Ended(end) if evicted(end.reason));
@@ -120,7 +121,7 @@ fn has_started(state: &ContainerState) -> bool {
 async fn keep(mut log: LogStream, file: &std::path::Path) -> std::io::Result<()> {
     let mut last = LastLines::default();
     while let Some(bytes) = log.next().await {
-        // A connection that broke has told what it had.
+        // If the connection breaks, keep the lines received so far.
         let Ok(bytes) = bytes else { break };
         last.push(&bytes);
     }
@@ -163,7 +164,7 @@ impl LastLines {
         }
     }
 
-    /// As a log on disk has them. What is no line of a log, such as an excuse of the kubelet, is left out.
+    /// Encodes the lines in the on-disk log format. Skips other text, such as a kubelet error message.
     fn entries(mut self) -> Vec<u8> {
         if !self.partial.is_empty() {
             self.end_line();

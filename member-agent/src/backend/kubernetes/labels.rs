@@ -1,4 +1,4 @@
-//! What the agent writes on objects, so that it and people know them again.
+//! Labels, annotations and other markers by which the agent and users recognize the agent's objects.
 
 /// Label: the member that made it. One cluster is one member of one federation under this name.
 pub(super) const OWNER: &str = "muster.sh/owner";
@@ -10,11 +10,11 @@ pub(super) const EPOCH: &str = "muster.sh/epoch";
 pub(super) const GRANT: &str = "muster.sh/grant";
 /// Annotation: the identity of the pod, as JSON.
 pub(super) const IDENTITY: &str = "muster.sh/identity";
-/// Annotation: names of objects that travelled with it, as JSON.
+/// Annotation: names of the objects sent with the pod, as JSON.
 pub(super) const DOCUMENTS: &str = "muster.sh/documents";
 /// Annotation: when and why the agent asked for the pod's end, as JSON.
 pub(super) const STOP: &str = "muster.sh/stop";
-/// Annotation: what its fence is made of, as JSON. Without it there is none.
+/// Annotation: the fence terms, as JSON. Absent on unfenced Pods.
 pub(super) const FENCE: &str = "muster.sh/fence";
 /// Keeps the object until its owner Job tracks it, or its end is on record.
 pub(super) const FINALIZER: &str = "muster.sh/attempt";

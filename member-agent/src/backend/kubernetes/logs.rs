@@ -7,10 +7,9 @@ use kube::api::{Api, LogParams};
 
 use crate::backend::{BackendError, LogOptions, LogStream, PodId};
 
-/// About how much is handed on at once.
 const CHUNK_BYTES: usize = 32 << 10;
 
-/// What the kubelet is asked for.
+/// Converts log options to the kubelet's request parameters.
 pub(super) fn params(options: &LogOptions) -> LogParams {
     let number = |value: Option<u64>| value.map(|value| i64::try_from(value).unwrap_or(i64::MAX));
     LogParams {
@@ -19,18 +18,18 @@ pub(super) fn params(options: &LogOptions) -> LogParams {
         limit_bytes: number(options.limit_bytes),
         tail_lines: number(options.tail_lines),
         timestamps: options.timestamps,
-        // Only one of both may be given.
+        // The API accepts only one of `sinceTime` and `sinceSeconds`.
         since_time: options.since(jiff::Timestamp::now()),
         ..LogParams::default()
     }
 }
 
-/// What a kubelet says, as if it were the log, when the container is gone.
+/// Prefix of the error that a kubelet returns as log content when the container is gone.
 const EXCUSE: &[u8] = b"unable to retrieve container logs for ";
 
-/// Looks at the beginning of the log of a Pod that has ended: it may be an excuse for having none.
+/// Returns `NotFound` if the log of an ended Pod is only the kubelet's error message.
 pub(super) async fn unless_gone(log: LogStream, pod: &PodId) -> Result<LogStream, BackendError> {
-    // Of a pod that said nothing it is over before anybody reads on.
+    // An empty log ends here and is polled again later.
     let mut log = log.fuse();
     let first = log.next().await;
     if matches!(&first, Some(Ok(bytes)) if bytes.starts_with(EXCUSE)) {
@@ -39,7 +38,7 @@ pub(super) async fn unless_gone(log: LogStream, pod: &PodId) -> Result<LogStream
     Ok(stream::iter(first).chain(log).boxed())
 }
 
-/// Opens the log. What is read comes as fast as it is taken.
+/// Opens the log as a stream with backpressure.
 pub(super) async fn open(
     pods: &Api<Pod>,
     name: &str,

@@ -27,7 +27,7 @@ pub(super) struct Fence {
     pub(super) sidecar: Sidecar,
 }
 
-/// The manifest, for a Node that is tainted by the names of these devices, and sees datasets through this volume.
+/// Builds the Pod manifest, with tolerations for the `tainted` devices and datasets mounted from `dataset_volume`.
 pub(super) fn manifest(
     pod: &PodSpec,
     (owner, tainted): (&str, &[Arc<str>]),
@@ -83,10 +83,10 @@ pub(super) fn late_labels(pod: &PodSpec) -> Map<String, Value> {
     late.map(|(name, value)| (name.clone(), value.clone())).collect()
 }
 
-/// Whether a Pod has what was added to its manifest and is needed to start it with a mark, and to see its end.
+/// Checks that a Pod still has the additions needed to record its start and observe its end.
 ///
 /// # Errors
-/// What webhooks of the cluster took off it: a sentence.
+/// A sentence that lists the parts that webhooks removed.
 pub(super) fn intact(pod: &Pod) -> Result<(), String> {
     let mut gates = pod.spec.iter().flat_map(|spec| spec.scheduling_gates.iter().flatten());
     let label = |name| ("label", name, pod.labels().contains_key(name));
@@ -108,7 +108,8 @@ pub(super) fn intact(pod: &Pod) -> Result<(), String> {
     }
 }
 
-/// The template's labels and ours. The job's name is the template's where it says one: pods of child jobs have that of theirs.
+/// Merges the template's labels with ours. A job name in the template wins, so pods of child jobs keep the child's
+/// name.
 fn own_labels(pod: &PodSpec, owner: &str, given: Map<String, Value>) -> Map<String, Value> {
     let identity = &pod.identity;
     let uid8: String = identity.job_uid.chars().filter(|character| *character != '-').take(8).collect();
@@ -147,7 +148,7 @@ fn own_annotations(pod: &PodSpec) -> Result<Map<String, Value>, BackendError> {
     Ok(own)
 }
 
-/// What a job can rely on.
+/// Returns the environment variables that Muster guarantees to a job.
 fn environment(pod: &PodSpec) -> BTreeMap<String, String> {
     let identity = &pod.identity;
     let mut own = BTreeMap::from([
@@ -160,7 +161,8 @@ fn environment(pod: &PodSpec) -> BTreeMap<String, String> {
     own
 }
 
-/// Ours come first, so that values of the template can refer to them, and replace those of the same name.
+/// Adds Muster's variables. They come first, so that template values can refer to them, and replace variables of the
+/// same name.
 fn add_environment(container: &mut Value, pod: &PodSpec) -> Result<(), BackendError> {
     let container = container.as_object_mut().ok_or_else(|| malformed("containers", "must be objects"))?;
     let mut own = environment(pod);
@@ -202,7 +204,7 @@ fn drop_hub_selectors(spec: &mut Map<String, Value>, member: &str) {
     }
 }
 
-/// To the Node that the hub's books name. The cluster's scheduler still decides whether it fits there.
+/// Pins the Pod to the Node that the hub assigned. The cluster's scheduler still decides whether it fits.
 fn pin(spec: &mut Map<String, Value>, node: &str) -> Result<(), BackendError> {
     let bad = || malformed("spec.template.spec.affinity", "must be as the Kubernetes API has it");
     let on_node = json!({"key": "metadata.name", "operator": "In", "values": [node]});

@@ -1,4 +1,5 @@
-//! Which Pods may have run, on disk: written before a Pod's gate is taken off, removed with the Pod.
+//! Marks are on-disk records of Pods that may have run. A mark is written before the Pod's gate is removed, and deleted
+//! with the Pod.
 //!
 //! A pod without a mark has never run. One with a mark whose object is gone is settled by `vanished`.
 
@@ -15,14 +16,13 @@ use crate::fence::Terms;
 use crate::shim::durable;
 use crate::shim::spec::SPEC_FILE;
 
-/// What is kept of a Pod.
+/// The on-disk record of a Pod.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Mark {
-    /// Which pod of which attempt.
     pub(super) identity: PodIdentity,
-    /// Of its object.
+    /// The UID of the Pod object.
     pub(super) uid: String,
-    /// What its fence is made of, if it has one.
+    /// The fence terms, if the Pod is fenced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) fence: Option<Terms>,
     /// Whether its end is on record here, so that its object may be gone.
@@ -59,7 +59,7 @@ pub(super) struct Marks {
 }
 
 impl Marks {
-    /// Those that earlier agents left in the state folder.
+    /// Loads the marks that earlier agents left in the state folder.
     pub(super) fn open(state: &Path) -> Result<Marks, BackendError> {
         let folders = PodFolders::open(state)?;
         let mut known = BTreeMap::new();
@@ -71,12 +71,10 @@ impl Marks {
         Ok(Marks { folders, known: Arc::new(Mutex::new(known)), writers: Arc::default() })
     }
 
-    /// All of them.
     pub(super) fn all(&self) -> BTreeMap<PodId, Mark> {
         self.lock().clone()
     }
 
-    /// One of them.
     pub(super) fn get(&self, id: &PodId) -> Option<Mark> {
         self.lock().get(id).cloned()
     }
@@ -86,7 +84,7 @@ impl Marks {
         self.folders.of(id)
     }
 
-    /// Writes one down; it is on disk when this returns.
+    /// Writes a mark durably.
     pub(super) async fn put(&self, id: &PodId, mark: Mark) -> Result<(), BackendError> {
         let _turn = self.writer(id).lock().await;
         self.write(id, mark).await
@@ -123,7 +121,6 @@ impl Marks {
         Ok(())
     }
 
-    /// Removes one.
     pub(super) async fn remove(&self, id: &PodId) -> Result<(), BackendError> {
         let _turn = self.writer(id).lock().await;
         let (folders, pod) = (self.folders.clone(), id.clone());

@@ -65,8 +65,8 @@ pub use fencing::{FenceConfig, Fencing};
 pub use inventory::Inventory;
 pub(crate) use turn::Turn;
 
-/// What the machine is told of one of our Pods, given as the API server shows it: for whoever plays a cluster. `None` if it is
-/// no Pod, or not ours.
+/// Converts a Pod in API server JSON to the machine's observation, for cluster simulations. Returns `None` if the value
+/// is not one of our Pods.
 pub fn observation(pod: &Value) -> Option<Observation> {
     let pod = serde_json::from_value(pod.clone()).ok()?;
     status::seen(&pod).map(|seen| {

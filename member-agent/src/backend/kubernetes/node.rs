@@ -1,4 +1,4 @@
-//! What of a Node the hub has to know: its GPUs, what it can give, and whether it takes pods.
+//! The facts that the hub needs about a Node: GPUs, allocatable resources and schedulability.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,14 +15,14 @@ use super::requests::of_list;
 
 /// GPU feature discovery's label for the product.
 const PRODUCT: &str = "nvidia.com/gpu.product";
-/// Its label for how many times each GPU is on offer, by time-slicing or MPS.
+/// GPU feature discovery's label for the replicas per GPU, by time-slicing or MPS.
 const REPLICAS: &str = "nvidia.com/gpu.replicas";
-/// Conditions of a Node that is short of something, with what.
+/// Node pressure conditions, each with the resource that is short.
 const PRESSURES: [(&str, &str); 3] =
     [("MemoryPressure", "memory"), ("DiskPressure", "disk"), ("PIDPressure", "process ids")];
 
-/// Domains of taints that Kubernetes and autoscalers set and take back by themselves: the Node takes nothing for now, whatever is
-/// tolerated.
+/// Domains of transient taints that Kubernetes and autoscalers manage. Such a Node gets no pods, regardless of
+/// tolerations.
 const PASSING: [&str; 4] = [
     "node.kubernetes.io",
     "node.cloudprovider.kubernetes.io",
@@ -30,43 +30,44 @@ const PASSING: [&str; 4] = [
     "karpenter.sh",
 ];
 
-/// The taint by which people say that a machine is down for good.
+/// The taint by which operators declare a machine permanently down.
 const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
 
 /// Reasons for a closed Node whose kubelet may not carry out deletions. They take precedence over other reasons.
 const NOT_READY: &str = "it is not ready";
 const NO_KUBELET: &str = "its kubelet is not heard of";
 
-/// A Node as it is.
+/// The current state of a Node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct NodeView {
-    /// Its GPUs' product, or the name of the devices that count as its GPUs.
+    /// The GPU product, or the name of the devices that count as GPUs.
     pub(super) gpu_model: Option<GpuModel>,
-    /// The resource by which they are asked for.
+    /// The resource name by which Pods request the GPUs.
     pub(super) device: Option<String>,
-    /// What it has for pods, those of others included. GPUs that its device plugin calls unhealthy are not among it.
+    /// Allocatable resources, including those used by other Pods. Excludes GPUs that the device plugin reports as
+    /// unhealthy.
     pub(super) allocatable: Resources,
-    /// How many pods it takes, those of others included.
+    /// The pod limit, including other owners' Pods.
     pub(super) pods: PodRoom,
-    /// How many of its GPUs it cannot give: its device plugin calls them unhealthy, or is gone.
+    /// Number of GPUs that are unavailable because they are unhealthy or the device plugin is gone.
     pub(super) failed: u64,
-    /// Why it takes no pods of ours; none if it does.
+    /// Why the Node accepts none of our pods, or `None` if it accepts them.
     pub(super) closed: Option<String>,
-    /// Whether people say that its machine is down, and no kubelet says otherwise.
+    /// Whether the Node is tainted out-of-service and is not ready.
     pub(super) is_down: bool,
-    /// Its labels, then the taints that jobs can tolerate and the resources that are not counted, as such.
+    /// The Node's labels, followed by its tolerable taints and uncounted resources encoded as labels.
     pub(super) labels: Labels,
 }
 
 /// Labels of a Node: keys and values.
 pub(super) type Labels = Arc<[(Arc<str>, Arc<str>)]>;
 
-/// Texts that are there once, however many Nodes have them.
+/// Interns strings that many Nodes share.
 #[derive(Default)]
 pub(super) struct Words(BTreeSet<Arc<str>>);
 
 impl Words {
-    /// Labels of the same texts.
+    /// Returns the labels with interned strings.
     pub(super) fn share(&mut self, labels: &Labels) -> Labels {
         labels.iter().map(|(key, value)| (self.word(key), self.word(value))).collect()
     }
@@ -86,7 +87,6 @@ impl NodeView {
         !matches!(self.closed.as_deref(), Some(NOT_READY | NO_KUBELET))
     }
 
-    /// Reads a Node.
     pub(super) fn of(node: &Node) -> NodeView {
         let allocatable = node.status.as_ref().and_then(|status| status.allocatable.as_ref());
         let device = device(node);
@@ -108,7 +108,7 @@ impl NodeView {
     }
 }
 
-/// None where its kubelet tells no number.
+/// Returns the Node's pod limit, if its kubelet reports one.
 fn pods(list: &BTreeMap<String, Quantity>) -> Option<u32> {
     let pods = units(&list.get("pods")?.0)?;
     Some(u32::try_from(pods).unwrap_or(u32::MAX))
@@ -120,7 +120,7 @@ fn labels(node: &Node) -> impl Iterator<Item = (Arc<str>, Arc<str>)> {
     labels.chain(taints(node).filter(|taint| !is_passing(taint)).map(|taint| taint.as_label()))
 }
 
-/// What it has of vendors' resources, but for the devices that are counted.
+/// Returns the Node's extended resources as labels, except for the counted device.
 fn other_resources(node: &Node, device: Option<&str>) -> impl Iterator<Item = (Arc<str>, Arc<str>)> {
     let allocatable = node.status.as_ref().and_then(|status| status.allocatable.as_ref());
     let others = allocatable
@@ -133,7 +133,7 @@ fn other_resources(node: &Node, device: Option<&str>) -> impl Iterator<Item = (A
     })
 }
 
-/// Those that keep pods away.
+/// Returns the taints that prevent scheduling.
 fn taints(node: &Node) -> impl Iterator<Item = Taint> {
     let all = node.spec.iter().flat_map(|spec| spec.taints.iter().flatten());
     all.filter_map(|taint| {
@@ -150,13 +150,13 @@ fn is_passing(taint: &Taint) -> bool {
 }
 
 impl NodeView {
-    /// Devices by whose names it is tainted.
+    /// Returns the taint keys that are device resource names.
     pub(super) fn tainted_devices(&self) -> impl Iterator<Item = Arc<str>> {
         let taints = self.labels.iter().filter_map(|(key, value)| Taint::of_label(key, value));
         taints.map(|taint| taint.key).filter(|key| is_device(key))
     }
 
-    /// What drivers offer counts where no device plugin advertises anything.
+    /// Counts the DRA devices, unless a device plugin advertises any.
     pub(super) fn take_offer(&mut self, offer: &Offer) {
         if self.device.is_some() {
             return;
@@ -171,14 +171,14 @@ impl NodeView {
     }
 }
 
-/// The one kind of devices that is counted: whole GPUs before what else there is.
+/// Returns the one device resource that is counted, preferring whole GPUs.
 fn device(node: &Node) -> Option<String> {
     let capacity = of_list(node.status.as_ref()?.capacity.as_ref()?);
     let whole = GPU_RESOURCES.into_iter().find(|name| capacity.devices.contains_key(*name));
     whole.map(str::to_owned).or_else(|| capacity.devices.into_keys().next())
 }
 
-/// The product by its label; devices without one, and those that are no whole GPUs, go by the name of their resource.
+/// Returns the GPU model from the product label. Unlabelled devices and partial GPUs use their resource name.
 fn gpu_model(node: &Node, device: &str) -> GpuModel {
     let label = |name: &str| node.metadata.labels.as_ref()?.get(name).map(String::as_str);
     let Some(product) = label(PRODUCT).filter(|_| device == GPU_RESOURCES[0]) else {
@@ -190,7 +190,7 @@ fn gpu_model(node: &Node, device: &str) -> GpuModel {
     }
 }
 
-/// What its kubelet, or the cluster in its stead, says of it.
+/// Returns the status of the Node's `Ready` condition.
 fn ready(node: &Node) -> Option<&str> {
     let conditions = node.status.as_ref().and_then(|status| status.conditions.as_ref());
     let ready = conditions.into_iter().flatten().find(|condition| condition.type_ == "Ready");

@@ -1,9 +1,9 @@
 //! Pods whose Node is gone for good: no kubelet will report their end.
 //!
-//! Two things say that a machine is down, as they do for Kubernetes, which replaces the pods of StatefulSets on them: the Node was
-//! deleted, by an administrator or by the cloud that has the machine no more; or it is not ready and has the taint
-//! `node.kubernetes.io/out-of-service`. Kubernetes then deletes the Pods there. A kubelet that is alive after all hears of that
-//! and ends them within their grace. So they have ended when that is over, and not before: nothing may run twice.
+//! A machine counts as down in the two cases in which Kubernetes replaces StatefulSet pods: an administrator or the
+//! cloud deleted the Node, or the Node is not ready and has the taint `node.kubernetes.io/out-of-service`. Kubernetes
+//! then deletes its Pods. A kubelet that is still alive ends them within their grace period, so they count as ended
+//! only after that: nothing may run twice.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,10 +14,10 @@ use tokio::time::Instant;
 use super::status::{Deletion, Seen};
 use crate::backend::{ContainerState, ExitReason, ExitRecord, PodId, PodState};
 
-/// What a kubelet may need beyond a pod's grace: to hear of the deletion, and to kill what is left.
+/// Time beyond the grace period for a kubelet to see the deletion and kill the remaining processes.
 pub(super) const MARGIN: Duration = Duration::from_secs(30);
 
-/// Pods that are being deleted and whose Nodes are gone, with the time since when both is known.
+/// Terminating Pods whose Node is gone, with the time when that was first seen.
 #[derive(Default)]
 pub(super) struct Orphans(BTreeMap<PodId, Instant>);
 
@@ -29,7 +29,7 @@ impl Orphans {
         (now - since >= patience).then(|| PodState::Ended(lost(seen, deletion)))
     }
 
-    /// The Node of a Pod may be there, or the Pod is gone: if it is an orphan again, its time begins anew.
+    /// Resets a Pod's timer, because its Node may be alive or the Pod was removed.
     pub(super) fn forget(&mut self, id: &PodId) {
         self.0.remove(id);
     }
@@ -104,7 +104,7 @@ mod tests {
         view.own().iter().find_map(|seen| view.end_of_orphan(seen))
     }
 
-    /// After how many seconds its Pod has ended; none: it has not within an hour.
+    /// Returns the seconds until the Pod ends, or `None` after an hour.
     async fn ends_after(view: &View) -> Option<u32> {
         for second in 0..3600 {
             if end(view).is_some() {

@@ -1,6 +1,6 @@
-//! The way to the API server, which a fault on purpose may cut: calls fail, and what is being answered breaks off.
+//! Client middleware that simulates an API server outage: calls fail and open responses break off.
 //!
-//! It lies outside of everything that the client does, so that nothing in the agent knows the difference.
+//! It is the client's outermost layer, so the agent cannot tell the outage from a real one.
 
 use std::future::pending;
 use std::task::{Context, Poll};
@@ -18,7 +18,7 @@ use tower::{BoxError, Layer, Service};
 /// Puts a [`Way`] around a client. It is cut while the value is true.
 pub(super) struct Outage(pub(super) watch::Receiver<bool>);
 
-/// A client's way to its API server.
+/// A client service that an injected outage interrupts.
 #[derive(Clone)]
 pub(super) struct Way<S> {
     inner: S,
@@ -65,10 +65,10 @@ where
     }
 }
 
-/// Returns when the way is cut.
+/// Waits until an outage begins.
 async fn cut(mut outage: watch::Receiver<bool>) {
     if outage.wait_for(|on| *on).await.is_err() {
-        // Nobody is left who could cut it.
+        // The sender is gone, so no outage can begin.
         pending().await
     }
 }

@@ -1,4 +1,4 @@
-//! Where a cluster is and how it is paid, as its Nodes tell: for members of which nobody said it.
+//! Infers a cluster's location and price class from its Nodes, for members that do not configure them.
 
 use std::collections::BTreeSet;
 
@@ -7,12 +7,12 @@ use muster_model::{Location, PriceClass};
 
 use super::node::NodeView;
 
-/// Clouds by the scheme of their Nodes' provider ids, with the names that prices have for them.
+/// Maps provider ID schemes to the provider names used in prices.
 const CLOUDS: [(&str, &str); 3] = [("aws", "aws"), ("gce", "gcp"), ("azure", "azure")];
 const REGION: &str = "topology.kubernetes.io/region";
 const ZONE: &str = "topology.kubernetes.io/zone";
-/// Labels of Nodes that may be taken away: of EKS, Karpenter, GKE and AKS. GKE names its older preemptible machines, which are paid alike,
-/// by labels of their own, and from 1.25.5 on tells all kinds by one label too.
+/// Spot Node labels of EKS, Karpenter, GKE and AKS. GKE has separate labels for its older preemptible machines, which
+/// are priced alike, and since 1.25.5 also one label for all kinds.
 const SPOT: [(&str, &str); 7] = [
     ("eks.amazonaws.com/capacityType", "SPOT"),
     ("karpenter.sh/capacity-type", "spot"),
@@ -23,8 +23,8 @@ const SPOT: [(&str, &str); 7] = [
     ("kubernetes.azure.com/scalesetpriority", "spot"),
 ];
 
-/// The place that all of these Nodes share; none if they are in no cloud, or in several regions. Rented as spot is what has nothing
-/// else for jobs: of Nodes with GPUs, if there are any.
+/// Returns the Nodes' common location, or `None` if they are in no cloud or in several regions. The price class is spot
+/// if all GPU Nodes are spot, or all Nodes if none has GPUs.
 pub(super) fn place(nodes: &[Node]) -> Option<(Location, PriceClass)> {
     let cloud = |node: &Node| {
         let id = node.spec.as_ref()?.provider_id.as_deref()?;

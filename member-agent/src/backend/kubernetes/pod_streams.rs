@@ -1,4 +1,4 @@
-//! What people read from a Pod and run in it: logs and commands, as far as it has begun and is still there.
+//! Logs and exec for Pods that have started and still exist.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use super::status::Seen;
 use super::{exec, logs};
 use crate::backend::{BackendError, Exec, ExecOptions, LogOptions, LogStream, PodId, PodState};
 
-/// A followed log waits so long between two looks at a container that has not started.
+/// Poll interval while a followed log waits for its container to start.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
 
 impl Inner {
@@ -35,7 +35,7 @@ impl Inner {
         gone.or_else(|gone| self.last_lines(&seen, options, gone))
     }
 
-    /// What was kept of a Pod's log where the cluster has none any more.
+    /// Returns the saved log tail when the cluster no longer has the log.
     fn last_lines(
         &self,
         seen: &Seen,

@@ -1,7 +1,7 @@
 //! Quantities of the Kubernetes API as whole thousandths, without floating point.
 //!
-//! Source: the API's documentation of `Quantity`. What a Node reports was checked by its API server, so that what cannot be
-//! read here counts as nothing.
+//! Source: the API's documentation of `Quantity`. The API server has validated a Node's values, so unparsable ones
+//! count as zero.
 
 /// Thousandths of a quantity, rounded down; none if it is negative, too large, or no quantity.
 pub(super) fn milli(text: &str) -> Option<u64> {
@@ -21,7 +21,7 @@ pub(super) fn milli(text: &str) -> Option<u64> {
 
 /// Whole units of a quantity, rounded down.
 pub(super) fn units(text: &str) -> Option<u64> {
-    // Bytes of a large disk in thousandths do not fit.
+    // The size of a large disk would overflow in thousandths of a byte.
     let end = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
     let (whole, suffix) = text.split_at(end);
     match (whole.parse::<u64>(), scale(suffix)) {

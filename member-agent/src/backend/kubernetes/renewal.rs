@@ -1,6 +1,6 @@
 //! Credentials that are renewed while the agent runs: when the cluster refuses the old ones, the kubeconfig is read again.
 //!
-//! What a kubeconfig gets from a command, or a token from a file beside it, the client renews by itself.
+//! The client itself refreshes credentials from exec plugins and token files.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -13,10 +13,10 @@ use tokio::time::Instant;
 
 use super::connect::{Access, ConnectError};
 
-/// Between two looks at the kubeconfig.
+/// Minimum interval between reloads of the kubeconfig.
 const READ_AGAIN: Duration = Duration::from_secs(5);
 
-/// A way to a cluster that outlives its credentials.
+/// A cluster connection that survives credential rotation.
 struct Renewal {
     access: Access,
     outage: watch::Receiver<bool>,
@@ -30,10 +30,10 @@ struct Current {
     renewed: Option<Instant>,
 }
 
-/// A client that reads the kubeconfig anew when it is refused.
+/// Returns a client that reloads the kubeconfig after a 401.
 ///
 /// # Errors
-/// As [`Access::connect`].
+/// Fails like [`Access::connect`].
 pub(super) async fn client(access: &Access, outage: watch::Receiver<bool>) -> Result<Client, ConnectError> {
     let client = access.connect(outage.clone()).await?;
     let namespace = client.default_namespace().to_owned();
@@ -43,7 +43,8 @@ pub(super) async fn client(access: &Access, outage: watch::Receiver<bool>) -> Re
     Ok(Client::new(service, namespace))
 }
 
-/// Who is refused is told so, and asks again: what a call may do twice only its caller knows.
+/// Sends a request and reloads the credentials on 401. It does not retry, because only the caller knows whether that is
+/// safe.
 async fn send(renewal: Arc<Renewal>, request: Request<Body>) -> kube::Result<Response<Body>> {
     let client = renewal.lock().client.clone();
     let response = client.send(request).await?;

@@ -1,6 +1,6 @@
-//! What a Pod takes from its Node, by the scheduler's rule: the larger of what all containers ask for together and what one
-//! init container asks for, sidecars counted with those behind them; what the pod as a whole asks for goes before that; then the
-//! overhead of its runtime. While a container is resized, the larger of its two sizes counts.
+//! Computes a Pod's effective requests as the scheduler does: the maximum of the sum over all containers and of each
+//! init container plus the sidecars before it. Pod-level requests override that, and the runtime overhead is added.
+//! During a resize, the larger of a container's two sizes counts.
 //!
 //! Source: `PodRequests` in `k8s.io/component-helpers/resource`, which `noderesources/fit.go` of the scheduler calls.
 
@@ -17,12 +17,12 @@ use super::quantity::{milli, units};
 pub(super) struct Amounts {
     cpu_milli: u64,
     memory_bytes: u64,
-    /// Each more than none.
+    /// All counts are positive.
     pub(super) devices: BTreeMap<String, u64>,
 }
 
 impl Amounts {
-    /// As the hub counts it on a Node whose GPUs are these devices.
+    /// Converts to the hub's resources, counting `device` as GPUs.
     pub(super) fn counted(&self, device: Option<&str>) -> Resources {
         let devices = device.and_then(|device| self.devices.get(device)).copied().unwrap_or(0);
         Resources {
@@ -54,7 +54,7 @@ impl Amounts {
     }
 }
 
-/// What the Pod takes.
+/// Returns a Pod's effective requests.
 pub(super) fn of_pod(pod: &Pod) -> Amounts {
     let Some(spec) = &pod.spec else { return Amounts::default() };
     let statuses: Vec<&ContainerStatus> = pod.status.iter().flat_map(statuses).collect();
@@ -75,7 +75,7 @@ pub(super) fn of_pod(pod: &Pod) -> Amounts {
     }
     let together = spec.containers.iter().map(of_container).fold(sidecars, |sum, own| sum.plus(&own));
     let mut takes = peak.larger(&together);
-    // Devices cannot be asked for by the pod as a whole. Its API server copied limits that have no request.
+    // Devices cannot be requested at pod level. The API server has defaulted missing requests to the limits.
     let whole = spec.resources.as_ref().and_then(|resources| resources.requests.as_ref());
     if let Some(whole) = whole {
         let asked = of_list(whole);
@@ -91,7 +91,7 @@ fn statuses(status: &PodStatus) -> impl Iterator<Item = &ContainerStatus> {
     inits.chain(status.container_statuses.iter().flatten())
 }
 
-/// Whether its Node can never give what containers were resized to.
+/// Returns whether a pending resize is infeasible on the Pod's Node.
 fn is_resize_refused(status: &PodStatus) -> bool {
     let mut conditions = status.conditions.iter().flatten();
     conditions.any(|condition| {
@@ -99,11 +99,12 @@ fn is_resize_refused(status: &PodStatus) -> bool {
     })
 }
 
-/// What a container asks for, or what its kubelet gives it while that is more, or all that it will get.
+/// Returns the larger of a container's requested and allocated resources, or only the latter if the resize is
+/// infeasible.
 fn of_container(container: &Container, status: Option<&ContainerStatus>, is_refused: bool) -> Amounts {
     let given = status.and_then(|status| status.resources.as_ref()?.requests.as_ref());
     let allocated = status.and_then(|status| status.allocated_resources.as_ref());
-    // The API server copies limits that have no request: requests say it all.
+    // Requests suffice, because the API server defaults them to the limits.
     let asked = container.resources.as_ref().and_then(|resources| resources.requests.as_ref());
     let asked = asked.filter(|_| !is_refused || given.or(allocated).is_none());
     let lists = [asked, given, allocated].into_iter().flatten().map(of_list);

@@ -1,7 +1,7 @@
-//! Selectors of devices, in the language that DeviceClasses have them in (CEL).
+//! Evaluates the CEL selectors of DeviceClasses.
 //!
-//! Source: the Kubernetes API's documentation of `CELDeviceSelector`. Quantities are whole units here, which is what they compare by;
-//! versions are no values that can be compared, so that a selector which does so selects nothing, and is told of.
+//! Source: the Kubernetes API's documentation of `CELDeviceSelector`. Quantities are compared in whole units. Version
+//! comparisons are unsupported, so a selector that uses them selects nothing.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use serde::Serialize;
 
 use super::quantity::units;
 
-/// All of these must hold for a device.
+/// Selectors that must all match a device.
 pub(super) struct Selectors(Vec<Program>);
 
 /// A device, as selectors see it: attributes and capacity by domain and name.
@@ -34,13 +34,13 @@ enum Attribute<'a> {
 
 impl Selectors {
     /// # Errors
-    /// What is no expression.
+    /// An expression does not compile.
     pub(super) fn compile<'a>(expressions: impl Iterator<Item = &'a str>) -> Result<Selectors, String> {
         let compile = |text: &str| Program::compile(text).map_err(|error| format!("{text}: {error}"));
         expressions.map(compile).collect::<Result<_, _>>().map(Selectors)
     }
 
-    /// Whether a driver's device is selected. One that lacks what is asked about is not.
+    /// Returns whether a driver's device matches. A device that lacks a referenced attribute does not.
     pub(super) fn select(&self, driver: &str, device: &Device) -> bool {
         let mut context = Context::default();
         let is_told = functions(&mut context).is_ok()
@@ -49,7 +49,7 @@ impl Selectors {
     }
 }
 
-/// What selectors may do with quantities.
+/// Registers the quantity functions that selectors can call.
 fn functions(context: &mut Context<'_, '_>) -> Result<(), Box<dyn std::error::Error>> {
     context.add_function("quantity", |text: Arc<String>| -> i64 { whole(&text) })?;
     context
@@ -61,7 +61,7 @@ fn functions(context: &mut Context<'_, '_>) -> Result<(), Box<dyn std::error::Er
 
 impl<'a> Seen<'a> {
     fn of(driver: &'a str, device: &'a Device) -> Seen<'a> {
-        // A name without a domain is of the driver's.
+        // A name without a domain belongs to the driver's domain.
         let parts = |name: &'a str| name.split_once('/').unwrap_or((driver, name));
         let mut seen = Seen {
             driver,

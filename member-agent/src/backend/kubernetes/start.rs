@@ -1,6 +1,6 @@
 //! Starting a pod: a Pod with our gate is created, its mark is written, and the gate is taken off.
 //!
-//! Webhooks of the cluster may change a Pod when it is created. One that lost what the agent knows it by is taken back.
+//! Webhooks may mutate a new Pod. If it loses the markers by which the agent tracks it, it is deleted.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
@@ -21,20 +21,20 @@ impl Inner {
     pub(super) async fn start(&self, mut pod: PodSpec) -> Result<Started, BackendError> {
         let id = pod.id.clone();
         let mark = self.marks.get(&id);
-        // Without a mark it was not the agent that took the gate off.
+        // Without a mark, someone other than the agent removed the gate.
         if mark.is_some() && self.view.pod(&id).is_some_and(|seen| !seen.is_gated) {
             return Ok(Started::default());
         }
         give_service(&mut pod);
         let fence = self.fence(&mut pod)?;
-        // A Node that is tainted for who needs its devices is given to jobs that do, and to all of their pods.
+        // A Node with a device taint is assigned to jobs that need the device, so all of their pods must tolerate it.
         let tainted = self.view.tainted_devices(&pod.node);
         let manifest = manifest(&pod, (&self.owner, &tainted), fence.as_ref(), self.dataset_volume.as_ref())?;
         let object = match mark {
             Some(mark) => self.marked(&pod, &mark).await?,
             None => {
                 self.lock_begun().insert(id.clone());
-                // A Pod that names nothing need not wait for those that do.
+                // A Pod that references no documents need not wait for the lock.
                 let _turn = match names(&pod).is_empty() {
                     true => None,
                     false => Some(self.documents.turn.lock().await),
@@ -66,7 +66,7 @@ impl Inner {
         Ok(Started::default())
     }
 
-    /// The object of a pod that may have run: never another one.
+    /// Fetches the object of a pod that may have run, accepting only the recorded UID.
     async fn marked(&self, pod: &PodSpec, mark: &Mark) -> Result<Pod, BackendError> {
         let there = self.calls.get(&pod.identity.namespace, &pod.identity.name).await;
         let there = there.map_err(CallError::of_start)?;
@@ -74,7 +74,7 @@ impl Inner {
         there.filter(is_it).ok_or_else(|| BackendError::Vanished(pod.id.clone()))
     }
 
-    /// A Pod with its gate, and with everything by which the agent knows it again.
+    /// Creates a gated Pod and verifies that it kept the agent's markers.
     async fn create(&self, pod: &PodSpec, manifest: &Value) -> Result<Pod, BackendError> {
         let object = self.find_or_create(pod, manifest).await?;
         let fence = if pod.fence.is_some() { kept(&object) } else { Ok(()) };
@@ -83,9 +83,9 @@ impl Inner {
         Err(BackendError::Unavailable { reason: "WebhookChanged", message })
     }
 
-    /// Has a Pod deleted that could run without a mark, or unseen. If that fails, the next try finds it by its label.
+    /// Deletes a Pod that could run unrecorded or unobserved. If that fails, the next try finds it by its label.
     async fn take_back(&self, id: &PodId, object: &Pod) {
-        // Seen as one that was deleted it would get a successor at once, and that one, too.
+        // Hide the deletion, or the pod would be replaced immediately, in a loop.
         self.view.apply_pod(object);
         self.view.forget(id);
         let (namespace, name) = (object.namespace().unwrap_or_default(), object.name_any());
@@ -93,7 +93,7 @@ impl Inner {
         let target = Target { namespace: &namespace, name: &name, uid: &uid };
         let is_bound = |pod: &Pod| pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some());
         let gone = match self.calls.delete(target, NO_GRACE_SECONDS).await {
-            // It may run: its kubelet tells when it has ended.
+            // The Pod may be running, so wait for its kubelet to report the end.
             Ok(Some(pod)) if is_bound(&pod) => return self.view.recall(&pod),
             Ok(_) => self.calls.strip(target).await.map(drop),
             Err(error) => Err(error),
@@ -103,7 +103,7 @@ impl Inner {
         }
     }
 
-    /// Creates the Pod, or finds the one that an earlier try created. What it names comes first.
+    /// Creates the Pod after the objects it references, or finds the Pod from an earlier try.
     async fn find_or_create(&self, pod: &PodSpec, manifest: &Value) -> Result<Pod, BackendError> {
         let namespace = &pod.identity.namespace;
         if !names(pod).is_empty() {

@@ -1,4 +1,4 @@
-//! What becomes of Pods between their creation and their start, on a cluster that is played.
+//! Tests of Pods between creation and start, on a fake cluster.
 
 use std::collections::BTreeMap;
 

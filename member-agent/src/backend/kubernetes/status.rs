@@ -1,4 +1,4 @@
-//! A Pod object as the agent understands it. Pure: the object in, what it means out.
+//! Derives a pod's state from its Pod object. Pure.
 //!
 //! | object | state |
 //! |---|---|
@@ -7,7 +7,7 @@
 //! | bound, no container has started | pending |
 //! | a container has started, the kubelet has not reported the end | running, deletion or not |
 //! | `Succeeded` or `Failed`, no container runs | ended |
-//! | `Failed` while containers run: its Node is gone and nobody heard of the end | unknown, until `orphans` says that it has ended |
+//! | `Failed` while containers run: its Node is gone and no end was reported | unknown, until `orphans` declares it ended |
 
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ const GATED: &str = "SchedulingGated";
 const DISRUPTION: &str = "DisruptionTarget";
 /// The condition that Kueue sets before it deletes a Pod.
 const TERMINATION: &str = "TerminationTarget";
-/// The grace of Pods that name none.
+/// Kubernetes' default termination grace period.
 pub(super) const DEFAULT_GRACE_SECONDS: u32 = 30;
 
 /// One of our Pods.
@@ -43,14 +43,13 @@ pub(super) const DEFAULT_GRACE_SECONDS: u32 = 30;
 pub(super) struct Seen {
     pub(super) id: PodId,
     pub(super) identity: PodIdentity,
-    /// Of the object.
     pub(super) uid: String,
     /// The object's version; versions of one object grow.
     pub(super) version: u64,
-    /// Where it is bound.
+    /// The Node that the Pod is bound to.
     pub(super) node: Option<String>,
     pub(super) state: PodState,
-    /// Its `Ready` condition, once somebody wrote one.
+    /// The `Ready` condition, once set.
     pub(super) ready: Option<bool>,
     /// When the object was created, in Unix milliseconds.
     pub(super) created_ms: Option<u64>,
@@ -62,15 +61,15 @@ pub(super) struct Seen {
     /// Whether our finalizer is still on it.
     pub(super) has_finalizer: bool,
     pub(super) ownership: Ownership,
-    /// The longest time that its kubelet lets it live after a deletion.
+    /// The longest time that the kubelet lets the Pod live after a deletion.
     pub(super) grace: Duration,
-    /// Its deletion, if that was asked for, by whomever.
+    /// The Pod's deletion, if anyone requested it.
     pub(super) deletion: Option<Deletion>,
-    /// What the agent asked for.
+    /// The agent's stop request, if any.
     pub(super) stop: Option<StopMark>,
-    /// Objects beside it that it names.
+    /// The supporting objects that the Pod references.
     pub(super) documents: Vec<ObjectName>,
-    /// Resources of which it has devices.
+    /// The device resources that the Pod requests.
     pub(super) devices: Vec<String>,
 }
 
@@ -79,7 +78,7 @@ pub(super) struct Seen {
 pub(super) struct Deletion {
     /// When it was asked for, to the second, in Unix milliseconds.
     pub(super) asked_ms: u64,
-    /// How long a kubelet that hears of it lets the pod live at most.
+    /// The longest time that the kubelet lets the pod live after it sees the deletion.
     pub(super) grace: Duration,
 }
 
@@ -88,7 +87,7 @@ pub(super) struct Deletion {
 pub(super) struct StopMark {
     /// Becomes the reason on record.
     pub(super) reason: ExitReason,
-    /// Unix milliseconds.
+    /// The time of the request, in Unix milliseconds.
     pub(super) at_ms: u64,
 }
 
@@ -147,7 +146,7 @@ pub(super) fn seen(pod: &Pod) -> Option<Seen> {
     })
 }
 
-/// Also where the deletion is forced: a kubelet that is asked for the end at once takes the Pod's own grace.
+/// Returns the effective grace period. Even after a forced deletion, the kubelet uses the Pod's own.
 fn grace(pod: &Pod) -> Duration {
     let own = pod.spec.as_ref().and_then(|spec| spec.termination_grace_period_seconds);
     let asked = pod.metadata.deletion_grace_period_seconds.unwrap_or(0);
@@ -155,7 +154,7 @@ fn grace(pod: &Pod) -> Duration {
     Duration::from_secs(u64::try_from(seconds).unwrap_or(0))
 }
 
-/// What the kubelet makes of readiness probes and gates; none before it said so.
+/// Returns the Pod's `Ready` condition, once the kubelet has set it.
 fn ready(status: &PodStatus) -> Option<bool> {
     let mut conditions = status.conditions.iter().flatten();
     conditions.find(|condition| condition.type_ == "Ready").map(|condition| condition.status == "True")
@@ -165,15 +164,15 @@ struct Facts {
     /// Names of the init containers that run beside the program.
     sidecars: Vec<String>,
     node: Option<String>,
-    /// What must be off before it is scheduled: ours, and those of the cluster's own queues.
+    /// Scheduling gates: ours and those of the cluster's own queues.
     gates: Vec<String>,
     /// When the deletion was asked for, to the second.
     deletion_asked_ms: Option<u64>,
     stop: Option<StopMark>,
     is_fenced: bool,
-    /// What the fence's sidecar wrote down.
+    /// The fence sidecar's termination message.
     fence: Option<FenceEnd>,
-    /// Without the fence's sidecar, which is nobody's but ours.
+    /// Container statuses, excluding the internal fence sidecar.
     containers: Vec<ContainerStatus>,
     status: PodStatus,
 }
@@ -239,7 +238,7 @@ impl Facts {
         }
         let conditions = self.status.conditions.iter().flatten();
         let scheduled = conditions.into_iter().find(|condition| condition.type_ == "PodScheduled");
-        // That is still said when the last gate is off.
+        // The condition keeps this reason after the last gate is removed.
         let scheduled = scheduled.filter(|condition| condition.reason.as_deref() != Some(GATED));
         let reason = scheduled.and_then(|condition| condition.reason.clone());
         PodState::Pending {
@@ -293,8 +292,8 @@ impl Facts {
         }
     }
 
-    /// Why it ended. What ended in the second in which its end was asked for, or later, ended by that: a trainer that writes a
-    /// checkpoint on SIGTERM and exits with 0 has not completed.
+    /// Returns why the pod ended. An exit in or after the second of a stop request is attributed to that request: a
+    /// trainer that writes a checkpoint on SIGTERM and exits with 0 has not completed.
     fn reason(&self, phase: &str, end: Option<&ContainerEnd>, finished_at_ms: u64) -> (ExitReason, String) {
         let since = |asked_ms: u64| finished_at_ms / 1000 >= asked_ms / 1000;
         let said = || self.status.message.clone().unwrap_or_default();
@@ -312,7 +311,7 @@ impl Facts {
             return (ExitReason::Lost, described(found));
         }
         if self.deletion_asked_ms.is_some_and(since) {
-            // No disruption by the rules of Jobs: who deletes a Pod by hand says nothing about why.
+            // By the rules of Jobs, a manual deletion is not a disruption, because it carries no reason.
             return (ExitReason::Error, "its Pod was deleted on the cluster".to_owned());
         }
         match (phase, self.status.reason.as_deref(), end) {
@@ -368,13 +367,13 @@ fn sidecar(status: &PodStatus) -> Option<&KubeStatus> {
     status.init_container_statuses.iter().flatten().find(|status| status.name == CONTAINER)
 }
 
-/// Whether it runs, and its startup probe has not succeeded.
+/// Returns whether the sidecar is running but has not passed its startup probe.
 fn waits_for_deadline(sidecar: &KubeStatus) -> bool {
     let runs = sidecar.state.as_ref().is_some_and(|state| state.running.is_some());
     runs && sidecar.started != Some(true)
 }
 
-/// The last words of the sidecar, which may have been started again since.
+/// Parses the sidecar's termination message, even if it has restarted since.
 fn fence_end(sidecar: &KubeStatus) -> Option<FenceEnd> {
     let ends = [&sidecar.state, &sidecar.last_state];
     let words =
@@ -414,7 +413,7 @@ fn container(status: &KubeStatus, init: bool) -> ContainerStatus {
 
 fn container_end(end: &ContainerStateTerminated) -> ContainerEnd {
     let code = end.exit_code;
-    // Runtimes tell a signal as 128 more.
+    // Runtimes report a signal as exit code 128 + signal.
     let signal = end.signal.filter(|signal| *signal > 0).or((129..=192).contains(&code).then(|| code - 128));
     let reason = match end.reason.as_deref() {
         _ if code == 0 => ExitReason::Completed,

@@ -1,4 +1,4 @@
-//! What objects of Pods mean, as the API server gives them.
+//! Tests of deriving pod states from API server objects.
 
 use muster_member_machine::Observation;
 use serde_json::{Value, json};
@@ -92,7 +92,7 @@ fn a_bound_pod_runs_once_a_container_has_started() {
     assert_eq!(pending(fresh), "ImagePullBackOff: no such image");
     let running = bound("Running", &json!({"running": {"startedAt": FINISHED}}));
     assert_eq!(read(running.clone()).state, PodState::Running { started_at_ms: FINISHED_MS - 5_000 });
-    // Whoever deletes it: until the kubelet says so it has not ended.
+    // A deleted Pod has not ended until the kubelet reports it.
     assert_eq!(
         read(deleted(running, FINISHED)).state,
         PodState::Running { started_at_ms: FINISHED_MS - 5_000 }
@@ -110,7 +110,7 @@ fn a_pod_is_ready_when_its_condition_says_so() {
         read(pod).ready
     };
     assert_eq!((ready("True"), ready("False"), ready("Unknown")), (Some(true), Some(false), Some(false)));
-    // Nobody plays probes: its ordinary containers have to run.
+    // Without probes, a pod is ready while its main containers run.
     let told = |pod: &Value| crate::backend::kubernetes::observation(pod);
     let since = muster_model::TimeMs(FINISHED_MS - 5_000);
     let unprobed = bound("Running", &running);
@@ -224,7 +224,7 @@ fn nobody_reported_the_end_of_a_pod_whose_node_is_gone() {
     }
 }
 
-/// Under a fence, with this state of its sidecar and of its container.
+/// Returns a fenced Pod with these sidecar and container states.
 fn fenced(phase: &str, sidecar: &Value, started: bool, main: &Value) -> Value {
     let mut pod = bound(phase, main);
     pod["metadata"]["annotations"]["muster.sh/fence"] = json!("{}");
@@ -257,6 +257,6 @@ fn what_the_sidecar_ended_is_fenced_to_the_millisecond() {
         (end.reason, end.signal, end.finished_at_ms)
     };
     assert_eq!(said(FINISHED_MS - 300), (ExitReason::Fenced, Some(9), FINISHED_MS + 734));
-    // A program that ended before is not: the deadline found somebody else.
+    // A program that ended before the deadline does not count as fenced.
     assert_eq!(said(FINISHED_MS + 2_000).0, ExitReason::Error);
 }

@@ -86,7 +86,7 @@ impl Inner {
     async fn sweep_round(&self) {
         let unswept = &self.view.unswept;
         let sweep = |id: PodId| async move {
-            // Closed first, so that news that arrives meanwhile opens it again.
+            // Close first, so that a concurrent update reopens the pod.
             unswept.close(&id);
             let swept = self.sweep_pod(&id).await;
             let swept = swept.inspect_err(|error| tracing::debug!(pod = %id, %error, "not swept yet"));
@@ -101,7 +101,7 @@ impl Inner {
 
     async fn sweep_pod(&self, id: &PodId) -> Result<Swept, BackendError> {
         if self.view.is_silent() {
-            // Kubelets may not hear of deletions either.
+            // Kubelets may not see deletions either.
             self.gone_since.stop(id);
             return Ok(Swept::Again);
         }
@@ -124,7 +124,7 @@ impl Inner {
         if seen.node.is_some() { self.give_owner(seen).await } else { Ok(()) }
     }
 
-    /// Lets the object of an ended pod go, once its end is in the journal.
+    /// Removes our finalizer from an ended pod, once its end is in the journal.
     async fn release(&self, seen: &Seen, end: &ExitRecord) -> Result<(), BackendError> {
         if !self.lock_recorded().contains(&seen.id) || (seen.stop.is_some() && mutant!(stopped_pods_stay)) {
             return Ok(());
@@ -156,7 +156,7 @@ mod tests {
     use crate::backend::{Backend as _, ExitReason, Stop};
     use crate::shim::protocol::StopReason;
 
-    /// Its Node is gone, and Kubernetes deleted what was bound there.
+    /// Simulates Kubernetes garbage-collecting the Pod of a deleted Node.
     fn collect(pods: &mut BTreeMap<String, Value>) {
         let pod = pods.get_mut(NAME).unwrap();
         pod["metadata"]["deletionTimestamp"] = json!("2026-11-21T10:00:05Z");

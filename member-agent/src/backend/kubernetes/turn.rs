@@ -1,5 +1,5 @@
-//! Whose turn it is: several agents of one member share its state folder, and one of them works at a time. A `Lease` of Kubernetes in
-//! their namespace says which.
+//! Leader election among the agents of one member, which share a state folder. A Kubernetes `Lease` in their namespace
+//! names the active agent.
 //!
 //! ```text
 //!  wait   the Lease is free, or has not changed for 15 s ------> taken
@@ -26,15 +26,15 @@ use super::renewal;
 
 /// The name of the Lease.
 const LEASE: &str = "muster-agent";
-/// Between two renewals, and between two looks of those who wait.
+/// Interval between renewals, and between polls by standby agents.
 const EVERY: Duration = Duration::from_secs(2);
 /// How long one try may take.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// A Lease that has not changed for so long is free.
+/// A Lease expires after this time without a change.
 const FREE_AFTER: Duration = Duration::from_secs(15);
-/// Whoever could not renew it for so long ends. The rest of the time is for being gone.
+/// The holder exits after this time without a renewal. The time left until expiry lets it terminate.
 const OVER_AFTER: Duration = Duration::from_secs(10);
-/// Label of the Pod whose turn it is: the Service of fenced Pods selects it.
+/// Label on the active agent's Pod. The Service that fenced Pods use selects it.
 const LABEL: &str = "muster.sh/agent";
 const WORKS: &str = "active";
 
@@ -42,18 +42,18 @@ const WORKS: &str = "active";
 pub(crate) struct Turn {
     leases: Api<Lease>,
     pods: Api<Pod>,
-    /// The name of its Pod.
+    /// The name of this agent's Pod.
     pod: String,
 }
 
-/// The Lease as somebody saw it who waits.
+/// The Lease as last observed by a standby agent.
 struct Seen {
     version: Option<String>,
     since: Instant,
 }
 
 impl Turn {
-    /// One of the agents in the namespace of this way to the cluster.
+    /// Creates a candidate in the client's default namespace.
     pub(crate) async fn open(access: &Access, pod: &str) -> Result<Turn, ConnectError> {
         Ok(Turn::of(renewal::client(access, watch::channel(false).1).await?, pod))
     }
@@ -66,7 +66,7 @@ impl Turn {
         }
     }
 
-    /// Returns when it is this agent's turn, with the time from which that is to be renewed.
+    /// Waits until this agent holds the Lease, and returns the time from which the Lease counts.
     pub(crate) async fn wait(&self) -> Instant {
         let mut seen = Seen { version: None, since: Instant::now() };
         tracing::info!(pod = self.pod, "waits for its turn");
@@ -84,7 +84,7 @@ impl Turn {
         }
     }
 
-    /// Returns when the turn is over that was taken then.
+    /// Renews the Lease acquired at `taken`, and returns when it is lost.
     pub(crate) async fn hold(&self, taken: Instant) {
         let (mut renewed, mut is_shown) = (taken, false);
         loop {
@@ -103,7 +103,8 @@ impl Turn {
         tracing::warn!(pod = self.pod, "its turn is over");
     }
 
-    /// Lets the next one begin at once. What holds up longer than a moment is not waited for: the Lease becomes free by itself.
+    /// Releases the Lease, so that the next agent can start at once. Gives up quickly, because the Lease expires
+    /// anyway.
     pub(crate) async fn release(&self) {
         let free = async {
             let lease = within(self.leases.get(LEASE)).await?;
@@ -157,7 +158,7 @@ impl Turn {
         }
     }
 
-    /// Marks this agent's Pod, and takes the mark from one that did not end in good order.
+    /// Labels this agent's Pod as active, and removes stale labels from other Pods.
     async fn show(&self) -> Result<(), CallError> {
         let marked = ListParams::default().labels(&format!("{LABEL}={WORKS}"));
         let marked = within(self.pods.list(&marked)).await?;
@@ -182,7 +183,7 @@ fn by_us() -> PostParams {
     PostParams { field_manager: Some(MANAGER.to_owned()), ..PostParams::default() }
 }
 
-/// Somebody else may have written meanwhile.
+/// Returns whether a Lease write succeeded. A conflict means that another agent wrote first.
 fn is_ours(written: Result<(), CallError>) -> Result<bool, CallError> {
     match written {
         Err(CallError::Said(status)) if status.code == 409 => Ok(false),
@@ -206,7 +207,7 @@ mod tests {
     /// An API server that has this Lease, and no Pods.
     type Server = Arc<Mutex<Option<Value>>>;
 
-    /// An agent whose way to it can be cut.
+    /// Returns an agent and a flag that disconnects it from the server.
     fn agent(server: &Server, pod: &str) -> (Arc<Turn>, Arc<AtomicBool>) {
         let is_cut = Arc::<AtomicBool>::default();
         let (server, cut) = (server.clone(), is_cut.clone());

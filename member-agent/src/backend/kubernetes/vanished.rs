@@ -35,7 +35,7 @@ impl Inner {
         Some(ObservedPod { node: mark.node, ..ObservedPod::new(id, mark.identity, state) })
     }
 
-    /// Writes down the end of such a pod once it is known, and then deletes its owner Job.
+    /// Records the end of a vanished pod once it is known, then deletes its owner Job.
     pub(super) async fn settle_vanished(&self, id: &PodId) -> Result<Swept, BackendError> {
         let Some(mark) = self.marks.get(id) else { return Ok(Swept::Done) };
         if !mark.has_ended {

@@ -1,4 +1,4 @@
-//! The cluster as the watches tell it: our Pods whole, those of others as what they take from which Node, and the Nodes.
+//! Watch cache of the cluster: our Pods in full, the resource use of other Pods, and the Nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,20 +19,21 @@ use crate::backend::open_pods::OpenPods;
 use crate::backend::{ExitReason, PodId, PodState};
 use crate::shim::clock::{Clock as _, SystemClock};
 
-/// What is known now. Shared by the watches, the backend and the inventory.
+/// The cached cluster state, shared by the watches, the backend and the inventory.
 pub(super) struct View {
     /// The member whose Pods are ours.
     owner: String,
     known: Mutex<Known>,
-    /// Pods whose end the agent has not been told. Finished pods leave this set and the next, and then cost no time.
+    /// Pods whose end has not been reported to the agent. Finished pods leave this set and `unswept`, and then cost no
+    /// time.
     pub(super) untold: OpenPods,
     /// Pods that the sweeper is not done with.
     pub(super) unswept: OpenPods,
-    /// For the agent: something about our Pods changed.
+    /// Wakes the agent when our Pods change.
     pub(super) pods_changed: Notify,
-    /// For the sweeper: the same.
+    /// Wakes the sweeper when our Pods change.
     pub(super) to_sweep: Notify,
-    /// For the inventory: Nodes changed, or what others take from them.
+    /// Wakes the inventory when Nodes or the resource use of other Pods change.
     pub(super) capacity_changed: watch::Sender<()>,
 }
 
@@ -44,53 +45,52 @@ struct Known {
     unswept: OpenPods,
     others: BTreeMap<String, Taken>,
     nodes: BTreeMap<String, NodeView>,
-    /// Whether those are all there are: not before the first list.
+    /// Whether the first list of Nodes has arrived.
     are_nodes_listed: bool,
     orphans: Orphans,
-    /// By Node.
+    /// Failed GPUs by Node.
     gpus_failed: BTreeMap<String, GpusFailed>,
-    /// What drivers offer on them.
+    /// The Nodes' DRA devices.
     devices: Devices,
-    /// Texts of the Nodes' labels.
+    /// Interned label strings.
     words: Words,
-    /// How often Nodes came, went, or were labelled otherwise.
+    /// Counts Node additions, removals and label changes.
     relabelled: u64,
-    /// Nodes that a fault on purpose keeps pods from.
+    /// Nodes closed by an injected fault.
     struck: BTreeSet<String>,
-    /// Whether nobody can say how they are now, nor start anything there.
+    /// Whether the API server is unresponsive, so that the cache may be stale and nothing can start.
     is_silent: bool,
-    /// Why the last call came to nothing that did, a sentence.
+    /// The reason for the most recent failed call.
     failure: Arc<str>,
-    /// Objects that were removed while late news of them may still come, by uid.
+    /// UIDs of removed objects for which late events may still arrive.
     removed: BTreeSet<String>,
 }
 
 /// GPUs of a Node that do not work.
 struct GpusFailed {
     count: u64,
-    /// When the last of them was seen to fail, in Unix milliseconds; 0 if it was so from the first.
+    /// The time of the latest GPU failure, in Unix milliseconds. Zero if it predates the first observation.
     at_ms: u64,
 }
 
-/// What a Pod of others takes.
+/// The resources that another owner's Pod uses on a Node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Taken {
     node: Arc<str>,
     takes: Amounts,
 }
 
-/// A Pod as far as it matters here.
+/// The part of a Pod that the view caches.
 pub(super) enum PodNews {
-    /// One of ours.
+    /// One of our Pods.
     Own(Box<Seen>),
-    /// Somebody else's that holds something of a Node.
+    /// Another owner's Pod that uses Node resources.
     Other(String, Taken),
-    /// Nothing that matters, or no more.
+    /// Another owner's Pod that is unbound or finished.
     Nothing(String),
 }
 
 impl View {
-    /// Nothing is known yet.
     pub(super) fn new(owner: &str) -> View {
         let known = Known::default();
         View {
@@ -104,7 +104,6 @@ impl View {
         }
     }
 
-    /// Reads a Pod.
     pub(super) fn read_pod(&self, pod: &Pod) -> PodNews {
         let key = format!("{}/{}", pod.namespace().unwrap_or_default(), pod.name_any());
         if pod.labels().get(OWNER).is_some_and(|owner| *owner == self.owner)
@@ -122,7 +121,7 @@ impl View {
         }
     }
 
-    /// All Pods there are, as a list at `version` told. What was written after it is kept.
+    /// Replaces the Pods with a list at `version`. Our newer and ended Pods are kept.
     pub(super) fn replace_pods(&self, all: Vec<PodNews>, version: u64) {
         let mut known = self.lock();
         let uids: BTreeSet<String> = all
@@ -143,7 +142,7 @@ impl View {
         self.capacity_changed.send_replace(());
     }
 
-    /// A Pod as it is now.
+    /// Adds or updates a Pod.
     pub(super) fn apply_pod(&self, pod: &Pod) {
         let news = self.read_pod(pod);
         match self.lock().take(news) {
@@ -155,7 +154,7 @@ impl View {
         }
     }
 
-    /// A Pod that is no more. One of ours that had ended stays known until it is removed here.
+    /// Handles a deleted Pod. Our ended Pods stay cached until the agent removes them.
     pub(super) fn delete_pod(&self, pod: &Pod) {
         match self.read_pod(pod) {
             PodNews::Own(seen) => {
@@ -176,7 +175,6 @@ impl View {
         }
     }
 
-    /// All Nodes there are.
     pub(super) fn replace_nodes(&self, all: BTreeMap<String, NodeView>) {
         let mut known = self.lock();
         known.words = Words::default();
@@ -191,14 +189,13 @@ impl View {
         self.capacity_changed.send_replace(());
     }
 
-    /// A Node as it is now. Heartbeats of kubelets change nothing here.
+    /// Adds or updates a Node. Kubelet heartbeats do not count as changes.
     pub(super) fn apply_node(&self, node: &Node) {
         if self.lock().take_node(node.name_any(), NodeView::of(node)) {
             self.capacity_changed.send_replace(());
         }
     }
 
-    /// A Node that is no more.
     pub(super) fn delete_node(&self, name: &str) {
         let mut known = self.lock();
         known.relabelled += u64::from(known.nodes.remove(name).is_some());
@@ -207,14 +204,14 @@ impl View {
         self.capacity_changed.send_replace(());
     }
 
-    /// The cluster does not answer, or does again.
+    /// Records whether the cluster is unresponsive.
     pub(super) fn set_silent(&self, now: bool) {
         if std::mem::replace(&mut self.lock().is_silent, now) != now {
             self.capacity_changed.send_replace(());
         }
     }
 
-    /// Why the cluster does not answer, should it be silent.
+    /// Records the reason to report while the cluster is silent.
     pub(super) fn note_failure(&self, why: &str) {
         let mut known = self.lock();
         if *known.failure != *why {
@@ -225,13 +222,13 @@ impl View {
         }
     }
 
-    /// Why nothing can be started there, a sentence; empty: it can.
+    /// Returns why the cluster cannot start pods, or an empty string if it can.
     pub(super) fn trouble(&self) -> Arc<str> {
         let known = self.lock();
         if known.is_silent { Arc::clone(&known.failure) } else { Arc::default() }
     }
 
-    /// Faults on purpose keep pods from these Nodes, and from no others any more.
+    /// Replaces the set of Nodes closed by injected faults.
     pub(super) fn set_struck(&self, nodes: BTreeSet<String>) {
         let mut known = self.lock();
         if known.struck != nodes {
@@ -241,7 +238,7 @@ impl View {
         }
     }
 
-    /// Has agent and sweeper look at a pod whose mark changed.
+    /// Makes the agent and the sweeper recheck a pod whose mark changed.
     pub(super) fn look_again(&self, id: &PodId) {
         self.untold.add(id);
         self.unswept.add(id);
@@ -279,7 +276,7 @@ impl View {
         known.orphans.end(seen, deletion, Instant::now())
     }
 
-    /// A Pod whose program failed after GPUs of its Node did says so.
+    /// Adds the GPU failure to a failed Pod's message if GPUs of its Node failed while it ran.
     pub(super) fn blame_gpus(&self, mut seen: Seen) -> Seen {
         let (PodState::Ended(end), Some(name)) = (&mut seen.state, &seen.node) else { return seen };
         let known = self.lock();
@@ -288,7 +285,7 @@ impl View {
         else {
             return seen;
         };
-        // Kubernetes tells its times in whole seconds.
+        // Kubernetes reports times in whole seconds.
         let ran_then = end.started_at_ms.is_some_and(|started| started <= *at_ms)
             && at_ms / 1000 <= end.finished_at_ms / 1000;
         if let Some(device) = node.device.as_ref().filter(|device| seen.devices.contains(device))
@@ -302,7 +299,7 @@ impl View {
         seen
     }
 
-    /// Devices by whose names a Node is tainted.
+    /// Returns a Node's taint keys that are device resource names.
     pub(super) fn tainted_devices(&self, node: &str) -> Vec<Arc<str>> {
         self.lock().nodes.get(node).into_iter().flat_map(NodeView::tainted_devices).collect()
     }
@@ -316,31 +313,31 @@ impl View {
         known.orphans.forget(id);
     }
 
-    /// A Pod that was forgotten is there after all.
+    /// Restores a forgotten Pod that still exists.
     pub(super) fn recall(&self, pod: &Pod) {
         self.lock().removed.remove(&pod.uid().unwrap_or_default());
         self.apply_pod(pod);
     }
 
-    /// Changes what is known of devices; `change` says whether Nodes have others to give now.
+    /// Updates the device state. `change` returns whether any Node's offer changed.
     pub(super) fn change_devices(&self, change: impl FnOnce(&mut Devices) -> bool) {
         if change(&mut self.lock().devices) {
             self.capacity_changed.send_replace(());
         }
     }
 
-    /// What drivers offer on a Node.
+    /// Returns a Node's free DRA devices.
     #[cfg(test)]
     pub(super) fn offer(&self, node: &str) -> Option<super::devices::Offer> {
         self.lock().devices.on(node).cloned()
     }
 
-    /// A number that is another one once labels of Nodes changed.
+    /// Returns a counter that increases when Node labels change.
     pub(super) fn relabelled(&self) -> u64 {
         self.lock().relabelled
     }
 
-    /// The Nodes by name, each with what is left for us: what it can give less what others take.
+    /// Returns the Nodes by name, with the requests of other owners' Pods subtracted from their capacity.
     pub(super) fn nodes(&self) -> BTreeMap<String, NodeView> {
         let known = self.lock();
         let mut nodes = known.nodes.clone();
@@ -376,7 +373,7 @@ impl View {
     }
 }
 
-/// Whose knowledge changed.
+/// Which group of Pods an update changed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Change {
     Own,
@@ -385,13 +382,14 @@ enum Change {
 }
 
 impl Known {
-    /// Whether somebody may still report a Pod's end. While the cluster is silent nobody can say, and kubelets hear nothing.
+    /// Returns whether a kubelet may still report the Pod's end. Assumed while the cluster is silent, since kubelets
+    /// then see no deletions.
     fn may_have_kubelet(&self, seen: &Seen) -> bool {
         let node = seen.node.as_ref().and_then(|node| self.nodes.get(node));
         self.is_silent || !self.are_nodes_listed || node.is_some_and(|node| !node.is_down)
     }
 
-    /// Whether the Node is new, or another than before.
+    /// Stores a Node and returns whether it is new or changed.
     fn take_node(&mut self, name: String, mut node: NodeView) -> bool {
         node.labels = self.words.share(&node.labels);
         let known = GpusFailed { count: node.failed, at_ms: 0 };
@@ -422,7 +420,7 @@ impl Known {
         }
     }
 
-    /// Answers of calls and news of the watch overtake each other: the newer one counts.
+    /// Stores one of our Pods. API responses and watch events race, so the newer version wins.
     fn take_own(&mut self, mut seen: Seen) -> Change {
         let is_old = |before: &Seen| before.uid == seen.uid && before.version >= seen.version;
         if self.removed.contains(&seen.uid) || self.own.get(&seen.id).is_some_and(is_old) {

@@ -1,7 +1,7 @@
-//! Following a kind of objects: a list in pages, then news from where it ended, again and again.
+//! List and watch for one kind of object.
 //!
-//! A request for news lasts a few seconds, so that a connection that died without a word is noticed soon; the next one goes on
-//! where it ended. Only when the server no longer has what came after that is everything listed anew.
+//! Each watch request lasts a few seconds, so that a dead connection is noticed soon, and the next one resumes at the
+//! last version. A relist happens only when that version has expired.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -19,39 +19,37 @@ use super::node::NodeView;
 use super::view::{PodNews, View};
 use crate::backoff::Backoff;
 
-/// How long one request for news lasts.
+/// Duration of one watch request.
 const NEWS_SECONDS: u32 = 8;
-/// Longer than that without the end of one: the connection is dead.
+/// A watch that lasts longer than this has a dead connection.
 const DEAD_AFTER: Duration = Duration::from_secs(10);
 /// How long one page of a list may take.
 const PAGE_PATIENCE: Duration = Duration::from_secs(15);
 /// Objects in a page.
 const PAGE: u32 = 500;
-/// Between two tries.
+/// Initial retry delay.
 const FIRST_RETRY: Duration = Duration::from_millis(100);
-/// The longest wait between them.
+/// Maximum retry delay.
 const LONGEST_RETRY: Duration = Duration::from_secs(2);
-/// Events before the cluster is said to be unreachable again.
+/// Failures between two warnings about an unreachable cluster.
 const TELL_EVERY: u32 = 20;
 
-/// What is done with objects of a kind.
+/// Handles list and watch results for one kind of object.
 pub(super) trait Follower: Send + Sync {
-    /// The kind.
     type Kind: Clone + DeserializeOwned + Debug + Resource + Send + 'static;
-    /// What is kept of one.
+    /// The cached form of an object.
     type Kept: Send;
 
-    /// What is to be kept of an object.
+    /// Converts an object to its cached form.
     fn keep(&self, object: &Self::Kind) -> Self::Kept;
-    /// All there are, as of a version.
+    /// Replaces all objects with a list at `version`.
     fn replace(&self, all: Vec<Self::Kept>, version: u64);
-    /// One as it is now.
+    /// Adds or updates an object.
     fn apply(&self, object: &Self::Kind);
-    /// One that is no more.
     fn delete(&self, object: &Self::Kind);
 }
 
-/// All Pods.
+/// Feeds all Pods into the view.
 pub(super) struct Pods(pub(super) Arc<View>);
 
 impl Follower for Pods {
@@ -75,7 +73,7 @@ impl Follower for Pods {
     }
 }
 
-/// All Nodes.
+/// Feeds all Nodes into the view.
 pub(super) struct Nodes(pub(super) Arc<View>);
 
 impl Follower for Nodes {
@@ -99,11 +97,10 @@ impl Follower for Nodes {
     }
 }
 
-/// Why following broke off.
+/// Why a list or watch failed.
 enum Broken {
-    /// What came after the last version is not to be had any more.
+    /// The resource version is too old to resume from.
     Expired,
-    /// Anything else.
     Failed(String),
 }
 
@@ -224,14 +221,14 @@ mod tests {
         Some((200, lines.map(|line| line + "\n").collect()))
     }
 
-    /// What was asked: a list, or news since a version.
+    /// Describes a request as a list or a watch since a version.
     fn asked(uri: &Uri) -> String {
         let query = uri.query().unwrap_or_default();
         let version = query.split('&').find_map(|part| part.strip_prefix("resourceVersion="));
         version.map_or_else(|| "list".to_owned(), |version| format!("since {version}"))
     }
 
-    /// What a server is asked that gives these answers one after the other, and the Nodes that are known in the end.
+    /// Watches a server that gives these responses in order. Returns its requests and the final Nodes.
     async fn follow_nodes(answers: Vec<Answer>) -> (Vec<String>, Vec<String>) {
         let (questions, all) = (watch::Sender::new(Vec::new()), answers.len());
         let log = questions.clone();

@@ -1,13 +1,13 @@
-//! Attaching to what a container runs: its log from now on, and what somebody writes to its standard input.
+//! Attaches to a running container: streams its new log lines and forwards standard input.
 //!
 //! ```text
 //!  input --> type_in --> copy of the shim's end of the container's input --> container
 //!  container --> log --> output
 //! ```
 //!
-//! Output comes from the log, so that nobody who reads slowly holds the container back, and an agent that is started anew
-//! shows the same. The shim keeps the input open between clients; with `stdinOnce` it ends when the first one goes, which
-//! the shim knows by the connection that is held here.
+//! Output comes from the log, so a slow reader never blocks the container, and a restarted agent shows the same output.
+//! The shim keeps stdin open between clients. With `stdinOnce` it closes stdin when the first client leaves, which it
+//! detects by the connection held here.
 
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
@@ -33,14 +33,14 @@ use crate::shim::clock::{Clock, SystemClock};
 use crate::shim::protocol::{Refusal, Reply, Request};
 use crate::shim::spec::{ContainerSpec, InputSpec};
 
-/// How long the answer to the last input is waited for, when the input ends and the container's does not.
+/// Time to wait for final output when the client's stdin closes but the container's stays open.
 const LAST_ANSWER: Duration = Duration::from_millis(500);
 /// How long the log may lag behind the container's end.
 const LAST_OUTPUT_MS: u64 = 1_000;
-/// How often the log is looked at while somebody types at a terminal.
+/// Log poll interval for terminal sessions.
 const TERMINAL_LOOK_AGAIN: Duration = Duration::from_millis(20);
 
-/// A container's input in our hands.
+/// Our handle to a container's stdin.
 struct Attached {
     writer: Option<Writer>,
     terminal: Option<Terminal>,
@@ -111,7 +111,7 @@ impl Attached {
         Ok(())
     }
 
-    /// What the container does not want to read any more is thrown away.
+    /// Writes to the container's stdin. Discards the bytes if it is closed.
     async fn write(&mut self, bytes: &[u8]) {
         if let Some(writer) = &mut self.writer
             && writer.write_all(bytes).await.is_err()
@@ -121,7 +121,7 @@ impl Attached {
     }
 }
 
-/// What a container writes from now on, to its end.
+/// Streams a container's output from now until it ends.
 fn output_from_now(pod: &PodId, dir: &Path, container: &ContainerSpec, output: LogOutput) -> LogStream {
     let options = LogOptions {
         follow: true,
@@ -140,7 +140,7 @@ fn output_from_now(pod: &PodId, dir: &Path, container: &ContainerSpec, output: L
 }
 
 fn pod_has_ended(pod: &PodId, dir: &Path) -> bool {
-    // The first is enough and cheap; the other also sees a shim that was killed.
+    // The exit record is cheap to check; `observe` also detects a killed shim.
     exit_record(dir).is_ok_and(|exit| exit.is_some())
         || observe(pod, dir).is_ok_and(|found| matches!(found.state, PodState::Ended(_)))
 }
@@ -152,7 +152,7 @@ fn running_since(dir: &Path, name: &str) -> Option<u64> {
     if let ContainerState::Running { since_ms } = state { Some(since_ms) } else { None }
 }
 
-/// Whether a run is over for so long that all it wrote is in the log, while the pod goes on.
+/// Returns whether a container run ended long enough ago for all its output to be in the log.
 fn run_has_ended(dir: &Path, name: &str, run: Option<u64>) -> bool {
     let Some(run) = run else { return false };
     let statuses = containers(dir, &PodState::Running { started_at_ms: 0 });
@@ -166,10 +166,10 @@ fn run_has_ended(dir: &Path, name: &str, run: Option<u64>) -> bool {
     end.is_none_or(|end| now_ms.saturating_sub(end.finished_at_ms) >= LAST_OUTPUT_MS)
 }
 
-/// Carries input as fast as the container reads it. Returns when the conversation is over because the input is.
+/// Forwards input with backpressure. Returns when the end of input ends the session.
 ///
-/// As container runtimes have it: an input that ends ends the conversation, unless the container's input ends with it,
-/// whose answer is worth waiting for. Without an input of the container what comes is thrown away.
+/// As in container runtimes, the end of input ends the session, unless it also closes the container's stdin; then the
+/// remaining output is awaited. Input is discarded if the container has no stdin.
 async fn type_in(mut parts: mpsc::Receiver<ExecInput>, mut attached: Option<Attached>) {
     while let Some(part) = parts.recv().await {
         match (part, &mut attached) {
@@ -180,7 +180,7 @@ async fn type_in(mut parts: mpsc::Receiver<ExecInput>, mut attached: Option<Atta
             (ExecInput::StdinClosed, Some(ours)) if ours.writer.is_some() && !ours.ends_with_us => {
                 return tokio::time::sleep(LAST_ANSWER).await;
             }
-            // Our copy and the connection go: the shim lets its copy go too.
+            // Drop our descriptor and the connection, so that the shim closes its copy too.
             (ExecInput::StdinClosed, ours) => *ours = None,
             (ExecInput::Stdin(_) | ExecInput::Resize(_), _) => {}
         }

@@ -48,28 +48,26 @@ pub(super) const ANSWER_PATIENCE: Duration = Duration::from_secs(2);
 /// How long SIGKILL may take to be seen.
 const KILL_PATIENCE: Duration = Duration::from_secs(10);
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
-/// As much as common training programs open; cut to the hard limit in force.
+/// Open file limit, enough for common training programs. Capped at the current hard limit.
 const OPEN_FILES: u64 = 1 << 20;
 
 /// How to run a shim: `program args... --dir DIR`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShimCommand {
-    /// The executable.
     pub program: PathBuf,
-    /// Its first arguments, for example `shim`.
+    /// Leading arguments, for example `shim`.
     pub args: Vec<OsString>,
 }
 
-/// What a process backend is made from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProcessConfig {
-    /// The member's state folder; pods lie in `pods` inside.
+    /// The member's state folder. Pods are stored in its `pods` subfolder.
     pub state: PathBuf,
     /// How to run a shim.
     pub shim: ShimCommand,
     /// Bytes of log kept per pod.
     pub log_cap_bytes: u64,
-    /// How to hold processes together.
+    /// How to contain a pod's processes.
     pub isolation: IsolationRequest,
 }
 
@@ -144,7 +142,7 @@ impl ProcessBackend {
         }
     }
 
-    /// The folder with its spec. What was written by an earlier start of the same id stays.
+    /// Creates the pod's folder and spec. Keeps those of an earlier start with the same id.
     fn prepare(&self, mut pod: PodSpec) -> Result<Prepared, BackendError> {
         let ports = self.reserve_ports(&mut pod)?;
         let pod = &pod;
@@ -223,9 +221,9 @@ impl ProcessBackend {
         }
     }
 
-    /// Runs the launcher to its end. It inherits no environment: tokens of the agent stay with the agent. What comes from
-    /// Secrets goes over its standard input, so that no disk and no process list shows it. The shim holds the ports of its
-    /// gang from here on.
+    /// Runs the launcher to completion, with an empty environment so that the agent's tokens do not leak. Secret values
+    /// are passed on stdin, so they appear neither on disk nor in process lists. The shim holds the gang's ports from
+    /// here on.
     async fn launch(&self, prepared: &Prepared) -> Result<(), BackendError> {
         let Prepared { dir, confidential, ports, .. } = prepared;
         let confidential =
@@ -241,7 +239,7 @@ impl ProcessBackend {
         let input = launcher.stdin.take();
         let launched = async {
             if let Some(mut input) = input {
-                // One that needs nothing, or has given up, does not read.
+                // The launcher does not read if it needs no secrets or has failed.
                 let _not_read = input.write_all(&confidential).await;
             }
             launcher.wait_with_output().await
@@ -429,11 +427,11 @@ struct Prepared {
     dir: PathBuf,
     warnings: Vec<String>,
     confidential: Confidential,
-    /// Those of its gang.
+    /// The gang's reserved ports.
     ports: Vec<Port>,
 }
 
-/// What asking a shim came to.
+/// The outcome of a request to a shim.
 enum Asked {
     Done,
     Silent,

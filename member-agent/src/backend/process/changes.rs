@@ -22,7 +22,7 @@ impl ChangeWatch {
         self.notify.notified().await;
     }
 
-    /// Notifies when the shim of `pod` ends. Watching twice is watching once.
+    /// Notifies when the shim of `pod` ends. Idempotent.
     pub(crate) fn watch(&self, pod: &PodId, shim: &ProcessIdentity) {
         if !self.lock().insert(pod.clone()) {
             return;

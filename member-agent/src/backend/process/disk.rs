@@ -1,7 +1,7 @@
 //! How much disk pods use: measured about once a second, and a pod over a limit is evicted, as the kubelet does.
 //!
-//! Counted is what lies in the pod's folder: working folder, volumes on disk, logs. A file that was deleted while it is
-//! open is not seen, nor is what a command writes elsewhere on the machine.
+//! Only the pod's folder counts: working folder, on-disk volumes and logs. Deleted but open files and writes elsewhere
+//! on the machine are missed.
 
 use std::fs;
 use std::io;
@@ -12,9 +12,9 @@ use std::time::{Duration, Instant};
 
 use crate::shim::spec::{DiskLimits, VOLUMES_FOLDER};
 
-/// The least between two measurements.
+/// Minimum interval between measurements.
 const PERIOD: Duration = Duration::from_secs(1);
-/// Measuring takes at most one part in so many of the time.
+/// The pause after a measurement is at least this multiple of its duration.
 const REST_FACTOR: u32 = 10;
 /// Units that `stat` counts blocks in.
 const BLOCK_BYTES: u64 = 512;
@@ -22,13 +22,13 @@ const BLOCK_BYTES: u64 = 512;
 /// When to measure next. Clones share it.
 #[derive(Clone, Default)]
 pub(crate) struct DiskWatch {
-    /// None while somebody measures.
+    /// `None` during a measurement.
     next: Arc<Mutex<Option<Instant>>>,
     began: Arc<Mutex<bool>>,
 }
 
 impl DiskWatch {
-    /// Whether it is the caller's turn to measure. Then it has to say when it is done.
+    /// Returns whether the caller should measure now. If so, it must call `done` afterwards.
     pub(crate) fn take_turn(&self) -> bool {
         let mut began = self.began.lock().unwrap_or_else(PoisonError::into_inner);
         let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
@@ -40,14 +40,14 @@ impl DiskWatch {
         due
     }
 
-    /// Measured, and it took so long.
+    /// Schedules the next measurement from the duration of this one.
     pub(crate) fn done(&self, took: Duration) {
         let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
         *next = Some(Instant::now() + PERIOD.max(took * REST_FACTOR));
     }
 }
 
-/// Which limit the pod in `dir` is over, in a sentence; `None` if it keeps all.
+/// Describes the disk limit that the pod in `dir` exceeds, if any.
 pub(crate) fn over_limit(dir: &Path, limits: &DiskLimits) -> Option<String> {
     for (volume, limit) in &limits.volumes {
         let used = used_bytes(&dir.join(VOLUMES_FOLDER).join(volume));
@@ -63,7 +63,7 @@ pub(crate) fn over_limit(dir: &Path, limits: &DiskLimits) -> Option<String> {
         .then(|| format!("the pod uses {used} bytes of disk; its limit is {limit} (ephemeral-storage)"))
 }
 
-/// Bytes on disk of everything below `dir`, which stays on its file system. What vanishes meanwhile does not count.
+/// Returns the disk usage below `dir`, within its file system. Files deleted meanwhile do not count.
 fn used_bytes(dir: &Path) -> u64 {
     let Ok(own) = fs::symlink_metadata(dir) else { return 0 };
     let mut used = 0u64;
@@ -72,7 +72,7 @@ fn used_bytes(dir: &Path) -> u64 {
         let Ok(entries) = fs::read_dir(&folder) else { continue };
         for entry in entries.flatten() {
             let Ok(metadata) = entry.metadata() else { continue };
-            // A file of several names is counted in parts.
+            // A hard-linked file's size is split among its links.
             let blocks = if metadata.is_dir() {
                 metadata.blocks()
             } else {
@@ -87,7 +87,7 @@ fn used_bytes(dir: &Path) -> u64 {
     used
 }
 
-/// The limit of a pod whose template names none: half of what is free where its folder is.
+/// Returns the default disk limit of a pod: half of the free space on its file system.
 pub(crate) fn default_limit(dir: &Path) -> io::Result<u64> {
     let found = nix::sys::statvfs::statvfs(dir)?;
     Ok(found.blocks_available().saturating_mul(found.fragment_size()) / 2)
@@ -114,7 +114,7 @@ mod tests {
         assert!(said.starts_with("usage of emptyDir volume \"scratch\" exceeds its sizeLimit: "), "{said}");
         let said = over_limit(dir.path(), &limits(8 << 20, Some(1 << 20))).unwrap();
         assert!(said.ends_with("its limit is 1048576 (ephemeral-storage)"), "{said}");
-        // Sparse files count by what they take.
+        // Sparse files count by their allocated blocks.
         fs::File::create(dir.path().join("sparse")).unwrap().set_len(1 << 40).unwrap();
         assert_eq!(over_limit(dir.path(), &limits(8 << 20, Some(8 << 20))), None);
     }

@@ -1,4 +1,4 @@
-//! The downward API: what a pod can learn about itself, as a variable or a file.
+//! The downward API, which exposes pod fields as variables or files.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -38,7 +38,7 @@ fn keyed(path: &str) -> Option<(&str, &str)> {
     Some((map, key.strip_suffix("']")?)).filter(|_| is_map)
 }
 
-/// The template's labels or annotations, with what the pod itself adds.
+/// Returns the template's labels or annotations plus the completion index.
 fn entries(pod: &PodSpec, map: &str) -> BTreeMap<String, String> {
     let template = Fields::template(&pod.template);
     let metadata = template.object("metadata").ok().flatten();

@@ -1,5 +1,4 @@
-//! The environment of a container: nothing of the agent's but a short list, then what the template says, then
-//! what Muster says.
+//! Builds a container's environment: an allowlist of the agent's variables, then the template's, then Muster's.
 
 use std::collections::BTreeMap;
 
@@ -15,13 +14,11 @@ use crate::backend::gang;
 use crate::backend::pod::{PodData, PodSpec};
 use crate::shim::spec::{CONTAINER_VARIABLE, POD_VARIABLE};
 
-/// Variables that commands need to work on this machine at all. Anything else of the agent's, its tokens for
-/// one, is none of a job's business.
+/// Agent variables that commands need on this machine. All others, such as tokens, are hidden from jobs.
 pub(crate) const INHERITED: [&str; 9] =
     ["PATH", "HOME", "USER", "LOGNAME", "LANG", "LC_ALL", "TZ", "LD_LIBRARY_PATH", "CUDA_HOME"];
 
-/// The whole environment, expanded. What values may refer to is what came before them in the template, and what
-/// Muster says.
+/// Returns the expanded environment. Values can refer to earlier template variables and to Muster's.
 pub(crate) fn environment(
     pod: &PodSpec,
     container: &Fields<'_>,
@@ -50,7 +47,7 @@ pub(crate) fn environment(
     Ok(all)
 }
 
-/// What a job can rely on and can not override.
+/// Returns Muster's variables, which a job cannot override.
 fn own_variables(pod: &PodSpec) -> BTreeMap<String, String> {
     let identity = &pod.identity;
     let mut own = BTreeMap::from([
@@ -64,7 +61,7 @@ fn own_variables(pod: &PodSpec) -> BTreeMap<String, String> {
         own.insert("JOB_COMPLETION_INDEX".to_owned(), index.to_string());
     }
     if let Some(gang) = &pod.gang {
-        // All of them run on this machine, so that ports are what tells them apart: see [`super::gang_ports`].
+        // All pods of the gang run on this machine and differ only by port: see [`super::gang_ports`].
         let peers: Vec<_> = gang.ports.iter().map(|port| ("127.0.0.1".to_owned(), *port)).collect();
         own.extend(gang::own_variables(gang, &peers));
     }
@@ -73,7 +70,7 @@ fn own_variables(pod: &PodSpec) -> BTreeMap<String, String> {
     own
 }
 
-/// `None`: an optional source that is not there leaves the variable unset, as the kubelet does.
+/// Resolves one variable. A missing optional source leaves it unset, as in the kubelet.
 fn value(
     pod: &PodSpec,
     entry: &Fields<'_>,
@@ -118,7 +115,7 @@ fn whole_source(
     Ok(all)
 }
 
-/// A value as a variable can hold it.
+/// Converts bytes to a variable value, which must be UTF-8 without NUL.
 fn text(path: &str, value: &Bytes) -> Result<String, BackendError> {
     let text = String::from_utf8(value.to_vec()).ok().filter(|text| !text.contains('\0'));
     text.ok_or_else(|| {

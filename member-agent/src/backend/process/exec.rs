@@ -1,4 +1,4 @@
-//! A command beside a pod's own: a helper process that enters the pod, and the pumps between it and a conversation.
+//! Exec in a pod: a helper process that enters the pod, and the pumps between it and the session.
 //!
 //! ```text
 //!  input --> pump --pipe or terminal--> command --pipes or terminal--> pumps --> output
@@ -34,9 +34,9 @@ use crate::shim::descriptors::close_others_on_exec;
 use crate::shim::enter::{CONTROL_FD, EnterEnd, EnterSpec};
 use crate::shim::spec::ShimSpec;
 
-/// How long after the command's end its output is waited for where something else holds it open.
+/// Time to wait for output after the command ends, if another process holds the stream open.
 const LAST_OUTPUT: Duration = Duration::from_millis(200);
-/// End of transmission: what a terminal makes of an input that has ended.
+/// The EOT character, which signals end of input on a terminal.
 const END_OF_INPUT: &[u8] = &[4];
 
 type Reader = Box<dyn AsyncRead + Send + Unpin>;
@@ -107,7 +107,7 @@ fn start(
         ),
     };
     let stderr = child.stderr.take().map(|s| Box::new(s) as Reader);
-    // Collected whenever it ends; it ends by itself when the control socket closes.
+    // Reap the helper. It exits by itself when the control socket closes.
     tokio::spawn(async move { child.wait().await });
     let line = serde_json::to_vec(ask).expect("a spec has no map");
     Ok(converse(control, line, Streams { stdin, stdout, stderr, terminal }))
@@ -125,7 +125,7 @@ fn pass_control(command: &mut Command, theirs: StdUnixStream) {
         command.pre_exec(move || {
             close_others_on_exec()?;
             let answer = if theirs.as_raw_fd() == CONTROL_FD {
-                // It is there already, and only marked to be closed.
+                // The descriptor already has this number, so only clear close-on-exec.
                 libc::fcntl(CONTROL_FD, libc::F_SETFD, 0)
             } else {
                 libc::dup2(theirs.as_raw_fd(), CONTROL_FD)
@@ -180,7 +180,7 @@ async fn attend(mut control: UnixStream, mut line: Vec<u8>) -> ExecOutput {
     }
 }
 
-/// Input to the command, as fast as it reads. What it does not want to read is thrown away.
+/// Forwards input to the command with backpressure. Discards it once the command closes stdin.
 async fn feed(mut parts: mpsc::Receiver<ExecInput>, mut stdin: Option<Writer>, terminal: Option<Terminal>) {
     while let Some(part) = parts.recv().await {
         let written = match (part, &mut stdin) {
@@ -206,7 +206,7 @@ async fn feed(mut parts: mpsc::Receiver<ExecInput>, mut stdin: Option<Writer>, t
     }
 }
 
-/// Output of the command to its end, or to where nothing more came after the command had ended.
+/// Forwards output until EOF, or until it pauses after the command has ended.
 async fn drain(
     mut reader: Reader,
     part: fn(Bytes) -> ExecOutput,
@@ -232,9 +232,9 @@ async fn drain(
     }
 }
 
-/// Some time after the end.
+/// Completes `LAST_OUTPUT` after the command ends.
 async fn silence(over: &mut watch::Receiver<bool>) {
-    // An error means that whoever would say so is gone, which is an end too.
+    // A dropped sender also counts as the end.
     drop(over.wait_for(|over| *over).await);
     tokio::time::sleep(LAST_OUTPUT).await;
 }

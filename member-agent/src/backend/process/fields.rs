@@ -1,4 +1,4 @@
-//! A JSON object of a pod template, read field by field; what is not as it should be is refused by its path.
+//! Reads the JSON of a pod template field by field. Errors name the path of the invalid field.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::backend::error::{BackendError, RefusalReason};
 
-/// A JSON object of the template, which knows where it is, for messages.
+/// A JSON object of the template, with its path for error messages.
 pub(crate) struct Fields<'a> {
     value: &'a Value,
     path: String,
@@ -18,7 +18,6 @@ impl<'a> Fields<'a> {
         Fields { value, path: "template".to_owned() }
     }
 
-    /// For messages.
     pub(crate) fn path(&self) -> &str {
         &self.path
     }
@@ -53,7 +52,7 @@ impl<'a> Fields<'a> {
         self.given(name).and_then(Value::as_bool) == Some(true)
     }
 
-    /// What a map of texts holds, in order of key.
+    /// Returns the entries of a string map, sorted by key.
     pub(crate) fn text_map(&self, name: &str) -> BTreeMap<String, String> {
         let entries = self.given(name).and_then(Value::as_object).into_iter().flatten();
         entries.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned()))).collect()
@@ -113,7 +112,7 @@ pub(crate) fn refuse(reason: RefusalReason, field: &str, message: &str) -> Backe
     BackendError::Refused { reason, field: field.to_owned(), message: message.to_owned() }
 }
 
-/// A field that is not what the Kubernetes API says.
+/// Returns the error for a field that does not conform to the Kubernetes API.
 pub(crate) fn malformed(field: &str, message: &str) -> BackendError {
     refuse(RefusalReason::Malformed, field, message)
 }

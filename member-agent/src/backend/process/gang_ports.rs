@@ -1,17 +1,18 @@
 //! Ports for the pods of gangs: one for each rank, the same for all pods of an attempt.
 //!
-//! A job binds its ports itself, so that nobody can hold them for it. A port is kept free for its gang in three ways: it
-//! lies outside the range from which the kernel gives ports to whoever asks for any; among the agents of this machine it
-//! belongs to the attempt that has abstract sockets with its number in their names; and it was free when it was chosen. What
-//! asks for exactly this number in between can still take it: then the gang's rank fails to bind it and is started again.
+//! A job binds its ports itself, so the agent cannot hold them open. Three things keep a port free: it is outside the
+//! kernel's ephemeral range; the agents of a machine claim it with abstract sockets named after its number; and it was
+//! free when chosen. Another program can still bind that exact number first. The rank then fails to bind and is
+//! restarted.
 //!
 //! ```text
 //!  @muster-gang-port-NUMBER-FOLDER-EPOCH-...     one socket of the agent, which its shims keep open too
 //! ```
 //!
-//! So the kernel forgets a name when agent and shims are gone: ports of an attempt whose pods live are nobody else's, whether
-//! its agent lives or not. Who wants a port binds a name first and looks then; two that meet both go on to the next. The
-//! choice lies in `STATE/gangs/EPOCH`, so that an agent that starts again gives later pods of the attempt the same.
+//! The kernel releases a name only when the agent and the shims are gone, so a running attempt keeps its ports even if
+//! its agent dies. An agent binds a name first and then checks for other claims; on a collision both move on to the
+//! next port. The choice is stored in `STATE/gangs/EPOCH`, so that a restarted agent gives later pods of the attempt
+//! the same ports.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -31,11 +32,11 @@ use crate::backend::error::BackendError;
 use crate::backend::folder::system;
 use crate::backend::gang::known_peers;
 
-/// Where ports are taken from if the kernel leaves this range alone.
+/// The preferred port range, as far as it is outside the kernel's ephemeral range.
 const USUAL: Range<u16> = 20_000..32_768;
-/// Fewer are not worth it.
+/// Minimum size of a usable port range.
 const FEWEST: u16 = 1_024;
-/// So long an attempt may have ports and no pod.
+/// How long an attempt without pods keeps its ports.
 const STARTING: Duration = Duration::from_secs(60);
 const KERNEL_RANGE: &str = "/proc/sys/net/ipv4/ip_local_port_range";
 /// All sockets of this network namespace by name; `@` stands for the first byte of an abstract one.
@@ -62,16 +63,16 @@ struct Held {
 #[derive(Clone, Debug)]
 pub(crate) struct Port {
     number: u16,
-    /// Says so, for as long as it is open here or in a shim.
+    /// The abstract socket that claims the port while it is open here or in a shim.
     name: Arc<UnixDatagram>,
 }
 
-/// Whose a port is: a folder and an attempt.
+/// A port's owner: a state folder and an attempt.
 #[derive(Debug)]
 struct Owner(String);
 
 impl GangPorts {
-    /// Ports given to earlier pods are taken again at once: other agents must not give them to others.
+    /// Opens the store and reclaims the ports of earlier pods at once, before other agents assign them.
     pub(crate) fn open(state: &Path) -> Result<GangPorts, BackendError> {
         let folder = state.join("gangs");
         fs::create_dir_all(&folder).map_err(system("make the folder of gangs"))?;
@@ -84,8 +85,8 @@ impl GangPorts {
         Ok(ports)
     }
 
-    /// The ports of an attempt of so many ranks. `attempts` tells which attempts have pods, and whether any of them may be
-    /// alive: ports of the others go back.
+    /// Reserves the ports of an attempt. `attempts` returns the attempts that have pods and whether any may be alive;
+    /// the ports of dead attempts are released.
     pub(crate) fn reserve(
         &self,
         epoch: &str,
@@ -114,10 +115,10 @@ impl GangPorts {
 
     fn release(&self, attempts: &BTreeMap<String, bool>) {
         self.lock().retain(|epoch, held| {
-            // One without pods is about to start them, unless it is old: then they were removed.
+            // A new attempt without pods is about to start them. In an old one, they were removed.
             let is_kept = attempts.get(epoch).copied().unwrap_or(held.since.elapsed() < STARTING);
             if !is_kept {
-                // One that stays behind is taken again at the next start, and released again after it.
+                // A leftover file is reclaimed at the next start and then released again.
                 let _ = fs::remove_file(self.folder.join(epoch));
             }
             is_kept
@@ -133,7 +134,7 @@ impl GangPorts {
         let others = owner.others()?;
         match ports.filter(|ports| ports.iter().all(|port| !others.contains(&port.number))) {
             Some(ports) => drop(self.lock().insert(epoch.to_owned(), Held { ports, since: Instant::now() })),
-            // Somebody else has them, so that no pod of the attempt lives. Those that start from now on get others.
+            // Another owner has the ports, so no pod of the attempt is alive. New pods get other ports.
             None => drop(fs::remove_file(file)),
         }
         Ok(())
@@ -155,9 +156,9 @@ impl GangPorts {
 }
 
 impl Owner {
-    /// Ports that somebody else has or is looking at.
+    /// Returns the ports that other owners hold or are trying to claim.
     fn others(&self) -> io::Result<BTreeSet<u16>> {
-        // The kernel tells them piece by piece, and may pass over one if another was closed between two pieces.
+        // Read twice: the kernel lists sockets in chunks and may skip one if another closes between chunks.
         let sockets = [fs::read(SOCKETS)?, fs::read(SOCKETS)?].concat();
         let sockets = String::from_utf8_lossy(&sockets);
         let names =
@@ -170,7 +171,7 @@ impl Owner {
 }
 
 impl Port {
-    /// Says that a number is this owner's. Whether it is anybody else's has to be looked at afterwards.
+    /// Claims a port number for this owner. The caller must check for competing claims afterwards.
     fn claim(number: u16, owner: &Owner) -> Option<Port> {
         static CLAIMS: AtomicU64 = AtomicU64::new(0);
         let unique = format!("{}.{}", std::process::id(), CLAIMS.fetch_add(1, Ordering::Relaxed));
@@ -178,12 +179,11 @@ impl Port {
         UnixDatagram::bind_addr(&name).ok().map(|name| Port { number, name: Arc::new(name) })
     }
 
-    /// What the job binds.
     pub(crate) fn number(&self) -> u16 {
         self.number
     }
 
-    /// What the shims of the attempt have to keep open.
+    /// Returns the socket that the attempt's shims must keep open.
     pub(crate) fn descriptor(&self) -> RawFd {
         self.name.as_raw_fd()
     }
@@ -193,7 +193,7 @@ impl Port {
     }
 }
 
-/// So many free ports. Where the search begins depends on the attempt, so that attempts meet seldom.
+/// Claims `count` free ports. The search starts at an offset derived from the attempt, to make collisions rare.
 fn choose(owner: &Owner, epoch: &str, count: usize) -> io::Result<Vec<Port>> {
     let range = range(&fs::read_to_string(KERNEL_RANGE).unwrap_or_default());
     let size = usize::from(range.end - range.start);
@@ -214,7 +214,7 @@ fn choose(owner: &Owner, epoch: &str, count: usize) -> io::Result<Vec<Port>> {
     Ok(ports)
 }
 
-/// Ports that the kernel gives to nobody who asks for any.
+/// Returns a port range outside the kernel's ephemeral range, if possible.
 fn range(kernel: &str) -> Range<u16> {
     let mut limits = kernel.split_whitespace().filter_map(|word| word.parse::<u16>().ok());
     let (Some(first), Some(last)) = (limits.next(), limits.next()) else { return USUAL };
@@ -232,7 +232,7 @@ mod tests {
         Ok(epochs.iter().map(|(epoch, is_live)| ((*epoch).to_owned(), *is_live)).collect())
     }
 
-    /// Attempts of this process only: another one that runs the same test searches elsewhere.
+    /// Returns an epoch unique to this process, so that concurrent test runs search different ports.
     fn epoch(number: u32) -> String {
         format!("{}{number}", std::process::id())
     }
@@ -241,7 +241,7 @@ mod tests {
         ports.iter().map(Port::number).collect()
     }
 
-    /// Tests that reserve ports, one after the other: what one gives back the other may take.
+    /// Serializes the tests, because one could take the ports that another releases.
     static PORTS: Mutex<()> = Mutex::new(());
 
     #[test]
@@ -264,7 +264,7 @@ mod tests {
         assert!(first.iter().all(|port| !taken.contains(port)), "{first:?} {taken:?}");
         let again = GangPorts::open(one.path()).unwrap();
         assert_eq!(numbers(&reserve(&again)), first);
-        // When they are dead too, somebody else may be faster than the next agent.
+        // Once the shims are dead too, another agent may take the ports first.
         drop((again, shims));
         let faster = numbers(&reserve(&GangPorts::open(third.path().join("other").as_path()).unwrap()));
         assert_eq!(faster, first);

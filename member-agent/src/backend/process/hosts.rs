@@ -1,6 +1,6 @@
-//! Names by which pods of a job find each other: a file of hosts in place of the machine's, since there is no name server.
+//! Name resolution between the pods of a job. There is no name server, so containers get their own hosts file.
 //!
-//! All pods of an attempt run on this machine, so that every name is 127.0.0.1; ports are what tells them apart.
+//! All pods of an attempt run on this machine, so every name is 127.0.0.1 and pods differ only by port.
 
 use std::collections::BTreeMap;
 
@@ -10,10 +10,10 @@ use crate::backend::documents::{DocumentKind, PodDocument};
 use crate::backend::pod::PodSpec;
 
 const FILE: &str = "/etc/hosts";
-/// Of the volume and of the document behind it. No user's object has a name like this.
+/// The name of the hosts volume and its document. No user's object has a name like this.
 const VOLUME: &str = "muster-hosts";
 
-/// The pod with such a file for its containers, unless they bring one; `None` if it has no names to look for.
+/// Returns the pod with a hosts file mounted in each container that has none. `None` if there are no names to resolve.
 pub(crate) fn added(pod: &PodSpec) -> Option<PodSpec> {
     let service = pod.service.as_ref().filter(|service| !service.pods.is_empty())?;
     let mut pod = pod.clone();
@@ -44,7 +44,7 @@ pub(crate) fn added(pod: &PodSpec) -> Option<PodSpec> {
     Some(pod)
 }
 
-/// Appends to a list that may be missing. What is no list is left for the reader of the template to refuse.
+/// Appends to a list, creating it if missing. Other types are left for the template parser to reject.
 fn push(of: &mut Value, list: &str, item: Value) {
     let Some(map) = of.as_object_mut() else { return };
     let list = map.entry(list).or_insert(Value::Null);

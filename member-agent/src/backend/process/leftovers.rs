@@ -1,4 +1,4 @@
-//! Finds and ends what a dead shim without a PID namespace may have left behind.
+//! Finds and kills processes left behind by a dead shim that had no PID namespace.
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -15,7 +15,7 @@ pub(crate) fn find(pod: &PodId) -> Vec<i32> {
     alive.filter(|pid| has_environment(*pid, &mark).unwrap_or(false)).collect()
 }
 
-/// SIGKILL to all of them, once; how many there were.
+/// Sends SIGKILL once to the pod's leftover processes and returns their number.
 pub(crate) fn kill_all(pod: &PodId) -> usize {
     let found = find(pod);
     for pid in &found {

@@ -1,5 +1,4 @@
-//! How the backend looks at its pods. Whoever watches them asks about once a second, so that must not cost anything for pods
-//! that have ended.
+//! Observes the backend's pods. This runs about once a second, so ended pods must cost nothing.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -25,7 +24,7 @@ impl ProcessBackend {
         Ok(self.watch_running(found.await?))
     }
 
-    /// Every pod whose end was not told by an earlier call.
+    /// Observes the pods whose end no earlier call reported.
     pub(super) async fn look_at_open(&self) -> Result<Vec<ObservedPod>, BackendError> {
         let found = self.blocking(|backend| Ok(backend.look_at(backend.open.list())));
         let pods = self.watch_running(found.await?);
@@ -47,7 +46,7 @@ impl ProcessBackend {
     }
 
     fn look_at(&self, pods: Vec<PodId>) -> Vec<(ObservedPod, Option<ShimRecord>)> {
-        // One that was removed since it was listed is no longer there.
+        // Skip pods that were removed after the listing.
         let pods = pods.into_iter().filter(|pod| self.folders.existing(pod).is_ok());
         let observed = pods.filter_map(|id| match observe(&id, &self.folders.of(&id)) {
             Ok(found) => {
@@ -60,7 +59,7 @@ impl ProcessBackend {
                 Some((ObservedPod { containers, restarts, ..ObservedPod::new(id, spec.pod, state) }, shim))
             }
             Err(reason) => {
-                // Left out, not reported as ended: what is missing from a report is unknown.
+                // Omit the pod instead of reporting an end. A pod missing from a report counts as unknown.
                 error!(pod = %id, error = %reason, "pod folder can not be read");
                 None
             }
@@ -68,7 +67,7 @@ impl ProcessBackend {
         observed.collect()
     }
 
-    /// Has the ends of running pods told, and their disks measured when it is time.
+    /// Watches the shims of running pods, and measures their disk usage when due.
     fn watch_running(&self, found: Vec<(ObservedPod, Option<ShimRecord>)>) -> Vec<ObservedPod> {
         let (mut pods, mut running) = (Vec::new(), Vec::new());
         for (pod, shim) in found {

@@ -4,9 +4,9 @@
 //!  template + documents -> PodPlan -> spec.json, standard input -> muster shim -> records, logs -> observation
 //! ```
 //!
-//! Images, probes and security contexts are not honoured: what a job can do without is warned about, what it would
-//! miss is refused. Volumes need a mount namespace (decision 0007). Memory and CPU limits are not enforced: as rlimits they break CUDA, which reserves
-//! address space by the terabyte. The core dump limit is 0.
+//! Images, probes and security contexts are not honoured. Unsupported settings cause a warning if a job can do without
+//! them, and a refusal otherwise. Volumes need a mount namespace (decision 0007). Memory and CPU limits are not
+//! enforced: as rlimits they break CUDA, which reserves terabytes of address space. The core dump limit is 0.
 
 mod attach;
 mod backend;

@@ -1,4 +1,4 @@
-//! What a pod's folder and `/proc` say together: running, ended or unknown.
+//! Derives a pod's state from its folder and `/proc`: running, ended or unknown.
 
 use std::path::Path;
 
@@ -15,21 +15,21 @@ use crate::shim::launch::take_lock;
 use crate::shim::record::{ContainerStatus, ExitReason, ExitRecord, ShimRecord};
 use crate::shim::spec::{CONTAINERS_FILE, EXIT_FILE, SHIM_FILE, ShimSpec};
 
-/// A pod with what is needed to act on it.
+/// A pod's state, with the spec and shim record needed to act on it.
 pub(crate) struct Observation {
     pub(crate) spec: ShimSpec,
     pub(crate) shim: Option<ShimRecord>,
     pub(crate) state: PodState,
 }
 
-/// Looks at the folder `dir` of `pod`. An end that nobody recorded, but that is certain, is put on record here.
+/// Observes `pod` from its folder `dir`. Records an end that is certain but not yet recorded.
 pub(crate) fn observe(pod: &PodId, dir: &Path) -> Result<Observation, BackendError> {
     let spec = ShimSpec::read(dir)?;
     if let Some(exit) = exit_record(dir)? {
         return Ok(Observation { spec, shim: None, state: PodState::Ended(exit) });
     }
     if spec.boot_id != boot_id().map_err(system("read the boot id"))? {
-        // Records that need not survive a power failure may be torn after one, so they are not looked at.
+        // Unsynced records may be torn after a power failure, so they are ignored.
         let state = settle(dir, ExitReason::Lost, "the machine was booted since")?;
         return Ok(Observation { spec, shim: None, state });
     }
@@ -44,7 +44,7 @@ pub(crate) fn observe(pod: &PodId, dir: &Path) -> Result<Observation, BackendErr
     Ok(Observation { spec, shim: Some(shim), state })
 }
 
-/// The shim is gone. It may have left its record just now.
+/// Returns the state of a pod whose shim is gone. The shim may have just written its exit record.
 fn after_shim(pod: &PodId, dir: &Path, shim: &ShimRecord) -> Result<PodState, BackendError> {
     if let Some(exit) = exit_record(dir)? {
         return Ok(PodState::Ended(exit));
@@ -61,7 +61,7 @@ fn after_shim(pod: &PodId, dir: &Path, shim: &ShimRecord) -> Result<PodState, Ba
     }
 }
 
-/// How the containers of a pod stand. The last word of a shim that was killed says what was, not what is.
+/// Returns a pod's container statuses. They are stale if the shim was killed.
 pub(crate) fn containers(dir: &Path, state: &PodState) -> Vec<ContainerStatus> {
     match state {
         PodState::Ended(exit) => exit.containers.clone(),
@@ -76,8 +76,8 @@ pub(crate) fn exit_record(dir: &Path) -> Result<Option<ExitRecord>, ShimError> {
     durable::read_json(dir, EXIT_FILE)
 }
 
-/// Puts an end on record that the shim did not. Under the folder's lock: while it is held no shim can start, and
-/// one that comes later finds the record and refuses.
+/// Records an end on the shim's behalf, under the folder's lock. No shim can start meanwhile, and a later one finds the
+/// record and refuses.
 pub(crate) fn settle(dir: &Path, reason: ExitReason, message: &str) -> Result<PodState, BackendError> {
     let Some(_lock) = take_lock(dir)? else {
         return Ok(PodState::Unknown { why: "its shim is starting or ending".to_owned() });
@@ -85,7 +85,7 @@ pub(crate) fn settle(dir: &Path, reason: ExitReason, message: &str) -> Result<Po
     if let Some(exit) = exit_record(dir)? {
         return Ok(PodState::Ended(exit));
     }
-    // Torn or absent: then the start is not known, which is what none says.
+    // If the record is torn or absent, the start time is unknown.
     let started = durable::read_json::<ShimRecord>(dir, SHIM_FILE).ok().flatten();
     let exit = ExitRecord {
         started_at_ms: started.map(|shim| shim.started_at_ms),

@@ -1,4 +1,4 @@
-//! References of a template to ConfigMaps and Secrets: found, absent and optional, or what the pod waits for.
+//! Resolves a template's references to ConfigMaps and Secrets. A missing one makes the pod wait, unless it is optional.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +37,7 @@ pub(crate) fn key<'d>(
     }
 }
 
-/// The pod waits until this is there.
+/// Returns the error that makes a pod wait for a missing object.
 pub(crate) fn waits(message: String) -> BackendError {
     BackendError::Missing { message }
 }

@@ -1,7 +1,7 @@
-//! Reads a Kubernetes pod template into what the shim is to run: everything refused here has a reason and a next step.
+//! Converts a Kubernetes pod template into a plan for the shim. Every refusal gives a reason and a next step.
 //!
 //! ```text
-//!  template + documents --------------> PodPlan: containers, volumes, and what no disk may hold
+//!  template + documents --------------> PodPlan: containers, volumes, and data that must stay off disk
 //!  template + documents less Secrets -> the same; where the two differ, a Secret is inside
 //! ```
 
@@ -24,7 +24,7 @@ const DEFAULT_GRACE_SECONDS: u64 = 30;
 /// The most containers of a pod, init containers included.
 const MAX_CONTAINERS: usize = 32;
 
-/// What a template comes to.
+/// The execution plan derived from a template.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PodPlan {
     /// Init containers first.
@@ -38,7 +38,6 @@ pub(crate) struct PodPlan {
     pub(crate) warnings: Vec<String>,
 }
 
-/// One container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ContainerPlan {
     pub(crate) name: String,
@@ -51,11 +50,11 @@ pub(crate) struct ContainerPlan {
     pub(crate) tty: bool,
 }
 
-/// What this machine has for pods.
+/// The machine's settings and capabilities for pods.
 pub(crate) struct Machine<'a> {
     /// Variables of the agent that every container gets.
     pub(crate) inherited: &'a BTreeMap<String, String>,
-    /// Where processes begin unless the template says otherwise.
+    /// The default working directory.
     pub(crate) work: &'a Path,
     /// Whether containers can have mounts.
     pub(crate) can_mount: bool,
@@ -79,7 +78,7 @@ pub(crate) fn read(pod: &PodSpec, machine: &Machine<'_>) -> Result<PodPlan, Back
     Ok(plan)
 }
 
-/// Takes out of a container what differs from the one without Secrets.
+/// Extracts a container's secret values by comparing it with the same plan built without Secrets.
 fn set_apart(container: &mut ContainerPlan, blank: ContainerPlan) -> ConfidentialContainer {
     let differs = |name: &String, value: &String| blank.env.get(name) != Some(value);
     let env: BTreeMap<String, String> = container
@@ -124,7 +123,7 @@ fn whole(
     })
 }
 
-/// All containers with what they are, init containers first.
+/// Returns all containers with their roles, init containers first.
 fn containers<'a>(spec: &Fields<'a>) -> Result<Vec<(ContainerRole, Fields<'a>)>, BackendError> {
     let mut all = Vec::new();
     for init in spec.list("initContainers")? {
@@ -166,7 +165,7 @@ fn container_plan(
     let env = environment(pod, container, documents, machine.inherited)?;
     let mut mounts = volumes::mounts(spec, container, &env)?;
     if !machine.can_mount {
-        // The machine's own serves as well: no pod asks more of shared memory than to be there.
+        // The machine's /dev/shm suffices, because pods only need shared memory to exist.
         mounts.retain(|mount| mount.target != Path::new("/dev/shm"));
     }
     if !machine.can_mount && !mounts.is_empty() {
@@ -202,7 +201,7 @@ fn restart_policy(spec: &Fields<'_>) -> Result<RestartPolicy, BackendError> {
     })
 }
 
-/// The sum of the containers' limits, if every one that runs to the end has one.
+/// Sums the ephemeral-storage limits of main and sidecar containers, if all of them have one.
 fn pod_limit(fields: &[(ContainerRole, Fields<'_>)]) -> Result<Option<u64>, BackendError> {
     let mut sum = Some(0u64);
     for (role, container) in fields {
@@ -227,7 +226,8 @@ fn argv(container: &Fields<'_>, env: &BTreeMap<String, String>) -> Result<Vec<St
     Ok(command.iter().chain(&arguments).map(|text| expand(text, env)).collect())
 }
 
-/// An absolute folder that exists, or lies in a volume, is taken as it is; any other lies inside the pod's own.
+/// Resolves the working directory. An absolute path is used unchanged if it exists or is in a volume; others go inside
+/// the pod's folder.
 fn working_dir(
     container: &Fields<'_>,
     work: &Path,
@@ -294,7 +294,7 @@ fn container_warnings(container: &Fields<'_>) -> Result<Vec<String>, BackendErro
     Ok(warnings)
 }
 
-/// Of a container, or of the pod as a whole.
+/// Warns about CPU and memory limits of a container or pod.
 fn limits_warning(fields: &Fields<'_>) -> Result<Option<String>, BackendError> {
     let limits = fields.object("resources")?.map(|resources| resources.object("limits")).transpose()?;
     let is_limited =

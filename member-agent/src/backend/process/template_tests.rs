@@ -1,4 +1,4 @@
-//! Which templates become which commands, and which are refused with what words.
+//! Tests of template conversion and its refusal messages.
 
 use bytes::Bytes;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! A pseudo terminal: our side of it.
+//! The master side of a pseudo terminal.
 
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
@@ -29,24 +29,24 @@ impl Terminal {
         Ok((Terminal { master: Arc::new(master) }, slave))
     }
 
-    /// The one that this is our side of, which does not block.
+    /// Wraps an existing non-blocking master descriptor.
     pub(super) fn of(master: OwnedFd) -> Terminal {
         Terminal { master: Arc::new(master) }
     }
 
-    /// What is typed and what is shown.
+    /// Returns the input and output halves.
     pub(super) fn halves(&self) -> io::Result<(TerminalHalf, TerminalHalf)> {
         Ok((self.half()?, self.half()?))
     }
 
-    /// One of them. It has a descriptor of its own: one descriptor can be watched once.
+    /// Returns a half with its own descriptor, because each descriptor can be registered only once.
     pub(super) fn half(&self) -> io::Result<TerminalHalf> {
-        // SAFETY: the descriptor is owned by what is registered, which closes it when it is dropped and not before.
+        // SAFETY: the `AsyncFd` owns the descriptor and closes it only when dropped.
         let watched = unsafe { AsyncFd::register(self.master.try_clone()?) };
         watched.map(TerminalHalf).map_err(io::Error::from)
     }
 
-    /// Sets its size; the foreground process hears SIGWINCH.
+    /// Sets the window size, which sends SIGWINCH to the foreground process.
     pub(super) fn resize(&self, size: TerminalSize) {
         let size = libc::winsize { ws_row: size.rows, ws_col: size.columns, ws_xpixel: 0, ws_ypixel: 0 };
         // SAFETY: the descriptor is open and the size is read during the call only.

@@ -26,11 +26,11 @@ pub(crate) struct Volumes {
     pub(crate) specs: Vec<VolumeSpec>,
     /// Files of the projected ones, by volume.
     pub(crate) files: BTreeMap<String, Vec<ProjectedFile>>,
-    /// The most bytes of those on disk, where the template names a limit.
+    /// Size limits of on-disk volumes, in bytes, where the template sets one.
     pub(crate) limits: BTreeMap<String, u64>,
 }
 
-/// Reads the volumes that are in `used`; others are nobody's business.
+/// Reads the volumes listed in `used` and ignores the rest.
 pub(crate) fn volumes(
     pod: &PodSpec,
     spec: &Fields<'_>,
@@ -105,7 +105,7 @@ fn files(
     Ok(project(pod, volume, documents, FILE_MODE, &mut all)?.then_some(all))
 }
 
-/// Adds the files of one source; false when it is none that is known.
+/// Adds the files of one source. Returns false for an unknown kind of source.
 fn project(
     pod: &PodSpec,
     source: &Fields<'_>,
@@ -178,7 +178,7 @@ fn item_path(item: &Fields<'_>) -> Result<PathBuf, BackendError> {
     relative(&format!("{}.path", item.path()), item.required_text("path")?)
 }
 
-/// Where a container sees volumes.
+/// Reads a container's volume mounts.
 pub(crate) fn mounts(
     spec: &Fields<'_>,
     container: &Fields<'_>,

@@ -1,4 +1,4 @@
-//! The simulated backend: folders and plays behind the [`Backend`] trait.
+//! The simulated implementation of the [`Backend`] trait.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -23,28 +23,28 @@ use crate::shim::error::ShimError;
 use crate::shim::log_line::{LogLine, Piece, Stream, stamp};
 use crate::shim::spec::{EXIT_FILE, LOG_FILE, SPEC_FILE};
 
-/// How often a waiter looks at the clock.
+/// Interval at which a waiter polls the clock.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
 
-/// Plays pods on `clock`. Clones share everything.
+/// Simulates pods on `clock`. Clones share everything.
 #[derive(Clone)]
 pub struct SimulatedBackend {
     folders: PodFolders,
     clock: Arc<dyn Clock>,
-    /// Pods are read, changed and written back; one at a time.
+    /// Serializes read-modify-write access to pods.
     turn: Arc<Mutex<()>>,
     open: OpenPods,
 }
 
 impl SimulatedBackend {
-    /// Opens the member's state folder. Pods played before go on.
+    /// Opens the member's state folder and resumes its simulated pods.
     pub fn open(state: &Path, clock: Arc<dyn Clock>) -> Result<SimulatedBackend, BackendError> {
         let folders = PodFolders::open(state)?;
         let open = OpenPods::new(folders.list()?);
         Ok(SimulatedBackend { folders, clock, turn: Arc::default(), open })
     }
 
-    /// Runs `work` alone.
+    /// Runs `work` under the backend's lock.
     fn alone<T>(&self, work: impl FnOnce() -> Result<T, BackendError>) -> Result<T, BackendError> {
         let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
         work()
@@ -214,7 +214,7 @@ impl Backend for SimulatedBackend {
         ready(self.alone(|| self.observe_open())).boxed()
     }
 
-    /// The clock tells no one when it moves, so this is a beat rather than a change.
+    /// Ticks periodically, because the clock has no change notification.
     fn changed(&self) -> BoxFuture<'_, ()> {
         tokio::time::sleep(LOOK_AGAIN).boxed()
     }

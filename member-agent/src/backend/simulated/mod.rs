@@ -1,8 +1,8 @@
-//! Pods that are only played: nothing is executed. For tests, for planning, and for members on paper.
+//! Simulated pods, which execute nothing. Used for tests, planning and hypothetical members.
 //!
-//! The script is in the template's annotations: [`SECONDS`], [`EXIT_CODE`], [`IGNORES_TERM`], [`OUTPUT`]. Time
-//! comes from an injected clock; what is due by it is put on record whenever the backend is asked. Every warning
-//! and log of it says that it is simulated.
+//! The template's annotations hold the script: [`SECONDS`], [`EXIT_CODE`], [`IGNORES_TERM`], [`OUTPUT`]. Time comes
+//! from an injected clock, and due ends are recorded whenever the backend is queried. Every warning and log states that
+//! the pod is simulated.
 
 mod backend;
 mod play;

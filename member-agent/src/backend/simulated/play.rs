@@ -1,4 +1,4 @@
-//! One played pod: pure, from script, demands and time to where it stands.
+//! Computes the state of a simulated pod from its script, stop requests and the time. Pure.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -13,7 +13,7 @@ use crate::shim::spec::PodIdentity;
 const DEFAULT_SECONDS: u64 = 1;
 const DEFAULT_GRACE_SECONDS: u64 = 30;
 
-/// What the annotations say.
+/// A simulated pod's behaviour, read from its annotations.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Script {
     pub(crate) runs_ms: u64,
@@ -55,7 +55,7 @@ fn number<N: std::str::FromStr>(template: &Value, name: &str) -> Result<Option<N
     })
 }
 
-/// A demand to stop.
+/// A stop request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Demand {
     pub(crate) at: ClockReading,
@@ -63,7 +63,7 @@ pub(crate) struct Demand {
     pub(crate) reason: ExitReason,
 }
 
-/// A played pod as it is stored.
+/// The stored state of a simulated pod.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Play {
     pub(crate) pod: PodIdentity,
@@ -74,7 +74,7 @@ pub(crate) struct Play {
 }
 
 impl Play {
-    /// How it ended by `now`, if it did. Of several reasons the earliest counts, and the fence before others.
+    /// Returns the pod's end if it is due by `now`. The earliest cause wins, and the fence wins ties.
     pub(crate) fn end(&self, now: ClockReading) -> Option<ExitRecord> {
         let ends = [self.own_end(), self.demanded_end(), self.fenced_end(now)];
         let due = ends.into_iter().flatten().filter(|end| now.elapsed_ms(self.started) >= end.after_ms);
@@ -91,7 +91,7 @@ impl Play {
         })
     }
 
-    /// The fence's counting at any time.
+    /// Returns the fence deadline, if any.
     pub(crate) fn deadline(&self) -> Option<Deadline> {
         self.fence.map(|grant| Deadline::new(grant, self.script.grace_ms))
     }
@@ -108,7 +108,7 @@ impl Play {
         Some(self.ended_by_signal(after_ms, demand.grace_ms, demand.reason))
     }
 
-    /// The deadline says whether it is due, by either clock; a clock that jumped makes it due now.
+    /// Returns the end caused by the fence, if it is due by either clock. After a clock jump it is due immediately.
     fn fenced_end(&self, now: ClockReading) -> Option<End> {
         let deadline = self.deadline()?;
         if deadline.due(now) == Due::Nothing {

@@ -1,4 +1,4 @@
-//! A certificate authority as the hub has one.
+//! A test certificate authority like the hub's.
 
 use std::time::{Duration, SystemTime};
 
@@ -50,7 +50,7 @@ impl Authority {
         (certificate.der().clone(), PrivateKeyDer::try_from(key.serialize_der()).unwrap())
     }
 
-    /// A member's certificate for this request, good for so long.
+    /// Issues a member certificate for this request, valid for `life`.
     pub fn member(&self, csr: &[u8], name: &str, life: Duration) -> CertificateDer<'static> {
         let request =
             CertificateSigningRequestParams::from_der(&CertificateSigningRequestDer::from(csr)).unwrap();

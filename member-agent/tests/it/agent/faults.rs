@@ -1,4 +1,4 @@
-//! Faults on purpose, done to the agent.
+//! Tests of fault injection into the agent.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -27,19 +27,19 @@ fn partition(id: &str, left_ms: u64) -> FaultOrder {
     }
 }
 
-/// Records in the agent's folder that are written to their end.
+/// Counts the completely written fault records in the agent's folder.
 fn records(state: &Path) -> usize {
     let entries = std::fs::read_dir(state.join("faults")).into_iter().flatten().flatten();
     entries.filter(|entry| entry.file_name().to_string_lossy().ends_with(".fault.json")).count()
 }
 
-/// The hub says so by itself, and to whoever asks.
+/// Makes the hub push these orders and also return them when polled.
 async fn wants(hub: &TestHub, orders: Vec<FaultOrder>) {
     *hub.shared.fault_orders.lock().unwrap() = orders.clone();
     hub.send(HubMessage::Faults(orders)).await;
 }
 
-/// Waits until the fault is in effect: its record lies on disk then.
+/// Waits until the fault is in effect, which its record on disk shows.
 async fn wait_injected(hub: &TestHub, state: &Path) {
     hub.until("the question", |seen| !seen.faults.is_empty()).await;
     let start = Instant::now();
@@ -91,7 +91,7 @@ async fn an_aborted_partition_is_over_at_once_and_one_never_begun_is_disowned() 
     let agent = Agent::start(config(dir.path(), &hub, Backend::Simulated));
     hub.until("a hello", |seen| seen.hellos.len() == 1).await;
     wants(&hub, vec![partition("p", 60_000)]).await;
-    // Who is told before that it is over begins nothing, and asks for nothing.
+    // An agent that learns early that the fault is over would neither start it nor ask for it.
     wait_injected(&hub, dir.path()).await;
     let start = Instant::now();
     let over = |id: &str| FaultOrder { wanted: false, ..partition(id, 60_000) };

@@ -128,7 +128,7 @@ async fn errors_count_for_as_long_as_the_agent_lives_and_a_lost_driver_may_come_
     hub.until("both GPUs again", has(2)).await;
     machine.has(&[("GPU-a", A100, "ecc"), ("GPU-b", A100, "ok")]);
     hub.until("one GPU", has(1)).await;
-    // The counts of the first are there at later looks, too.
+    // The first GPU's ECC counts persist across later checks.
     machine.has(&[("GPU-a", A100, "ecc"), ("GPU-b", A100, "ecc")]);
     hub.until("none is left", has(0)).await;
     agent.stop().await;

@@ -22,13 +22,13 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::authority::Authority;
 
-/// What the hub saw.
+/// The messages that the test hub received.
 #[derive(Clone, Debug, Default)]
 pub struct Seen {
     pub joins: Vec<String>,
     pub renewals: u32,
     pub hellos: Vec<Hello>,
-    /// What the member said last that it has.
+    /// The member's latest reported capacity.
     pub capacity: Option<CapacityChange>,
     pub heartbeats: u64,
     pub reports: BTreeMap<Epoch, AttemptReport>,
@@ -48,7 +48,7 @@ pub struct Shared {
     pub certificate_life: Mutex<Duration>,
     /// Another hub to go to instead.
     pub hint: Mutex<Option<String>>,
-    /// What is answered to whoever asks for faults.
+    /// The orders returned when the agent polls for faults.
     pub fault_orders: Mutex<Vec<FaultOrder>>,
     address: String,
     ahead: SignedDuration,
@@ -70,7 +70,7 @@ impl TestHub {
         TestHub::with(Arc::new(Authority::new()), uri, listener, SignedDuration::ZERO)
     }
 
-    /// A hub whose clock is so far ahead of this machine's.
+    /// Starts a hub whose clock is ahead of this machine's.
     pub async fn ahead(by: SignedDuration) -> TestHub {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         TestHub::with(Arc::new(Authority::new()), super::setup::HUB, listener, by)
@@ -119,7 +119,7 @@ impl TestHub {
         TestHub { shared, address, stop }
     }
 
-    /// What the member shall run from now on.
+    /// Sets and sends the member's desired attempts.
     pub async fn want(&self, desired: Vec<DesiredAttempt>) {
         self.shared.desired.lock().unwrap().clone_from(&desired);
         self.shared.send_full().await;
@@ -129,7 +129,7 @@ impl TestHub {
         self.shared.send(message).await;
     }
 
-    /// Waits until what was seen satisfies `condition`.
+    /// Waits until the received messages satisfy `condition`.
     pub async fn until(&self, what: &str, condition: impl FnMut(&Seen) -> bool) -> Seen {
         let mut seen = self.shared.seen.subscribe();
         let found = tokio::time::timeout(Duration::from_secs(30), seen.wait_for(condition)).await;

@@ -59,7 +59,7 @@ async fn a_killed_agent_disturbs_nothing_and_its_successor_tells_the_end() {
     agent.kill().await;
     std::fs::write(&gate, "").unwrap();
     let agent = Agent::start(config(&dir.path().join("state"), &hub, Backend::Process));
-    // What is shown of pods comes beside the reports.
+    // Pod mirrors arrive separately from reports.
     let has_ended =
         |seen: &super::hub::Seen| outcome(seen.reports.get(&EPOCH)).is_some() && !seen.pods.is_empty();
     let seen = hub.until("the end, and the pod", has_ended).await;

@@ -70,13 +70,13 @@ impl Agent {
         Agent { shutdown, task, lock }
     }
 
-    /// Goes down in good order.
+    /// Shuts the agent down gracefully.
     pub async fn stop(self) {
         self.shutdown.cancel();
         self.task.await.unwrap().unwrap();
     }
 
-    /// Goes at once, as if it were killed.
+    /// Aborts the agent as if it were killed.
     pub async fn kill(self) {
         self.task.abort();
         let _ = self.task.await;
@@ -84,7 +84,7 @@ impl Agent {
     }
 }
 
-/// A child that another test is about to start holds what this process has locked, until its exec.
+/// Waits until the lock is free. A child forked by another test shares this process's locks until its exec.
 async fn wait_for_lock(path: &Path) {
     let start = Instant::now();
     while let Ok(file) = File::open(path)

@@ -1,7 +1,7 @@
-//! Fence deadlines on a cluster: what each fenced Pod gets, who answers it, and whether this cluster lets us.
+//! Fence deadlines on a cluster: the sidecar, the service that answers it, and the check for cluster support.
 //!
-//! `sidecar` adds to the manifest, `service` answers the sidecars, `trial` asks what the cluster allows. The rules are those of
-//! `crate::fence`.
+//! `sidecar` extends the manifest, `service` answers the sidecars, and `trial` checks that the cluster admits them. The
+//! rules are in `crate::fence`.
 
 mod service;
 mod sidecar;
@@ -14,7 +14,7 @@ pub(super) use service::serve;
 pub(super) use sidecar::{CONTAINER, add_sidecar, key_document, terms};
 pub(super) use trial::kept;
 
-/// How Pods reach the agent, and what their sidecars are made of.
+/// The agent address and the image for fence sidecars.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FenceConfig {
     /// `HOST:PORT` at which Pods reach this agent over UDP; it listens on this port.
@@ -23,11 +23,11 @@ pub struct FenceConfig {
     pub image: String,
 }
 
-/// The same with a name resolved: Pods need no DNS.
+/// A `FenceConfig` with the host name resolved, so that Pods need no DNS.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sidecar {
-    /// Where it asks.
+    /// The agent's address.
     pub address: SocketAddr,
-    /// Its image.
+    /// The sidecar's image.
     pub image: String,
 }

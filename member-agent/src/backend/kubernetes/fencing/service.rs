@@ -1,4 +1,4 @@
-//! Answers the sidecars, and finds out whether deadlines are kept here: it is tried again and again.
+//! Answers the sidecars and periodically checks that the cluster supports fence deadlines.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -14,28 +14,28 @@ use super::{FenceConfig, Sidecar};
 use crate::fence::Desk;
 use crate::shim::clock::{Clock as _, SystemClock};
 
-/// Between two tries to open the port.
+/// Retry interval for opening the port.
 const OPEN_AGAIN: Duration = Duration::from_secs(2);
-/// Policies change: so often it is tried again what was allowed.
+/// Interval until the next trial after a success, since policies can change.
 const TRY_AGAIN: Duration = Duration::from_secs(60);
-/// And what was not.
+/// Interval until the next trial after a failure.
 const TRY_REFUSED_AGAIN: Duration = Duration::from_secs(10);
-/// Longer than any question.
+/// Receive buffer size, larger than any request.
 const DATAGRAM: usize = 512;
 
-/// Whether fence deadlines are kept here.
+/// Whether this cluster enforces fence deadlines.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fencing {
     /// Not known yet.
     Untried,
-    /// They are, by sidecars that are made so.
+    /// Enforced by sidecars with this configuration.
     Kept(Sidecar),
-    /// They are not: a sentence.
+    /// Not enforced, for this reason.
     Refused(String),
 }
 
 impl Fencing {
-    /// Why they are not; none: they are.
+    /// Returns why deadlines are not enforced, or `None` if they are.
     pub fn refusal(&self) -> Option<String> {
         match self {
             Fencing::Untried => Some("whether the cluster allows it is not known yet".to_owned()),
@@ -45,7 +45,7 @@ impl Fencing {
     }
 }
 
-/// Answers and tries until it is dropped. `answers`: whether the cluster does.
+/// Answers sidecars and repeats the trial until dropped. `answers` is whether the API server responds.
 pub(in super::super) async fn serve(
     config: Option<FenceConfig>,
     desk: Arc<Desk>,
@@ -87,16 +87,16 @@ async fn open(config: &FenceConfig) -> std::io::Result<(UdpSocket, Sidecar)> {
 async fn answer(socket: &UdpSocket, desk: &Desk) {
     let mut question = [0; DATAGRAM];
     loop {
-        // An error is that of an earlier answer, whose asker is gone.
+        // A receive error stems from an earlier reply whose recipient is gone.
         let Ok((length, asker)) = socket.recv_from(&mut question).await else { continue };
         if let Some(answer) = desk.answer(&question[..length], SystemClock.now()) {
-            // One that is lost is asked for again.
+            // The sidecar retries if the reply is lost.
             let _lost = socket.send_to(&answer, asker).await;
         }
     }
 }
 
-/// A cluster that falls silent keeps no deadlines from that moment on, whatever is being tried.
+/// Repeats the trial. Fencing becomes unavailable as soon as the cluster stops responding, even during a trial.
 async fn try_again_and_again(
     trial: &Trial,
     mut answers: watch::Receiver<bool>,
@@ -104,7 +104,7 @@ async fn try_again_and_again(
 ) {
     loop {
         let falls_silent = async {
-            // Without a sender nobody is there to be told.
+            // If the sender is gone, nobody needs the result.
             let _gone = answers.wait_for(|answers| !answers).await;
         };
         tokio::select! {
@@ -152,7 +152,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_trial_does_not_hold_back_that_the_cluster_is_silent() {
-        // It takes every question, and answers none.
+        // The server accepts every request and never responds.
         let deaf = |_: Request<Body>| std::future::pending::<Result<Response<Body>, Infallible>>();
         let calls = Calls { client: kube::Client::new(tower::service_fn(deaf), "default") };
         let sidecar = Sidecar { address: (Ipv4Addr::LOCALHOST, 7460).into(), image: "muster".to_owned() };

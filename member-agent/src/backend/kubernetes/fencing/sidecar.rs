@@ -1,7 +1,7 @@
-//! What is added to the manifest of a fenced Pod: a sidecar that starts first, sees all processes, and may end them.
+//! The sidecar of a fenced Pod. It starts first, sees all processes of the Pod, and can kill them.
 //!
-//! It has to be allowed to signal the Pod's other processes. As root with the one capability for that it can do so to all of
-//! them; where every container is held to one user, it is that user and needs nothing, which the strictest policies take.
+//! The sidecar must be able to signal the Pod's other processes, so it runs as root with only that capability. If all
+//! containers are confined to one user, it runs as that user without capabilities, which the strictest policies accept.
 
 use std::collections::BTreeSet;
 
@@ -17,21 +17,21 @@ use crate::fence::{FOLDER, PodKey, Terms};
 pub(in super::super) const CONTAINER: &str = "muster-fence";
 /// The volume for its marks.
 const VOLUME: &str = "muster-fence";
-/// Of the Secret that holds the Pod's key.
+/// The Secret data key under which the Pod's key is stored.
 const KEY: &str = "key";
 /// The grace period of a template that names none (Kubernetes API, `PodSpec.terminationGracePeriodSeconds`).
 const DEFAULT_GRACE_SECONDS: u64 = 30;
-/// So often, one second apart, the startup probe is tried: a Pod waits for its deadline rather than being restarted.
+/// Number of startup probes, one second apart. It is high so that a Pod waits for its deadline instead of restarting.
 const PROBES: u32 = 86_400;
 
-/// What a Pod's fence is made of, by its first grant and its template.
+/// Derives a Pod's fence terms from its first grant and its template.
 pub(in super::super) fn terms(template: &Value, grant: FenceGrant) -> Terms {
     let given = template["spec"]["terminationGracePeriodSeconds"].as_u64();
     let grace_ms = given.unwrap_or(DEFAULT_GRACE_SECONDS).saturating_mul(1_000);
     Terms { after_ms: grant.remaining_ms, grace_ms }
 }
 
-/// The Secret with a Pod's key. It travels and goes as those of the template do.
+/// Returns the Secret with a Pod's key. It is created and deleted like the template's Secrets.
 pub(in super::super) fn key_document(pod: &PodSpec, key: &PodKey) -> PodDocument {
     PodDocument {
         kind: DocumentKind::Secret,
@@ -44,7 +44,7 @@ fn secret_name(pod: &PodSpec) -> String {
     format!("{}-fence", pod.identity.name)
 }
 
-/// Adds it to the spec of a Pod.
+/// Adds the fence sidecar to a Pod spec.
 pub(in super::super) fn add_sidecar(
     spec: &mut Map<String, Value>,
     pod: &PodSpec,
@@ -53,7 +53,7 @@ pub(in super::super) fn add_sidecar(
 ) -> Result<(), BackendError> {
     refuse_unfit(spec)?;
     spec.insert("shareProcessNamespace".to_owned(), json!(true));
-    // What the deadline ended must not be started again in place.
+    // Containers killed by the deadline must not restart in place.
     spec.insert("restartPolicy".to_owned(), json!("Never"));
     let command = ["muster", "fence", "--pod", pod.id.as_str()];
     let container = json!({
@@ -62,9 +62,9 @@ pub(in super::super) fn add_sidecar(
         "command": command,
         "args": ["--agent", sidecar.address.to_string(), "--grace-ms", terms.grace_ms.to_string()],
         "env": [{"name": "MUSTER_FENCE_KEY", "valueFrom": {"secretKeyRef": {"name": secret_name(pod), "key": KEY}}}],
-        // Started again if it dies: then it ends what ran without a deadline.
+        // A restarted sidecar kills the processes that ran without a deadline.
         "restartPolicy": "Always",
-        // What comes after it starts when this has succeeded.
+        // Later containers start only after this probe succeeds.
         "startupProbe": {
             "exec": {"command": ["muster", "fence", "--is-ready"]},
             "periodSeconds": 1, "timeoutSeconds": 5, "failureThreshold": PROBES,
@@ -79,7 +79,7 @@ pub(in super::super) fn add_sidecar(
     Ok(())
 }
 
-/// What would keep the sidecar from its work, or let it reach others than this Pod.
+/// Rejects settings that would disable the sidecar or let it reach processes outside the Pod.
 fn refuse_unfit(spec: &Map<String, Value>) -> Result<(), BackendError> {
     let refuse = |field: &str, why: &str| {
         let message = format!("{why}; leave it out, or use partitionPolicy Keep");
@@ -107,7 +107,7 @@ fn containers(spec: &Map<String, Value>) -> impl Iterator<Item = &Value> {
     ["initContainers", "containers"].into_iter().filter_map(|list| spec.get(list)?.as_array()).flatten()
 }
 
-/// A Pod whose containers all have what they ask for, and no more, may have CPUs of its own: the sidecar keeps it so.
+/// Returns the sidecar's resources. They preserve the Guaranteed QoS class, which allows exclusive CPUs.
 fn resources(spec: &Map<String, Value>) -> Value {
     let is_guaranteed = |container: &Value| {
         ["cpu", "memory"].iter().all(|name| {
@@ -138,14 +138,14 @@ fn security(spec: &Map<String, Value>) -> Value {
     context["runAsUser"] = json!(0);
     context["runAsNonRoot"] = json!(false);
     context["capabilities"]["add"] = json!(["KILL"]);
-    // AppArmor lets a confined process signal its like only.
+    // AppArmor lets a confined process signal only processes with the same profile.
     if containers(spec).any(|container| container["securityContext"]["privileged"] == true) {
         context["appArmorProfile"] = json!({"type": "Unconfined"});
     }
     context
 }
 
-/// The user that every process of the Pod is and stays, if there is one.
+/// Returns the non-root user to which all processes of the Pod are confined, if any.
 fn only_user(spec: &Map<String, Value>) -> Option<u64> {
     let of_pod = &spec.get("securityContext").unwrap_or(&Value::Null)["runAsUser"];
     let user = |container: &Value| {

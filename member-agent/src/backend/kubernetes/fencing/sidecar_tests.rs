@@ -1,4 +1,4 @@
-//! What a fenced Pod is made of, by templates as people write them.
+//! Tests of the fenced Pod's manifest for typical templates.
 
 use expect_test::{Expect, expect};
 
@@ -140,9 +140,9 @@ fn the_sidecar_may_signal_every_process_and_is_no_more_than_that() {
         json!({"securityContext": {"runAsUser": 1000}, "containers": [container(held.clone())]}),
         &alone,
     );
-    // It could become another user.
+    // The container could switch to another user.
     check_user(json!({"securityContext": {"runAsUser": 1000}, "containers": [container(json!({}))]}), &root);
-    // There are two.
+    // The containers run as two different users.
     let other = json!({"allowPrivilegeEscalation": false, "runAsUser": 1001});
     check_user(
         json!({"securityContext": {"runAsUser": 1000}, "initContainers": [container(other)], "containers": [container(held)]}),

@@ -1,4 +1,4 @@
-//! Whether the cluster takes Pods with a fence: it is asked to check one, which it does not keep.
+//! Checks by a dry run whether the cluster admits fenced Pods.
 
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::json;
@@ -9,24 +9,24 @@ use super::{CONTAINER, Sidecar};
 use crate::backend::{Documents, PodId, PodIdentity, PodSpec};
 use crate::fence::Terms;
 
-/// Where it is tried if the agent may use all namespaces: every cluster has it.
+/// Namespace for the dry run if the agent may use all namespaces. Every cluster has it.
 const NAMESPACE: &str = "default";
 
-/// What is tried, and where.
+/// Parameters of the dry run.
 pub(super) struct Trial {
     pub(super) calls: Calls,
     /// The member's name.
     pub(super) owner: String,
-    /// One that the agent may use, if it may not use all.
+    /// A permitted namespace, if the agent may not use all.
     pub(super) namespace: Option<String>,
     pub(super) sidecar: Sidecar,
 }
 
 impl Trial {
-    /// Has the API server, its policies and its webhooks look at a Pod that asks for as little as a fenced one can.
+    /// Submits a minimal fenced Pod as a dry run to the API server, its policies and its webhooks.
     ///
     /// # Errors
-    /// What is not allowed, or not kept: a sentence.
+    /// A sentence that explains why the Pod was rejected or lost its fence.
     pub(super) async fn run(&self) -> Result<(), String> {
         let terms = Terms { after_ms: 0, grace_ms: 0 };
         let fence = Fence { terms, sidecar: self.sidecar.clone() };
@@ -75,7 +75,7 @@ impl Trial {
     }
 }
 
-/// Older clusters, and some webhooks, take such a Pod and drop what makes the fence.
+/// Checks that the fence survived admission. Older clusters and some webhooks accept the Pod but drop its fence.
 pub(in super::super) fn kept(pod: &Pod) -> Result<(), String> {
     let spec = pod.spec.as_ref();
     let first = spec.and_then(|spec| spec.init_containers.as_ref()?.first());
