@@ -1,4 +1,4 @@
-//! What the machine asks for.
+//! Actions that the machine asks its driver to perform.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use crate::clock::Clock;
 use crate::pod::{PodId, PodStop};
 use crate::record::Record;
 
-/// One thing to do. They are done in order; what is persisted is durable before the next one is begun.
+/// An action for the driver. Actions run in order; persisted records are durable before the next action begins.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Append to the journal and sync. A failure is fatal for the agent.
@@ -18,7 +18,6 @@ pub enum Action {
     Send {
         /// The session's number.
         session: u64,
-        /// What.
         message: ToHub,
     },
     /// Close this session and open another.
@@ -30,94 +29,80 @@ pub enum Action {
     StartPod(Box<PodStart>),
     /// Stop a pod: SIGTERM, then SIGKILL after the grace. Repeated until the pod is known dead.
     StopPod {
-        /// Which.
         pod: PodId,
-        /// Between the two signals.
+        /// Delay between SIGTERM and SIGKILL.
         grace: DurationMs,
-        /// Becomes the reason on record.
+        /// Recorded as the reason for the pod's end.
         reason: PodStop,
     },
-    /// The hub wants this attempt here: ask whether something new can be started now. Answered by `MayAccept`, or by nothing; then
-    /// it is asked again.
+    /// Ask whether the backend can start a newly assigned attempt now. Repeated until `MayAccept` arrives.
     AskToAccept {
-        /// Which.
         epoch: Epoch,
     },
-    /// The hub moves this attempt: ask who may want its pods to stay. Answered by `MayMove`, or by nothing; then it is asked
-    /// again, and the attempt goes on meanwhile.
+    /// Ask whether the pods of an attempt that the hub is moving may be evicted. Repeated until `MayMove` arrives; the
+    /// attempt keeps running meanwhile.
     AskToMove {
-        /// Which.
         epoch: Epoch,
     },
     /// Move a pod's fence deadline to `fence_after` from `base`.
     RenewDeadline {
-        /// Which.
         pod: PodId,
         /// When the acknowledged heartbeat was sent.
         base: Clock,
-        /// From then until the last process is dead.
+        /// Time from `base` until the last process must be dead.
         fence_after: DurationMs,
     },
     /// Remove an ended pod with its log.
     RemovePod {
-        /// Which.
         pod: PodId,
     },
-    /// A pod changed for people: send its mirror.
+    /// Send the mirror of a pod whose user-visible state changed.
     ShowPod {
-        /// Which.
         pod: PodId,
     },
-    /// A pod is no longer kept.
+    /// Remove the mirror of a pod that is no longer kept.
     HidePod {
-        /// Its job.
         job_uid: Uid,
-        /// Its name.
         name: String,
     },
-    /// Tell people something about a job.
+    /// Emit a user-visible event for a job.
     Warn(Note),
 }
 
 /// A pod to start.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodStart {
-    /// Its id.
     pub id: PodId,
-    /// Its name for people.
+    /// The user-visible pod name.
     pub name: String,
     /// The attempt, with the job's document.
     pub attempt: Arc<DesiredAttempt>,
-    /// Completion index, of Indexed jobs; of a job with child jobs its number among all pods.
+    /// Completion index in an Indexed job. With child jobs, the pod's number among all pods of the job.
     pub index: Option<u32>,
-    /// How often all pods had started anew in this attempt.
+    /// Number of full restarts of this attempt so far.
     pub generation: u32,
     /// Position of its Node in the member.
     pub node: u32,
     /// Positions of its GPUs on that Node.
     pub gpus: Vec<u32>,
-    /// Under `Fence`: when counting began. The pod must be dead `policy.fence_after` after it.
+    /// Under `Fence`: the base of the deadline. The pod must be dead `policy.fence_after` later.
     pub fence_base: Option<Clock>,
 }
 
-/// Something that people should see at a job.
+/// A user-visible event for a job.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Note {
-    /// The job.
     pub job: Key,
-    /// Its uid.
     pub uid: Uid,
-    /// The attempt.
     pub epoch: Epoch,
-    /// One word.
+    /// The event's one-word reason.
     pub reason: &'static str,
-    /// One sentence.
+    /// The event's one-sentence message.
     pub message: String,
-    /// How grave.
     pub severity: EventSeverity,
 }
 
-/// Collects what one step asks for. Records come first, in one batch: nothing is done before it is known durably.
+/// Collects the output of one step. Records come first, in one batch, so that they are durable before any action runs.
 #[derive(Debug, Default)]
 pub(crate) struct Out {
     records: Vec<Record>,
@@ -133,7 +118,7 @@ impl Out {
         self.actions.push(action);
     }
 
-    /// How much was decided so far.
+    /// Returns the number of records and actions collected so far.
     pub(crate) fn decided(&self) -> usize {
         self.records.len() + self.actions.len()
     }

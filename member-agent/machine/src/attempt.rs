@@ -14,128 +14,124 @@ use crate::clock::Clock;
 use crate::index_tally::IndexTally;
 use crate::pod::{EndReason, Pod, PodState, PodStop};
 
-/// One attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Attempt {
-    /// What the hub asked for last.
+    /// The latest desired state from the hub.
     pub(crate) desired: Arc<DesiredAttempt>,
-    /// When it came first.
+    /// When the attempt was first received.
     pub(crate) received: Clock,
-    /// Its fence deadline.
+    /// The base of the fence deadline.
     pub(crate) fence: Fence,
-    /// How far it is.
     pub(crate) phase: Phase,
-    /// Its pods by serial, dead ones included.
+    /// Pods by serial, including dead ones.
     pub(crate) pods: BTreeMap<u32, Pod>,
-    /// Those that are not known dead. What every tick asks is answered from here and from `ends`, because tens of thousands of
+    /// Serials of pods not known to be dead. Per-tick queries use this set and `ends`, because tens of thousands of
     /// pods may have ended.
     pub(crate) live: BTreeSet<u32>,
-    /// The others, in short.
+    /// Summary of the dead pods.
     pub(crate) ends: Ends,
-    /// What the hub thinks of it.
+    /// Whether the hub still wants the attempt.
     pub(crate) standing: Standing,
-    /// Of an Indexed job: completed indexes, those of earlier attempts included.
+    /// Completed indexes of an Indexed job, including those of earlier attempts.
     pub(crate) completed: IndexSet,
-    /// Of a job with a backoff limit per index: failures by index, those of earlier attempts included.
+    /// Failures by index under a per-index backoff limit, including those of earlier attempts.
     pub(crate) indexes: IndexTally,
-    /// How often all child jobs started anew as far as that counts, in earlier attempts too.
+    /// Restarts of all child jobs that count towards the limit, including those of earlier attempts.
     pub(crate) counted_restarts: u32,
-    /// Child jobs that failed without the end of a pod, in the order in which that was seen.
+    /// Child job failures that no pod end caused, in the order observed.
     pub(crate) child_failures: Vec<ChildFailure>,
-    /// Why the job fails by a rule about one of its pods.
+    /// The failure reason, if a rule about one of the pods fails the job.
     pub(crate) job_failure: Option<FinishReason>,
-    /// Of a gang: how often it started anew. Pods of earlier generations are stopped and count for nothing.
+    /// Number of gang restarts. Pods of earlier generations are stopped and not counted.
     pub(crate) generation: u32,
-    /// Failures since the last success, and when the last one was seen: the base of the back-off.
+    /// Failures since the last success; determines the back-off.
     pub(crate) failures_in_row: u32,
     /// When the last failure was seen.
     pub(crate) last_failure: Option<Clock>,
-    /// The report that the hub took last.
+    /// The last report that the hub committed.
     pub(crate) taken: Option<AttemptReport>,
-    /// The report as it stands; none before it was looked at.
+    /// The current report; `None` until there is something to report.
     pub(crate) report: Option<AttemptReport>,
-    /// Whether it was running when the machine went down; whatever ran is dead.
+    /// Whether the attempt was running when the host went down, which killed its pods.
     pub(crate) outlived_boot: bool,
-    /// When it was asked last whether something new can be started here.
+    /// When `AskToAccept` was last issued.
     pub(crate) asked_to_accept: Option<Clock>,
-    /// It can: the hub is told that the attempt is here.
+    /// The backend can start pods, so the attempt is reported as accepted.
     pub(crate) may_accept: bool,
-    /// When it was asked last whether the attempt may be moved.
+    /// When `AskToMove` was last issued.
     pub(crate) asked_to_move: Option<Clock>,
-    /// Nobody here holds it back any more.
+    /// Nothing on this member blocks the move any more.
     pub(crate) may_move: bool,
-    /// Since when pods of it wait for Nodes that take none.
+    /// Since when pods have been waiting for Nodes that accept no pods.
     pub(crate) shut_out: Option<Clock>,
-    /// Places that they wait for in vain, as the hub is told.
+    /// Claims on closed Nodes that pods are waiting for, as reported to the hub.
     pub(crate) closed: Vec<PodClaim>,
     /// The reason to report while a pod of an earlier attempt keeps its next pod from starting.
     pub(crate) blocked: Option<Waiting>,
-    /// Whether the job is gone, so that the pods may go once they are dead.
+    /// Whether the job was deleted, so its pods can be removed once they are dead.
     pub(crate) forget: bool,
 }
 
 /// How the dead pods of an attempt ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Ends {
-    /// Those that count as completions.
+    /// Pods that count as completions.
     pub(crate) succeeded: u32,
-    /// Those that count towards the limits.
+    /// Failed pods that count towards the limits.
     pub(crate) failed: u32,
     /// The lowest serial for each reason.
     pub(crate) first: BTreeMap<EndReason, u32>,
 }
 
-/// What the deadline of an attempt counts from.
+/// The base of an attempt's fence deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fence {
-    /// The attempt has none.
+    /// The attempt has no deadline.
     Never,
-    /// Only the shims of its running pods know: they were renewed by an earlier life. Nothing of it is started until the
-    /// hub renewed it.
+    /// Only the shims of the running pods know the deadline, which was renewed before the agent restarted. No pod
+    /// starts until the hub renews it.
     Held,
-    /// The sending of an acknowledged heartbeat.
+    /// The send time of an acknowledged heartbeat.
     From(Clock),
 }
 
-/// What the hub thinks of an attempt.
+/// Whether the hub still wants an attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Standing {
-    /// It is in the desired set under which pods are started now.
+    /// The attempt is in the current desired set.
     Wanted,
-    /// Not heard of since the lease passed or the agent started: goes on, starts nothing.
+    /// Not confirmed since the lease expired or the agent started: pods keep running, but none start.
     Unconfirmed,
-    /// Over for the hub.
+    /// The hub considers the attempt over.
     Gone,
 }
 
-/// How far an attempt is.
+/// The lifecycle phase of an attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Phase {
     /// Runs by the job's rules.
     Active,
-    /// How it ends is decided; pods are being stopped.
+    /// The outcome is decided; pods are being stopped.
     Ending(Ending),
     /// Every pod is dead.
     Ended(Ended),
 }
 
-/// A decided end.
+/// The decided outcome of an attempt whose pods are being stopped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ending {
-    /// How.
     pub outcome: AttemptOutcome,
     /// The exit code of the pod that decided it.
     pub exit_code: Option<i32>,
-    /// What its pods are told.
+    /// The stop reason for the attempt's pods.
     pub stop: PodStop,
-    /// Grace for them.
+    /// The pods' grace period.
     pub grace_ms: u64,
 }
 
-/// An end.
+/// The final result of an attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ended {
-    /// How.
     pub outcome: AttemptOutcome,
     /// The exit code of the pod that decided it.
     pub exit_code: Option<i32>,
@@ -212,18 +208,18 @@ impl Attempt {
         }
     }
 
-    /// Whether the hub committed that it is here: said by this life of the agent, or by the one that started its first pod.
+    /// Whether the hub committed the acceptance, sent by this agent process or by the one that started the first pod.
     pub(crate) fn is_accepted(&self) -> bool {
         self.taken.is_some() || !self.pods.is_empty() || mutant!(started_before_accepted)
     }
 
-    /// Whether there is anything to say of it. Of one that cannot be started here now nothing is said, so that the hub can take it
-    /// back.
+    /// Whether there is anything to report. An attempt that cannot start here yet is not reported, so that the hub can
+    /// withdraw it.
     pub(crate) fn has_word(&self) -> bool {
         self.may_accept || !self.pods.is_empty() || !self.is_active() || mutant!(accepted_by_a_silent_cluster)
     }
 
-    /// Whether the hub committed its end.
+    /// Whether the hub committed the attempt's end.
     pub(crate) fn end_taken(&self) -> bool {
         self.ended().is_some() && self.report.is_some() && self.report == self.taken
     }
@@ -238,7 +234,7 @@ impl Attempt {
         self.desired.policy.fence_after.0.saturating_sub(KILL_BUDGET_MS)
     }
 
-    /// Whether its fence deadline demands its end at `now`.
+    /// Whether the fence deadline requires the attempt to end at `now`.
     pub(crate) fn fence_due(&self, now: Clock) -> bool {
         match self.fence {
             Fence::Never | Fence::Held => false,
@@ -268,12 +264,12 @@ impl Attempt {
         self.completed.below(self.desired.spec.completion.completions.unwrap_or(0))
     }
 
-    /// Whether the backend told of one of its pods, or it has ended.
+    /// Whether the backend has reported one of the pods, or the attempt has ended.
     pub(crate) fn is_known_to_run(&self) -> bool {
         self.ended().is_some() || self.pods.values().any(|pod| pod.state != PodState::Starting)
     }
 
-    /// When its first pod started; the decision to start it stands in until the backend tells.
+    /// Returns the first pod's start time, or the time of the decision to start it until the backend reports one.
     fn since(&self) -> Option<TimeMs> {
         let started = |pod: &Pod| match &pod.state {
             PodState::Running { since } => Some(*since),
@@ -283,11 +279,11 @@ impl Attempt {
         self.pods.values().find_map(started)
     }
 
-    /// What is to be said of it.
+    /// Builds the attempt's report for the hub.
     pub(crate) fn make_report(&self) -> AttemptReport {
         let blocked = || self.blocked.clone().filter(|_| self.is_active());
         let waiting = self.live_pods().find_map(|pod| pod.waiting.clone()).or_else(blocked).map(Box::new);
-        // What only waits does not run, nor when it has just ceased to wait.
+        // An attempt that is only waiting, or has just stopped waiting, is not reported as running.
         let waits = waiting.is_some() || self.taken.as_ref().is_some_and(|taken| taken.waiting.is_some());
         let state = match &self.phase {
             Phase::Ended(ended) => ReportedState::Ended {
@@ -314,7 +310,7 @@ impl Attempt {
         }
     }
 
-    /// The message and reason of a pod that ended so, if one did.
+    /// Returns the pod with the lowest serial that ended for `reason`.
     pub(crate) fn first_end(&self, reason: EndReason) -> Option<&Pod> {
         self.ends.first.get(&reason).and_then(|serial| self.pods.get(serial))
     }

@@ -1,7 +1,7 @@
-//! Jobs that are made of child jobs, as a JobSet is: when one is over, what follows, and which pod comes next.
+//! Jobs made of child jobs, such as a JobSet: child failures, restarts and the start order of pods.
 //!
 //! ```text
-//!  pod failed ---> its child job failed? ---> the job's policy ---> all start anew: a new generation of pods
+//!  pod failed ---> its child job failed? ---> the job's policy ---> all restart: a new generation of pods
 //!                        (count, rule,                        \-> the job fails
 //!                         time, restarts in place)
 //! ```
@@ -24,34 +24,33 @@ use crate::pod::Pod;
 /// The reason of a child job whose pods failed too often.
 const BACKOFF_LIMIT: &str = "BackoffLimitExceeded";
 
-/// A child job that failed without the end of one of its pods: on record, since nothing else tells of it.
+/// A child job failure that no pod end caused. It is journaled because no other record implies it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChildFailure {
-    /// Its number in the job.
+    /// The child job's number within the job.
     pub child: u32,
-    /// Why.
     pub why: FinishReason,
-    /// When that was seen.
+    /// When the failure was observed.
     pub seen: Clock,
 }
 
 impl Attempt {
-    /// The child jobs, of a job that is made of some.
+    /// Returns the job's child jobs, if it has any.
     pub(crate) fn child_jobs(&self) -> Option<&ChildJobs> {
         self.desired.spec.rules.child_jobs.as_deref()
     }
 
-    /// The rules that a pod's end is looked at by.
+    /// Returns the rules that apply to a pod's end.
     pub(crate) fn rules_of(&self, pod: &Pod) -> &JobRules {
         self.desired.spec.child_of(pod.index).map_or(&self.desired.spec.rules, |(_, set)| &set.rules)
     }
 
-    /// Which of the job's pod sets the pod of an index belongs to.
+    /// Returns the pod set that the pod with this index belongs to.
     pub(crate) fn set_of(&self, index: Option<u32>) -> u16 {
         self.desired.spec.child_of(index).map_or(0, |(child, _)| child.set as u16)
     }
 
-    /// Counts a failed pod against its child job. Whether that counts as a failure of the job's pods.
+    /// Counts a failed pod against its child job. Returns whether it also counts as a failed pod of the job.
     pub(crate) fn count_child_failure(
         &mut self,
         index: u32,
@@ -78,8 +77,8 @@ impl Attempt {
         true
     }
 
-    /// Starts all child jobs anew, without counting it, if the others are of no use without the pod of this index and the
-    /// job's policy does not fail the job for it.
+    /// Restarts all child jobs without counting the restart, if they all depend on the pod with this index and the
+    /// policy does not fail the job.
     pub(crate) fn restart_uncounted(&mut self, index: u32, seen: Clock) -> bool {
         let child = self.desired.spec.child_of(Some(index)).map(|(child, _)| child.set);
         let policy = self.child_jobs().and_then(|all| all.on_failure.as_ref()).zip(child);
@@ -94,7 +93,7 @@ impl Attempt {
         true
     }
 
-    /// A child job that has failed by now though none of its pods ended: by time, or by restarts in place.
+    /// Returns a child job that has exceeded its deadline or its limit of in-place restarts.
     pub(crate) fn overdue_child(&self, now: Clock) -> Option<ChildFailure> {
         let all = self.child_jobs()?;
         let mut live = self.live_pods().filter(|pod| !self.is_stale(pod) && pod.stop.is_none()).peekable();
@@ -119,7 +118,7 @@ impl Attempt {
         is_late.then(|| failed("DeadlineExceeded", "Job was active longer than specified deadline"))
     }
 
-    /// Pods of a child job since all started anew last.
+    /// Returns a child job's pods of the current generation.
     fn pods_of(&self, child: &ChildJob) -> impl Iterator<Item = &Pod> {
         let pods = child.pods.clone();
         self.pods.values().filter(move |pod| {
@@ -127,7 +126,7 @@ impl Attempt {
         })
     }
 
-    /// Takes a failure that no pod's end told of.
+    /// Applies a child job failure that no pod end caused.
     pub(crate) fn take_child_failure(&mut self, failure: ChildFailure) {
         let child = self.child_jobs().and_then(|all| all.iter().nth(failure.child as usize));
         if let Some(child) = child {
@@ -136,7 +135,7 @@ impl Attempt {
         self.child_failures.push(failure);
     }
 
-    /// A child job failed for good: by the job's policy all start anew, or the job fails.
+    /// Marks a child job as failed and applies the policy: restart all child jobs, or fail the job.
     fn fail_child(&mut self, child: &ChildJob, why: &FinishReason) {
         let Some(all) = self.desired.spec.rules.child_jobs.clone() else { return };
         self.indexes.fail(child.number);
@@ -164,7 +163,7 @@ impl Attempt {
         }
     }
 
-    /// All pods of now are stopped and count for nothing; new ones start when they are dead.
+    /// Begins a new generation. Current pods are stopped and not counted; new ones start once they are dead.
     fn start_children_anew(&mut self) {
         self.generation += 1;
         self.completed.clear();
@@ -172,7 +171,7 @@ impl Attempt {
         (self.failures_in_row, self.last_failure) = (0, None);
     }
 
-    /// The next pod to start: of the first child job that may have one more, the lowest that is not over.
+    /// Returns the next pod to start: the lowest unfinished index of the first child job with room for another pod.
     pub(crate) fn next_child_pod(&self, all: &ChildJobs, now: Clock) -> Option<u32> {
         let worked_on: BTreeSet<u32> = self.live_pods().filter_map(|pod| pod.index).collect();
         let open: Vec<bool> = (0..all.sets.len()).map(|set| self.may_begin(all, set)).collect();
@@ -186,8 +185,8 @@ impl Attempt {
         })
     }
 
-    /// Whether what the pods of a set wait for has come about. Once one was started nothing holds the others back: the set that it
-    /// waited for may be unready because a pod of this one is missing.
+    /// Whether the dependencies of a set are met. They no longer apply once a pod of the set has started: a dependency
+    /// may be unready only because a pod of this set is missing.
     fn may_begin(&self, all: &ChildJobs, set: usize) -> bool {
         let is_of_set = |pod: &Pod| {
             let child = pod.index.and_then(|index| all.of_pod(index));
@@ -208,7 +207,7 @@ impl Attempt {
         })
     }
 
-    /// Child jobs that are not over and of which every pod that runs at a time is ready or has completed.
+    /// Returns the unfinished child jobs that have as many ready or completed pods as they run at a time.
     fn ready_children(&self, all: &ChildJobs) -> IndexSet {
         let is_ready = |pod: &&Pod| pod.is_ready && pod.stop.is_none();
         let ready: BTreeSet<u32> = self.live_pods().filter(is_ready).filter_map(|pod| pod.index).collect();
@@ -220,7 +219,7 @@ impl Attempt {
         ready.map(|child| child.number).collect()
     }
 
-    /// What the hub is told of child jobs.
+    /// Returns the child job progress to report to the hub.
     pub(crate) fn child_progress(&self) -> ChildProgress {
         let Some(all) = self.child_jobs() else { return ChildProgress::default() };
         let wanted = self.live_pods().filter(|pod| pod.stop.is_none());

@@ -1,11 +1,11 @@
-//! Time as the machine counts it: two clocks, and the one that moved more counts.
+//! The machine's time: two clocks, of which the one that advanced more counts.
 
 use muster_model::TimeMs;
 
 /// One reading of both clocks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Clock {
-    /// CLOCK_BOOTTIME: goes on while the machine is suspended.
+    /// CLOCK_BOOTTIME: keeps running while the host is suspended.
     pub boot_ms: u64,
     /// CLOCK_REALTIME, since 1970: catches a guest whose boot clock stood still.
     pub real_ms: u64,
@@ -20,14 +20,14 @@ impl Clock {
         boot_ms.max(real_ms)
     }
 
-    /// Milliseconds that something lasted that began at `earlier`, for limits of users: whoever sets the realtime clock
-    /// changes nothing. Only that clock goes on over a restart of the machine, so it counts then.
+    /// Milliseconds since `earlier`, for user-defined limits: setting the realtime clock has no effect. After a reboot
+    /// the realtime clock is used, because only it survives one.
     pub fn lasted(self, earlier: Clock) -> u64 {
         let of_this_boot = self.boot_ms.checked_sub(earlier.boot_ms);
         of_this_boot.unwrap_or_else(|| self.real_ms.saturating_sub(earlier.real_ms))
     }
 
-    /// The time to show to people.
+    /// Returns the wall-clock time for display.
     pub fn time(self) -> TimeMs {
         TimeMs(self.real_ms)
     }

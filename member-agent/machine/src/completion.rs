@@ -13,13 +13,13 @@ use crate::pod::{EndReason, PodEnd, PodStop};
 
 /// The first delay after a failure.
 const BACKOFF_FIRST_MS: u64 = 10_000;
-/// The longest.
+/// The longest delay after a failure.
 const BACKOFF_MAX_MS: u64 = 360_000;
-/// The longest evidence in the reason of a failure.
+/// Maximum length of the evidence in a failure reason.
 const EVIDENCE_MAX: usize = 400;
 
 impl Attempt {
-    /// How the attempt has to end by now, if it has to.
+    /// Returns how the attempt must end, if it must end now.
     pub(crate) fn verdict(&self, now: Clock) -> Option<Ending> {
         debug_assert!(self.phase == Phase::Active);
         if self.first_end(EndReason::Fenced).is_some() {
@@ -39,13 +39,14 @@ impl Attempt {
         self.failure(now)
     }
 
-    /// Whether the hub moves it, and somebody here may want its pods to stay. It goes on as if nothing had been said.
+    /// Whether the hub is moving the attempt but the move is not yet permitted here. The attempt runs normally
+    /// meanwhile.
     pub(crate) fn is_held_back(&self) -> bool {
         let may_move = self.may_move || self.desired.is_overdue || mutant!(moves_ask_nobody);
         self.desired.stop == Some(StopReason::Evicted) && !may_move && self.is_live()
     }
 
-    /// How it failed by the job's own rules, if it did.
+    /// Returns the ending if the attempt has failed under the job's own rules.
     fn failure(&self, now: Clock) -> Option<Ending> {
         if let Some(pod) = self.first_end(EndReason::Refused) {
             let message = pod.end().map(|end| end.message.to_string()).unwrap_or_default();
@@ -62,9 +63,9 @@ impl Attempt {
         None
     }
 
-    /// Why the ends of its pods fail the job, if they do. The order is that of the real job controller.
+    /// Returns the reason if pod failures fail the job. Checks in the same order as the Kubernetes job controller.
     pub(crate) fn failed_by_pods(&self) -> Option<FinishReason> {
-        // With child jobs the failures of each were looked at when they came.
+        // Failures of child jobs were already evaluated when they occurred.
         if self.job_failure.is_some() || self.child_jobs().is_some() {
             return self.job_failure.clone();
         }
@@ -82,7 +83,7 @@ impl Attempt {
         (failed_indexes > 0 && over >= all).then(|| failed("FailedIndexes", "Job has failed indexes"))
     }
 
-    /// The words of the real job controller, and after them what the last pod failed by.
+    /// Returns the Kubernetes job controller's message, followed by the cause of the last pod failure.
     fn over_limit(&self) -> FinishReason {
         let last = self.pods.values().rev().filter(|pod| pod.failed()).find_map(|pod| {
             let PodEnd { reason, message, exit_code, signal, .. } = pod.end()?;
@@ -97,7 +98,7 @@ impl Attempt {
         failed("BackoffLimitExceeded", &message)
     }
 
-    /// Indexes that failed for good.
+    /// Returns the number of permanently failed indexes.
     fn failed_indexes(&self) -> u32 {
         if self.child_jobs().is_some() {
             return 0;
@@ -113,8 +114,8 @@ impl Attempt {
         self.desired.active_deadline_left.is_some_and(|left| now.lasted(self.received) >= left.0)
     }
 
-    /// How often containers of pods that are not over were started again in place: under `restartPolicy: OnFailure` that is
-    /// what a failure is. Kubernetes sums it, and fails the job when it reaches the limit.
+    /// Returns the in-place container restarts of live pods, which are the failures under `restartPolicy: OnFailure`.
+    /// Kubernetes sums them and fails the job when they reach the limit.
     fn restarts(&self) -> u32 {
         self.live_pods().map(|pod| pod.restarts).fold(0, u32::saturating_add)
     }
@@ -132,7 +133,7 @@ impl Attempt {
         }
     }
 
-    /// How many pods it wants at a time now. A work queue wants no more once one pod has completed.
+    /// Returns how many pods should run now. A work queue starts no more once one pod has completed.
     pub(crate) fn wanted_pods(&self) -> u32 {
         let Completion { parallelism, completions, .. } = self.desired.spec.completion;
         let over = self.counts().succeeded.saturating_add(self.failed_indexes());
@@ -173,7 +174,8 @@ impl Attempt {
     }
 }
 
-/// What pods are told when the hub ends their attempt. Past a drain's deadline nobody is asked whether they may go.
+/// Returns the stop reason for pods when the hub ends their attempt. After a drain's deadline nothing can block the
+/// stop.
 pub(crate) fn stop_for(reason: StopReason, is_overdue: bool) -> PodStop {
     match reason {
         StopReason::Evicted if !is_overdue => PodStop::Moved,
@@ -181,7 +183,7 @@ pub(crate) fn stop_for(reason: StopReason, is_overdue: bool) -> PodStop {
     }
 }
 
-/// The delay after so many failures in a row.
+/// Returns the delay after `failures` consecutive failures.
 fn backoff_ms(failures: u32) -> u64 {
     let doublings = failures.saturating_sub(1).min(6);
     (BACKOFF_FIRST_MS << doublings).min(BACKOFF_MAX_MS)

@@ -1,4 +1,4 @@
-//! What the hub wants: full set, deltas, epochs.
+//! The desired state from the hub: full set, deltas and epochs.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,11 +13,11 @@ use crate::machine::Machine;
 use crate::pod::{PodId, PodStop};
 use crate::record::{AttemptRecord, Record};
 
-/// Jobs whose greatest epoch is remembered after nothing else of them is.
+/// Maximum number of jobs whose highest epoch is remembered after their attempts are forgotten.
 const MAX_REMEMBERED_JOBS: usize = 65_536;
 
 impl Ending {
-    /// What can hold a move back does not hold back an end for another reason.
+    /// Replaces the reason `Moved` with `stop`: a move can be blocked, but a stop for another reason cannot.
     fn insist(&mut self, stop: PodStop) {
         if self.stop == PodStop::Moved {
             self.stop = stop;
@@ -31,7 +31,8 @@ impl Ending {
 }
 
 impl Machine {
-    /// The full desired set. Only of a session whose hello was acknowledged: a deposed leader's would be old.
+    /// Applies the full desired set, but only if the session's hello was acknowledged: a deposed leader's set would be
+    /// stale.
     pub(crate) fn full(&mut self, wanted: Vec<Arc<DesiredAttempt>>, now: Clock, out: &mut Out) {
         let Some(session) = self.session.as_mut().filter(|session| session.acked.is_some()) else { return };
         session.full = true;
@@ -50,7 +51,7 @@ impl Machine {
         }
     }
 
-    /// A change of the set. Without the full one before it, it says nothing.
+    /// Applies a change to the desired set. Ignored until the full set has arrived.
     pub(crate) fn delta(
         &mut self,
         changed: Vec<Arc<DesiredAttempt>>,
@@ -69,7 +70,7 @@ impl Machine {
         }
     }
 
-    /// An attempt is over for the hub: nobody waits for how it ends.
+    /// Ends an attempt that the hub considers over; the hub does not wait for its outcome.
     pub(crate) fn gone(&mut self, epoch: Epoch, now: Clock, out: &mut Out) {
         let Some(attempt) = self.attempts.get_mut(&epoch) else { return };
         attempt.standing = Standing::Gone;
@@ -94,7 +95,7 @@ impl Machine {
         self.insert(desired, now, out);
     }
 
-    /// An attempt that is new here. It counts from the last acknowledged heartbeat: the grant is younger than that.
+    /// Adds a new attempt. Its deadline counts from the last acknowledged heartbeat, which precedes the grant.
     fn insert(&mut self, desired: Arc<DesiredAttempt>, now: Clock, out: &mut Out) {
         let (uid, epoch) = (desired.uid, desired.epoch);
         let fenced = desired.policy.partition == PartitionPolicy::Fence;
@@ -112,7 +113,7 @@ impl Machine {
         self.end_older(uid, epoch, now, out);
     }
 
-    /// A newer epoch says that the older attempts of the job are over.
+    /// Ends the attempts of the job that a newer epoch supersedes.
     fn end_older(&mut self, uid: Uid, newest: Epoch, now: Clock, out: &mut Out) {
         let older: Vec<Epoch> = self
             .attempts
@@ -125,7 +126,7 @@ impl Machine {
         }
     }
 
-    /// An epoch that was forgotten, or is older than one seen: nothing of it is alive, and nothing will be.
+    /// Refuses an epoch that was forgotten or superseded: none of its pods are alive, and none will start.
     fn refuse(&mut self, desired: Arc<DesiredAttempt>, now: Clock, out: &mut Out) {
         let message = format!("epoch {} is not newer than the last one seen of this job", desired.epoch.0);
         self.warn(&desired, "EpochRefused", message, out);
@@ -136,7 +137,7 @@ impl Machine {
         self.attempts.insert(epoch, attempt);
     }
 
-    /// The hub says again, or differently, what it wants of an attempt that is known.
+    /// Applies a repeated or changed desired state to a known attempt.
     fn change(&mut self, desired: &DesiredAttempt, now: Clock, out: &mut Out) {
         let Some(attempt) = self.attempts.get_mut(&desired.epoch) else { return };
         attempt.standing = Standing::Wanted;
@@ -145,7 +146,7 @@ impl Machine {
             attempt.fence = Fence::From(now);
         }
         if attempt.ended().is_some() {
-            // The hub does not know of the end that it took: perhaps it lost it. It is said again.
+            // The hub may have lost the end that it committed, so report it again.
             attempt.taken = None;
         }
         if let (Phase::Ending(ending), Some(reason)) = (&mut attempt.phase, desired.stop) {
@@ -153,7 +154,7 @@ impl Machine {
             ending.insist(stop_for(reason, desired.is_overdue));
         }
         let mut desired = desired.clone();
-        // What earlier attempts left is as it was told first: the hub's counts hold this attempt's own pods by now.
+        // Keep the counts of earlier attempts as first received: the hub's counts now include this attempt's own pods.
         desired.before = attempt.desired.before;
         desired.completed_indexes = Arc::clone(&attempt.desired.completed_indexes);
         desired.index_failures = attempt.desired.index_failures.clone();
@@ -164,12 +165,12 @@ impl Machine {
             attempt.received = now;
         }
         if attempt.phase != Phase::Active {
-            // What has begun to end does.
+            // A stop that has begun cannot be cancelled.
             desired.stop = desired.stop.or(attempt.desired.stop);
         }
         if attempt.desired.stop.is_some() && desired.stop.is_none() {
             (attempt.may_move, attempt.asked_to_move) = (false, None);
-            // People see no more who held it back.
+            // Refresh the mirrors so that they no longer show the move as blocked.
             let live = attempt.live_pods().map(|pod| PodId { epoch: desired.epoch, serial: pod.serial });
             live.for_each(|pod| out.act(Action::ShowPod { pod }));
         }
@@ -195,7 +196,7 @@ impl Machine {
     }
 }
 
-/// What is written down of an attempt: the document comes again with the next full set.
+/// Strips the document for the journal; the next full set delivers it again.
 fn without_body(desired: &DesiredAttempt) -> Arc<DesiredAttempt> {
     Arc::new(DesiredAttempt { body: "".into(), ..desired.clone() })
 }

@@ -1,4 +1,4 @@
-//! One transfer at its target: which chunk is read next, what becomes of one that came damaged, and when it is over.
+//! The receiving side of a transfer: chunk order, retries of damaged chunks, and completion.
 //!
 //! ```text
 //!  Begin(held) -> Read(chunk) --ChunkRead(hash)--> Store(chunk) --Stored--> ... all there -> CheckAll
@@ -7,9 +7,9 @@
 //!                                                                              none damaged -> Publish -> complete
 //! ```
 //!
-//! Rules that a change must keep: a chunk is stored only if its hash is what the manifest says; only what was found stored
-//! and synced counts as held after a crash; nothing is published before all of it was read back and compared. One chunk is
-//! under way at a time, so that a crash costs at most that one. No file and no clock in here: times are given.
+//! Invariants: a chunk is stored only if its hash matches the manifest; after a crash only stored and synced chunks
+//! count as held; nothing is published until all of it has been read back and verified. Only one chunk is in flight, so
+//! a crash loses at most one. This module uses no files or clocks; the caller passes the time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,71 +17,62 @@ use muster_model::{TransferProgress, mutant};
 
 /// How often one chunk is read before the transfer is given up.
 pub const CHUNK_TRIES: u32 = 8;
-/// How often everything is read back before the disk is given up on.
+/// Maximum number of read-back checks before the disk is considered broken.
 const CHECKS: u32 = 3;
-/// Between the first two tries; doubled after each.
+/// Delay before the first retry; doubles with each retry.
 const FIRST_PAUSE_MS: u64 = 100;
-/// Between two tries at most.
+/// Maximum delay between retries.
 const LONGEST_PAUSE_MS: u64 = 5_000;
 
-/// A chunk as the manifest has it.
+/// A chunk's entry in the manifest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Chunk {
-    /// Its length.
     pub bytes: u64,
     /// SHA-256 of its bytes.
     pub hash: [u8; 32],
 }
 
-/// What happened.
+/// An input to the transfer state machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FetchInput {
-    /// A chunk was read from the source; it is in hand, and has this hash.
+    /// A chunk was read from the source into memory.
     ChunkRead {
-        /// Which.
         chunk: usize,
-        /// What it is.
+        /// The hash of the bytes that were read.
         hash: [u8; 32],
     },
     /// A chunk could not be read from the source.
     NotRead {
-        /// Which.
         chunk: usize,
-        /// Why.
         reason: String,
     },
-    /// The chunk in hand is written and synced, and that it is there is on record.
+    /// The buffered chunk is written, synced and recorded as present.
     Stored {
-        /// Which.
         chunk: usize,
     },
-    /// Everything was read back: these chunks are not what they should be.
+    /// All chunks were read back and compared.
     Checked {
-        /// Which.
+        /// Chunks that do not match the manifest.
         damaged: BTreeSet<usize>,
     },
     /// The files are where pods find them.
     Published,
-    /// This disk did not do it.
+    /// A local disk operation failed.
     DiskFailed {
-        /// Why.
         reason: String,
     },
-    /// Time passed.
     Tick,
 }
 
-/// What to do next. One at a time: the next one comes when it was answered.
+/// The next action of a transfer. Each must be answered before another is issued.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FetchAction {
     /// Read this chunk from the source. Answered by `ChunkRead` or `NotRead`.
     Read {
-        /// Which.
         chunk: usize,
     },
-    /// Write and sync the chunk in hand, then put on record that it is there. Answered by `Stored`.
+    /// Write and sync the buffered chunk, then record it as present. Answered by `Stored`.
     Store {
-        /// Which.
         chunk: usize,
     },
     /// Read everything back and compare. Answered by `Checked`.
@@ -90,41 +81,41 @@ pub enum FetchAction {
     Publish,
 }
 
-/// How a transfer stands.
+/// The result of a transfer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FetchEnd {
-    /// A whole copy is there.
+    /// A complete copy is present.
     Complete,
-    /// It is given up.
+    /// The transfer was abandoned.
     Failed(String),
 }
 
-/// One transfer at its target.
+/// The state machine for the receiving side of one transfer.
 #[derive(Clone, Debug)]
 pub struct Fetch {
     chunks: Vec<Chunk>,
     missing: BTreeSet<usize>,
-    /// Of the chunks in `missing`, kept along: there may be millions.
+    /// Total size of `missing`, cached because there may be millions of chunks.
     missing_bytes: u64,
-    /// Tries that came to nothing, by chunk.
+    /// Failed tries by chunk.
     tries: BTreeMap<usize, u32>,
     fetched_bytes: u64,
     refetched_chunks: u32,
     bucket: Bucket,
-    /// No chunk is read before.
+    /// No chunk is read before this time.
     pause_until_ms: u64,
     waits_for_answer: bool,
-    /// How often it was read back and found damaged.
+    /// Number of read-back checks that found damage.
     damaged_checks: u32,
     checked: bool,
     end: Option<FetchEnd>,
 }
 
-/// Bytes that may be read now, under a limit per second.
+/// Token bucket that limits the bytes read per second.
 #[derive(Clone, Copy, Debug)]
 struct Bucket {
     bytes_per_second: Option<u64>,
-    /// Thousandths of bytes; below zero after a chunk that was larger than what was there.
+    /// The balance in thousandths of a byte; negative after a chunk larger than the balance.
     milli: i128,
     filled_ms: u64,
 }
@@ -151,7 +142,8 @@ impl Bucket {
 }
 
 impl Fetch {
-    /// A transfer of these chunks, of which earlier lives left some: `held`. What they read in all is `fetched_bytes`.
+    /// Creates or resumes a transfer. Earlier agent processes stored the chunks in `held` and read `fetched_bytes` in
+    /// total.
     pub fn new(chunks: Vec<Chunk>, held: &BTreeSet<usize>, fetched_bytes: u64, now_ms: u64) -> Fetch {
         let missing: BTreeSet<usize> = (0..chunks.len()).filter(|chunk| !held.contains(chunk)).collect();
         let missing_bytes = missing.iter().map(|chunk| chunks[*chunk].bytes).sum();
@@ -172,7 +164,7 @@ impl Fetch {
         }
     }
 
-    /// Bytes per second from now on.
+    /// Sets the rate limit in bytes per second.
     pub fn limit(&mut self, bytes_per_second: Option<u64>, now_ms: u64) {
         self.bucket.fill(now_ms);
         if self.bucket.bytes_per_second != bytes_per_second {
@@ -180,7 +172,7 @@ impl Fetch {
         }
     }
 
-    /// Takes one input; gives what to do.
+    /// Handles one input and returns the next action.
     pub fn step(&mut self, input: FetchInput, now_ms: u64) -> Option<FetchAction> {
         self.bucket.fill(now_ms);
         if input != FetchInput::Tick {
@@ -192,7 +184,6 @@ impl Fetch {
         action
     }
 
-    /// How far it is.
     pub fn progress(&self) -> TransferProgress {
         TransferProgress {
             missing_bytes: self.missing_bytes,
@@ -201,7 +192,7 @@ impl Fetch {
         }
     }
 
-    /// Set when it is over.
+    /// Returns the result once the transfer has ended.
     pub fn end(&self) -> Option<&FetchEnd> {
         self.end.as_ref()
     }

@@ -1,11 +1,11 @@
-//! Which GPUs of a Node a pod gets. Whole GPUs are never shared; fractions share one GPU as far as it reaches.
+//! Assigns a Node's GPUs to pods. Whole GPUs are never shared; fractions share a GPU while they fit.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use muster_model::{CapacityChange, NodeShape, Resources};
 
-/// What is left of a member's capacity without the GPUs at these positions of Node and GPU. Nodes keep their positions:
-/// what is claimed on them is claimed by position.
+/// Returns a member's capacity without the GPUs at these (Node, GPU) positions. Nodes keep their positions, because
+/// claims refer to them by position.
 pub fn capacity_without(whole: &CapacityChange, failed: &BTreeSet<(u32, u32)>) -> CapacityChange {
     let mut left = whole.clone();
     if failed.is_empty() {
@@ -31,7 +31,7 @@ pub fn capacity_without(whole: &CapacityChange, failed: &BTreeSet<(u32, u32)>) -
     left
 }
 
-/// What is taken on one Node: thousandths by GPU.
+/// GPU usage on one Node, in thousandths per GPU.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct GpuUse(BTreeMap<u32, u64>);
 

@@ -7,14 +7,14 @@ use muster_model::{IndexFailures, IndexSet};
 
 use crate::clock::Clock;
 
-/// What each index has behind it.
+/// The failure history of each index.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct IndexTally {
-    /// Failed for good.
+    /// Permanently failed indexes.
     failed: IndexSet,
     /// Failures that count, of indexes that are neither failed nor completed.
     counts: BTreeMap<u32, u32>,
-    /// Failures of this attempt, those that count for nothing included: the base of the back-off.
+    /// Failures in this attempt, including uncounted ones; determines the back-off.
     retries: BTreeMap<u32, Retry>,
 }
 
@@ -23,12 +23,12 @@ pub(crate) struct IndexTally {
 pub(crate) struct Retry {
     /// Failures so far.
     pub(crate) failures: u32,
-    /// When the last one was seen.
+    /// When the last failure was observed.
     pub(crate) last: Clock,
 }
 
 impl IndexTally {
-    /// What earlier attempts left. What is not understood or not below `limit` is passed over.
+    /// Parses the failures of earlier attempts. Skips malformed entries and indexes at or above `limit`.
     pub(crate) fn parse(left: &IndexFailures, limit: u32) -> IndexTally {
         let mut tally = IndexTally { failed: IndexSet::parse(&left.failed, limit), ..IndexTally::default() };
         for group in left.counts.split(';') {
@@ -39,7 +39,7 @@ impl IndexTally {
         tally
     }
 
-    /// What later attempts are told.
+    /// Returns the failures to pass on to later attempts.
     pub(crate) fn report(&self) -> IndexFailures {
         let mut groups = BTreeMap::<u32, Vec<u32>>::new();
         for (index, count) in &self.counts {
@@ -55,7 +55,7 @@ impl IndexTally {
         IndexFailures { failed: self.failed.to_string().into(), counts: counts.into() }
     }
 
-    /// Indexes that failed for good, of a job that has `limit` of them.
+    /// Returns the permanently failed indexes below `limit`.
     pub(crate) fn failed(&self, limit: u32) -> IndexSet {
         self.failed.below(limit)
     }
@@ -70,19 +70,19 @@ impl IndexTally {
         self.retries.get(&index).copied()
     }
 
-    /// An index completed.
+    /// Clears the failures of a completed index.
     pub(crate) fn succeed(&mut self, index: u32) {
         self.counts.remove(&index);
         self.retries.remove(&index);
     }
 
-    /// A pod of an index failed and is to be replaced later.
+    /// Extends the back-off of an index whose pod failed.
     pub(crate) fn back_off(&mut self, index: u32, seen: Clock) {
         let failures = self.retries.get(&index).map_or(0, |retry| retry.failures).saturating_add(1);
         self.retries.insert(index, Retry { failures, last: seen });
     }
 
-    /// A failure counts; more than `limit` of them fail the index.
+    /// Counts a failure; more than `limit` failures fail the index.
     pub(crate) fn count(&mut self, index: u32, limit: u32) {
         let count = self.counts.entry(index).or_default();
         *count = count.saturating_add(1);
@@ -91,7 +91,7 @@ impl IndexTally {
         }
     }
 
-    /// An index fails for good.
+    /// Marks an index as permanently failed.
     pub(crate) fn fail(&mut self, index: u32) {
         self.counts.remove(&index);
         self.retries.remove(&index);

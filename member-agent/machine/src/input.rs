@@ -1,4 +1,4 @@
-//! What the machine hears.
+//! Inputs to the machine.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,109 +8,97 @@ use muster_model::{CapacityChange, Epoch, ToMember, Uid, Waiting};
 use crate::pod::{PodEnd, PodId};
 use muster_model::TimeMs;
 
-/// One thing that happened.
+/// An event for the machine to handle.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
-    /// The first input of every life: what the backend found of pods that earlier lives started.
+    /// The first input after every agent start: the pods of earlier agent processes that the backend found.
     Adopted {
         /// Every pod that the backend knows.
         pods: Vec<(PodId, Observation)>,
-        /// What it means that a recorded pod is not among them.
+        /// How to interpret a recorded pod that is missing from `pods`.
         absent: Absent,
     },
-    /// A stream to a hub is open. Numbers grow; everything that belongs to another session is passed over.
+    /// A stream to the hub was opened. Session numbers increase; inputs of other sessions are ignored.
     SessionOpened {
-        /// Its number.
         session: u64,
     },
     /// The stream is gone.
     SessionLost {
-        /// Its number.
         session: u64,
     },
-    /// The hub said something.
+    /// A message from the hub arrived.
     FromHub {
-        /// Over which session.
+        /// The session that delivered the message.
         session: u64,
-        /// What.
         message: ToMember,
     },
-    /// The hub no longer has these jobs: their pods, logs included, may go.
+    /// The hub no longer has these jobs, so their pods and logs can be removed.
     ForgetJobs {
         /// Uids of the jobs.
         uids: Vec<Uid>,
     },
     /// The backend saw a pod change, or answered a start or a stop.
     PodChanged {
-        /// Which.
         pod: PodId,
-        /// What it saw.
         seen: Observation,
     },
     /// Containers of a pod were started again in place under `restartPolicy: OnFailure`.
     PodRestarted {
-        /// Which.
         pod: PodId,
-        /// How often in all.
+        /// Total number of restarts.
         restarts: u32,
     },
-    /// Something keeps a pod from running that does not pass by itself, or nothing does any more.
+    /// A problem that will not resolve itself keeps a pod from running, or that problem has cleared.
     PodWaits {
-        /// Which.
         pod: PodId,
-        /// What.
+        /// The problem; `None` once it has cleared.
         waiting: Option<Waiting>,
     },
-    /// Something new can be started here: the hub may be told that this attempt is.
+    /// The backend can start new pods, so the attempt may be reported as accepted.
     MayAccept {
-        /// Which.
         epoch: Epoch,
     },
-    /// Nobody here holds the pods of an attempt back that the hub moves.
+    /// Nothing on this member blocks the move of this attempt.
     MayMove {
-        /// Which.
         epoch: Epoch,
     },
     /// The inventory changed.
     CapacityChanged(CapacityChange),
-    /// Which GPUs do not work now, by the positions of Node and GPU: nothing is started on them. What was started there is
-    /// left alone; it fails by itself, if it does.
+    /// The set of failed GPUs changed. No pods start on them; pods already there are left to run or fail.
     GpusFailed {
-        /// All of them.
+        /// All failed GPUs, as (Node, GPU) positions.
         gpus: BTreeSet<(u32, u32)>,
     },
-    /// The agent goes down in good order: running attempts are stopped, nothing is started.
+    /// The agent is shutting down gracefully: running attempts are stopped and nothing is started.
     Shutdown {
-        /// The most grace that a pod gets.
+        /// Upper limit for each pod's grace period.
         grace_cap_ms: u64,
     },
-    /// Time passed.
     Tick,
 }
 
-/// What it means that the backend does not know a pod that was recorded before its start.
+/// How to interpret a pod that was recorded before its start but is unknown to the backend.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Absent {
     /// Nothing was ever started: the backend writes its own record first.
     NeverStarted,
-    /// It may run.
+    /// The pod may be running.
     Unknown,
 }
 
-/// How a pod was seen.
+/// A pod's state as observed by the backend.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Observation {
-    /// Its processes run, and it is ready.
+    /// The pod is running and ready.
     Running {
-        /// Since when.
         since: TimeMs,
     },
-    /// Its processes run, and it is not ready: containers have yet to start, or a readiness probe fails.
+    /// The pod is running but not ready: containers have yet to start, or a readiness probe fails.
     Unready {
-        /// Since when they run.
+        /// When the pod started running.
         since: TimeMs,
     },
-    /// Nothing of it is left.
+    /// No process of the pod is left.
     Ended(PodEnd),
     /// The backend will never run this template: the job fails.
     Refused {
@@ -119,10 +107,10 @@ pub enum Observation {
         /// One sentence, with the field.
         message: Arc<str>,
     },
-    /// It may run or not.
+    /// The pod may or may not be running.
     Unknown,
-    /// The backend has it, and nothing of it runs yet: it waits for a scheduler or an image, say.
+    /// The pod exists but is not running yet; for example, it waits for a scheduler or an image.
     Pending,
-    /// The same, and its scheduler found no Node that takes it.
+    /// The pod is pending, and the scheduler found no Node for it.
     Unplaced,
 }

@@ -13,7 +13,7 @@ use crate::pod::{Pod, PodId, PodState, name_in};
 
 /// Time after its grace period until a pod is abandoned.
 const ABANDON_AFTER_MS: u64 = 30_000;
-/// A pod that has been stopping for so long is reported by the attempts that wait for it.
+/// Time that a pod may spend stopping before the attempts that wait for it report it.
 const REPORT_AFTER_MS: u64 = 10_000;
 
 impl Pod {

@@ -1,4 +1,4 @@
-//! The pure heart of a member agent: desired, observed, grants and time in, actions out.
+//! The pure state machine of a member agent: turns desired state, observations, grants and time into actions.
 //!
 //! ```text
 //!  hub ---- ToMember ---> +---------+ --- Send(ToHub) ----> hub
@@ -6,12 +6,12 @@
 //!  timer --- Tick ------> +---------+ --- Persist(records) --> journal --Machine::recover--> after a crash
 //! ```
 //!
-//! Beside it [`Fetch`] decides one transfer of a dataset.
+//! [`Fetch`] is a separate state machine for one dataset transfer.
 //!
-//! Rules that a change must keep: a passed deadline is looked at before any input and is final; a deadline counts from
-//! the *sending* of the heartbeat that the hub acknowledged; pods start only under a full desired set of a session whose
-//! hello was acknowledged, and only while the lease lasts; an attempt is over only when every pod of it is known dead.
-//! No backend, no network, no clock in here.
+//! Invariants: deadlines are checked before any input, and expiry is final; a deadline counts from the *sending* of the
+//! heartbeat that the hub acknowledged; pods start only under a full desired set from a session whose hello was
+//! acknowledged, and only while the lease lasts; an attempt is over only when all its pods are known dead. This crate
+//! uses no backend, network or clock.
 #![deny(clippy::float_arithmetic)]
 
 mod action;
@@ -46,11 +46,11 @@ pub use machine::{Machine, PodView};
 pub use pod::{EndReason, Pod, PodEnd, PodId, PodState, PodStop, pod_name};
 pub use record::{AttemptRecord, PodRecord, Record};
 
-/// Kept free between SIGKILL and the fence deadline.
+/// Time reserved between SIGKILL and the fence deadline.
 pub const KILL_BUDGET_MS: u64 = 2_000;
-/// Between two heartbeats.
+/// Interval between heartbeats.
 pub const HEARTBEAT_MS: u64 = 2_000;
-/// A session without an acknowledgement for so long is given up.
+/// A session is dropped after this time without an acknowledgement.
 pub const SESSION_TIMEOUT_MS: u64 = 10_000;
-/// The lease: so long after the sending of the last acknowledged heartbeat nothing is started any more.
+/// Lease duration, counted from the sending of the last acknowledged heartbeat. No pods start after it expires.
 pub const LEASE_MS: u64 = 17_500;

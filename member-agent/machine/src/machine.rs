@@ -1,4 +1,4 @@
-//! The machine itself: what it remembers, and how one input is taken.
+//! The machine's state and its input handling.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,14 +16,14 @@ use crate::record::Record;
 use crate::reports::Outbox;
 use crate::session::Session;
 
-/// Everything a member decides. See the crate's page for the rules.
+/// The state machine that makes all of a member's decisions. See the crate docs for its invariants.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Machine {
     pub(crate) capacity: CapacityChange,
     /// GPUs that do not work, by the positions of Node and GPU.
     pub(crate) failed_gpus: BTreeSet<(u32, u32)>,
     pub(crate) attempts: BTreeMap<Epoch, Attempt>,
-    /// The attempts that have not ended. A tick looks only at these, so finished work costs no time.
+    /// The attempts that have not ended. A tick visits only these, so finished work costs no time.
     pub(crate) open: BTreeSet<Epoch>,
     /// The greatest epoch seen of each job; older ones are refused.
     pub(crate) newest: BTreeMap<Uid, Epoch>,
@@ -31,42 +31,37 @@ pub struct Machine {
     /// The permission to start pods: when the heartbeat was sent that the lease counts from.
     pub(crate) authority: Option<Clock>,
     pub(crate) outbox: Outbox,
-    /// Attempts to look at in this step.
+    /// Attempts to reconcile in this step.
     pub(crate) dirty: BTreeSet<Epoch>,
     pub(crate) life: Life,
 }
 
-/// How far the agent's life is.
+/// The lifecycle phase of the agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Life {
-    /// What earlier lives started is not known yet.
+    /// The pods of earlier agent processes are not known yet.
     Recovering,
-    /// As usual.
     Running,
-    /// Going down.
     ShuttingDown,
 }
 
-/// A pod with what it belongs to.
+/// A pod together with its attempt.
 #[derive(Clone, Copy, Debug)]
 pub struct PodView<'a> {
-    /// Its id.
     pub id: PodId,
-    /// Its attempt.
     pub attempt: &'a Arc<DesiredAttempt>,
-    /// The pod.
     pub pod: &'a Pod,
 }
 
 impl PodView<'_> {
-    /// Its name for people.
+    /// Returns the user-visible pod name.
     pub fn name(&self) -> String {
         name_in(self.attempt, self.id, self.pod.index)
     }
 }
 
 impl Machine {
-    /// A machine that remembers nothing, with this capacity.
+    /// Creates an empty machine with this capacity.
     pub fn new(capacity: CapacityChange) -> Machine {
         Machine {
             capacity,
@@ -82,7 +77,7 @@ impl Machine {
         }
     }
 
-    /// Takes one input. Deadlines are looked at before it.
+    /// Checks deadlines, then handles one input.
     pub fn step(&mut self, input: Input, now: Clock) -> Vec<Action> {
         let mut out = Out::default();
         self.check_fences(now, &mut out);
@@ -105,23 +100,22 @@ impl Machine {
         })
     }
 
-    /// One pod.
     pub fn pod(&self, id: PodId) -> Option<PodView<'_>> {
         let attempt = self.attempts.get(&id.epoch)?;
         attempt.pods.get(&id.serial).map(|pod| PodView { id, attempt: &attempt.desired, pod })
     }
 
-    /// What the member has, as it was heard last.
+    /// Returns the member's last known capacity.
     pub fn capacity(&self) -> &CapacityChange {
         &self.capacity
     }
 
-    /// How far an attempt is, if it is known.
+    /// Returns the phase of an attempt, if the attempt is known.
     pub fn phase(&self, epoch: Epoch) -> Option<&Phase> {
         self.attempts.get(&epoch).map(|attempt| &attempt.phase)
     }
 
-    /// Whether nothing is alive and the hub took every end: the agent may go.
+    /// Whether the agent may exit: no pod is alive and the hub has committed every end.
     pub fn is_settled(&self) -> bool {
         self.attempts.values().all(|attempt| !attempt.is_live()) && self.outbox.unreported.is_empty()
     }
@@ -156,7 +150,7 @@ impl Machine {
                 }
             }
             Input::MayMove { epoch } => {
-                // The answer may come when it is to stay again.
+                // The answer may arrive after the move was cancelled.
                 if let Some(attempt) = self.attempts.get_mut(&epoch).filter(|attempt| attempt.is_held_back())
                 {
                     attempt.may_move = true;
@@ -179,7 +173,7 @@ impl Machine {
             ToMember::Full { attempts, .. } => self.full(attempts, now, out),
             ToMember::Delta { changed, gone, .. } => self.delta(changed, &gone, now, out),
             ToMember::ReportsTaken { seq } => self.reports_taken(seq, out),
-            // Bytes are moved beside the machine: whether a pod may start is the backend's to see.
+            // Transfers run outside the machine; the backend checks whether a pod may start.
             ToMember::Transfers { .. } => {}
             ToMember::Close { .. } => {
                 if let Some(session) = self.session.take() {
@@ -201,7 +195,7 @@ impl Machine {
         }
     }
 
-    /// Takes what the backend saw of a pod. Its end is recorded before anything follows from it.
+    /// Applies the backend's observation of a pod. An end is recorded before anything acts on it.
     pub(crate) fn observe(&mut self, id: PodId, seen: &Observation, now: Clock, out: &mut Out) {
         let Some(attempt) = self.attempts.get_mut(&id.epoch) else { return };
         let Some(pod) = attempt.pods.get_mut(&id.serial) else { return };
@@ -224,7 +218,7 @@ impl Machine {
         out.act(Action::ShowPod { pod: id });
     }
 
-    /// Tells people that all child jobs start anew, if they do so since this generation.
+    /// Emits an event if all child jobs have restarted since `generation`.
     pub(crate) fn tell_restart(&self, epoch: Epoch, generation: u32, out: &mut Out) {
         let Some(attempt) = self.attempts.get(&epoch).filter(|attempt| attempt.generation > generation)
         else {
@@ -248,7 +242,7 @@ impl Machine {
         }
     }
 
-    /// What the backend found of earlier lives' pods; then the hello may go.
+    /// Adopts the pods of earlier agent processes, after which the hello can be sent.
     fn adopt(&mut self, found: Vec<(PodId, Observation)>, absent: Absent, now: Clock, out: &mut Out) {
         let found: BTreeMap<PodId, Observation> = found.into_iter().collect();
         let recorded: Vec<PodId> =
@@ -305,7 +299,7 @@ impl Machine {
         }
     }
 
-    /// Decides how an attempt ends. Final.
+    /// Sets the outcome of an attempt. The decision is final.
     pub(crate) fn end(&mut self, epoch: Epoch, ending: Ending, now: Clock, out: &mut Out) {
         let Some(attempt) = self.attempts.get_mut(&epoch) else { return };
         if attempt.phase != Phase::Active {
@@ -335,7 +329,7 @@ impl Machine {
     }
 }
 
-/// A pod that no record tells of: its journal is gone, so nobody may count on it.
+/// Stops or removes a pod that has no record: its journal is lost, so nothing may rely on it.
 fn remove_stray(id: PodId, seen: &Observation, out: &mut Out) {
     out.act(match seen {
         Observation::Ended(_) | Observation::Refused { .. } => Action::RemovePod { pod: id },

@@ -1,5 +1,4 @@
-//! The places that an attempt has on Nodes, as the hub gave them to it: which takes a pod now, and what becomes of pods that have
-//! none any more.
+//! An attempt's claims on Nodes: choosing a place for a pod, and handling pods that have lost theirs.
 
 use std::collections::BTreeMap;
 
@@ -12,16 +11,16 @@ use crate::gpus::GpuUse;
 use crate::machine::Machine;
 use crate::pod::Pod;
 
-/// The hub hears of pods that wait for closed Nodes after so long. A Node that is closed for a moment costs no move.
+/// Delay before pods that wait for closed Nodes are reported to the hub, so that a briefly closed Node causes no move.
 const LEAVE_AFTER_MS: u64 = 10_000;
 
-/// Pods of an attempt that wait for Nodes which take none.
+/// The pods of an attempt that wait for Nodes that accept no pods.
 enum ShutOut {
-    /// None: what is missing finds a place here, or will.
+    /// Every missing pod has a place here or will get one.
     Nobody,
-    /// So many that nothing of it runs, or nothing that is of use without them.
+    /// No pod is running, or the running pods are useless without the waiting ones.
     All,
-    /// Some, while others run on: the places that they wait for.
+    /// Some pods wait for these claims while the others keep running.
     Some(Vec<PodClaim>),
 }
 
@@ -34,8 +33,8 @@ impl Machine {
             .find_map(|(node, request)| Some((node, self.free_gpus(&attempt.desired.spec, node, &request)?)))
     }
 
-    /// What becomes of an attempt whose pods wait for Nodes that take none. If nothing of it runs that could go on without them, it
-    /// ends, and the hub finds it another member; else the hub is told which places are to be others.
+    /// Handles an attempt whose pods wait for closed Nodes. If no pod can continue without them, the attempt ends and
+    /// the hub finds another member; otherwise the hub is asked to replace those claims.
     pub(crate) fn leave_closed_nodes(&mut self, epoch: Epoch, now: Clock, out: &mut Out) {
         let found = self.attempts.get(&epoch).map_or(ShutOut::Nobody, |attempt| self.shut_out(attempt, now));
         let Some(attempt) = self.attempts.get_mut(&epoch) else { return };
@@ -96,20 +95,20 @@ impl Machine {
         pod.is_unplaced && !self.is_open(&attempt.desired.spec, pod.node, &request)
     }
 
-    /// Whether a pod of a set finds no place, and will find none when what holds GPUs there has ended.
+    /// Whether a pod of a set has no place, even after the pods that now hold the GPUs have ended.
     fn has_no_place(&self, attempt: &Attempt, set: u16) -> bool {
         let free = attempt.places(|_| true).into_iter().filter(|((of, _), left)| *of == set && *left > 0);
         let will_find = free.map(|((_, node), _)| node).any(|node| self.is_sound(attempt, set, node));
         !will_find && self.free_place(attempt, set).is_none()
     }
 
-    /// Whether a Node takes pods of a set, now or when what holds its GPUs has ended.
+    /// Whether a Node accepts pods of a set, now or once its GPUs are released.
     fn is_sound(&self, attempt: &Attempt, set: u16, node: u32) -> bool {
         self.is_open(&attempt.desired.spec, node, &attempt.request_of(set))
             && self.failed_on(node).next().is_none()
     }
 
-    /// The places on closed Nodes that are missed: no more than there are pods without one.
+    /// Returns the claims on closed Nodes that are still needed: at most one place per pod that lacks one.
     fn closed_places(&self, attempt: &Attempt) -> Vec<PodClaim> {
         let free = attempt.places(|pod| !self.waits_in_vain(attempt, pod));
         let (open, closed): (Vec<_>, Vec<_>) =
@@ -129,7 +128,7 @@ impl Machine {
         claims
     }
 
-    /// Whether a Node could take this of a job if nothing else of ours was there.
+    /// Whether a Node could accept this request of a job if it ran none of our other pods.
     fn is_open(&self, job: &JobSpec, node: u32, request: &Resources) -> bool {
         let shape = node_shape(&self.capacity.shapes, node);
         shape.is_some_and(|shape| shape.takes_pods() && shape.allocatable.holds(request))
@@ -152,7 +151,7 @@ impl Machine {
         let shape = node_shape(&self.capacity.shapes, node)?;
         let failed: Vec<u32> = self.failed_on(node).collect();
         failed.iter().for_each(|gpu| taken.add(&[*gpu], 1000));
-        // What is reported is what works; the numbers of what does not are between them.
+        // The capacity counts only working GPUs, but failed GPUs keep their numbers in between.
         let working = u32::try_from(shape.allocatable.gpu_milli / 1000).unwrap_or(u32::MAX);
         let count = working.saturating_add(failed.len() as u32);
         taken.choose(count, request.gpu_milli)
@@ -164,7 +163,7 @@ impl Machine {
 }
 
 impl Attempt {
-    /// Whether the other pods are of no use without the one of this index: if it fails, all start anew.
+    /// Whether all other pods depend on the one with this index, so that its failure restarts them all.
     pub(crate) fn is_needed_by_all(&self, index: Option<u32>) -> bool {
         match (self.desired.spec.child_of(index), self.child_jobs()) {
             (Some((_, set)), Some(all)) => set.backoff_limit == 0 && all.on_failure.is_some(),
@@ -186,7 +185,7 @@ impl Attempt {
         left
     }
 
-    /// Live pods that never found their Node, and whose place there the hub has exchanged for another.
+    /// Returns live, unscheduled pods whose claim the hub has replaced.
     pub(crate) fn misplaced(&self) -> impl Iterator<Item = u32> {
         let mut places = if self.live_pods().any(|pod| pod.is_unplaced) {
             self.places(|pod| !pod.is_unplaced)
@@ -204,7 +203,7 @@ impl Attempt {
             .map(|pod| pod.serial)
     }
 
-    /// How many pods of a set may be worked on at a time now.
+    /// Returns how many pods of a set may run concurrently now.
     fn wanted_of(&self, set: u16) -> u32 {
         let Some(all) = self.child_jobs() else { return self.wanted_pods() };
         let of_set = all.iter().filter(|child| child.set == usize::from(set));
@@ -215,7 +214,7 @@ impl Attempt {
         wanted.sum()
     }
 
-    /// What one pod of a set takes.
+    /// Returns the resource request of one pod of a set.
     fn request_of(&self, set: u16) -> Resources {
         self.desired.requests.get(usize::from(set)).copied().unwrap_or_default()
     }

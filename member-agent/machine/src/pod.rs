@@ -8,10 +8,9 @@ use crate::clock::Clock;
 use crate::input::Observation;
 use crate::record::PodRecord;
 
-/// Names a pod for good: epochs are unique over all jobs, serials within an attempt, and none is used twice.
+/// A permanent pod id: epochs are unique across jobs, serials within an attempt, and neither is reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PodId {
-    /// The attempt.
     pub epoch: Epoch,
     /// Number within the attempt, in order of start.
     pub serial: u32,
@@ -24,50 +23,47 @@ pub struct Pod {
     pub serial: u32,
     /// Completion index, of Indexed jobs.
     pub index: Option<u32>,
-    /// Of a gang: how often it had started anew when this pod was started.
+    /// Number of gang restarts before this pod was started.
     pub generation: u32,
     /// Position of its Node.
     pub node: u32,
     /// Positions of its GPUs on the Node.
     pub gpus: Vec<u32>,
-    /// When its start was decided.
+    /// When the machine decided to start the pod.
     pub created: Clock,
-    /// Where it stands.
     pub state: PodState,
-    /// Whether it runs and is ready, by its readiness probes where the backend plays them.
+    /// Whether the pod is running and ready, according to its readiness probes if the backend runs them.
     pub is_ready: bool,
-    /// The scheduler found no Node for it, so that nothing of it ever ran.
+    /// The scheduler found no Node for the pod, so it never ran.
     pub(crate) is_unplaced: bool,
-    /// Its attempt is over for the hub and its end is overdue, so later attempts do not wait for it.
+    /// The hub considers the attempt over and the pod's end is overdue, so later attempts do not wait for it.
     pub(crate) is_abandoned: bool,
-    /// When the machine heard of its state.
+    /// When the pod's state was last observed.
     pub seen: Clock,
-    /// How often its containers were started again in place, as far as that counts against the backoff limit.
+    /// In-place container restarts that count against the backoff limit.
     pub(crate) restarts: u32,
-    /// What keeps it from running.
+    /// The problem that keeps the pod from running.
     pub(crate) waiting: Option<Waiting>,
-    /// The demand to stop it, if one went out in this life.
+    /// The stop request, if this agent process sent one.
     pub(crate) stop: Option<StopDemand>,
-    /// The base of the last renewal that went to it.
+    /// The base of the last deadline renewal sent to the pod.
     pub(crate) renewed: Option<Clock>,
 }
 
-/// Where a pod stands.
+/// The lifecycle state of a pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PodState {
     /// The backend was asked to start it.
     Starting,
-    /// Its processes run.
+    /// The pod's processes are running.
     Running {
-        /// Since when.
         since: TimeMs,
     },
-    /// It may run or not.
+    /// The pod may or may not be running.
     Unknown {
-        /// Since when the machine does not know.
+        /// When the state became unknown.
         since: Clock,
     },
-    /// Dead.
     Ended(PodEnd),
 }
 
@@ -78,13 +74,12 @@ pub struct PodEnd {
     pub started: Option<TimeMs>,
     /// When it ended.
     pub finished: TimeMs,
-    /// 128 + signal for a killed process; absent when nobody saw it.
+    /// 128 + signal for a killed process; absent if the exit was not observed.
     pub exit_code: Option<i32>,
-    /// Exit codes of its containers, in the order of the template; empty where they are not told apart.
+    /// Container exit codes in template order; empty if they are not reported separately.
     pub exits: Vec<ContainerExit>,
     /// The signal that ended it.
     pub signal: Option<i32>,
-    /// Why.
     pub reason: EndReason,
     /// One sentence, or empty.
     pub message: Arc<str>,
@@ -107,7 +102,7 @@ pub enum EndReason {
     Fenced,
     /// Stopped on request.
     Stopped,
-    /// Nobody saw the end, but nothing of it is alive.
+    /// The end was not observed, but no process of the pod is alive.
     Lost,
     /// Nothing was ever started.
     NotStarted,
@@ -118,7 +113,7 @@ pub enum EndReason {
 }
 
 impl EndReason {
-    /// The word that people see.
+    /// Returns the user-visible reason.
     pub fn word(self) -> &'static str {
         match self {
             EndReason::Completed => "Completed",
@@ -138,26 +133,25 @@ impl EndReason {
 /// Why the machine stops a pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PodStop {
-    /// On request.
+    /// A stop was requested.
     Stopped,
     /// The active deadline passed.
     DeadlineExceeded,
     /// The fence deadline is near.
     Fenced,
-    /// The job is moved. That can wait, where somebody wants the pod to stay.
+    /// The job is being moved. This stop can be delayed if something blocks the eviction.
     Moved,
 }
 
-/// A demand to stop a pod.
+/// A request to stop a pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StopDemand {
-    /// When it went out first.
+    /// When the request was first sent.
     pub(crate) first: Clock,
-    /// When it went out last.
+    /// When the request was last sent.
     pub(crate) last: Clock,
-    /// The grace it gave at first.
+    /// The full grace period, counted from `first`.
     pub(crate) grace_ms: u64,
-    /// Why.
     pub(crate) reason: PodStop,
 }
 
@@ -182,7 +176,7 @@ impl Pod {
         }
     }
 
-    /// Whether anything of it may be alive.
+    /// Whether any process of the pod may be alive.
     pub fn is_live(&self) -> bool {
         !matches!(self.state, PodState::Ended(_))
     }
@@ -200,7 +194,7 @@ impl Pod {
         self.end().is_some_and(|end| end.reason == EndReason::Completed)
     }
 
-    /// Whether it failed by itself: stopped ones and those that never ran did not.
+    /// Whether the pod failed on its own. Pods that were stopped or never started do not count.
     pub fn failed(&self) -> bool {
         self.end().is_some_and(|end| {
             matches!(
@@ -215,8 +209,8 @@ impl Pod {
         })
     }
 
-    /// Takes what keeps it from running; whether that is news. One fault may be told in turns, `ErrImagePull` and
-    /// `ImagePullBackOff` for one: the first word stays.
+    /// Records why the pod cannot run and returns whether that changed. One fault may alternate between reasons, such
+    /// as `ErrImagePull` and `ImagePullBackOff`; the first is kept.
     pub(crate) fn wait(&mut self, waiting: Option<Waiting>) -> bool {
         let layer = |waiting: &Waiting| Layer::of_wait(&waiting.reason);
         let is_news = self.waiting.as_ref().map(layer) != waiting.as_ref().map(layer);
@@ -226,11 +220,11 @@ impl Pod {
         is_news
     }
 
-    /// Takes what was seen; whether that changed anything. Dead stays dead.
+    /// Applies an observation and returns whether anything changed. An ended pod stays ended.
     pub(crate) fn observe(&mut self, seen: &Observation, now: Clock) -> bool {
         let state = match (&self.state, seen) {
             (PodState::Ended(_), _) | (PodState::Unknown { .. }, Observation::Unknown) => return false,
-            // What has run does not go back to waiting.
+            // A running pod never returns to pending.
             (PodState::Running { .. }, Observation::Pending | Observation::Unplaced) => return false,
             (_, Observation::Pending | Observation::Unplaced) => PodState::Starting,
             (_, Observation::Running { since } | Observation::Unready { since }) => {
@@ -274,13 +268,13 @@ impl PodEnd {
 
 /// Characters of a name's suffix: no vowels and nothing that looks alike, as Kubernetes picks them.
 const ALPHABET: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
-/// Suffixes there are: 27^5.
+/// Number of possible suffixes: 27^5.
 const SUFFIXES: u64 = 27 * 27 * 27 * 27 * 27;
 /// Longest name of a pod that is also a DNS label.
 const MAX_NAME_BYTES: usize = 63;
 
-/// The name for people of a pod of an attempt. That of a pod of a child job begins with the child job's name, and has the
-/// index that it has there.
+/// Returns the user-visible name of an attempt's pod. A pod of a child job uses the child job's name and its index
+/// within that child job.
 pub(crate) fn name_in(attempt: &DesiredAttempt, id: PodId, index: Option<u32>) -> String {
     let job = &attempt.job.name;
     let Some((child, set)) = attempt.spec.child_of(index) else {
@@ -290,7 +284,7 @@ pub(crate) fn name_in(attempt: &DesiredAttempt, id: PodId, index: Option<u32>) -
     pod_name(&attempt.spec.child_name(job, &child), attempt.uid, id, index)
 }
 
-/// The name for people: `JOB[-INDEX]-xxxxx`. The same pod always gets the same, and no two pods of an attempt share one.
+/// Returns the user-visible name `JOB[-INDEX]-xxxxx`, which is deterministic and unique within an attempt.
 pub fn pod_name(job: &str, uid: Uid, id: PodId, index: Option<u32>) -> String {
     let index = index.map(|index| format!("-{index}")).unwrap_or_default();
     let room = MAX_NAME_BYTES - 6 - index.len();
@@ -298,8 +292,7 @@ pub fn pod_name(job: &str, uid: Uid, id: PodId, index: Option<u32>) -> String {
     format!("{job}{index}-{}", suffix(uid, id))
 }
 
-/// The serial moved around in the space of all suffixes: the factor has no divisor in common with 27^5, so that no two
-/// serials meet.
+/// Maps the serial to a suffix. The factor is coprime to 27^5, so serials do not collide.
 fn suffix(uid: Uid, id: PodId) -> String {
     let start = (uid.0 ^ (uid.0 >> 64)) as u64 ^ id.epoch.0.wrapping_mul(0x9e37_79b9_7f4a_7c15);
     let mut at = (start % SUFFIXES + u64::from(id.serial) % SUFFIXES * 5_196_853) % SUFFIXES;

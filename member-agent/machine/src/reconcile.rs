@@ -1,4 +1,4 @@
-//! From what is wanted and seen to pods that start and stop.
+//! Reconciles desired and observed state by starting and stopping pods.
 
 use muster_model::{AttemptOutcome, DurationMs, Epoch, mutant};
 
@@ -9,19 +9,19 @@ use crate::machine::{Life, Machine};
 use crate::pod::{Pod, PodId, PodState, PodStop, StopDemand, name_in};
 use crate::record::{PodRecord, Record};
 
-/// A demand to stop is repeated so often until the pod is known dead.
+/// Interval at which a stop request is repeated until the pod is known dead.
 const STOP_AGAIN_MS: u64 = 5_000;
-/// Who would start something is asked again so often.
+/// Interval at which `AskToAccept` is repeated.
 const ASK_TO_ACCEPT_AGAIN_MS: u64 = 1_000;
-/// Who holds back a move is asked again so often.
+/// Interval at which `AskToMove` is repeated.
 const ASK_AGAIN_MS: u64 = 5_000;
-/// A pod that may run or not for so long is stopped, which settles it.
+/// A pod whose state stays unknown for this time is stopped, which settles its state.
 const SETTLE_UNKNOWN_MS: u64 = 30_000;
 /// Ended attempts whose pods and logs are kept.
 const MAX_KEPT_ATTEMPTS: usize = 1_000;
 
 impl Machine {
-    /// Ends what its fence deadline demands. Runs before any input is looked at, so that nothing heard late revives it.
+    /// Ends attempts whose fence deadline is due. Runs before any input, so that a late message cannot revive them.
     pub(crate) fn check_fences(&mut self, now: Clock, out: &mut Out) {
         if self.life == Life::Recovering {
             return;
@@ -44,7 +44,8 @@ impl Machine {
         }
     }
 
-    /// After a restart: what runs is held by its shims, which were renewed since the record was written.
+    /// After a restart, leaves the deadlines of live attempts to their shims, which were renewed after the record was
+    /// written.
     pub(crate) fn settle_fences(&mut self) {
         for attempt in self.attempts.values_mut() {
             if matches!(attempt.fence, Fence::From(_)) && attempt.is_live() {
@@ -53,7 +54,7 @@ impl Machine {
         }
     }
 
-    /// Looks at every attempt that something happened to.
+    /// Reconciles every dirty attempt.
     pub(crate) fn reconcile(&mut self, now: Clock, out: &mut Out) {
         if self.life == Life::Recovering {
             return;
@@ -65,7 +66,7 @@ impl Machine {
         }
     }
 
-    /// Looks at every attempt that has not ended. One of which time brings about nothing has nothing new to report.
+    /// Reconciles every open attempt on a tick. An attempt that produces no output has nothing new to report.
     pub(crate) fn pass_time(&mut self, now: Clock, out: &mut Out) {
         if self.life == Life::Recovering {
             return;
@@ -102,7 +103,7 @@ impl Machine {
         self.leave_closed_nodes(epoch, now, out);
     }
 
-    /// An attempt that is new here is accepted once something can be started.
+    /// Asks whether pods can start, which a new attempt needs in order to be accepted.
     fn ask_to_accept(&mut self, epoch: Epoch, now: Clock, out: &mut Out) {
         let is_new = |attempt: &&mut Attempt| !attempt.has_word() && attempt.standing == Standing::Wanted;
         let Some(attempt) = self.attempts.get_mut(&epoch).filter(is_new) else { return };
@@ -112,7 +113,7 @@ impl Machine {
         }
     }
 
-    /// An attempt that the hub moves goes on until nobody here holds it back.
+    /// Asks whether a move may proceed. The attempt keeps running until nothing blocks the move.
     fn ask_to_move(&mut self, epoch: Epoch, now: Clock, out: &mut Out) {
         let held_back = |attempt: &&mut Attempt| attempt.is_held_back();
         let Some(attempt) = self.attempts.get_mut(&epoch).filter(held_back) else { return };
@@ -122,7 +123,8 @@ impl Machine {
         }
     }
 
-    /// Child jobs that failed by time or by restarts in place: on record before anything follows from it.
+    /// Fails a child job that exceeded its deadline or in-place restarts. The failure is recorded before anything acts
+    /// on it.
     fn fail_overdue_children(&mut self, epoch: Epoch, now: Clock, out: &mut Out) {
         let Some(attempt) = self.attempts.get_mut(&epoch) else { return };
         let Some(failure) = attempt.overdue_child(now) else { return };
@@ -145,7 +147,7 @@ impl Machine {
     /// The index of the next pod, if this attempt may start one now; `Some(None)` where pods have none.
     pub(crate) fn wants_pod(&self, attempt: &Attempt, now: Clock) -> Option<Option<u32>> {
         let live = attempt.live_pods().count();
-        // What most attempts are asked at each tick comes first.
+        // The check that rules out most attempts on each tick comes first.
         if live >= attempt.wanted_pods() as usize
             || attempt.live_pods().any(|pod| attempt.is_stale(pod))
             || !attempt.backoff_over(now)
@@ -157,8 +159,8 @@ impl Machine {
         (index.is_some() || !attempt.desired.spec.completion.indexed).then_some(index)
     }
 
-    /// Whether pods of this attempt may be started: once the hub took it that the attempt is here, under the current desired set,
-    /// before its deadline, and once the pods of its earlier attempts here have ended or were abandoned.
+    /// Whether pods of this attempt may start: the hub committed its acceptance, it is in the current desired set, its
+    /// deadline has not passed, and the pods of earlier attempts here have ended or were abandoned.
     pub(crate) fn may_start(&self, attempt: &Attempt, now: Clock) -> bool {
         let before_deadline = match attempt.fence {
             Fence::Never => true,
@@ -203,7 +205,7 @@ impl Machine {
         attempt.add_pod(pod);
     }
 
-    /// Stops pods: all of an ending attempt, those too many, and those nobody knows about for too long.
+    /// Stops all pods of an ending attempt, surplus pods, and pods whose state has been unknown for too long.
     fn stop_pods(&mut self, epoch: Epoch, now: Clock, out: &mut Out) {
         let Some(attempt) = self.attempts.get_mut(&epoch) else { return };
         let (reason, grace_ms, keep) = match &attempt.phase {
@@ -224,7 +226,8 @@ impl Machine {
         }
     }
 
-    /// The attempt has ended once its end is decided and every pod is known dead. Not before: absence is not death.
+    /// Marks the attempt as ended once its outcome is decided and every pod is known dead. A missing pod does not count
+    /// as dead.
     pub(crate) fn finish_if_dead(&mut self, epoch: Epoch, now: Clock, out: &mut Out) {
         let Some(attempt) = self.attempts.get_mut(&epoch) else { return };
         let Phase::Ending(ending) = &attempt.phase else { return };
@@ -239,7 +242,7 @@ impl Machine {
         out.persist(Record::Ended { epoch, ended });
     }
 
-    /// Lets go of what nobody will ask for again.
+    /// Forgets attempts that are no longer needed.
     fn clean_up(&mut self, epoch: Epoch, out: &mut Out) {
         let Some(attempt) = self.attempts.get(&epoch) else { return };
         let over = attempt.ended().is_some() && (attempt.forget || attempt.end_taken());
@@ -266,7 +269,7 @@ impl Machine {
         }
     }
 
-    /// The hub no longer has these jobs. What is alive of them is stopped first.
+    /// Forgets jobs that the hub no longer has. Their live pods are stopped first.
     pub(crate) fn forget_jobs(&mut self, uids: &[muster_model::Uid], now: Clock, out: &mut Out) {
         let of_them = |attempt: &Attempt| uids.contains(&attempt.desired.uid);
         let epochs: Vec<Epoch> =
@@ -284,8 +287,8 @@ fn unknown_too_long(pod: &Pod, now: Clock) -> bool {
     matches!(&pod.state, PodState::Unknown { since } if now.since(*since) >= SETTLE_UNKNOWN_MS)
 }
 
-/// Asks for the end of a pod: at once, again from time to time, and when the grace got shorter or the reason another one. The
-/// grace of a move begins when the move does, which the backend knows.
+/// Requests a pod's stop, and repeats the request periodically or when the grace shortens or the reason changes. For a
+/// move, the grace period starts with the move itself, which only the backend sees.
 fn demand_stop(epoch: Epoch, pod: &mut Pod, reason: PodStop, grace_ms: u64, now: Clock, out: &mut Out) {
     let again = |demand: &StopDemand| {
         now.since(demand.last) >= STOP_AGAIN_MS || grace_ms < demand.grace_ms || reason != demand.reason

@@ -1,7 +1,7 @@
-//! What survives the agent: the machine's memory, one record per change.
+//! Journal records: the machine's state that survives agent restarts, one record per change.
 //!
-//! `Machine::recover` over all records gives the machine back, up to what the hub says again in the next session:
-//! grants have to be renewed, and the document (`DesiredAttempt::body`) is not kept.
+//! `Machine::recover` rebuilds the machine from the records, except for data that the hub resends in the next session:
+//! grants must be renewed, and the document (`DesiredAttempt::body`) is not kept.
 
 use std::sync::Arc;
 
@@ -12,16 +12,14 @@ use crate::children::ChildFailure;
 use crate::clock::Clock;
 use crate::pod::PodEnd;
 
-/// One change.
+/// One journaled state change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Record {
-    /// A life began.
+    /// An agent process started.
     Life(Incarnation),
     /// The greatest epoch seen of a job; older ones are refused.
     Seen {
-        /// The job.
         uid: Uid,
-        /// The epoch.
         epoch: Epoch,
     },
     /// An attempt was accepted, or its desired form changed.
@@ -30,44 +28,33 @@ pub enum Record {
     Pod(PodRecord),
     /// A pod is known dead.
     PodEnded {
-        /// The attempt.
         epoch: Epoch,
-        /// The pod.
         serial: u32,
-        /// How.
         end: PodEnd,
-        /// When the machine heard of it.
+        /// When the machine observed the end.
         seen: Clock,
     },
-    /// A child job failed, though no pod's end says so.
+    /// A child job failed for a reason other than a pod's end.
     ChildFailed {
-        /// The attempt.
         epoch: Epoch,
-        /// Which, and why.
         failure: ChildFailure,
     },
-    /// How an attempt ends was decided. Final.
+    /// The outcome of an attempt was decided. Final.
     Ending {
-        /// The attempt.
         epoch: Epoch,
-        /// How.
         ending: Ending,
     },
     /// Every pod of an attempt is dead. Final.
     Ended {
-        /// The attempt.
         epoch: Epoch,
-        /// How.
         ended: Ended,
     },
     /// The hub committed the end of an attempt.
     Taken {
-        /// The attempt.
         epoch: Epoch,
     },
     /// Nothing of an attempt is kept any more.
     Forgotten {
-        /// The attempt.
         epoch: Epoch,
     },
 }
@@ -75,29 +62,28 @@ pub enum Record {
 /// An accepted attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AttemptRecord {
-    /// What the hub asked for, with an empty `body`.
+    /// The desired state from the hub, with an empty `body`.
     pub desired: Arc<DesiredAttempt>,
-    /// When it came first; the active deadline counts from here.
+    /// When the attempt was first received; the active deadline counts from here.
     pub received: Clock,
-    /// Under `Fence`: what its deadline counted from when this was written.
+    /// Under `Fence`: the base of the deadline when this record was written.
     pub fence_base: Option<Clock>,
 }
 
 /// A pod about to be started.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodRecord {
-    /// The attempt.
     pub epoch: Epoch,
     /// Number within the attempt.
     pub serial: u32,
     /// Completion index, of Indexed jobs.
     pub index: Option<u32>,
-    /// Of a gang: how often it had started anew.
+    /// Number of gang restarts before this pod.
     pub generation: u32,
     /// Position of its Node.
     pub node: u32,
     /// Positions of its GPUs on the Node.
     pub gpus: Vec<u32>,
-    /// When.
+    /// When the machine decided to start the pod.
     pub created: Clock,
 }

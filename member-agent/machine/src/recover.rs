@@ -1,4 +1,4 @@
-//! The machine after a restart, from what was persisted.
+//! Rebuilds the machine from its journal after a restart.
 
 use muster_model::{CapacityChange, Incarnation};
 
@@ -8,8 +8,8 @@ use crate::pod::{Pod, PodState};
 use crate::record::{AttemptRecord, PodRecord, Record};
 
 impl Machine {
-    /// The machine that wrote these records, as far as it survives: without session and permission to start.
-    /// The first input must be [`crate::Input::Adopted`].
+    /// Rebuilds the machine from its records, without a session or permission to start pods. The first input must be
+    /// [`crate::Input::Adopted`].
     pub fn recover(capacity: CapacityChange, records: impl IntoIterator<Item = Record>) -> Machine {
         let mut machine = Machine::new(capacity);
         let mut last_life: Option<Incarnation> = None;
@@ -33,7 +33,7 @@ impl Machine {
         machine
     }
 
-    /// Records that give this machine back: what a compacted journal holds.
+    /// Returns records that rebuild this machine, for journal compaction.
     pub fn snapshot(&self) -> Vec<Record> {
         let mut records = vec![Record::Life(self.capacity.incarnation.clone())];
         records.extend(self.newest.iter().map(|(uid, epoch)| Record::Seen { uid: *uid, epoch: *epoch }));
@@ -108,13 +108,13 @@ fn snapshot_attempt(attempt: &Attempt, records: &mut Vec<Record>) {
         std::sync::Arc::new(muster_model::DesiredAttempt { body: "".into(), ..(*attempt.desired).clone() });
     records.push(Record::Attempt(AttemptRecord { desired, received: attempt.received, fence_base }));
     records.extend(attempt.pods.values().map(|pod| Record::Pod(pod_record(epoch, pod))));
-    // In the order in which they were seen: the back-off counts failures since the last success.
+    // Keep the order of observation: the back-off counts failures since the last success.
     let ended = attempt.pods.values().filter_map(|pod| {
         let end = pod.end()?.clone();
         let record = Record::PodEnded { epoch, serial: pod.serial, end, seen: pod.seen };
         Some(((pod.seen.boot_ms, 0, pod.serial), record))
     });
-    // Child jobs are looked at after the ends of the same moment.
+    // Child job failures sort after pod ends with the same timestamp.
     let failures = (0..).zip(&attempt.child_failures).map(|(position, failure)| {
         let record = Record::ChildFailed { epoch, failure: failure.clone() };
         ((failure.seen.boot_ms, 1, position), record)

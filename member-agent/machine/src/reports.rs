@@ -1,4 +1,4 @@
-//! Reports of attempts: sent until the hub took them, one message at a time.
+//! Attempt reports, resent until the hub commits them, one message at a time.
 
 use std::collections::BTreeSet;
 
@@ -9,21 +9,21 @@ use crate::clock::Clock;
 use crate::machine::Machine;
 use crate::record::Record;
 
-/// A message that was not taken is sent again after so long, with what is true by then.
+/// Delay before an unacknowledged message is resent with up-to-date reports.
 const SEND_AGAIN_MS: u64 = 5_000;
-/// Reports in one message.
+/// Maximum number of reports per message.
 const MAX_REPORTS: usize = 500;
 
-/// What has to be reported. One message at a time is on its way, so that changes gather while the hub is busy.
+/// Pending reports. Only one message is in flight, so changes are batched while the hub is busy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Outbox {
     next_seq: u64,
     pub(crate) in_flight: Option<InFlight>,
-    /// Attempts whose report differs from the one taken last.
+    /// Attempts whose report differs from the last committed one.
     pub(crate) unreported: BTreeSet<Epoch>,
 }
 
-/// A message that was not taken yet.
+/// A message that the hub has not acknowledged yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct InFlight {
     seq: u64,
@@ -32,12 +32,12 @@ pub(crate) struct InFlight {
 }
 
 impl Machine {
-    /// Makes the report of an attempt anew.
+    /// Rebuilds the report of an attempt.
     pub(crate) fn update_report(&mut self, epoch: Epoch) {
         let Some(attempt) = self.attempts.get_mut(&epoch) else { return };
         attempt.report = attempt.has_word().then(|| attempt.make_report());
-        // That it is here has to be committed before anything starts; after that, a start that is only decided is not worth a
-        // commit: the hello tells of it.
+        // The acceptance must be committed before anything starts. After that, a start that is only decided is not
+        // worth a commit: the hello reports it.
         let waiting = |report: &Option<AttemptReport>| report.as_ref()?.waiting.clone();
         let is_news = attempt.taken.is_none()
             || attempt.is_known_to_run()

@@ -1,4 +1,4 @@
-//! The session with the hub: heartbeats, what they renew, and when contact is lost.
+//! The session with the hub: heartbeats, renewals and loss of contact.
 
 use std::collections::BTreeMap;
 
@@ -16,13 +16,12 @@ use crate::{HEARTBEAT_MS, LEASE_MS, SESSION_TIMEOUT_MS};
 /// An open session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Session {
-    /// Its number.
     pub(crate) id: u64,
-    /// When each heartbeat that is not acknowledged was sent. The hello is number 0.
+    /// Send times of unacknowledged heartbeats. The hello is number 0.
     sent: BTreeMap<u64, Clock>,
     /// The number of the next heartbeat.
     next_seq: u64,
-    /// When the last one was sent.
+    /// When the last heartbeat was sent.
     last_sent: Clock,
     /// When the last acknowledgement came, or the session was opened.
     last_heard: Clock,
@@ -53,7 +52,7 @@ impl Machine {
         }
     }
 
-    /// Says hello: all attempts but those whose end was taken.
+    /// Sends the hello, listing all attempts except those whose end the hub has committed.
     pub(crate) fn send_hello(&mut self, session: u64, out: &mut Out) {
         let attempts = self.attempts.values().filter(|attempt| !attempt.end_taken());
         let hello = Hello {
@@ -93,7 +92,7 @@ impl Machine {
         self.session.as_ref().filter(|session| session.acked.is_some()).map(|session| session.id)
     }
 
-    /// Sends a heartbeat when it is time, and gives a silent session up.
+    /// Sends a heartbeat when one is due, and drops a silent session.
     pub(crate) fn keep_contact(&mut self, now: Clock, out: &mut Out) {
         let Some(session) = self.session.as_mut().filter(|_| self.life != Life::Recovering) else { return };
         let id = session.id;
@@ -143,8 +142,8 @@ impl Machine {
         renew_pods(attempt, base, out);
     }
 
-    /// The lease: so long after the last acknowledged heartbeat nothing is started any more, and session and desired set
-    /// are dropped. What runs goes on.
+    /// Drops the session, the desired set and the permission to start pods when the lease expires. Running pods
+    /// continue.
     pub(crate) fn check_lease(&mut self, now: Clock, out: &mut Out) {
         if self.authority.is_none_or(|base| now.since(base) < LEASE_MS) {
             return;
@@ -163,7 +162,7 @@ impl Machine {
     }
 }
 
-/// Renewals reach a shim only when they are worth a message: a hundredth of the deadline later than the last.
+/// Sends a renewal to a shim only if it extends the deadline by at least 1 % of `fence_after`.
 fn renew_pods(attempt: &mut Attempt, base: Clock, out: &mut Out) {
     let fence_after = attempt.desired.policy.fence_after;
     let epoch = attempt.desired.epoch;

@@ -1,6 +1,6 @@
-//! What the end of a pod counts for: towards completion, the limits, the back-off, or nothing.
+//! Counts pod ends towards completion, the limits and the back-off.
 //!
-//! Counted once, when the end becomes known, and in the same way again when the journal is replayed.
+//! Each end is counted once when it becomes known, and in the same way when the journal is replayed.
 
 use std::collections::BTreeSet;
 
@@ -13,18 +13,17 @@ use crate::attempt::{Attempt, Ending};
 use crate::clock::Clock;
 use crate::pod::{EndReason, Pod, PodEnd, PodId, name_in};
 
-/// What the end of a pod counts for.
+/// How a pod's end is counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Tally {
-    /// It lives, or its end says nothing about the job.
+    /// The pod is alive, or its end does not affect the job.
     Nothing,
-    /// A completion.
     Succeeded,
     /// A failure that counts towards the limits.
     Failed,
 }
 
-/// What became of a pod.
+/// The outcome of a pod.
 enum Fate {
     Nothing,
     Succeeded,
@@ -61,8 +60,8 @@ impl Attempt {
         }
     }
 
-    /// Pods of a gang that was told to start anew count for nothing; one that was ended from outside counts only if a rule
-    /// says so.
+    /// Classifies a pod's end. Pods of an earlier gang generation do not count; a pod stopped from outside counts only
+    /// if a rule matches.
     fn fate(&self, pod: &Pod) -> Fate {
         let Some(end) = pod.end().filter(|_| !self.is_stale(pod)) else { return Fate::Nothing };
         if pod.succeeded() {
@@ -86,7 +85,7 @@ impl Attempt {
         }
     }
 
-    /// What Kubernetes calls `DisruptionTarget`: ended by an eviction or a fence, or gone with its machine.
+    /// Whether the pod was evicted, fenced or lost with its host: `DisruptionTarget` in Kubernetes.
     fn was_disrupted(&self, end: &PodEnd) -> bool {
         match end.reason {
             EndReason::Lost | EndReason::Fenced => true,
@@ -98,7 +97,7 @@ impl Attempt {
     fn count_success(&mut self, index: Option<u32>) -> Tally {
         if let Some(index) = index {
             self.completed.insert(index);
-            // Failures of a child job stay what they are until it is over.
+            // A child job keeps its failure count until it ends.
             if self.child_jobs().is_none() {
                 self.indexes.succeed(index);
             }
@@ -158,7 +157,7 @@ impl Attempt {
         format!("{}/{}", self.desired.job.namespace, name_in(&self.desired, id, index))
     }
 
-    /// A gang whose job asks for it starts anew as a whole: what its other pods do or did counts for nothing.
+    /// Restarts the whole gang if the job asks for that; the results of its other pods are discarded.
     fn start_gang_anew(&mut self) {
         if self.desired.spec.rules.gang_restart {
             self.generation += 1;
@@ -166,13 +165,13 @@ impl Attempt {
         }
     }
 
-    /// Whether a pod belongs to a gang that has started anew since.
+    /// Whether the gang has restarted since this pod was started.
     pub(crate) fn is_stale(&self, pod: &Pod) -> bool {
         pod.generation < self.generation
     }
 
-    /// Live pods that are no longer wanted, whatever their number: of an earlier generation, of an index that the job has
-    /// no more, or without a place.
+    /// Returns live pods that are unwanted regardless of parallelism: from an earlier generation, with an index that no
+    /// longer exists, or without a place.
     pub(crate) fn surplus(&self) -> BTreeSet<u32> {
         let completions = self.desired.spec.completion.completions;
         let is_beyond = |pod: &Pod| pod.index.zip(completions).is_some_and(|(index, all)| index >= all);
@@ -180,7 +179,7 @@ impl Attempt {
         surplus.map(|pod| pod.serial).chain(self.misplaced()).collect()
     }
 
-    /// How it ended, now that every pod is dead: an attempt that was ended from outside may have failed the job by that.
+    /// Returns the outcome once every pod is dead. Pod ends caused from outside may still have failed the job.
     pub(crate) fn final_outcome(&self, ending: &Ending) -> (AttemptOutcome, Option<i32>) {
         let from_outside = match ending.outcome {
             AttemptOutcome::Fenced | AttemptOutcome::Lost => true,
@@ -194,7 +193,7 @@ impl Attempt {
     }
 }
 
-/// The containers' exit codes; where they are not told apart the pod's. A pod that never ran has none.
+/// Returns the containers' exit codes, falling back to the pod's. A pod that never ran has none.
 fn exits_of(end: &PodEnd) -> Vec<ContainerExit> {
     let whole = end.exit_code.map(|code| ContainerExit { container: None, code });
     if end.exits.is_empty() { whole.into_iter().collect() } else { end.exits.clone() }

@@ -1,4 +1,4 @@
-//! Nothing of an attempt starts before the hub took it that the attempt is here.
+//! No pod starts before the hub has committed the attempt's acceptance.
 
 use expect_test::expect;
 use muster_member_machine::*;
@@ -6,7 +6,7 @@ use muster_model::*;
 
 use crate::rig::*;
 
-/// A member in a session, whose hub leaves open what it is told.
+/// Returns a connected member whose hub does not acknowledge reports.
 fn rig() -> Rig {
     let mut rig = Rig::with(vec![]);
     rig.leaves_open = true;
@@ -86,7 +86,7 @@ fn what_keeps_a_pod_from_running_is_told_once_for_each_layer() {
     assert_eq!(told(&mut rig, "CrashLoopBackOff"), (false, "CrashLoopBackOff".to_owned()));
 }
 
-/// Each bug that was put in on purpose is found by a test above.
+/// The tests above catch each mutant.
 #[cfg(mutants)]
 #[test]
 fn mutants_are_caught() {

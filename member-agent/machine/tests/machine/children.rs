@@ -1,4 +1,4 @@
-//! Jobs that are made of child jobs: what the end of one comes to, and in which order they start.
+//! Jobs made of child jobs: the effects of a child's end, and the start order.
 
 use std::sync::Arc;
 
@@ -194,7 +194,7 @@ fn rules_tell_failures_apart_and_some_restarts_are_free() {
     rig.seen(pod(5, 1), end(EndReason::Error, Some(3)));
     rig.seen(pod(5, 0), stopped());
     rig.seen(pod(5, 2), stopped());
-    // Now 3, 4 and 5 run. What is passed over costs a back-off and nothing else, the next one is the first that counts.
+    // Pods 3, 4 and 5 run now. An ignored failure costs only a back-off; the next failure is the first that counts.
     rig.seen(pod(5, 4), end(EndReason::Error, Some(4)));
     rig.pass(8_000);
     rig.ack(1, &[5]);
@@ -342,7 +342,7 @@ fn a_set_that_needs_ready_pods_waits_for_their_readiness_probes() {
     rig.pass(1_000);
     rig.running(5, 0);
     rig.pass(1_000);
-    // The set has begun: a driver that is unready because a worker is missing must not keep the next one away.
+    // The set has started: a driver that is unready because a worker is missing must not block its replacement.
     rig.seen(pod(5, 0), Observation::Unready { since });
     rig.seen(pod(5, 1), end(EndReason::NotStarted, None));
     rig.pass(1_000);
@@ -375,7 +375,7 @@ fn restarts_are_counted_over_moves() {
     assert_eq!(&*why.reason, "ReachedMaxRestarts");
 }
 
-/// Each bug that was put in on purpose is found by a test above.
+/// The tests above catch each mutant.
 #[cfg(mutants)]
 #[test]
 fn mutants_are_caught() {

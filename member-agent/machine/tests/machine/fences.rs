@@ -1,4 +1,4 @@
-//! Fence deadlines: counted from the send, looked at before anything else, final.
+//! Fence deadlines count from the send time, are checked first, and are final.
 
 use expect_test::expect;
 use muster_member_machine::*;

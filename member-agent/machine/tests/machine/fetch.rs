@@ -1,4 +1,4 @@
-//! One transfer: what is read, what is stored, and when it is over.
+//! Reading, storing and completing one transfer.
 
 use std::collections::BTreeSet;
 
@@ -104,7 +104,7 @@ fn nothing_to_fetch_is_checked_and_published_all_the_same() {
     assert_eq!(fetch.step(FetchInput::Tick, 0), Some(FetchAction::CheckAll));
 }
 
-/// A disk and a source that fail as they please, and agents that are killed between any two steps.
+/// Random disk and source failures, and agent kills between any two steps.
 #[derive(Clone, Debug)]
 enum Luck {
     Good,
@@ -190,7 +190,7 @@ proptest! {
     }
 }
 
-/// The chosen bug is one for the whole process.
+/// The selected mutant is global to the process.
 #[cfg(mutants)]
 #[test]
 fn a_mutant_is_caught_by_what_a_damaged_chunk_must_do() {

@@ -1,4 +1,4 @@
-//! Gangs whose ranks cannot run without each other: whatever ends one of them, nobody waits for a rank that is over.
+//! Gangs whose ranks depend on each other: however a rank ends, no other rank is left waiting for it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,14 +28,14 @@ fn live(rig: &Rig) -> Vec<(PodId, Option<u32>)> {
     rig.machine.pods().filter(|view| view.pod.is_live()).map(|view| (view.id, view.pod.index)).collect()
 }
 
-/// Longer than any back-off; the lease passes too, and the hub says again what it wants.
+/// Waits longer than any back-off. The lease expires too, and the hub resends the desired set.
 fn wait(rig: &mut Rig, wanted: &DesiredAttempt) {
     rig.now.boot_ms += 400_000;
     rig.now.real_ms += 400_000;
     rig.open();
     rig.ack(0, &[]);
     rig.full(vec![wanted.clone()]);
-    // A report that the hub did not answer is sent again after 5 s, with what came since.
+    // An unacknowledged report is resent after 5 s with the latest changes.
     rig.pass(6_000);
 }
 
@@ -89,7 +89,7 @@ fn a_rule_of_the_job_decides_about_lost_ranks_too() {
     assert!(phase.contains("BackoffLimitExceeded"), "{phase}");
 }
 
-/// What happens to one rank, or to all.
+/// An event that affects one rank or all ranks.
 #[derive(Clone, Copy, Debug)]
 enum Event {
     Completes,
@@ -132,7 +132,7 @@ impl World {
                 self.rig.restart(1, all.into_iter().map(|(pod, _)| (pod, running.clone())).collect());
             }
         }
-        // What was told to stop stops.
+        // Pods that were asked to stop do so.
         let told: Vec<PodId> = live(&self.rig).into_iter().map(|(pod, _)| pod).collect();
         let is_anew = matches!(event, Event::Fails | Event::IsLost);
         told.into_iter().filter(|_| is_anew).for_each(|pod| self.rig.seen(pod, stopped()));
@@ -140,7 +140,7 @@ impl World {
         self.check();
     }
 
-    /// The next attempt is told what the hub has left of this one (`core::apply`).
+    /// Starts the next attempt with the progress that the hub keeps from this one (`core::apply`).
     fn move_on(&mut self, reason: StopReason) {
         self.rig.delta(vec![DesiredAttempt { stop: Some(reason), ..self.wanted.clone() }], &[]);
         live(&self.rig).into_iter().for_each(|(pod, _)| self.rig.seen(pod, stopped()));
@@ -154,7 +154,7 @@ impl World {
         self.wanted.children = report.children;
     }
 
-    /// Every rank that runs has or had all others beside it, since all of them started last.
+    /// Checks that all ranks were started in the generation of every running rank.
     fn check(&self) {
         let mut rounds = BTreeMap::<(Epoch, u32), BTreeSet<u32>>::new();
         for view in self.rig.machine.pods() {

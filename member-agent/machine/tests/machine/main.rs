@@ -1,4 +1,4 @@
-//! The machine as its edge uses it: inputs in, actions out, crashes in between.
+//! Tests the machine as its driver uses it: inputs, actions, and crashes in between.
 
 mod acceptance;
 mod children;

@@ -1,4 +1,4 @@
-//! Attempts that the hub moves while somebody wants their pods to stay.
+//! Attempts that the hub moves while something blocks the eviction of their pods.
 
 use expect_test::expect;
 use muster_member_machine::*;
@@ -79,7 +79,7 @@ fn what_is_held_back_stays_when_it_is_not_moved_any_more() {
     let (mut rig, attempt) = held_back();
     rig.take_log();
     rig.delta(vec![attempt.clone()], &[]);
-    // An answer that was under way is for a move that is over.
+    // An answer still in flight belongs to the cancelled move.
     rig.step(Input::MayMove { epoch: Epoch(5) });
     expect![[r#"
         0 persist attempt 5
@@ -91,7 +91,7 @@ fn what_is_held_back_stays_when_it_is_not_moved_any_more() {
         0 ask to move 5
     "#]]
     .assert_eq(&rig.take_log());
-    // What has begun ends, whatever is said then.
+    // A stop that has begun completes despite later messages.
     rig.step(Input::MayMove { epoch: Epoch(5) });
     rig.delta(vec![attempt], &[]);
     rig.seen(pod(5, 0), crate::rig::stopped());
@@ -117,7 +117,7 @@ fn nobody_is_asked_about_an_attempt_without_pods() {
     .assert_eq(&rig.take_log());
 }
 
-/// Each bug that was put in on purpose is found by a test above.
+/// The tests above catch each mutant.
 #[cfg(mutants)]
 #[test]
 fn mutants_are_caught() {

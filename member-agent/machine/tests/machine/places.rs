@@ -1,4 +1,4 @@
-//! Nodes that take no pods any more: what waits for them is given back, and what runs is left alone.
+//! Nodes that stop accepting pods: waiting work returns to the hub, and running pods are left alone.
 
 use expect_test::expect;
 use muster_member_machine::*;
@@ -6,7 +6,7 @@ use muster_model::*;
 
 use crate::rig::{Rig, capacity, completed, desired, end, failed, pod, stopped, with_spec};
 
-/// The first of two Nodes is as it is, or has this left.
+/// Sets the first of two Nodes to the resources `left`, or to full capacity for `None`.
 pub fn first_node(rig: &mut Rig, left: Option<Resources>) {
     let mut capacity = capacity(1);
     let whole = NodeShape { nodes: 1, ..capacity.shapes[0].clone() };
@@ -93,7 +93,7 @@ fn pods_that_run_stay_on_a_closed_node() {
     assert!(!log.contains("ending") && !log.contains("start 5/2"), "the other one runs on: {log}");
 }
 
-/// Two pods on two Nodes, of which the first one's is closed.
+/// Two pods on two Nodes; the first pod's Node is closed.
 fn half_closed(seen: Observation) -> (Rig, DesiredAttempt) {
     let mut two = desired(5, 2, Some(2));
     two.claims = [0, 1].map(|node| PodClaim { pod_set: 0, node, pods: 1 }).to_vec();
@@ -201,7 +201,7 @@ fn a_program_that_fails_on_a_gpu_that_does_says_so() {
     }
 }
 
-/// Each bug that was put in on purpose is found by a test above.
+/// The tests above catch each mutant.
 #[cfg(mutants)]
 #[test]
 fn mutants_are_caught() {

@@ -1,4 +1,4 @@
-//! `podFailurePolicy`, `successPolicy`, limits per index, gangs, and what a job that was made smaller still wants.
+//! `podFailurePolicy`, `successPolicy`, per-index limits, gangs, and scaled-down jobs.
 
 use expect_test::{Expect, expect};
 use muster_member_machine::*;

@@ -17,7 +17,7 @@ pub enum Op {
     Jump {
         seconds: i8,
     },
-    /// Everything that is on its way arrives.
+    /// All messages in flight are delivered.
     Exchange,
     ToHub {
         copies: u8,
@@ -47,7 +47,7 @@ pub enum Op {
         ok: bool,
     },
     Observe,
-    /// The agent dies after so many actions of its next step, and comes back with this delay.
+    /// The agent dies after `after` actions of its next step and restarts at once.
     Crash {
         after: u8,
     },
@@ -102,7 +102,7 @@ fn each_mutant_is_caught_by_random_sequences() {
         muster_model::mutants::choose(Some(mutant));
         let config =
             Config { cases: 20_000, failure_persistence: None, max_shrink_iters: 0, ..Config::default() };
-        // The same sequences each time: what one run catches, all do.
+        // A fixed seed makes every run catch the same mutants.
         let random = TestRng::deterministic_rng(RngAlgorithm::ChaCha);
         let caught = TestRunner::new_with_rng(config, random).run(&ops(), |ops| {
             run(&ops);

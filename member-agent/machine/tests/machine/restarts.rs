@@ -1,4 +1,4 @@
-//! The agent dies and comes back, the machine under it perhaps rebooted.
+//! Agent restarts, with and without a host reboot.
 
 use expect_test::expect;
 use muster_member_machine::*;

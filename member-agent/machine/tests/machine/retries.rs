@@ -1,4 +1,4 @@
-//! Retries are bounded (S12): however pods end, and however often the job moves, no limit of the job is passed.
+//! Retries are bounded (S12): no job limit is exceeded, however pods end and however often the job moves.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::rig::*;
 enum Exit {
     Success,
     Failure,
-    /// By a rule it counts for nothing.
+    /// A failure that a rule ignores.
     PassedOver,
     /// The attempt is evicted, and the job placed again.
     Moved,
@@ -85,7 +85,7 @@ impl Run {
     fn apply(&mut self, pick: u8, exit: Exit) {
         self.rig.pass(9_000);
         self.check_starts();
-        // Longer than any back-off: the lease passes too, and what runs goes on.
+        // Wait longer than any back-off. The lease expires too, and running pods continue.
         self.rig.now.boot_ms += 400_000;
         self.rig.now.real_ms += 400_000;
         self.keep_session();
@@ -109,7 +109,7 @@ impl Run {
         self.stop_stale();
     }
 
-    /// What the machine asked to stop stops.
+    /// Stops the pods that the machine asked to stop.
     fn stop_stale(&mut self) {
         if self.limits.gang_restart {
             for (id, _, _) in self.live() {
@@ -124,7 +124,7 @@ impl Run {
         self.rig.full(vec![self.attempt.clone()]);
     }
 
-    /// The job is evicted and gets another attempt, which is told what the member reported.
+    /// Evicts the job and starts another attempt with the progress that the member reported.
     fn move_on(&mut self) {
         let evicted = DesiredAttempt { stop: Some(StopReason::Evicted), ..self.attempt.clone() };
         self.rig.delta(vec![evicted], &[]);

@@ -1,4 +1,4 @@
-//! A machine with a clock, a journal and a readable log of what it asks for.
+//! A machine with a clock, a journal and a readable log of its actions.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use muster_member_machine::*;
 use muster_model::*;
 
-/// The chosen mutant is one for the whole process.
+/// The selected mutant is global to the process.
 #[cfg(mutants)]
 pub static MUTANTS: std::sync::Mutex<()> = std::sync::Mutex::new(());
 
@@ -19,11 +19,11 @@ pub struct Rig {
     pub log: String,
     /// The last report of each attempt.
     pub reports: BTreeMap<Epoch, AttemptReport>,
-    /// Whether somebody wants pods to stay that the hub moves.
+    /// Whether moves are blocked.
     pub holds_back: bool,
-    /// Nobody says whether anything can be started.
+    /// Whether `AskToAccept` is left unanswered.
     pub is_silent: bool,
-    /// Whether the hub leaves it open that an attempt is here; else it takes that at once, and the log does not show it.
+    /// Whether the hub leaves acceptances unacknowledged. Otherwise it commits them at once and the log omits them.
     pub leaves_open: bool,
     /// Reports that the log does not show, nor count.
     hidden: u64,
@@ -126,7 +126,7 @@ pub fn failed() -> Observation {
     end(EndReason::Error, Some(1))
 }
 
-/// As one ends that was asked to.
+/// Returns the end of a pod that was asked to stop.
 pub fn stopped() -> Observation {
     end(EndReason::Stopped, None)
 }
@@ -150,7 +150,7 @@ impl Rig {
         rig
     }
 
-    /// One in a session whose hello was acknowledged, with this desired set; the log begins at the set.
+    /// Creates a machine with an acknowledged session and this desired set; the log starts at the set.
     pub fn with(wanted: Vec<DesiredAttempt>) -> Rig {
         let mut rig = Rig::new();
         rig.open();
@@ -258,13 +258,13 @@ impl Rig {
         self.step(Input::Adopted { pods, absent: Absent::NeverStarted });
     }
 
-    /// The log so far, and an empty one.
+    /// Returns the log and clears it.
     pub fn take_log(&mut self) -> String {
         std::mem::take(&mut self.log)
     }
 }
 
-/// One line for what is worth reading; heartbeats and mirrors are not.
+/// Formats an action as one log line, omitting heartbeats and mirrors.
 fn describe(action: &Action, hidden: u64) -> Option<String> {
     let id = |pod: &PodId| format!("{}/{}", pod.epoch.0, pod.serial);
     Some(match action {

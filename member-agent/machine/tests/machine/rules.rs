@@ -141,7 +141,7 @@ fn failures_of_earlier_attempts_count_against_the_limit() {
     );
 }
 
-/// A member that comes back is told its attempts again, with the counts that the hub has by then.
+/// A member that reconnects receives its attempts again, with the hub's current counts.
 #[test]
 fn what_the_hub_heard_of_an_attempt_is_not_counted_twice() {
     let mut rig = Rig::with(vec![desired(5, 1, Some(3))]);
@@ -209,7 +209,7 @@ fn a_clock_that_is_set_right_ends_no_job() {
     rig.now.real_ms += 3_600_000;
     rig.pass(500);
     assert_eq!(rig.machine.phase(Epoch(5)), Some(&Phase::Active));
-    // By its own clock the time passes as ever.
+    // The deadline still expires by the boot clock.
     rig.now.boot_ms += 60_000;
     rig.pass(500);
     assert!(matches!(rig.machine.phase(Epoch(5)), Some(Phase::Ending(_))));
@@ -373,7 +373,7 @@ fn restarts_in_place_count_against_the_limit_while_the_pod_runs() {
     );
 }
 
-/// What failed is between what works: numbers do not move.
+/// GPUs keep their numbers when others between them fail.
 #[test]
 fn nothing_is_started_on_a_gpu_that_failed_until_it_works_again() {
     let mut rig = Rig::new();
@@ -395,7 +395,7 @@ fn a_pod_that_waits_for_its_scheduler_is_neither_running_nor_stopped() {
     let mut rig = Rig::with(vec![desired(5, 1, Some(1))]);
     rig.seen(pod(5, 0), Observation::Unknown);
     rig.seen(pod(5, 0), Observation::Pending);
-    // Unknown for so long, it would be stopped.
+    // A pod in an unknown state would be stopped within this time.
     rig.pass(40_000);
     assert_eq!(rig.machine.pod(pod(5, 0)).map(|view| view.pod.state.clone()), Some(PodState::Starting));
     rig.running(5, 0);

@@ -1,4 +1,4 @@
-//! Contact with the hub: what it permits, and what its loss changes.
+//! Behaviour with and without contact to the hub.
 
 use expect_test::expect;
 use muster_member_machine::*;
@@ -70,7 +70,7 @@ fn a_silent_session_is_given_up_and_after_the_lease_nothing_starts() {
          20500 persist dead 5/1 Error
     "#]]
     .assert_eq(&rig.take_log());
-    // A new session alone is not enough, its full set is.
+    // A new session is not enough; its full set is needed.
     rig.open();
     rig.ack(0, &[5]);
     rig.pass(500);

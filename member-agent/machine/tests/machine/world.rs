@@ -1,4 +1,4 @@
-//! A member, its backend, a network and a hub, as small as they can be, on one thread and true time.
+//! A minimal member, backend, network and hub, run on one thread against true time.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use crate::random::Op;
 use crate::rig::{capacity, desired, fenced};
 
 const FENCE_AFTER_MS: u64 = 14_000;
-/// Jobs of the world.
+/// Number of jobs in the test world.
 pub const JOBS: u64 = 3;
 
 /// A grant as the hub sees it.
@@ -20,7 +20,7 @@ struct Grant {
     desired: DesiredAttempt,
     /// When the last heartbeat that renewed it was received, in true time.
     heard_ms: u64,
-    /// Whether it is over for the hub.
+    /// Whether the hub considers the attempt over.
     over: bool,
 }
 
@@ -28,7 +28,7 @@ struct Grant {
 struct Process {
     start: PodStart,
     base: Option<Clock>,
-    /// It ignores SIGTERM: dead only when the grace is over.
+    /// When the pod is killed. It ignores SIGTERM and dies only when the grace period ends.
     kill_at_ms: Option<u64>,
     state: Observation,
 }
@@ -51,7 +51,7 @@ pub struct World {
     processes: BTreeMap<PodId, Process>,
     started: BTreeSet<PodId>,
     observed: BTreeMap<PodId, Observation>,
-    /// Attempts that are to be moved, and may not before somebody looks.
+    /// Attempts that are waiting for `MayAccept`.
     new_here: Vec<Epoch>,
     held_back: Vec<Epoch>,
 }
@@ -257,7 +257,7 @@ impl World {
         self.to_hub.clear();
         self.to_member.clear();
         self.machine = Machine::recover(capacity(self.boot), self.journal.clone());
-        // Every other life compacts its journal.
+        // Every second restart compacts the journal.
         if self.journal.len().is_multiple_of(2) {
             self.journal = self.machine.snapshot();
             self.machine = Machine::recover(capacity(self.boot), self.journal.clone());
@@ -411,7 +411,7 @@ impl World {
         self.to_member.push_back(ToMember::Delta { revision: Revision(0), changed, gone: vec![] });
     }
 
-    /// The hub gives up what was not renewed in time: from then on the next attempt may run anywhere.
+    /// Expires grants that were not renewed in time, after which the next attempt may run anywhere.
     fn lapse(&mut self) {
         for (epoch, grant) in &mut self.grants {
             let fenced = grant.desired.policy.partition == PartitionPolicy::Fence && !grant.over;
@@ -423,7 +423,7 @@ impl World {
         }
     }
 
-    // ---- what must hold
+    // ---- invariants
 
     /// No end is reported while something is alive.
     fn check_report(&self, message: &ToHub) {
@@ -461,7 +461,7 @@ impl World {
         epochs
     }
 
-    /// With everything healed every job is done in time.
+    /// Lifts all faults and checks that every job finishes in time.
     pub fn heal(&mut self) {
         self.crash_after = None;
         for _ in 0..2_000 {
