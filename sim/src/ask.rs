@@ -1,4 +1,4 @@
-//! What clients ask for.
+//! Client operations.
 
 use std::sync::Arc;
 
@@ -7,27 +7,27 @@ use muster_model::{Command, DocumentHash, JobSpec, Key, Revision, Uid};
 use super::leader_task::CommandText;
 use super::price_feed::PublishedPrices;
 
-/// What a client wants.
+/// An operation that a client requests.
 #[derive(Clone, Debug)]
 pub enum Ask {
-    /// A new job.
+    /// Create a job.
     Create { key: Key, submit: DocumentHash, spec: Arc<JobSpec> },
-    /// A job held, or let go.
+    /// Suspend or resume a job.
     Suspend { key: Key, suspend: bool },
-    /// A job gone.
+    /// Delete a job.
     Delete { key: Key, uid: Uid },
-    /// A job as it is.
+    /// Read a job.
     Read { key: Key, known: Revision },
-    /// A feed of prices taken into its book.
+    /// Import a price feed into its PriceBook.
     Prices(Arc<PublishedPrices>),
-    /// A game day run by its plan as it is now.
+    /// Run a game day with its current plan.
     RunDay { day: Arc<str> },
-    /// Something of the founder's.
+    /// Propose an administrative command.
     Found { command: Command },
 }
 
 impl Ask {
-    /// The job that it is about.
+    /// Returns the job that the operation targets.
     pub(super) fn key(&self) -> Option<&Key> {
         match self {
             Ask::Create { key, .. } | Ask::Suspend { key, .. } | Ask::Delete { key, .. } => Some(key),

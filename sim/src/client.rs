@@ -1,12 +1,12 @@
-//! Clients: they submit, suspend, resume, delete and read jobs, each under a serial of its own, and remember what they
-//! were told. They are the oracle.
+//! Clients that submit, suspend, resume, delete and read jobs, each under its own serial. They record the responses and
+//! act as the test oracle.
 //!
 //! ```text
 //!  op --try--> replica: leads? read, then propose --> Reply --> done, or the next try of the same op
 //! ```
 //!
-//! An op that got no answer is tried again, elsewhere, under the same idempotency key. A try that was not heard of any
-//! more may still be carried out: what it touched is left out of checks that would have to know.
+//! An unanswered op is retried elsewhere with the same idempotency key. An unanswered try may still take effect, so its
+//! object is excluded from checks that depend on the outcome.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -29,17 +29,17 @@ use crate::invariants::check_read;
 
 /// Clients that work on jobs.
 pub const CLIENTS: usize = 6;
-/// The one after them founds the federation and asks whether it writes.
+/// The client that founds the federation and probes whether it accepts writes.
 pub const FOUNDER: usize = CLIENTS;
-/// And this one takes prices in.
+/// The client that imports prices.
 pub const IMPORTER: usize = FOUNDER + 1;
-/// And this one asks for chaos.
+/// The client that requests chaos.
 pub const CHAOS: usize = IMPORTER + 1;
 
-/// The first ops.
+/// When clients issue their first ops.
 pub const FIRST_MS: u64 = 4_000;
 
-/// Of jobs, where there is a burst pool, so many may run there only.
+/// Share of jobs restricted to the burst pool, if there is one.
 const POOL_JOBS_PERMILLE: u64 = 100;
 
 /// One try of one op.
@@ -64,37 +64,36 @@ pub struct Response {
     reply: Reply,
 }
 
-/// What a client is told.
+/// The result that a client receives.
 #[derive(Clone, Debug)]
 enum Reply {
     Stored(Arc<Object>),
-    /// There is nothing of that name, or not any more.
+    /// No object of that name exists.
     Gone,
-    /// It is there, but another one, or too far for what was asked.
+    /// The object was replaced, or has progressed too far for the request.
     TooLate,
     Done,
     Refused(Rejection),
-    /// Not done, and never will be: that one may lead.
+    /// The try was not and will not be executed; carries a leader hint.
     Elsewhere(Option<usize>),
-    /// Nobody knows.
+    /// The outcome is unknown.
     Unknown,
 }
 
-/// One client.
 pub struct Client {
     random: Random,
     turn: u64,
     op: Option<Op>,
     next_op: u64,
-    /// When its next op is due. People go on wanting things while the hub is away: what is overdue comes all the sooner.
+    /// When the next op is due. Demand continues while the hub is down, so overdue ops follow in quick succession.
     next_at: u64,
     jobs: BTreeMap<Key, OwnJob>,
     known: Revision,
     leader: usize,
-    /// The next try goes to `leader`; else to anybody, since the last one got no answer.
+    /// Whether the next try goes to `leader`. After an unanswered try it goes to a random replica.
     knows_whom: bool,
     pub(super) founding: Vec<Command>,
-    /// What is asked of chaos.
+    /// Queued chaos requests.
     pub(super) asks: VecDeque<Ask>,
 }
 
@@ -105,7 +104,7 @@ struct Op {
     ask: Ask,
     tries: u32,
     resolved: u32,
-    /// For each try, the version of its object that it must not be older than.
+    /// For each try, the oldest revision of the object that it may observe.
     floors: Vec<Revision>,
 }
 
@@ -114,7 +113,7 @@ struct Op {
 struct OwnJob {
     uid: Option<Uid>,
     suspended: bool,
-    /// A try that may still be carried out would change it.
+    /// An unanswered try may still change the job.
     haunted: bool,
 }
 
@@ -135,14 +134,14 @@ impl Client {
         }
     }
 
-    /// Whether it waits for nothing.
+    /// Whether the client has no current or queued op.
     pub(super) fn is_idle(&self) -> bool {
         self.op.is_none() && self.founding.is_empty() && self.asks.is_empty()
     }
 }
 
 impl World {
-    /// A client goes on: with its next op, or with the next try of the one that got no answer.
+    /// Starts a client's next op, or retries the unanswered one.
     pub(super) fn client_turn(&mut self, client: usize, turn: u64) {
         if self.clients[client].turn != turn {
             return;
@@ -171,7 +170,7 @@ impl World {
         if client == CHAOS {
             return self.clients[client].asks.pop_front();
         }
-        // A pool whose members were too dear needs to hear of better prices.
+        // A pool whose members were too expensive needs updated prices.
         if client == IMPORTER && (self.clients_work || self.pools.is_some()) {
             return self.next_import();
         }
@@ -240,7 +239,7 @@ impl World {
         let request = Request { id, ask: op.ask.clone() };
         let any = matches!(op.ask, Ask::Read { .. });
         let replica = if any { here.random.index(REPLICAS) } else { here.leader };
-        // The founder also asks whether the hub writes again: it shall not be late itself.
+        // The founder also probes when the hub accepts writes again, so it must retry quickly.
         let patience = if client == FOUNDER { 500 } else { here.random.between(2_500, 6_000) };
         self.trace.line(
             self.now,
@@ -260,7 +259,7 @@ impl World {
         self.queue.push(self.now + ms, Event::Client { client, turn });
     }
 
-    /// Sends the founder on its way.
+    /// Queues commands for the founder and wakes it.
     pub(super) fn found(&mut self, commands: Vec<Command>) {
         self.clients[FOUNDER].founding.extend(commands);
         self.wake_client(FOUNDER, 1);
@@ -308,7 +307,7 @@ impl World {
         put(key, PutMode::Create { uid }, Spec::Job(Arc::clone(spec)), Some(submit))
     }
 
-    /// The state may be read: answer from it, or go on with what was read.
+    /// Handles a finished read: answers from the state, or continues the op with the value read.
     pub(super) fn read_ended(&mut self, replica: usize, id: TryId, outcome: ReadOutcome) {
         let life = self.replicas[replica].life;
         let Some(request) = self.requests.remove(&(replica, life, id)) else { return };
@@ -392,7 +391,7 @@ impl World {
         }
     }
 
-    /// What was told is what the log has, and not older than what anybody knew when the try began.
+    /// Checks that a reply matches the log and is no older than any version a client knew when the try began.
     fn compare_with_log(&mut self, ask: &Ask, floor: Revision, reply: &Reply) {
         let Some(key) = ask.key() else { return };
         let checks = &mut self.checks;
@@ -412,7 +411,7 @@ impl World {
         }
     }
 
-    /// Tries again soon, at the replica now held for the leader.
+    /// Schedules a retry at the presumed leader.
     fn wake_try(&mut self, client: usize, ms: u64) {
         self.clients[client].knows_whom = true;
         self.wake_client(client, ms);
@@ -464,7 +463,7 @@ impl World {
         }
     }
 
-    /// What clients want still: to hold a run open until they have it.
+    /// Whether all clients are done. A run stays open until they are.
     pub(super) fn clients_are_idle(&self) -> bool {
         self.clients.iter().all(Client::is_idle)
     }

@@ -22,7 +22,7 @@ pub(super) fn put(key: &Key, mode: PutMode, spec: Spec, submit: Option<DocumentH
     }))
 }
 
-/// A command that removes this very object.
+/// A command that deletes the object with this uid.
 pub(super) fn delete(key: &Key, uid: Uid) -> Command {
     Command::Delete(Delete {
         key: key.clone(),
@@ -33,7 +33,7 @@ pub(super) fn delete(key: &Key, uid: Uid) -> Command {
     })
 }
 
-/// The job held or let go, if it is there to be changed at all.
+/// A command that suspends or resumes a job, unless it is finished or being deleted.
 pub(super) fn suspension(object: &Object, suspend: bool) -> Option<Command> {
     let job = object.job()?;
     if object.meta.deletion.is_some() || job.is_finished() {

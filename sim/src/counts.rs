@@ -1,11 +1,11 @@
-//! What a run did: so that a simulator that finds nothing can be judged.
+//! Run statistics, which show how much a run without violations has exercised.
 
 use std::collections::BTreeMap;
 
 use super::coverage::Coverage;
 use super::schedule::FaultKind;
 
-/// Numbers of one run, or of many.
+/// Statistics of one or more runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Planned faults that took effect, by kind.
@@ -24,15 +24,14 @@ pub struct Counts {
     pub answered: u64,
     /// Jobs whose creation was acknowledged.
     pub jobs: u64,
-    /// Attempts granted.
+    /// Number of attempts granted.
     pub grants: u64,
     /// Attempts ended by their deadline.
     pub fenced: u64,
-    /// Entries committed.
+    /// Number of entries committed.
     pub entries: u64,
     /// Terms that had a leader.
     pub terms: u64,
-    /// Virtual milliseconds.
     pub virtual_ms: u64,
     /// Operations and virtual milliseconds of the run that had the fewest; none for a run that is not over.
     pub least: Option<(u64, u64)>,
@@ -40,27 +39,28 @@ pub struct Counts {
     pub changes_watched: u64,
     /// Watches that were cut and went on elsewhere.
     pub watches_cut: u64,
-    /// Named histories that came about.
+    /// Named histories that were played out.
     pub stories: BTreeMap<&'static str, u64>,
     /// Days without a hub.
     pub outages: Outages,
 }
 
-/// What became of attempts while the hub was gone for a day.
+/// The fate of attempts during day-long hub outages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Outages {
-    /// How often it was.
+    /// Number of outages.
     pub days: u64,
-    /// Attempts under `Keep` and `DuplicateOk` that ran when it went: each was neither ended by that nor doubled.
+    /// Attempts under `Keep` or `DuplicateOk` that were running when an outage began; none was ended or duplicated by
+    /// it.
     pub kept: u64,
-    /// Those of them that ended meanwhile: each was told afterwards.
+    /// Kept attempts that ended during an outage; each was reported afterwards.
     pub completions: u64,
     /// Attempts under `Fence`: each ended at its deadline and was requeued once.
     pub fenced: u64,
 }
 
 impl Counts {
-    /// A fault took effect now and lasts until then.
+    /// Records a fault that takes effect at `now` and lasts until `until`.
     pub fn struck(&mut self, kind: FaultKind, now: u64, until: u64) {
         *self.faults.entry(kind).or_default() += 1;
         for (other, _) in self.lasting.iter().filter(|(_, until)| **until > now) {
@@ -75,7 +75,7 @@ impl Counts {
         self.faults.values().sum()
     }
 
-    /// Adds those of another run.
+    /// Adds the counts of another run.
     pub fn add(&mut self, other: &Counts) {
         other.faults.iter().for_each(|(kind, times)| *self.faults.entry(*kind).or_default() += times);
         other.pairs.iter().for_each(|(pair, times)| *self.pairs.entry(*pair).or_default() += times);

@@ -1,5 +1,5 @@
-//! Which branches of the parts under test a run took: commands with what apply answered, and inputs of machine and leader
-//! with what they did. What is in no cell was not reached, and a simulator that finds nothing there proves nothing.
+//! Coverage of the parts under test: commands against apply's answers, and machine and leader inputs against their
+//! actions. An empty cell was never reached, so the simulator proves nothing about it.
 
 use std::collections::BTreeMap;
 
@@ -7,30 +7,29 @@ use muster_leader::{Action as LeaderAction, Input as LeaderInput};
 use muster_member_machine::{Action as AgentAction, Input as AgentInput, Observation};
 use muster_model::{Answer, BurstCommand, Command, Rejection, ToHub, ToMember};
 
-/// What came in, and what followed: how often.
+/// Counts by (input, output) pair.
 pub type Cells = BTreeMap<(&'static str, &'static str), u64>;
 
-/// One table: its rows, its columns, and what was seen.
+/// The definition of one coverage table.
 #[derive(Clone, Copy, Debug)]
 pub struct Grid {
-    /// What it is about.
     pub title: &'static str,
-    /// What may come in.
+    /// Names of the possible inputs.
     pub rows: &'static [&'static str],
-    /// What may follow.
+    /// Names of the possible outputs.
     pub columns: &'static [&'static str],
-    /// Where its cells are.
+    /// Selects this table's counts.
     pub cells: fn(&Coverage) -> &Cells,
 }
 
-/// All tables.
+/// All coverage tables.
 pub const GRIDS: [Grid; 3] = [
     Grid { title: "apply", rows: COMMANDS, columns: ANSWERS, cells: |seen| &seen.apply },
     Grid { title: "agent machine", rows: AGENT_INPUTS, columns: AGENT_ACTIONS, cells: |seen| &seen.agent },
     Grid { title: "leader", rows: LEADER_INPUTS, columns: LEADER_ACTIONS, cells: |seen| &seen.leader },
 ];
 
-/// What was reached.
+/// The (input, output) pairs that were reached.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Coverage {
     apply: Cells,
@@ -38,7 +37,7 @@ pub struct Coverage {
     leader: Cells,
 }
 
-/// A step that led to nothing.
+/// The column for steps without output.
 const NOTHING: &str = "nothing";
 
 impl Coverage {
@@ -57,7 +56,7 @@ impl Coverage {
         tell(&mut self.leader, input, actions.iter().map(leader_action_name));
     }
 
-    /// Adds what another run reached.
+    /// Adds the coverage of another run.
     pub fn add(&mut self, other: &Coverage) {
         let pairs = [
             (&mut self.apply, &other.apply),
@@ -71,13 +70,13 @@ impl Coverage {
 }
 
 impl Grid {
-    /// Rows that never came.
+    /// Returns the inputs that never occurred.
     pub fn rows_never(&self, seen: &Coverage) -> Vec<&'static str> {
         let cells = (self.cells)(seen);
         self.rows.iter().filter(|row| !cells.keys().any(|(found, _)| found == *row)).copied().collect()
     }
 
-    /// Columns that never followed.
+    /// Returns the outputs that never occurred.
     pub fn columns_never(&self, seen: &Coverage) -> Vec<&'static str> {
         let cells = (self.cells)(seen);
         self.columns
@@ -154,7 +153,7 @@ names! {
 }
 
 names! {
-    /// What apply answered.
+    /// The name of an answer from apply.
     answer_name, ANSWERS, Answer {
         Answer::Done => "done",
         Answer::Stored(_) => "stored",
@@ -177,7 +176,7 @@ names! {
 }
 
 names! {
-    /// What the machine of an agent heard.
+    /// The name of an agent machine input.
     agent_input_name, AGENT_INPUTS, AgentInput {
         AgentInput::Adopted { .. } => "adopted",
         AgentInput::SessionOpened { .. } => "session opened",
@@ -206,7 +205,7 @@ names! {
 }
 
 names! {
-    /// What the machine of an agent did.
+    /// The name of an agent machine action.
     agent_action_name, AGENT_ACTIONS, AgentAction {
         AgentAction::Persist(_) => "persist",
         AgentAction::Send { message: ToHub::Hello(_), .. } => "hello",
@@ -228,7 +227,7 @@ names! {
 }
 
 names! {
-    /// What a leader heard.
+    /// The name of a leader input.
     leader_input_name, LEADER_INPUTS, LeaderInput {
         LeaderInput::StateChanged { .. } => "state changed",
         LeaderInput::SessionOpened { .. } => "session opened",
@@ -247,7 +246,7 @@ names! {
 }
 
 names! {
-    /// What a leader did.
+    /// The name of a leader action.
     leader_action_name, LEADER_ACTIONS, LeaderAction {
         LeaderAction::StartRead { .. } => "start read",
         LeaderAction::Send { message: ToMember::Ack { .. }, .. } => "ack",

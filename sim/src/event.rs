@@ -1,4 +1,4 @@
-//! What is going to happen, in the order of time, then of sequence.
+//! Scheduled events, ordered by time and then by sequence number.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -14,15 +14,15 @@ use super::pools::PoolEvent;
 
 /// Replicas of the hub.
 pub const REPLICAS: usize = 3;
-/// Members.
+/// Number of permanent members.
 pub const MEMBERS: usize = 2;
 /// Hosts: replicas first, then members.
 pub const HOSTS: usize = REPLICAS + MEMBERS;
 /// One more member, for a clone of one of the others.
 pub const SPARE: usize = MEMBERS;
-/// Members of burst pools, after it: which of them are there changes.
+/// Member slots for burst pools, after the spare. Their occupancy changes during a run.
 pub const POOL_SLOTS: [usize; 3] = [SPARE + 1, SPARE + 2, SPARE + 3];
-/// Hosts with those of the spare member and of members of burst pools.
+/// Number of hosts, including the spare member and the burst pool slots.
 pub const ALL_HOSTS: usize = HOSTS + 1 + POOL_SLOTS.len();
 
 /// The host of a member.
@@ -30,37 +30,37 @@ pub fn member_host(member: usize) -> usize {
     REPLICAS + member
 }
 
-/// Which life of a process an event is for. A process that died does not hear it.
+/// The process incarnation that an event is for. Events for a dead process are dropped.
 pub type Life = u64;
 
-/// One thing that is going to happen.
+/// A scheduled event.
 #[derive(Debug)]
 pub enum Event {
-    /// Raft's clock.
+    /// A tick of raft's clock.
     ReplicaTick { replica: usize, life: Life },
-    /// The consensus thread takes what lies in its inbox.
+    /// The consensus thread processes its inbox.
     Turn { replica: usize, life: Life },
     /// The leader task's clock.
     TaskTick { replica: usize, life: Life },
-    /// The leader task takes what lies in its inbox.
+    /// The leader task processes its inbox.
     TaskTurn { replica: usize, life: Life },
     /// A snapshot is written.
     SnapshotWritten { replica: usize, life: Life },
     /// A raft message arrives.
     Peer { from: usize, to: usize, bytes: Bytes },
-    /// Something that the network brought while its host stood still.
+    /// A network event that arrived while its host was paused.
     Arrived { event: Box<Event> },
     /// The hub no longer has these jobs.
     Forget { member: usize, life: Life, uids: Vec<Uid> },
-    /// What would start a pod answers.
+    /// The backend confirms that it can start pods.
     MayAccept { member: usize, life: Life, epoch: Epoch },
-    /// Nobody holds back any more what the hub moves.
+    /// Nothing blocks the move of an attempt any more.
     MayMove { member: usize, life: Life, epoch: Epoch },
     /// A client's request arrives.
     Request { replica: usize, request: Box<Request> },
     /// An answer arrives at a client.
     Response { response: Box<Response> },
-    /// A client goes on.
+    /// A client takes its next turn.
     Client { client: usize, turn: u64 },
     /// A member's stream asks to be opened.
     Dial { stream: u64 },
@@ -70,25 +70,25 @@ pub enum Event {
     StreamDown { stream: u64 },
     /// A member without a stream dials.
     Redial { member: usize, life: Life },
-    /// A dialling member waited long enough.
+    /// A member's connection attempt times out.
     DialTimeout { stream: u64 },
     /// The agent's clock.
     AgentTick { member: usize, life: Life },
-    /// The agent looked at its backend for the first time.
+    /// The agent finishes the initial scan of its backend.
     Adopt { member: usize, life: Life },
-    /// The backend tells of a pod.
+    /// The backend reports a pod's state.
     Observe { member: usize, life: Life, pod: PodId, seen: Box<Observation> },
-    /// A pod's shim looks at the clock.
+    /// A pod's shim checks the clock.
     Shim { member: usize, boot: u128, pod: PodId },
     /// A process starts again.
     StartReplica { replica: usize, life: Life },
     /// An agent starts again.
     StartAgent { member: usize, life: Life },
-    /// An operator looks after a machine that is down.
+    /// An operator handles a machine that is down.
     DeclareLost { member: usize, life: Life },
-    /// An operator looks after a replica that is down.
+    /// An operator repairs a replica that is down.
     CareForReplica { replica: usize, life: Life },
-    /// An operator looks at the members.
+    /// An operator checks the members.
     LookAfterMembers,
     /// The agent reads its inventory again.
     Inventory { member: usize },
@@ -96,31 +96,31 @@ pub enum Event {
     Vanish { member: usize },
     /// A member has to join again.
     Rejoin { member: usize },
-    /// Whether its new certificate is there.
+    /// A rejoining member checks whether its new certificate was issued.
     Rejoined { member: usize, from: TimeMs },
     /// A planned fault begins.
     Fault { number: usize },
-    /// And ends.
+    /// A planned fault ends.
     Mend { number: usize },
-    /// A watcher reads on.
+    /// A watcher reads its next changes.
     Watch { watcher: usize },
-    /// A host of faults looks at its clock.
+    /// A fault host checks its clock.
     FaultLook { host: usize, life: Life },
-    /// Whoever is held down at his start looks at his.
+    /// A process that is held down at startup checks its clock.
     HeldLook { host: usize, life: Life },
-    /// So does a guard.
+    /// A guard checks its clock.
     GuardLook { host: usize, number: u64 },
-    /// A host of faults reports or asks.
+    /// A fault host's report or poll arrives.
     FaultQuestion { from: usize, to: usize, question: Box<FaultQuestion> },
-    /// And is answered.
+    /// An answer arrives at a fault host.
     FaultAnswer { from: usize, answer: Box<FaultAnswer> },
-    /// Or is not.
+    /// A fault host's report times out.
     FaultTimeout { host: usize, life: Life, number: u64 },
-    /// Something of a burst pool.
+    /// A burst pool event.
     Pool(PoolEvent),
 }
 
-/// Which part of a host an event belongs to: what a pause of it holds back.
+/// The part of a host that an event belongs to, which determines the pauses that delay it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Part {
     /// A process of Muster.
@@ -130,7 +130,7 @@ pub enum Part {
 }
 
 impl Event {
-    /// Whether it is a look at the clock rather than something that arrives.
+    /// Whether the event is a timer rather than a message.
     pub fn is_timer(&self) -> bool {
         matches!(
             self,
@@ -144,21 +144,21 @@ impl Event {
     }
 }
 
-/// When an event is due: time, then sequence; and where it lies until then. Small, since a heap moves it about all the time.
+/// An event's due time, sequence number and storage slot. Kept small because the heap moves it constantly.
 type Due = Reverse<(u64, u64, usize)>;
 
-/// Everything to come.
+/// The queue of scheduled events.
 #[derive(Debug, Default)]
 pub struct Queue {
     due: BinaryHeap<Due>,
     sequence: u64,
     events: Vec<Option<Event>>,
-    /// Places without an event.
+    /// Unused slots in `events`.
     free: Vec<usize>,
 }
 
 impl Queue {
-    /// Something is going to happen then, after everything that was planned for the same time before.
+    /// Schedules an event at `at_ms`, after all events already scheduled for that time.
     pub fn push(&mut self, at_ms: u64, event: Event) {
         let place = self.free.pop().unwrap_or(self.events.len());
         match self.events.get_mut(place) {
@@ -169,7 +169,7 @@ impl Queue {
         self.due.push(Reverse((at_ms, self.sequence, place)));
     }
 
-    /// The next event, if it is due by then.
+    /// Removes the next event if it is due by `until_ms`.
     pub fn pop(&mut self, until_ms: u64) -> Option<(u64, Event)> {
         let first = self.due.peek_mut().filter(|first| first.0.0 <= until_ms)?;
         let Reverse((at, _, place)) = PeekMut::pop(first);

@@ -1,6 +1,6 @@
-//! What a member's machines have, Node by Node, and what of it is broken.
+//! A member's hardware and its failures, Node by Node.
 //!
-//! Positions do not move: a Node that is gone stays as one that has nothing, and a GPU that failed leaves its number free.
+//! Positions are stable: a lost Node remains with zero capacity, and a failed GPU leaves a gap in the numbering.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ pub const GPUS: u32 = 8;
 /// GPUs of a member that may be broken at once.
 const MOST_GPUS: usize = 4;
 
-/// A member's Nodes: what broke, by the fault that broke it.
+/// A member's broken GPUs and Nodes, keyed by the fault that broke them.
 #[derive(Clone, Debug, Default)]
 pub struct Hardware {
     gpus: BTreeMap<usize, (u32, u32)>,
@@ -21,7 +21,7 @@ pub struct Hardware {
 }
 
 impl Hardware {
-    /// A fault breaks a GPU. False if enough is broken.
+    /// Breaks a GPU. Returns false if the limit of broken GPUs is reached.
     pub(super) fn break_gpu(&mut self, fault: usize, node: u32, gpu: u32) -> bool {
         let may = self.gpus.len() < MOST_GPUS;
         if may {
@@ -30,7 +30,7 @@ impl Hardware {
         may
     }
 
-    /// A fault takes a Node. False if one is gone already.
+    /// Removes a Node. Returns false if one is already lost.
     pub(super) fn lose_node(&mut self, fault: usize, node: u32) -> bool {
         let may = self.nodes.is_empty();
         if may {
@@ -39,7 +39,7 @@ impl Hardware {
         may
     }
 
-    /// What this fault broke is whole again.
+    /// Repairs the hardware that this fault broke.
     pub(super) fn repair(&mut self, fault: usize) {
         self.gpus.remove(&fault);
         self.nodes.remove(&fault);
@@ -50,7 +50,7 @@ impl Hardware {
         self.gpus.values().copied().collect()
     }
 
-    /// The Nodes, with all GPUs of those that are there.
+    /// Returns the Node shapes, with all GPUs of the remaining Nodes.
     pub(super) fn shapes(&self) -> Vec<NodeShape> {
         let Some(gone) = self.nodes.values().next() else { return vec![shape(NODES)] };
         (0..NODES).map(|node| if node == *gone { nothing() } else { shape(1) }).collect()

@@ -1,4 +1,4 @@
-//! The pods of a member's host: started by its agent, held by their shims, told of by the backend.
+//! The pods on a member's host: started by the agent, supervised by shims and reported by the backend.
 
 use muster_member_machine::{EndReason, Input as AgentInput, Observation, PodId, PodStart};
 
@@ -10,7 +10,7 @@ use super::scenario::Sign;
 use super::world::World;
 use crate::invariants::LivePod;
 
-/// A shim is late by so much at most; the kill budget covers it.
+/// Maximum scheduling delay of a shim; the kill budget covers it.
 const SHIM_LATE_MS: u64 = 400;
 
 impl World {
@@ -45,7 +45,7 @@ impl World {
         self.schedule_shim(member, id);
     }
 
-    /// How a new pod behaves. One that fails does so soon; a retry does not fail for ever.
+    /// Picks a new pod's behaviour. Failing pods fail early, and retries do not fail forever.
     fn nature(&mut self, may_fail: bool) -> Nature {
         let fails_permille = if self.scenario.is_about_fences() { 400 } else { 100 };
         let fails = may_fail && self.random.chance(fails_permille);
@@ -67,7 +67,7 @@ impl World {
         }
     }
 
-    /// Lets the shim look at the clock when something is due.
+    /// Schedules the shim's next clock check.
     pub(super) fn schedule_shim(&mut self, member: usize, id: PodId) {
         let now = self.now;
         let (boot, clock) = (self.members[member].boot, &self.hosts[member_host(member)].clock);
@@ -81,7 +81,7 @@ impl World {
         self.queue.push(due + late, Event::Shim { member, boot, pod: id });
     }
 
-    /// All shims look soon: the clock jumped, or the host goes on.
+    /// Wakes all shims soon, after a clock jump or a resume.
     pub(super) fn wake_shims(&mut self, member: usize, within_ms: u64) {
         let boot = self.members[member].boot;
         let live: Vec<PodId> = self.members[member]
@@ -116,7 +116,7 @@ impl World {
         self.schedule_shim(member, id);
     }
 
-    /// The backend will tell of a pod.
+    /// Schedules the backend's report of a pod.
     fn pod_changed(&mut self, member: usize, id: PodId) {
         let (now, clock) = (self.now, &self.hosts[member_host(member)].clock);
         let Some(pod) = self.members[member].pods.get_mut(&id) else { return };
@@ -133,7 +133,7 @@ impl World {
         self.queue.push(now + late, Event::Observe { member, life, pod: id, seen });
     }
 
-    /// A pod that runs is dead at once, not by its own doing.
+    /// Kills a running pod from outside.
     pub(super) fn crash_pod(&mut self, member: usize, id: PodId, reason: EndReason) {
         let (now, clock) = (self.now, &self.hosts[member_host(member)].clock);
         let Some(pod) = self.members[member].pods.get_mut(&id) else { return };
@@ -142,14 +142,15 @@ impl World {
         self.pod_changed(member, id);
     }
 
-    /// The backend can tell of a pod again.
+    /// Makes a pod's state known to the backend again.
     pub(super) fn show_pod(&mut self, member: usize, id: PodId) {
         if self.members[member].pods.contains_key(&id) {
             self.pod_changed(member, id);
         }
     }
 
-    /// The Node of a pod reaches its API server no more; or again: then the kubelet tells, and ends what is to be deleted.
+    /// Cuts or restores the link from a pod's Node to its API server. Once restored, the kubelet reports the pod and
+    /// stops it if it was deleted.
     pub(super) fn cut_node(&mut self, member: usize, id: PodId, is_cut: bool) {
         let (now, clock) = (self.now, &self.hosts[member_host(member)].clock);
         let Some(pod) = self.members[member].pods.get_mut(&id) else { return };
@@ -163,7 +164,7 @@ impl World {
         }
     }
 
-    /// A controller of the cluster gives up on a pod whose Node is silent, and the agent sees what it wrote.
+    /// Lets a cluster controller give up on a pod whose Node is unreachable; the agent observes the update.
     pub(super) fn cluster_gives_up(&mut self, member: usize, id: PodId, who: Disruption) {
         let (now, clock) = (self.now, &self.hosts[member_host(member)].clock);
         let Some(pod) = self.members[member].pods.get_mut(&id) else { return };
@@ -188,8 +189,8 @@ impl World {
         self.agent_step(member, AgentInput::PodChanged { pod, seen });
     }
 
-    /// Pods whose processes run by true time: not those of a suspended host, nor those whose shim has not looked at the
-    /// clock since it went on.
+    /// Returns the pods that run in true time. Excludes pods on a suspended host, and pods whose shim has not checked
+    /// the clock since the host resumed.
     pub(super) fn live_pods(&self) -> Vec<LivePod> {
         let mut live = Vec::new();
         for (index, member) in self.members.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! The state machine behind a simulated log: the real state, and a record of what was applied.
+//! The state machine behind a simulated log: the real state, and a record of the applied entries.
 
 use std::cell::RefCell;
 use std::io::{self, Read, Write};
@@ -17,24 +17,22 @@ use super::once::{Made, Once, Origin};
 /// One entry as it was applied.
 #[derive(Debug)]
 pub struct Step {
-    /// Its index.
     pub index: u64,
-    /// Its bytes.
     pub bytes: Bytes,
-    /// The state's digest after it.
+    /// The state's digest after the entry.
     pub digest: u128,
-    /// What is looked at where an entry is applied first.
+    /// The result to check, if this replica is the first to apply the entry.
     pub first: Option<Rc<Made>>,
 }
 
-/// What a turn brought about, for the leader task.
+/// A batch of applied entries, for the leader task.
 #[derive(Clone, Debug)]
 pub struct Happened {
     /// The last entry.
     pub applied: u64,
-    /// The state after it.
+    /// The state after the batch.
     pub state: Arc<State>,
-    /// Its events; none if a snapshot took the state's place.
+    /// The batch's events; `None` if a snapshot replaced the state.
     pub events: Option<Vec<Event>>,
 }
 
@@ -49,18 +47,18 @@ impl Happened {
     }
 }
 
-/// What a machine did since somebody looked last.
+/// A state machine's output since it was last drained.
 #[derive(Debug, Default)]
 pub struct Outlet {
     /// Entries that were applied.
     pub steps: Vec<Step>,
     /// Index and digest of snapshots that were restored.
     pub restored: Vec<(u64, u128)>,
-    /// What the leader task is told.
+    /// Applied batches for the leader task.
     pub happened: Vec<Happened>,
 }
 
-/// The machine.
+/// The state machine of one simulated replica.
 pub struct HubMachine {
     origin: Origin,
     /// The last entry in the snapshot that the state came from.
@@ -68,7 +66,7 @@ pub struct HubMachine {
     state: Arc<State>,
     events: Vec<Event>,
     applied: u64,
-    /// Whether the entry that opens a restored hub was among the last.
+    /// Whether the latest batch included the entry that opens a restored hub.
     reopened: bool,
     watch_cache: WatchCache,
     outlet: Rc<RefCell<Outlet>>,
@@ -91,7 +89,6 @@ impl HubMachine {
         }
     }
 
-    /// What watches read.
     pub fn watch_cache(&self) -> &WatchCache {
         &self.watch_cache
     }
@@ -185,7 +182,7 @@ pub fn write_state(state: &State, out: &mut dyn Write) -> io::Result<()> {
     log::write_snapshot(out, &to_wire(state.header()), objects)
 }
 
-/// Reads one.
+/// Reads a snapshot.
 pub fn read_state(reader: &mut dyn Read) -> Result<State, MachineError> {
     let (header, objects) = log::read_snapshot(reader)?;
     Ok(State::restore(&from_wire(header), objects.into_iter())?)

@@ -1,4 +1,4 @@
-//! Who speaks for a member, and by which certificate: shown to the check of S20.
+//! Passes each member's activity and certificate to the S20 check.
 
 use bytes::Bytes;
 use muster_leader::SessionId;
@@ -17,7 +17,7 @@ impl World {
         self.checks.revoked.acknowledged(speaker, &mut self.checks.found);
     }
 
-    /// A leader proposed an entry in a member's name. The member may speak by its newest certificate.
+    /// Records an entry that a leader proposed for a member, assuming the member's newest certificate.
     pub(super) fn check_proposed(&mut self, member: &MemberName, entry: &Bytes) {
         let Some(here) = self.members.iter().find(|here| here.name == *member) else { return };
         let speaker = Speaker { member, issued: here.certificate.from, at: self.now };
@@ -25,7 +25,7 @@ impl World {
     }
 }
 
-/// In whose name a leader proposes a command, if it is the word of a member.
+/// Returns the member on whose behalf a leader proposes this command, if any.
 pub(super) fn in_the_name_of(command: &Command) -> Option<&MemberName> {
     match command {
         Command::ReportAttempts { member, .. } | Command::SetReady { member, ready: true, .. } => {

@@ -18,9 +18,9 @@ use super::stream::Down;
 use super::world::World;
 use crate::invariants::FenceBeforeGrant;
 
-/// Between two looks of the leader at its clock.
+/// Interval between leader ticks.
 const TICK_MS: u64 = 400;
-/// So many of them between two tellings of what only its edge knows.
+/// Number of ticks between updates of the facts that only the leader's driver knows.
 const FACTS_TICKS: u64 = 3;
 
 /// The task of one process.
@@ -29,13 +29,13 @@ pub struct LeaderTask {
     pub(super) inbox: VecDeque<TaskInput>,
     is_due: bool,
     reign: Option<Reign>,
-    /// Streams that the leader took, by the number it knows them by.
+    /// The leader's accepted streams, by session id.
     held: BTreeMap<SessionId, u64>,
     next_session: u64,
     ticks: u64,
 }
 
-/// One leadership.
+/// The state of one term of leadership.
 struct Reign {
     leader: Box<Leader>,
     term: u64,
@@ -44,29 +44,27 @@ struct Reign {
     lapsed: BTreeSet<Epoch>,
 }
 
-/// What the task hears.
+/// An input to the leader task.
 pub enum TaskInput {
     /// Role or term changed.
     Role,
     /// Entries were applied.
     Happened(Happened),
-    /// Something that the leader asked for came to its end.
+    /// A read or proposal of the leader finished.
     Ended(Ended),
     /// A member opened a stream.
     Open { stream: u64, member: MemberName, certificate_from: TimeMs },
-    /// A member said something.
+    /// A member sent a message.
     From { stream: u64, message: ToHub },
     /// A stream is gone.
     Closed { stream: u64 },
-    /// Time passed.
     Tick,
 }
 
-/// Ends of what the leader asked for.
+/// The result of a leader's read or proposal.
 pub enum Ended {
-    /// A round.
+    /// A ReadIndex round finished.
     Read { term: u64, round: RoundId, index: u64 },
-    /// A proposal.
     Proposal { term: u64, id: ProposalId, outcome: Outcome },
 }
 
@@ -82,7 +80,7 @@ impl LeaderTask {
         self.reign.as_ref().is_some_and(|reign| reign.leader.session_of(member).is_some())
     }
 
-    /// The streams that the leader took.
+    /// Returns the leader's accepted streams.
     pub(super) fn held_streams(&self) -> impl Iterator<Item = u64> {
         self.held.values().copied()
     }
@@ -100,7 +98,7 @@ impl World {
         self.wake_task(replica);
     }
 
-    /// Gives the task something.
+    /// Queues an input for the task.
     pub(super) fn tell_task(&mut self, replica: usize, input: TaskInput) {
         if let Some(process) = &mut self.replicas[replica].process {
             process.task.inbox.push_back(input);
@@ -108,7 +106,7 @@ impl World {
         self.wake_task(replica);
     }
 
-    /// The task has a turn soon if there is something for it.
+    /// Schedules a turn if the task's inbox is not empty.
     pub(super) fn wake_task(&mut self, replica: usize) {
         let life = self.replicas[replica].life;
         let delay = self.random.below(3);
@@ -282,7 +280,7 @@ impl World {
         let mut acknowledged = Vec::new();
         for action in &actions {
             match action {
-                // What was not accepted is over by the order in the log alone: it may be renewed until then.
+                // Log order alone ends an unaccepted attempt, so it may be renewed until then.
                 Action::Propose { command: Command::FenceAttempts { attempts, reason, .. }, .. }
                     if *reason != FenceReason::NotAccepted =>
                 {
@@ -346,12 +344,12 @@ impl World {
     }
 }
 
-/// As in the product, but that a burst pool does not wait for ten minutes after members that came to nothing.
+/// Returns the product's config, except that a burst pool does not back off for ten minutes after failed members.
 fn config() -> Config {
     Config { burst_backoff_max: DurationMs::from_secs(40), ..Config::default() }
 }
 
-/// A command for the trace: short.
+/// Formats a command briefly for the trace.
 pub struct CommandText<'a>(pub &'a Command);
 
 impl std::fmt::Display for CommandText<'_> {

@@ -9,7 +9,7 @@
 //!             \__ invariants after each step
 //! ```
 //!
-//! One thread, one clock, no chance but the seed: the same seed gives the same lines of trace in any process.
+//! One thread, one clock and no randomness but the seed: the same seed gives the same trace in any process.
 
 mod ask;
 mod chaos;

@@ -1,4 +1,4 @@
-//! `cargo xtask sim`: runs seeds of the simulated federation and says which promise broke, and how to see it again.
+//! `cargo xtask sim`: runs seeds of the simulated federation, and reports broken promises and how to reproduce them.
 //!
 //! The last line of stdout is JSON. Exit code 0: nothing broke (with `--mutant`: the bug was caught). 1: a promise broke
 //! (the bug was not caught). 64: usage.
@@ -27,17 +27,17 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const USAGE: u8 = 64;
 /// Failures that are printed in full.
 const SHOWN_FAILURES: usize = 5;
-/// Of each named history, for the report in the documentation.
+/// Seeds per named history for the report in the documentation.
 const STORY_SEEDS: u64 = 20;
 
 /// Runs seeds of the simulated federation
 #[derive(Parser)]
 #[command(name = "sim")]
 struct Arguments {
-    /// One seed
+    /// Run only this seed
     #[arg(long, conflicts_with = "seeds")]
     seed: Option<u64>,
-    /// So many seeds, from 1 on
+    /// Number of seeds to run, starting at 1
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
     seeds: u64,
     /// One scenario by name, or all in turn; `list` names them
@@ -46,16 +46,16 @@ struct Arguments {
     /// Print one line per event; one seed only
     #[arg(long)]
     trace: bool,
-    /// Print what was done and what was not reached
+    /// Print run statistics and coverage gaps
     #[arg(long)]
     report: bool,
-    /// With --report: write it into docs/reference/guarantees.md, of these seeds and of all named histories
+    /// With --report: write the report for these seeds and all named histories to docs/reference/guarantees.md
     #[arg(long, requires = "report", conflicts_with_all = ["seed", "mutant", "plan", "trace"])]
     docs: bool,
     /// Switch a deliberate bug on and run until it is caught; `list` names them
     #[arg(long)]
     mutant: Option<String>,
-    /// Play the plan of faults in this file; it names seed and scenario
+    /// Replay the fault plan in this file, which also sets the seed and scenario
     #[arg(long, conflicts_with_all = ["seed", "seeds", "scenario", "mutant"])]
     plan: Option<PathBuf>,
     /// Write the shortest schedule of the first failure, or the plan of the one seed, into this file
@@ -69,7 +69,7 @@ struct Arguments {
     no_shrink: bool,
 }
 
-/// The last line.
+/// The JSON summary on the last line of stdout.
 #[derive(Serialize)]
 struct Summary {
     seeds: u64,
@@ -88,7 +88,7 @@ struct Failure {
     command: String,
 }
 
-/// What is run.
+/// The seeds and scenarios to run.
 struct Work {
     first: u64,
     seeds: u64,
@@ -148,7 +148,7 @@ fn simulate(arguments: &Arguments) -> ExitCode {
     let reports = run_all(&Work { first, seeds, scenarios, show, until_caught: false });
     let failed: Vec<&RunReport> = reports.iter().filter(|report| report.violation.is_some()).collect();
     for (position, report) in failed.iter().take(SHOWN_FAILURES).enumerate() {
-        // One schedule at a time is shortened: that of another failure is asked for by its seed.
+        // Only the first failure is shrunk; rerun another one by its seed to shrink it.
         let may_shrink = position == 0 && !arguments.no_shrink && !arguments.trace;
         let faults = tell_failure(report, may_shrink);
         if let (0, Some(file)) = (position, &arguments.save) {
@@ -166,7 +166,7 @@ fn simulate(arguments: &Arguments) -> ExitCode {
     if failed.is_empty() && is_written { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// Writes the report into the page of promises, with what the named histories did. False if that did not work.
+/// Writes the report, including the results of the named histories, to the guarantees page. Returns false on failure.
 fn write_page(reports: &[RunReport], violations: usize, begun: Instant) -> bool {
     let facts = PageFacts {
         seeds: reports.len() as u64,
@@ -250,7 +250,7 @@ fn hunt(name: &str, arguments: &Arguments) -> ExitCode {
     if is_caught { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// All of them, one after the other: the bug is chosen for the whole process.
+/// Runs all mutants, one at a time because the selected mutant is global to the process.
 fn hunt_all() -> ExitCode {
     let begun = Instant::now();
     let mut missed = Vec::new();
@@ -277,7 +277,7 @@ fn hunt_all() -> ExitCode {
     if missed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// Whether the bug was caught by the invariant that names it; tells how.
+/// Prints the result for a mutant and returns whether the expected invariant caught it.
 fn tell_catch(mutant: &Mutant, reports: &[RunReport], begun: Instant) -> bool {
     let Mutant { name, scenario, promise } = mutant;
     let seconds = begun.elapsed().as_secs_f64();
@@ -345,7 +345,7 @@ fn run_all(work: &Work) -> Vec<RunReport> {
     bar.finish_and_clear();
     let last = stop_at.into_inner();
     let reports = reports.into_inner().unwrap_or_default();
-    // What ran beyond the first catch depends on the number of threads.
+    // Drop runs after the first catch, since they depend on the number of threads.
     reports.into_iter().filter(|(number, _)| *number <= last).map(|(_, report)| report).collect()
 }
 
@@ -360,7 +360,7 @@ fn progress_bar(runs: u64, looks: &str) -> ProgressBar {
     bar
 }
 
-/// Shows a failure, and gives the faults that it needs as far as that is known.
+/// Prints a failure and returns the smallest known set of faults that causes it.
 fn tell_failure(report: &RunReport, may_shrink: bool) -> Vec<Fault> {
     let planned = report.scenario.plan(report.seed);
     let Some(violation) = &report.violation else { return planned };
@@ -393,7 +393,7 @@ fn tell_failure(report: &RunReport, may_shrink: bool) -> Vec<Fault> {
     faults
 }
 
-/// Looks for a shorter schedule, and shows how far that is: a bar on a terminal, else one line.
+/// Searches for a shorter schedule. Shows a progress bar on a terminal, and one line otherwise.
 fn shorten(report: &RunReport) -> (Vec<Fault>, RunReport) {
     let RunReport { seed, scenario, .. } = *report;
     let bar = progress_bar(MOST_TRIES as u64, "{bar:40} {pos}/{len} shorter schedules tried, {msg}");
@@ -454,7 +454,7 @@ fn print_summary(reports: &[RunReport], begun: Instant) {
     }
 }
 
-/// One seed's hash as it is; of several, all in order.
+/// Combines the trace hashes in order; a single hash is returned unchanged.
 fn combined_hash(reports: &[RunReport]) -> u64 {
     let fold = |hash: u64, report: &RunReport| hash.rotate_left(1) ^ report.trace_hash;
     reports.iter().fold(0, fold)

@@ -18,12 +18,12 @@ use super::random::Random;
 use super::scenario::Sign;
 use super::world::World;
 
-/// For the trace, and their names in the federation.
+/// Member names, used in the trace and in the federation.
 pub const MEMBER_NAMES: [&str; ALL_HOSTS - REPLICAS] =
     ["member-a", "member-b", "clone", "burst-a", "burst-b", "burst-c"];
-/// How long certificates are good.
+/// Certificate lifetime in milliseconds.
 pub const CERTIFICATE_MS: u64 = 48 * 3_600_000;
-/// Between two looks of an agent at its clock.
+/// Interval between agent ticks.
 const TICK_MS: u64 = 600;
 
 /// One member's host.
@@ -34,7 +34,7 @@ pub struct Member {
     /// The id of its data folder.
     folder: u128,
     pub(super) certificate: Certificate,
-    /// It waits for an operator to let it join again.
+    /// The member is waiting for an operator to let it rejoin.
     pub(super) rejoins: bool,
     pub(super) hardware: Hardware,
     pub(super) agent: Option<Machine>,
@@ -43,32 +43,32 @@ pub struct Member {
     pub(super) hint: Option<usize>,
     in_turn: usize,
     pub(super) pods: BTreeMap<PodId, Pod>,
-    /// What happens to pods is seen so late, at most.
+    /// Maximum extra delay before a pod change is observed.
     pub(super) seen_late_ms: u64,
-    /// Pods start so late, at most.
+    /// Maximum extra delay before a pod starts.
     pub(super) start_late_ms: u64,
-    /// The agent dies at this one of the next actions it takes.
+    /// Selects which of the agent's next actions it dies at.
     pub(super) dies_at_action: Option<u64>,
     /// The fault that waits for the agent's next record.
     pub(super) dies_at_record: Option<usize>,
-    /// It goes down in good order: by then, and for how long.
+    /// Deadline and downtime of a graceful shutdown in progress.
     pub(super) leaves: Option<(u64, u64)>,
-    /// Its provider said that it goes.
+    /// The provider has sent a termination notice.
     pub(super) has_notice: bool,
     /// The fault that waits for the agent's next heartbeat.
     pub(super) stops_at_beat: Option<usize>,
-    /// Whether an operator gave his word that it is gone.
+    /// Whether an operator has declared the member lost.
     pub(super) is_declared_lost: bool,
-    /// Orders heard, for a fault that says them again.
+    /// Received orders, kept for the fault that replays them.
     orders: Vec<Arc<DesiredAttempt>>,
 }
 
-/// What a member shows to the hub.
+/// The certificate that a member presents to the hub.
 #[derive(Clone, Copy, Debug)]
 pub struct Certificate {
-    /// When it was issued.
+    /// The issue time.
     pub(super) from: TimeMs,
-    /// When it ends.
+    /// The expiry time.
     pub(super) until: TimeMs,
 }
 
@@ -119,13 +119,13 @@ impl Member {
         }
     }
 
-    /// A machine of a burst pool, as it comes from its image. Its number tells it from all others.
+    /// Creates a freshly imaged burst pool machine, identified by `number`.
     pub(super) fn new_machine(index: usize, name: MemberName, life: Life, number: u128) -> Member {
         let number = (1 << 100) + number;
         Member { name, life: life + 1, boot: number, folder: number, ..Member::new(index) }
     }
 
-    /// The folder is gone, and with it all that the member knew. Its pods run on.
+    /// Replaces the folder with an empty one. The pods keep running.
     pub(super) fn wipe(&mut self, folder: u128) {
         self.folder = folder;
         self.journal.clear();
@@ -133,7 +133,7 @@ impl Member {
         self.pods.values_mut().for_each(|pod| pod.is_hidden = true);
     }
 
-    /// Whom to dial.
+    /// Picks the replica to dial next.
     pub(super) fn next_replica(&mut self, random: &mut Random) -> usize {
         self.in_turn = (self.in_turn + 1) % REPLICAS;
         self.hint.take().filter(|_| random.chance(900)).unwrap_or(self.in_turn)
@@ -143,7 +143,7 @@ impl Member {
         Incarnation { folder: self.folder, boot: self.boot }
     }
 
-    /// What the agent finds at its start: that GPUs of it fail it learns a little later.
+    /// Returns the capacity that the agent finds at startup, before it learns of failed GPUs.
     fn whole_capacity(&self) -> CapacityChange {
         CapacityChange {
             member: self.name.clone(),
@@ -174,7 +174,7 @@ impl World {
         (here.dies_at_action, here.leaves) = (None, None);
         let capacity = here.whole_capacity();
         let mut machine = Machine::recover(capacity.clone(), here.journal.iter().cloned());
-        // Every other life compacts its journal.
+        // Every second incarnation compacts the journal.
         if here.life.is_multiple_of(2) {
             here.journal = machine.snapshot();
             machine = Machine::recover(capacity, here.journal.iter().cloned());
@@ -190,7 +190,7 @@ impl World {
         self.redial(member);
     }
 
-    /// The agent is gone. Its pods run on under their shims.
+    /// Kills the agent. Its pods keep running under their shims.
     pub(super) fn stop_agent(&mut self, member: usize) {
         self.members[member].life += 1;
         self.fault_host_dies(member_host(member));
@@ -226,7 +226,7 @@ impl World {
         self.queue.push(self.now + wait, Event::Redial { member, life });
     }
 
-    /// The agent's first look at its backend.
+    /// Runs the agent's initial scan of its backend.
     pub(super) fn adopt(&mut self, member: usize) {
         let clock = &self.hosts[member_host(member)].clock;
         let found = self.members[member].pods.iter().filter(|(_, pod)| !pod.is_hidden);
@@ -249,7 +249,7 @@ impl World {
         }
     }
 
-    /// The agent reads what its machines have.
+    /// Gives the agent its current hardware inventory.
     pub(super) fn read_inventory(&mut self, member: usize) {
         let (gpus, capacity) = (self.members[member].hardware.failed_gpus(), self.members[member].capacity());
         self.agent_step(member, AgentInput::GpusFailed { gpus });
@@ -285,7 +285,7 @@ impl World {
         }
     }
 
-    /// Of records that were being written, the first ones may have reached the disk.
+    /// Simulates a torn write: only a prefix of the records reaches the disk.
     fn tear_journal(&mut self, member: usize, action: Action) {
         if let Action::Persist(records) = action {
             let kept = self.random.index(records.len() + 1);
@@ -296,7 +296,7 @@ impl World {
     fn act_for_agent(&mut self, member: usize, action: Action) {
         match action {
             Action::Persist(records) => {
-                // What a clone writes binds nobody else.
+                // A clone's journal does not constrain other members.
                 if member != SPARE {
                     records.iter().for_each(|record| self.checks.fences.recorded(record));
                 }
@@ -327,14 +327,14 @@ impl World {
                 self.schedule_shim(member, pod);
             }
             Action::AskToAccept { epoch } => {
-                // Some get no answer, and ask again.
+                // Leave some requests unanswered, so that the agent asks again.
                 if self.random.chance(950) || self.script.is_some() {
                     let (life, delay) = (self.members[member].life, self.random.below(5));
                     self.queue.push(self.now + delay, Event::MayAccept { member, life, epoch });
                 }
             }
             Action::AskToMove { epoch } => {
-                // Some want their pods to stay; the agent asks again. Named histories do not wait for luck.
+                // Block some moves, so that the agent asks again. Named histories must not depend on chance.
                 let may_move = self.random.chance(700) || self.script.is_some();
                 let answer = format_args!("{:x}: {}", epoch.0, if may_move { "yes" } else { "not now" });
                 self.trace.line(self.now, MEMBER_NAMES[member], "may move", answer);
@@ -379,13 +379,13 @@ impl World {
         self.fault_folder_goes(member_host(member));
     }
 
-    /// Who the members are now.
+    /// Returns the current incarnation of each member.
     pub(super) fn incarnations(&self) -> BTreeMap<MemberName, Incarnation> {
         let named = |member: &Member| (member.name.clone(), member.incarnation());
         self.members[..MEMBERS].iter().map(named).collect()
     }
 
-    /// Remembers what a member was told to run.
+    /// Records the orders that a member received.
     pub(super) fn note_orders(&mut self, member: usize, message: &ToMember) {
         let orders = match message {
             ToMember::Full { attempts, .. } => attempts,
@@ -395,7 +395,7 @@ impl World {
         self.members[member].orders.extend(orders.iter().cloned());
     }
 
-    /// Tells a member once more to run something that is over, as a hub that lost its memory would.
+    /// Replays an order for an attempt that is over, as a hub that lost its state would.
     pub(super) fn repeat_old_order(&mut self, member: usize, pick: u64) -> bool {
         let Some(session) = self.members[member].stream else { return false };
         let is_old = |order: &&Arc<DesiredAttempt>| {

@@ -6,17 +6,17 @@
 use super::scenario::Story;
 use super::schedule::Scenario;
 
-/// Seeds in which each must be caught.
+/// Number of seeds within which each mutant must be caught.
 pub const MUTANT_SEEDS: u64 = 500;
 
-/// One bug.
+/// A deliberate bug.
 #[derive(Clone, Copy, Debug)]
 pub struct Mutant {
-    /// Its name, as in `mutant!(NAME)`.
+    /// The name used in `mutant!(NAME)`.
     pub name: &'static str,
-    /// Where it shows.
+    /// The scenario that exposes the bug.
     pub scenario: Scenario,
-    /// The promise it breaks, as the check that finds it says.
+    /// The promise whose check must catch the bug.
     pub promise: &'static str,
 }
 
@@ -30,7 +30,7 @@ const fn story(name: &'static str, story: Story, promise: &'static str) -> Mutan
 
 use Scenario::{BufferedStart, BurstPools, LeaderChurn, Mixed, ThawedAgent};
 
-/// All of them.
+/// All mutants that the simulator must catch.
 pub const MUTANTS: &[Mutant] = &[
     // Raft and the log.
     mutant("ack_before_fsync", LeaderChurn, "S14"),
@@ -80,7 +80,7 @@ pub const MUTANTS: &[Mutant] = &[
     story("placed_before_members_told", Story::OlderBackup, "S4"),
     story("restored_hub_knows_all", Story::OlderBackup, "S4"),
     story("generation_not_raised", Story::OlderBackup, "S6"),
-    // The same: on the member.
+    // Grants, leases, fences: on the member.
     mutant("started_before_accepted", Mixed, "S5"),
     story("deadline_from_receipt", Story::ThawBeforeTimer, "S5"),
     mutant("fenced_epoch_revived", ThawedAgent, "S5"),

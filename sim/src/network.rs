@@ -5,20 +5,20 @@ use std::collections::BTreeMap;
 use super::event::ALL_HOSTS;
 use super::random::Random;
 
-/// A time of bad weather.
+/// Network degradation caused by a fault.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Weather {
-    /// Of a thousand datagrams, so many are lost. A stream sends again instead: its data comes late.
+    /// Datagrams lost per thousand. Streams retransmit instead, which delays their data.
     pub lost_permille: u64,
-    /// So many arrive twice.
+    /// Datagrams duplicated per thousand.
     pub doubled_permille: u64,
-    /// Added to the way of each, at most.
+    /// Maximum extra delay per message.
     pub late_ms: u64,
-    /// So many are overtaken by those that leave within the next second.
+    /// Datagrams per thousand that are overtaken by those sent within the next second.
     pub overtaken_permille: u64,
-    /// Added to the way of each piece of a stream, at most.
+    /// Maximum extra delay per stream message.
     pub streams_late_ms: u64,
-    /// Of answers to clients, so many are lost.
+    /// Client responses lost per thousand.
     pub answers_lost_permille: u64,
 }
 
@@ -32,36 +32,36 @@ pub struct Network {
     pub hurt: u64,
 }
 
-/// The way of one datagram: when its copies arrive, from now.
+/// The delays after which the copies of a datagram arrive.
 pub type Arrivals = [Option<u64>; 2];
 
 impl Network {
-    /// All links whole.
+    /// Creates a network with all links intact.
     pub fn new(random: Random) -> Network {
         Network { random, cuts: [[0; ALL_HOSTS]; ALL_HOSTS], weather: BTreeMap::new(), hurt: 0 }
     }
 
-    /// One more fault cuts this direction.
+    /// Adds one cut to a directed link.
     pub fn cut(&mut self, from: usize, to: usize) {
         self.cuts[from][to] += 1;
     }
 
-    /// One less.
+    /// Removes one cut from a directed link.
     pub fn join(&mut self, from: usize, to: usize) {
         self.cuts[from][to] = self.cuts[from][to].saturating_sub(1);
     }
 
-    /// Whether nothing passes.
+    /// Whether a directed link is cut.
     pub fn is_cut(&self, from: usize, to: usize) -> bool {
         self.cuts[from][to] > 0
     }
 
-    /// A fault brings this weather.
+    /// Adds a fault's network degradation.
     pub fn set_weather(&mut self, fault: usize, weather: Weather) {
         self.weather.insert(fault, weather);
     }
 
-    /// And takes it with it.
+    /// Removes a fault's network degradation.
     pub fn clear_weather(&mut self, fault: usize) {
         self.weather.remove(&fault);
     }
@@ -72,7 +72,7 @@ impl Network {
         self.weather.clear();
     }
 
-    /// A datagram leaves. Whether the link is cut is asked when it arrives.
+    /// Returns the arrivals of a datagram sent now. Cuts are checked on arrival.
     pub fn datagram(&mut self) -> Arrivals {
         let weather = self.now();
         if self.random.chance(weather.lost_permille) {
@@ -91,7 +91,7 @@ impl Network {
         [Some(first), Some(self.delay(weather))]
     }
 
-    /// An answer to a client leaves: when it arrives, if it does.
+    /// Returns the delay of a client response, or `None` if it is lost.
     pub fn answer(&mut self) -> Option<u64> {
         if self.random.chance(self.now().answers_lost_permille) {
             self.hurt += 1;
@@ -100,7 +100,7 @@ impl Network {
         self.datagram()[0]
     }
 
-    /// A piece of a stream leaves: it arrives, but a lost one only when it was sent again.
+    /// Returns the delay of a stream message, including retransmissions.
     pub fn stream_delay(&mut self) -> u64 {
         let weather = self.now();
         let mut delay = self.delay(weather) + self.random.below(weather.streams_late_ms + 1);
@@ -111,7 +111,7 @@ impl Network {
         delay
     }
 
-    /// After how long a stream tries again on a cut link.
+    /// Returns the retry delay of a stream on a cut link.
     pub fn again(&mut self) -> u64 {
         self.random.between(100, 800)
     }

@@ -1,13 +1,13 @@
-//! What replicas of one world work out alike: made once, then shared.
+//! A cache of results that all replicas of a run compute identically.
 //!
 //! ```text
 //!  bytes of a snapshot --> state, with an origin of its own
 //!  (origin, index) + entry --> state after it, events, answer
 //! ```
 //!
-//! Reading and applying are pure, and a replica that starts again applies once more what lies behind its snapshot. What may
-//! differ is where a state came from: states that were read from different snapshots, or never from one, are applied to each for
-//! itself for some entries, and the whole log once more at the end of the run. Those are what the checks compare.
+//! Decoding and applying are pure, and a restarted replica reapplies the entries after its snapshot. Only a state's
+//! origin can make a difference. So states from different snapshots, or from none, are advanced independently for some
+//! entries, and the whole log is replayed at the end of the run. The checks compare those results.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -25,40 +25,39 @@ use siphasher::sip128::{Hasher128, SipHasher13};
 
 use super::hub_machine::{Written, read_state};
 
-/// Logs keep fewer behind a snapshot.
+/// Number of decoded entries to cache; logs keep fewer after a snapshot.
 const ENTRIES_KEPT: usize = 400;
-/// Those behind the newest snapshots of all replicas.
+/// Number of apply results to cache: enough for those after the newest snapshots of all replicas.
 const STEPS_KEPT: usize = 400;
-/// One or two for each replica.
+/// Number of decoded snapshots to cache: one or two per replica.
 const STATES_KEPT: usize = 6;
-/// So many entries are applied to a state from a snapshot for itself. Then it goes on with one that came out equal.
+/// Number of entries applied independently to a restored state before it is merged with an equal one.
 const ALONE: u64 = 32;
 
 /// Where a state came from: 0 is the founding, others are snapshots in the order in which they were read first.
 pub type Origin = u64;
 
-/// What an entry made of a state.
+/// The result of applying an entry.
 #[derive(Debug)]
 pub struct Made {
-    /// The entry.
     pub entry: Rc<Entry>,
-    /// The state after it.
+    /// The state after the entry.
     pub after: Arc<State>,
-    /// Its digest.
+    /// The digest of `after`.
     pub digest: u128,
-    /// What followed.
+    /// The answer and events from apply.
     pub applied: Applied,
     bytes: Bytes,
 }
 
-/// A state, and what its snapshot's bytes hash to.
+/// A decoded state with the hash of its snapshot.
 struct ReadState {
     hash: u128,
     origin: Origin,
     state: Arc<State>,
 }
 
-/// What was made so far.
+/// The cache that all replicas share.
 #[derive(Default)]
 pub struct Once {
     /// The last entry that any replica applied.
@@ -66,7 +65,7 @@ pub struct Once {
     /// Entries, by index.
     entries: RefCell<BTreeMap<u64, (Bytes, Rc<Entry>)>>,
     steps: RefCell<BTreeMap<(Origin, u64), Rc<Made>>>,
-    /// The newest last.
+    /// Decoded snapshots, newest last.
     states: RefCell<VecDeque<ReadState>>,
     origins: Cell<Origin>,
     /// The last snapshot.
@@ -101,13 +100,14 @@ impl Once {
         let made = Rc::new(Made { entry, after: Arc::new(after), digest, applied, bytes: bytes.clone() });
         steps.insert((origin, index), Rc::clone(&made));
         if steps.len() > STEPS_KEPT {
-            // Of the oldest snapshot: replicas begin with newer ones by now.
+            // Evict from the oldest snapshot: replicas start from newer ones by now.
             steps.pop_first();
         }
         Ok(made)
     }
 
-    /// Where a state that was read as it was after entry `read` goes on, now that `index` is applied to it.
+    /// Returns an equal state of an older origin to merge with, if that is due at `index` for a state restored at
+    /// `read`.
     pub fn goes_on(
         &self,
         origin: Origin,

@@ -1,7 +1,7 @@
-//! The operator: does what the procedures ask for, and only when they allow it.
+//! The simulated operator, who follows the operating procedures and their preconditions.
 //!
-//! He looks again and again: what a client asked for may be done late, after what he asked for next. A drain that was tried
-//! once more and let go of meanwhile is such a thing, and so is a revocation.
+//! The operator checks repeatedly, because a request may take effect late, after a newer one. Examples are a retried
+//! drain that was lifted meanwhile, and a revocation.
 //!
 //! ```text
 //!  replica refuses its folder --> the others run and agree? --yes--> folder moved away (or an older copy) --> starts
@@ -18,27 +18,27 @@ use super::replica::REPLICA_NAMES;
 use super::workload::{PROVIDER, drain, joining};
 use super::world::World;
 
-/// Between two looks at the replicas.
+/// Interval between checks of the replicas.
 const LOOKS_EVERY_MS: u64 = 300;
-/// Between two looks at the members.
+/// Interval between checks of the members.
 const LOOKS_AT_MEMBERS_MS: u64 = 5_000;
 
-/// What has to be done to a replica's folder before it starts again.
+/// The repair that a replica's folder needs before the replica restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Care {
-    /// What lies in it does not check out: it has to be moved away.
+    /// The folder is corrupt and must be moved away.
     Damaged,
-    /// It is to be moved away for another reason.
+    /// The folder is to be moved away for another reason.
     Wipe,
-    /// An older copy is to take its place.
+    /// The folder is to be replaced with an older copy.
     Older,
 }
 
 impl World {
-    /// The operator looks at the members: nobody is drained whom no provider takes, and nobody is kept out who is to be in.
+    /// Lifts the drains of members without a termination notice, and rejoins members that are locked out.
     pub(super) fn look_after_members(&mut self) {
         self.queue.push(self.now + LOOKS_AT_MEMBERS_MS, Event::LookAfterMembers);
-        // What is under way may be just that.
+        // A request in flight may already be the fix.
         let Some(leader) = self.leader().filter(|_| self.clients[FOUNDER].is_idle()) else { return };
         for member in 0..MEMBERS {
             let Some(status) = self.status_at(leader, member) else { continue };
@@ -66,7 +66,7 @@ impl World {
         self.queue.push(self.now + 500, Event::Rejoined { member, from });
     }
 
-    /// When the certificate is issued that a member gets which joins now, as the leader's edge decides it.
+    /// Returns the issue time that the leader would give the certificate of a member joining now.
     fn issue_certificate(&self, member: usize) -> Option<TimeMs> {
         let leader = self.leader()?;
         let now = TimeMs(self.hosts[leader].clock.real(self.now));
@@ -79,7 +79,7 @@ impl World {
         state.get(&key)?.cluster().map(|cluster| &cluster.status)
     }
 
-    /// The member starts with its new certificate, if that is what counts by now; else it joins once more.
+    /// Restarts the member with its new certificate if that is still current; otherwise joins again.
     pub(super) fn rejoined(&mut self, member: usize, from: TimeMs) {
         let status = self.leader().and_then(|leader| self.status_at(leader, member));
         let is_newest = status.map(|status| status.certificates_from == from);
@@ -95,7 +95,7 @@ impl World {
         self.restart_agent_in(member, 100);
     }
 
-    /// A replica does not start. If its folder was damaged, it has to say so.
+    /// Handles a replica that refuses to start, which is allowed only if its folder was damaged.
     pub(super) fn replica_refuses(&mut self, replica: usize, error: &DriverError) {
         if self.replicas[replica].care != Some(Care::Damaged) {
             return self.checks.fail("S16", format!("replica {replica} cannot start: {error}"));
@@ -104,7 +104,7 @@ impl World {
         self.call_operator(replica);
     }
 
-    /// The operator looks after a replica that is down.
+    /// Schedules the operator's repair of a replica that is down.
     pub(super) fn call_operator(&mut self, replica: usize) {
         let life = self.replicas[replica].life;
         self.queue.push(self.now + LOOKS_EVERY_MS, Event::CareForReplica { replica, life });
@@ -127,7 +127,7 @@ impl World {
         self.start_replica(replica);
     }
 
-    /// Whether all other replicas run, follow one of them, and have the same: what `muster replicas` shows.
+    /// Whether all other replicas run, share a leader and are in sync, as `muster replicas` would show.
     fn others_agree(&self, replica: usize) -> bool {
         let others = (0..REPLICAS).filter(|other| *other != replica);
         let Some(others) = others.map(|other| self.replicas[other].status()).collect::<Option<Vec<Status>>>()

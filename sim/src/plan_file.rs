@@ -1,6 +1,7 @@
-//! Plans of faults as files: what a failing run was shrunk to, kept for the next try.
+//! Fault plan files, which save a shrunk failing run for replay.
 //!
-//! A file names the version that wrote it: with other kinds or another order of chance the same numbers are another history.
+//! A file names the version that wrote it: with other fault kinds or another order of random draws, the same numbers
+//! give a different history.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,19 +9,20 @@ use super::run::RunSpec;
 use super::schedule::{Fault, FaultKind, SAFETY_MS, Scenario};
 use super::trace::Show;
 
-/// Of the format and of the simulator: raised when plans of before mean something else.
+/// Version of the format and the simulator. Raise it when older plans would change their meaning.
 pub const PLAN_VERSION: u32 = 6;
-/// Faults in one plan.
+/// Maximum number of faults in a plan.
 const MOST_FAULTS: usize = 5_000;
-/// How long one lasts.
+/// Maximum duration of a fault.
 const LONGEST_MS: u64 = 120_000;
-/// Between two faults that take a replica's folder: that of the first is whole again by then, if the others run.
+/// Minimum gap between two faults that take a replica's folder. The first replica has recovered by then, if the others
+/// run.
 pub(super) const FOLDERS_APART_MS: u64 = 10_000;
 
 /// Why a plan is refused.
 #[derive(Debug, thiserror::Error)]
 pub enum PlanError {
-    /// It is no plan.
+    /// The file cannot be parsed as a plan.
     #[error("it is not a plan: {0}; write one with `--save FILE`")]
     Unreadable(#[from] serde_json::Error),
     /// Another version wrote it.
@@ -28,7 +30,7 @@ pub enum PlanError {
         "version: it is of version {found}, this simulator plays {PLAN_VERSION}; use the commit that wrote it"
     )]
     OtherVersion {
-        /// What it says.
+        /// The version in the file.
         found: u32,
     },
     /// There is no such scenario.
@@ -37,40 +39,39 @@ pub enum PlanError {
     /// There is no such fault.
     #[error("faults[{position}].kind: there is none of the name {name:?}; `--report` lists them")]
     UnknownFault {
-        /// Where.
+        /// The fault's index in the plan.
         position: usize,
-        /// What it says.
+        /// The unknown kind.
         name: String,
     },
     /// A number is out of its range.
     #[error("faults[{position}].{field}: {found} is out of range: {range}")]
     OutOfRange {
-        /// Where.
+        /// The fault's index in the plan.
         position: usize,
-        /// Which number.
         field: &'static str,
-        /// What it says.
+        /// The value in the file.
         found: u64,
-        /// What it may be.
+        /// The allowed range.
         range: &'static str,
     },
-    /// Too much.
+    /// The plan has too many faults.
     #[error("faults: {0} are too many, at most {MOST_FAULTS}")]
     TooMany(usize),
-    /// The hub could lose what it acknowledged.
+    /// The plan could make the hub lose acknowledged writes.
     #[error(
         "faults[{position}].kind: {name} takes a replica's folder within 10 s after another one: with two folders gone there \
          is no quorum; leave one out, or move it"
     )]
     BreaksQuorum {
-        /// Where.
+        /// The fault's index in the plan.
         position: usize,
-        /// What.
+        /// The fault's kind.
         name: &'static str,
     },
 }
 
-/// A plan as it lies in a file.
+/// The file format of a plan.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PlanFile {
@@ -106,19 +107,19 @@ impl PlanFile {
         }
     }
 
-    /// As text.
+    /// Serializes the plan as indented JSON.
     ///
     /// # Errors
-    /// None that is known.
+    /// No failure is expected.
     pub fn to_json(&self) -> Result<String, serde_json::Error> {
         serde_json::to_string_pretty(self)
     }
 }
 
-/// The run that a file asks for.
+/// Parses a plan file into a run specification.
 ///
 /// # Errors
-/// It is no plan, of another version, or would break a limit.
+/// The text is not a plan, has another version, or exceeds a limit.
 pub fn read_plan(text: &str) -> Result<RunSpec, PlanError> {
     let file: PlanFile = serde_json::from_str(text)?;
     if file.version != PLAN_VERSION {

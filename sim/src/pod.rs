@@ -1,11 +1,12 @@
-//! A pod in true time, with its shim: what runs whatever the agent thinks, and dies by its own deadline.
+//! A pod and its shim in true time. The pod runs independently of the agent and dies by its own deadline.
 //!
 //! ```text
 //!  start --launch--> Running --own end | demand to stop | fence deadline--> Ended
 //! ```
 //!
-//! The shim refuses to launch after the deadline, sends SIGTERM so early that grace and kill fit before it, and takes no
-//! renewal once it began (architecture, section 5). It looks at the clock late, but within the kill budget.
+//! The shim refuses to launch after the deadline, sends SIGTERM early enough for grace and kill to fit before it, and
+//! accepts no renewal once fencing has begun (architecture, section 5). Its clock checks are late, but within the kill
+//! budget.
 
 use muster_member_agent::shim::clock::ClockReading;
 use muster_member_agent::shim::deadline::{Deadline, Due, FenceGrant};
@@ -25,31 +26,31 @@ pub struct Pod {
     /// How long it runs if nothing ends it.
     pub(super) runs_ms: u64,
     pub(super) fails: bool,
-    /// How long it takes to follow SIGTERM; `None`: it ignores it.
+    /// Time to exit after SIGTERM; `None` if the pod ignores it.
     pub(super) follows_term_ms: Option<u64>,
-    /// Its fence deadline, as the shim counts it.
+    /// The fence deadline as tracked by the shim.
     deadline: Option<Deadline>,
     demand: Option<Demand>,
     /// When the fence sent SIGTERM. Final.
     fenced_at: Option<u64>,
-    /// Its host was suspended, and the shim has not looked at the clock since.
+    /// The host was suspended, and the shim has not checked the clock since.
     pub(super) is_unchecked: bool,
     /// The folder in which an agent would find it is gone.
     pub(super) is_hidden: bool,
-    /// When its shim looks next.
+    /// The time of the shim's next check.
     pub(super) next_look: u64,
-    /// What an API server shows of it, on a cluster.
+    /// The pod's API object, if it runs on a cluster.
     pub(super) object: Option<Box<PodObject>>,
 }
 
-/// Where a pod stands.
+/// The lifecycle state of a simulated pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PodLife {
-    /// On record, not executed.
+    /// Recorded but not yet executed.
     Launching,
-    /// Its processes run.
+    /// The pod's processes are running.
     Running { since: u64 },
-    /// Nothing of it is left.
+    /// No process of the pod is left.
     Ended(PodEnd),
 }
 
@@ -60,21 +61,21 @@ struct Demand {
     reason: EndReason,
 }
 
-/// How a pod behaves, by chance.
+/// The randomly chosen behaviour of a pod.
 #[derive(Clone, Copy, Debug)]
 pub struct Nature {
-    /// Until its command is executed.
+    /// Delay before the command is executed.
     pub launch_ms: u64,
     /// How long it runs.
     pub runs_ms: u64,
-    /// Whether its exit code tells of a failure.
+    /// Whether the pod exits with a failure code.
     pub fails: bool,
-    /// How long it takes to follow SIGTERM, if it does.
+    /// Time to exit after SIGTERM; `None` if the pod ignores it.
     pub follows_term_ms: Option<u64>,
 }
 
 impl Pod {
-    /// The backend has it on record.
+    /// Creates a pod that is recorded but not yet launched.
     pub(super) fn new(start: PodStart, now: u64, nature: Nature) -> Pod {
         Pod {
             life: PodLife::Launching,
@@ -105,7 +106,7 @@ impl Pod {
         self.start.node == node
     }
 
-    /// What the backend tells of it.
+    /// Returns the pod's state as the backend reports it.
     pub(super) fn observation(&self, clock: &HostClock) -> Observation {
         if let Some(object) = &self.object {
             return object.observation(clock);
@@ -117,7 +118,7 @@ impl Pod {
         }
     }
 
-    /// The agent wants it stopped. A later demand can only shorten the grace.
+    /// Handles a stop request. A later request can only shorten the grace.
     pub(super) fn stop(&mut self, now: u64, grace_ms: u64, reason: PodStop) {
         let reason = match reason {
             PodStop::Stopped | PodStop::Moved => EndReason::Stopped,
@@ -129,23 +130,23 @@ impl Pod {
         demand.kill_at = demand.kill_at.min(kill_at);
     }
 
-    /// The agent renews its deadline. Nothing is taken once the fence began, and nothing that is older.
+    /// Renews the deadline, unless fencing has begun or the renewal is older than the current one.
     pub(super) fn renew(&mut self, base: Clock, now: u64, clock: &HostClock) {
         let fence_after_ms = fence_after_of(&self.start);
         if let Some(deadline) = self.deadline.as_mut().filter(|_| self.fenced_at.is_none()) {
-            // One that comes too late is refused.
+            // A late renewal is refused.
             let _ = deadline.renew(grant_from(base, fence_after_ms), reading(clock.read(now)));
         }
     }
 
     /// Whether it would be launched after its deadline.
     pub(super) fn is_too_late(&self, now: Clock) -> bool {
-        // By the promise, not by the shim's own counting: this is asked by a check.
+        // A check calls this, so use the promise's definition rather than the shim's.
         let fence_after_ms = fence_after_of(&self.start);
         self.start.fence_base.is_some_and(|base| now.since(base) + KILL_BUDGET_MS >= fence_after_ms)
     }
 
-    /// The shim looks at the clock; whether that changed anything.
+    /// Runs the shim's clock check and returns whether the pod's state changed.
     pub(super) fn look(&mut self, now: u64, clock: &HostClock) -> bool {
         self.is_unchecked = false;
         let due =
@@ -188,7 +189,7 @@ impl Pod {
         true
     }
 
-    /// Nothing of it is left.
+    /// Ends the pod for `reason`.
     pub(super) fn end(&mut self, reason: EndReason, since: Option<u64>, now: u64, clock: &HostClock) {
         let exit_code = match reason {
             EndReason::Completed => Some(0),
@@ -207,7 +208,7 @@ impl Pod {
         });
     }
 
-    /// The machine under it went down.
+    /// Ends the pod because its machine lost power.
     pub(super) fn power_lost(&mut self, now: u64, clock: &HostClock) {
         match self.life {
             PodLife::Launching => self.end(EndReason::NotStarted, None, now, clock),
@@ -223,7 +224,7 @@ impl Pod {
             PodLife::Running { since } => since + self.runs_ms,
             PodLife::Ended(_) => return None,
         };
-        // Either clock may bring it on.
+        // Either clock can trigger the deadline.
         let at = clock.read(now);
         let left = |next: ClockReading| {
             next.boot_ms.saturating_sub(at.boot_ms).min(next.real_ms.saturating_sub(at.real_ms)).max(1)
@@ -243,7 +244,7 @@ fn fence_after_of(start: &PodStart) -> u64 {
     start.attempt.policy.fence_after.0
 }
 
-/// What the agent hands to the shim.
+/// Builds the fence grant that the agent gives to the shim.
 fn grant_from(base: Clock, fence_after_ms: u64) -> FenceGrant {
     FenceGrant { base: reading(base), remaining_ms: fence_after_ms, kill_budget_ms: KILL_BUDGET_MS }
 }

@@ -1,4 +1,5 @@
-//! A pod on a cluster, as its API server shows it: what the kubelet said last, and what controllers made of its silence.
+//! A pod as a cluster's API server shows it: the kubelet's last status, and the controllers' changes while the kubelet
+//! is unreachable.
 //!
 //! ```text
 //!  processes --kubelet--> status --+--> object --the agent's own reading--> what its machine is told
@@ -15,20 +16,20 @@ use super::pod::PodLife;
 /// The object of one pod.
 #[derive(Clone, Debug)]
 pub struct PodObject {
-    /// What the kubelet said last.
+    /// The kubelet's last reported state.
     told: PodLife,
     /// The Node does not reach the API server.
     is_cut: bool,
-    /// Who asked for its deletion, and when.
+    /// The cause and time of the deletion request.
     deletion: Option<(Disruption, u64)>,
 }
 
-/// Who gave up on a pod whose Node is silent.
+/// The controller action on a pod whose Node is unreachable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Disruption {
-    /// The taint that a silent Node gets was not tolerated any longer: the pod is to be deleted, by its kubelet.
+    /// The toleration of the unreachable Node's taint expired: the pod is marked for deletion by its kubelet.
     Taint,
-    /// The Node's object is gone, too: the pod is said to have failed.
+    /// The Node object was deleted too: the pod is marked as failed.
     Collected,
 }
 
@@ -42,17 +43,17 @@ impl Disruption {
 }
 
 impl PodObject {
-    /// It was created and bound.
+    /// Creates the object of a newly bound pod.
     pub(super) fn new() -> PodObject {
         PodObject { told: PodLife::Launching, is_cut: false, deletion: None }
     }
 
-    /// Its Node reaches the API server no more, or again.
+    /// Cuts or restores the Node's link to the API server.
     pub(super) fn cut(&mut self, is_cut: bool) {
         self.is_cut = is_cut;
     }
 
-    /// A controller gives up on it.
+    /// Marks the pod for deletion on behalf of a controller.
     pub(super) fn give_up(&mut self, who: Disruption, now: u64) {
         let at = self.deletion.map_or(now, |(_, at)| at);
         self.deletion = Some((who, at));
@@ -63,7 +64,7 @@ impl PodObject {
         self.deletion.is_some()
     }
 
-    /// The kubelet says how the pod is. False if nobody hears it.
+    /// Applies the kubelet's status update. Returns false if the Node is cut off.
     pub(super) fn tell(&mut self, life: &PodLife) -> bool {
         if !self.is_cut {
             self.told = life.clone();
@@ -71,7 +72,7 @@ impl PodObject {
         !self.is_cut
     }
 
-    /// What the agent makes of it.
+    /// Returns the agent's interpretation of the object.
     pub(super) fn observation(&self, clock: &HostClock) -> Observation {
         observation(&self.document(clock)).unwrap_or(Observation::Unknown)
     }
@@ -113,7 +114,7 @@ impl PodObject {
     }
 }
 
-/// What the agent wrote on it. Whose it is is known by whom it is asked of.
+/// Returns the metadata that the agent sets. The identity is a placeholder, since the caller already knows the pod.
 fn metadata() -> Value {
     let identity = json!({
         "name": "pod", "namespace": "default", "job": "job", "job_uid": "u", "epoch": "0", "index": null, "gpus": [],

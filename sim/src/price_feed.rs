@@ -1,10 +1,10 @@
-//! A feed of prices, and who takes it in: `muster prices import`, run again and again.
+//! A price feed and its importer, which runs `muster prices import` repeatedly.
 //!
 //! ```text
-//!  what prices are --published, spoilt by faults--> files --import--> PriceBook --log--> placement: what a plan says
+//!  true prices --published, corrupted by faults--> files --import--> PriceBook --log--> placement: prices in a plan
 //! ```
 //!
-//! Import and admission are the product's own. What the files should have said is kept beside them, for the checks.
+//! Import and admission are the product's own code. The correct values are kept beside the files for the checks.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
@@ -30,16 +30,16 @@ use crate::invariants::{OfferedPrice, OfferedPrices, check_said};
 const MAX_AGE_MS: u64 = 60_000;
 /// GPUs of a machine in the cloud's list.
 const MACHINE_GPUS: i64 = 8;
-/// Where the members' own GPUs are, and what one costs by the hour at first.
+/// The location and initial hourly price of the members' own GPUs.
 const OWN: Slot = ("onprem", "berlin", "A100", 1_400_000);
-/// The same of what a cloud lists by machine.
+/// Locations and initial prices for a cloud that lists prices per machine.
 const MACHINES: [(&str, Slot); 2] = [
     ("p4d.24xlarge", ("aws", "us-east-1", "NVIDIA-A100-SXM4-40GB", 4_096_000)),
     ("p4de.24xlarge", ("aws", "us-east-1", "NVIDIA-A100-SXM4-80GB", 5_120_000)),
 ];
-/// Another cloud's, which lists GPUs.
+/// The location and initial price for a cloud that lists prices per GPU.
 const OTHER: Slot = ("gcp", "us-central1", "A100", 3_600_000);
-/// What no price can be.
+/// Texts that are not valid prices.
 const NO_PRICES: [&str; 8] = ["-4.20", "NaN", "inf", "-inf", "1e400", "99999999999999", "4.O0", "12;50"];
 
 /// Other currencies than dollars.
@@ -48,44 +48,43 @@ const CURRENCIES: [&str; 3] = ["EUR", "JPY", "cents"];
 /// Provider, region, model, and micro-dollars per GPU and hour.
 type Slot = (&'static str, &'static str, &'static str, i64);
 
-/// What is wrong with a feed.
+/// A fault of the feed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trouble {
-    /// It is as of then, always.
+    /// The feed stays dated `as_of`.
     Stale { as_of: TimeMs },
     /// There is no file.
     Silent,
-    /// Some of what it says is no price, or far from it.
+    /// Some values are invalid or far from the true price.
     Mad,
-    /// It is in another currency.
+    /// Prices are in another currency.
     Foreign,
-    /// It is of a time so many days ahead.
+    /// The feed is dated `days` in the future.
     Ahead { days: u64 },
-    /// What members of burst pools are made of costs twice as much.
+    /// The GPUs of burst pool members cost twice as much.
     Doubled,
 }
 
-/// The feed.
 pub struct PriceFeed {
     random: Random,
-    /// What a GPU costs by the hour, by slot: the own one, the machines, the other cloud's.
+    /// Hourly GPU prices by slot: `OWN`, `MACHINES`, then `OTHER`.
     prices: Vec<i64>,
     troubles: BTreeMap<usize, Trouble>,
 }
 
-/// What was published at one time.
+/// The feed's files at one point in time.
 #[derive(Clone, Debug)]
 pub struct PublishedPrices {
     machines: String,
     own: String,
     as_of: TimeMs,
-    /// When it was read, and under which key it is stored.
+    /// When the feed was read.
     at: TimeMs,
     submit: DocumentHash,
     trouble: Option<Trouble>,
 }
 
-/// How one row is written: cells of on-demand and spot prices, and whether they are what they should be.
+/// The on-demand and spot cells of one row, and whether they are correct.
 struct Row {
     on_demand: String,
     spot: String,
@@ -99,7 +98,7 @@ impl Display for PublishedPrices {
     }
 }
 
-/// The book.
+/// Returns the key of the feed's PriceBook.
 pub fn book_key() -> Key {
     Key::new(kinds::PRICE_BOOK, "", "feed")
 }
@@ -111,17 +110,18 @@ impl PriceFeed {
         PriceFeed { random, prices, troubles: BTreeMap::new() }
     }
 
-    /// A fault strikes it.
+    /// Starts a fault of the feed.
     pub fn hurt(&mut self, fault: usize, trouble: Trouble) {
         self.troubles.insert(fault, trouble);
     }
 
-    /// And ends.
+    /// Ends a fault of the feed.
     pub fn mend(&mut self, fault: usize) {
         self.troubles.remove(&fault);
     }
 
-    /// What it says now, and what it should say; nothing if there is no file. Of several faults the latest shows.
+    /// Returns the published files and their correct values; `None` if there is no file. Only the latest active fault
+    /// applies.
     fn publish(&mut self, at: TimeMs, submit: DocumentHash) -> Option<(PublishedPrices, OfferedPrices)> {
         let trouble = self.troubles.values().next_back().copied();
         if trouble == Some(Trouble::Silent) {
@@ -142,7 +142,7 @@ impl PriceFeed {
         let mut rows = Vec::new();
         for (at, slot) in slots().enumerate() {
             let machine = at.checked_sub(1).and_then(|n| MACHINES.get(n)).map(|(name, _)| *name);
-            // Members of burst pools are made of the last ones.
+            // Burst pool members use the last slot.
             let dear = trouble == Some(Trouble::Doubled) && slot == OTHER;
             let price = self.prices[at] * if dear { 2 } else { 1 };
             let row = self.row(trouble, price, machine.is_some());
@@ -169,11 +169,11 @@ impl PriceFeed {
         Some((published, OfferedPrices { at, as_of, max_age: DurationMs(MAX_AGE_MS), rows }))
     }
 
-    /// Prices move a little, and stay near what they were.
+    /// Moves prices by a small random step, keeping them near their initial values.
     fn walk(&mut self) {
         for (price, (_, _, _, first)) in self.prices.iter_mut().zip(slots()) {
             let moved = *price * self.random.between(900, 1_100) as i64 / 1_000;
-            // Even, so that half of it is whole.
+            // Keep the price even, so that half of it is an integer.
             *price = moved.clamp(first * 7 / 10, first * 14 / 10) / 2 * 2;
         }
     }
@@ -215,12 +215,12 @@ fn whole_seconds(ms: u64) -> TimeMs {
 }
 
 impl World {
-    /// The time so long ago, by the clock of who publishes.
+    /// Returns the time `ms_ago` by the publisher's clock.
     pub(super) fn feed_time(&self, ms_ago: u64) -> TimeMs {
         whole_seconds((EPOCH_MS + self.now).saturating_sub(ms_ago))
     }
 
-    /// What is to be imported next. Whoever plans meanwhile is told how good the figures are.
+    /// Returns the next import, after checking that plans report the quality of the current prices.
     pub(super) fn next_import(&mut self) -> Option<Ask> {
         self.look_at_prices();
         self.next_serial += 1;
@@ -230,7 +230,7 @@ impl World {
         Some(Ask::Prices(Arc::new(published)))
     }
 
-    /// What the import makes of the book as it is.
+    /// Builds the command that imports these prices into the current book.
     pub(super) fn import(&mut self, prices: &PublishedPrices, book: Option<&Object>) -> Option<Command> {
         let made = import_command(prices, book, || {
             Uid(u128::from(self.random.bits()) << 64 | u128::from(self.random.bits()))
@@ -244,7 +244,7 @@ impl World {
         }
     }
 
-    /// Asks for the plan of a job, and compares what it says of its price with the book.
+    /// Plans a job and compares the reported price with the book.
     fn look_at_prices(&mut self) {
         let Some(state) = self.newest_state() else { return };
         let Some(Status::PriceBook(book)) = state.get(&book_key()).map(|book| &book.status) else { return };

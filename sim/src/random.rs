@@ -1,4 +1,4 @@
-//! The only source of chance: xoshiro256**, seeded by SplitMix64 (Blackman and Vigna, public domain).
+//! The only source of randomness: xoshiro256**, seeded by SplitMix64 (Blackman and Vigna, public domain).
 
 use crate::splitmix::SplitMix64;
 
@@ -7,8 +7,8 @@ use crate::splitmix::SplitMix64;
 pub struct Random([u64; 4]);
 
 impl Random {
-    /// The stream of this seed and purpose. Streams of different purposes do not touch each other, so that a fault left
-    /// out does not change what clients want.
+    /// Creates the stream for this seed and purpose. Streams are independent, so omitting a fault does not change the
+    /// workload.
     pub fn new(seed: u64, purpose: u64) -> Random {
         let mut state = SplitMix64(seed ^ purpose.wrapping_mul(0xd134_2543_de82_ef95));
         Random(std::array::from_fn(|_| state.bits()))
@@ -41,12 +41,12 @@ impl Random {
         low + self.below(high - low + 1)
     }
 
-    /// True in so many of a thousand cases.
+    /// Returns true with probability `permille` / 1000.
     pub fn chance(&mut self, permille: u64) -> bool {
         self.below(1_000) < permille
     }
 
-    /// One of a slice that is not empty.
+    /// Returns a random element of a non-empty slice.
     pub fn pick<'a, T>(&mut self, from: &'a [T]) -> &'a T {
         &from[self.index(from.len())]
     }

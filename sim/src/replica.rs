@@ -3,7 +3,7 @@
 //! ```text
 //!  ticks, peers, proposals, reads --> inbox --Turn--> Driver --> messages, answers, events
 //!                                                       |
-//!                                    leader task <-- what happened, role, ends of what it asked for
+//!                                    leader task <-- applied batches, role, results of its requests
 //! ```
 //!
 //! Both are wired as `federation/controller` wires them; the order between them is left to chance within its contract.
@@ -30,10 +30,10 @@ use super::operator::Care;
 use super::world::World;
 use crate::invariants::{RestoredSnapshot, Standing, check_restored};
 
-/// Between two ticks of raft, which counts nothing but them: twice the product's time, for half the heartbeats.
+/// Interval between raft ticks, raft's only notion of time. Twice the product's, to halve the heartbeats.
 const TICK_MS: u64 = 100;
-/// Ticks wait for a message, or for each other: from one by itself mostly nothing follows but a count, and half of all turns would
-/// be such ticks. A leader's heartbeats are two ticks apart, a follower's timeouts six or more.
+/// Returns how many ticks are batched unless a message arrives. A single tick mostly just advances a counter, and would
+/// account for half of all turns. A leader's heartbeats are two ticks apart, a follower's timeouts six or more.
 fn ticks_together(role: Role) -> usize {
     match role {
         Role::Leader => 2,
@@ -47,15 +47,15 @@ pub struct Replica {
     pub(super) disk: MemoryDisk,
     pub(super) life: Life,
     pub(super) process: Option<Process>,
-    /// How much longer than usual its disk takes, at most.
+    /// Maximum extra disk latency.
     pub(super) slow_ms: u64,
-    /// It does not check out: an operator has to look after it.
+    /// The repair that an operator must make to the folder.
     pub(super) care: Option<Care>,
     /// A copy of its folder from earlier.
     pub(super) older: Option<MemoryDisk>,
 }
 
-/// One life of a replica.
+/// One process incarnation of a replica.
 pub struct Process {
     pub(super) driver: Driver<MemoryLogStore, HubMachine>,
     outlet: Rc<RefCell<Outlet>>,
@@ -65,22 +65,22 @@ pub struct Process {
     waiting: BTreeMap<Token, Waiter>,
     next_token: u64,
     position: (Role, u64),
-    /// How far its log reached when it was looked at last.
+    /// The extent of the log at the last check.
     looked_at: Option<LogExtent>,
-    /// What lay between the time since boot and the time of day when the process began.
+    /// Wall-clock time minus boot time at process start.
     clock_offset: u64,
-    /// The next turn is its last, and stops in the middle.
+    /// The process dies in the middle of its next turn.
     pub(super) dies_in_turn: Option<u64>,
-    /// Its next write is its last: with the power, what was not synced goes.
+    /// The process dies at its next write; if `true`, power and unsynced data are lost too.
     pub(super) dies_at_write: Option<bool>,
     /// The fault that waits for its next snapshot.
     pub(super) dies_in_snapshot: Option<usize>,
-    /// Its thread waits for the disk until then.
+    /// The consensus thread is blocked on the disk until this time.
     busy_until: u64,
     pub(super) task: LeaderTask,
 }
 
-/// Who waits for the end of a request.
+/// The recipient of a request's result.
 #[derive(Clone, Copy, Debug)]
 pub enum Waiter {
     /// The leader task's proposal.
@@ -93,7 +93,7 @@ pub enum Waiter {
     Read(TryId),
     /// A host's report of a fault.
     Fault(u64),
-    /// Somebody who has to do with burst pools.
+    /// A call from the burst pool simulation.
     Pools(u64),
 }
 
@@ -124,7 +124,7 @@ impl Replica {
         }
     }
 
-    /// Where it stands, if it runs.
+    /// Returns the replica's raft status, if it is running.
     pub fn status(&self) -> Option<Status> {
         self.process.as_ref().map(|process| process.driver.status())
     }
@@ -208,7 +208,7 @@ impl World {
         self.fault_host_begins(replica);
     }
 
-    /// The process is gone. With the power, so is what was not synced.
+    /// Kills a replica's process. With `power_lost`, unsynced writes are lost too.
     pub(super) fn stop_replica(&mut self, replica: usize, power_lost: bool) {
         let node = &mut self.replicas[replica];
         node.life += 1;
@@ -257,7 +257,7 @@ impl World {
         }
     }
 
-    /// Asks consensus for something whose end goes to `waiter`.
+    /// Sends consensus a request whose result goes to `waiter`.
     pub(super) fn ask(&mut self, replica: usize, waiter: Waiter, input: impl FnOnce(Token) -> Input) {
         let Some(process) = &mut self.replicas[replica].process else { return };
         process.next_token += 1;
@@ -275,7 +275,7 @@ impl World {
         let Some(process) = &mut node.process else { return };
         process.turn_is_due = false;
         let mut inputs = std::mem::take(&mut process.inbox);
-        // To die before the fsync is to fail it.
+        // A crash before the fsync is simulated as a failed fsync.
         let dies = process.dies_in_turn.take();
         if dies.is_some_and(|how| how.is_multiple_of(2)) {
             node.disk.inject(DiskFault::FailedSync);
@@ -373,7 +373,7 @@ impl World {
         }
     }
 
-    /// True if a fault changed among it.
+    /// Forwards applied batches to the leader task. Returns whether a fault may have changed.
     fn tell_happened(&mut self, replica: usize) -> bool {
         let Some(process) = &mut self.replicas[replica].process else { return false };
         let happened = std::mem::take(&mut process.outlet.borrow_mut().happened);
@@ -382,7 +382,7 @@ impl World {
         faults_moved
     }
 
-    /// Shows the checks what was applied, whatever becomes of the process then.
+    /// Passes applied entries to the checks, even if the process then dies.
     fn look_at_applied(&mut self, replica: usize) {
         let Some(process) = &self.replicas[replica].process else { return };
         let mut outlet = process.outlet.borrow_mut();
@@ -404,7 +404,7 @@ impl World {
         }
     }
 
-    /// Shows the checks what its log has become.
+    /// Passes the replica's changed log to the checks.
     fn look_at_log(&mut self, replica: usize) {
         let Some(process) = &mut self.replicas[replica].process else { return };
         let extent = process.driver.replica().log_extent();
@@ -441,8 +441,8 @@ impl World {
             Answer::Read { token, outcome } => match process.waiting.remove(&token) {
                 Some(Waiter::Round { term, round }) => {
                     let ReadOutcome::Ready { index } = outcome else { return };
-                    // A round vouches for heartbeats only if this replica still led when it ended: another leader's
-                    // read index says nothing about who the members talk to.
+                    // A round confirms heartbeats only if this replica still led when it ended: another leader's read
+                    // index does not show which replica the members are connected to.
                     if role == Role::Leader && led == term {
                         process.task.inbox.push_back(TaskInput::Ended(Ended::Read { term, round, index }));
                     }
@@ -463,5 +463,5 @@ fn standing(replica: usize, extent: LogExtent) -> Standing {
     Standing { replica, term, committed, snapshot_index }
 }
 
-/// For the trace.
+/// Replica names for the trace.
 pub const REPLICA_NAMES: [&str; REPLICAS] = ["hub-1", "hub-2", "hub-3"];

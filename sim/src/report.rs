@@ -1,4 +1,4 @@
-//! What a run did, as tables for people: a simulator that finds nothing is suspect until it says what it did not reach.
+//! Run statistics as readable tables, including coverage gaps, without which a clean run proves little.
 
 use std::fmt::{self, Display, Formatter};
 

@@ -1,7 +1,7 @@
-//! The report as a part of `docs/reference/guarantees.md`: `cargo xtask sim --seeds N --report --docs` writes it anew.
+//! The report section of `docs/reference/guarantees.md`; `cargo xtask sim --seeds N --report --docs` regenerates it.
 //!
-//! What a run decides (figures) may age; what the code decides (which faults and branches there are) may not: a test compares
-//! it with the page.
+//! Figures from a run may become outdated. The lists of faults and branches may not: a test compares them with the
+//! page.
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Display, Formatter};
@@ -11,33 +11,31 @@ use super::counts::Counts;
 use super::coverage::{GRIDS, Grid};
 use super::fault::FaultKind;
 
-/// Of pairs that never overlapped so many are named.
+/// Maximum number of never-overlapping fault pairs to list.
 const NAMED_PAIRS: usize = 40;
-/// Before and after it in the page.
+/// `BEGIN` and `END` delimit the report in the page.
 const BEGIN: &str = "<!-- report: generated -->\n";
 const END: &str = "<!-- report: end -->\n";
 
-/// What was run.
+/// A summary of the run behind the report.
 #[derive(Clone, Copy, Debug)]
 pub struct PageFacts {
     /// Seeds of `mixed`.
     pub seeds: u64,
     /// Wall-clock seconds that they took.
     pub seconds: u64,
-    /// Threads.
     pub threads: u64,
     /// Promises that were broken.
     pub violations: u64,
 }
 
-/// The part of the page: of seeds under faults, and of named histories.
+/// The report section, covering random-fault seeds and named histories.
 #[derive(Clone, Copy, Debug)]
 pub struct ReportPage<'a> {
-    /// What was run.
     pub facts: PageFacts,
-    /// What the seeds did.
+    /// Statistics of the random-fault seeds.
     pub counts: &'a Counts,
-    /// What the histories did.
+    /// Statistics of the named histories.
     pub stories: &'a Counts,
 }
 
@@ -145,7 +143,8 @@ impl ReportPage<'_> {
     }
 }
 
-/// What the code decides of the page: each kind of fault, each table with the number of its rows and columns.
+/// Returns the parts of the page that the code determines: each fault kind, and each table with its row and column
+/// counts.
 pub fn static_parts() -> BTreeSet<String> {
     let kinds = FaultKind::ALL
         .iter()
@@ -158,10 +157,10 @@ pub fn static_parts() -> BTreeSet<String> {
 }
 
 impl ReportPage<'_> {
-    /// Puts it into the page, in place of the one before.
+    /// Replaces the previous report in the page.
     ///
     /// # Errors
-    /// The page cannot be read or written, or has no place for it.
+    /// The page cannot be read or written, or lacks the markers.
     pub fn write(&self) -> std::io::Result<PathBuf> {
         let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/guarantees.md");
         let text = std::fs::read_to_string(&file)?;

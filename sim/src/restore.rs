@@ -1,5 +1,5 @@
-//! The hub is lost with all its disks, and restored from a backup: by the product's own way into a log, with the first entry
-//! that opens it. Members know nothing of it.
+//! Loses the hub with all its disks and restores it from a backup, using the product's code to found the log and open
+//! it with the first entry. Members are not notified.
 
 use muster_consensus::Membership;
 use muster_consensus::log_store::found;
@@ -11,7 +11,7 @@ use super::hub_machine::write_state;
 use super::replica::{Replica, replica_id};
 use super::world::World;
 
-/// Messages of the lost hub are nobody's by then: the restored one is another group, which would not hear them.
+/// Downtime after which no messages of the lost hub remain. A restored hub is another raft group and would ignore them.
 const FORGOTTEN_MS: u64 = 20_000;
 
 /// A backup, and after which entry it was taken.
@@ -21,7 +21,7 @@ pub struct Backup {
 }
 
 impl World {
-    /// Takes a backup at whoever applied most.
+    /// Takes a backup from the replica with the highest applied index.
     pub(super) fn back_up(&self) -> Option<Backup> {
         let views = self.replicas.iter().filter_map(|replica| replica.process.as_ref());
         let views = views.map(|process| process.driver.machine().view());

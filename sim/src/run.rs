@@ -23,43 +23,39 @@ use crate::invariants::{
 
 /// Between the last stage of a story and the liveness phase.
 const AFTER_STORY_MS: u64 = 3_000;
-/// Members are ready.
+/// Time limit after healing for members to become ready.
 const READY_MS: u64 = 40_000;
-/// L3: all jobs came to their end. The longest has several pods of 100 s one after the other, back-offs between them, and a
-/// queue before it.
+/// L3: time limit after healing for all jobs to finish. The longest waits in the queue and then runs several 100 s pods
+/// in sequence, with back-offs between them.
 const FINISH_MS: u64 = 900_000;
-/// Between two looks whether what is waited for after healing has come about.
+/// Interval at which liveness conditions are polled after healing.
 const LOOK_MS: u64 = 400;
-/// Of so many seeds one has its whole log applied anew at the end.
+/// One seed in this many replays its whole log at the end.
 const REPLAYED: u64 = 8;
-/// Idle members of burst pools are removed.
+/// Time limit for idle burst pool members to be removed.
 const REST_MS: u64 = 150_000;
 
-/// What is run.
+/// The parameters of one run.
 #[derive(Clone, Debug)]
 pub struct RunSpec {
-    /// The seed.
     pub seed: u64,
-    /// What it is about.
     pub scenario: Scenario,
     /// The faults, if they are not those of the seed.
     pub plan: Option<Vec<Fault>>,
-    /// It ends then, without a liveness phase; the ordinary end if there is none.
+    /// If set, the run ends at this time without a liveness phase.
     pub until: Option<u64>,
     /// Where the trace goes.
     pub show: Show,
 }
 
-/// What came of it.
+/// The result of one run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RunReport {
-    /// The seed.
     pub seed: u64,
-    /// The scenario.
     pub scenario: Scenario,
     /// The first promise that was broken.
     pub violation: Option<Violation>,
-    /// What was done.
+    /// The run's statistics.
     pub counts: Counts,
     /// Hash over all lines of the trace.
     pub trace_hash: u64,
@@ -72,7 +68,7 @@ pub fn run(spec: &RunSpec) -> RunReport {
     let ended = catch_unwind(AssertUnwindSafe(|| world.play(spec.until)));
     let panic = ended.err().map(|panic| {
         let seen = panic_text(&*panic);
-        // What raft asserts of itself is what S14 is about; its messages end with the replica.
+        // Raft's own assertions count as S14; their messages end with the replica id.
         let promise = if seen.contains("raft_id: ") { "S14" } else { "panic" };
         Violation { promise: promise.to_owned(), seen }
     });
@@ -147,7 +143,7 @@ impl World {
         self.plan_fault(0);
     }
 
-    /// Each fault plans the one after it: what is not in the queue need not be sorted into it.
+    /// Schedules a fault. Each fault schedules the next, which keeps the event queue small.
     pub(super) fn plan_fault(&mut self, number: usize) {
         if let Some(fault) = self.plan.get(number) {
             self.queue.push(fault.at, Event::Fault { number });
@@ -167,11 +163,11 @@ impl World {
         self.demand("L7", "all replicas level", healed + LEVEL_MS, |world| world.are_level(committed));
         self.demand("L3", "every client's answer", healed + READY_MS, World::clients_are_idle);
         self.demand("L8", "the end of all chaos", healed + CHAOS_MS, World::chaos_is_over);
-        // Who was cut off until now may be ready still, and not be in the next moment.
+        // A member that was cut off until now may still be marked ready and become unready a moment later.
         let known = healed + Config::default().suspect_after.0 + 1_000;
         let are_ready = |world: &World| world.now >= known && world.lacks().0.is_empty();
         self.demand("L3", "all members ready", healed + READY_MS, are_ready);
-        // What a restarted machine ran under `Keep` only an operator can declare lost, and nobody else's.
+        // Only an operator can declare a restarted machine's `Keep` attempts lost; other attempts are unaffected.
         self.found((0..MEMBERS).map(declare_lost).collect());
         self.demand("L3", "the end of every job", healed + FINISH_MS, |world| world.lacks().1.is_empty());
         self.demand("burst pools", "the end of idle members", self.now + REST_MS, World::pools_rest);
@@ -186,10 +182,10 @@ impl World {
         self.check_at_the_end();
     }
 
-    /// Something must happen by then.
+    /// Runs until `holds` is true, and fails `promise` if that has not happened at time `by`.
     fn demand(&mut self, promise: &str, what: &str, by: u64, holds: impl Fn(&World) -> bool) {
         let mut next_look = self.now;
-        // Looking costs more than most events.
+        // Evaluating the condition costs more than most events.
         self.run_until(by, |world| {
             let due = world.now >= next_look;
             if due {
@@ -218,13 +214,13 @@ impl World {
         (unready, names(unfinished_jobs(state)))
     }
 
-    /// What the leader has committed, and how many terms there were.
+    /// Returns the leader's commit index and the number of terms so far.
     fn committed(&self) -> (u64, usize) {
         let status = self.leader().and_then(|leader| self.replicas[leader].status());
         (status.map_or(0, |status| status.committed), self.checks.raft.terms())
     }
 
-    /// Whether every replica has applied so much.
+    /// Whether every replica has applied `index`.
     fn are_level(&self, index: u64) -> bool {
         self.replicas.iter().all(|replica| replica.status().is_some_and(|status| status.applied >= index))
     }

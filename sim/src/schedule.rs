@@ -1,4 +1,5 @@
-//! Which faults strike when: made from the seed before the run, so that a failing run can be tried with fewer of them.
+//! The fault schedule. It is generated from the seed before the run, so that a failing run can be retried with fewer
+//! faults.
 
 pub use super::fault::{FaultKind, Theme};
 use super::plan_file::FOLDERS_APART_MS;
@@ -7,17 +8,17 @@ use super::scenario::Story;
 
 /// The safety phase: faults strike in it, and clients work.
 pub const SAFETY_MS: u64 = 480_000;
-/// A run lasts so long at least, the liveness phase included.
+/// Minimum duration of a run, including the liveness phase.
 pub const WHOLE_MS: u64 = 600_000;
-/// Faults begin then, when the federation is founded.
+/// Time of the first fault, by which the federation is founded.
 const FIRST_MS: u64 = 6_000;
-/// The last one begins so long before the end of the phase.
+/// Minimum time between the last fault's start and the end of the safety phase.
 const LAST_MS: u64 = 3_000;
 
-/// Of so many seeds of `mixed` one has a burst pool.
+/// One `mixed` seed in this many has a burst pool.
 const MIXED_WITH_POOLS: u64 = 7;
 
-/// What strikes in `burst-pools`.
+/// The fault kinds of the `burst-pools` scenario.
 const FAULTS_AROUND_POOLS: &[FaultKind] = &[
     FaultKind::ApplyFails,
     FaultKind::ApplyDies,
@@ -40,40 +41,39 @@ const FAULTS_AROUND_POOLS: &[FaultKind] = &[
     FaultKind::AllPower,
 ];
 
-/// What a run is about.
+/// The fault mix or named history of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Scenario {
     /// Everything at random.
     Mixed,
-    /// Members freeze for about as long as leases and deadlines last; what waited for them arrives before their timers.
+    /// Members freeze for about as long as leases and deadlines last; queued messages arrive before their timers.
     ThawedAgent,
     /// A leader is cut off together with a member.
     DeposedLeader,
-    /// What the hub sends to a member is held on the way.
+    /// Messages from the hub to a member are delayed.
     BufferedStart,
-    /// No leader lasts.
+    /// Leadership changes constantly.
     LeaderChurn,
-    /// Members of a burst pool are made and removed, and whatever has to do with it fails.
+    /// Burst pool members are created and removed while all related parts fail.
     BurstPools,
-    /// A named history, without faults by chance.
+    /// A named history, without random faults.
     Story(Story),
 }
 
 /// One fault of a plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fault {
-    /// When it begins.
+    /// The start time.
     pub at: u64,
-    /// How long it lasts, if it is of those that last.
+    /// The duration, for kinds that have one.
     pub lasts: u64,
-    /// What it is.
     pub kind: FaultKind,
-    /// Chooses among what it may strike.
+    /// Random bits that select the target.
     pub pick: u64,
 }
 
 impl Scenario {
-    /// Those in which faults strike by chance.
+    /// The scenarios with random faults.
     pub const ALL: [Scenario; 6] = [
         Scenario::Mixed,
         Scenario::ThawedAgent,
@@ -83,7 +83,7 @@ impl Scenario {
         Scenario::BurstPools,
     ];
 
-    /// Its name on the command line.
+    /// Returns the name used on the command line.
     pub fn name(self) -> &'static str {
         match self {
             Scenario::Mixed => "mixed",
@@ -101,7 +101,7 @@ impl Scenario {
         Scenario::all().into_iter().find(|scenario| scenario.name() == name)
     }
 
-    /// Those by chance and all named histories.
+    /// Returns the random-fault scenarios and all named histories.
     pub fn all() -> Vec<Scenario> {
         Scenario::ALL.into_iter().chain(Story::ALL.iter().copied().map(Scenario::Story)).collect()
     }
@@ -119,7 +119,7 @@ impl Scenario {
         matches!(self, Scenario::ThawedAgent | Scenario::DeposedLeader | Scenario::BufferedStart)
     }
 
-    /// Whether there is a burst pool. One seed in so many of those by chance has one: members cost time.
+    /// Whether the run has a burst pool. Only some `mixed` seeds do, because extra members cost time.
     pub fn has_pools(self, seed: u64) -> bool {
         match self {
             Scenario::BurstPools | Scenario::Story(Story::LeaderDiesMidApply) => true,
@@ -128,7 +128,7 @@ impl Scenario {
         }
     }
 
-    /// What strikes in it, and how often: greatest gap between two faults.
+    /// Returns the scenario's fault kinds and the maximum gap between two faults.
     fn mix(self, seed: u64) -> (&'static [FaultKind], u64) {
         use FaultKind::*;
         match self {
@@ -210,7 +210,7 @@ impl Scenario {
             let lasts = lasts(&mut random, kind).min(SAFETY_MS - at);
             faults.push(Fault { at, lasts, kind, pick: random.bits() });
             at += random.between(50, gap);
-            // Now and then it is quiet for a while, so that jobs get on.
+            // Insert occasional quiet periods, so that jobs make progress.
             if random.chance(30) {
                 at += random.between(8_000, 25_000);
             }
@@ -219,7 +219,7 @@ impl Scenario {
     }
 }
 
-/// Mostly short; now and then about as long as leases and fence deadlines last.
+/// Picks a fault's duration: mostly short, sometimes about as long as leases and fence deadlines.
 fn lasts(random: &mut Random, kind: FaultKind) -> u64 {
     use FaultKind::*;
     let (short, long_permille) = match kind {

@@ -1,5 +1,5 @@
-//! A failing run with as few faults as it needs: first halves, then one fault after the other is left out, and what still
-//! breaks the same promise is kept. The search is bounded in tries and in time: what it has by then is a schedule that fails.
+//! Shrinks a failing run's fault plan: removes halves, then single faults, and keeps each plan that still breaks the
+//! same promise. The search is bounded in tries and time, and always returns a failing schedule.
 
 use std::time::{Duration, Instant};
 
@@ -8,21 +8,21 @@ use super::schedule::{Fault, SAFETY_MS};
 
 /// Tries at most; each costs a run.
 pub const MOST_TRIES: usize = 250;
-/// The search ends after so long.
+/// Time limit for the search.
 pub const LONGEST: Duration = Duration::from_secs(60);
 /// With fewer faults a promise may break a little later than with all of them.
 const LATER_MS: u64 = 60_000;
 
-/// How far the search is.
+/// The progress of the search.
 #[derive(Clone, Copy, Debug)]
 pub struct Progress {
-    /// Schedules tried.
+    /// Number of schedules tried.
     pub tries: usize,
-    /// Faults of the shortest that fails.
+    /// Number of faults in the shortest failing schedule.
     pub faults: usize,
 }
 
-/// The faults that are left, and the report of the run with them. `tell` hears of each try.
+/// Returns the remaining faults and the report of their run. Calls `tell` after each try.
 pub fn shrink(
     failed: &RunSpec,
     report: &RunReport,
@@ -32,7 +32,7 @@ pub fn shrink(
     let broken_at = report.counts.virtual_ms;
     let mut faults = failed.plan.clone().unwrap_or_else(|| failed.scenario.plan(failed.seed));
     faults.retain(|fault| fault.at <= broken_at);
-    // What broke while faults struck need not be waited for until they are healed.
+    // A failure in the safety phase can be reproduced without the liveness phase.
     let until = (broken_at < SAFETY_MS).then_some(broken_at + LATER_MS);
     let mut best = report.clone();
     let mut part = faults.len().div_ceil(2).max(1);

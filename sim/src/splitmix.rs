@@ -30,7 +30,7 @@ impl SplitMix64 {
 mod tests {
     use super::*;
 
-    /// Published figures hang on these numbers.
+    /// Published figures depend on these numbers.
     #[test]
     fn the_numbers_are_those_of_the_reference() {
         let mut numbers = SplitMix64(1_234_567);

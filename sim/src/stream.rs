@@ -2,7 +2,7 @@
 //! at different times.
 //!
 //! ```text
-//!  member --Dial--> replica --Open--> leader task        a cut link holds what was written, until it is mended
+//!  member --Dial--> replica --Open--> leader task        a cut link buffers written data until it is restored
 //!         <-Accepted / Refused(hint)-                    a dead end is noticed when something is sent to it
 //! ```
 
@@ -18,15 +18,15 @@ use super::replica::REPLICA_NAMES;
 use super::scenario::Sign;
 use super::world::World;
 
-/// A dialling member waits so long.
+/// Timeout for a member's connection attempt.
 const DIAL_TIMEOUT_MS: u64 = 3_000;
 
-/// One stream.
+/// A connection between a member and a replica.
 #[derive(Debug)]
 pub struct Stream {
     pub(super) member: usize,
     pub(super) replica: usize,
-    /// When the certificate that was shown was issued, and when it ends.
+    /// The certificate that the member presented.
     certificate: Certificate,
     agent_life: Life,
     hub_life: Life,
@@ -44,36 +44,34 @@ enum End {
     Closed,
 }
 
-/// One direction: what was written and has not arrived.
+/// The data in flight in one direction.
 #[derive(Debug)]
 struct Pipe<T> {
     queue: VecDeque<(u64, T)>,
     is_scheduled: bool,
 }
 
-/// What a member writes.
+/// An item sent by a member.
 #[derive(Clone, Debug)]
 pub enum Up {
-    /// A message.
     Message(Box<ToHub>),
-    /// The end.
+    /// The member closed the stream.
     Fin,
 }
 
-/// What a replica writes.
+/// An item sent by a replica.
 #[derive(Clone, Debug)]
 pub enum Down {
-    /// The leader took the stream.
+    /// The leader accepted the stream.
     Accepted,
-    /// This replica does not lead; perhaps that one does.
+    /// This replica does not lead; `hint` names the presumed leader.
     Refused { hint: Option<usize> },
-    /// The certificate has expired; here is a new one, issued then.
+    /// The certificate has expired and is replaced by one issued at `from`.
     Renewed { from: TimeMs },
-    /// A message.
     Message(ToMember),
-    /// What is wanted of the member's host of faults.
+    /// Orders for the member's fault host.
     Faults(Vec<FaultOrder>),
-    /// The end.
+    /// The replica closed the stream.
     Fin,
 }
 
@@ -89,14 +87,14 @@ impl<T> Pipe<T> {
         Pipe { queue: VecDeque::new(), is_scheduled: false }
     }
 
-    /// Writes; gives when to look, if nobody is going to.
+    /// Queues an item. Returns the time for a read, unless one is already scheduled.
     fn write(&mut self, now: u64, delay: u64, item: T) -> Option<u64> {
         let at = self.queue.back().map_or(now + delay, |(last, _)| (*last).max(now + delay));
         self.queue.push_back((at, item));
         (!std::mem::replace(&mut self.is_scheduled, true)).then_some(at)
     }
 
-    /// Takes the next item; gives when to look again.
+    /// Returns the next item and the time of the next read.
     fn read(&mut self, now: u64) -> (Option<T>, Option<u64>) {
         let item = self.queue.pop_front().map(|(_, item)| item);
         let next = self.queue.front().map(|(at, _)| (*at).max(now));
@@ -151,8 +149,8 @@ impl World {
         self.tell_task(replica, TaskInput::Open { stream, member: name, certificate_from });
     }
 
-    /// What a replica answers to a certificate that has expired by its clock: it is good for a renewal only, unless it was
-    /// revoked. None if it is still good.
+    /// Returns a replica's answer to a certificate that has expired by its clock: a renewal, or a refusal if it was
+    /// revoked. Returns `None` if the certificate has not expired.
     fn renewal(&self, replica: usize, member: &MemberName, shown: Certificate) -> Option<Down> {
         let now = TimeMs(self.hosts[replica].clock.real(self.now));
         if now <= shown.until {
@@ -315,7 +313,7 @@ impl World {
         }
     }
 
-    /// A replica's process is gone; its kernel says so where it can.
+    /// Closes the streams of a dead replica, as its kernel would.
     pub(super) fn streams_of_replica_end(&mut self, replica: usize) {
         let theirs = |open: &Stream| open.replica == replica && open.hub != End::Closed;
         let ends: Vec<u64> =
@@ -323,7 +321,7 @@ impl World {
         ends.into_iter().for_each(|stream| self.close_at_hub(stream));
     }
 
-    /// The streams of a member, for a fault that resets them.
+    /// Resets a member's stream. Returns false if it has none.
     pub(super) fn reset_streams(&mut self, member: usize) -> bool {
         let Some(stream) = self.members[member].stream else { return false };
         let Some(open) = self.streams.get(&stream) else { return false };

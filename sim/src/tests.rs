@@ -1,4 +1,4 @@
-//! The simulator about itself.
+//! Tests of the simulator itself.
 
 use super::{RunSpec, Scenario, Show, run};
 

@@ -1,4 +1,4 @@
-//! What happened, line by line: hashed always, kept or printed only when asked.
+//! The event trace: always hashed, printed only on request.
 
 use std::fmt;
 use std::hash::Hasher;
@@ -8,9 +8,9 @@ use siphasher::sip::SipHasher13;
 /// Where lines go besides the hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Show {
-    /// Nowhere.
+    /// Lines are only hashed.
     Nothing,
-    /// To stdout.
+    /// Lines are printed to stdout.
     Lines,
 }
 
@@ -27,8 +27,7 @@ impl Trace {
         Trace { hasher: SipHasher13::new(), show, line: String::new() }
     }
 
-    /// One event, aligned in columns: time, who, what, and the rest. The hash is over what is told, not over how it is
-    /// laid out.
+    /// Records one event in columns: time, actor, action and details. The hash covers the content, not the layout.
     pub fn line(&mut self, now_ms: u64, who: &str, what: &str, rest: fmt::Arguments<'_>) {
         use fmt::Write;
         self.line.clear();
@@ -42,7 +41,8 @@ impl Trace {
         self.show(now_ms, who, what, rest);
     }
 
-    /// A message between replicas. Most events are one: the hash takes its numbers, and text is made only to be shown.
+    /// Records a raft message. Most events are these, so the numbers are hashed directly and text is formatted only for
+    /// display.
     pub fn message(&mut self, now_ms: u64, (from, to): (&str, &str), bytes: &[u8]) {
         let sum = crc32c::crc32c(bytes);
         self.hasher.write_u64(now_ms);

@@ -1,5 +1,5 @@
-//! Clients that watch: they read the changes of one kind piece by piece from whichever replica they are connected to, are
-//! cut off in the middle, and go on elsewhere from the revision they have. The rings are the product's own.
+//! Watch clients: they read the changes of one kind in batches, get cut off midway, and resume from their revision at
+//! another replica. The watch cache is the product's own.
 
 use muster_model::{Kind, Revision, kinds};
 
@@ -9,17 +9,16 @@ use super::scenario::Sign;
 use super::world::World;
 use crate::invariants::{Cursor, Delivered};
 
-/// Watchers, by what they watch.
+/// The kind that each watcher watches.
 pub const WATCHED: [&str; 3] = [kinds::JOB, kinds::RUN, "configmaps"];
-/// Changes in one piece at most.
+/// Maximum number of changes per batch.
 const PIECE_MAX: u64 = 60;
 
-/// One watcher.
 pub struct Watcher {
     kind: Kind,
     random: Random,
     replica: usize,
-    /// How far it is; none: it has to list first.
+    /// The watcher's position; `None` if it must list first.
     at: Option<(Revision, Cursor)>,
 }
 
@@ -30,7 +29,7 @@ impl Watcher {
 }
 
 impl World {
-    /// A watcher reads its next piece.
+    /// Reads a watcher's next batch.
     pub(super) fn watcher_turn(&mut self, watcher: usize) {
         let here = &mut self.watchers[watcher];
         let limit = here.random.between(1, PIECE_MAX) as usize;
@@ -44,7 +43,7 @@ impl World {
             self.sign(|| Sign::Piece { watcher });
         }
         let here = &mut self.watchers[watcher];
-        // One that is behind goes on at once; or is cut in the middle, and goes on elsewhere.
+        // A watcher that is behind continues at once, or is cut off and resumes elsewhere.
         if unreachable || (!is_whole && here.random.chance(300)) {
             here.replica = here.random.index(REPLICAS);
             self.counts.watches_cut += u64::from(here.at.is_some());
@@ -53,7 +52,7 @@ impl World {
         self.queue.push(self.now + wait, Event::Watch { watcher });
     }
 
-    /// Takes what its replica has for it; how many changes that was.
+    /// Reads a batch from the watcher's replica and returns the number of changes.
     fn read_piece(&mut self, watcher: usize, limit: usize) -> usize {
         let here = &mut self.watchers[watcher];
         let Some(process) = &self.replicas[here.replica].process else { return 0 };
@@ -91,7 +90,7 @@ impl World {
         Some(self.checks.histories.watches.missing(cursor))
     }
 
-    /// At the end each watcher gets all the rest: nothing was left out.
+    /// Drains each watch at the end of the run and checks that no change was missed.
     pub(super) fn finish_watches(&mut self) {
         let Some(leader) = self.leader() else { return };
         for watcher in 0..self.watchers.len() {

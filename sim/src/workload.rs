@@ -1,4 +1,4 @@
-//! What clients submit, and what founds a federation.
+//! The jobs that clients submit, and the commands that found a federation.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ use super::schedule::Scenario;
 /// The sites of the members, in order.
 pub const SITES: [&str; MEMBERS] = ["berlin", "oslo"];
 
-/// A job as people hand them in: small, of all policies, with deadlines above and below the member's lease.
+/// Generates a typical small job with a random policy and a fence deadline above or below the member's lease.
 pub fn job_spec(random: &mut Random, scenario: Scenario) -> JobSpec {
     let keep_percent = if scenario.is_about_fences() { 15 } else { 40 };
     let partition_policy = match random.below(100) {
@@ -75,7 +75,7 @@ pub fn founding() -> Vec<Command> {
     commands
 }
 
-/// A token, and its use.
+/// Builds the commands that create a join token and join with it.
 pub fn joining(member: usize, token: u128, certificate_from: TimeMs) -> [Command; 2] {
     let name = MemberName::new(MEMBER_NAMES[member]);
     let token = DocumentHash(token);
@@ -97,16 +97,16 @@ pub fn joining(member: usize, token: u128, certificate_from: TimeMs) -> [Command
     [put(&key, mode, Spec::JoinToken(token_spec), None), Command::Join(join)]
 }
 
-/// An operator's word that nothing runs on a member, or nothing of what it left behind.
+/// Builds an operator's declaration that a member's attempts, or those it left behind, are no longer running.
 pub fn declare_lost(member: usize) -> Command {
     let principal = Principal::new("petra");
     Command::DeclareLost { member: MemberName::new(MEMBER_NAMES[member]), principal }
 }
 
-/// Who drains a member that is going to be taken away.
+/// The drain owner for a member with a termination notice.
 pub const PROVIDER: &str = "provider";
 
-/// Somebody whose business it is keeps new jobs from a member, or lets go of it.
+/// Builds the command that starts or lifts the provider's drain of a member.
 pub fn drain(member: usize, on: bool) -> Command {
     let (member, owner) = (MemberName::new(MEMBER_NAMES[member]), PROVIDER.into());
     Command::Drain(muster_model::Drain {
@@ -118,7 +118,7 @@ pub fn drain(member: usize, on: bool) -> Command {
     })
 }
 
-/// All certificates of a member are refused.
+/// Builds the command that revokes all certificates of a member.
 pub fn revoke(member: usize) -> Command {
     Command::Revoke { member: MemberName::new(MEMBER_NAMES[member]), principal: Principal::new("petra") }
 }

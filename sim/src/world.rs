@@ -36,11 +36,11 @@ use super::trace::{Show, Trace};
 use super::watcher::{WATCHED, Watcher};
 use crate::invariants::{AppliedEntry, Checks, job_change, moves_attempts};
 
-/// For the trace.
+/// Host names for the trace.
 pub const HOST_NAMES: [&str; ALL_HOSTS] =
     ["hub-1", "hub-2", "hub-3", "member-a", "member-b", "clone", "burst-a", "burst-b", "burst-c"];
 
-/// Everything.
+/// The complete state of one simulation.
 pub struct World {
     pub(super) seed: u64,
     pub(super) scenario: Scenario,
@@ -52,7 +52,7 @@ pub struct World {
     pub(super) replicas: Vec<Replica>,
     /// The backup that the hub began with, if it was restored from one.
     pub(super) restored: Option<State>,
-    /// What they read.
+    /// The replicas' shared cache of decoded and applied entries.
     pub(super) once: Rc<Once>,
     pub(super) members: Vec<Member>,
     pub(super) streams: BTreeMap<u64, Stream>,
@@ -62,11 +62,10 @@ pub struct World {
     pub(super) chaos: Chaos,
     /// Burst pools, if this seed has any.
     pub(super) pools: Option<Box<Pools>>,
-    /// What prices are said to be.
     pub(super) feed: PriceFeed,
-    /// Folders that members made.
+    /// Counter for the ids of new member folders.
     pub(super) next_folder: u128,
-    /// Tokens that an operator made.
+    /// Counter for new join tokens.
     pub(super) next_token: u128,
     pub(super) watchers: Vec<Watcher>,
     /// Requests that wait for a read at a replica.
@@ -83,20 +82,20 @@ pub struct World {
     pub(super) script: Option<Box<Script>>,
 }
 
-/// One host.
+/// The clocks and pause state of one host.
 pub struct Host {
     pub(super) clock: HostClock,
     pub(super) pause: Option<Pause>,
-    /// What waits for the end of the pause.
+    /// Events queued until the pause ends.
     pub(super) waiting: Vec<Event>,
 }
 
-/// A host stands still.
+/// An active pause of a host.
 #[derive(Clone, Copy, Debug)]
 pub struct Pause {
     /// The whole machine, not only its processes.
     pub(super) whole: bool,
-    /// In which order what waited comes.
+    /// Selects the order in which queued events are delivered.
     pub(super) order: u64,
 }
 
@@ -115,7 +114,7 @@ impl Host {
         Host { clock: HostClock::new(ppm, up_ms, off_ms), pause: None, waiting: Vec::new() }
     }
 
-    /// Whether everything on it stands still.
+    /// Whether the whole machine is paused.
     pub(super) fn is_suspended(&self) -> bool {
         self.pause.is_some_and(|pause| pause.whole)
     }
@@ -166,7 +165,7 @@ impl World {
         }
     }
 
-    /// Lets everything happen that is due by then, or until a promise is broken or `enough` holds.
+    /// Processes events up to `until`. Stops early when a promise is broken or `enough` holds.
     pub(super) fn run_until(&mut self, until: u64, mut enough: impl FnMut(&World) -> bool) {
         while self.checks.found.is_empty() && !enough(self) {
             let Some((at, event)) = self.queue.pop(until) else {
@@ -202,7 +201,7 @@ impl World {
         if let Some((host, part)) = self.place(&event)
             && self.hosts[host].pause.is_some_and(|pause| pause.holds(part))
         {
-            // What has come this far waits in the host's kernel: a link that is cut later does not take it back.
+            // The message is now queued in the host's kernel, so a later cut does not affect it.
             let event = if link.is_some() { Event::Arrived { event: Box::new(event) } } else { event };
             return self.hosts[host].waiting.push(event);
         }
@@ -228,7 +227,7 @@ impl World {
         }
     }
 
-    /// The link is cut: datagrams are gone, what streams hold is sent again.
+    /// Handles an event on a cut link: datagrams are dropped, stream data is retransmitted.
     fn hold_back(&mut self, event: Event) {
         self.network.hurt += 1;
         if matches!(event, Event::StreamUp { .. } | Event::StreamDown { .. }) {
@@ -237,7 +236,7 @@ impl World {
         }
     }
 
-    /// Where an event happens; nowhere if no pause can hold it back.
+    /// Returns the host and part that handle an event; `None` if no pause can delay it.
     fn place(&self, event: &Event) -> Option<(usize, Part)> {
         let host = match event {
             Event::ReplicaTick { replica, .. }
@@ -277,7 +276,7 @@ impl World {
             Event::Vanish { .. } | Event::Rejoin { .. } | Event::Rejoined { .. } => return None,
             Event::Fault { .. } | Event::Mend { .. } | Event::Watch { .. } => return None,
             Event::Arrived { event } => return self.place(event),
-            // A replica begins each part of a run; what it began goes on without it.
+            // The replica starts each part of a run; a started part continues while the replica is paused.
             Event::Pool(PoolEvent::Begin { replica, .. }) => *replica,
             Event::Pool(PoolEvent::Done { replica, .. }) => return Some((*replica, Part::Shim)),
             Event::Pool(PoolEvent::Join { slot, .. }) => member_host(*slot),
@@ -363,7 +362,7 @@ impl World {
         }
     }
 
-    /// An entry was applied on a replica. What is checked once per entry is checked where it is applied first.
+    /// Checks an entry that a replica applied. Once-per-entry checks run on the first replica to apply it.
     pub(super) fn check_step(&mut self, replica: usize, step: &Step) {
         let checks = &mut self.checks;
         checks.same_bytes.applied(replica, step.index, step.digest, &mut checks.found);
@@ -408,7 +407,7 @@ impl World {
         }
     }
 
-    /// A job is gone: members may let go of its pods and logs. One that does not hear of it keeps them.
+    /// Notifies members that a deleted job's pods and logs can be removed. A member that misses this keeps them.
     fn tell_members_of_the_end(&mut self, uid: Uid) {
         for member in 0..self.members.len() {
             let (life, delay) = (self.members[member].life, self.random.between(5, 2_000));

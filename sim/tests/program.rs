@@ -1,4 +1,4 @@
-//! The simulator as a program: the same seed in two processes, and what it refuses.
+//! Tests of the simulator executable: determinism across processes, and rejected input.
 
 use std::process::{Command, Output};
 

@@ -1,4 +1,4 @@
-//! The host of faults of a process: what its machine decides is done here.
+//! The fault host of a process: executes the actions of its state machine.
 
 use std::sync::Arc;
 
@@ -9,11 +9,11 @@ use super::{Guard, target_of};
 use crate::event::{Event, HOSTS, REPLICAS};
 use crate::world::{HOST_NAMES, World};
 
-/// Between two looks of a host at its clock, as the product has it.
+/// Interval between a fault host's clock checks, as in the product.
 pub(super) const LOOK_MS: u64 = 50;
 
 impl World {
-    /// A process begins: it goes on with what lies in its folder.
+    /// Starts the fault host of a new process from the records in its folder.
     pub(crate) fn fault_host_begins(&mut self, host: usize) {
         if host >= HOSTS {
             return;
@@ -33,7 +33,7 @@ impl World {
         self.look_again(host);
     }
 
-    /// A process is gone; what lies on its disk stays.
+    /// Clears the in-memory state of a dead process; its disk is kept.
     pub(crate) fn fault_host_dies(&mut self, host: usize) {
         let here = &mut self.chaos.hosts[host];
         here.machine = None;
@@ -42,12 +42,12 @@ impl World {
         here.reports.clear();
     }
 
-    /// The folder is gone, or another one.
+    /// Clears the fault records when the data folder is deleted or replaced.
     pub(crate) fn fault_folder_goes(&mut self, host: usize) {
         self.chaos.hosts[host].folder.clear();
     }
 
-    /// Whether a process that would start now has to stay down; then it looks again later.
+    /// Whether a fault keeps this process from starting now. If so, schedules another check.
     pub(crate) fn is_held_down(&mut self, host: usize) -> bool {
         let (moment, is_lifted) = (self.moment(host), self.chaos.is_lifted);
         let here = &mut self.chaos.hosts[host];
@@ -66,7 +66,7 @@ impl World {
         waits
     }
 
-    /// The state of this replica's process moved: what it wants of this very replica.
+    /// Gives a replica the fault orders that its own state holds for it.
     pub(crate) fn tell_replica_its_orders(&mut self, replica: usize) {
         let Some(process) = &self.replicas[replica].process else { return };
         let state = process.driver.machine().view().0;
@@ -74,7 +74,7 @@ impl World {
         self.take_orders(replica, orders);
     }
 
-    /// Orders came to a host.
+    /// Delivers fault orders to a host.
     pub(crate) fn take_orders(&mut self, host: usize, orders: Vec<FaultOrder>) {
         if !orders.is_empty() {
             self.step_host(host, Input::Orders(orders));
@@ -88,7 +88,7 @@ impl World {
             let Some(machine) = &mut self.chaos.hosts[host].machine else { return };
             for action in machine.step(input, &moment) {
                 let more = self.do_to_host(host, action);
-                // It may have been what killed it.
+                // The action may have killed the process.
                 if self.chaos.hosts[host].machine.is_none() {
                     return;
                 }
@@ -111,7 +111,7 @@ impl World {
                 return Some(Input::Removed { id, done: true });
             }
             Action::Gate { closed } => self.move_gate(host, closed),
-            // Members here run no clusters, and the hub admits none of it.
+            // Simulated members run no clusters, and the hub admits no cluster faults for them.
             Action::Cluster(_) => {}
             Action::Report { id, uid, news } => self.report_fault(host, id, uid, news),
             Action::Ask => self.ask_for_orders(host),
@@ -141,7 +141,7 @@ impl World {
         Input::Injected { id, done }
     }
 
-    /// Whoever looks after the process starts it again.
+    /// Kills a process and schedules its restart, as a supervisor would.
     fn kill_on_purpose(&mut self, host: usize) {
         let soon = self.random.between(100, 1_500);
         match host.checked_sub(REPLICAS) {
@@ -167,7 +167,7 @@ impl World {
         true
     }
 
-    /// A guard is gone, and the kernel wakes what it held.
+    /// Ends a guard; the kernel then resumes the paused process.
     pub(crate) fn end_guard(&mut self, host: usize) {
         let Some(guard) = self.chaos.hosts[host].guard.take() else { return };
         if self.life_of(host) == guard.life {

@@ -1,7 +1,7 @@
-//! The way of a host to the hub, beside the sessions: reports, and questions for orders.
+//! A fault host's link to the hub, separate from sessions: reports and polls for orders.
 //!
 //! ```text
-//!  host --FaultQuestion--> replica --to who leads, if it is a report--> log --> FaultAnswer: what came of it, and orders
+//!  host --FaultQuestion--> replica --to the leader, if it is a report--> log --> FaultAnswer: result and orders
 //! ```
 
 use std::sync::Arc;
@@ -18,10 +18,10 @@ use crate::world::World;
 
 /// How long an answer to a report may take.
 const PATIENCE_MS: u64 = 4_000;
-/// How often a report is handed on to who is said to lead.
+/// Maximum number of times a report is forwarded to the presumed leader.
 const HOPS: u32 = 3;
 
-/// A question on its way.
+/// A fault host's request in flight.
 #[derive(Clone, Debug)]
 pub struct FaultQuestion {
     host: usize,
@@ -32,7 +32,7 @@ pub struct FaultQuestion {
     hops: u32,
 }
 
-/// An answer on its way.
+/// A response to a fault host in flight.
 #[derive(Clone, Debug)]
 pub struct FaultAnswer {
     host: usize,
@@ -44,12 +44,12 @@ pub struct FaultAnswer {
 }
 
 impl FaultAnswer {
-    /// To whom.
+    /// Returns the receiving host.
     pub fn host(&self) -> usize {
         self.host
     }
 
-    /// Whether it is for a guard, which hears what the process that it holds does not.
+    /// Whether the answer is for a guard, which receives messages while its target process is paused.
     pub fn is_for_guard(&self) -> bool {
         self.by_guard
     }
@@ -109,7 +109,7 @@ impl World {
         self.ask(to, Waiter::Fault(number), |token| RaftInput::Propose { token, bytes });
     }
 
-    /// Whether a replica takes questions of this host: those of a member must be by a certificate that counts.
+    /// Whether a replica accepts requests from this host. A member needs a certificate that is not revoked.
     fn may_ask(&self, replica: usize, host: usize) -> bool {
         let Some(member) = host.checked_sub(REPLICAS) else { return true };
         let Some(process) = &self.replicas[replica].process else { return false };
@@ -119,7 +119,7 @@ impl World {
         cluster.is_some_and(|cluster| cluster.status.admits_certificate(from))
     }
 
-    /// A report that this replica proposed came to its end.
+    /// Handles the outcome of a report that this replica proposed.
     pub(crate) fn fault_report_ended(&mut self, replica: usize, number: u64, outcome: &Outcome<Answer>) {
         let Some(question) = self.chaos.proposed.remove(&number) else { return };
         let reply = match (outcome, &question.report) {

@@ -1,5 +1,5 @@
-//! Looks at the clock: of a host that has something to look at, of a guard, of whoever is held down. After each the world is
-//! asked whether a fault outlives its time.
+//! Periodic clock checks by busy fault hosts, guards and held-down processes. Each is followed by a check that no fault
+//! outlives its TTL.
 
 use std::sync::Arc;
 
@@ -12,13 +12,13 @@ use crate::event::{Event, REPLICAS};
 use crate::invariants::Overdue;
 use crate::world::World;
 
-/// Between two looks of whoever is held down at his start.
+/// Interval between the clock checks of a process that is held down at startup.
 const HELD_LOOK_MS: u64 = 100;
-/// Between two of his questions, and of a guard's.
+/// Interval at which a held-down process or a guard polls the hub.
 const ASK_MS: u64 = 500;
 
 impl World {
-    /// The host looks at its clock soon, if it has reason to.
+    /// Schedules the host's next clock check, unless it is idle.
     pub(super) fn look_again(&mut self, host: usize) {
         let life = self.life_of(host);
         let here = &mut self.chaos.hosts[host];
@@ -34,7 +34,7 @@ impl World {
         let input = here.let_go.take().map_or(Input::Tick, |id| Input::LetGo { id });
         self.step_host(host, input);
         let Some(machine) = &self.chaos.hosts[host].machine else { return };
-        // What a guard holds the guard looks at.
+        // Faults held by a guard are checked by that guard.
         let left: Vec<FaultRecord> = machine.in_effect().cloned().collect();
         left.iter().for_each(|record| self.check_in_time(host, record));
     }
@@ -46,7 +46,7 @@ impl World {
         }
     }
 
-    /// Whoever is held down looks whether he may start.
+    /// Lets a held-down process check whether it may start.
     pub(crate) fn held_look(&mut self, host: usize) {
         self.chaos.hosts[host].held_looks = false;
         self.ask_now_and_then(host);
@@ -87,14 +87,14 @@ impl World {
         }
     }
 
-    /// Something is done to a host: it has to be in the log, and agreed to.
+    /// Checks that an injected fault is in the log and was approved.
     pub(super) fn check_injected(&mut self, host: usize, record: &FaultRecord) {
         let target = super::target_of(host);
         let id = Arc::<str>::from(record.id.as_str());
         self.checks.faults_end.injected(&id, &target, record.kind(), &mut self.checks.found);
     }
 
-    /// A fault is in effect still.
+    /// Checks that a fault still in effect is not overdue.
     fn check_in_time(&mut self, host: usize, record: &FaultRecord) {
         self.note_hub_clocks();
         let FaultHost { awake_since, stopped, .. } = &self.chaos.hosts[host];
@@ -103,7 +103,7 @@ impl World {
         self.checks.faults_end.still_in_effect(&overdue, &mut self.checks.found);
     }
 
-    /// How far the hub's clocks are off by now: what it calls the end of a fault is off as far.
+    /// Records the offsets of the hub's clocks, which shift its end times for faults by as much.
     pub(crate) fn note_hub_clocks(&mut self) {
         let right = (EPOCH_MS + self.now) as i64;
         let clocks = (0..REPLICAS).map(|replica| self.hosts[replica].clock.real(self.now) as i64 - right);
@@ -112,12 +112,12 @@ impl World {
         self.checks.faults_end.clocks_are_off(&off);
     }
 
-    /// A hypervisor stopped its clocks for so long: what it takes for a fault's time is longer.
+    /// Records that a hypervisor stopped the host's clocks for `ms`, which prolongs its faults.
     pub(crate) fn fault_host_stood_still(&mut self, host: usize, ms: u64) {
         self.chaos.hosts[host].stopped.push((self.now, ms));
     }
 
-    /// A host could not look at any clock until now.
+    /// Records that a host could not read any clock until now.
     pub(crate) fn fault_host_awakes(&mut self, host: usize) {
         self.chaos.hosts[host].awake_since = self.now;
     }

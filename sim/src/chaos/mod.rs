@@ -1,12 +1,13 @@
-//! Faults by the product's own chaos, beside those of the simulator: their hosts, their guards, their way to the hub.
+//! Faults injected by the product's chaos feature, in addition to the simulator's: hosts, guards and their link to the
+//! hub.
 //!
 //! ```text
 //!  operator --StartFault, StartGameDay, AbortFaults--> log --orders--> HostMachine --Action--> folder, gate, kill, guard
 //!                                                       ^------- reports, questions ----------------|
 //! ```
 //!
-//! What is decided is decided by the product: by apply, by the leader's game-day timer, by the host's machine, by the rule of
-//! who is held down at his start. Simulated are folders, processes, and the lines between them.
+//! Product code makes all decisions: apply, the leader's game-day timer, the host machine and the startup hold-down
+//! rule. Only folders, processes and the links between them are simulated.
 
 mod host;
 mod link;
@@ -27,48 +28,48 @@ use super::world::World;
 pub use link::{FaultAnswer, FaultQuestion};
 pub use operator::{abort, game_day, random_day, start_fault};
 
-/// What there is of chaos.
+/// The simulated state of the chaos feature.
 pub struct Chaos {
     hosts: Vec<FaultHost>,
     /// Questions that a leader has proposed.
     proposed: BTreeMap<u64, FaultQuestion>,
-    /// Numbers of questions and guards.
+    /// Counter that numbers questions and guards.
     next: u64,
-    /// Nothing is injected any more, and nobody is held down: faults are lifted.
+    /// Faults are lifted: nothing more is injected and no process is held down.
     is_lifted: bool,
 }
 
-/// One host of faults: the process of a replica or of an agent.
+/// A fault host: the process of a replica or an agent.
 #[derive(Default)]
 struct FaultHost {
-    /// Its records, as they lie on disk.
+    /// The fault records on disk.
     folder: BTreeMap<String, FaultRecord>,
-    /// While its process runs.
+    /// Present while the process runs.
     machine: Option<HostMachine>,
     guard: Option<Guard>,
     /// The fault whose guard has ended.
     let_go: Option<Arc<str>>,
-    /// Its agent holds no session.
+    /// The gate is closed: the agent holds no session.
     is_closed: bool,
-    /// A look of its process at the clock is due.
+    /// A clock check of the running process is scheduled.
     looks: bool,
-    /// The same while it is held down.
+    /// A clock check of the held-down process is scheduled.
     held_looks: bool,
-    /// Faults that the hub said to be over while nothing of the process ran.
+    /// Faults that the hub reported as over while the process was not running.
     unwanted: BTreeSet<Arc<str>>,
     /// Reports under way, by question.
     reports: BTreeMap<u64, (Arc<str>, FaultNews)>,
-    /// When a guard, or whoever is held down, asked last.
+    /// When a guard or held-down process last polled the hub.
     asked_at: u64,
-    /// Whom to ask.
+    /// The replica to ask, in round-robin order.
     in_turn: usize,
-    /// Since when it can look at a clock.
+    /// Since when the host has been able to read a clock.
     awake_since: u64,
-    /// When its clocks stood still until, and for how long.
+    /// End time and duration of each period in which the host's clocks were stopped.
     stopped: Vec<(u64, u64)>,
 }
 
-/// A guard: a process beside the one that it holds.
+/// A separate process that keeps its target process paused.
 struct Guard {
     number: u64,
     record: FaultRecord,
@@ -77,7 +78,7 @@ struct Guard {
 }
 
 impl Chaos {
-    /// Nothing is done to anybody.
+    /// Creates a state without faults.
     pub fn new() -> Chaos {
         let hosts = (0..ALL_HOSTS).map(|_| FaultHost::default()).collect();
         Chaos { hosts, proposed: BTreeMap::new(), next: 0, is_lifted: false }
@@ -89,7 +90,7 @@ impl Chaos {
     }
 }
 
-/// What is done to a host is told to the hub under this name.
+/// Returns the name under which a host's faults are reported to the hub.
 pub fn target_of(host: usize) -> FaultTarget {
     match host.checked_sub(REPLICAS) {
         Some(member) => FaultTarget::Member(MemberName::new(MEMBER_NAMES[member])),
@@ -97,7 +98,6 @@ pub fn target_of(host: usize) -> FaultTarget {
     }
 }
 
-/// All replicas.
 pub fn replica_names() -> Vec<Arc<str>> {
     REPLICA_NAMES.iter().map(|name| (*name).into()).collect()
 }
@@ -126,7 +126,7 @@ impl World {
         self.chaos.hosts[host].is_closed
     }
 
-    /// Whether a guard holds a process of this host still.
+    /// Whether a guard keeps a process of this host paused.
     pub(crate) fn has_guard(&self, host: usize) -> bool {
         self.chaos.hosts[host].guard.is_some()
     }

@@ -1,4 +1,4 @@
-//! What an operator asks of the product's chaos: single faults, game days, their end.
+//! Operator requests to the chaos feature: single faults, game days and aborts.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -23,15 +23,15 @@ use crate::replica::Waiter;
 use crate::stream::Down;
 use crate::world::World;
 
-/// Probes that a leader asks itself.
+/// Probes that the leader evaluates itself.
 const PROBES: [ProbeKind; 2] = [ProbeKind::NoLostJob, ProbeKind::NoDoubleRun];
 
-/// Who asks.
+/// Returns the principal that requests chaos.
 pub fn operator() -> Principal {
     Principal::new("petra")
 }
 
-/// A fault as somebody asks for it.
+/// Builds the command that starts a fault.
 pub fn start_fault(id: &str, uid: u128, kind: FaultKind, (target, ttl_ms): (FaultTarget, u64)) -> Command {
     Command::StartFault(Box::new(StartFault {
         id: id.into(),
@@ -43,12 +43,12 @@ pub fn start_fault(id: &str, uid: u128, kind: FaultKind, (target, ttl_ms): (Faul
     }))
 }
 
-/// The end of one fault, or of all.
+/// Builds the command that aborts one fault or all of them.
 pub fn abort(id: Option<Arc<str>>, stop: bool) -> Command {
     Command::AbortFaults(AbortFaults { id, stop, principal: operator() })
 }
 
-/// A game day that is there from now on.
+/// Builds the command that creates a game day.
 pub fn game_day(name: &str, uid: u128, faults: Vec<GameDayFault>, limits: GameDayLimits) -> Command {
     let spec = GameDaySpec {
         schedule: None,
@@ -62,7 +62,7 @@ pub fn game_day(name: &str, uid: u128, faults: Vec<GameDayFault>, limits: GameDa
     put(&Key::game_day(name), PutMode::Create { uid: Uid(uid) }, Spec::GameDay(Arc::new(spec)), None)
 }
 
-/// A game day by chance, on these members: some within its own limits, some not.
+/// Generates a random game day on these members. It may exceed its own limits.
 pub fn random_day(random: &mut Random, members: &Selector) -> (Vec<GameDayFault>, GameDayLimits) {
     let fault = |random: &mut Random| {
         let kind = *random.pick(&FaultKind::ALL);
@@ -89,13 +89,13 @@ pub fn random_day(random: &mut Random, members: &Selector) -> (Vec<GameDayFault>
 }
 
 impl World {
-    /// The operator of chaos has this to ask for, after what he has.
+    /// Queues requests for the chaos operator.
     pub(crate) fn ask_chaos(&mut self, asks: impl IntoIterator<Item = Ask>) {
         self.clients[CHAOS].asks.extend(asks);
         self.wake_client(CHAOS, 1);
     }
 
-    /// Faults are lifted: those of chaos, too. Nobody stays down or still, and the operator ends everything in the log.
+    /// Lifts all chaos faults: no process stays down or paused, and the operator aborts everything in the log.
     pub(crate) fn stop_chaos(&mut self) {
         self.chaos.is_lifted = true;
         (0..HOSTS).for_each(|host| self.end_guard(host));
@@ -103,7 +103,7 @@ impl World {
         self.ask_chaos([Ask::Found { command: abort(None, true) }]);
     }
 
-    /// He ends something: a fault, all of them, the game day, or pulls the lever and lets go of it.
+    /// Aborts one fault, all faults or the game day, or sets and releases the emergency stop, at random.
     pub(crate) fn end_some_chaos(&mut self, random: &mut Random) {
         let state = self.newest_state();
         let open: Vec<Arc<str>> =
@@ -122,7 +122,7 @@ impl World {
         self.ask_chaos([command, resume].map(|command| Ask::Found { command }));
     }
 
-    /// Runs a game day by the plan that the leader has of it now.
+    /// Runs a game day with the leader's current plan for it.
     pub(crate) fn run_day(&mut self, replica: usize, id: TryId, day: &str) -> bool {
         let Some(process) = &self.replicas[replica].process else { return false };
         let Some(planned) = process.task.day_plan(day) else { return false };
@@ -139,7 +139,8 @@ impl World {
         true
     }
 
-    /// Once a second: what the leader's game-day timer cannot know, and orders that were perhaps not heard.
+    /// About once a second, gives the leader's game-day timer its external facts and resends orders that may have been
+    /// lost.
     pub(crate) fn tell_chaos_facts(&mut self, replica: usize) {
         let facts = ChaosFacts { replicas: replica_names(), ..ChaosFacts::default() };
         self.lead(replica, LeaderInput::ChaosFacts(facts));
@@ -154,7 +155,7 @@ impl World {
         late.iter().for_each(|member| self.tell_member_its_orders(replica, member));
     }
 
-    /// Faults changed: their members are told, over their sessions.
+    /// Sends changed faults to their members over the sessions.
     pub(crate) fn tell_changed_faults(&mut self, replica: usize, events: &[Happening]) {
         for event in events {
             let Happening::Changed { key, new: Some(new), .. } = event else { continue };

@@ -1,4 +1,4 @@
-//! Faults that are asked of the product's own chaos. They count when they are admitted.
+//! Faults requested from the product's chaos feature. They are counted on admission.
 
 use muster_model::{Command, FaultKind as Chaos, FaultTarget, Requirement, Selector};
 
@@ -43,7 +43,7 @@ impl World {
         }
     }
 
-    /// All of them, but those of burst pools: they have no host of faults here.
+    /// Selects all members except those of burst pools, which have no fault host in the simulator.
     fn members_of_game_days(&self) -> Selector {
         let lasting = || Requirement::In("site".into(), SITES.map(Into::into).to_vec());
         Selector(self.pools.iter().map(|_| lasting()).collect())
@@ -56,7 +56,7 @@ impl World {
         None
     }
 
-    /// A command of the operator of chaos was applied, and not refused: what he asked for takes effect.
+    /// Counts a planned chaos fault once its command has been accepted.
     pub(crate) fn chaos_admitted(&mut self, command: &Command) {
         let (name, part) = match command {
             Command::StartFault(start) => (&start.id, "chaos-"),

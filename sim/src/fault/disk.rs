@@ -31,15 +31,14 @@ impl World {
         }
     }
 
-    /// The next write reaches the disk, or it does not; nobody hears of it.
+    /// Kills the replica at its next write, which is never acknowledged and may or may not reach the disk.
     fn die_at_write(&mut self, replica: usize, power_lost: bool) -> Option<Undo> {
         let process = self.replicas[replica].process.as_mut()?;
         process.dies_at_write = Some(power_lost);
         self.break_disk(replica, DiskFault::FailedSync)
     }
 
-    /// The machine goes down, and its disk does not keep what it was given. One replica at a time: with two of them the hub
-    /// would be gone.
+    /// Powers a replica off and corrupts its disk. Only one replica at a time, since two would destroy the hub.
     fn damage(&mut self, replica: usize, fault: &Fault, flip: fn(&MemoryDisk, u64) -> bool) -> Option<Undo> {
         self.may_lose_folder(replica)?;
         if !flip(&self.replicas[replica].disk, fault.pick) {

@@ -1,4 +1,4 @@
-//! Faults of GPUs, Nodes and whole machines: what a member has shrinks, and grows again.
+//! Faults of GPUs, Nodes and whole machines, which temporarily reduce a member's capacity.
 
 use muster_member_machine::{EndReason, PodId};
 
@@ -35,7 +35,7 @@ impl World {
         }
     }
 
-    /// XID, ECC, or off the bus: what computes on it fails at once, the inventory is read a while later.
+    /// Breaks a GPU (XID, ECC, or off the bus). Its pods fail at once; the inventory is read later.
     fn break_gpu(&mut self, target: &mut Target) -> Option<Undo> {
         let (node, gpu) =
             (target.random.index(NODES as usize) as u32, target.random.index(GPUS as usize) as u32);
@@ -65,14 +65,14 @@ impl World {
         Some(Undo::Repair(target.member))
     }
 
-    /// The agent reads its inventory now and then.
+    /// Schedules the agent's next inventory read.
     pub(super) fn inventory_changes(&mut self, member: usize) {
         let late = self.random.between(100, 2_500);
         self.queue.push(self.now + late, Event::Inventory { member });
     }
 
-    /// A provider says that the machine goes. The product has no notices of its own: whoever hears of one drains the
-    /// member, and then it is gone, until it comes back after an operator's word.
+    /// Simulates a provider's termination notice. The product does not handle notices, so an operator drains the
+    /// member. The machine then disappears and returns after it was declared lost.
     fn give_notice(&mut self, member: usize, in_ms: u64) -> Option<Undo> {
         if self.members[member].agent.is_none() || self.members[member].has_notice {
             return None;
@@ -83,7 +83,7 @@ impl World {
         Some(Undo::Nothing)
     }
 
-    /// The time of a notice is up.
+    /// Removes a machine whose notice period has expired.
     pub(crate) fn vanish(&mut self, member: usize) {
         if !std::mem::take(&mut self.members[member].has_notice) {
             return;
@@ -104,7 +104,7 @@ impl World {
         (!running.is_empty()).then(|| *target.random.pick(&running))
     }
 
-    /// The backend cannot tell of a pod for a while; it runs on.
+    /// Makes a running pod's state unknown to the backend for a while.
     fn lose_sight(&mut self, target: &mut Target) -> Option<Undo> {
         let pod = self.running_pod(target)?;
         let (member, life) = (target.member, self.members[target.member].life);

@@ -1,4 +1,4 @@
-//! Faults of who a member is: certificates, folders, copies of them.
+//! Faults of member identity: certificates, data folders and their copies.
 
 use super::Undo;
 use super::target::Target;
@@ -32,7 +32,7 @@ impl World {
         }
     }
 
-    /// The folder is gone, and with it who the member was. What runs there goes on under its shims, and nobody knows of it.
+    /// Deletes a member's folder and thus its identity. Its pods keep running under their shims, unknown to the agent.
     fn wipe_member(&mut self, member: usize, down_ms: u64) -> Option<Undo> {
         self.members[member].agent.as_ref()?;
         self.stop_agent(member);
@@ -44,7 +44,7 @@ impl World {
         Some(Undo::Nothing)
     }
 
-    /// Somebody starts an agent on another machine, from a copy of the folder. It finds nothing that runs there.
+    /// Starts an agent on another machine from a copy of the folder. It finds no pods there.
     fn clone_member(&mut self, member: usize, number: usize) -> Option<Undo> {
         let original = &self.members[member];
         if original.agent.is_none() || self.members[SPARE].agent.is_some() {
@@ -55,7 +55,7 @@ impl World {
         Some(Undo::EndClone)
     }
 
-    /// The copy is found and switched off.
+    /// Shuts the clone down.
     pub(super) fn end_clone(&mut self) {
         self.power_lost(SPARE);
         self.members[SPARE].pods.clear();

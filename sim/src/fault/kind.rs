@@ -2,20 +2,19 @@
 
 macro_rules! fault_kinds {
     ($($theme:ident { $($(#[doc = $doc:literal])* $kind:ident = $name:literal,)* })*) => {
-        /// What may go wrong.
+        /// A kind of fault that the simulator can inject.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum FaultKind { $($($(#[doc = $doc])* $kind,)*)* }
 
         impl FaultKind {
-            /// All of them.
             pub const ALL: &[FaultKind] = &[$($(FaultKind::$kind,)*)*];
 
-            /// Its name in plans, traces and reports.
+            /// Returns the name used in plans, traces and reports.
             pub fn name(self) -> &'static str {
                 match self { $($(FaultKind::$kind => $name,)*)* }
             }
 
-            /// What it is a fault of.
+            /// Returns the part of the system that this kind affects.
             pub fn theme(self) -> Theme {
                 match self { $($(FaultKind::$kind => Theme::$theme,)*)* }
             }
@@ -23,7 +22,7 @@ macro_rules! fault_kinds {
     };
 }
 
-/// What a fault is a fault of.
+/// The part of the system that a fault affects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Theme {
     /// Processes of the hub.
@@ -32,7 +31,7 @@ pub enum Theme {
     Disk,
     /// Links and streams.
     Network,
-    /// Clocks.
+    /// Clocks of replicas and members.
     Clock,
     /// Agents, and hosts of members.
     Member,
@@ -40,17 +39,17 @@ pub enum Theme {
     Hardware,
     /// Certificates and folders.
     Identity,
-    /// What prices are said to be.
+    /// The price feed.
     Feed,
     /// The product's own chaos.
     Chaos,
-    /// Burst pools: Terraform, the cloud, members that are made.
+    /// Burst pools: Terraform, the cloud and provisioned members.
     Pool,
 }
 
 impl FaultKind {
-    /// Whether it leaves attempts behind of which nobody can tell: under `Keep` they hold their GPUs until somebody declares
-    /// them lost.
+    /// Whether the fault leaves attempts in an unknown state. Under `Keep` they hold their GPUs until they are declared
+    /// lost.
     pub fn leaves_unknowns(self) -> bool {
         use FaultKind::*;
         matches!(
@@ -65,13 +64,13 @@ impl FaultKind {
         )
     }
 
-    /// Whether a replica gets an empty or an older folder in its course.
+    /// Whether the fault leaves a replica with an empty or older folder.
     pub fn takes_a_folder(self) -> bool {
         use FaultKind::*;
         matches!(self, LogDamaged | SnapshotDamaged | ReplicaWiped | ReplicaOlderFolder)
     }
 
-    /// Those that strike where there is no burst pool.
+    /// Returns the kinds that need no burst pool.
     pub fn without_pools() -> &'static [FaultKind] {
         let first = FaultKind::ALL.iter().position(|kind| kind.theme() == Theme::Pool);
         &FaultKind::ALL[..first.unwrap_or(FaultKind::ALL.len())]
@@ -85,15 +84,15 @@ impl FaultKind {
 
 fault_kinds! {
     Process {
-        /// A replica's process is killed; its kernel writes what it was given.
+        /// A replica's process is killed; the kernel still flushes its writes.
         ReplicaKilled = "replica-killed",
         /// The leader's process is killed.
         LeaderKilled = "leader-killed",
         /// A replica dies in the middle of a turn: before its fsync, or between its messages.
         ReplicaDiesInTurn = "replica-dies-in-turn",
-        /// A replica's process stands still.
+        /// A replica's process is paused.
         ReplicaPaused = "replica-paused",
-        /// The leader's process stands still.
+        /// The leader's process is paused.
         LeaderPaused = "leader-paused",
         /// The leader hands over.
         Handover = "handover",
@@ -103,13 +102,13 @@ fault_kinds! {
         QuorumKilled = "quorum-killed",
         /// One replica after the other is killed and comes back.
         RollingRestart = "rolling-restart",
-        /// A replica's machine is suspended: its clocks go on.
+        /// A replica's machine is suspended; its clocks keep running.
         HubSuspended = "hub-suspended",
         /// A replica dies while it writes a snapshot.
         DiesInSnapshot = "dies-in-snapshot",
     }
     Disk {
-        /// A replica's machine loses power; what was not synced is gone.
+        /// A replica's machine loses power and all unsynced writes.
         ReplicaPower = "replica-power",
         /// All replicas lose power at once.
         AllPower = "all-power",
@@ -147,9 +146,9 @@ fault_kinds! {
         Flapping = "flapping",
         /// A member is cut off from all replicas.
         MemberCut = "member-cut",
-        /// A member hears nothing, but is heard.
+        /// A member can send but not receive.
         MemberDeaf = "member-deaf",
-        /// A member is not heard, but hears.
+        /// A member can receive but not send.
         MemberMute = "member-mute",
         /// Messages are lost.
         Loss = "loss",
@@ -159,9 +158,9 @@ fault_kinds! {
         Doubling = "doubling",
         /// Some messages are overtaken by later ones.
         Reordering = "reordering",
-        /// The other replicas hear the leader, which does not hear them.
+        /// The leader can send to the other replicas but not receive from them.
         LeaderDeaf = "leader-deaf",
-        /// The leader hears the other replicas, which do not hear it.
+        /// The leader can receive from the other replicas but not send to them.
         LeaderMute = "leader-mute",
         /// The leader and another replica cannot reach each other; both reach the third.
         Bridge = "bridge",
@@ -177,7 +176,7 @@ fault_kinds! {
         AnswersLost = "answers-lost",
         /// A member's streams are reset.
         StreamReset = "stream-reset",
-        /// The leader stands still with a member's stream, and the member reaches no other replica.
+        /// The leader is paused while it holds a member's stream, and the member reaches no other replica.
         LeaderPausedMemberHeld = "leader-paused-member-held",
         /// A member comes back just when its fence deadlines pass, over slow links.
         CutToDeadline = "cut-to-deadline",
@@ -201,29 +200,30 @@ fault_kinds! {
         AgentKilled = "agent-killed",
         /// An agent dies between two of its actions, or while it writes its journal.
         AgentDiesInStep = "agent-dies-in-step",
-        /// An agent stands still; its pods run.
+        /// An agent is paused; its pods keep running.
         AgentPaused = "agent-paused",
         /// A member's machine is suspended with all pods.
         MemberSuspended = "member-suspended",
         /// A member is cut off and suspended at once.
         SuspendedAndCut = "suspended-and-cut",
-        /// An agent stands still while its member is cut off.
+        /// An agent is paused while its member is cut off.
         PausedAndCut = "paused-and-cut",
-        /// An agent stands still right after it sent a heartbeat, and its member is cut off once the answer waits for it.
+        /// An agent is paused right after sending a heartbeat, and its member is cut off once the answer is queued for
+        /// it.
         PausedAtHeartbeat = "paused-at-heartbeat",
         /// A member's machine restarts: other boot id, no pods.
         MemberRestarted = "member-restarted",
-        /// A member's machine is gone until an operator declares lost what ran on it.
+        /// A member's machine is down until an operator declares its attempts lost.
         MemberLost = "member-lost",
-        /// A member is told again to run something that is over.
+        /// A member receives a stale order for an attempt that is over.
         OldOrder = "old-order",
         /// An agent cannot write its journal.
         JournalFull = "journal-full",
-        /// An agent goes down in good order, and comes back.
+        /// An agent shuts down gracefully and restarts.
         AgentShutDown = "agent-shut-down",
     }
     Hardware {
-        /// A GPU fails: XID, ECC, or off the bus. What computes on it fails.
+        /// A GPU fails (XID, ECC, or off the bus), and so do its pods.
         GpuFails = "gpu-fails",
         /// A Node is gone with its pods.
         NodeLost = "node-lost",
@@ -231,7 +231,7 @@ fault_kinds! {
         SpotNotice120 = "spot-notice-120",
         /// A machine is gone 30 s after a notice.
         SpotNotice30 = "spot-notice-30",
-        /// A machine is gone with its notice.
+        /// A machine is gone without advance notice.
         SpotNotice0 = "spot-notice-0",
         /// A pod is killed by its kernel.
         PodKilled = "pod-killed",
@@ -239,13 +239,13 @@ fault_kinds! {
         ShimKilled = "shim-killed",
         /// The backend cannot tell whether a pod runs.
         PodUnknown = "pod-unknown",
-        /// What happens to pods is seen late.
+        /// Pod changes are observed late.
         PodsSeenLate = "pods-seen-late",
         /// Pods take long to start.
         SlowStarts = "slow-starts",
     }
     Identity {
-        /// A member's certificate expires: it has to renew before it may speak.
+        /// A member's certificate expires and must be renewed before the member can connect.
         CertificateExpired = "certificate-expired",
         /// A member's certificates are revoked; it joins again with a new token.
         CertificateRevoked = "certificate-revoked",
@@ -255,31 +255,31 @@ fault_kinds! {
         MemberCloned = "member-cloned",
     }
     Feed {
-        /// The feed of prices is the file of some time ago, again and again.
+        /// The price feed keeps serving an old file.
         FeedStale = "feed-stale",
         /// The feed has no file at all.
         FeedSilent = "feed-silent",
-        /// The feed says what no price can be: negative, no number, much too large; or far from what it was.
+        /// The feed has implausible prices: negative, not a number, far too large, or far from the previous value.
         FeedMad = "feed-mad",
         /// The feed's figures are in another currency.
         FeedForeign = "feed-foreign",
-        /// The feed is of a day to come.
+        /// The feed is dated in the future.
         FeedAhead = "feed-ahead",
     }
     Chaos {
-        /// `muster chaos drain`: a member gets no new jobs, and what runs there moves.
+        /// `muster chaos drain`: a member gets no new jobs, and its running jobs move.
         ChaosDrain = "chaos-drain",
         /// `muster chaos partition`: an agent holds no session.
         ChaosPartition = "chaos-partition",
         /// `muster chaos kill`: an agent or a replica is down.
         ChaosKill = "chaos-kill",
-        /// `muster chaos pause`: an agent or a replica stands still, held by a guard.
+        /// `muster chaos pause`: a guard pauses an agent or a replica.
         ChaosPause = "chaos-pause",
-        /// A game day by chance is run.
+        /// A random game day is run.
         ChaosGameDay = "chaos-game-day",
         /// A fault, a game day or all chaos is ended before its time.
         ChaosAbort = "chaos-abort",
-        /// The guard that holds a process still is killed.
+        /// The guard that keeps a process paused is killed.
         GuardKilled = "guard-killed",
     }
     Pool {
@@ -287,9 +287,9 @@ fault_kinds! {
         ApplyFails = "apply-fails",
         /// Terraform dies between the create of a machine and the write of its state.
         ApplyDies = "apply-dies",
-        /// Terraform dies before it gives the lock of a state back.
+        /// Terraform dies before it releases the state lock.
         LockLeft = "lock-left",
-        /// A run hangs.
+        /// A Terraform run hangs.
         TerraformHangs = "terraform-hangs",
         /// `terraform destroy` fails.
         DestroyFails = "destroy-fails",
@@ -297,15 +297,15 @@ fault_kinds! {
         CloudFull = "cloud-full",
         /// The agent of a new machine never joins.
         NeverJoins = "never-joins",
-        /// It joins when its time to do so is over.
+        /// The agent of a new machine joins after its join deadline.
         JoinsLate = "joins-late",
-        /// What a member of the pool costs is doubled, to more than the pool's cap.
+        /// The price of a pool member doubles and exceeds the pool's cap.
         PoolPriceRises = "pool-price-rises",
         /// A provider takes a machine of the pool away, with all that runs there.
         MachineTaken = "machine-taken",
         /// A machine of the pool is cut off from all replicas.
         MachineCut = "machine-cut",
-        /// Somebody wants all members of the pool gone.
+        /// An operator requests the removal of all pool members.
         MembersUnwanted = "members-unwanted",
     }
 }

@@ -1,4 +1,4 @@
-//! Faults of members: agents that die, machines that restart or are gone, orders of the past.
+//! Faults of members: agent crashes, rebooted or lost machines, and stale orders.
 
 use muster_member_machine::Input as AgentInput;
 
@@ -11,9 +11,9 @@ use crate::schedule::{Fault, FaultKind};
 use crate::workload::declare_lost;
 use crate::world::World;
 
-/// Between a machine's end and an operator's word, and between that and its restart.
+/// Delay from a machine's loss until it is declared lost, and from then until it restarts.
 const OPERATOR_WAITS_MS: u64 = 15_000;
-/// An agent that goes down waits so long at most for the end of what runs, and for the hub to hear of it.
+/// Maximum time that an agent in shutdown waits for its pods to end and for the hub to learn of it.
 const LEAVES_AFTER_MS: u64 = 9_000;
 
 impl World {
@@ -72,7 +72,7 @@ impl World {
         Some(Undo::Nothing)
     }
 
-    /// It ends what runs, as far as that goes in time, then leaves and comes back.
+    /// Shuts an agent down gracefully: it stops its pods as far as time allows, exits and restarts.
     fn shut_agent_down(&mut self, member: usize, down_ms: u64) -> Option<Undo> {
         self.members[member].agent.as_ref()?;
         self.members[member].leaves = Some((self.now + LEAVES_AFTER_MS, down_ms));
@@ -80,7 +80,7 @@ impl World {
         Some(Undo::Nothing)
     }
 
-    /// The disk had no room for a record: that is the end of the agent.
+    /// Kills the agent if a journal-full fault is armed. Returns whether it did.
     pub(crate) fn journal_is_full(&mut self, member: usize) -> bool {
         let Some(number) = self.members[member].dies_at_record.take() else { return false };
         self.fired(number);
@@ -90,8 +90,8 @@ impl World {
         true
     }
 
-    /// The machine stays down until the hub took the operator's word. He waits until the hub has noticed, so that nothing
-    /// is granted to what is gone.
+    /// Keeps a machine down until the hub has accepted `declare-lost`. The operator first waits for the hub to notice
+    /// the loss, so that nothing is granted to the lost machine.
     pub(super) fn lose_member(&mut self, member: usize) -> Option<Undo> {
         if self.members[member].agent.is_none() || self.members[member].rejoins {
             return None;
@@ -103,7 +103,7 @@ impl World {
         Some(Undo::Nothing)
     }
 
-    /// The operator declares lost what ran on a machine that is down; it starts a while later.
+    /// Declares the attempts of a machine that is down lost; the machine restarts later.
     pub(crate) fn operator_comes(&mut self, member: usize, life: Life) {
         if !std::mem::replace(&mut self.members[member].is_declared_lost, true) {
             self.found(vec![declare_lost(member)]);

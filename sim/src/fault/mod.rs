@@ -5,7 +5,7 @@
 //!                                                                             Event::Mend --> undo
 //! ```
 //!
-//! A fault that cannot take effect (the process is down already) is passed over and not counted.
+//! A fault that cannot take effect (for example, the process is already down) is skipped and not counted.
 
 mod chaos;
 mod clock;

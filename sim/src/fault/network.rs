@@ -1,4 +1,4 @@
-//! Faults of the network: links cut in one or both directions, for whom, and what the weather does to the rest.
+//! Network faults: one-way and two-way partitions, and degraded links.
 
 use super::Undo;
 use super::target::Target;
@@ -114,7 +114,7 @@ fn links_cut_by(kind: FaultKind, target: &mut Target) -> Option<Vec<(usize, usiz
     })
 }
 
-/// From a replica to each of the others.
+/// Returns the links from a replica to each other replica.
 fn to_others(replica: usize) -> impl Iterator<Item = (usize, usize)> {
     (0..REPLICAS).filter(move |other| *other != replica).map(move |other| (replica, other))
 }

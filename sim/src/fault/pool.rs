@@ -1,4 +1,5 @@
-//! Faults of burst pools: of Terraform, of the cloud, of members that are made. Most wait for their moment, and count then.
+//! Faults of burst pools: Terraform, the cloud and provisioned members. Most are armed first and counted when they
+//! fire.
 
 use super::Undo;
 use super::network::around;

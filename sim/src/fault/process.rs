@@ -39,7 +39,7 @@ impl World {
             }
             HubSuspended => self.pause(replica, true, fault.pick),
             DiesInSnapshot => {
-                // Counted when it does.
+                // Counted when the fault fires.
                 self.replicas[replica].process.as_mut()?.dies_in_snapshot = Some(target.number);
                 None
             }
@@ -47,7 +47,7 @@ impl World {
         }
     }
 
-    /// The next one of a rolling restart.
+    /// Restarts the next replica of a rolling restart.
     pub(super) fn roll(&mut self, number: usize, mut left: Vec<usize>) {
         let Some(next) = left.pop() else { return };
         let down = self.plan[number].lasts.min(1_500);
@@ -57,7 +57,7 @@ impl World {
         self.queue.push(self.now + wait, Event::Mend { number });
     }
 
-    /// A snapshot is to be written, and somebody waits for that.
+    /// Kills a replica that is about to write a snapshot, if that fault is armed. Returns whether it did.
     pub(crate) fn dies_in_snapshot(&mut self, replica: usize) -> bool {
         let armed =
             self.replicas[replica].process.as_mut().and_then(|process| process.dies_in_snapshot.take());
@@ -102,7 +102,7 @@ impl World {
         Some(Undo::ResumeThenJoin(leader, links))
     }
 
-    /// The agent has sent a heartbeat: it stands still, and soon nothing more gets through.
+    /// Pauses an agent that has just sent a heartbeat, and cuts it off soon after.
     pub(crate) fn stand_still_at_beat(&mut self, number: usize, member: usize) {
         let host = member_host(member);
         if self.active.contains_key(&number) || self.pause(host, false, self.plan[number].pick).is_none() {
@@ -112,7 +112,7 @@ impl World {
         self.queue.push(self.now + 300, Event::Mend { number });
     }
 
-    /// A host stands still: its processes, or with `whole` everything on it.
+    /// Pauses a host's Muster processes or, with `whole`, everything on the host.
     pub(crate) fn pause(&mut self, host: usize, whole: bool, order: u64) -> Option<Undo> {
         if self.hosts[host].pause.is_some() {
             return None;
@@ -124,8 +124,8 @@ impl World {
         Some(Undo::Resume(host))
     }
 
-    /// A host goes on. What waited for it comes at once, in an order that the fault chose: messages before timers, timers
-    /// before messages, or as it came.
+    /// Resumes a host and delivers its queued events in the order that the fault chose: messages first, timers first,
+    /// or arrival order.
     pub(crate) fn resume(&mut self, host: usize) {
         let Some(pause) = self.hosts[host].pause.take() else { return };
         self.fault_host_awakes(host);

@@ -25,7 +25,7 @@ impl World {
         }
     }
 
-    /// A fault that waited for its moment took effect.
+    /// Counts an armed fault that has now taken effect.
     pub(crate) fn fired(&mut self, number: usize) {
         let (kind, lasts) = (self.plan[number].kind, self.plan[number].lasts);
         self.counts.struck(kind, self.now, self.now + lasts);

@@ -1,18 +1,19 @@
-//! Whom a fault strikes: chosen by the fault alone, so that the plan without another fault strikes the same.
+//! Fault targets. Each fault has its own random stream, so removing one from the plan does not change the others'
+//! targets.
 
 use crate::event::{MEMBERS, REPLICAS};
 use crate::random::Random;
 use crate::world::World;
 
-/// What a fault may choose among.
+/// The candidate targets of a fault.
 pub(super) struct Target {
     /// The fault's number in the plan.
     pub(super) number: usize,
-    /// Its chance.
+    /// The fault's own random stream.
     pub(super) random: Random,
-    /// A replica.
+    /// A randomly chosen replica.
     pub(super) replica: usize,
-    /// A member.
+    /// A randomly chosen member.
     pub(super) member: usize,
     /// The replica that leads, if one does.
     pub(super) leader: Option<usize>,

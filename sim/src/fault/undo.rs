@@ -8,42 +8,41 @@ use crate::event::{Event, MEMBERS, REPLICAS};
 use crate::workload::drain;
 use crate::world::World;
 
-/// What has to be undone when a fault ends.
+/// The action to take when a fault ends.
 #[derive(Clone, Debug)]
 pub enum Undo {
-    /// Nothing.
     Nothing,
-    /// Directed links are whole again.
+    /// Restore these directed links.
     Join(Vec<(usize, usize)>),
-    /// The weather clears.
+    /// End the network degradation.
     Clear,
-    /// A host goes on.
+    /// Resume a host.
     Resume(usize),
     /// A replica may lead again.
     Release(usize),
-    /// Links are whole again, and a host goes on.
+    /// Restore links and resume a host.
     JoinAndResume(Vec<(usize, usize)>, usize),
     /// A member is cut off.
     CutOff(usize),
-    /// A host goes on; these links stay cut for a while.
+    /// Resume a host; these links stay cut for a while.
     ResumeThenJoin(usize, Vec<(usize, usize)>),
-    /// Directed links are whole again; the weather clears later.
+    /// Restore directed links; the network degradation ends later.
     JoinThenClear(Vec<(usize, usize)>),
-    /// Links that go on and off: which, and how often still.
+    /// Toggle flapping links; holds the links and the remaining count.
     Flap(Vec<(usize, usize)>, u32),
-    /// A host goes on; its clocks stood still since then.
+    /// Resume a host whose clocks have been stopped since this time.
     ResumeStopped(usize, u64),
     /// The next replica is killed.
     Roll(Vec<usize>),
     /// A replica's disk is as fast as before.
     Quicken(usize),
-    /// What a fault broke of a member's machines is whole again.
+    /// Repair the member's hardware that the fault broke.
     Repair(usize),
-    /// A member's backend tells of pods at once again.
+    /// A member's backend reports pods promptly again.
     SeeInTime(usize),
-    /// Its pods start at once again.
+    /// A member's pods start promptly again.
     StartInTime(usize),
-    /// Its backend can tell of a pod again.
+    /// A member's backend knows a pod's state again.
     ShowPod(usize, PodId),
     /// A copied agent is switched off.
     EndClone,
@@ -64,7 +63,7 @@ impl World {
             Undo::Clear => self.network.clear_weather(number),
             Undo::Resume(host) => self.resume(host),
             Undo::Release(replica) => self.give(replica, RaftInput::HoldBack { held: false }),
-            // The host goes on before the network does, or after it: what it does alone shows in between.
+            // The host resumes before or after the network recovers; the former exercises it in isolation.
             Undo::JoinAndResume(links, host) => {
                 if number.is_multiple_of(2) {
                     self.join_links(&links);
@@ -113,7 +112,7 @@ impl World {
         }
     }
 
-    /// All faults end; whoever is down starts.
+    /// Ends all faults and restarts stopped processes.
     pub(crate) fn lift_all(&mut self) {
         self.trace.line(self.now, "fault", "all end", format_args!(""));
         for (number, undo) in std::mem::take(&mut self.active) {
@@ -156,7 +155,7 @@ impl World {
             here.dies_at_record = None;
             here.stops_at_beat = None;
             (here.seen_late_ms, here.start_late_ms) = (0, 0);
-            // An operator sees to it that nothing runs on the machine that the agent does not know of.
+            // An operator removes the pods that the agent does not know about.
             here.pods.retain(|_, pod| !pod.is_hidden);
             if here.agent.is_none() && !here.rejoins {
                 self.restart_agent_in(member, 20);

@@ -1,29 +1,27 @@
-//! Members of burst pools, in the true world and in the books. No number of the list of guarantees is theirs.
+//! Checks burst pool machines against the hub's records. These checks have no promise number.
 //!
-//! There are never more machines than the pool may have members, and one for each member. None is removed while an attempt
-//! runs there that the hub counts on. What an intent has cost is booked when it is over, and nothing of it is left then; in
-//! the end there is no machine that belongs to no intent.
+//! A pool never has more machines than its maximum, and each member has one. No machine is removed while it runs an
+//! attempt that the hub considers live. When an intent ends, its cost is booked and nothing of it remains. At the end
+//! every machine belongs to an intent.
 
 use muster_core::State;
 use muster_model::{BurstPool, Event, IntentId, Key, MemberName, Object, TimeMs};
 
 use super::{LivePod, Violation, note};
 
-/// How violations are called.
+/// The promise name used in violations.
 const BURST: &str = "burst pools";
 
-/// A machine that somebody pays for.
+/// A billed cloud machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PoolMachine {
-    /// What it is tagged with.
+    /// The intent that the machine is tagged with.
     pub tag: IntentId,
-    /// Of which pool.
     pub pool: Key,
-    /// The member that it is.
     pub member: MemberName,
 }
 
-/// A machine was made; these are there.
+/// Checks the machine counts after a machine was created; `there` lists all machines.
 pub fn check_machine_made(tag: IntentId, there: &[PoolMachine], state: &State, found: &mut Vec<Violation>) {
     let Some(made) = there.iter().find(|machine| machine.tag == tag) else { return };
     let of_member = there.iter().filter(|machine| machine.member == made.member).count();
@@ -38,7 +36,7 @@ pub fn check_machine_made(tag: IntentId, there: &[PoolMachine], state: &State, f
     }
 }
 
-/// The machine of a member is removed, and with it these pods.
+/// Checks that a removed machine runs no attempt that the hub considers live.
 pub fn check_machine_removed<'a>(
     member: &MemberName,
     mut live: impl Iterator<Item = &'a LivePod>,
@@ -55,7 +53,7 @@ pub fn check_machine_removed<'a>(
     }
 }
 
-/// An entry of this time brought these events about.
+/// Checks the intents that an entry ended at `now`.
 pub fn check_pool_books(
     events: &[Event],
     now: TimeMs,
@@ -93,7 +91,7 @@ fn check_over(
     }
 }
 
-/// All is quiet: whatever is there belongs to an intent.
+/// Checks, once the run has settled, that every machine belongs to an active intent.
 pub fn check_no_strays(machines: &[PoolMachine], state: &State, found: &mut Vec<Violation>) {
     let is_known = |machine: &PoolMachine| {
         let pool = state.get(&machine.pool).and_then(|object| object.burst_pool());

@@ -1,6 +1,6 @@
 //! L1: after healing there is a leader, and the hub writes.
 
-/// A leader so long after healing.
+/// Time limit after healing for a leader to exist.
 pub const LEADER_MS: u64 = 2_000;
-/// An acknowledged write.
+/// Time limit after healing for an acknowledged write.
 pub const SERVICE_MS: u64 = 5_000;

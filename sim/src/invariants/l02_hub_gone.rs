@@ -6,17 +6,15 @@ use muster_model::PartitionPolicy;
 
 use super::{Violation, note};
 
-/// A fenced attempt runs on so close to its deadline: what stays is for the last heartbeat, the grace and the kill.
+/// How long before its deadline a fenced attempt may end: time for the last heartbeat, the grace and the kill.
 const BEFORE_DEADLINE_MS: u64 = 10_000;
 
-/// A pod that was there when the hub went, as it is when the hub comes back.
+/// The state, at the end of a hub outage, of a pod that existed when it began.
 #[derive(Clone, Copy, Debug)]
 pub struct EndedAlone<'a> {
-    /// Where.
     pub member: usize,
-    /// Its name.
     pub name: &'a str,
-    /// Of its attempt.
+    /// The policy of the pod's attempt.
     pub policy: PartitionPolicy,
     /// How it ended, if it did.
     pub reason: Option<EndReason>,
@@ -25,26 +23,23 @@ pub struct EndedAlone<'a> {
 /// A fenced pod that ended while the hub was gone.
 #[derive(Clone, Copy, Debug)]
 pub struct FencedAlone<'a> {
-    /// Where.
     pub member: usize,
-    /// Its name.
     pub name: &'a str,
-    /// After the hub went, in true time.
+    /// True time from the start of the outage to the pod's end.
     pub after_ms: u64,
-    /// Of its attempt.
+    /// The `fenceAfter` of the pod's attempt.
     pub fence_after_ms: u64,
 }
 
-/// How many pods a job of one pod had, on all members together, when the hub comes back.
+/// The pod count of a single-pod job across all members when the hub returns.
 #[derive(Clone, Copy, Debug)]
 pub struct RanAlone<'a> {
-    /// The job.
+    /// The job's name.
     pub name: &'a str,
-    /// So many.
     pub pods: usize,
 }
 
-/// A pod after a long time without a hub.
+/// Checks that a pod followed its partition policy during a long hub outage.
 pub fn check_ended_alone(pod: EndedAlone<'_>, found: &mut Vec<Violation>) {
     let EndedAlone { member, name, policy, reason } = pod;
     let ended_by_itself = matches!(reason, None | Some(EndReason::Completed | EndReason::Error));
@@ -59,7 +54,7 @@ pub fn check_ended_alone(pod: EndedAlone<'_>, found: &mut Vec<Violation>) {
     }
 }
 
-/// Whether it ended at its deadline.
+/// Checks that a fenced pod ended at its deadline.
 pub fn check_fenced_alone(pod: FencedAlone<'_>, found: &mut Vec<Violation>) {
     let FencedAlone { member, name, after_ms, fence_after_ms } = pod;
     if after_ms > fence_after_ms || after_ms + BEFORE_DEADLINE_MS < fence_after_ms {
@@ -70,7 +65,7 @@ pub fn check_fenced_alone(pod: FencedAlone<'_>, found: &mut Vec<Violation>) {
     }
 }
 
-/// Whether it ran once.
+/// Checks that a job ran exactly once.
 pub fn check_ran_once(job: RanAlone<'_>, found: &mut Vec<Violation>) {
     let RanAlone { name, pods } = job;
     if pods != 1 {

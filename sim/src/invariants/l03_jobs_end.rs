@@ -1,5 +1,5 @@
-//! L3, after the faults are lifted: members are ready, and every job that is
-//! wanted comes to its end. How long each may take is the run's business; here is what is still missing.
+//! L3: after faults are lifted, members become ready and every wanted job finishes. The run sets the time limits; this
+//! module lists the outstanding members and jobs.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ pub fn unfinished_jobs(state: &State) -> Vec<Key> {
     state.live_jobs().filter(unfinished).cloned().collect()
 }
 
-/// Members that are not ready as what they are now: the hub may still hold an earlier incarnation for alive.
+/// Returns members whose current incarnation is not ready; the hub may still consider an earlier one alive.
 pub fn unready_members(state: &State, incarnations: &BTreeMap<MemberName, Incarnation>) -> Vec<Key> {
     let is_ready = |name: &MemberName, incarnation: &Incarnation| {
         let cluster = state.get(&Key::cluster(name.as_str())).and_then(|object| object.cluster());

@@ -4,21 +4,20 @@ use muster_model::Key;
 
 use super::{Violation, note};
 
-/// Beyond `fenceAfter`.
+/// Time allowed beyond `fenceAfter`.
 const SLACK_MS: u64 = 10_000;
 
 /// A fenced job that got a new attempt.
 #[derive(Clone, Copy, Debug)]
 pub struct GrantedAgain<'a> {
-    /// Which.
     pub job: &'a Key,
-    /// After the last heartbeat that the hub took, in true time.
+    /// True time since the last heartbeat that the hub accepted.
     pub after_ms: u64,
-    /// Of its old attempt.
+    /// The `fenceAfter` of the old attempt.
     pub fence_after_ms: u64,
 }
 
-/// Whether it was in time.
+/// Checks that the new grant came in time.
 pub fn check_granted_again(granted: GrantedAgain<'_>, found: &mut Vec<Violation>) {
     let GrantedAgain { job, after_ms, fence_after_ms } = granted;
     if after_ms > fence_after_ms + SLACK_MS {

@@ -1,5 +1,5 @@
-//! L8: what is aborted heals completely. Once somebody has stopped all chaos, every fault of it is taken back, on each host
-//! and in the log, and no game day runs.
+//! L8: aborted chaos heals completely. Once all chaos is stopped, every fault is reverted on its host and in the log,
+//! and no game day runs.
 
-/// After healing, within so long: somebody has to lead first, and to take the word that stops it.
+/// Time limit after healing, which includes electing a leader and committing the stop command.
 pub const CHAOS_MS: u64 = 12_000;

@@ -8,7 +8,7 @@ use muster_model::{Epoch, Event, Uid};
 
 use super::{Violation, job_change, note};
 
-/// Where the chain is, and what was booked.
+/// The head of the booking chain, and the attempts booked so far.
 #[derive(Debug, Default)]
 pub struct Ledger {
     head: ChainHead,
@@ -22,7 +22,7 @@ impl From<ChainHead> for Ledger {
 }
 
 impl Ledger {
-    /// An entry brought these events about, and gave this state.
+    /// Checks an entry's bookings against the attempts that it ended and against the chain.
     pub fn after(&mut self, events: &[Event], after: &State, found: &mut Vec<Violation>) {
         let (mut ended, mut booked) = (BTreeSet::new(), BTreeSet::new());
         for event in events {

@@ -1,10 +1,10 @@
-//! What must hold, one promise per file; numbers are those of the list of guarantees.
+//! Invariant checks, one promise per file, numbered as in the list of guarantees.
 //!
 //! ```text
 //!  world --- committed entries, pods that start, answers to clients ---> Checks ---> found violations
 //! ```
 //!
-//! A check sees only what happened; it changes nothing and decides nothing. The first violation ends the run.
+//! Checks only observe; they change and decide nothing. The first violation ends the run.
 
 mod burst_pools;
 mod l01_service_returns;
@@ -84,93 +84,90 @@ use s21_allowed_places::check_place;
 /// A promise that was broken.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// Its number.
+    /// The promise's number or name.
     pub promise: String,
-    /// What was seen.
+    /// A description of the violation.
     pub seen: String,
 }
 
 /// A pod whose processes run, by true time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LivePod {
-    /// Where.
     pub member: usize,
-    /// Which.
     pub id: PodId,
-    /// Of which job.
+    /// The uid of the pod's job.
     pub uid: Uid,
-    /// Under which policy it was granted.
+    /// The policy under which the attempt was granted.
     pub policy: PartitionPolicy,
-    /// On which Node.
+    /// Position of the pod's Node.
     pub node: u32,
-    /// With which of its GPUs.
+    /// Positions of the pod's GPUs on that Node.
     pub gpus: Vec<u32>,
-    /// Nobody on the member can know of it: the folder that told of it is gone.
+    /// The agent cannot know about the pod, because the folder that recorded it is gone.
     pub is_hidden: bool,
 }
 
-/// All checks of one run with what they remember.
+/// All checks of one run, with their state.
 #[derive(Debug, Default)]
 pub struct Checks {
-    /// What was found.
+    /// The violations found so far.
     pub found: Vec<Violation>,
-    /// S1.
+    /// S1: no acknowledged write is lost.
     pub acknowledged: AcknowledgedWrites,
-    /// S2.
+    /// S2: no phantom job or double submit.
     pub submits: NoDoubleSubmit,
-    /// S3.
+    /// S3: linearizability per object.
     pub histories: Linearizable,
-    /// S5.
+    /// S5: an attempt ends before the next is granted.
     pub fences: FenceBeforeGrant,
-    /// S6.
+    /// S6: stale epochs are refused.
     pub epochs: StaleEpochs,
-    /// S7.
+    /// S7: GPUs are conserved.
     pub gpus: GpusConserved,
-    /// S8.
+    /// S8: gangs are placed whole.
     pub gangs: WholeGangs,
-    /// S13.
+    /// S13: the same log gives the same state.
     pub same_bytes: SameBytes,
-    /// S14.
+    /// S14: raft's safety properties.
     pub raft: Raft,
-    /// S17.
+    /// S17: the audit chain has no gaps.
     pub audit: AuditChain,
-    /// S19.
+    /// S19: members report on and run only their own attempts.
     pub own_word: OwnWord,
-    /// S20.
+    /// S20: revoked identities cannot write.
     pub revoked: RevokedIdentities,
-    /// S22.
+    /// S22: bad prices are refused.
     pub prices: SoundPrices,
-    /// S23.
+    /// S23: injected faults end on time.
     pub faults_end: FaultsEnd,
-    /// S24.
+    /// S24: chaos stays within its limits.
     pub chaos_limits: ChaosLimits,
-    /// Bookings.
+    /// Every ended attempt is booked once.
     pub ledger: Ledger,
-    /// What one state shows by itself.
+    /// Invariants of a single state.
     pub state: StateChecks,
 }
 
 /// An entry that was applied for the first time.
 #[derive(Clone, Copy, Debug)]
 pub struct AppliedEntry<'a> {
-    /// Where in the log.
+    /// The entry's log index.
     pub index: u64,
-    /// What it says.
     pub command: &'a Command,
-    /// What followed.
+    /// The events that apply emitted.
     pub events: &'a [Event],
-    /// The state after it.
+    /// The state after the entry.
     pub after: &'a State,
     /// Pods that run, if the entry ended or granted an attempt.
     pub live: &'a [LivePod],
 }
 
 impl Checks {
-    /// What is looked at once per entry. Costs what the entry changed.
+    /// Runs the per-entry checks. The cost is proportional to the entry's changes.
     pub fn applied(&mut self, entry: &AppliedEntry<'_>) {
         let AppliedEntry { index, command, events, after, live } = *entry;
         let found = &mut self.found;
-        // What shows in the world comes before what shows in the books: the first violation is the one that is told.
+        // Check real effects before bookkeeping, because only the first violation is reported.
         for change in events.iter().filter_map(job_change) {
             self.fences.changed(change, live, found);
             self.submits.changed(change, found);
@@ -191,7 +188,7 @@ impl Checks {
         self.state.after(index, after, found);
     }
 
-    /// A pod begins to run, or runs on after its host stood still, beside all that run.
+    /// Checks a pod that starts, or resumes with its host, against all running pods.
     pub fn runs(&mut self, pod: &LivePod, live: &[LivePod], is_new: bool) {
         check_one_live_attempt(pod, live, &mut self.found);
         if is_new {
@@ -211,7 +208,7 @@ pub(crate) fn note(found: &mut Vec<Violation>, promise: &str, seen: String) {
     found.push(Violation { promise: promise.to_owned(), seen });
 }
 
-/// A change of a job, as an event tells it.
+/// Extracts the job change from an event, if it has one.
 pub(crate) fn job_change(event: &Event) -> Option<JobChange<'_>> {
     let Event::Changed { key, old, new, .. } = event else { return None };
     let old = old.as_deref().filter(|object| object.job().is_some());
@@ -219,7 +216,7 @@ pub(crate) fn job_change(event: &Event) -> Option<JobChange<'_>> {
     (old.is_some() || new.is_some()).then_some(JobChange { key, old, new })
 }
 
-/// Before and after.
+/// A job before and after a change.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct JobChange<'a> {
     pub(crate) key: &'a Key,
@@ -242,7 +239,7 @@ impl JobChange<'_> {
         self.new.and_then(Object::job)
     }
 
-    /// Whether an attempt lives after it.
+    /// Whether the job has a live attempt after the change.
     pub(crate) fn has_attempt(&self) -> bool {
         self.new_job().is_some_and(Job::is_live)
     }

@@ -1,21 +1,21 @@
-//! What one state shows by itself: S7 (GPUs are conserved), S8 (no partial gang), S12 (legal phases), S6 (epochs are
-//! unique), S13 (indexes and digest are those of the objects). The state machine brings the check along.
+//! Invariants of a single state: S7 (GPUs are conserved), S8 (no partial gang), S12 (legal phases), S6 (epochs are
+//! unique), S13 (indexes and digest match the objects). The state machine provides the checks.
 
 use muster_core::{State, check_invariants, check_job_invariants};
 
 use super::{Violation, note};
 
-/// Jobs and members are looked at once in so many entries: what breaks here does not heal by the next few.
+/// Number of entries between checks of jobs and members. Violations there do not heal within a few entries.
 const JOBS_EVERY: u64 = 16;
-/// Everything is.
+/// Number of entries between full checks.
 const ALL_EVERY: u64 = 128;
 
-/// Looks at states.
+/// Runs the single-state checks.
 #[derive(Debug, Default)]
 pub struct StateChecks;
 
 impl StateChecks {
-    /// The state after the entry at this index.
+    /// Runs the checks that are due after the entry at `index`.
     pub fn after(&self, index: u64, state: &State, found: &mut Vec<Violation>) {
         if index.is_multiple_of(ALL_EVERY) {
             self.look(state, found);
@@ -24,7 +24,7 @@ impl StateChecks {
         }
     }
 
-    /// Looks at a state now.
+    /// Runs all checks on a state now.
     pub fn look(&self, state: &State, found: &mut Vec<Violation>) {
         take(check_invariants(state), found);
     }

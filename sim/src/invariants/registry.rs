@@ -1,22 +1,22 @@
-//! Which promise is checked where: each number of the list of guarantees, once, and what it still lacks.
+//! The registry of promises: where each one is checked, and which checks are missing.
 //!
-//! A promise is either checked or its row says what is missing. A test keeps the rows complete, the places they name real,
-//! and the table in `docs/reference/guarantees.md` equal to them.
+//! Every promise has a check or names its gap. Tests ensure that the rows are complete, that the named checks exist,
+//! and that the table in `docs/reference/guarantees.md` matches.
 
 /// A promise and its checks.
 #[derive(Clone, Copy, Debug)]
 pub struct Promise {
     /// `S1` to `S24`, `L1` to `L9`.
     pub number: &'static str,
-    /// What is promised.
+    /// The promise in words.
     pub title: &'static str,
     /// Where it is checked.
     pub checks: &'static [Check],
-    /// What of it is not checked, and why.
+    /// The unchecked part of the promise, and the reason.
     pub missing: Option<&'static str>,
 }
 
-/// One place.
+/// A place where a promise is checked.
 #[derive(Clone, Copy, Debug)]
 pub enum Check {
     /// In each run of the simulator, by this file of `sim/src/invariants`.

@@ -1,5 +1,5 @@
-//! A hub was restored from a backup. What it was told since is gone by agreement; what members did is not, and neither are the
-//! promises about it: what concerns members is remembered, what concerns the hub's log begins anew with the backup.
+//! Resets the checks after a hub restore. Writes since the backup are expected to be lost, but promises about members
+//! still hold. Checks on members keep their state; checks on the hub's log restart from the backup.
 
 use muster_core::State;
 
@@ -8,11 +8,11 @@ use super::{
     SameBytes, WholeGangs,
 };
 
-/// Where a restored state stands in the log of the new hub.
+/// The index of the restored state in the new hub's log.
 const FIRST: u64 = 1;
 
 impl Checks {
-    /// The hub begins anew with the state that the lost one had after the entry at `index`.
+    /// Restarts the checks from the state that the lost hub had after the entry at `index`.
     pub fn restored(&mut self, backup: &State, index: u64) {
         if self.same_bytes.at(index) != Some(backup.digest()) {
             self.fail("S15", format!("the backup is not the state after entry {index}"));

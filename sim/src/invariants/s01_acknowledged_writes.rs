@@ -10,7 +10,7 @@ use muster_model::{JobPhase, Key, TimeMs, Uid};
 
 use super::{JobChange, Violation, note};
 
-/// What clients were told.
+/// The writes that were acknowledged to clients.
 #[derive(Debug, Default)]
 pub struct AcknowledgedWrites {
     created: BTreeMap<Key, Uid>,
@@ -20,17 +20,17 @@ pub struct AcknowledgedWrites {
 }
 
 impl AcknowledgedWrites {
-    /// A client was told that this job is there.
+    /// Records an acknowledged job creation.
     pub fn created(&mut self, key: &Key, uid: Uid) {
         self.created.insert(key.clone(), uid);
     }
 
-    /// A client is about to ask for the end of this job.
+    /// Records that a client is about to delete this job.
     pub fn delete_asked(&mut self, key: &Key) {
         self.delete_asked.insert(key.clone());
     }
 
-    /// A client was told that the job is suspended or not; `None`: it gave up asking, so either may be.
+    /// Records an acknowledged suspend or resume; `None` if the outcome is unknown.
     pub fn suspended(&mut self, key: &Key, suspended: Option<bool>) {
         match suspended {
             Some(suspended) => drop(self.suspended.insert(key.clone(), suspended)),
@@ -38,7 +38,7 @@ impl AcknowledgedWrites {
         }
     }
 
-    /// Only these are expected to be there from now on; nobody knows whether they are suspended.
+    /// Expects only the jobs that `is_kept` selects from now on, and forgets all suspend states.
     pub(super) fn forget(&mut self, is_kept: impl Fn(&Key, Uid) -> bool) {
         self.created.retain(|key, uid| is_kept(key, *uid));
         self.suspended.clear();
@@ -49,7 +49,7 @@ impl AcknowledgedWrites {
         self.created.len()
     }
 
-    /// An entry changed a job.
+    /// Checks that a removed job was deleted by a client or had expired.
     pub(crate) fn changed(&mut self, change: JobChange<'_>, time: TimeMs, found: &mut Vec<Violation>) {
         let (Some(old), None) = (change.old_job(), change.new) else { return };
         self.removed.insert(change.key.clone());
@@ -62,7 +62,7 @@ impl AcknowledgedWrites {
         }
     }
 
-    /// After healing.
+    /// Checks after healing that a replica has every acknowledged write.
     pub fn check(&self, replica: usize, state: &State, found: &mut Vec<Violation>) {
         for (key, uid) in self.created.iter().filter(|(key, _)| !self.removed.contains(*key)) {
             let Some(object) = state.get(key) else {

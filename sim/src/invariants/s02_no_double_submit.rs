@@ -9,7 +9,7 @@ use muster_model::{DocumentHash, Key};
 
 use super::{JobChange, Violation, note};
 
-/// Submits and what they made.
+/// Submits and the jobs they created.
 #[derive(Debug, Default)]
 pub struct NoDoubleSubmit {
     submitted: BTreeSet<DocumentHash>,
@@ -22,12 +22,12 @@ impl NoDoubleSubmit {
         self.submitted.insert(key);
     }
 
-    /// A client was told that the name of its submit is taken, though nobody else uses it.
+    /// Reports a submit that was refused for a name conflict although no other job uses the name.
     pub fn refused_as_taken(&mut self, key: &Key, found: &mut Vec<Violation>) {
         note(found, "S2", format!("the retry of {key} was refused as if it were another job"));
     }
 
-    /// An entry changed a job.
+    /// Checks that a new job comes from a submit that created no other job.
     pub(crate) fn changed(&mut self, change: JobChange<'_>, found: &mut Vec<Violation>) {
         let (None, Some(object)) = (change.old, change.new) else { return };
         let Some(submit) = object.meta.idempotency.filter(|submit| self.submitted.contains(submit)) else {

@@ -2,12 +2,12 @@
 //!
 //! ```text
 //!  log:     versions of an object by revision, as entries made them
-//!  clients: what each op was told, and when it began
+//!  clients: the result of each op, and when it began
 //! ```
 //!
-//! Each version has a revision of its own, so an order exists if no op was told a version that is older than what anybody
-//! had been told of the object before the op began, and if every version that was told is in the log as it was told. An op
-//! whose outcome is unknown was told nothing: its version may or may not be there. Watches are beside this, in `watches`.
+//! Each version has its own revision. A linear order therefore exists if no op returns a version older than one
+//! returned before the op began, and every returned version matches the log. An op with an unknown outcome returned
+//! nothing, so its version may or may not exist. Watches are checked in `watches`.
 
 mod watches;
 
@@ -26,25 +26,24 @@ pub struct Linearizable {
     last: Revision,
     /// The next revision may be any later one.
     may_jump: bool,
-    /// Watch histories.
     pub watches: Watches,
 }
 
 #[derive(Debug, Default)]
 struct History {
-    /// As the log has it; `None`: removed.
+    /// The versions in the log; `None` marks a removal.
     versions: Vec<(Revision, Option<Arc<Object>>)>,
-    /// The newest version that somebody was told.
+    /// The newest revision returned to any client.
     floor: Revision,
 }
 
 impl Linearizable {
-    /// The hub was restored: it goes on from where none before it can have been.
+    /// Allows one revision jump: a restored hub continues beyond any revision of its predecessors.
     pub(super) fn begins_anew(&mut self) {
         self.may_jump = true;
     }
 
-    /// What an entry changed.
+    /// Records an entry's changes and checks that revisions are consecutive.
     pub fn after(&mut self, events: &[Event], found: &mut Vec<Violation>) {
         for event in events {
             let Event::Changed { key, new, revision, .. } = event else { continue };
@@ -61,12 +60,12 @@ impl Linearizable {
         }
     }
 
-    /// The version that an op on this object must not be older than if it begins now.
+    /// Returns the oldest revision of this object that an op beginning now may observe.
     pub fn floor(&self, key: &Key) -> Revision {
         self.objects.get(key).map_or(Revision::default(), |history| history.floor)
     }
 
-    /// An op that began at `floor` was told this version.
+    /// Checks the version returned to an op that began at `floor`.
     pub fn told(&mut self, floor: Revision, object: &Object, found: &mut Vec<Violation>) {
         let (key, revision) = (&object.key, object.meta.revision);
         if revision < floor {
@@ -85,7 +84,7 @@ impl Linearizable {
         history.floor = history.floor.max(revision);
     }
 
-    /// An op that began at `floor` was told that the object is not there.
+    /// Checks a not-found result returned to an op that began at `floor`.
     pub fn told_absent(&mut self, key: &Key, floor: Revision, found: &mut Vec<Violation>) {
         let Some(history) = self.objects.get_mut(key) else { return };
         match history.absent_since(floor) {
@@ -100,7 +99,7 @@ impl Linearizable {
 }
 
 impl History {
-    /// Since when the object was absent at some time from `floor` on, if it was.
+    /// Returns the start of the first period of absence that reaches `floor` or later.
     fn absent_since(&self, floor: Revision) -> Option<Revision> {
         let mut since = Some(Revision::default());
         for (revision, version) in &self.versions {
@@ -115,7 +114,7 @@ impl History {
     }
 }
 
-/// A read on a replica ended with the state of this revision: it shows at least what the same client was told before.
+/// Checks that a read on a replica is at least as new as the revision that the client already knows.
 pub fn check_read(replica: usize, known: Revision, seen: Revision, found: &mut Vec<Violation>) {
     if seen < known {
         let seen = format!("replica {replica} read revision {}, the client knows {}", seen.0, known.0);

@@ -1,6 +1,6 @@
 //! S4: at most one live attempt of a job anywhere, unless its policy is `DuplicateOk`.
 //!
-//! Asked whenever a pod begins to run, or runs on after a suspended host went on and its shim looked at the clock once.
+//! Checked whenever a pod starts, and when it is still running after its host resumed and its shim checked the clock.
 
 use super::{LivePod, Violation, note};
 

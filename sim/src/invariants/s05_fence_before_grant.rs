@@ -20,7 +20,7 @@ pub struct FenceBeforeGrant {
 }
 
 impl FenceBeforeGrant {
-    /// An entry changed a job; these pods run.
+    /// Checks that no pod is running of an attempt that this change ended.
     pub(crate) fn changed(&mut self, change: JobChange<'_>, live: &[LivePod], found: &mut Vec<Violation>) {
         let attempt = |job: Option<&Job>| job.and_then(|job| job.attempt.clone());
         let (Some(old), new) = (attempt(change.old_job()), attempt(change.new_job())) else { return };
@@ -38,7 +38,7 @@ impl FenceBeforeGrant {
         }
     }
 
-    /// A pod begins to run.
+    /// Checks that a starting pod's attempt is not over.
     pub fn started(&self, pod: &LivePod, found: &mut Vec<Violation>) {
         if let Some(job) = self.over.get(&pod.id.epoch) {
             let seen =
@@ -47,7 +47,7 @@ impl FenceBeforeGrant {
         }
     }
 
-    /// A member's journal has this record.
+    /// Notes the fenced epoch of a member's journal record, if it has one.
     pub fn recorded(&mut self, record: &Record) {
         if let Record::Ending { epoch, ending } = record
             && ending.outcome == AttemptOutcome::Fenced
@@ -56,14 +56,14 @@ impl FenceBeforeGrant {
         }
     }
 
-    /// A member's backend is asked to start a pod.
+    /// Checks that a member starts no pod of an epoch that it fenced.
     pub fn asked_for(&self, member: usize, epoch: Epoch, found: &mut Vec<Violation>) {
         if self.fenced.contains(&epoch) {
             note(found, "S5", format!("member {member} starts epoch {:x} again, which it fenced", epoch.0));
         }
     }
 
-    /// A leader that proposed the lapse of `lapsed` acknowledges a heartbeat.
+    /// Checks that an acknowledgement renews no epoch whose lapse the leader has proposed.
     pub fn acknowledged(lapsed: &BTreeSet<Epoch>, named: &[Epoch], found: &mut Vec<Violation>) {
         if let Some(epoch) = named.iter().find(|epoch| lapsed.contains(epoch)) {
             note(
@@ -74,7 +74,7 @@ impl FenceBeforeGrant {
         }
     }
 
-    /// Attempts that are over: their orders are of the past.
+    /// Whether the attempt is over, which makes its orders stale.
     pub fn is_over(&self, epoch: Epoch) -> bool {
         self.over.contains_key(&epoch)
     }

@@ -1,7 +1,7 @@
 //! S6: whatever an old attempt still does is refused.
 //!
-//! At each grant a copy of the state is told that the job's previous attempt succeeded: the new one must not notice. On a
-//! member no pod of an older epoch starts once a newer one of the job did.
+//! At each grant, a success report for the job's previous attempt is applied to a copy of the state and must not affect
+//! the new attempt. A member starts no pod of an older epoch once a newer epoch of the job has started there.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use muster_model::{
 
 use super::{JobChange, LivePod, Violation, note};
 
-/// Epochs seen.
+/// The latest granted and started epochs of each job.
 #[derive(Debug, Default)]
 pub struct StaleEpochs {
     last: BTreeMap<Uid, Epoch>,
@@ -20,7 +20,7 @@ pub struct StaleEpochs {
 }
 
 impl StaleEpochs {
-    /// An entry changed a job, and gave this state.
+    /// Checks that a new grant has a higher epoch and is unaffected by a report for the previous one.
     pub(crate) fn changed(&mut self, change: JobChange<'_>, after: &State, found: &mut Vec<Violation>) {
         let Some(object) = change.new else { return };
         let Some(attempt) = object.job().and_then(|job| job.attempt.as_deref()) else { return };
@@ -51,14 +51,14 @@ impl StaleEpochs {
         }
     }
 
-    /// The hub begins anew with a backup: jobs have the epochs again that they had in it, until members tell of newer ones.
+    /// Resets each job's epoch to that in the backup, until members report newer ones.
     pub fn restored(&mut self, backup: &State) {
         let jobs = backup.objects().filter_map(|object| Some((object.meta.uid, object.job()?)));
         let attempts = jobs.filter_map(|(uid, job)| Some((uid, job.attempt.as_ref()?.epoch)));
         self.last.extend(attempts);
     }
 
-    /// A pod begins to run.
+    /// Checks that no newer epoch of the job has started on the pod's member.
     pub fn started(&mut self, pod: &LivePod, found: &mut Vec<Violation>) {
         let newest = self.newest_started.entry((pod.member, pod.uid)).or_insert(pod.id.epoch);
         if *newest > pod.id.epoch {

@@ -1,11 +1,10 @@
 //! S7: GPUs are conserved, and none is counted twice.
 //!
-//! In the state: on each Node of a member that an entry touched, free and claimed make what was reported. In true time: a pod
-//! that begins to run shares no GPU with another that runs. Both are counted here from events and pods alone.
+//! In the state, free plus claimed equals the reported capacity on each Node of a member that an entry touched. In true
+//! time, a starting pod shares no GPU with a running one. Both are computed here from events and pods alone.
 //!
-//! A pod whose member lost its folder is in nobody's books: the agent that starts in an empty folder finds all of its GPUs
-//! free, and may give them away again. That the hub starts no second attempt beside such a pod is S4, and S6 refuses whatever
-//! it still says: both see it.
+//! A pod whose member lost its folder is untracked: an agent with an empty folder considers all GPUs free and may
+//! reassign them. Such a pod is still covered by S4 (no second attempt beside it) and S6 (its reports are refused).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +15,7 @@ use super::{LivePod, Violation, job_change, note};
 
 type Node = (MemberName, u32);
 
-/// Who claims what.
+/// The claims of jobs on Nodes.
 #[derive(Debug, Default)]
 pub struct GpusConserved {
     claims: BTreeMap<Node, BTreeMap<Key, Resources>>,
@@ -24,7 +23,7 @@ pub struct GpusConserved {
 }
 
 impl GpusConserved {
-    /// As this state has it.
+    /// Builds the claims from a state.
     pub(super) fn of(state: &State) -> GpusConserved {
         let mut gpus = GpusConserved::default();
         for object in state.objects() {
@@ -33,7 +32,7 @@ impl GpusConserved {
         gpus
     }
 
-    /// What an entry changed, and the state after it.
+    /// Updates the claims from an entry's events and checks the affected members.
     pub fn after(&mut self, events: &[Event], state: &State, found: &mut Vec<Violation>) {
         let mut touched = BTreeSet::new();
         for event in events {
@@ -98,7 +97,7 @@ impl GpusConserved {
     }
 }
 
-/// A pod begins to run beside these: no GPU is given to two by those who know of both.
+/// Checks that a starting pod shares no GPU with a running pod that its agent knows about.
 pub fn check_own_gpus(started: &LivePod, live: &[LivePod], found: &mut Vec<Violation>) {
     let shares = |other: &&LivePod| {
         !other.is_hidden

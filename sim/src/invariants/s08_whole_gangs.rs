@@ -1,7 +1,7 @@
 //! S8: a gang is placed whole or not at all, and no reservation outlives its time.
 //!
-//! Each grant claims a place for every pod of every pod set. Once an entry has expired what was due, no reservation is left
-//! whose time is up; at the end nothing is reserved beyond its time.
+//! Each grant claims a place for every pod of every pod set. No overdue reservation remains after an `Expire` entry or
+//! at the end of the run.
 
 use std::collections::BTreeMap;
 
@@ -10,14 +10,14 @@ use muster_model::{Command, Job, JobPhase, Key, TimeMs};
 
 use super::{JobChange, Violation, note};
 
-/// Reservations that stand.
+/// The active reservations.
 #[derive(Debug, Default)]
 pub struct WholeGangs {
     reserved: BTreeMap<Key, TimeMs>,
 }
 
 impl WholeGangs {
-    /// An entry changed a job.
+    /// Tracks a job's reservation and checks that a new grant covers all its pods.
     pub(crate) fn changed(&mut self, change: JobChange<'_>, found: &mut Vec<Violation>) {
         match change.new_job().map(|job| &job.phase) {
             Some(JobPhase::Reserved(reservation)) => {
@@ -33,7 +33,7 @@ impl WholeGangs {
         }
     }
 
-    /// The whole entry is applied.
+    /// Checks for overdue reservations after an `Expire` entry.
     pub fn after(&self, command: &Command, state: &State, found: &mut Vec<Violation>) {
         if let Command::Expire { limit } = command
             && self.reserved.len() < *limit as usize
@@ -42,7 +42,7 @@ impl WholeGangs {
         }
     }
 
-    /// What is left of reservations whose time is up.
+    /// Checks that no expired reservation remains.
     pub fn check_expired(&self, state: &State, found: &mut Vec<Violation>) {
         let late = self.reserved.iter().find(|(_, expires)| **expires <= state.time());
         if let Some((key, expires)) = late {

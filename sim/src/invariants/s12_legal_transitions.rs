@@ -7,14 +7,14 @@
 //!  Active -> Queued | Suspended | Finished      Finished -> nothing but removal
 //! ```
 //!
-//! An attempt begins granted, is accepted, runs, is stopped, and ends; none takes another's place without an end between them. Only
-//! one that was to be moved may run on instead, since when it did before.
+//! An attempt is granted, is accepted, runs, is stopped, and ends; it must end before another replaces it. Only an
+//! attempt that was being moved may return to running, with its original start time.
 
 use muster_model::{AttemptState, Job, JobPhase, Key, StopReason};
 
 use super::{JobChange, Violation, note};
 
-/// An entry changed a job.
+/// Checks the phase transition, attempts and failure count of a changed job.
 pub(crate) fn check_transition(change: JobChange<'_>, found: &mut Vec<Violation>) {
     let Some(new) = change.new_job() else { return };
     let old = change.old_job();

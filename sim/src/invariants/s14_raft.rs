@@ -2,10 +2,10 @@
 //!
 //! - election safety: one leader per term;
 //! - log matching: two logs that agree on an entry's index and term agree on it and on all before it;
-//! - leader completeness: who leads has every entry that was committed in an earlier term;
-//! - what is committed is immutable, and applied as it was committed.
+//! - leader completeness: a leader has every entry that was committed in an earlier term;
+//! - committed entries are immutable and are applied unchanged.
 //!
-//! Looked at after each turn of a replica, as far as its log changed in that turn.
+//! Checked after each turn of a replica, for the part of its log that changed.
 
 use std::collections::BTreeMap;
 
@@ -18,35 +18,33 @@ use super::{Violation, note};
 #[derive(Debug, Default)]
 pub struct Raft {
     leaders: BTreeMap<u64, usize>,
-    /// By index and term: what the entry holds, and the term of the one before it where a log had both.
+    /// Each entry's payload by (index, term), with the previous entry's term if some log had both.
     entries: BTreeMap<(u64, u64), (Bytes, Option<u64>)>,
     /// Terms by index, as each replica's log had them last.
     logs: BTreeMap<usize, BTreeMap<u64, u64>>,
     /// Terms of committed entries.
     committed: BTreeMap<u64, u64>,
-    /// How far the log was seen to be committed while a replica was in a term, by that term.
+    /// The highest commit index observed in each term.
     committed_in: BTreeMap<u64, u64>,
-    /// How far each replica was seen to have committed.
+    /// The last commit index observed on each replica.
     seen: BTreeMap<usize, u64>,
     /// Payloads in the order in which they were applied first.
     applied: BTreeMap<u64, Bytes>,
 }
 
-/// Where a replica stands after a turn.
+/// A replica's raft position after a turn.
 #[derive(Clone, Copy, Debug)]
 pub struct Standing {
-    /// Which.
     pub replica: usize,
-    /// The term it is in.
     pub term: u64,
-    /// The commit index it knows.
+    /// The replica's commit index.
     pub committed: u64,
     /// The last entry in its snapshot.
     pub snapshot_index: u64,
 }
 
 impl Raft {
-    /// A replica's log after a turn, newest entry first.
+    /// Checks a replica's log after a turn, given newest entry first.
     pub fn looked_at(
         &mut self,
         standing: Standing,
@@ -65,11 +63,11 @@ impl Raft {
             fresh.push(entry);
         }
         if !is_known_below {
-            // A snapshot of another replica came in the place of what was there.
+            // Another replica's snapshot replaced the earlier entries.
             let begins = fresh.last().map_or(standing.snapshot_index + 1, |entry| entry.index);
             *log = log.split_off(&begins);
         }
-        // Beyond its end nothing is of this log any more.
+        // Drop entries beyond the end of the log.
         log.split_off(&(last.unwrap_or(standing.snapshot_index) + 1));
         for entry in fresh.into_iter().rev() {
             let before = log.get(&(entry.index - 1)).copied();
@@ -96,15 +94,15 @@ impl Raft {
         }
     }
 
-    /// A replica leads in this term; `log_begins` is the last entry in its snapshot.
+    /// Checks election safety and leader completeness for the leader of `term`.
     pub fn leads(&mut self, term: u64, standing: Standing, found: &mut Vec<Violation>) {
         let replica = standing.replica;
         let first = *self.leaders.entry(term).or_insert(replica);
         if first != replica {
             note(found, "S14", format!("replicas {first} and {replica} both lead in term {term}"));
         }
-        // By log matching the newest one vouches for those before it. What was committed in this term or a later one need
-        // not be there: votes that were under way may make a leader of an old term, whom nobody follows.
+        // By log matching, the newest entry implies all earlier ones. Entries committed in this or a later term may be
+        // missing: delayed votes can elect a leader of an old term, which has no followers.
         let newest = self.committed_in.range(..term).map(|(_, index)| *index).max();
         let newest = newest.filter(|index| *index > standing.snapshot_index);
         let newest = newest.and_then(|index| self.committed.get_key_value(&index));

@@ -1,8 +1,8 @@
 //! S15: a snapshot and the entries after it are the whole log.
 //!
-//! Each snapshot that a replica restores has the digest of the state at that index. At the end the log is applied anew, once
-//! from its beginning and once from a snapshot in the middle: both give the digest that the replicas had, and the same bytes
-//! when they are written out.
+//! Each snapshot that a replica restores has the digest of the state at that index. At the end the log is replayed,
+//! once from the start and once from a snapshot in the middle: both must give the replicas' digest and serialize to the
+//! same bytes.
 
 use bytes::Bytes;
 use muster_core::State;
@@ -12,15 +12,14 @@ use super::{SameBytes, Violation, note};
 /// A snapshot that a replica restored.
 #[derive(Clone, Copy, Debug)]
 pub struct RestoredSnapshot {
-    /// Who.
     pub replica: usize,
-    /// Its last entry.
+    /// The index of the snapshot's last entry.
     pub index: u64,
-    /// What it gave.
+    /// The digest of the restored state.
     pub digest: u128,
 }
 
-/// A replica restored a snapshot.
+/// Checks a restored snapshot's digest against the log's.
 pub fn check_restored(restored: RestoredSnapshot, digests: &SameBytes, found: &mut Vec<Violation>) {
     let RestoredSnapshot { replica, index, digest } = restored;
     if let Some(known) = digests.at(index).filter(|known| *known != digest) {
@@ -37,7 +36,7 @@ pub struct Replay<'a> {
     pub apply: &'a dyn Fn(&mut State, &Bytes),
     /// Writes a snapshot.
     pub write: &'a dyn Fn(&State) -> Vec<u8>,
-    /// Reads one; the reason if it cannot.
+    /// Reads a snapshot, or returns the error text.
     pub read: &'a dyn Fn(&[u8]) -> Result<State, String>,
 }
 

@@ -6,7 +6,7 @@ use muster_model::{Command, Event};
 
 use super::{Violation, note};
 
-/// Where the chain is.
+/// The head of the audit chain.
 #[derive(Debug, Default)]
 pub struct AuditChain {
     head: ChainHead,
@@ -19,7 +19,7 @@ impl From<ChainHead> for AuditChain {
 }
 
 impl AuditChain {
-    /// An entry brought these events about, and gave this state.
+    /// Checks the number and chaining of an entry's audit records.
     pub fn after(&mut self, command: &Command, events: &[Event], after: &State, found: &mut Vec<Violation>) {
         let mut records = 0;
         for event in events {
@@ -40,7 +40,7 @@ impl AuditChain {
     }
 }
 
-/// How many requests of principals an entry is; `None` where that depends on what it finds.
+/// Returns the number of audit records that a command must emit; `None` if that depends on the state.
 fn records_of(command: &Command) -> Option<usize> {
     match command {
         Command::Put(_) | Command::Delete(_) | Command::Join(_) => Some(1),

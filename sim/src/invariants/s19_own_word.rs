@@ -1,4 +1,4 @@
-//! S19: a member reports only on itself, and acts only on what it was given.
+//! S19: a member reports only on itself, and runs only attempts granted to it.
 //!
 //! An entry with a member's reports moves only jobs whose attempt was on that member. A member starts a pod only of an epoch
 //! that the hub granted to it.
@@ -16,7 +16,7 @@ pub struct OwnWord {
 }
 
 impl OwnWord {
-    /// An entry changed a job.
+    /// Records grants, and checks that a report changes only jobs on the reporting member.
     pub(crate) fn changed(&mut self, command: &Command, change: JobChange<'_>, found: &mut Vec<Violation>) {
         if let Some(attempt) = change.new_job().and_then(|job| job.attempt.as_deref()) {
             self.granted.entry(attempt.epoch).or_insert_with(|| attempt.assignment.member.clone());
@@ -32,7 +32,7 @@ impl OwnWord {
         }
     }
 
-    /// A member's backend is asked to start a pod of this epoch.
+    /// Checks that a member starts a pod only for an epoch granted to it.
     pub fn asked_for(&self, member: &MemberName, epoch: Epoch, found: &mut Vec<Violation>) {
         if self.granted.get(&epoch) != Some(member) {
             let granted = self.granted.get(&epoch);

@@ -1,7 +1,7 @@
 //! S20: a revoked identity cannot write after 5 s, open streams included.
 //!
-//! Told of the entries that refuse certificates, of answers to heartbeats, and of what leaders propose in a member's name.
-//! What a deposed leader proposes does not count unless it is committed.
+//! The check observes revocation entries, heartbeat acknowledgements, and proposals on behalf of members. A deposed
+//! leader's proposals count only if they are committed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,10 +10,10 @@ use muster_model::{Event, MemberName, TimeMs};
 
 use super::{Violation, note};
 
-/// So long a revoked identity may go on.
+/// How long a revoked identity may remain usable.
 const LATE_MS: u64 = 5_000;
 
-/// Who is refused, and what was proposed for him all the same.
+/// Revoked members, and late proposals made on their behalf.
 #[derive(Debug, Default)]
 pub struct RevokedIdentities {
     refused: BTreeMap<MemberName, Refused>,
@@ -24,25 +24,24 @@ pub struct RevokedIdentities {
 /// Certificates that are refused.
 #[derive(Clone, Copy, Debug)]
 struct Refused {
-    /// Issued before then.
+    /// Certificates issued before this time are refused.
     before: TimeMs,
-    /// Since then, in true time.
+    /// The true time of the revocation.
     since: u64,
 }
 
-/// Somebody who speaks for a member.
+/// A caller that acts as a member.
 #[derive(Clone, Copy, Debug)]
 pub struct Speaker<'a> {
-    /// The member.
     pub member: &'a MemberName,
-    /// When the certificate was issued by which he does.
+    /// When the caller's certificate was issued.
     pub issued: TimeMs,
-    /// When, in true time.
+    /// The true time of the action.
     pub at: u64,
 }
 
 impl RevokedIdentities {
-    /// An entry was committed: what it refuses.
+    /// Records the revocations in a committed entry.
     pub fn changed(&mut self, events: &[Event], at: u64) {
         for event in events {
             let Event::Changed { key, new: Some(new), .. } = event else { continue };
@@ -55,7 +54,7 @@ impl RevokedIdentities {
         }
     }
 
-    /// A heartbeat was acknowledged.
+    /// Checks that a heartbeat was not acknowledged too long after revocation.
     pub fn acknowledged(&mut self, speaker: Speaker<'_>, found: &mut Vec<Violation>) {
         let Some(late_ms) = self.late_ms(speaker).filter(|_| self.told.insert(speaker.member.clone())) else {
             return;
@@ -68,14 +67,14 @@ impl RevokedIdentities {
         );
     }
 
-    /// A leader proposed something in a member's name.
+    /// Records a proposal made for a member too long after revocation.
     pub fn proposed(&mut self, speaker: Speaker<'_>, entry: &Bytes) {
         if self.late_ms(speaker).is_some() {
             self.late.insert(entry.clone(), speaker.member.clone());
         }
     }
 
-    /// An entry was committed.
+    /// Checks that a committed entry is not one of the late proposals.
     pub fn committed(&self, entry: &Bytes, found: &mut Vec<Violation>) {
         if let Some(member) = self.late.get(entry) {
             note(found, "S20", format!("{member} wrote more than {LATE_MS} ms after it was revoked"));

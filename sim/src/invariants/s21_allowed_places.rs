@@ -1,12 +1,12 @@
-//! S21: sovereignty and data rules hold for every placement. At each grant what the job asks of its place is looked at
-//! again, against the member as it was when the grant was committed.
+//! S21: sovereignty and data rules hold for every placement. Each grant's placement constraints are rechecked against
+//! the member as of the commit.
 
 use muster_core::State;
 use muster_model::{Job, Key, PlacementSpec};
 
 use super::{JobChange, Violation, note};
 
-/// An entry changed a job, and gave this state.
+/// Checks a new grant against the job's placement constraints.
 pub(crate) fn check_place(change: JobChange<'_>, after: &State, found: &mut Vec<Violation>) {
     let epoch = |job: Option<&Job>| job?.attempt.as_ref().map(|attempt| attempt.epoch);
     let Some(job) = change.new_job().filter(|job| epoch(Some(job)) != epoch(change.old_job())) else {

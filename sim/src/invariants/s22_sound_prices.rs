@@ -1,7 +1,8 @@
-//! S22: no price that is stale, negative or impossible comes into a book; the last good one stays, and says that a newer one
-//! was refused. Once it is too old itself, each plan that rests on it says so.
+//! S22: no stale, negative or impossible price enters a book. The last good price stays and is flagged when a newer one
+//! is refused. Once it is stale itself, every plan that uses it says so.
 //!
-//! Told of what a feed should have said, it follows the book from import to import, and does not ask how prices are read.
+//! The check knows the correct feed contents and follows the book across imports, independently of how prices are
+//! parsed.
 
 use std::collections::BTreeMap;
 
@@ -13,40 +14,37 @@ use muster_model::{
 
 use super::{Violation, note};
 
-/// Nobody pays more for a GPU and an hour.
+/// The highest plausible price per GPU-hour.
 const MOST: MicroUsd = MicroUsd(10_000 * 1_000_000);
-/// Figures may be of so much later: days begin earlier elsewhere.
+/// How far in the future prices may be dated, to allow for time zones.
 const AHEAD_MS: u64 = 24 * 3_600_000;
 
-/// What one import was offered.
+/// The feed contents offered to one import.
 #[derive(Clone, Debug)]
 pub struct OfferedPrices {
-    /// When it was read.
+    /// When the feed was read.
     pub at: TimeMs,
-    /// When its figures are said to have been true.
+    /// The date that the feed gives for its prices.
     pub as_of: TimeMs,
     /// Figures older than this are stale.
     pub max_age: DurationMs,
-    /// Its rows.
     pub rows: Vec<OfferedPrice>,
 }
 
-/// One row of it, as it should have been.
+/// The correct values of one feed row.
 #[derive(Clone, Debug)]
 pub struct OfferedPrice {
-    /// Where.
     pub place: Location,
-    /// Which model.
     pub model: GpuModel,
     /// Per GPU and hour on demand.
     pub on_demand: MicroUsd,
-    /// As spot.
+    /// Spot price per GPU-hour.
     pub spot: MicroUsd,
-    /// Whether it says so.
+    /// Whether the feed delivered these values uncorrupted.
     pub is_sound: bool,
 }
 
-/// The book, and what was offered.
+/// The current book and the offered imports.
 #[derive(Debug, Default)]
 pub struct SoundPrices {
     offered: BTreeMap<DocumentHash, OfferedPrices>,
@@ -54,13 +52,13 @@ pub struct SoundPrices {
     revision: Option<Revision>,
 }
 
-/// What has to become of a figure.
+/// The expected effect of an import on one price.
 enum Fate {
-    /// It is taken.
+    /// The offered price is accepted.
     Taken,
-    /// What was there stays, and says that a newer one was refused.
+    /// The old price stays, flagged because a newer one was refused.
     Kept,
-    /// What was there stays as it is: what was refused was not newer.
+    /// The old price stays unflagged, because the refused one was not newer.
     Untouched,
 }
 
@@ -86,7 +84,7 @@ impl SoundPrices {
         self.offered.insert(submit, offered);
     }
 
-    /// An entry was applied.
+    /// Compares the book after an import with the offered prices.
     pub fn after(&mut self, command: &Command, after: &State, found: &mut Vec<Violation>) {
         let Command::Put(put) = command else { return };
         if !put.key.is(kinds::PRICE_BOOK) || !self.takes(&put.mode) {
@@ -101,7 +99,7 @@ impl SoundPrices {
         self.revision = Some(object.meta.revision);
     }
 
-    /// Whether it is based on the book as it is.
+    /// Whether a write is based on the current revision of the book.
     fn takes(&self, mode: &PutMode) -> bool {
         match mode {
             PutMode::Create { .. } => self.revision.is_none(),
@@ -147,7 +145,7 @@ fn are_same(was: &GpuPrice, is: &GpuPrice) -> bool {
     (was.on_demand, was.spot, was.as_of) == (is.on_demand, is.spot, is.as_of)
 }
 
-/// A plan was asked for: what it says of prices that rest on this figure.
+/// Checks that a plan shows this price with the right stale and last-good flags.
 pub fn check_said(
     figure: &GpuPrice,
     max_age: DurationMs,

@@ -1,8 +1,8 @@
-//! S23: every injected fault has an owner and a time, is in the log and agreed to before it is injected, and is taken back by
-//! the end of its time and one second, whatever becomes of hub and injector. None is outside its approved plan.
+//! S23: every injected fault has an owner and a TTL, is logged and approved before injection, and is reverted within
+//! one second after its TTL, whatever happens to hub and injector. No fault is outside its approved plan.
 //!
-//! Told of committed entries, of what hosts inject, and of what is in effect at each look of theirs. A host that stands still
-//! with its machine can take nothing back: its time counts from when it goes on.
+//! The check observes committed entries, injections, and the faults in effect at each clock check of a host. A
+//! suspended host cannot revert anything, so its limit counts from when it resumes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,9 +13,9 @@ use muster_model::{
 
 use super::{Violation, note};
 
-/// After its time a fault is taken back within so long.
+/// Time allowed after the TTL to revert a fault.
 const LATE_MS: u64 = 1_000;
-/// Two looks, and what clocks drift in the longest time.
+/// Slack for two clock checks, plus the clock drift over the longest TTL.
 const SLACK_MS: u64 = 150;
 
 /// Faults that were admitted, and plans that were agreed to.
@@ -31,32 +31,30 @@ pub struct FaultsEnd {
 struct Admitted {
     kind: FaultKind,
     target: FaultTarget,
-    /// In true time.
+    /// The true time of admission.
     at: u64,
     ttl_ms: u64,
     /// Whether the hub agreed that it is injected.
     is_agreed: bool,
-    /// Between which the hub's clocks were off since then: so much later may be what they call its end.
+    /// The range of the hub's clock offsets since admission. The fault may end later by the width of this range.
     off: Option<(i64, i64)>,
 }
 
 /// A fault that is in effect, and where.
 #[derive(Clone, Debug)]
 pub struct Overdue<'a> {
-    /// Its name.
     pub id: &'a str,
-    /// Its host.
     pub host: FaultTarget,
     /// Now, in true time.
     pub now: u64,
-    /// Since when the host can look at its clocks.
+    /// Since when the host has been able to read its clocks.
     pub awake_since: u64,
-    /// When these clocks stood still until, and for how long: no clock of its own can tell.
+    /// End time and duration of each stop of the host's clocks, which the host itself cannot detect.
     pub stopped: &'a [(u64, u64)],
 }
 
 impl FaultsEnd {
-    /// An entry was committed. Whether a fault was admitted by it: its time counts from now, by the hub's clocks.
+    /// Processes a committed entry. Returns whether it admitted a fault, whose TTL counts from now by the hub's clocks.
     pub fn committed(
         &mut self,
         command: &Command,
@@ -102,7 +100,7 @@ impl FaultsEnd {
         self.admitted.insert(Arc::clone(id), admitted);
     }
 
-    /// A host injects it.
+    /// Checks that the hub approved an injected fault with this target and kind.
     pub fn injected(
         &self,
         id: &Arc<str>,
@@ -117,7 +115,7 @@ impl FaultsEnd {
         }
     }
 
-    /// So far are the hub's clocks, and the time of its log, off the true time.
+    /// Records the offsets of the hub's clocks and log time from true time.
     pub fn clocks_are_off(&mut self, off: &[i64]) {
         let (Some(least), Some(most)) = (off.iter().min(), off.iter().max()) else { return };
         for known in self.admitted.values_mut() {
@@ -126,7 +124,7 @@ impl FaultsEnd {
         }
     }
 
-    /// A fault is in effect.
+    /// Checks that a fault in effect is not overdue.
     pub fn still_in_effect(&mut self, fault: &Overdue<'_>, found: &mut Vec<Violation>) {
         let Overdue { id, host, now, awake_since, stopped } = fault;
         let Some(known) = self.admitted.get(*id) else { return };

@@ -1,6 +1,6 @@
-//! S24: chaos never breaks its own limits. After each entry that changes what is open: a majority of replicas is under no
-//! fault, no process is stopped twice, no two game days run, none goes beyond what it says itself, and while the lever is
-//! pulled nothing begins.
+//! S24: chaos never breaks its own limits. After each entry that changes the open faults: a majority of replicas is
+//! fault-free, no process is stopped twice, at most one game day runs and stays within its limits, and nothing starts
+//! during the emergency stop.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,10 +10,10 @@ use muster_model::{Event, Fault, FaultKind, FaultOwner, FaultTarget, GameDayLimi
 
 use super::{Violation, note};
 
-/// Faults open at one time.
+/// Maximum number of open faults.
 const MOST: usize = 64;
 
-/// Open faults, and game days that run, as the entries tell.
+/// Open faults and running game days, according to the log.
 #[derive(Debug, Default)]
 pub struct ChaosLimits {
     open: BTreeMap<Arc<str>, Fault>,
@@ -22,7 +22,7 @@ pub struct ChaosLimits {
 }
 
 impl ChaosLimits {
-    /// An entry brought these events about, and gave this state.
+    /// Checks the limits after an entry.
     pub fn after(&mut self, events: &[Event], after: &State, found: &mut Vec<Violation>) {
         for event in events {
             let Event::Changed { key, new, .. } = event else { continue };
@@ -72,7 +72,7 @@ impl ChaosLimits {
         }
     }
 
-    /// What stands still or is down cannot take another fault back.
+    /// Checks for conflicting faults on one host: a paused or killed process cannot revert another fault.
     fn check_hosts(&self, id: &Arc<str>, newest: &Fault, found: &mut Vec<Violation>) {
         let stops = |fault: &Fault| matches!(fault.spec.kind, FaultKind::Kill | FaultKind::Pause);
         let needs = |fault: &Fault| fault.spec.kind.needs_host();
@@ -87,7 +87,7 @@ impl ChaosLimits {
         }
     }
 
-    /// A game day's own limits, when it adds to what is open.
+    /// Checks a game day's own limits when it opens a fault.
     fn check_day(&self, id: &Arc<str>, newest: &Fault, after: &State, found: &mut Vec<Violation>) {
         let FaultOwner::GameDay { day, .. } = &newest.owner else { return };
         let Some(object) = after.get(&Key::game_day(day)) else { return };

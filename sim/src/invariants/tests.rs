@@ -1,4 +1,4 @@
-//! What tests of the checks share, and checks of what an entry does.
+//! Shared helpers for tests of the checks, and tests of the per-entry checks.
 
 use std::sync::Arc;
 

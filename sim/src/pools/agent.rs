@@ -8,14 +8,14 @@ use crate::fault::FaultKind;
 use crate::member::{Certificate, MEMBER_NAMES};
 use crate::world::World;
 
-/// Between two tries to join, and how often it is tried.
+/// Interval between join attempts; `TRIES` limits their number.
 const TRY_MS: u64 = 1_000;
 const TRIES: u32 = 60;
-/// Between two looks of an operator at a member whose machine is gone.
+/// Interval between an operator's checks of a member whose machine is gone.
 const OPERATOR_LOOKS_MS: u64 = 15_000;
 
 impl World {
-    /// When the agent of a new machine runs: late, or never, if a fault waits for it.
+    /// Returns the boot delay of a new machine's agent. An armed fault lengthens it or prevents the boot.
     pub(super) fn boots_late(&mut self, tag: IntentId, boots_ms: u64) -> Option<u64> {
         if self.pool_fault_fires(FaultKind::NeverJoins) {
             return None;
@@ -48,7 +48,7 @@ impl World {
         self.pools_propose(leader, Caller::Machine(tag), Command::Join(join));
     }
 
-    /// As the edge of the leader decides it.
+    /// Returns the certificate issue time that the leader would choose for a new member.
     fn certificate_of_new(&self, leader: usize, member: &MemberName) -> TimeMs {
         let now = TimeMs(self.hosts[leader].clock.real(self.now));
         let state = self.replicas[leader].process.as_ref().map(|process| process.driver.machine().view().0);
@@ -57,7 +57,7 @@ impl World {
         status.unwrap_or_default().joined_from(now)
     }
 
-    /// It joined, was refused for good, or does not know.
+    /// Handles the result of a join: accepted, permanently refused, or unknown.
     pub(super) fn machine_hears(&mut self, tag: IntentId, answer: Option<Answer>) {
         let Some(machine) = self.pools.as_ref().and_then(|pools| pools.machines.get(&tag)) else { return };
         let slot = machine.slot;
@@ -73,11 +73,11 @@ impl World {
         }
     }
 
-    /// The machine of a member is gone without the hub's doing. What ran there under `Keep` only an operator can declare lost,
-    /// once the hub has noticed. If Terraform made the machine anew, his word would end what runs on that as well, unless it is
-    /// in contact: he waits until nothing can come between.
+    /// Handles a machine that disappeared without the hub's involvement. Only an operator can declare its `Keep`
+    /// attempts lost, once the hub has noticed. If Terraform recreated the machine, that would also end the attempts on
+    /// the new one unless it is in contact, so the operator waits until nothing can interfere.
     pub(super) fn look_after(&mut self, tag: IntentId) {
-        // A replica that has just started knows less than there is: he looks again until he sees the end.
+        // A replica that has just started has stale state, so keep checking until the intent is over.
         let Some(state) = self.newest_state() else { return self.look_after_later(tag) };
         let pool = state.get(&super::pool_key()).and_then(|object| object.burst_pool());
         let Some(intent) = pool.and_then(|pool| pool.intent(tag)) else { return self.look_after_later(tag) };

@@ -1,5 +1,5 @@
-//! The cloud: machines in the true world, each with its intent's tag. It takes what the module asks for, and keeps to what is
-//! asked of modules: a machine that is there is found by its tag, one that was removed is never made again.
+//! The simulated cloud, whose machines carry their intent's tag. It follows the module contract: an existing machine is
+//! found by its tag, and a removed one is never recreated.
 
 use std::sync::Arc;
 
@@ -16,14 +16,14 @@ use crate::world::World;
 /// How long a machine takes until its agent runs.
 const BOOT_MS: (u64, u64) = (800, 6_000);
 
-/// A machine.
+/// A machine in the simulated cloud.
 pub(super) struct Machine {
     pub(super) pool: Key,
     pub(super) member: MemberName,
     pub(super) spec: Arc<BurstPoolSpec>,
-    /// Which of the hosts for members of pools it is.
+    /// The pool slot that the machine occupies.
     pub(super) slot: usize,
-    /// With what its agent joins.
+    /// The join token of the machine's agent.
     pub(super) token: DocumentHash,
 }
 
@@ -43,14 +43,14 @@ impl Pools {
         self.machines.iter().map(seen).collect()
     }
 
-    /// How many were made.
+    /// Returns the total number of machines created.
     pub(crate) fn machines_made(&self) -> u64 {
         self.made
     }
 }
 
 impl World {
-    /// What a process of a run does to the world.
+    /// Applies the effects of one part of a run to the cloud.
     pub(super) fn do_part(&mut self, run: u64, part: Part) -> Result<(), String> {
         match part {
             Part::Create => self.apply(run),
@@ -79,7 +79,7 @@ impl World {
         }
     }
 
-    /// `terraform apply`.
+    /// Simulates `terraform apply`.
     fn apply(&mut self, run: u64) -> Result<(), String> {
         if self.pool_fault_fires(FaultKind::ApplyFails) {
             return Err("the provider refuses".to_owned());
@@ -98,7 +98,7 @@ impl World {
         }
     }
 
-    /// What has the pool's tag.
+    /// Lists the machines that have the pool's tag.
     fn list_machines(&mut self, run: u64) {
         let Some(pools) = &mut self.pools else { return };
         let Some(found) = pools.runs.get_mut(&run) else { return };
@@ -106,7 +106,7 @@ impl World {
         found.tagged = of_pool.map(|(tag, _)| *tag).collect();
     }
 
-    /// Makes what a run asks for, unless it is there.
+    /// Creates a run's machine unless it already exists.
     pub(super) fn make_machine(&mut self, run: u64) -> Result<(), String> {
         let Some(pools) = &mut self.pools else { return Ok(()) };
         let Some(found) = pools.runs.get(&run) else { return Ok(()) };
@@ -160,7 +160,7 @@ impl World {
         self.switch_off(machine.slot);
     }
 
-    /// Nothing is left of what a machine was.
+    /// Powers a machine off and removes its pods.
     pub(super) fn switch_off(&mut self, slot: usize) {
         self.power_lost(slot);
         self.members[slot].pods.clear();

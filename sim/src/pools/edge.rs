@@ -1,4 +1,4 @@
-//! The leader's edge: it does what the desk of runs decides, one thing after the other, and looks once a second.
+//! The leader's Terraform driver: executes the actions of `RunDesk` in order and polls once a second.
 
 use std::collections::VecDeque;
 
@@ -10,33 +10,33 @@ use super::{Caller, Reign};
 use crate::replica::Waiter;
 use crate::world::World;
 
-/// The edge of one leadership.
+/// The Terraform driver for one term of leadership.
 pub(super) struct Edge {
     reign: Reign,
     desk: RunDesk,
     began: u64,
     inputs: VecDeque<RunInput>,
     actions: VecDeque<RunAction>,
-    /// It waits for this answer.
+    /// The call whose answer the driver is waiting for.
     waits_for: Option<u64>,
 }
 
 impl World {
-    /// The leadership that a replica has, as it believes.
+    /// Returns the replica's incarnation and term if it believes that it leads.
     pub(super) fn reign_of(&self, replica: usize) -> Option<Reign> {
         let node = &self.replicas[replica];
         let (role, term, _) = node.process.as_ref()?.driver.position();
         (role == Role::Leader).then_some(Reign { life: node.life, term })
     }
 
-    /// Once a second, at a replica that leads.
+    /// Polls the driver; called once a second on the leader.
     pub(crate) fn edge_looks(&mut self, replica: usize) {
         let Some(reign) = self.reign_of(replica) else { return };
         let Some(pools) = &mut self.pools else { return };
         match &pools.edges[replica] {
             Some(edge) if edge.reign == reign => self.tell_edge(replica, RunInput::Look),
             _ => {
-                // The first look must not miss what earlier leaders committed.
+                // The first poll must see all entries that earlier leaders committed.
                 let call = pools.call(Caller::Edge(replica));
                 pools.edges[replica] = Some(Edge {
                     reign,
@@ -51,10 +51,10 @@ impl World {
         }
     }
 
-    /// An edge hears something, after what it has to do.
+    /// Queues an input for the driver, behind its pending work.
     pub(super) fn tell_edge(&mut self, replica: usize, input: RunInput) {
         let Some(edge) = self.pools.as_mut().and_then(|pools| pools.edges[replica].as_mut()) else { return };
-        // One look is as good as two.
+        // Skip the poll if another input is already queued.
         if !matches!((&input, edge.inputs.back()), (RunInput::Look, Some(_))) {
             edge.inputs.push_back(input);
         }
@@ -117,7 +117,7 @@ impl World {
         Some(call)
     }
 
-    /// The hub answered; nothing if it is not known what became of the request.
+    /// Delivers the hub's answer to its caller; `None` if the outcome is unknown.
     pub(crate) fn pools_hear(&mut self, call: u64, answer: Option<Answer>) {
         let Some(caller) = self.pools.as_mut().and_then(|pools| pools.calls.remove(&call)) else { return };
         match caller {
@@ -133,7 +133,7 @@ impl World {
         }
     }
 
-    /// The state may be read, or it may not: then the edge begins anew at its next look.
+    /// Handles a finished read. If it failed, the driver restarts at its next poll.
     pub(crate) fn pools_read(&mut self, replica: usize, call: u64, is_ready: bool) {
         let Some(pools) = &mut self.pools else { return };
         if let Some(Caller::Run(run)) = pools.calls.remove(&call) {

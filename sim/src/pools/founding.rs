@@ -1,4 +1,4 @@
-//! The pool that there is, and the jobs that only its members may run.
+//! The simulated burst pool, and the jobs that only its members may run.
 
 use std::sync::Arc;
 
@@ -14,15 +14,14 @@ use crate::hardware::Hardware;
 const POOL_SITE: &str = "cloud";
 /// Most members at a time.
 const MOST: u32 = 2;
-/// Above what a member costs at any time, and below what it costs while its price is doubled.
+/// Above a member's normal price range, and below its doubled price.
 const PRICE_CAP: MicroUsd = MicroUsd(61_000_000);
 
-/// The pool.
 pub fn pool_key() -> Key {
     Key::new(kinds::BURST_POOL, "", "spot")
 }
 
-/// It comes into being.
+/// Builds the command that creates the pool.
 pub fn pool() -> Command {
     let spec = BurstPoolSpec {
         module: "process-cluster".into(),
@@ -47,7 +46,7 @@ pub fn pool() -> Command {
     put(&pool_key(), mode, Spec::BurstPool(Arc::new(spec)), None)
 }
 
-/// The same job, for members of the pool only.
+/// Restricts a job to members of the pool.
 pub fn for_the_pool(spec: JobSpec) -> JobSpec {
     let before = match &spec.placement {
         PlacementChoice::Inline(options) => PlacementSpec::clone(options),

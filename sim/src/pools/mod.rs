@@ -6,11 +6,11 @@
 //!   '-- joins by its token, runs jobs --- member of the pool <--- Machine, with its intent's tag <---------------'
 //! ```
 //!
-//! What is decided is decided by the product: when a member is worth its price, which run is started, what its end means, who
-//! may take the lock of a state. Simulated are durations, processes, and a cloud that keeps to what `terraform/modules` says of
-//! a module: what has an intent's tag is found again, and what was removed is never made again.
+//! Product code makes all decisions: when a member is worth its price, which run starts, how its result is handled, and
+//! which run may lock a state. Durations, processes and the cloud are simulated. The cloud follows the contract in
+//! `terraform/modules`: machines are found again by their intent's tag, and removed ones are never recreated.
 //!
-//! Only some seeds have a pool. In all others nothing here exists, and nothing is asked of it.
+//! Only some seeds have a pool; the others do not use this module.
 
 mod agent;
 mod cloud;
@@ -34,22 +34,22 @@ use run::Run;
 pub(crate) use founding::{for_the_pool, pool, pool_key};
 pub(crate) use run::Part as RunPart;
 
-/// What there is of burst pools.
+/// The simulated state of burst pools.
 pub struct Pools {
     random: Random,
-    /// The edges of replicas that lead, or think so.
+    /// The Terraform drivers of replicas that believe they lead.
     edges: [Option<Edge>; REPLICAS],
     /// Runs of Terraform and of sweeps, by number.
     runs: BTreeMap<u64, Run>,
-    /// Machines that are there, by what they are tagged with.
+    /// Existing machines by tag.
     machines: BTreeMap<IntentId, Machine>,
     /// Tags whose machines were removed.
     gone: BTreeSet<IntentId>,
-    /// Who waits for an answer of the hub.
+    /// Callers waiting for the hub, by call number.
     calls: BTreeMap<u64, Caller>,
     /// The last number of a run, a call or a machine.
     last: u64,
-    /// Faults that wait for their moment.
+    /// Faults that are armed and have not fired yet.
     armed: BTreeMap<FaultKind, usize>,
     /// Faults that keep the cloud from making anything.
     full: BTreeSet<usize>,
@@ -57,7 +57,7 @@ pub struct Pools {
     made: u64,
 }
 
-/// Who waits for an answer of the hub.
+/// A caller that waits for an answer from the hub.
 #[derive(Clone, Copy, Debug)]
 enum Caller {
     Edge(usize),
@@ -65,23 +65,23 @@ enum Caller {
     Machine(IntentId),
 }
 
-/// Something that is going to happen to a pool.
+/// A scheduled burst pool event.
 #[derive(Clone, Copy, Debug)]
 pub enum PoolEvent {
     /// A replica does the next part of a run: it starts a process, or asks the hub.
     Begin { replica: usize, run: u64 },
     /// A process of a run is done.
     Done { replica: usize, run: u64 },
-    /// A machine is made that nobody waits for any more.
+    /// The cloud creates a machine for a run that was killed.
     MadeLate { run: u64 },
     /// The agent of a new machine asks to join.
     Join { slot: usize, tag: IntentId, tries: u32 },
-    /// An operator looks whether jobs wait for a machine that is gone.
+    /// An operator checks whether jobs are waiting for a machine that is gone.
     LookAfter { tag: IntentId },
 }
 
 impl Pools {
-    /// Of this seed.
+    /// Creates the empty state for a seed.
     pub(crate) fn new(seed: u64) -> Pools {
         Pools {
             random: Random::new(seed, 50),
@@ -102,7 +102,7 @@ impl Pools {
         self.last
     }
 
-    /// A secret that nobody had before.
+    /// Returns a new, unique secret.
     fn secret(&mut self) -> DocumentHash {
         DocumentHash((7 << 100) + u128::from(self.number()))
     }
@@ -114,7 +114,7 @@ impl Pools {
     }
 }
 
-/// Which process of a replica, and in which term it led.
+/// A replica's process incarnation and the term in which it led.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Reign {
     life: Life,

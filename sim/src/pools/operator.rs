@@ -1,4 +1,4 @@
-//! What happens to pools from outside: faults, their end, and the question whether all is quiet.
+//! External events for pools: faults, healing, and the check that pools are idle.
 
 use muster_core::State;
 use muster_model::{BurstCommand, Command, Event, IntentId, Principal};
@@ -20,14 +20,14 @@ impl World {
         }
     }
 
-    /// A fault waits for its moment.
+    /// Arms a fault to fire at its next opportunity.
     pub(crate) fn arm_pool_fault(&mut self, kind: FaultKind, number: usize) {
         if let Some(pools) = &mut self.pools {
             pools.armed.insert(kind, number);
         }
     }
 
-    /// Whether one of this kind waits for this very moment.
+    /// Fires an armed fault of this kind and returns whether there was one.
     pub(super) fn pool_fault_fires(&mut self, kind: FaultKind) -> bool {
         let Some(number) = self.pools.as_mut().and_then(|pools| pools.armed.remove(&kind)) else {
             return false;
@@ -47,13 +47,13 @@ impl World {
         Some(())
     }
 
-    /// The host of a machine that is there.
+    /// Returns the slot of a random existing machine.
     pub(crate) fn some_machine(&self, random: &mut Random) -> Option<usize> {
         let slots: Vec<usize> = self.pools.as_ref()?.machines.values().map(|machine| machine.slot).collect();
         slots.get(random.index(slots.len())).copied()
     }
 
-    /// Somebody wants all members gone.
+    /// Requests the removal of all pool members.
     pub(crate) fn ask_for_no_members(&mut self) -> Option<()> {
         self.pools.as_ref().filter(|pools| !pools.machines.is_empty())?;
         let (pool, principal) = (super::pool_key(), Principal::new("petra"));
@@ -62,7 +62,7 @@ impl World {
         Some(())
     }
 
-    /// Whether the cloud makes nothing while this fault lasts.
+    /// Starts or ends a fault during which the cloud has no capacity.
     pub(crate) fn fill_cloud(&mut self, number: usize, is_full: bool) -> Option<()> {
         let pools = self.pools.as_mut()?;
         let _ = if is_full { pools.full.insert(number) } else { pools.full.remove(&number) };
@@ -77,7 +77,7 @@ impl World {
         }
     }
 
-    /// An entry was applied: pools are looked at if it changed one.
+    /// Checks the pools that an applied entry changed.
     pub(crate) fn check_pools(&mut self, events: &[Event], after: &State) {
         if let Some(pools) = &self.pools {
             let machines = || pools.machines();

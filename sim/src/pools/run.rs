@@ -1,7 +1,7 @@
-//! One run for one intent, or one sweep: its parts, one after the other, as the product's edge has them.
+//! One run for an intent, or one sweep, as the same sequence of parts as in the product.
 //!
-//! A replica begins each part, so that one that stands still begins none; what it began goes on without it. Runs are killed
-//! with leadership and with their replica's process. What a killed one had asked of the cloud may be done all the same.
+//! The replica starts each part, so a paused replica starts none, but a started part continues. Runs are killed when
+//! leadership or the replica's process is lost. The cloud may still complete a killed run's request.
 
 use muster_leader::{Holder, RunEnd, RunInput, RunOrder, RunWork, strays};
 use muster_model::{
@@ -20,7 +20,7 @@ use crate::world::World;
 /// How long a join token is good beyond the time in which a member has to join.
 const TOKEN_SLACK_MS: u64 = 1_800_000;
 
-/// One run.
+/// A Terraform run or sweep in progress.
 pub(super) struct Run {
     replica: usize,
     reign: Reign,
@@ -29,9 +29,9 @@ pub(super) struct Run {
     parts: Vec<Part>,
     credential: Option<Key>,
     pub(super) token: DocumentHash,
-    /// Machines that a sweep found, and from then on those that belong to no intent.
+    /// The machines that a sweep listed, later narrowed to those without an intent.
     pub(super) tagged: Vec<IntentId>,
-    /// Why it came to nothing.
+    /// Why the run failed.
     failure: Option<String>,
 }
 
@@ -48,28 +48,28 @@ pub enum Part {
     Lock,
     /// `apply` makes the machine.
     Create,
-    /// `destroy` removes what the state names.
+    /// `destroy` removes the machine recorded in the state.
     Destroy,
     /// Terraform writes the state.
     Write,
-    /// And gives the lock back.
+    /// Terraform releases the lock.
     Unlock,
-    /// The module removes what has the tag.
+    /// The module removes the machine with the intent's tag.
     RemoveTagged,
-    /// The state goes.
+    /// The state is deleted.
     DropState,
-    /// The module lists what has the pool's tag.
+    /// The module lists the machines with the pool's tag.
     List,
-    /// The hub says which intents there are.
+    /// The current intents are read from the hub.
     ReadIntents,
-    /// The module removes what belongs to none of them.
+    /// The module removes machines that belong to no intent.
     Sweep,
-    /// The end: access to the state is taken back.
+    /// The run's access to the state is revoked.
     DropCredential,
 }
 
 impl Part {
-    /// Those of a run, the first one last.
+    /// Returns the parts of a run in reverse order.
     fn of(work: &RunWork) -> Vec<Part> {
         use Part::*;
         let mut parts = match work {
@@ -83,7 +83,7 @@ impl Part {
         parts
     }
 
-    /// How long its process takes, between these; nothing if it is a question to the hub.
+    /// Returns the duration range of the part's process; `None` for a request to the hub.
     fn takes_ms(self) -> Option<(u64, u64)> {
         match self {
             Part::Plan => Some((200, 1_500)),
@@ -111,7 +111,7 @@ impl Run {
         self.replica
     }
 
-    /// Its access to the state.
+    /// Returns the run's credential for the state.
     pub(super) fn credential(&self) -> Option<&Key> {
         self.credential.as_ref()
     }
@@ -141,7 +141,7 @@ impl World {
         self.pools.as_ref()?.runs.get(&run)
     }
 
-    /// Its next part begins soon.
+    /// Schedules the run's next part.
     fn run_goes_on(&mut self, run: u64) {
         let Some(pools) = &mut self.pools else { return };
         let Some(found) = pools.runs.get(&run) else { return };
@@ -149,13 +149,13 @@ impl World {
         self.queue.push(self.now + soon, Event::Pool(PoolEvent::Begin { replica, run }));
     }
 
-    /// The part of a run that is next or under way, for those who wait for one.
+    /// Returns the replica and the current or next part of the newest run.
     pub(crate) fn part_under_way(&self) -> Option<(usize, Part)> {
         let runs = self.pools.as_ref()?.runs.values();
         runs.filter_map(|run| Some((run.replica, *run.parts.last()?))).next_back()
     }
 
-    /// Whether its replica runs, and leads as when it began.
+    /// Whether the run's replica is alive and still leads in the same term.
     fn lives(&self, run: u64) -> bool {
         let found = self.pools.as_ref().and_then(|pools| pools.runs.get(&run));
         found.is_some_and(|run| self.reign_of(run.replica) == Some(run.reign))
@@ -190,7 +190,7 @@ impl World {
         }
     }
 
-    /// What a part asks of the hub; nothing if there is nothing to ask.
+    /// Returns the command that a part sends to the hub, if any.
     fn request(&mut self, run: u64, part: Part) -> Result<Option<Command>, String> {
         let Some(pools) = &mut self.pools else { return Ok(None) };
         let Some(found) = pools.runs.get_mut(&run) else { return Ok(None) };
@@ -228,7 +228,7 @@ impl World {
         let part = found.parts.last().copied();
         match answer {
             None => self.part_ends(run, Err("the hub did not answer".to_owned())),
-            // Somebody else changed it first, or it is gone: it is read and asked for again.
+            // The state was changed or deleted concurrently: read it again and retry.
             Some(Answer::Rejected(rejection)) if part.is_some_and(is_swap) => {
                 self.trace.line(self.now, "terraform", "again", format_args!("run {run}: {rejection}"));
                 self.run_goes_on(run);
@@ -237,7 +237,7 @@ impl World {
         }
     }
 
-    /// The intents may be read that there are after a sweep listed its machines.
+    /// Reads the intents after a sweep has listed its machines, to find the strays.
     pub(super) fn run_reads(&mut self, run: u64, is_ready: bool) {
         let Some(found) = self.pools.as_mut().and_then(|pools| pools.runs.get_mut(&run)) else { return };
         let process = self.replicas[found.replica].process.as_ref().filter(|_| is_ready);
@@ -246,7 +246,7 @@ impl World {
         self.part_ends(run, Ok(()));
     }
 
-    /// A process of a run is done: its work shows in the world, whoever hears of it.
+    /// Finishes a process of a run. Its effects apply whether or not anyone observes them.
     pub(super) fn process_ends(&mut self, run: u64) {
         let lives = self.lives(run);
         let Some(pools) = &mut self.pools else { return };
@@ -271,14 +271,14 @@ impl World {
         self.run_goes_on(run);
     }
 
-    /// The edge hears how it ended.
+    /// Reports a run's result to the driver.
     fn run_ends(&mut self, run: u64) {
         let Some(found) = self.pools.as_mut().and_then(|pools| pools.runs.remove(&run)) else { return };
         let end = found.failure.map_or(RunEnd::Done, RunEnd::Failed);
         self.tell_edge(found.replica, RunInput::Ended { order: found.order, end });
     }
 
-    /// Leadership or its replica's process is lost, and it with them; it gives nothing back.
+    /// Kills a run after leadership or the replica's process was lost. The run releases nothing.
     fn kill_run(&mut self, run: u64, under_way: Option<Part>) {
         let Some(pools) = &mut self.pools else { return };
         self.trace.line(self.now, "terraform", "is killed", format_args!("run {run} in {under_way:?}"));
@@ -289,9 +289,9 @@ impl World {
         pools.runs.remove(&run);
     }
 
-    /// The cloud makes what a run asked for that was killed.
+    /// Creates the machine that a killed run had requested.
     pub(super) fn made_late(&mut self, run: u64) {
-        // It refuses what was removed meanwhile.
+        // The cloud refuses a tag that was removed meanwhile.
         let _ = self.make_machine(run);
         if let Some(pools) = &mut self.pools {
             pools.runs.remove(&run);
@@ -304,7 +304,7 @@ fn is_swap(part: Part) -> bool {
     matches!(part, Part::Lock | Part::Write | Part::Unlock | Part::DropState)
 }
 
-/// For the trace.
+/// Formats a run's work for the trace.
 struct RunText<'a>(&'a RunWork);
 
 impl std::fmt::Debug for RunText<'_> {

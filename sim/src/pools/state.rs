@@ -1,4 +1,4 @@
-//! The state of a member: an object of the hub with its lock, changed by the product's rules for it, by compare and swap.
+//! A member's Terraform state and lock: a hub object, updated by compare-and-swap under the product's rules.
 
 use muster_controller::secrets::KeyId;
 use muster_controller::{LockRecord, Sealed, StateRecord};
@@ -10,7 +10,7 @@ use crate::commands::put;
 use crate::world::World;
 
 impl World {
-    /// What a part of a run asks of its state, as the replica that it runs on has it now; nothing if that is done already.
+    /// Returns a part's change to the Terraform state, based on its replica's current view; `None` if already done.
     pub(super) fn state_request(
         &self,
         run: u64,
@@ -61,7 +61,7 @@ impl World {
         Ok(Some(command))
     }
 
-    /// What the state of a run's member names.
+    /// Returns the tag recorded in the Terraform state of a run's member.
     pub(super) fn tag_in_state(&self, run: u64) -> Option<IntentId> {
         let found = self.pools.as_ref()?.runs.get(&run)?;
         let hub = self.replicas[found.replica()].process.as_ref()?.driver.machine().view().0;

@@ -11,7 +11,7 @@ use crate::event::REPLICAS;
 use crate::world::World;
 
 const FENCE_AFTER_MS: u64 = 14_000;
-/// In which a renewal is done.
+/// Time limit for the renewal.
 const RENEWED_MS: u64 = 6_000;
 /// How far the hub's clocks are set back.
 const BEHIND_MS: i64 = 90_000;
@@ -34,7 +34,7 @@ fn expire(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
     }
     (0..REPLICAS).for_each(|replica| world.hosts[replica].clock.jump(-BEHIND_MS));
     let here = &mut world.members[memory.member];
-    // Nobody has to help it.
+    // The renewal must work without the operator.
     (here.certificate.until, here.rejoins) = (TimeMs(0), true);
     world.reset_streams(memory.member);
     memory.at = world.now;

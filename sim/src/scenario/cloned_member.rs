@@ -1,6 +1,6 @@
-//! A clone of a member's machine (the same data folder, another boot, none of its pods) says hello while the original runs
-//! a job under `Keep`, cut off. The hub may take it for the member once the lease has lapsed; it may not take its word for
-//! what the original runs. Half of the seeds clone the journal too.
+//! A clone of a member's machine (same data folder, another boot, no pods) connects while the original is cut off and
+//! runs a job under `Keep`. The hub may accept the clone once the lease has expired, but must not trust its reports
+//! about the original's attempts. Half of the seeds clone the journal too.
 
 use muster_model::PartitionPolicy;
 

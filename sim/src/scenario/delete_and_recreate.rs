@@ -1,5 +1,5 @@
-//! A job is deleted and made again under its name while its attempt runs out of reach. The name is taken until the attempt
-//! is over; the new job is another one.
+//! A job is deleted and recreated under the same name while its attempt runs on an unreachable member. The name stays
+//! taken until the attempt is over; the new job is a distinct one.
 
 use muster_model::PartitionPolicy;
 

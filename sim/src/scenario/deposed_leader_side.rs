@@ -1,5 +1,5 @@
-//! A deposed leader sits on the member's side of a partition. It stands still while another is elected; when it goes on, the
-//! member's heartbeats wait for it, and it takes them before it hears of the new term. Its answer must not renew anything.
+//! A deposed leader is on the member's side of a partition. It is paused while another is elected. On resuming it
+//! handles the member's queued heartbeats before it learns of the new term. Its answer must not renew anything.
 
 use muster_model::PartitionPolicy;
 

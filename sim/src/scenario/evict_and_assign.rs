@@ -1,5 +1,5 @@
-//! One plan evicts an attempt and assigns anew: in half of the seeds its place to another job that waits for room, in half
-//! the same job to another member. Nothing is granted before the evicted attempt has ended.
+//! One plan both evicts an attempt and makes an assignment: in half of the seeds a waiting job gets its place, in the
+//! other half the same job gets another member. Nothing is granted before the evicted attempt has ended.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use super::sign::Sign;
 use super::thaw_before_timer::runs;
 use crate::world::World;
 
-/// So many jobs that take a whole Node each fill both members.
+/// Number of whole-Node jobs that fill both members.
 const NODES: usize = 6;
 
 pub(super) const STAGES: &[Stage] = &[
@@ -70,7 +70,7 @@ fn plan(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
     let assignment = Assignment {
         member: world.members[member].name.clone(),
         claims,
-        // A job's own attempt is in the way of its next one without being named.
+        // A job's next attempt implicitly waits for its current one.
         after: if moves { Vec::new() } else { vec![(memory.job.clone(), memory.epoch)] },
         because: Arc::from("an operator's plan"),
         ..evicted.assignment.clone()

@@ -1,5 +1,5 @@
-//! The word that a pod may start waits in the kernel of a frozen agent. In half of the seeds it is taken when the fence
-//! deadline has passed but not the lease, in half when the hub has long given the job to the other member.
+//! The permission to start a pod is queued in the kernel of a frozen agent. In half of the seeds it is read after the
+//! fence deadline but within the lease, in the other half long after the hub gave the job to the other member.
 
 use muster_model::{AttemptState, PartitionPolicy};
 
@@ -20,7 +20,7 @@ pub(super) const STAGES: &[Stage] = &[
     Stage { name: "it was alone with the answer for a while", within_ms: 60_000, step: alone },
 ];
 
-/// When each agent heard an acknowledgement last: its times count from a little earlier.
+/// Records each agent's last acknowledgement; its deadlines count from slightly earlier.
 fn hears(world: &World, memory: &mut Memory, sign: &Sign) {
     if let Sign::Ack { member, .. } = sign {
         memory.marks[*member] = world.now;

@@ -1,4 +1,4 @@
-//! What stages do to the world, and what they look at.
+//! Actions and queries that stages use on the world.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use crate::invariants::unready_members;
 use crate::pod::Nature;
 use crate::world::World;
 
-/// A pod that runs so long, and follows SIGTERM only when it is killed.
+/// A pod that runs for `runs_ms` and ignores SIGTERM.
 pub fn stubborn(runs_ms: u64) -> Nature {
     Nature { launch_ms: 10, runs_ms, fails: false, follows_term_ms: None }
 }
@@ -45,14 +45,14 @@ pub fn job(policy: PartitionPolicy, fence_after_ms: u64, gpus: u64) -> JobSpec {
 }
 
 impl World {
-    /// The state of whoever applied most.
+    /// Returns the state of the replica with the highest applied index.
     pub(crate) fn newest_state(&self) -> Option<&State> {
         let views = self.replicas.iter().filter_map(|replica| replica.process.as_ref());
         let views = views.map(|process| process.driver.machine().view());
         views.max_by_key(|(_, applied)| *applied).map(|(state, _)| &**state)
     }
 
-    /// An object in it.
+    /// Returns an object from the newest state.
     pub(super) fn object(&self, key: &Key) -> Option<&Arc<Object>> {
         self.newest_state()?.get(key)
     }
@@ -75,12 +75,12 @@ impl World {
         self.members.iter().any(|member| member.pods.iter().any(|(id, pod)| id.epoch == epoch && pod.runs()))
     }
 
-    /// The founder asks for something.
+    /// Submits a command through the founder.
     pub(super) fn ask_for(&mut self, command: Command) {
         self.found(vec![command]);
     }
 
-    /// The founder submits the job of a story as soon as the hub stands; its pods are of this nature.
+    /// Submits the story's job with this pod behaviour if the federation is ready. Returns whether it did.
     pub(super) fn begins(&mut self, key: &Key, nature: Nature, spec: JobSpec) -> bool {
         let stands = self.stands();
         if stands {
@@ -116,17 +116,17 @@ impl World {
         self.clients[FOUNDER].is_idle()
     }
 
-    /// An agent stands still; what arrives meanwhile is taken before its timers when it goes on.
+    /// Pauses a host's process. On resume it handles queued messages before timers.
     pub(super) fn freeze(&mut self, host: usize) {
         let _ = self.pause(host, false, 0);
     }
 
-    /// It goes on.
+    /// Resumes a frozen host.
     pub(super) fn thaw(&mut self, host: usize) {
         self.resume(host);
     }
 
-    /// Something that the network brought waits in a host's kernel.
+    /// Whether network messages are queued in a host's kernel.
     pub(super) fn holds_arrivals(&self, host: usize) -> bool {
         self.hosts[host].waiting.iter().any(|event| matches!(event, Event::Arrived { .. }))
     }
@@ -136,7 +136,7 @@ impl World {
         self.cut_links(&around(&[member_host(member)]));
     }
 
-    /// And lets it back.
+    /// Reconnects a member that was cut off.
     pub(super) fn let_back(&mut self, member: usize) {
         self.join_links(&around(&[member_host(member)]));
     }

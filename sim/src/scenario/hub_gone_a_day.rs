@@ -1,5 +1,6 @@
-//! All replicas are down for a day (L2). Nothing under `Keep` or `DuplicateOk` is ended by that or runs twice; what is fenced
-//! ends at its deadline and is requeued once; what ended meanwhile is told when the hub is back.
+//! All replicas are down for a day (L2). No attempt under `Keep` or `DuplicateOk` is ended or duplicated by that;
+//! fenced attempts end at their deadline and are requeued once; attempts that ended meanwhile are reported when the hub
+//! returns.
 
 use muster_member_machine::PodEnd;
 use muster_model::{Job, JobPhase, Key, PartitionPolicy};
@@ -19,9 +20,9 @@ use PartitionPolicy::{DuplicateOk, Fence, Keep};
 const DAY_MS: u64 = 86_400_000;
 const HOUR_MS: u64 = 3_600_000;
 const FENCE_AFTER_MS: u64 = 45_000;
-/// What outlasts the day ends so long after it.
+/// How long the longest pods outlast the day.
 const LATER_MS: u64 = 120_000;
-/// How much slower agents look at the clock and dial: nobody answers anyhow.
+/// Slowdown factor for agent ticks and dials while no hub answers.
 const PACE: u64 = 20;
 /// Name, policy, and how long its pod runs. No name is a part of another.
 const JOBS: [(&str, PartitionPolicy, u64); 20] = [
@@ -86,7 +87,7 @@ fn go_down(world: &mut World, memory: &mut Memory, sign: &Sign) -> bool {
     true
 }
 
-/// Each fenced pod ends in its time, seen as it does.
+/// Checks, as each fenced pod ends, that it did so on time.
 fn fenced(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
     let after_ms = world.now - memory.at;
     let World { members, checks, .. } = world;
@@ -125,7 +126,7 @@ fn day_passed(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
         let ran = RanAlone { name, pods: all.filter(of_job).count() };
         check_ran_once(ran, &mut world.checks.found);
     }
-    // The fenced ones will not run for another day.
+    // The requeued fenced jobs should not run for another day.
     for (name, _, _) in JOBS.iter().filter(|(_, policy, _)| *policy == Fence) {
         world.pods_behave(name, stubborn(60_000));
     }
@@ -138,7 +139,7 @@ fn policy_of(pod: &Pod) -> PartitionPolicy {
     pod.start.attempt.policy.partition
 }
 
-/// What the hub must know of each when it is back.
+/// Checks the hub's state of each job after it has returned.
 fn told(world: &mut World, _memory: &mut Memory, _sign: &Sign) -> bool {
     let job = |name: &str| world.object(&Key::job("default", name)).and_then(|object| object.job());
     let is_told = |(name, policy, runs_ms): &(&str, PartitionPolicy, u64)| {

@@ -34,7 +34,7 @@ fn submit(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
 fn fails(world: &mut World, memory: &mut Memory, sign: &Sign) -> bool {
     let Sign::SeenEnded { member, pod } = sign else { return false };
     (memory.member, memory.pod, memory.epoch) = (*member, Some(*pod), pod.epoch);
-    // Its report is taken meanwhile: the next thing that the hub says is the answer.
+    // Let the report be acknowledged first, so that the hub's next message is the heartbeat's answer.
     memory.at = world.now + 600;
     // The retry would run for long.
     world.pods_behave("story", stubborn(60_000));

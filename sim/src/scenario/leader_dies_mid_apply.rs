@@ -1,5 +1,5 @@
-//! The leader dies, stands still, or is cut off while its Terraform makes a member of a burst pool. The next leader finishes, and
-//! there is one machine only, on which the job runs that it was made for.
+//! The leader dies, is paused or is cut off while its Terraform creates a burst pool member. The next leader finishes
+//! the work; exactly one machine exists, and it runs the job that it was created for.
 
 use muster_model::PartitionPolicy;
 
@@ -19,7 +19,7 @@ pub(super) const STAGES: &[Stage] = &[
     Stage { name: "the job runs on the new member", within_ms: 120_000, step: finished },
 ];
 
-/// Where the run is struck.
+/// The parts of the run at which the fault may strike.
 const PARTS: [RunPart; 5] = [RunPart::Token, RunPart::Lock, RunPart::Create, RunPart::Write, RunPart::Unlock];
 
 fn submit(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
@@ -45,7 +45,7 @@ fn strike(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
     }
     let down_ms = memory.random.between(8_000, 30_000);
     match memory.variant {
-        // Its Terraform goes on for a while.
+        // The leader's Terraform process keeps running for a while.
         0 => world.freeze(memory.replica),
         1 => world.cut_links(&around(&[memory.replica])),
         variant => {

@@ -1,12 +1,12 @@
-//! The histories that break naive designs, one file each: a short schedule whose stages wait for what has to have happened,
-//! act, and go on. Seeds vary the times between.
+//! Histories that break naive designs, one per file. Each is a short sequence of stages that wait for a condition and
+//! then act. Seeds vary the timing.
 //!
 //! ```text
 //!  signs of what happens --> Script: stage 1 --> stage 2 --> ... --> reached, counted
 //!                               \-- a stage that is not passed in its time fails the run: the history did not come about
 //! ```
 //!
-//! What must hold in them is for the checks of `crate::invariants` to say; here is only that they took place.
+//! The checks in `crate::invariants` judge correctness; this module only ensures that each history took place.
 
 mod certificate_expires;
 mod cloned_member;

@@ -1,6 +1,7 @@
-//! A Node is cut off from its API server: the pod on it runs on, while the cluster says first that it runs, then that it is being
-//! deleted, and in half of the seeds that it has failed. None of that is the end of it: the job stays where it may run until the Node
-//! is back and its kubelet tells. (Long after a Node's object is gone it would be: decision 0035, which the agent's own tests have.)
+//! A Node is cut off from its API server. Its pod keeps running while the cluster reports it first as running, then as
+//! being deleted, and in half of the seeds as failed. None of these ends the attempt: the job stays until the Node
+//! returns and its kubelet reports. (It would end long after the Node object is deleted: decision 0035, covered by the
+//! agent's own tests.)
 
 use muster_model::{JobSpec, PartitionPolicy};
 
@@ -26,7 +27,7 @@ fn submit(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
     }
     world.run_on_clusters();
     world.pods_behave("story", stubborn(150_000));
-    // Its first pod that is over ends it.
+    // The job ends with its first pod.
     let spec = JobSpec { backoff_limit: 0, ..job(PartitionPolicy::Keep, 30_000, 1) };
     world.submit(&memory.job, spec);
     memory.until = memory.random.between(2_000, 40_000);

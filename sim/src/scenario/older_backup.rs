@@ -1,6 +1,6 @@
-//! The hub is lost, and restored from a backup that is older than the attempt that runs: since then the job was moved to another
-//! member, which is out of reach when the hub comes back. The hub must not take the job for free, and takes the attempt over when
-//! the member tells of it. What it grants after that is newer than all before.
+//! The hub is restored from a backup that predates the running attempt: the job has since moved to another member,
+//! which is unreachable when the hub returns. The hub must not consider the job free, and adopts the attempt when the
+//! member reports it. Later grants are newer than all earlier ones.
 
 use std::sync::Arc;
 
@@ -104,7 +104,7 @@ fn first_told(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
     told
 }
 
-/// Whatever the hub starts meanwhile is seen by the checks: the job's pod runs out of its sight.
+/// Waits while the job's pod runs unseen by the hub; the checks catch anything the hub starts meanwhile.
 fn waits(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
     if world.now < memory.until {
         return false;

@@ -1,5 +1,5 @@
-//! A member's certificate is revoked while its agent is in session (S20): nothing it says counts from then on. What runs
-//! there runs on, and is the job's one attempt still when the member has joined again.
+//! A member's certificate is revoked during a session (S20), so its messages no longer count. Its pod keeps running and
+//! is still the job's only attempt after the member rejoins.
 
 use muster_model::PartitionPolicy;
 
@@ -11,7 +11,7 @@ use crate::event::Event;
 use crate::workload::revoke;
 use crate::world::World;
 
-/// For so long the member stays out.
+/// How long the member stays locked out.
 const OUT_MS: u64 = 20_000;
 
 pub(super) const STAGES: &[Stage] = &[
@@ -30,7 +30,7 @@ fn revoked(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
     if world.now < memory.at {
         return false;
     }
-    // It is this story that lets it join again, not the operator.
+    // The story triggers the rejoin, not the operator.
     world.members[memory.member].rejoins = true;
     world.ask_for(revoke(memory.member));
     memory.until = world.now + OUT_MS + memory.random.below(5_000);

@@ -1,4 +1,4 @@
-//! A history being played: which stage it is in, and what it remembers.
+//! A running history: its current stage and its variables.
 
 use muster_member_machine::{PodId, PodStart};
 use muster_model::{Epoch, Key};
@@ -11,17 +11,17 @@ use crate::random::Random;
 use crate::restore::Backup;
 use crate::world::World;
 
-/// One stage: what has to have happened by when.
+/// One stage of a history: a condition with a time limit.
 pub struct Stage {
-    /// Said when it is passed, or was not.
+    /// Printed when the stage passes or times out.
     pub(super) name: &'static str,
-    /// From the end of the stage before.
+    /// Time limit, counted from the end of the previous stage.
     pub(super) within_ms: u64,
-    /// Asked with each sign; acts and says true when the stage is passed.
+    /// Called for each sign; acts and returns true when the stage is passed.
     pub(super) step: fn(&mut World, &mut Memory, &Sign) -> bool,
 }
 
-/// What stages remember.
+/// Variables that the stages share.
 pub struct Memory {
     pub(super) random: Random,
     pub(super) job: Key,
@@ -30,15 +30,15 @@ pub struct Memory {
     pub(super) replica: usize,
     pub(super) pod: Option<PodId>,
     pub(super) epoch: Epoch,
-    /// A time that matters, in true milliseconds.
+    /// A story-specific time, in true milliseconds.
     pub(super) at: u64,
-    /// Another.
+    /// A second story-specific time.
     pub(super) until: u64,
-    /// Times of members.
+    /// Story-specific times, one per member.
     pub(super) marks: [u64; MEMBERS],
-    /// Pods that matter.
+    /// The pods that the story tracks.
     pub(super) pods: Vec<(usize, PodId)>,
-    /// What the hub was at some time.
+    /// A backup of the hub taken by the story.
     pub(super) backup: Option<Backup>,
     /// Which of the story's variants the seed chose.
     pub(super) variant: u64,
@@ -51,11 +51,11 @@ pub struct Script {
     since: u64,
     memory: Option<Memory>,
     signs: Vec<Sign>,
-    /// How the story's pods behave, by a part of their names; the first that fits.
+    /// Pod behaviours by substring of the job name; the first match applies.
     natures: Vec<(&'static str, Nature)>,
     /// How much slower than usual agents tick and dial: for long silences.
     pub(crate) pace: u64,
-    /// Whether members are clusters: what pods do is seen through an API server.
+    /// Whether members are clusters, whose pods are observed through an API server.
     pub(crate) on_clusters: bool,
 }
 
@@ -95,7 +95,7 @@ impl Script {
         self.stage >= self.story.stages().len()
     }
 
-    /// How a pod of the story behaves; anything but the first of its attempt, or of another job, as by chance.
+    /// Returns the scripted behaviour for the pod's job name; `None` leaves it random.
     pub(crate) fn nature(&self, start: &PodStart) -> Option<Nature> {
         let fits = |(part, _): &&(&str, Nature)| start.attempt.job.name.contains(part);
         self.natures.iter().find(fits).map(|(_, nature)| *nature)
@@ -103,14 +103,14 @@ impl Script {
 }
 
 impl World {
-    /// Notes what happened for the story, if one is played.
+    /// Records a sign for the story, if one is running.
     pub(crate) fn sign(&mut self, sign: impl FnOnce() -> Sign) {
         if let Some(script) = &mut self.script {
             script.signs.push(sign());
         }
     }
 
-    /// From now on pods of jobs whose names have this part behave so.
+    /// Sets the behaviour of future pods whose job name contains `part`.
     pub(super) fn pods_behave(&mut self, part: &'static str, nature: Nature) {
         if let Some(script) = &mut self.script {
             script.natures.retain(|(other, _)| *other != part);
@@ -130,14 +130,14 @@ impl World {
         self.script.as_ref().map_or(1, |script| script.pace)
     }
 
-    /// How many times slower they shall.
+    /// Sets the slowdown factor for agent ticks and dials.
     pub(super) fn set_pace(&mut self, pace: u64) {
         if let Some(script) = &mut self.script {
             script.pace = pace;
         }
     }
 
-    /// The story goes on, if one is played.
+    /// Advances the story, if one is running.
     pub(crate) fn play_on(&mut self) {
         let Some(script) = &mut self.script else { return };
         let mut signs = std::mem::take(&mut script.signs);
@@ -151,7 +151,7 @@ impl World {
         let Some(script) = &mut self.script else { return };
         let Some(stage) = script.story.stages().get(script.stage) else { return };
         let (story, number, since) = (script.story, script.stage, script.since);
-        // Actions may note signs and set how pods behave: the memory alone leaves the script meanwhile.
+        // Stages may record signs and set pod behaviour, so only the memory is taken out of the script.
         let Some(mut memory) = script.memory.take() else { return };
         let is_passed = (stage.step)(self, &mut memory, sign);
         let now = self.now;

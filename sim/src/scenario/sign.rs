@@ -1,29 +1,29 @@
-//! What stages wait for, besides what they can see in the world.
+//! Events that stages wait for in addition to inspecting the world.
 
 use muster_member_machine::PodId;
 use muster_model::Epoch;
 
-/// Something that happened in this very event.
+/// An occurrence during the current event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Sign {
-    /// Nothing in particular: the world may be looked at.
+    /// Sent after every event, so that stages can inspect the world.
     Step,
     /// An agent sent a heartbeat.
     Beat { member: usize },
-    /// An agent is about to take an acknowledgement.
+    /// An agent is about to handle an acknowledgement.
     Ack { member: usize, epochs: Vec<Epoch> },
-    /// An agent is about to take an order: a full set or a change of it.
+    /// An agent is about to handle a full desired set or a delta.
     Order { member: usize },
-    /// An agent looked at its clock.
+    /// An agent's timer ticked.
     Tick { member: usize },
     /// A pod's processes run.
     Runs { member: usize, pod: PodId },
-    /// An agent heard that a pod ended.
+    /// An agent observed the end of a pod.
     SeenEnded { member: usize, pod: PodId },
     /// A replica that thinks it leads took a heartbeat.
     BeatAtHub { replica: usize, member: usize },
-    /// An entry changed so many objects.
+    /// An entry changed `changed` objects.
     Applied { changed: usize },
-    /// A watcher was given a piece, and there is more.
+    /// A watcher received a batch, and more changes remain.
     Piece { watcher: usize },
 }

@@ -14,15 +14,14 @@ macro_rules! stories {
         pub enum Story { $($(#[doc = $doc])* $story,)* }
 
         impl Story {
-            /// All of them.
             pub const ALL: &[Story] = &[$(Story::$story,)*];
 
-            /// Its name on the command line.
+            /// Returns the name used on the command line.
             pub fn name(self) -> &'static str {
                 match self { $(Story::$story => $name,)* }
             }
 
-            /// What happens in it, in one sentence.
+            /// Returns the variant's doc comment, which the table in `docs/reference/guarantees.md` shows.
             pub fn text(self) -> &'static str {
                 match self { $(Story::$story => concat!($($doc),*).trim_ascii(),)* }
             }

@@ -1,5 +1,5 @@
-//! A thawed agent hears the answer to a heartbeat from before its freeze before its own timer runs. Half of the seeds thaw
-//! before the fence deadline, half after it: the answer counts from when the heartbeat was sent, and revives nothing.
+//! A thawed agent handles the answer to a pre-freeze heartbeat before its own timer runs. Half of the seeds thaw before
+//! the fence deadline, half after it: the answer counts from when the heartbeat was sent, and revives nothing.
 
 use muster_model::PartitionPolicy;
 

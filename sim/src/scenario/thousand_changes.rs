@@ -1,5 +1,5 @@
-//! One entry changes a thousand watched objects: a namespace goes, and with it all that is in it. A watcher that reads piece
-//! by piece is cut off in the middle of it and goes on at another replica.
+//! One entry changes a thousand watched objects, when a namespace is deleted with its contents. A watcher that reads in
+//! batches is cut off midway and resumes at another replica.
 
 use muster_model::{Key, Kind, NamespaceSpec, PutMode, Spec, Uid};
 
@@ -56,7 +56,7 @@ fn cut(world: &mut World, memory: &mut Memory, sign: &Sign) -> bool {
         return false;
     }
     memory.until += 1;
-    // Anywhere in the first half of it.
+    // Cut somewhere in the first half of the changes.
     if memory.until < 1 + memory.variant * 2 {
         return false;
     }

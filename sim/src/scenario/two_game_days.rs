@@ -1,6 +1,6 @@
-//! Two game days and a change of leader (S23, S24, L8). The first kills the leader that runs it, and is ended by the next one
-//! as it was planned; the second is refused while the first runs, runs after it, and is aborted while a guard holds an agent
-//! still: nothing is left of it soon after.
+//! Two game days and a leader change (S23, S24, L8). The first kills the leader that runs it, and the next leader
+//! finishes it as planned. The second is refused while the first runs, runs afterwards, and is aborted while a guard
+//! pauses an agent; soon after, nothing of it remains.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! Watches: ordered, gap-free, resumable. What a watcher was given, piece by piece and from whichever replica, is what the
-//! log has of that kind after the revision at which it began; nothing twice, nothing left out.
+//! Watches are ordered, gap-free and resumable. Across reconnects and replicas, a watcher receives exactly the logged
+//! changes of its kind after its start revision, each once.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,23 +19,21 @@ struct Logged {
     new: Option<Arc<Object>>,
 }
 
-/// How far a watcher is in the changes of its kind.
+/// A watcher's position in the changes of its kind.
 #[derive(Clone, Debug)]
 pub struct Cursor {
     kind: Kind,
     next: usize,
 }
 
-/// A change as a watcher was given it.
+/// A change delivered to a watcher.
 #[derive(Clone, Copy, Debug)]
 pub struct Delivered<'a> {
     /// The watcher's name.
     pub watcher: usize,
-    /// Which object.
     pub key: &'a Key,
-    /// As it is now.
+    /// The object after the change.
     pub new: Option<&'a Arc<Object>>,
-    /// When.
     pub revision: Revision,
 }
 
@@ -48,13 +46,13 @@ impl Watches {
         }
     }
 
-    /// A watcher begins after this revision: it has listed what was there.
+    /// Returns the cursor for a watcher that listed the objects at revision `after`.
     pub fn begin(&self, kind: &Kind, after: Revision) -> Cursor {
         let changes = self.0.get(kind).map_or(&[][..], Vec::as_slice);
         Cursor { kind: kind.clone(), next: changes.partition_point(|change| change.revision <= after) }
     }
 
-    /// A watcher was given a change.
+    /// Checks that a delivered change is the next one in the log.
     pub fn delivered(&self, cursor: &mut Cursor, change: Delivered<'_>, found: &mut Vec<Violation>) {
         let expected = self.0.get(&cursor.kind).and_then(|changes| changes.get(cursor.next));
         cursor.next += 1;
