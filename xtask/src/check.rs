@@ -1,7 +1,7 @@
-//! `cargo xtask check`: what must hold before a commit, cheapest first, stopping at the first failure.
+//! `cargo xtask check`: the pre-commit checks, cheapest first, stopping at the first failure.
 //!
-//! Everything shares one target folder, so that later steps reuse what earlier ones built. The executable is also
-//! checked alone: in a workspace build, features that tests switch on hide that it forgot them.
+//! All steps share one target folder to reuse builds. The executable is also checked alone, because in a workspace
+//! build the features that tests enable can hide missing ones.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! `cargo xtask fix`: everything a machine can repair without changing meaning.
+//! `cargo xtask fix`: automatic fixes that do not change behaviour.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! The one door for people and CI: `cargo xtask COMMAND`.
+//! The single entry point for developers and CI: `cargo xtask COMMAND`.
 //!
 //! Each command is one file. This package uses no other package of the workspace, so that it builds in seconds
 //! and still runs when they do not compile.
@@ -30,9 +30,9 @@ use crate::workspace::Workspace;
 enum Command {
     /// Formatting, lints, docs, the executable alone, and tidy; stops at the first failure
     Check,
-    /// Repair what a machine can repair: formatting, safe lint fixes, generated clippy.toml files
+    /// Apply automatic fixes: formatting, safe lint fixes, generated clippy.toml files
     Fix,
-    /// The rules that compilers do not know: direction, purity, licences, dead files, sizes, links
+    /// Check the project's own rules: dependency direction, purity, licences, dead files, sizes, links
     Tidy(tidy::Options),
     /// Everything CI runs; the last line is `N passed, M failed`
     Test(test::Options),
@@ -44,7 +44,7 @@ enum Command {
     Kube(program::Arguments),
     /// Build the released version from git and upgrade a running federation from it to this one, process by process
     Upgrade,
-    /// Switch each deliberate bug on that a test is to catch, and see it caught
+    /// Enable each deliberate bug that a test should catch, and verify that it is caught
     Mutants,
     /// Run a benchmark by name; arguments, output and exit code are its own
     #[command(disable_help_flag = true)]
@@ -54,7 +54,7 @@ enum Command {
         /// The published swagger.json
         #[arg(long, value_name = "FILE")]
         swagger: PathBuf,
-        /// Where the table goes
+        /// Output file for the table
         #[arg(long, value_name = "FILE", default_value = "federation/kubeapi/src/schema/builtin.json")]
         out: PathBuf,
     },

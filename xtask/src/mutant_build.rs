@@ -1,5 +1,4 @@
-//! Builds with `--cfg mutants`: for the packages of this workspace alone, so that the libraries of others stay those of every
-//! other build.
+//! Builds with `--cfg mutants` for workspace packages only, so that dependencies are shared with all other builds.
 //!
 //! ```text
 //!  cargo xtask ... --> cargo, told that xtask stands in for rustc --> xtask rustc ARGUMENTS --> rustc ARGUMENTS --cfg mutants
@@ -12,13 +11,13 @@ use anyhow::Context;
 
 use crate::workspace::Workspace;
 
-/// Says to this program that it stands in for rustc, and with which cfg.
+/// Environment variable that makes this program act as a rustc wrapper and names the cfg to add.
 const VARIABLE: &str = "MUSTER_RUSTC_CFG";
 
 /// Lets cargo build the workspace with the deliberate bugs compiled in, each switched off.
 ///
 /// # Errors
-/// This program cannot be copied to where the build does not replace it.
+/// This program cannot be copied to a path that the build does not overwrite.
 pub fn with_mutants(workspace: &Workspace, cargo: &mut Command) -> anyhow::Result<()> {
     let folder = workspace.target()?.join("mutants");
     let (copy, program) = (folder.join("rustc.new"), folder.join("rustc"));
@@ -30,7 +29,7 @@ pub fn with_mutants(workspace: &Workspace, cargo: &mut Command) -> anyhow::Resul
     Ok(())
 }
 
-/// Becomes rustc if cargo called this program in its place. Comes back only if it did not, or with what went wrong.
+/// Executes rustc if cargo called this program as its wrapper. Returns only if it did not, or on error.
 pub fn stand_in() -> anyhow::Result<()> {
     let Some(cfg) = std::env::var_os(VARIABLE) else { return Ok(()) };
     let mut arguments = std::env::args_os().skip(1);

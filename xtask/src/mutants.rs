@@ -1,7 +1,7 @@
 //! `cargo xtask mutants`: the deliberate bugs that tests catch; those that the simulator catches are `sim --mutant NAME`.
 //!
-//! A test with `mutant` in its name exists only with `--cfg mutants`. It switches its bugs on one by one, for the whole
-//! process, and fails if what it checks still holds. So these tests run alone and one after the other.
+//! A test with `mutant` in its name exists only with `--cfg mutants`. It enables its bugs one by one, process-wide, and
+//! fails if a bug goes undetected. These tests therefore run separately and serially.
 
 use std::collections::BTreeSet;
 use std::process::{ExitCode, Stdio};
@@ -11,7 +11,7 @@ use anyhow::{Context, bail};
 use crate::mutant_build;
 use crate::workspace::Workspace;
 
-/// Packages with such tests.
+/// Packages with mutant tests.
 const PACKAGES: [&str; 7] = [
     "muster-controller",
     "muster-core",
@@ -22,7 +22,7 @@ const PACKAGES: [&str; 7] = [
     "muster-placement",
 ];
 
-/// Builds and runs them. The last line says how many bugs there are, and how many tests passed.
+/// Builds and runs the mutant tests. The last line gives the numbers of bugs and passed tests.
 pub fn run(workspace: &Workspace) -> anyhow::Result<ExitCode> {
     let bugs = bugs(workspace)?;
     let mut test = workspace.cargo(["test"]);
@@ -64,7 +64,7 @@ fn bugs_in(text: &str) -> impl Iterator<Item = &str> {
     names.filter(is_name)
 }
 
-/// A test's own line; those that would be there without bugs too are not counted.
+/// Whether a line reports a passed test that catches mutants. Tests that also exist without mutants do not count.
 fn is_passed(line: &str) -> bool {
     let catches = line.contains("caught") || line.contains("catches");
     catches && line.starts_with("test ") && line.ends_with("... ok")

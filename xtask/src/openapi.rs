@@ -1,7 +1,7 @@
 //! Condenses the published OpenAPI of Kubernetes into the table `muster-kubeapi` embeds.
 //!
 //! ```text
-//! swagger.json --keep what the roots reach--> definitions --facts only--> builtin.json, one definition a line
+//! swagger.json --reachable from the roots---> definitions --facts only--> builtin.json, one definition a line
 //! types.go     --tags of the same types-----> field numbers ------------> wire.json beside it
 //! ```
 //!
@@ -16,7 +16,7 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Map, Value, json};
 
-/// What the hub serves or exchanges; everything they reference comes along.
+/// The types that the hub serves or exchanges. All types that they reference are included too.
 const ROOTS: &[&str] = &[
     "io.k8s.api.authentication.v1.SelfSubjectReview",
     "io.k8s.api.authorization.v1.SelfSubjectAccessReview",
@@ -44,7 +44,7 @@ const ROOTS: &[&str] = &[
     "io.k8s.apimachinery.pkg.apis.meta.v1.WatchEvent",
 ];
 
-/// Types whose swagger entry says less than the server accepts.
+/// Types for which the server accepts more than their swagger entry declares.
 const SCALARS: &[(&str, &str)] = &[
     ("io.k8s.apimachinery.pkg.api.resource.Quantity", "quantity"),
     ("io.k8s.apimachinery.pkg.apis.meta.v1.FieldsV1", "object"),
@@ -118,7 +118,7 @@ fn gvk(kind: &Value) -> Value {
     json!([kind["group"], kind["version"], kind["kind"]])
 }
 
-/// A field is its type's text, or an object when there is more to say.
+/// Condenses a field to its type string, or to an object if it has further attributes.
 fn condense_field(schema: &Value, references: &mut Vec<String>) -> Result<Value> {
     let mut out = Map::new();
     copy(schema, "enum", &mut out, "enum");

@@ -1,4 +1,4 @@
-//! `cargo xtask sim`, `bench` and `kube`: build a program that tests or measures the federation, then become it.
+//! `cargo xtask sim`, `bench` and `kube`: build a program that tests or measures the federation, then exec it.
 //!
 //! The build writes to stderr only. The program replaces this process, so that its stdout, exit code and signals are
 //! its own. `--mutant NAME` and `--mutants` need `--cfg mutants`, which a release build never carries: they use the tests' build.
@@ -14,10 +14,10 @@ use serde::Deserialize;
 use crate::mutant_build;
 use crate::workspace::Workspace;
 
-/// From so many seeds on the simulator is built for them: that takes a quarter of an hour once.
+/// Seed count from which the fully optimised simulator is used. Its first build takes a quarter of an hour.
 const MANY_SEEDS: u64 = 1_000;
 
-/// What is handed to the program as it is.
+/// Arguments passed to the program unchanged.
 #[derive(clap::Args)]
 pub struct Arguments {
     /// Arguments of the program
@@ -55,7 +55,7 @@ pub fn run(workspace: &Workspace, name: &str, arguments: &Arguments) -> anyhow::
     Err(error).with_context(|| format!("cannot start {}", executable.display()))
 }
 
-/// Runs a benchmark beside real clusters, which another program makes.
+/// Runs a benchmark against real clusters, which the `kube` program creates.
 fn beside_clusters(workspace: &Workspace, bench: &Path, arguments: &Arguments) -> anyhow::Result<ExitCode> {
     let built =
         build_command(workspace, "kube").stdout(Stdio::null()).status().context("cannot start cargo")?;
@@ -71,17 +71,18 @@ fn beside_clusters(workspace: &Workspace, bench: &Path, arguments: &Arguments) -
     Err(error).with_context(|| format!("cannot start {}", kube.display()))
 }
 
-/// One of these programs, as it is to be started.
+/// Returns the command that starts one of these programs.
 pub fn command(executable: &Path) -> Command {
     let mut program = Command::new(executable);
     if executable.ends_with("sim") {
-        // Each seed needs the memory that the last one gave back: to return it to the kernel in between costs a fifth of the time.
+        // Each seed reuses the memory of the previous one; returning it to the kernel in between costs a fifth of the
+        // time.
         program.env("MIMALLOC_PURGE_DELAY", "-1");
     }
     program
 }
 
-/// Takes an executable with deliberate bugs away from where the ordinary one lies.
+/// Moves an executable built with mutants away from the path of the normal one.
 fn set_apart(executable: &Path) -> anyhow::Result<PathBuf> {
     let folder = executable.with_file_name("mutants");
     let apart = folder.join(executable.file_name().unwrap_or_default());
@@ -103,7 +104,8 @@ pub fn build_for_tests(workspace: &Workspace, name: &str) -> anyhow::Result<Path
 
 fn build_command(workspace: &Workspace, name: &str) -> Command {
     if name == "kube" || name == "upgrade" {
-        // It runs tests: by the same build as `cargo test`, each other choice of packages would build everything once more.
+        // These programs run tests. Use the same build as `cargo test`, since any other package selection rebuilds
+        // everything.
         return workspace.cargo([
             "build",
             "--workspace",
@@ -112,13 +114,12 @@ fn build_command(workspace: &Workspace, name: &str) -> Command {
             "--message-format=json-render-diagnostics",
         ]);
     }
-    // The same choice of packages for all of them: with another one cargo resolves other features, and builds most of their
-    // libraries once more.
+    // Select the same packages for all programs; otherwise cargo resolves other features and rebuilds most libraries.
     let mut build =
         workspace.cargo(["build", "-p", "muster", "-p", "muster-sim", "-p", "muster-e2e", "--bin", name]);
     build.arg("--message-format=json-render-diagnostics");
     if name != "sim" {
-        // It starts the product, which it looks for beside itself.
+        // The program starts `muster`, which it expects in its own folder.
         build.args(["--bin", "muster"]);
     }
     build

@@ -1,4 +1,4 @@
-//! What `cargo xtask test` runs, in this order. A new stage is one line.
+//! The stages of `cargo xtask test`, in order. A new stage is one line.
 //!
 //! `cargo` is the toolchain's cargo, `xtask` this program, all others are programs of the workspace. They come from one build,
 //! that of the tests: each other choice of packages or profile would build everything once more. A stage that prints libtest summaries counts as its tests,
@@ -23,7 +23,7 @@ pub enum When {
     Full,
 }
 
-/// All stages.
+/// All stages, in execution order.
 pub const STAGES: [Stage; 10] = [
     Stage { name: "tidy", when: When::Always, command: &["xtask", "tidy"] },
     Stage { name: "plant", when: When::Full, command: &["xtask", "tidy", "--plant"] },
@@ -46,6 +46,6 @@ pub const STAGES: [Stage; 10] = [
     Stage { name: "stories", when: When::Full, command: &["sim", "--scenario", "all", "--seeds", "48"] },
     // Each deliberate bug is caught by the check that names it.
     Stage { name: "mutants", when: When::Full, command: &["xtask", "sim", "--mutants"] },
-    // That the benchmarks work; their figures are taken on quiet machines.
+    // Only checks that the benchmarks work; their figures are measured on idle machines.
     Stage { name: "bench", when: When::Full, command: &["bench", "all", "--smoke"] },
 ];

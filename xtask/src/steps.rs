@@ -1,6 +1,6 @@
 //! Steps with a name: each is shown while it runs (on a terminal only), then as one line with its time.
 //!
-//! A failing step prints what its command printed, then how to repair it.
+//! A failing step prints its command's output, then how to repair it.
 
 use std::io::{IsTerminal, Write};
 use std::process::Command;
@@ -20,7 +20,7 @@ impl Steps {
         Self { terminal: std::io::stderr().is_terminal() }
     }
 
-    /// Runs one command with its output held back; `repair` says what helps when it fails.
+    /// Runs one command with captured output; `repair` is the advice printed on failure.
     pub fn command(&self, name: &str, command: &mut Command, repair: &str) -> anyhow::Result<()> {
         self.step(name, || {
             let output = command.output().with_context(|| format!("cannot start {command:?}"))?;
@@ -45,7 +45,8 @@ impl Steps {
         result
     }
 
-    /// Off a terminal the name is printed at once, so that a log shows what a long silence is.
+    /// Starts the progress display. Without a terminal the name is printed at once, so that a log shows which step is
+    /// running.
     fn begin(&self, name: &str) -> ProgressBar {
         if !self.terminal {
             print!("{name:<34}");
@@ -60,7 +61,7 @@ impl Steps {
     }
 }
 
-/// `12.3 s`.
+/// Formats a duration like `12.3 s`.
 pub fn seconds(time: Duration) -> String {
     format!("{}.{} s", time.as_secs(), time.subsec_millis() / 100)
 }

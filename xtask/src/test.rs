@@ -16,12 +16,12 @@ use crate::workspace::Workspace;
 /// Flags of `cargo xtask test`.
 #[derive(clap::Args)]
 pub struct Options {
-    /// Only the stages that a change needs while it is being written
+    /// Run only the stages needed during development
     #[arg(long)]
     quick: bool,
 }
 
-/// Passed and failed.
+/// Numbers of passed and failed tests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Totals {
     passed: u64,
@@ -63,7 +63,7 @@ fn by_time(mut times: Vec<(&str, Duration)>) -> String {
 fn run_stage(workspace: &Workspace, stage: &Stage) -> anyhow::Result<Totals> {
     let (program, arguments) = stage.command.split_first().context("a stage without a command")?;
     let mut command = match *program {
-        // This very program, even when a build has put a newer one in its place.
+        // Use the running executable, even if a build has replaced it on disk.
         "xtask" => Command::new("/proc/self/exe"),
         "cargo" => workspace.cargo([]),
         built => program::command(&workspace.target()?.join("debug").join(built)),
@@ -75,7 +75,7 @@ fn run_stage(workspace: &Workspace, stage: &Stage) -> anyhow::Result<Totals> {
     Ok(stage_totals(summaries, child.wait()?.success()))
 }
 
-/// Hands on every line as it comes and adds up libtest's summaries; `None` when there was none.
+/// Forwards each line and sums libtest's summaries; `None` if there was none.
 fn pass_through(stdout: impl Read, out: &mut impl Write) -> anyhow::Result<Option<Totals>> {
     let mut totals: Option<Totals> = None;
     let mut reader = BufReader::new(stdout);

@@ -1,8 +1,8 @@
-//! `cargo xtask tidy`: the rules that no compiler knows.
+//! `cargo xtask tidy`: project rules that the compiler does not check.
 //!
-//! Every check is a function from what was read once (`Tree`) to problems; a problem names file, line, reason and the
-//! next step. `--plant` turns the question around: it plants each forbidden thing in a copy and demands that the
-//! checks see it, since a check that cannot go red protects nothing.
+//! Every check is a function from the loaded `Tree` to problems; a problem names file, line, reason and the next step.
+//! `--plant` tests the checks: it plants each violation in a copy and requires that it is found, since a check that
+//! cannot fail protects nothing.
 
 mod dead;
 mod direction;
@@ -33,7 +33,7 @@ use crate::workspace::Workspace;
 /// Flags of `cargo xtask tidy`.
 #[derive(clap::Args)]
 pub struct Options {
-    /// Plant each forbidden thing in a copy and see that it is found
+    /// Plant each kind of violation in a copy and verify that it is found
     #[arg(long, conflicts_with = "generate")]
     plant: bool,
     /// Write the generated clippy.toml files and nothing else
@@ -75,7 +75,7 @@ pub fn all(workspace: &Workspace) -> anyhow::Result<()> {
     bail!("{}\ntidy: {} problems", list.join("\n"), problems.len())
 }
 
-/// clippy.toml files say what the list says.
+/// Checks that the clippy.toml files match the ban list.
 fn generated_files(workspace: &Workspace) -> Vec<Problem> {
     purity::generated()
         .into_iter()

@@ -21,7 +21,7 @@ pub struct Package {
     pub manifest_path: PathBuf,
     /// Declared dependencies of all kinds.
     pub dependencies: Vec<Dependency>,
-    /// Crate roots.
+    /// The package's crate roots.
     pub targets: Vec<Target>,
 }
 
@@ -104,7 +104,7 @@ impl Workspace {
         serde_json::from_str(&text).context("cargo metadata")
     }
 
-    /// Files that git tracks or would add, relative to the root, sorted. What was deleted on disk is left out.
+    /// Files that git tracks or would add, relative to the root, sorted. Files deleted on disk are omitted.
     pub fn files(&self) -> anyhow::Result<Vec<String>> {
         let mut git = Command::new("git");
         git.args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"]);

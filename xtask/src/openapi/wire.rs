@@ -21,7 +21,7 @@ const PACKAGES: &[(&str, &str, &str)] = &[
     ("io.k8s.apimachinery.pkg.apis.meta.v1.", "apimachinery", "pkg/apis/meta/v1/types.go"),
 ];
 
-/// The slots of these definitions and of what is inlined into them.
+/// Returns the slots of these definitions and of the structs inlined into them.
 pub(super) fn slots(swagger: &Path, definitions: &BTreeSet<&str>) -> Result<BTreeMap<String, Slots>> {
     let mut all = BTreeMap::new();
     for (prefix, module, file) in PACKAGES {

@@ -1,6 +1,6 @@
-//! Who may use whom: the arrows of docs/architecture.md, and what pure packages may depend on.
+//! Allowed dependencies: the arrows of docs/architecture.md, and the crates permitted in pure packages.
 //!
-//! The arrows hold for dev- and build-dependencies too: a test that reaches across a border is a border crossed.
+//! The arrows also apply to dev- and build-dependencies: tests must respect the same boundaries.
 
 use std::collections::BTreeSet;
 
@@ -11,9 +11,9 @@ use crate::workspace::{Dependency, Package};
 
 /// A package and the workspace packages it may use.
 pub struct Arrow {
-    /// The one that uses.
+    /// The dependent package.
     pub from: &'static str,
-    /// Those it may use.
+    /// The packages that `from` may depend on.
     pub to: &'static [&'static str],
 }
 
@@ -86,7 +86,7 @@ pub const ARROWS: [Arrow; 17] = [
 
 /// Crates from outside that a pure package may list: values and containers, nothing that can do I/O.
 pub const PURE_ALLOWED: [&str; 4] = ["imbl", "sha2", "siphasher", "thiserror"];
-/// The same for its tests.
+/// External crates that a pure package may list for its tests.
 pub const PURE_DEV_ALLOWED: [&str; 2] = ["expect-test", "proptest"];
 
 /// Crates that one package alone may list, so that it can be exchanged in one place.
@@ -104,7 +104,7 @@ pub fn check(tree: &Tree) -> Vec<Problem> {
         .collect()
 }
 
-/// What is wrong with one package's dependencies.
+/// Returns the violations in one package's dependencies.
 pub fn problems(package: &Package, members: &BTreeSet<&str>) -> Vec<String> {
     let Some(arrow) = ARROWS.iter().find(|arrow| arrow.from == package.name) else {
         return vec![format!(

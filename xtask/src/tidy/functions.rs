@@ -1,8 +1,8 @@
 //! Lengths of functions and files.
 //!
-//! Counted are lines that hold code: blank lines, comments and the insides of multi-line strings are free, so that a
-//! table of expected texts is not a long function. Free too are one-line arms of a function that is one `match`, and in
-//! tests the rows of a table: lines inside `[...]` and statements that begin with `check`.
+//! Only lines with code count. Blank lines, comments and the insides of multi-line strings do not, so a table of
+//! expected texts is not a long function. Also exempt are one-line arms of a function that is a single `match`, and
+//! table rows in tests: lines inside `[...]` and statements that begin with `check`.
 
 use std::collections::BTreeMap;
 
@@ -11,11 +11,11 @@ use super::problem::Problem;
 use super::scan;
 use super::tree::Tree;
 
-/// No function is longer.
+/// Maximum length of a function.
 const MAX_LINES: usize = 70;
-/// Nine of ten functions of a package are not longer.
+/// Limit for the 90th percentile of function lengths in a package.
 const P90_LINES: usize = 40;
-/// No file is longer, all its lines counted.
+/// Maximum length of a file, counting all lines.
 const MAX_FILE_LINES: usize = 500;
 
 /// A function with a body.
@@ -26,7 +26,7 @@ struct Function {
     test: bool,
 }
 
-/// Functions and files of every package, generated files apart.
+/// Checks function and file lengths in every package, except in generated files.
 pub fn check(tree: &Tree) -> Vec<Problem> {
     let mut problems = Vec::new();
     let mut lengths: BTreeMap<&str, Vec<usize>> = BTreeMap::new();

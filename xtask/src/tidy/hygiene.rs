@@ -1,4 +1,4 @@
-//! Small rules about what is in the files: openings, leftovers, sleeping tests, machine paths, registries, sizes.
+//! Small rules for file contents: module docs, leftover markers, sleeping tests, machine paths, registries, sizes.
 
 use std::path::Path;
 
@@ -11,9 +11,9 @@ use super::tree::{Source, Tree};
 const MAX_BYTES: u64 = 400_000;
 /// Where every locked crate comes from.
 const REGISTRY: &str = concat!("registry+https://github.com/rust-lang/crates", ".io-index");
-/// Leftovers, spelled in halves so that this file has none.
+/// Markers of unfinished work, split so that this file does not contain them.
 const LEFTOVERS: [&str; 3] = [concat!("TO", "DO"), concat!("FIX", "ME"), concat!("XX", "X")];
-/// Files that may hold leftovers.
+/// Extensions of the files that are searched for leftover markers.
 const CODE: [&str; 10] = ["rs", "toml", "proto", "sh", "py", "go", "tf", "hcl", "css", "yaml"];
 /// Prefixes of functions that poll, or pass one tick of a test world: the one place where a test may sleep.
 const POLLING: [&str; 6] = ["await_", "eventually", "poll_", "tick", "until", "wait_"];
@@ -40,7 +40,7 @@ pub fn check(tree: &Tree, root: &Path) -> Vec<Problem> {
     }
     for (path, source) in tree.sources.iter().filter(|(_, source)| !source.generated) {
         let text = &tree.texts[path];
-        // Prose counts too, so it is the text that is searched, not the masked one.
+        // Comments count too, so search the unmasked text.
         problems.extend(leftovers(path, text));
         problems.extend(opening(path, text));
         problems.extend(code(path, text, source));
@@ -48,7 +48,8 @@ pub fn check(tree: &Tree, root: &Path) -> Vec<Problem> {
     problems
 }
 
-/// Every module says first what it is. A sibling `x_tests.rs` is explained by `x.rs`, and so is a `tests.rs`.
+/// Checks that a module opens with a doc comment. `x_tests.rs` and `tests.rs` are exempt: the tested module explains
+/// them.
 fn opening(path: &str, text: &str) -> Option<Problem> {
     let explained = text.starts_with("//!") || path.ends_with("_tests.rs") || path.ends_with("/tests.rs");
     (!explained).then(|| Problem::line(path, 1, "open it with `//!`: what it is, and what it must not do"))
@@ -96,7 +97,7 @@ fn polls(masked: &str, at: usize) -> bool {
     POLLING.iter().any(|prefix| name.starts_with(prefix))
 }
 
-/// Folders of this machine that no file may name: the checkout, the folder it lies in, the home folder.
+/// Returns the local paths that no file may name: the checkout, its parent and the home folder.
 fn machine_paths(root: &Path) -> Vec<String> {
     let home = std::env::var("HOME").unwrap_or_default();
     let parent = root.parent().map(|parent| parent.to_string_lossy().into_owned()).unwrap_or_default();
@@ -104,7 +105,7 @@ fn machine_paths(root: &Path) -> Vec<String> {
     places(&root, &parent, &home)
 }
 
-/// Folders that every machine has say nothing about this one.
+/// Filters out folders that exist on every machine.
 fn places(root: &str, parent: &str, home: &str) -> Vec<String> {
     const COMMON: [&str; 9] = ["", "/", "/home", "/tmp", "/var/tmp", "/opt", "/srv", "/usr/src", "/mnt"];
     [root, parent, home]

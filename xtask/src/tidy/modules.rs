@@ -43,7 +43,7 @@ struct Walk<'a> {
 }
 
 impl Walk<'_> {
-    /// `folder` is where the file's own modules lie.
+    /// Walks a file whose submodules are in `folder`.
     fn file(&mut self, path: &str, folder: &str, role: Role) {
         let Some(masked) = self.masked.get(path) else { return };
         // A file reached both ways is not a test file; it is walked again so that its modules are not either.
@@ -120,7 +120,7 @@ struct Attributes {
     test: bool,
 }
 
-/// What the attributes just before an item say. They end at the nearest `;`, `}` or `{` outside of them.
+/// Parses the attributes before an item, back to the nearest `;`, `}` or `{` outside them.
 fn attributes_before(text: &str, masked: &str, item: usize) -> Attributes {
     let start = masked[..item].rfind([';', '}', '{']).map_or(0, |at| at + 1);
     let mut attributes = Attributes::default();
@@ -159,7 +159,7 @@ pub fn parent(path: &str) -> &str {
     path.rsplit_once('/').map_or("", |(folder, _)| folder)
 }
 
-/// `folder/path` with `.` and `..` resolved. What climbs above the root keeps its `..`.
+/// `folder/path` with `.` and `..` resolved. A path above the root keeps its `..`.
 pub fn join(folder: &str, path: &str) -> String {
     let mut parts: Vec<&str> = folder.split('/').filter(|part| !part.is_empty()).collect();
     for part in path.split('/') {

@@ -1,4 +1,4 @@
-//! Plants each forbidden thing and demands that it is found: a check that cannot go red protects nothing.
+//! Plants each kind of violation and requires that it is found: a check that cannot fail protects nothing.
 //!
 //! For each pure package a package of the same name is made in a scratch workspace, with the real clippy.toml and the
 //! real attributes of its crate root, but a body of one planted line per ban. Clippy must complain about each of these
@@ -23,7 +23,7 @@ const CLEAN: [&str; 3] = [
     "pub fn clean_time(now: std::time::Duration) -> u128 { now.as_millis() }",
 ];
 
-/// What clippy cannot see and the text scan must.
+/// Violations that clippy misses and the text scan must find.
 const FOR_THE_SCAN: [&str; 5] = [
     "use std::fs;",
     "use std::thread;",
@@ -32,7 +32,7 @@ const FOR_THE_SCAN: [&str; 5] = [
     "#[expect(clippy::float_arithmetic, reason = \"fast\")]",
 ];
 
-/// Plants everything; the error lists what was not found.
+/// Plants all violations; the error lists the undetected ones.
 pub fn run(workspace: &Workspace) -> anyhow::Result<()> {
     let mut missed = borders(workspace)?;
     missed.extend(
@@ -117,7 +117,7 @@ fn planted_lines() -> Vec<String> {
     numbered(lines)
 }
 
-/// `NAME` in each line becomes a name of its own.
+/// Replaces `NAME` in each line with a unique name.
 fn numbered(lines: Vec<String>) -> Vec<String> {
     lines.into_iter().enumerate().map(|(at, line)| line.replace("NAME", &format!("planted_{at}"))).collect()
 }
@@ -253,7 +253,7 @@ impl Scratch {
 
 impl Drop for Scratch {
     fn drop(&mut self) {
-        // What stays behind lies under the target folder and harms nobody.
+        // Leftovers are harmless, since they are under the target folder.
         let _ = std::fs::remove_dir_all(&self.folder);
     }
 }

@@ -1,4 +1,4 @@
-//! One thing that is wrong, where, and what to do.
+//! A tidy finding: its location, the problem and the fix.
 
 use std::fmt;
 

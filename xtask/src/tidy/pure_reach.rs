@@ -1,11 +1,11 @@
-//! What pure packages reach through the crates they list: a harmless crate with one more feature may bring threads,
-//! sockets or randomness along.
+//! Checks the transitive dependencies of pure packages: one more feature of a harmless crate may pull in threads,
+//! sockets or randomness.
 
 use super::problem::Problem;
 use crate::purity;
 use crate::workspace::Workspace;
 
-/// Crates whose purpose is what a pure package may not do.
+/// Crates that provide capabilities forbidden in pure packages.
 const IMPURE: [&str; 12] = [
     "async-std",
     "crossbeam-channel",

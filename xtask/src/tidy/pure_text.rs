@@ -1,4 +1,4 @@
-//! What clippy cannot see in pure packages: whole modules of std, float literals, and lints switched off.
+//! Purity violations that clippy misses: whole modules of std, float literals, and disabled lints.
 //!
 //! clippy.toml forbids named types and functions. `use std::fs` alone, a literal `1.5` compared but never added, or an
 //! `#[allow(clippy::disallowed_types)]` pass it; they do not pass here.
@@ -64,7 +64,7 @@ pub fn denies_floats(masked: &str) -> bool {
     })
 }
 
-/// Offsets and texts of what must not be there.
+/// Returns the offset and message of each violation.
 pub fn findings(masked: &str) -> Vec<(usize, String)> {
     let mut found = Vec::new();
     for module in MODULES {

@@ -1,7 +1,7 @@
 //! A scanner that knows just enough Rust: it blanks comments and the insides of strings.
 //!
-//! What is left has the same length and the same lines, so that every other check may search for words and braces
-//! without being fooled by prose. It needs no parser, and no crate.
+//! The masked text keeps its length and lines, so other checks can search for words and braces without matching prose.
+//! This needs no parser or external crate.
 
 /// `source` with comments, string contents and character literals replaced by spaces. Newlines stay.
 pub fn mask(source: &str) -> String {

@@ -1,8 +1,8 @@
 //! Bans, duplicates and licences of everything that is compiled in, judged by deny.toml.
 //!
-//! What is compiled is asked of `cargo tree`: `cargo metadata` also lists crates behind features that nobody switches
-//! on. deny.toml stays valid for cargo-deny, which checks advisories as well; each exception there has a reason and a
-//! subject that still exists.
+//! The compiled crates come from `cargo tree`, because `cargo metadata` also lists crates behind disabled features.
+//! deny.toml stays valid for cargo-deny, which also checks advisories; each exception there has a reason and a subject
+//! that still exists.
 
 use std::collections::{BTreeMap, BTreeSet};
 

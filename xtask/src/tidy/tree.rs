@@ -1,4 +1,4 @@
-//! Everything the checks look at, read once: files, packages, and Rust sources with their masked text.
+//! The input of all checks, read once: files, packages, and Rust sources with their masked text.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use crate::workspace::{Package, Workspace};
 pub struct Tree {
     /// Relative paths of all files git tracks or would add.
     pub files: BTreeSet<String>,
-    /// Content of those that are text.
+    /// Contents of the text files.
     pub texts: BTreeMap<String, String>,
     /// Size in bytes of each file.
     pub sizes: BTreeMap<String, u64>,
@@ -26,7 +26,7 @@ pub struct Tree {
 pub struct Source {
     /// The text without comments and string contents, same length.
     pub masked: String,
-    /// Name of the package it lies in, `None` outside all.
+    /// Name of the containing package, if any.
     pub package: Option<String>,
     /// Whether some crate root reaches it.
     pub reached: bool,
