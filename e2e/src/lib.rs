@@ -1,11 +1,11 @@
 //! The whole federation as real processes.
 //!
 //! ```text
-//!  local/    `muster up` with real processes, certificates and disks, and hands that kill them
-//!  kube/     real Kubernetes clusters, each in a cage of its own
+//!  local/    `muster up` with real processes, certificates and disks, and fault injection
+//!  kube/     real Kubernetes clusters, each in its own Linux namespaces
 //!  tools/    programs of other projects, built from their Go modules: kubectl, API server, etcd, hey
 //!  upgrade/  a rolling upgrade from a released executable to this one
-//!  bench/    figures of the real thing beside its peers
+//!  bench/    benchmarks of the real product against its peers
 //! ```
 
 pub mod bench;

@@ -1,4 +1,4 @@
-//! Jobs as people send them.
+//! Typical Job manifests, used as request bodies.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::load::Bodies;
 
-/// Where they are sent.
+/// API path of the Jobs in the default namespace.
 pub const JOBS: &str = "/apis/batch/v1/namespaces/default/jobs";
 
 /// A typical GPU Job of about 500 bytes. Suspended, so that storing it is all that is measured.
@@ -33,19 +33,19 @@ pub fn gpu_job() -> Value {
     })
 }
 
-/// The same body each time; the server draws names.
+/// Returns the same body for every request; the server generates the names.
 pub fn posted() -> Bodies {
     let body = Bytes::from(gpu_job().to_string());
     Arc::new(move |_| body.clone())
 }
 
-/// What `kubectl apply` sends: a name, and the whole manifest once more in an annotation.
+/// Returns bodies as `kubectl apply` sends them: named, with a copy of the manifest in an annotation.
 pub fn applied(prefix: &str) -> Bodies {
     let prefix = prefix.to_owned();
     Arc::new(move |number| Bytes::from(named(&prefix, number).to_string()))
 }
 
-/// The same job as [`applied`] makes, after its nth change.
+/// Returns a job of [`applied`] after its nth change.
 pub fn changed(prefix: &str, number: u64, change: u64) -> Bytes {
     let mut job = named(prefix, number);
     job["metadata"]["labels"]["change"] = json!(change.to_string());

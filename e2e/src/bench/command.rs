@@ -1,4 +1,4 @@
-//! The program's arguments, and what its exit codes say.
+//! Arguments and exit codes of the benchmark program.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -14,24 +14,24 @@ use super::{
     placement, replan, restart_all, submit, table,
 };
 
-/// Measures Muster beside its peers.
+/// Benchmarks Muster against comparable systems (peers).
 ///
 /// Exit codes: 0 measured, 1 a target was missed with --gate, 64 usage, 69 a peer is missing, 70 a run failed.
 #[derive(Parser)]
 #[command(name = "cargo xtask bench", bin_name = "cargo xtask bench", max_term_width = 110)]
 struct Arguments {
-    /// Which benchmark
+    /// Benchmark to run
     name: Name,
     /// Write the figures as JSON
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
-    /// How often each case is measured; medians count
+    /// Number of runs per case; the median is used
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
     runs: u32,
     /// A few operations of each kind, to see that it works; without peers unless --kube-root is given
     #[arg(long)]
     smoke: bool,
-    /// Traces for benchmarks that replay some; those of today make their own input
+    /// Folder of traces to replay; the current benchmarks generate their own input
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
     /// Only this case (`kube` only)
@@ -49,7 +49,7 @@ struct Arguments {
     /// The trace's seeds, the last one included (`openb` only)
     #[arg(long, value_name = "A..B", default_value = "42..51")]
     seeds: Seeds,
-    /// Place all that has arrived as one queue (`openb` only)
+    /// Place all arrived pods as one queue (`openb` only)
     #[arg(long)]
     queue_aware: bool,
     /// Fail if a target was missed
@@ -65,7 +65,7 @@ enum Name {
     List,
     /// Bytes of memory per job, POSTed and applied by kubectl
     Memory,
-    /// The most disk of a replica during an hour's worth of updates
+    /// Peak disk use of a replica during an hour's worth of updates
     Disk,
     /// From SIGKILL of the leader to the next acknowledged write
     Failover,
@@ -83,18 +83,17 @@ enum Name {
     Ledger,
     /// GPUs allocated on Alibaba's trace of 2023, beside FGD: one line of JSON per seed
     Openb,
-    /// What one more job, or room at one member, costs while 100,000 jobs wait
+    /// Time to replan after a new job or freed capacity on one member, with 100,000 jobs queued
     Replan,
     /// Members that are real clusters, beside MultiKueue: one Job, hundreds, and a cluster that is cut off. Not part of `all`
     Kube,
-    /// All of them, one after the other
+    /// All benchmarks, in sequence
     All,
     /// The HTTP stack without a hub (started by `create`)
     #[value(hide = true)]
     EchoServer,
 }
 
-/// One benchmark.
 struct Bench {
     name: &'static str,
     measure: fn(&Context) -> anyhow::Result<Vec<Sample>>,
@@ -130,7 +129,7 @@ impl Name {
     }
 }
 
-/// The whole program.
+/// Entry point of the benchmark program.
 pub fn main() -> ExitCode {
     let arguments = match Arguments::try_parse() {
         Ok(arguments) => arguments,
@@ -152,7 +151,7 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// Says whether a target was missed.
+/// Runs the benchmarks and returns whether a target was missed.
 fn run(arguments: &Arguments) -> anyhow::Result<bool> {
     if arguments.name == Name::EchoServer {
         echo::serve()?;
@@ -182,7 +181,7 @@ fn run(arguments: &Arguments) -> anyhow::Result<bool> {
     Ok(reports.iter().flat_map(|report| &report.targets).any(|target| !target.met))
 }
 
-/// Prints one line per seed as it comes; says whether a target was missed.
+/// Prints one line as each seed finishes and returns whether a target was missed.
 fn replay_trace(arguments: &Arguments, nodes: &Path, pods: &Path) -> anyhow::Result<bool> {
     let trace = Trace::read(nodes, pods)?;
     let order = if arguments.queue_aware { Order::QueueAware } else { Order::Arrival };
@@ -206,7 +205,7 @@ fn replay_trace(arguments: &Arguments, nodes: &Path, pods: &Path) -> anyhow::Res
 fn measure(bench: &Bench, context: &Context) -> anyhow::Result<Report> {
     let samples = (bench.measure)(context).with_context(|| format!("bench {}", bench.name))?;
     let summary = Summary::of(&samples);
-    // Figures of a smoke run say that it works, not how well.
+    // A smoke run only shows that the benchmark works, so no targets apply.
     let targets = if context.smoke { Vec::new() } else { (bench.targets)(&summary) };
     let report = Report::new(bench.name, samples, summary, targets);
     eprintln!("{}", table::render(&report));

@@ -1,4 +1,4 @@
-//! What every benchmark is given: how much to do, and where its peers are.
+//! Settings shared by all benchmarks: workload size and location of the peers.
 
 use std::future::Future;
 use std::path::PathBuf;
@@ -21,11 +21,11 @@ impl std::fmt::Display for PeerMissing {
 
 impl std::error::Error for PeerMissing {}
 
-/// What every benchmark is given.
+/// Settings and runtime passed to every benchmark.
 pub struct Context {
     /// How often each case is measured.
     pub runs: u32,
-    /// Only see that it works.
+    /// Run a minimal workload, only to check that the benchmark works.
     pub smoke: bool,
     case: Option<Case>,
     kube_root: Option<PathBuf>,
@@ -49,12 +49,12 @@ impl Context {
         self.case.is_none_or(|only| only == case)
     }
 
-    /// Waits for the end of a future.
+    /// Blocks until the future completes.
     pub fn wait<F: Future>(&self, future: F) -> F::Output {
         self.runtime.block_on(future)
     }
 
-    /// `full`, or `smoke` if this run only sees that it works.
+    /// Returns `smoke` in a smoke run, otherwise `full`.
     pub fn amount<T>(&self, full: T, smoke: T) -> T {
         if self.smoke { smoke } else { full }
     }
@@ -62,7 +62,7 @@ impl Context {
     /// The peers' executables; `None` in a smoke run that names no folder with them.
     ///
     /// # Errors
-    /// [`PeerMissing`] if they are neither there nor can be built.
+    /// [`PeerMissing`] if the executables are missing and cannot be built.
     pub fn peers(&self, wanted: &[Tool]) -> anyhow::Result<Option<Binaries>> {
         match (&self.kube_root, self.smoke) {
             (None, true) => Ok(None),

@@ -23,7 +23,7 @@ use crate::tools::Tool;
 /// Clients at a time.
 const CLIENTS: [usize; 3] = [1, 32, 256];
 
-/// Measures.
+/// Runs the `create` benchmark.
 pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
     let peers = context.peers(&[Tool::Hey, Tool::Etcd, Tool::KubeApiserver])?;
     let mut samples = Vec::new();
@@ -73,7 +73,7 @@ fn figures(role: Role, clients: usize, found: &Found) -> Vec<Sample> {
     ]
 }
 
-/// `hey` where there is one, else our own clients.
+/// Load generator: `hey` if available, otherwise our own clients.
 struct Client<'a> {
     endpoint: Endpoint,
     hey: Option<&'a Binaries>,
@@ -107,7 +107,7 @@ fn found(answers: &Answers) -> Found {
     }
 }
 
-/// What is wanted.
+/// Returns the targets for create rate, latency and errors.
 pub fn targets(summary: &Summary) -> Vec<Target> {
     let theirs_at_one = summary.line("c1", "p50").and_then(|line| line.peer).map(|peer| peer.median);
     let cases = CLIENTS.map(|clients| format!("c{clients}"));

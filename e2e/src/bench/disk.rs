@@ -1,6 +1,6 @@
-//! `disk`: what a replica keeps on disk while its objects change, and change again. 720,000 updates, an hour of 200 a second,
-//! sent as fast as they are taken. The most that any replica's folder held counts. History is told for itself: it is a record
-//! of what was done, grows with it, and has its own limits (1 GiB of audit).
+//! `disk`: disk use of a replica under repeated updates. Sends 720,000 updates (an hour at 200 per second) as fast as
+//! they are accepted and reports the peak size of any replica's folder. History is reported separately: it grows with
+//! every operation and has its own limits (1 GiB of audit).
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -19,27 +19,26 @@ use super::report::{Bound, Role, Sample, Summary, Target};
 use super::subject::front_of;
 use crate::local::{Federation, Options};
 
-/// What is logged before a snapshot is taken, and what is kept of it behind one: the defaults of the product.
+/// Log bytes that trigger a snapshot plus those retained after it, with the product's defaults.
 const CONFIGURED_LOG_BYTES: f64 = (36 << 20) as f64;
-/// How many times state and log together.
+/// Maximum disk use, as a multiple of state size plus log size.
 const MOST: f64 = 2.0;
-/// Between two looks at the folders.
+/// Polling interval for folder sizes.
 const LOOK: Duration = Duration::from_millis(500);
-/// Names of the jobs begin with it.
+/// Prefix of the job names.
 const PREFIX: &str = "change";
 
-/// Bytes of a folder.
+/// Disk use of a folder, in bytes.
 #[derive(Clone, Copy, Debug, Default)]
 struct Held {
-    /// Of everything in it but history, as the file system counts blocks.
+    /// Everything except history, counted by allocated blocks.
     log: u64,
-    /// Of its history.
     history: u64,
-    /// Of its largest finished snapshot: the state.
+    /// Size of the largest finished snapshot.
     state: u64,
 }
 
-/// Measures, once: so many updates are their own average.
+/// Runs the `disk` benchmark once: the many updates already average out noise.
 pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
     let (jobs, updates) = (context.amount(10_000, 50), context.amount(720_000, 200));
     let federation = Federation::start(&Options::default());
@@ -82,7 +81,7 @@ pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
     ])
 }
 
-/// One job after the other gets another label, round after round.
+/// Returns requests that change a label of each job, round-robin.
 fn changes(jobs: u64) -> Requests {
     Arc::new(move |number| Asked {
         method: Method::PUT,
@@ -91,7 +90,7 @@ fn changes(jobs: u64) -> Requests {
     })
 }
 
-/// The most of what was seen before and what is there now, of any folder.
+/// Returns the maximum of `before` and the current size of each folder.
 fn look(folders: &[PathBuf], before: Held) -> Held {
     folders.iter().fold(before, |most, folder| {
         let history = held(&folder.join("history")).log;
@@ -104,7 +103,7 @@ fn look(folders: &[PathBuf], before: Held) -> Held {
     })
 }
 
-/// A file that goes while it is looked at counts nothing.
+/// Measures a folder. Files deleted during the scan count as zero.
 fn held(folder: &Path) -> Held {
     let mut sum = Held::default();
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
@@ -122,7 +121,7 @@ fn held(folder: &Path) -> Held {
     sum
 }
 
-/// What is wanted.
+/// Returns the target for peak disk use.
 pub fn targets(summary: &Summary) -> Vec<Target> {
     summary.worst_target("updates", "disk by state and log", Bound::AtMost(MOST)).into_iter().collect()
 }

@@ -1,5 +1,5 @@
-//! The limit: the HTTP stack of the API port without a hub behind it. A Job is read, completed, checked and printed as the hub
-//! does it, and then forgotten. What Muster takes longer than this is replication, fsync and bookkeeping.
+//! Upper bound for the API: its HTTP stack without a hub. A Job is parsed, defaulted, validated and serialized as in
+//! the hub, then dropped. Muster's extra time is replication, fsync and bookkeeping.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Child, Command, Stdio};
@@ -31,13 +31,13 @@ use super::endpoint::Endpoint;
 /// HTTP/2 streams of one connection, as on the API port.
 const STREAMS_MAX: u32 = 2_048;
 
-/// A running echo.
+/// A running echo server.
 pub struct Echo {
     child: Child,
     endpoint: Endpoint,
 }
 
-/// The line by which it says where it is.
+/// The line that the echo server prints to announce its address.
 #[derive(Serialize, Deserialize)]
 struct Address {
     url: String,
@@ -61,12 +61,10 @@ impl Echo {
         Ok(Echo { child, endpoint })
     }
 
-    /// Its API.
     pub fn endpoint(&self) -> Endpoint {
         self.endpoint.clone()
     }
 
-    /// Its process.
     pub fn pid(&self) -> i32 {
         self.child.id().cast_signed()
     }
@@ -79,7 +77,7 @@ impl Drop for Echo {
     }
 }
 
-/// Is the echo until standard input ends.
+/// Runs the echo server until standard input closes.
 pub fn serve() -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let (tls, ca) = identity_of_localhost()?;

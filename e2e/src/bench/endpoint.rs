@@ -18,18 +18,18 @@ use serde_json::Value;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-/// What a list, watch or create is asked for as.
+/// Media type for list, watch and create requests.
 pub const JSON: &str = "application/json";
 /// A list as kubectl prints it.
 pub const TABLE: &str = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json";
-/// How much a server may send before it is read; as curl allows.
+/// HTTP/2 flow control window, the same as curl's.
 const WINDOW_BYTES: u32 = 10 << 20;
-/// A connection that is silent for so long is asked whether it is there.
+/// Interval and timeout of keep-alive pings.
 const ASK_AFTER: Duration = Duration::from_secs(5);
 /// How long a whole request may take.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Where a server is, whom to trust, and who we are.
+/// A server's address, trusted certificates and bearer token.
 #[derive(Clone)]
 pub struct Endpoint {
     authority: http::uri::Authority,
@@ -45,12 +45,10 @@ pub struct Connection {
     authorization: HeaderValue,
 }
 
-/// A whole answer.
+/// A fully read response.
 #[derive(Debug)]
 pub struct Answer {
-    /// Status.
     pub status: StatusCode,
-    /// Body.
     pub body: Bytes,
 }
 
@@ -68,7 +66,7 @@ impl Endpoint {
         Ok(Endpoint { authority, token: token.to_owned(), tls: TlsConnector::from(Arc::new(config)) })
     }
 
-    /// `https://HOST:PORT`.
+    /// Returns the URL as `https://HOST:PORT`.
     pub fn url(&self) -> String {
         format!("https://{}", self.authority)
     }
@@ -83,7 +81,7 @@ impl Endpoint {
         &self.token
     }
 
-    /// Connects.
+    /// Opens an HTTP/2 connection over TLS.
     pub async fn connect(&self) -> anyhow::Result<Connection> {
         let host = self.authority.host().to_owned();
         let tcp = TcpStream::connect((host.as_str(), self.authority.port_u16().unwrap_or(443))).await?;
@@ -92,7 +90,7 @@ impl Endpoint {
         let (sender, connection) = http2::Builder::new(TokioExecutor::new())
             .initial_stream_window_size(WINDOW_BYTES)
             .initial_connection_window_size(WINDOW_BYTES)
-            // Who only reads would never hear that the other side was cut off and has given the connection up.
+            // Without pings, a reader would never notice that a partitioned server dropped the connection.
             .timer(TokioTimer::new())
             .keep_alive_interval(ASK_AFTER)
             .keep_alive_timeout(ASK_AFTER)
@@ -122,7 +120,7 @@ impl Endpoint {
         self.send(Method::GET, path, Bytes::new()).await
     }
 
-    /// Makes an object.
+    /// Creates an object.
     pub async fn post(&self, path: &str, object: &Value) -> anyhow::Result<Value> {
         self.send(Method::POST, path, object.to_string().into()).await
     }
@@ -145,7 +143,7 @@ impl Endpoint {
         Ok(serde_json::from_slice(&answer.body)?)
     }
 
-    /// Hands on each event of a collection, what is there at first included. Ends with its connection.
+    /// Calls `note` for each watch event, starting with the existing objects, until the connection closes.
     pub async fn watch<E: DeserializeOwned>(
         &self,
         path: &str,
@@ -167,7 +165,7 @@ impl Endpoint {
 }
 
 impl Connection {
-    /// One request and its whole answer.
+    /// Sends a request and reads the whole response.
     pub async fn ask(
         &mut self,
         method: Method,
@@ -180,7 +178,7 @@ impl Connection {
         Ok(Answer { status, body: response.into_body().collect().await?.to_bytes() })
     }
 
-    /// One request; the answer is read as it comes.
+    /// Sends a request and returns the streaming response.
     pub async fn send(
         &mut self,
         method: Method,

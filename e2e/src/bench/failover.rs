@@ -7,12 +7,12 @@ use super::trials::{self, Victims};
 /// Kills of one run; five runs make 200.
 const TRIALS: u32 = 40;
 
-/// Measures.
+/// Runs the `failover` benchmark.
 pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
     trials::measure(Victims::Leader, context.amount(TRIALS, 3), context)
 }
 
-/// What is wanted.
+/// Returns the targets for failover time and lost writes.
 pub fn targets(summary: &Summary) -> Vec<Target> {
     let wanted = [
         summary.median_target("sigkill", "p50", Bound::AtMost(800.0)),

@@ -1,6 +1,6 @@
 //! Medians and percentiles.
 
-/// The value below which `share` of them lie (nearest rank); 0 of nothing.
+/// Returns the nearest-rank percentile, or 0 if `values` is empty.
 pub fn percentile(values: &[f64], share: f64) -> f64 {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);

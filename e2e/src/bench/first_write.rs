@@ -8,17 +8,17 @@ use anyhow::bail;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 
-/// Between two attempts.
+/// Interval between attempts.
 const PAUSE: Duration = Duration::from_millis(10);
-/// How long it may take at all.
+/// Timeout for all attempts together.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The first acknowledged attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FirstWrite {
-    /// Since `start`.
+    /// Time elapsed since `start`.
     pub after: Duration,
-    /// Its number.
+    /// Number of the attempt.
     pub attempt: u32,
 }
 

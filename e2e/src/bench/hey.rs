@@ -1,4 +1,4 @@
-//! `hey`, the load generator that people know, and what its summary says.
+//! Runs the load generator `hey` and parses its summary.
 
 use std::path::Path;
 use std::process::Command;
@@ -8,14 +8,14 @@ use anyhow::{Context as _, bail};
 
 use super::endpoint::Endpoint;
 
-/// What hey found.
+/// The parsed summary of `hey`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Found {
-    /// Of the whole load.
+    /// Duration of the whole load.
     pub seconds: f64,
-    /// Half of the answers took no longer.
+    /// Median response latency.
     pub p50_ms: f64,
-    /// All but one in a hundred took no longer.
+    /// 99th percentile of the response latency.
     pub p99_ms: f64,
     /// Answers by status.
     pub statuses: Vec<(u16, u64)>,
@@ -84,7 +84,7 @@ impl Found {
     }
 }
 
-/// It prints tenths of a millisecond.
+/// Parses seconds into milliseconds, rounded to the 0.1 ms that `hey` prints.
 fn milliseconds(seconds: &str) -> Option<f64> {
     let seconds: f64 = seconds.parse().ok()?;
     Some((seconds * 10_000.0).round() / 10.0)

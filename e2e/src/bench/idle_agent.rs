@@ -37,7 +37,7 @@ pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
         }
         for _ in 0..context.runs {
             let (began, before_ms) = (Instant::now(), cpu_ms(&[agent]));
-            // The figure is defined over this time: it is not a wait for something.
+            // This sleep is the measurement window, not a wait for a condition.
             std::thread::sleep(context.amount(Duration::from_secs(20), Duration::from_millis(50)));
             let percent = (cpu_ms(&[agent]) - before_ms) / began.elapsed().as_secs_f64() / 10.0;
             samples.push(Sample::new(Role::Muster, &case(pods), METRIC, "%", percent));

@@ -1,5 +1,5 @@
-//! A ledger of a million attempts over 30 days, added up: what `muster cost` waits for. The store alone, on a real disk,
-//! without a hub in front.
+//! Time to sum a ledger of a million attempts over 30 days, as for `muster cost`. Measures only the store, on a real
+//! disk, without a hub.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -14,7 +14,7 @@ use super::report::{Bound, Role, Sample, Summary, Target};
 /// Attempts in the ledger, and in a smoke run.
 const RUNS: u64 = 1_000_000;
 const RUNS_SMOKE: u64 = 20_000;
-/// Where time begins, in the middle of a day, so that a question never falls on an edge of the sums.
+/// Start time, in the middle of a day so that queries never align with the precomputed sums.
 const START_MS: u64 = 1_790_000_000_000 + 5 * 3_600_000;
 const SPAN_MS: u64 = 30 * 24 * 3_600_000;
 const NAMESPACES: u64 = 40;
@@ -23,7 +23,7 @@ const CLUSTERS: u64 = 12;
 const BATCH: u64 = 1_000;
 const CASE: &str = "30 days";
 
-/// Fills a store and asks it.
+/// Fills a store and queries it.
 pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
     let folder = std::env::temp_dir().join(format!("muster-bench-ledger-{}", std::process::id()));
     let measured = measure_in(&folder, context);
@@ -64,7 +64,7 @@ fn measure_in(folder: &std::path::Path, context: &Context) -> anyhow::Result<Vec
     Ok(samples)
 }
 
-/// One attempt, of those that are spread evenly over the time.
+/// Returns the booking of one attempt. Attempts are spread evenly over the period.
 fn booking(number: u64, runs: u64) -> Item {
     let time = TimeMs(START_MS + number * (SPAN_MS / runs));
     let run = Run {
@@ -97,7 +97,7 @@ fn sample(metric: &str, unit: &'static str, value: f64) -> Sample {
     Sample::new(Role::Muster, CASE, metric, unit, value)
 }
 
-/// What is wanted.
+/// Returns the target for query time.
 pub fn targets(summary: &Summary) -> Vec<Target> {
     summary.median_target(CASE, "by namespace", Bound::AtMost(300.0)).into_iter().collect()
 }

@@ -1,5 +1,5 @@
-//! `list`: 30,000 Jobs in one answer, as JSON and as the Table that kubectl prints. What it takes until the last byte is
-//! there, and what CPU the servers spend on it.
+//! `list`: 30,000 Jobs in one response, as JSON and as the Table that kubectl prints. Measures time to last byte and
+//! server CPU.
 
 use std::time::Instant;
 
@@ -17,10 +17,10 @@ use super::report::{Bound, Role, Sample, Summary, Target};
 use super::subject::Subject;
 use crate::tools::Tool;
 
-/// How they are asked for.
+/// Case names with their Accept headers.
 const SHAPES: [(&str, &str); 2] = [("json", JSON), ("table", TABLE)];
 
-/// Measures.
+/// Runs the `list` benchmark.
 pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
     let peers = context.peers(&[Tool::Etcd, Tool::KubeApiserver])?;
     let jobs = context.amount(30_000, 300);
@@ -81,7 +81,7 @@ fn lists(
     ])
 }
 
-/// What is wanted.
+/// Returns the targets for list time and server CPU.
 pub fn targets(summary: &Summary) -> Vec<Target> {
     let figures = SHAPES.iter().flat_map(|(case, _)| [(*case, "wall"), (*case, "server CPU")]);
     figures.filter_map(|(case, metric)| summary.ratio_target(case, metric, Bound::AtMost(0.2))).collect()

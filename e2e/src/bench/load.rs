@@ -17,16 +17,15 @@ use super::endpoint::{Connection, Endpoint, JSON};
 pub struct Load {
     /// Clients at a time, over one connection as `hey -h2` does it.
     pub clients: usize,
-    /// When to end.
     pub until: Until,
 }
 
-/// When to end.
+/// Stop condition of a load.
 #[derive(Clone, Copy, Debug)]
 pub enum Until {
-    /// After so many requests.
+    /// Stop after this many requests.
     Requests(u64),
-    /// After so long.
+    /// Stop after this duration.
     Elapsed(Duration),
 }
 
@@ -36,23 +35,21 @@ pub type Bodies = Arc<dyn Fn(u64) -> Bytes + Send + Sync>;
 /// The nth request.
 pub type Requests = Arc<dyn Fn(u64) -> Asked + Send + Sync>;
 
-/// One request.
+/// A request to send.
 #[derive(Clone, Debug)]
 pub struct Asked {
-    /// Its verb.
     pub method: Method,
-    /// Its path.
     pub path: String,
-    /// Its body, JSON.
+    /// The JSON body.
     pub body: Bytes,
 }
 
-/// What came back.
+/// Response statistics of a load.
 #[derive(Clone, Debug, Default)]
 pub struct Answers {
-    /// Of the whole load.
+    /// Duration of the whole load.
     pub seconds: f64,
-    /// Of each answer.
+    /// Latency of each response.
     pub latencies_ms: Vec<f64>,
     /// Answers by status.
     pub statuses: BTreeMap<u16, u64>,
@@ -141,7 +138,7 @@ impl Client {
             let start = Instant::now();
             let asked = (self.requests)(number);
             let Ok(answer) = self.connection.ask(asked.method, &asked.path, JSON, asked.body).await else {
-                // The connection is gone, and with it the other clients'.
+                // The connection, which all clients share, is closed.
                 answers.errors += 1;
                 break;
             };

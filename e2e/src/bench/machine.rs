@@ -1,11 +1,11 @@
-//! Where a benchmark runs, and what it was built from.
+//! The machine and commit that a benchmark runs on.
 
 use std::process::Command;
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use serde::Serialize;
 
-/// The machine.
+/// Resources of the benchmark host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Machine {
     /// Cores this process may use.
@@ -15,7 +15,7 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// This one.
+    /// Reads the resources of the local machine.
     pub fn here() -> Machine {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let text = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();

@@ -1,5 +1,5 @@
-//! `memory`: what a job costs in memory, 30 s after the last acknowledgement, when the log has been compacted. Of Muster's
-//! replicas the worst one counts; of the peer the API server and etcd together.
+//! `memory`: memory per job, 30 s after the last acknowledgement, when the log has been compacted. Reports the worst
+//! replica for Muster, and API server plus etcd for the peer.
 
 use std::time::Duration;
 
@@ -15,10 +15,10 @@ use super::report::{Bound, Role, Sample, Summary, Target};
 use super::subject::Subject;
 use crate::tools::Tool;
 
-/// What is wanted, in bytes per job.
+/// Memory target, in bytes per job.
 const MOST_BYTES: f64 = 2_500.0;
 
-/// Measures.
+/// Runs the `memory` benchmark.
 pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
     let peers = context.peers(&[Tool::Etcd, Tool::KubeApiserver])?;
     let mut samples = Vec::new();
@@ -48,7 +48,7 @@ fn bytes_per_job(
     let answers = context.wait(load::post(&subject.endpoint()?, JOBS, load, bodies, &bar))?;
     let created = answers.of(StatusCode::CREATED);
     ensure!(created == jobs, "{created} of {jobs} jobs were created: {:?}", answers.statuses);
-    // The figure is defined at this moment: it is not a wait for something.
+    // This delay is part of the metric's definition, not a wait for a condition.
     std::thread::sleep(context.amount(Duration::from_secs(30), Duration::ZERO));
     let grown = resident(subject).into_iter().zip(before).map(|(now, then)| now - then);
     let worst = grown.max_by(f64::total_cmp).unwrap_or_default();
@@ -61,7 +61,7 @@ fn resident(subject: &Subject) -> Vec<f64> {
     stores.iter().map(|pids| pids.iter().map(|pid| rss_bytes(*pid) as f64).sum()).collect()
 }
 
-/// What is wanted.
+/// Returns the targets for memory per job.
 pub fn targets(summary: &Summary) -> Vec<Target> {
     let cases = ["posted", "applied"];
     cases

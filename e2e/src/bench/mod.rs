@@ -1,4 +1,4 @@
-//! Benchmarks of the real thing, beside its peers, in one run.
+//! Benchmarks that measure the real product and its peers in the same run.
 //!
 //! ```text
 //!  command --Context--> create, list, memory, disk, failover, restart_all, submit, placement, ledger, openb, replan, kube --Samples--> Report -> table, JSON
@@ -7,8 +7,8 @@
 //!  Subject = muster (`muster up`, 3 replicas, fsync) | peer (kube-apiserver + etcd) | limit (echo of the HTTP stack)
 //! ```
 //!
-//! A benchmark is one file: it measures, and says which figures it wants. Everything runs on loopback, in temporary folders,
-//! and is gone when it ends. Nothing here is used by the product.
+//! Each benchmark is one file with its measurement and targets. Everything runs on loopback in temporary folders and is
+//! cleaned up afterwards. The product uses none of this code.
 
 mod bodies;
 mod command;

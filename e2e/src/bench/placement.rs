@@ -19,7 +19,7 @@ pub(super) const NOW: TimeMs = TimeMs(1_795_171_445_000);
 const MODELS: [&str; 3] = ["NVIDIA-A100-SXM4-80GB", "NVIDIA-H100-80GB-HBM3", "NVIDIA-L4"];
 const REGIONS: u64 = 20;
 
-/// Measures.
+/// Runs the `placement` benchmark.
 pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
     let (clusters, jobs) = context.amount((1_000, 50_000), (50, 1_000));
     let bar = progress::bar("queues placed", u64::from(context.runs));
@@ -55,7 +55,7 @@ fn drained(clusters: u64, jobs: u64, seed: u64) -> Vec<Sample> {
     ]
 }
 
-/// What is stored, as apply would have it.
+/// The stored objects, as apply would maintain them, and their placement view.
 pub(super) struct Fleet {
     objects: std::collections::BTreeMap<Key, Arc<Object>>,
     pub(super) view: View,
@@ -102,13 +102,13 @@ impl Fleet {
         self.objects.get(key)?.cluster()
     }
 
-    /// What apply does with a plan, as far as the view sees it.
+    /// Notes a plan in the view and commits it.
     pub(super) fn apply(&mut self, found: &PlacementPlan) {
         self.view.note(found);
         self.commit(found);
     }
 
-    /// What apply does with a plan that the view was told of.
+    /// Simulates apply for a plan that the view has already noted.
     pub(super) fn commit(&mut self, found: &PlacementPlan) {
         for (key, _, assignment) in &found.plan.assignments {
             let member = Key::cluster(assignment.member.as_str());
@@ -213,7 +213,7 @@ pub(super) fn queued(spec: &Arc<JobSpec>, order: u64) -> Status {
     Status::Job(Box::new(Job::new(spec, TimeMs(NOW.0 - 1_000_000 + order))))
 }
 
-/// No figure is asked for yet; it is measured so that one can be.
+/// Returns no targets yet; the measurements will serve to set one.
 pub fn targets(_: &Summary) -> Vec<Target> {
     Vec::new()
 }

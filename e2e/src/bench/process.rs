@@ -1,4 +1,4 @@
-//! Processes: what they cost, and children that end with us.
+//! Resource use of processes, and child processes that stop on drop.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -12,10 +12,10 @@ use anyhow::Context as _;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, SysconfVar, sysconf};
 
-/// How long a child may take to end by itself.
+/// Grace period between SIGTERM and SIGKILL.
 const GOODBYE: Duration = Duration::from_secs(5);
 
-/// CPU time of processes since their start, in ms; their ended threads and waited-for children are not left out.
+/// Returns the CPU time of the processes since their start, in ms, including their exited threads.
 pub fn cpu_ms(pids: &[i32]) -> f64 {
     let ticks_per_second = sysconf(SysconfVar::CLK_TCK).ok().flatten().unwrap_or(100);
     let ticks: u64 = pids.iter().map(|pid| cpu_ticks(*pid)).sum();
@@ -34,7 +34,7 @@ pub fn rss_bytes(pid: i32) -> u64 {
     told_bytes(pid, "VmRSS:")
 }
 
-/// What of it is the process's own. The rest is code and files, which the kernel takes back when others need memory.
+/// Returns the anonymous resident bytes of a process. Excludes code and files, which the kernel can reclaim.
 pub fn own_bytes(pid: i32) -> u64 {
     told_bytes(pid, "RssAnon:")
 }
@@ -46,12 +46,12 @@ fn told_bytes(pid: i32, what: &str) -> u64 {
     kib.unwrap_or_default() << 10
 }
 
-/// A folder that goes when it is dropped.
+/// A temporary folder that is deleted on drop.
 #[derive(Debug)]
 pub struct Folder(PathBuf);
 
 impl Folder {
-    /// A new one under the system's temporary folder.
+    /// Creates a folder under the system's temporary folder.
     pub fn new(what: &str) -> anyhow::Result<Folder> {
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let name =
@@ -61,7 +61,6 @@ impl Folder {
         Ok(Folder(path))
     }
 
-    /// Where it is.
     pub fn path(&self) -> &Path {
         &self.0
     }
@@ -81,7 +80,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts a program; what it prints goes to `log`, behind what is there.
+    /// Starts a program and appends its output to `log`.
     pub fn start(program: &Path, arguments: &[impl AsRef<OsStr>], log: &Path) -> anyhow::Result<Server> {
         let file = File::options().create(true).append(true).open(log)?;
         let child = Command::new(program)
@@ -94,12 +93,10 @@ impl Server {
         Ok(Server { child, log: log.to_owned() })
     }
 
-    /// Its id.
     pub fn pid(&self) -> i32 {
         self.child.id().cast_signed()
     }
 
-    /// Whether it has not ended.
     pub fn is_running(&mut self) -> bool {
         matches!(self.child.try_wait(), Ok(None))
     }
@@ -110,7 +107,7 @@ impl Server {
         let _ = self.child.wait();
     }
 
-    /// The end of what it printed.
+    /// Returns the last 20 lines of the log.
     pub fn last_words(&self) -> String {
         let text = std::fs::read(&self.log).unwrap_or_default();
         let text = String::from_utf8_lossy(&text).into_owned();
@@ -133,11 +130,11 @@ impl Drop for Server {
     }
 }
 
-/// Above the blocks that `muster up` draws, and below what systems give to outgoing connections: until a server listens there,
-/// nobody else does.
+/// Ports above the blocks of `muster up` and below the ephemeral range, so that nothing takes one before its server
+/// binds it.
 const FREE_PORTS: std::ops::Range<u16> = 30_000..32_700;
 
-/// A TCP port of 127.0.0.1 that is free now. No call gets that of another of this process.
+/// Returns a free TCP port on 127.0.0.1. Calls within one process get different ports.
 pub fn free_port() -> anyhow::Result<u16> {
     static NEXT: LazyLock<AtomicU16> =
         LazyLock::new(|| AtomicU16::new(muster_controller::random_id() as u16));

@@ -2,7 +2,7 @@
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-/// A bar over so many steps.
+/// Creates a progress bar of length `steps`.
 pub fn bar(what: &str, steps: u64) -> ProgressBar {
     let style =
         ProgressStyle::with_template("{msg:40} {bar:30} {pos}/{len} {elapsed}").expect("a fixed template");

@@ -1,6 +1,6 @@
-//! `replan`: what a change costs while many jobs wait: one more job, and room that comes free at one member. From the event to
-//! the fleet at rest again, by the engine alone. A change must cost what changed, not what waits; beside it, what it costs to look
-//! at all that waits.
+//! `replan`: engine time from a change (a new job, or freed capacity on one member) until nothing is left to plan, with
+//! many jobs queued. The cost must depend on the change, not on the queue length. A full replan is measured for
+//! comparison.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -21,19 +21,19 @@ const ONE_P50: &str = "one more job, p50";
 const ONE_P99: &str = "one more job, p99";
 const ROOM_P50: &str = "room at a member, p50";
 const ROOM_P99: &str = "room at a member, p99";
-/// Plans for all that waits, beside those for what changed.
+/// Number of full replans measured for comparison.
 const FULL: u64 = 3;
 
-/// What is planned again after a change.
+/// The scope of replanning after a change.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Scope {
-    /// What Muster does.
+    /// Incremental, as in Muster.
     WhatChanged,
-    /// What a planner does that knows no changes: the peer.
+    /// The whole queue, as in a planner that does not track changes: the peer.
     Everything,
 }
 
-/// Measures.
+/// Runs the `replan` benchmark.
 pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
     let waiting = context.amount(100_000, 500);
     let changes = context.amount(300, 5);
@@ -79,7 +79,7 @@ fn changed(case: &str, waiting: u64, changes: u64, seed: u64) -> Vec<Sample> {
     ]
 }
 
-/// A fleet in which so many jobs wait, or run if there is room.
+/// Returns a fleet with `waiting` queued jobs.
 fn filled(case: &str, waiting: u64, draw: &mut SplitMix64, seed: u64) -> Fleet {
     let mut fleet = Fleet::new(CLUSTERS, if case == ALIKE { waiting } else { 0 }, seed);
     for number in 0..if case == DIFFERENT { waiting } else { 0 } {
@@ -95,7 +95,7 @@ fn fleet_at_rest(fleet: &mut Fleet) {
     }
 }
 
-/// Milliseconds from a change until nothing is left to plan, with what was planned committed and taken in.
+/// Returns the milliseconds from a change until all resulting plans are committed and nothing is left to plan.
 fn replanned(fleet: &mut Fleet, (key, status): (Key, Status), scope: Scope) -> f64 {
     let start = Instant::now();
     fleet.put(key, status);
@@ -106,7 +106,7 @@ fn replanned(fleet: &mut Fleet, (key, status): (Key, Status), scope: Scope) -> f
     start.elapsed().as_secs_f64() * 1000.0
 }
 
-/// A job like no other: each may be active for another time.
+/// Returns a job spec made unique by its active deadline.
 fn unlike(draw: &mut SplitMix64, number: u64) -> Arc<JobSpec> {
     Arc::new(JobSpec { active_deadline: Some(DurationMs::from_secs(100_000 + number)), ..job_spec(draw) })
 }

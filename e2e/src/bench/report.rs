@@ -7,30 +7,25 @@ use serde::{Serialize, Serializer};
 use super::figures::median;
 use super::machine::{self, Machine};
 
-/// Who was measured.
+/// The system that was measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// Us.
     Muster,
-    /// What people use today.
+    /// The established system used for comparison.
     Peer,
-    /// What could be reached at best.
+    /// The best achievable result.
     Limit,
 }
 
 /// One figure of one run.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Sample {
-    /// Whose.
     pub subject: Role,
-    /// Under which circumstances.
+    /// Name of the scenario.
     pub case: String,
-    /// What.
     pub metric: String,
-    /// In which unit.
     pub unit: &'static str,
-    /// How much.
     #[serde(serialize_with = "rounded")]
     pub value: f64,
 }
@@ -38,36 +33,30 @@ pub struct Sample {
 /// Median, smallest and largest of the runs.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Spread {
-    /// The middle one.
     #[serde(serialize_with = "rounded")]
     pub median: f64,
-    /// The smallest.
     #[serde(serialize_with = "rounded")]
     pub min: f64,
-    /// The largest.
     #[serde(serialize_with = "rounded")]
     pub max: f64,
 }
 
-/// One metric of one case, for all who were measured.
+/// One metric of one case, for all measured systems.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Line {
-    /// Under which circumstances.
+    /// Name of the scenario.
     pub case: String,
-    /// What.
     pub metric: String,
-    /// In which unit.
     pub unit: &'static str,
-    /// Us.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub muster: Option<Spread>,
-    /// What people use today.
+    /// Results of the established system used for comparison.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peer: Option<Spread>,
-    /// What could be reached at best.
+    /// The best achievable results.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub limit: Option<Spread>,
-    /// Our median by theirs.
+    /// Muster's median divided by the peer's.
     #[serde(skip_serializing_if = "Option::is_none", serialize_with = "maybe_rounded")]
     pub ratio: Option<f64>,
 }
@@ -77,17 +66,15 @@ pub struct Line {
 #[serde(transparent)]
 pub struct Summary(pub Vec<Line>);
 
-/// A figure that is wanted, and whether it was reached.
+/// A performance target and whether it was met.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Target {
-    /// Which.
     pub name: String,
     /// `>= 3`, `<= 0.8`, `< peer`.
     pub want: String,
-    /// The figure.
+    /// The measured value.
     #[serde(serialize_with = "rounded")]
     pub got: f64,
-    /// Whether it is as wanted.
     pub met: bool,
 }
 
@@ -102,20 +89,18 @@ pub enum Bound {
     Below(f64),
 }
 
-/// What a benchmark found.
+/// The results of a benchmark.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
-    /// Its name.
+    /// Name of the benchmark.
     pub bench: &'static str,
     /// The commit it was built from, with `-dirty` if the checkout differs from it.
     pub commit: String,
-    /// Where it ran.
     pub machine: Machine,
     /// Every figure of every run.
     pub runs: Vec<Sample>,
-    /// Their medians.
+    /// Medians over the runs.
     pub summary: Summary,
-    /// What was wanted.
     pub targets: Vec<Target>,
 }
 
@@ -127,7 +112,6 @@ impl Report {
 }
 
 impl Sample {
-    /// A figure.
     pub fn new(subject: Role, case: &str, metric: &str, unit: &'static str, value: f64) -> Sample {
         Sample { subject, case: case.to_owned(), metric: metric.to_owned(), unit, value }
     }
@@ -166,7 +150,7 @@ impl Summary {
         Some(Target::new(&format!("{case} {metric}, {}, worst run", line.unit), bound, line.muster?.max))
     }
 
-    /// A target on our median by theirs.
+    /// Returns a target on Muster's median divided by the peer's.
     pub fn ratio_target(&self, case: &str, metric: &str, bound: Bound) -> Option<Target> {
         let ratio = self.line(case, metric)?.ratio?;
         Some(Target::new(&format!("{case} {metric}, ours / theirs"), bound, ratio))
@@ -189,7 +173,7 @@ impl Line {
 }
 
 impl Target {
-    /// Judges a figure.
+    /// Checks a measured value against a bound.
     pub fn new(name: &str, bound: Bound, got: f64) -> Target {
         let (want, met) = match bound {
             Bound::AtLeast(least) => (format!(">= {least}"), got >= least),
@@ -200,7 +184,7 @@ impl Target {
     }
 }
 
-/// Three decimals are more than any of these figures is good for.
+/// Rounds to three decimals, which exceeds the precision of any measurement.
 fn rounded<S: Serializer>(value: &f64, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_f64((value * 1000.0).round() / 1000.0)
 }

@@ -8,12 +8,12 @@ use super::trials::{self, Victims};
 /// Kills of one run.
 const TRIALS: u32 = 40;
 
-/// Measures.
+/// Runs the `restart-all` benchmark.
 pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
     trials::measure(Victims::All, context.amount(TRIALS, 2), context)
 }
 
-/// What is wanted.
+/// Returns the targets for recovery time and lost writes.
 pub fn targets(summary: &Summary) -> Vec<Target> {
     let wanted = [
         summary.median_target("sigkill", "p50", Bound::AtMost(400.0)),

@@ -7,12 +7,11 @@ use std::time::{SystemTime, UNIX_EPOCH};
 pub struct Moment(pub u128);
 
 impl Moment {
-    /// Now.
     pub fn now() -> Moment {
         Moment(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos())
     }
 
-    /// As `date +%s%N` prints it.
+    /// Parses the output of `date +%s%N`.
     pub fn parse(text: &str) -> Option<Moment> {
         text.trim().parse().ok().map(Moment)
     }

@@ -1,4 +1,4 @@
-//! Who is measured, behind one face: an API over HTTPS with a token, and the processes that serve it.
+//! Common interface of the measured systems: an HTTPS API with a token, and the processes that serve it.
 
 use anyhow::Context as _;
 use muster::client::Kubeconfig;
@@ -21,7 +21,7 @@ pub enum Subject {
 }
 
 impl Subject {
-    /// Starts one; waits until it serves. `None` if there is no peer in this run.
+    /// Starts the subject and waits until it is ready. Returns `None` for a peer if this run has none.
     pub fn start(role: Role, peers: Option<&Binaries>, context: &Context) -> anyhow::Result<Option<Subject>> {
         Ok(match (role, peers) {
             (Role::Muster, _) => Some(Subject::Muster(Box::new(Federation::start(&Options::default())))),
@@ -31,7 +31,6 @@ impl Subject {
         })
     }
 
-    /// Who it is.
     pub fn role(&self) -> Role {
         match self {
             Subject::Muster(_) => Role::Muster,
@@ -40,7 +39,7 @@ impl Subject {
         }
     }
 
-    /// Its API, as an administrator with a token.
+    /// Returns the API endpoint with an administrator's token.
     pub fn endpoint(&self) -> anyhow::Result<Endpoint> {
         match self {
             Subject::Muster(federation) => front_of(federation),

@@ -1,5 +1,5 @@
-//! `submit-to-run`: an idle federation, one job at a time. From POST to the moment that the job's own process read the clock,
-//! and on the way: the acknowledgement, and when a watch told that it was placed and that it runs.
+//! `submit-to-run`: one job at a time on an idle federation. Measures from POST until the job's process reads the
+//! clock, and also until the acknowledgement and the watch events for placed and running.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -33,7 +33,7 @@ struct Steps {
     running: f64,
 }
 
-/// When a watch told something of a job first.
+/// Times at which a watch first reported each state of a job.
 #[derive(Clone, Copy, Debug, Default)]
 struct Told {
     placed: Option<Moment>,
@@ -43,7 +43,7 @@ struct Told {
 
 type Watched = Arc<Mutex<BTreeMap<String, Told>>>;
 
-/// Measures.
+/// Runs the `submit-to-run` benchmark.
 pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
     let jobs: u32 = context.amount(50, 5);
     let federation = Federation::start(&Options::default());
@@ -100,7 +100,7 @@ async fn submit(endpoint: &Endpoint, watched: &Watched, folder: &Path, name: &st
     })
 }
 
-/// Notes when a job was told first as placed, running and complete.
+/// Records when a job was first reported as placed, running and complete.
 fn note(event: &Value, watched: &Watched) {
     let job = &event["object"];
     let Some(name) = job["metadata"]["name"].as_str() else { return };
@@ -131,7 +131,7 @@ fn figures(steps: &[Steps]) -> Vec<Sample> {
     [acknowledged, placed, process, running].concat()
 }
 
-/// What is wanted.
+/// Returns the target for the time until the job's process runs.
 pub fn targets(summary: &Summary) -> Vec<Target> {
     summary.median_target("process", "p50", Bound::AtMost(50.0)).into_iter().collect()
 }

@@ -1,4 +1,4 @@
-//! A report as people read it.
+//! Renders a report as a text table.
 
 use super::report::{Line, Report, Spread, Target};
 
@@ -35,7 +35,7 @@ fn verdict(target: &Target) -> String {
     format!("{met} {}: want {}, got {}\n", target.name, target.want, number(target.got))
 }
 
-/// Three digits that count.
+/// Formats a number with about three significant digits.
 fn number(value: f64) -> String {
     match value.abs() {
         0.0 => "0".to_owned(),

@@ -22,23 +22,22 @@ use super::subject::front_of;
 use crate::local::{Federation, Options, until_within};
 use crate::tools::Tool;
 
-/// After this long a supervisor that backs off has forgotten the last death.
+/// Time after which the supervisor resets its restart backoff.
 const SETTLED: Duration = Duration::from_millis(5_200);
-/// How long a group may take to be whole again.
+/// Timeout for a group to recover.
 const HEALED: Duration = Duration::from_secs(60);
 /// Writes right before each kill, which must survive it.
 const WRITES_BEFORE: u32 = 10;
 
-/// Who is killed.
+/// The members to kill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Victims {
-    /// The leader.
     Leader,
     /// All members at once.
     All,
 }
 
-/// What a series of trials found.
+/// The results of a series of trials.
 struct Found {
     milliseconds: Vec<f64>,
     acknowledged: usize,
@@ -77,11 +76,11 @@ fn figures(role: Role, found: &Found) -> Vec<Sample> {
 
 /// A group of three that can be killed and written to.
 trait Group {
-    /// Waits until all members are there and know everything.
+    /// Waits until all members are up and have caught up.
     async fn heal(&mut self) -> anyhow::Result<()>;
-    /// Kills with SIGKILL; the dead are started again at once. Gives the moment right before.
+    /// Sends SIGKILL to the victims, which restart at once. Returns the time just before the kill.
     async fn kill(&mut self, victims: Victims) -> anyhow::Result<Instant>;
-    /// Writes something under a name; `Ok` means that it is kept.
+    /// Writes a value under a name. `Ok` means that the write was acknowledged.
     async fn write(&self, name: &str) -> anyhow::Result<()>;
     /// Whether a name is there.
     async fn has(&self, name: &str) -> anyhow::Result<bool>;

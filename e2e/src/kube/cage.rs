@@ -1,4 +1,4 @@
-//! Network, mount and PID namespaces of one cluster. When the first process goes, the kernel kills all others.
+//! Network, mount and PID namespaces of one cluster. When the first process exits, the kernel kills all others.
 
 use std::fs::File;
 use std::io;
@@ -11,24 +11,24 @@ use nix::sched::{CloneFlags, setns, unshare};
 
 use crate::local::Namespace;
 
-/// Folders of the machine that a cluster writes to: each has its own there.
+/// Host folders that a cluster writes to. Each cluster mounts its own tmpfs over them.
 const OWN_FOLDERS: [&str; 4] = ["/run", "/var/log", "/var/lib/cni", KUBELET];
-/// Where every kubelet has the socket of its device plugins, whatever else it is told.
+/// Every kubelet keeps its device plugin socket under this folder, regardless of its flags.
 const KUBELET: &str = "/var/lib/kubelet";
 
-/// The namespaces.
+/// The network, mount and PID namespaces of a cluster.
 pub struct Cage {
     network: Namespace,
     mounts: File,
     pids: File,
-    /// Reads its input until that ends, which it does with us.
+    /// PID 1 of the namespace. Exits when its stdin closes, which happens when this process exits.
     first: Child,
 }
 
 impl Cage {
-    /// One around a network namespace.
+    /// Adds mount and PID namespaces to a network namespace.
     pub fn new(network: Namespace) -> anyhow::Result<Cage> {
-        // A mount needs a place; the kubelet would make it too.
+        // The mount point must exist; the kubelet would create it anyway.
         std::fs::create_dir_all(KUBELET).context(KUBELET)?;
         let (mounts, pids, first) = network.inside(apart).context("namespaces of a cluster")?;
         let cage = Cage { network, mounts, pids, first };
@@ -42,7 +42,7 @@ impl Cage {
     /// Starts a process inside.
     pub fn spawn(&self, command: &mut Command) -> io::Result<Child> {
         self.network.inside(|| {
-            // Of this thread only, which ends here.
+            // Affects only this short-lived thread.
             unshare(CloneFlags::CLONE_FS)?;
             setns(self.mounts.as_fd(), CloneFlags::CLONE_NEWNS)?;
             setns(self.pids.as_fd(), CloneFlags::CLONE_NEWPID)?;
@@ -71,7 +71,7 @@ impl Drop for Cage {
     }
 }
 
-/// In a thread of its own: mounts apart, then a first process in a PID namespace.
+/// Creates the mount and PID namespaces and starts their first process. Must run on its own thread.
 fn apart() -> anyhow::Result<(File, File, Child)> {
     const NONE: Option<&str> = None;
     unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWPID)?;

@@ -1,4 +1,4 @@
-//! The certificates of one cluster: an authority, its API server's, and one for the way from the API server to kubelets.
+//! The certificates of one cluster: CA, API server, and the API server's client certificate for kubelets.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,11 +11,11 @@ use rcgen::{
 /// Where Pods reach the API server: the first address of the range for Services.
 pub(super) const SERVICE: &str = "10.96.0.1";
 
-/// Files in one folder.
+/// A folder of certificates and keys.
 pub struct Certificates(PathBuf);
 
 impl Certificates {
-    /// Makes them for an API server at this address.
+    /// Generates the certificates for an API server at `address`.
     pub fn make(folder: &Path, address: &str) -> anyhow::Result<Certificates> {
         fs::create_dir_all(folder)?;
         let mut params = CertificateParams::default();
@@ -33,7 +33,7 @@ impl Certificates {
         Ok(Certificates(folder.to_owned()))
     }
 
-    /// A file of them.
+    /// Returns the path of a certificate or key file.
     pub fn file(&self, name: &str) -> String {
         self.0.join(name).display().to_string()
     }

@@ -1,10 +1,10 @@
-//! The cgroups that a kubelet makes its pods' below: two kubelets must not share one.
+//! The root cgroups for a kubelet's pods. Two kubelets must not share one.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 const ROOT: &str = "/sys/fs/cgroup";
-/// Controllers that a kubelet wants, where they are mounted one by one.
+/// Controllers that a kubelet needs when they are mounted separately (cgroup v1).
 const CONTROLLERS: [&str; 12] = [
     "memory",
     "cpu",
@@ -20,18 +20,18 @@ const CONTROLLERS: [&str; 12] = [
     "net_cls",
 ];
 
-/// A cgroup in all hierarchies, removed with all below it when the guard goes.
+/// A cgroup in all hierarchies, removed with its descendants on drop.
 pub struct Cgroups {
     name: String,
 }
 
 impl Cgroups {
-    /// Makes it.
+    /// Creates the cgroup in every hierarchy.
     pub fn make(name: &str) -> std::io::Result<Cgroups> {
         for hierarchy in hierarchies() {
             let folder = hierarchy.join(name);
             fs::create_dir_all(&folder)?;
-            // Without them no process may be put into a cpuset.
+            // A cpuset accepts no process until these are set.
             for file in ["cpuset.cpus", "cpuset.mems"].iter().filter(|_| hierarchy.ends_with("cpuset")) {
                 fs::write(folder.join(file), fs::read(hierarchy.join(file))?)?;
             }
@@ -39,7 +39,7 @@ impl Cgroups {
         Ok(Cgroups { name: name.to_owned() })
     }
 
-    /// What a kubelet calls it.
+    /// Returns the cgroup path for the kubelet's configuration.
     pub fn path(&self) -> String {
         format!("/{}", self.name)
     }
@@ -62,7 +62,7 @@ pub fn sweep(prefix: &str) {
     }
 }
 
-/// One that holds a process cannot be removed, and stays.
+/// Removes a cgroup recursively. Cgroups that still hold a process remain.
 fn remove(folder: &Path) {
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
         if entry.file_type().is_ok_and(|kind| kind.is_dir()) {

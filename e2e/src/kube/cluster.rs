@@ -17,47 +17,47 @@ use crate::bench::Endpoint;
 use crate::local::Namespace;
 use crate::tools::{self, Tool};
 
-/// Of the administrator, who is in `system:masters`.
+/// Token of the administrator, a member of `system:masters`.
 const TOKEN: &str = "kube-test";
-/// Of the agent, who may do what its manifest says.
+/// Token of the agent, with the permissions from its manifest.
 const AGENT_TOKEN: &str = "kube-agent";
-/// As the service account of that manifest.
+/// The agent's user name: the service account in its manifest.
 const AGENT: &str = "system:serviceaccount:muster-system:muster-agent";
-/// The feature by which Pods ask for devices of DRA drivers as for those of device plugins.
+/// Feature gate that lets Pods request DRA devices like device plugin resources.
 pub(super) const DEVICES_BY_RESOURCE: &str = "DRAExtendedResource";
 /// How long a cluster may take to serve on a busy machine.
 const READY: Duration = Duration::from_secs(120);
-/// Between two looks.
+/// Polling interval for readiness.
 const LOOK: Duration = Duration::from_millis(50);
 
-/// What one is made of.
+/// The settings of a cluster.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// Its name, and that of its context.
+    /// Name of the cluster and of its kubeconfig context.
     pub name: String,
-    /// From 1 on; the API server is at 10.77.NUMBER.2.
+    /// Starts at 1; the API server is at 10.77.NUMBER.2.
     pub number: u8,
-    /// Where its files go.
+    /// Folder for the cluster's files.
     pub folder: PathBuf,
     /// The prefix of its cgroup.
     pub cgroup: String,
 }
 
-/// A running cluster. Dropped, all of it goes.
+/// A running cluster, torn down on drop.
 pub struct Cluster {
-    /// What it was made by.
+    /// The settings that the cluster was started with.
     pub plan: Plan,
-    /// Its API, as the administrator.
+    /// API endpoint with the administrator's token.
     pub api: Endpoint,
     parts: Vec<Part>,
-    // In this order: processes, then what only they held.
+    // Drop order matters: processes first, then the resources they held.
     cage: Cage,
     _node: Node,
     spare: Option<Spare>,
 }
 
 impl Cluster {
-    /// Starts one and waits until its Node is ready; with a network for it, a second one too.
+    /// Starts a cluster and waits until its Node is ready. Adds a second Node if `spare` is given.
     pub async fn start(plan: Plan, network: Namespace, spare: Option<Namespace>) -> anyhow::Result<Cluster> {
         let folder = plan.folder.clone();
         let address = format!("10.77.{}.2", plan.number);
@@ -111,7 +111,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// The certificate that its API server is trusted by.
+    /// Returns the API server's CA certificate.
     pub fn ca(&self) -> anyhow::Result<Vec<u8>> {
         Ok(std::fs::read(self.plan.folder.join("pki/ca.crt"))?)
     }
@@ -121,7 +121,7 @@ impl Cluster {
         AGENT_TOKEN
     }
 
-    /// Starts again what has died, but not what is held.
+    /// Restarts dead components, except those that a test holds down.
     pub fn supervise(&mut self) -> anyhow::Result<()> {
         self.spare.as_mut().map_or(Ok(()), Spare::supervise)?;
         let mut changed = false;
@@ -140,7 +140,7 @@ impl Cluster {
     }
 }
 
-/// Pods of a cage reach the API server by the address of its Service: all that is needed of kube-proxy.
+/// Routes the Service address to the API server for Pods, the only function of kube-proxy that tests need.
 pub(super) fn lead_to_api(cage: &Cage, address: &str) -> anyhow::Result<()> {
     let rule = ["-t", "nat", "-A", "PREROUTING", "-d", SERVICE, "-p", "tcp", "--dport", "443"];
     let to = ["-j", "DNAT", "--to-destination", &format!("{address}:6443")];
@@ -189,7 +189,7 @@ fn control_plane(
     Ok(parts)
 }
 
-/// The names of Services and their Pods, for whoever asks this machine.
+/// Starts CoreDNS to resolve the names of Services and their Pods.
 fn names(cage: &Cage, folder: &Path) -> anyhow::Result<Part> {
     let (file, kubeconfig) = (folder.join("Corefile"), folder.join("kubeconfig"));
     let zone = format!("kubernetes cluster.local {{\n kubeconfig {}\n }}", kubeconfig.display());

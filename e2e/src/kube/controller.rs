@@ -1,4 +1,4 @@
-//! Controllers that run beside their cluster instead of in it: their kinds, objects, settings, and files of their certificates.
+//! Setup for controllers that run outside their cluster: CRDs, objects, settings and certificate files.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -15,16 +15,16 @@ use crate::bench::process::{Server, free_port};
 use crate::local::until_within;
 
 const REGISTRATIONS: &str = "/apis/admissionregistration.k8s.io/v1";
-/// How long a cluster may take for each.
+/// Timeout for each setup step.
 const PATIENCE: Duration = Duration::from_secs(120);
-/// Where controllers look for their webhooks' certificate when nobody can tell them another place.
+/// Default folder of webhook certificates, for controllers that cannot be given another.
 const FOLDER: &str = "/tmp/k8s-webhook-server";
 
-/// Makes an object, if it is not there from an earlier start.
+/// Creates an object unless it exists from an earlier start.
 pub(super) async fn ensure(api: &Endpoint, path: &str, object: &Value) -> anyhow::Result<()> {
     until_within(PATIENCE, "its kind to be served again", || async {
         match api.post(path, object).await {
-            // Its certificate goes into the definitions, which are served anew then.
+            // The CRDs are briefly unavailable after the controller injects its certificate into them.
             Err(error) if error.to_string().contains("ServiceUnavailable") => None,
             Err(error) if !error.to_string().contains("AlreadyExists") => Some(Err(error)),
             _ => Some(Ok(())),
@@ -33,7 +33,7 @@ pub(super) async fn ensure(api: &Endpoint, path: &str, object: &Value) -> anyhow
     .await
 }
 
-/// Makes a kind known, and waits until controllers find it.
+/// Creates a CRD and waits until discovery lists it.
 pub(super) async fn define(api: &Endpoint, definition: &Value) -> anyhow::Result<()> {
     ensure(api, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition).await?;
     let spec = &definition["spec"];
@@ -48,7 +48,7 @@ pub(super) async fn define(api: &Endpoint, definition: &Value) -> anyhow::Result
     Ok(())
 }
 
-/// Makes the kinds of a folder of definitions known.
+/// Creates all CRDs in a folder.
 pub(super) async fn define_all(api: &Endpoint, folder: &Path) -> anyhow::Result<()> {
     for file in std::fs::read_dir(folder).with_context(|| folder.display().to_string())? {
         define(api, &serde_saphyr::from_str(&std::fs::read_to_string(file?.path())?)?).await?;
@@ -56,8 +56,8 @@ pub(super) async fn define_all(api: &Endpoint, folder: &Path) -> anyhow::Result<
     Ok(())
 }
 
-/// Starts a controller that is told its settings by a file. Beside its own it gets those of all: nobody else does its work, and it listens
-/// on this machine only. Its files go into the folder.
+/// Starts a controller with a configuration file: `settings`, plus no leader election and loopback addresses for
+/// metrics and health. Writes its files to `folder`.
 pub(super) fn start(
     program: &Path,
     cluster: &Handle,
@@ -79,7 +79,7 @@ pub(super) fn start(
     Server::start(program, &arguments, &file("log"))
 }
 
-/// Makes files of a controller's certificate once it has put that into its Secret.
+/// Waits until a controller has stored its certificate in its Secret, then writes it to files.
 pub(super) async fn mount(api: &Endpoint, secret: &str, folder: &Path) -> anyhow::Result<()> {
     let made = until_within(PATIENCE, "a controller to make its certificate", || async {
         let secret = api.get(secret).await.ok()?;
@@ -92,7 +92,7 @@ pub(super) async fn mount(api: &Endpoint, secret: &str, folder: &Path) -> anyhow
     Ok(())
 }
 
-/// Where a controller answers its cluster about objects that are to be stored.
+/// The endpoint of a controller's admission webhooks.
 pub(super) struct Webhooks {
     address: String,
     port: u16,
@@ -100,18 +100,18 @@ pub(super) struct Webhooks {
     folder: PathBuf,
 }
 
-/// Objects of a kind that a cluster asks about.
+/// The objects that an admission webhook applies to.
 pub(super) struct Asked<'a> {
-    /// `GROUP/VERSION`.
+    /// API version, as `GROUP/VERSION`.
     pub(super) api: &'a str,
     pub(super) kind: &'a str,
     pub(super) plural: &'a str,
-    /// Only those with this label.
+    /// Restricts the webhook to objects with this label.
     pub(super) label: Option<&'a str>,
 }
 
 impl Webhooks {
-    /// With its certificate in this folder.
+    /// Picks a port and generates the serving certificate in `folder`.
     pub(super) fn new(cluster: &Handle, folder: &Path) -> anyhow::Result<Webhooks> {
         let (address, port) = (cluster.our_address(), free_port()?);
         let certificates = Certificates::make(folder, &address)?;
@@ -122,12 +122,12 @@ impl Webhooks {
         Ok(Webhooks { address, port, authority, folder: folder.to_owned() })
     }
 
-    /// As controllers have it in their configuration.
+    /// Returns the webhook section of a controller's configuration.
     pub(super) fn options(&self) -> Value {
         json!({"host": self.address, "port": self.port, "certDir": self.folder})
     }
 
-    /// Has the cluster ask first what objects lack, then whether they are right.
+    /// Registers the mutating and validating webhooks.
     pub(super) async fn ask(&self, api: &Endpoint, asked: &Asked<'_>) -> anyhow::Result<()> {
         let (group, version) = asked.api.rsplit_once('/').unwrap_or(("", asked.api));
         let (kind, mut selector) = (asked.kind.to_lowercase(), json!({}));
@@ -159,7 +159,7 @@ impl Webhooks {
         Ok(())
     }
 
-    /// Has the cluster not ask any more: without an answer it would refuse all of them.
+    /// Unregisters the webhooks; unanswered, they would make the cluster reject all matching objects.
     pub(super) async fn forget(api: &Endpoint, asked: &Asked<'_>) -> anyhow::Result<()> {
         for registry in ["mutating", "validating"] {
             api.delete(&format!("{REGISTRATIONS}/{registry}webhookconfigurations/{}", asked.plural)).await?;
@@ -168,18 +168,17 @@ impl Webhooks {
     }
 }
 
-/// One controller at a time has them. They go when this is dropped.
+/// Webhook certificate files in the default folder, for one controller at a time. Deleted on drop.
 pub(super) struct WebhookFiles(PathBuf);
 
 impl WebhookFiles {
-    /// None of them yet.
+    /// Creates the folder, without certificates.
     pub(super) fn new() -> std::io::Result<WebhookFiles> {
         let files = WebhookFiles(Path::new(FOLDER).join("serving-certs"));
         std::fs::create_dir_all(&files.0)?;
         Ok(files)
     }
 
-    /// Their folder.
     pub(super) fn path(&self) -> &Path {
         &self.0
     }

@@ -1,4 +1,4 @@
-//! Container images, made here of programs that are there: nothing is pulled.
+//! Container images built from local programs; nothing is pulled.
 
 use std::fs;
 use std::io::{self, Write};
@@ -23,7 +23,7 @@ const COMMANDS: [&str; 18] = [
     "sh", "sleep", "echo", "cat", "ls", "kill", "date", "env", "touch", "wc", "head", "tail", "printf",
     "true", "stty", "tar", "grep", "nc",
 ];
-/// Of a tar archive.
+/// Block size of a tar archive.
 const BLOCK: usize = 512;
 
 /// Writes the images as archives that containerd imports.
@@ -41,7 +41,7 @@ pub fn write(folder: &Path) -> io::Result<[PathBuf; 4]> {
     Ok([busybox, user, pause, muster])
 }
 
-/// The executable under test without what only debuggers read, and the libraries that it names.
+/// Builds a layer with the stripped executable under test and its shared libraries.
 fn muster_layer(folder: &Path) -> io::Result<Vec<u8>> {
     let small = folder.join("muster");
     run(Command::new("strip").arg("-o").arg(&small).arg(muster_exe()))?;
@@ -83,7 +83,7 @@ fn layer() -> io::Result<Vec<u8>> {
     Ok(archive.end())
 }
 
-/// As `docker save` writes one.
+/// Builds an image archive in the format of `docker save`.
 fn image(tag: &str, layer: &[u8], config: &Value) -> Vec<u8> {
     let diff = format!("sha256:{:x}", Sha256::digest(layer));
     let architecture = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };

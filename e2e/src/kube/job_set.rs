@@ -1,4 +1,4 @@
-//! JobSet's own controller on one cluster, with its webhook for JobSets. What Muster makes of a JobSet is held against it.
+//! The upstream JobSet controller and its webhook on one cluster: the reference for Muster's handling of JobSets.
 
 use std::path::Path;
 use std::time::Duration;
@@ -11,15 +11,15 @@ use crate::bench::process::Server;
 use crate::local::until_within;
 use crate::tools::{self, Tool};
 
-/// Where JobSets of a namespace are.
+/// Returns the API path of a namespace's JobSets.
 pub fn path(namespace: &str) -> String {
     format!("/apis/jobset.x-k8s.io/v1alpha2/namespaces/{namespace}/jobsets")
 }
 
-/// How long it may take to be there.
+/// Startup timeout of the controller.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// Starts it with its files in this folder, and waits until it answers for JobSets of a namespace. Ends when it is dropped.
+/// Starts the controller with its files in `folder` and waits until its webhook answers. It stops on drop.
 pub async fn start(cluster: &Handle, namespace: &str, folder: &Path) -> anyhow::Result<Server> {
     let program = tools::find(Tool::JobSet)?;
     let api = cluster.api();

@@ -1,7 +1,7 @@
 //! A Kueue on one cluster, as its own process: its kinds, its certificate, and queues.
 //!
-//! It has less to do than where people install it: its objects have one version, so that none is converted, and what it manages comes
-//! as its webhooks would have made it.
+//! This is simpler than a real installation: objects have one version, so none is converted, and workloads are
+//! submitted as its webhooks would have mutated them.
 
 use std::path::Path;
 use std::time::Duration;
@@ -17,17 +17,17 @@ use crate::local::until_within;
 use crate::tools::{self, Tool};
 
 const NAMESPACE: &str = "kueue-system";
-/// Where its certificate is kept. In a Pod the kubelet makes files of it.
+/// Secret with Kueue's certificate. In a Pod the kubelet would mount it as files.
 const SECRET: &str = "kueue-webhook-server-cert";
 const VERSION: &str = "v1beta2";
-/// Where its objects are.
+/// API path prefix of Kueue's objects.
 pub const OBJECTS: &str = "/apis/kueue.x-k8s.io/v1beta2";
-/// After so long without contact the Jobs of a MultiKueue worker are given to another.
+/// Time without contact after which a MultiKueue worker's Jobs move to another worker.
 const WORKER_LOST_AFTER: &str = "30s";
-/// How long it may take to be there.
+/// Startup timeout of Kueue.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// Its definitions in the version that it speaks. It wants to find a webhook in them, which is never asked.
+/// Returns Kueue's CRDs, reduced to one version. Kueue requires a conversion webhook in them, which is never called.
 fn definitions(folder: &Path) -> anyhow::Result<Vec<Value>> {
     let files = std::fs::read_dir(folder).with_context(|| folder.display().to_string())?;
     let read = |file: std::io::Result<std::fs::DirEntry>| {
@@ -43,7 +43,7 @@ fn definitions(folder: &Path) -> anyhow::Result<Vec<Value>> {
     files.map(read).collect()
 }
 
-/// Starts it for these kinds of work, with its files in this folder. Ends when it is dropped.
+/// Starts Kueue for `frameworks`, with its files in `folder`. It stops on drop.
 pub async fn start(cluster: &Handle, frameworks: &[&str], folder: &Path) -> anyhow::Result<Server> {
     let program = tools::find(Tool::Kueue)?;
     let definitions = definitions(&program.with_file_name("kueue-crds"))?;
@@ -71,7 +71,7 @@ pub async fn start(cluster: &Handle, frameworks: &[&str], folder: &Path) -> anyh
     Ok(server)
 }
 
-/// That of its manifests, with ports of its own.
+/// Returns the configuration from Kueue's manifests, with free ports.
 fn configuration(certificates: &Path, frameworks: &[&str]) -> anyhow::Result<Value> {
     let port = || anyhow::Ok(format!("127.0.0.1:{}", free_port()?));
     Ok(json!({
@@ -92,7 +92,7 @@ fn configuration(certificates: &Path, frameworks: &[&str]) -> anyhow::Result<Val
     }))
 }
 
-/// Makes one of its objects, by the name of its kind and that in paths.
+/// Creates a Kueue object, given its kind and plural resource name.
 pub async fn make(
     api: &Endpoint,
     (kind, plural): (&str, &str),
@@ -106,7 +106,7 @@ pub async fn make(
     ensure(api, &format!("{OBJECTS}/{plural}"), &object).await
 }
 
-/// Makes a queue of one flavour for a namespace, all by one name, and waits until it is active.
+/// Creates a ResourceFlavor, ClusterQueue and LocalQueue, all called `name`, and waits until the queue is active.
 pub async fn queue(api: &Endpoint, name: &str, namespace: &str, spec: Value) -> anyhow::Result<()> {
     make(api, ("ResourceFlavor", "resourceflavors"), name, json!({})).await?;
     make(api, ("ClusterQueue", "clusterqueues"), name, spec).await?;

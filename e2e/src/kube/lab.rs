@@ -1,4 +1,4 @@
-//! The place from which clusters are reached, and the cables to them.
+//! The test network namespace and its links to the clusters.
 
 use std::path::Path;
 
@@ -9,20 +9,19 @@ use super::cluster::{Cluster, Plan};
 use super::{spare, state};
 use crate::local::Lab;
 
-/// The prefix of everything that carries a name outside of a cage.
+/// Prefix of all names that are visible outside a cluster's namespaces.
 const PREFIX: &str = "muster-kube-";
 
 /// Clusters and the network namespace beside them.
 pub struct KubeLab {
-    /// Where hub, agents and tests are.
+    /// The network of hub, agents and tests.
     pub lab: Lab,
-    /// The clusters.
     pub clusters: Vec<Cluster>,
     folder: tempfile::TempDir,
 }
 
 impl KubeLab {
-    /// Starts so many, all at once; the last one, if that is asked for, with a second Node.
+    /// Starts `count` clusters concurrently. With `has_spare`, the last one gets a second Node.
     pub async fn start(lab: Lab, count: u8, has_spare: bool) -> anyhow::Result<KubeLab> {
         cgroups::sweep(PREFIX);
         let folder =
@@ -36,7 +35,7 @@ impl KubeLab {
                 number,
             };
             let network = lab.lay_with_loopback(number);
-            // Its pods ask agents that are here.
+            // The cluster's pods call agents in this namespace.
             lab.lead(&format!("10.88.{number}.0/24"), number);
             let spare = (has_spare && number == count).then(|| {
                 lab.pass_on();
@@ -59,12 +58,12 @@ impl KubeLab {
         Ok(KubeLab { lab, clusters, folder })
     }
 
-    /// Where everything lies: `kubeconfig`, of the agents, and a folder for each cluster, with the administrator's.
+    /// Returns the state folder: the agents' `kubeconfig`, and a folder per cluster with the administrator's.
     pub fn folder(&self) -> &Path {
         self.folder.path()
     }
 
-    /// Starts again what has died, but not what is held.
+    /// Restarts dead components, except those that a test holds down.
     pub fn supervise(&mut self) -> anyhow::Result<()> {
         self.clusters.iter_mut().try_for_each(Cluster::supervise)
     }

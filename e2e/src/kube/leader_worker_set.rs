@@ -1,4 +1,5 @@
-//! LeaderWorkerSet's own controller on one cluster, with its webhooks for these and their pods. What Muster makes of them is held against it.
+//! The upstream LeaderWorkerSet controller on one cluster, with its webhooks for sets and pods: the reference for
+//! Muster's handling of LeaderWorkerSets.
 
 use std::path::Path;
 use std::time::Duration;
@@ -11,24 +12,24 @@ use crate::bench::process::Server;
 use crate::local::until_within;
 use crate::tools::{self, Tool};
 
-/// Where LeaderWorkerSets of a namespace are.
+/// Returns the API path of a namespace's LeaderWorkerSets.
 pub fn path(namespace: &str) -> String {
     format!("/apis/leaderworkerset.x-k8s.io/v1/namespaces/{namespace}/leaderworkersets")
 }
 
-/// What Pods its webhook is asked about: those of any LeaderWorkerSet.
+/// The Pod webhook applies to the Pods of any LeaderWorkerSet.
 const PODS: Asked<'_> =
     Asked { api: "v1", kind: "Pod", plural: "pods", label: Some("leaderworkerset.sigs.k8s.io/name") };
-/// How long it may take to be there.
+/// Startup timeout of the controller.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// Ends it. Pods that it would be asked about can be made without it then.
+/// Stops the controller and unregisters its Pod webhooks, so that matching Pods can still be created.
 pub async fn stop(running: Server, cluster: &Handle) -> anyhow::Result<()> {
     drop(running);
     Webhooks::forget(&cluster.api(), &PODS).await
 }
 
-/// Starts it with its files in this folder, and waits until it answers for those of a namespace.
+/// Starts the controller with its files in `folder` and waits until its webhook answers.
 pub async fn start(cluster: &Handle, namespace: &str, folder: &Path) -> anyhow::Result<Server> {
     let program = tools::find(Tool::LeaderWorkerSet)?;
     let api = cluster.api();

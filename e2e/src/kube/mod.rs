@@ -1,5 +1,5 @@
-//! Real Kubernetes clusters for tests: API server, controllers, scheduler, kubelet and containerd, each cluster in a cage of its
-//! own, and a place beside them from which hub, agents and tests reach them.
+//! Real Kubernetes clusters for tests: API server, controllers, scheduler, kubelet and containerd. Each cluster has its
+//! own Linux namespaces (a cage); hub, agents and tests reach them from another network namespace (the lab).
 //!
 //! ```text
 //!  cargo xtask kube --> lab (network namespace): tests, muster up, agents
@@ -10,9 +10,8 @@
 //!                       device plugin       device plugin
 //! ```
 //!
-//! Nothing leaves a cage: it has no way out but its cable, its mounts are its own, and all of its processes end with its first
-//! one, which ends with whoever started it. What is left, state folders and cgroups, is removed at the end and at the next
-//! start.
+//! A cage is isolated: its only link is a veth pair (cable), its mounts are private, and all its processes die with the
+//! first one, which exits with its parent. State folders and cgroups are removed at the end and at the next start.
 
 mod cage;
 mod certificates;

@@ -20,40 +20,38 @@ use crate::tools::{self, Tool};
 const READY: Duration = Duration::from_secs(60);
 /// The driver for dynamic resource allocation.
 const DRIVER: &str = "test-driver.cdi.k8s.io";
-/// Devices that it offers.
+/// Number of devices that the DRA driver offers.
 const DRIVEN: u32 = 2;
-/// Between two looks.
+/// Polling interval for readiness.
 const LOOK: Duration = Duration::from_millis(50);
 
-/// Where a Node stands, and what it is.
+/// The addresses and settings of a Node.
 pub struct Site {
-    /// Its name in the cluster.
     pub name: String,
-    /// It is at 10.77.NUMBER.2, and its pods at 10.88.NUMBER.0/24.
+    /// The Node is at 10.77.NUMBER.2 and its pods are in 10.88.NUMBER.0/24.
     pub number: u8,
-    /// The number of the Node beside which the cluster's own parts run.
+    /// Number of the Node that hosts the control plane.
     pub first: u8,
-    /// Where its files go.
+    /// Folder for the Node's files.
     pub folder: PathBuf,
     /// The prefix of its cgroup.
     pub cgroup: String,
-    /// What its kubelet counts its simulated GPUs as.
+    /// Resource name of the simulated GPUs.
     pub gpus: &'static str,
     /// Whether it has a driver for dynamic resource allocation, too.
     pub has_driver: bool,
-    /// What it is labelled and tainted with, in the kubelet's words.
+    /// Kubelet flags for the Node's labels and taints.
     pub flags: Vec<String>,
 }
 
-/// What a Node holds outside of its cage.
+/// A Node's resources outside its namespaces.
 pub struct Node {
-    /// Where it stands.
     pub site: Site,
     cgroups: Cgroups,
 }
 
 impl Node {
-    /// Its files and its cgroup.
+    /// Creates the Node's configuration files and cgroup.
     pub fn prepare(cage: &Cage, site: Site, authority: &str) -> anyhow::Result<Node> {
         let cgroups = Cgroups::make(&site.cgroup)?;
         let folder = &site.folder;
@@ -116,7 +114,7 @@ impl Node {
         Ok(parts)
     }
 
-    /// A driver for dynamic resource allocation, whose devices count where a test has the device plugin stay down.
+    /// Starts a DRA driver. Its devices are used when a test holds the device plugin down.
     fn offer_devices(&self, cage: &Cage, folder: &Path) -> anyhow::Result<Part> {
         let sockets = ["kubelet/plugins", "kubelet/plugins_registry"].map(|name| folder.join(name));
         sockets.iter().chain([&sockets[0].join(DRIVER)]).try_for_each(fs::create_dir_all)?;
@@ -130,7 +128,7 @@ impl Node {
             format!("--plugin-registration-path={registry}"),
             format!("--cdi-dir={}", folder.join("cdi").display()),
             format!("--num-devices={DRIVEN}"),
-            // Its log tells what the kubelet asks.
+            // Log the kubelet's requests.
             "--v=6".to_owned(),
         ];
         let program = tools::find(Tool::DraDriver).context("a part of Kubernetes")?;
@@ -138,7 +136,7 @@ impl Node {
     }
 }
 
-/// As GPU feature discovery labels a Node; that its GPUs are simulated is said beside it.
+/// Returns the Node labels of GPU feature discovery, plus one that marks the GPUs as simulated.
 pub fn gpu_labels() -> String {
     format!(
         "nvidia.com/gpu.product={PRODUCT},nvidia.com/gpu.memory={MEMORY_MIB},muster.sh/simulated-gpus=true"
@@ -219,7 +217,7 @@ fn kubelet(site: &Site, cgroup: &str, authority: &str) -> String {
         "evictionHard": {"memory.available": "0%", "nodefs.available": "0%", "imagefs.available": "0%"},
         "imageGCHighThresholdPercent": 100,
         "shutdownGracePeriod": "0s",
-        // How soon a GPU that failed is told; 10 s if nothing is said.
+        // Report failed GPUs quickly; the default is 10 s.
         "nodeStatusUpdateFrequency": "1s",
     })
     .to_string()

@@ -1,4 +1,4 @@
-//! One process of a cluster, which is started again when it dies, unless it is held.
+//! One process of a cluster. It is restarted when it dies, unless a test holds it down.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use super::cage::Cage;
 
 /// A part of a cluster.
 pub struct Part {
-    /// Its name, which is that of its log.
+    /// Name of the component and of its log file.
     pub name: &'static str,
     program: PathBuf,
     arguments: Vec<String>,
@@ -19,7 +19,7 @@ pub struct Part {
 }
 
 impl Part {
-    /// Starts it.
+    /// Starts the process in `cage`, with its log in `folder`.
     pub fn start(
         cage: &Cage,
         name: &'static str,
@@ -32,17 +32,14 @@ impl Part {
         Ok(Part { name, program: program.to_owned(), arguments, log, child })
     }
 
-    /// Its process.
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
-    /// Whether it lives.
     pub fn is_alive(&mut self) -> bool {
         matches!(self.child.try_wait(), Ok(None))
     }
 
-    /// Starts it again.
     pub fn restart(&mut self, cage: &Cage) -> anyhow::Result<()> {
         self.child = spawn(cage, &self.program, &self.arguments, &self.log)?;
         Ok(())
@@ -56,7 +53,7 @@ impl Part {
     }
 }
 
-/// The kernel ends a cage only when whoever started its processes has taken note of their ends.
+/// The kernel tears down a PID namespace only after its processes have been reaped.
 impl Drop for Part {
     fn drop(&mut self) {
         let _gone = self.child.kill();

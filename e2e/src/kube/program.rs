@@ -50,8 +50,8 @@ const NEEDED: [(&str, &str); 9] = [
     ("/usr/bin/strip", "binutils"),
     ("/usr/bin/wget", "wget"),
 ];
-/// The suite: tests that say that they are skipped where there are no clusters. Of the whole workspace, so that nothing is built
-/// anew with the features of one package.
+/// Cargo arguments for the tests that need clusters. Selects the whole workspace to avoid a rebuild with one package's
+/// features.
 const SUITE: [&str; 10] = [
     "test",
     "--locked",
@@ -64,7 +64,7 @@ const SUITE: [&str; 10] = [
     "kubernetes::",
     "kube::",
 ];
-/// Between two looks at the parts.
+/// Interval between checks for dead components.
 const LOOK: Duration = Duration::from_millis(200);
 
 /// Real Kubernetes clusters on this machine, and the tests that need them
@@ -74,28 +74,28 @@ const LOOK: Duration = Duration::from_millis(200);
 struct Options {
     #[command(subcommand)]
     role: Option<Role>,
-    /// How many clusters
+    /// Number of clusters
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..=9))]
     clusters: u8,
-    /// Have what benchmarks need built too: kwok, which plays Nodes
+    /// Also build kwok, which simulates Nodes for benchmarks
     #[arg(long)]
     peers: bool,
     /// Build only Kubernetes itself, for a COMMAND that needs neither Helm nor controllers such as JobSet
     #[arg(long, requires = "command")]
     no_add_ons: bool,
-    /// What to run beside them instead of the suite: KUBECONFIG and PATH are set, and `bash` is a good choice
+    /// Command to run instead of the test suite, such as `bash`; KUBECONFIG and PATH are set
     #[arg(last = true, value_name = "COMMAND")]
     command: Vec<String>,
 }
 
-/// What this program is beside a kubelet that it started.
+/// Internal roles in which this program runs next to a kubelet that it started.
 #[derive(Subcommand)]
 enum Role {
     #[command(hide = true)]
     DevicePlugin(PluginOptions),
 }
 
-/// The program.
+/// Entry point of `cargo xtask kube`.
 pub fn main() -> ExitCode {
     let options = Options::parse();
     let _first = rustls::crypto::aws_lc_rs::default_provider().install_default();
@@ -128,7 +128,7 @@ fn ended(done: anyhow::Result<bool>) -> ExitCode {
     }
 }
 
-/// What keeps clusters from being made here, with what would help.
+/// Returns the missing prerequisite for clusters, if any, and how to get it.
 fn missing(options: &Options) -> Option<String> {
     if !nix::unistd::geteuid().is_root() {
         return Some("namespaces, cgroups and containers are root's: run it as root".to_owned());
@@ -155,7 +155,7 @@ fn missing(options: &Options) -> Option<String> {
     None
 }
 
-/// Whether all of it passed.
+/// Starts the clusters, runs the suite or command, and returns whether it passed.
 fn run(options: &Options) -> anyhow::Result<bool> {
     let Some(lab) = Lab::new() else { anyhow::bail!("network namespaces cannot be made") };
     let inside = lab.hub.same();

@@ -1,4 +1,4 @@
-//! Ray on clusters: its operator on one, whose work Muster's is held against, and pods in which it runs.
+//! Ray on clusters: the KubeRay operator as the reference for Muster, and pod templates that run Ray.
 
 use std::path::{Path, PathBuf};
 
@@ -19,7 +19,7 @@ pub async fn start_operator(cluster: &Handle, namespace: &str, folder: &Path) ->
     let arguments = [
         format!("--kubeconfig={}", cluster.file("kubeconfig").display()),
         "--enable-leader-election=false".to_owned(),
-        // It asks Ray how a job is, and is no Pod of the cluster.
+        // The operator queries Ray for job status from outside the cluster.
         "--use-kubernetes-proxy".to_owned(),
         format!("--metrics-addr=127.0.0.1:{}", free_port()?),
         format!("--health-probe-bind-address=127.0.0.1:{}", free_port()?),
@@ -60,7 +60,7 @@ pub fn pod(image: &str, container: &str) -> anyhow::Result<Value> {
     }}))
 }
 
-/// Where the Python of an environment is installed.
+/// Returns the Python installation of a virtual environment.
 fn python(environment: &Path) -> anyhow::Result<PathBuf> {
     let told = std::fs::read_to_string(environment.join("pyvenv.cfg"))?;
     let home =

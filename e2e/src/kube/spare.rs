@@ -1,4 +1,4 @@
-//! A second Node of a cluster, in a cage of its own: for pods that tolerate its taint, so that no other test meets it.
+//! A cluster's second Node, in its own namespaces. It is tainted, so that only tests that tolerate the taint use it.
 
 use std::path::PathBuf;
 
@@ -14,26 +14,26 @@ pub const TAINT: &str = "muster.sh/spare";
 /// The label by which Nodes share a rack. The first Node is in the rack `first`, this one in `second`.
 pub const RACK: &str = "example.com/rack";
 
-/// The Node. Dropped, it is gone.
+/// The second Node, torn down on drop.
 pub struct Spare {
-    // In this order: processes, then what only they held.
+    // Drop order matters: processes first, then the resources they held.
     parts: Vec<Part>,
     cage: Cage,
     _node: Node,
 }
 
-/// Its name in a cluster of this name.
+/// Returns the name of a cluster's second Node.
 pub fn name(cluster: &str) -> String {
     format!("{cluster}-spare")
 }
 
-/// Its number, by that of its cluster.
+/// Returns the network number of a cluster's second Node.
 pub fn number(cluster: u8) -> u8 {
     cluster + 100
 }
 
 impl Spare {
-    /// Starts it beside a cluster that runs.
+    /// Adds the Node to a running cluster.
     pub async fn start(
         plan: &Plan,
         cluster: &Cage,
@@ -68,7 +68,7 @@ impl Spare {
         Ok(Spare { parts, cage, _node: node })
     }
 
-    /// Starts again what has died.
+    /// Restarts the Node's dead components.
     pub fn supervise(&mut self) -> anyhow::Result<()> {
         let dead = self.parts.iter_mut().filter_map(|part| (!part.is_alive()).then_some(part));
         dead.into_iter().try_for_each(|part| part.restart(&self.cage))

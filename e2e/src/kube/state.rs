@@ -1,4 +1,5 @@
-//! What `cargo xtask kube` tells the tests that it runs: which clusters there are, and how to lay hands on their parts.
+//! State that `cargo xtask kube` shares with its tests: the clusters, and handles to inject faults into their
+//! components.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -15,7 +16,7 @@ use crate::local::{Cable, Cut, Lab};
 
 /// The variable that names the folder of all clusters.
 pub const STATE: &str = "MUSTER_KUBE_STATE";
-/// In a cluster's folder: processes by part.
+/// File in a cluster's folder with the PID of each component.
 const PIDS: &str = "pids.json";
 /// In a cluster's folder: numbers of its Node's GPUs that have failed, one in a line.
 pub(super) const FAILED_GPUS: &str = "failed-gpus";
@@ -23,12 +24,12 @@ pub(super) const FAILED_GPUS: &str = "failed-gpus";
 /// A running cluster, as a test sees it.
 #[derive(Clone, Debug)]
 pub struct Handle {
-    /// Its name, and that of its context in `KUBECONFIG`.
+    /// Name of the cluster and of its context in `KUBECONFIG`.
     pub name: String,
     folder: PathBuf,
 }
 
-/// The clusters beside which this test runs. None, with the reason on stderr, where there are none.
+/// Returns the clusters available to this test, or `None` with the reason on stderr.
 pub fn clusters() -> Option<Vec<Handle>> {
     let Some(folder) = std::env::var_os(STATE) else {
         eprintln!(
@@ -59,12 +60,12 @@ impl Handle {
         spare::name(&self.name)
     }
 
-    /// A file of it.
+    /// Returns the path of a file in the cluster's folder.
     pub fn file(&self, name: &str) -> PathBuf {
         self.folder.join(name)
     }
 
-    /// Kills a part with SIGKILL; it stays down until the answer is dropped.
+    /// Kills a component with SIGKILL; it stays down until the guard is dropped.
     #[must_use]
     pub fn hold(&self, part: &str) -> Held {
         let mark = self.folder.join(format!("{part}.held"));
@@ -73,7 +74,7 @@ impl Handle {
         Held(mark)
     }
 
-    /// Cuts its way to where hub, agents and tests are, in both directions, until the answer is dropped.
+    /// Partitions the cluster from hub, agents and tests, in both directions, until the guard is dropped.
     #[must_use]
     pub fn cut_off(&self) -> CutOff {
         let cable = Cable::to(self.pid("kubelet"), self.number());
@@ -81,7 +82,7 @@ impl Handle {
         CutOff(cable)
     }
 
-    /// Has these GPUs of its Node fail, and all others be well.
+    /// Marks these GPUs of the Node as failed and all others as healthy.
     pub fn fail_gpus(&self, numbers: &[u32]) {
         let lines: String = numbers.iter().map(|number| format!("{number}\n")).collect();
         let temporary = self.file("failed-gpus.tmp");
@@ -89,7 +90,7 @@ impl Handle {
         std::fs::rename(temporary, self.file(FAILED_GPUS)).expect("renamed");
     }
 
-    /// Its API, as the administrator.
+    /// Returns the API endpoint with the administrator's token.
     pub fn api(&self) -> Endpoint {
         let text = std::fs::read(self.file("kubeconfig")).expect("a kubeconfig");
         let config: Value = serde_json::from_slice(&text).expect("our own");
@@ -100,12 +101,12 @@ impl Handle {
         api.expect("our own")
     }
 
-    /// Where it reaches hub, agents and tests.
+    /// Returns the address at which the cluster reaches hub, agents and tests.
     pub fn our_address(&self) -> String {
         format!("10.77.{}.1", self.number())
     }
 
-    /// From 1 on.
+    /// Returns the cluster's number, starting at 1.
     fn number(&self) -> u8 {
         self.name.bytes().last().expect("a name") - b'a' + 1
     }
@@ -117,7 +118,7 @@ impl Handle {
     }
 }
 
-/// A part that stays down. The next test has it back, also when this one fails.
+/// Guard that keeps a component down. Dropping it allows the restart, even if the test fails.
 pub struct Held(PathBuf);
 
 impl Drop for Held {
@@ -126,7 +127,7 @@ impl Drop for Held {
     }
 }
 
-/// A cluster that nobody reaches. The next test reaches it, also when this one fails.
+/// Guard that keeps a cluster partitioned. Dropping it heals the partition, even if the test fails.
 pub struct CutOff(Cable);
 
 impl Drop for CutOff {
@@ -140,7 +141,7 @@ pub(super) fn is_held(folder: &Path, part: &str) -> bool {
     folder.join(format!("{part}.held")).exists()
 }
 
-/// Tells which processes there are.
+/// Publishes the components' PIDs for the tests.
 pub(super) fn write_pids(folder: &Path, pids: &BTreeMap<String, u32>) -> anyhow::Result<()> {
     let temporary = folder.join("pids.json.tmp");
     std::fs::write(&temporary, serde_json::to_vec(pids)?)?;

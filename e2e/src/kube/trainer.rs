@@ -1,4 +1,5 @@
-//! Kubeflow's Trainer on one cluster, where JobSet's controller runs too. What Muster makes of TrainJobs is held against it.
+//! Kubeflow Trainer on a cluster that also runs the JobSet controller: the reference for Muster's handling of
+//! TrainJobs.
 
 use std::path::Path;
 
@@ -10,14 +11,14 @@ use super::{Handle, controller};
 use crate::bench::process::{Server, free_port};
 use crate::tools::{self, Tool};
 
-/// It ends, and its files go, when this is dropped.
+/// A running Trainer. Dropping it stops the process and deletes its certificate files.
 pub struct Trainer {
     _server: Server,
     _certificate: WebhookFiles,
 }
 
 impl Trainer {
-    /// Starts it with the runtime `torch-distributed`, and without its webhook, which only refuses.
+    /// Starts Trainer with the runtime `torch-distributed` and without its webhook, which only validates.
     pub async fn start(cluster: &Handle, folder: &Path) -> anyhow::Result<Trainer> {
         let program = tools::find(Tool::Trainer)?;
         let api = cluster.api();

@@ -1,4 +1,4 @@
-//! Kubeflow's training operator on one cluster, for PyTorchJobs. What Muster makes of them is held against it.
+//! Kubeflow's training operator on one cluster: the reference for Muster's handling of PyTorchJobs.
 
 use std::path::Path;
 
@@ -10,18 +10,18 @@ use crate::bench::process::{Server, free_port};
 use crate::tools::{self, Tool};
 
 const NAMESPACE: &str = "kubeflow";
-/// Where its certificate is kept. In a Pod the kubelet makes files of it.
+/// Secret with the operator's certificate. In a Pod the kubelet would mount it as files.
 const SECRET: &str = "training-operator-webhook-cert";
 
-/// It ends, and its files go, when this is dropped.
+/// A running operator. Dropping it stops the process and deletes its certificate files.
 pub struct TrainingOperator {
     _server: Server,
     _certificate: WebhookFiles,
 }
 
 impl TrainingOperator {
-    /// Starts it. Workers get an init container of this image, which does not wait for the master as its own would: what is asked for its
-    /// address here fails while one of the names that are tried is unknown.
+    /// Starts the operator. Workers get an init container of `image` that, unlike the default, does not wait for the
+    /// master: the address lookup here fails if any of the names it tries is unknown.
     pub async fn start(cluster: &Handle, image: &str, folder: &Path) -> anyhow::Result<TrainingOperator> {
         let program = tools::find(Tool::TrainingOperator)?;
         let api = cluster.api();

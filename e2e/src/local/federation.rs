@@ -17,29 +17,29 @@ use super::wait::until;
 
 /// How long a federation may take to be ready on a busy machine.
 const READY: Duration = Duration::from_secs(60);
-/// How long it may take to end.
+/// Shutdown timeout of a federation.
 const GOODBYE: Duration = Duration::from_secs(15);
 
-/// How to start one.
+/// Options for starting a federation.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
     /// More arguments of `muster up`.
     pub args: Vec<String>,
     /// Continue in this folder instead of a new one.
     pub dir: Option<PathBuf>,
-    /// Variables of its environment besides those of this process.
+    /// Additional environment variables.
     pub env: Vec<(String, String)>,
-    /// Another executable than [`muster_exe`].
+    /// Executable to use instead of [`muster_exe`].
     pub exe: Option<PathBuf>,
 }
 
-/// A running federation. Dropped, it ends, its folder included unless it was given.
+/// A running federation. Dropping it stops it and deletes its folder, unless the caller supplied the folder.
 pub struct Federation {
     up: Child,
-    /// Its state folder.
+    /// The federation's state folder.
     pub dir: PathBuf,
     keep: bool,
-    /// The line that said it is ready.
+    /// The JSON line that `muster up` printed when ready.
     pub ready: Value,
 }
 
@@ -55,7 +55,7 @@ pub fn muster_exe() -> PathBuf {
 }
 
 impl Federation {
-    /// Starts one and waits until it is ready. Panics with its logs if it does not become ready.
+    /// Starts a federation and waits until it is ready. Panics with its logs on failure.
     pub fn start(options: &Options) -> Federation {
         let keep = options.dir.is_some();
         let dir = options.dir.clone().unwrap_or_else(new_dir);
@@ -74,12 +74,12 @@ impl Federation {
         Federation { up, dir, keep, ready }
     }
 
-    /// The way to its API through the front, as the administrator.
+    /// Returns an administrator's client for the front port.
     pub fn api(&self) -> Api {
         self.api_of(None)
     }
 
-    /// The way to one replica's own API port: `muster-1`, `muster-2`, ...
+    /// Returns a client for one replica's API port, by context: `muster-1`, `muster-2`, ...
     pub fn api_of(&self, context: Option<&str>) -> Api {
         let text = std::fs::read_to_string(self.dir.join("kubeconfig")).expect("a kubeconfig");
         let target = Kubeconfig::parse(&text).expect("our own").target(context).expect("the context");
@@ -92,14 +92,14 @@ impl Federation {
         serde_json::from_slice(&text).expect("it is written by rename")
     }
 
-    /// The entry of a process.
+    /// Returns a process's entry in `up.json`.
     pub fn process(&self, name: &str) -> Value {
         let up = self.up_json();
         let processes = up["processes"].as_array().cloned().unwrap_or_default();
         processes.into_iter().find(|process| process["name"] == name).unwrap_or_default()
     }
 
-    /// The process's id now; 0 between two lives.
+    /// Returns the current PID, or 0 while the process is down.
     pub fn pid(&self, name: &str) -> i32 {
         self.process(name)["pid"].as_i64().and_then(|pid| i32::try_from(pid).ok()).unwrap_or_default()
     }
@@ -128,7 +128,7 @@ impl Federation {
         .await
     }
 
-    /// Creates an object and gives what the hub stored.
+    /// Creates an object and returns it as stored.
     pub async fn create(&self, path: &str, object: &Value) -> Value {
         let reply = self.api().request(Method::POST, path, Some(object)).await.expect("the hub answers");
         assert_eq!(reply.status, StatusCode::CREATED, "{}", String::from_utf8_lossy(&reply.body));
@@ -141,7 +141,7 @@ impl Federation {
         (reply.status == StatusCode::OK).then(|| reply.json().expect("an object"))
     }
 
-    /// Ends it in good order; gives how long that took. Panics if anything of it still runs then.
+    /// Stops the federation gracefully and returns the time taken. Panics if any of its processes remain.
     pub fn stop(&mut self) -> Duration {
         let start = Instant::now();
         let _ = kill(Pid::from_raw(self.up.id().cast_signed()), Signal::SIGTERM);
@@ -191,7 +191,7 @@ impl Drop for Federation {
     }
 }
 
-/// Its processes that still run, and those of its pods: ids and command lines.
+/// Returns PIDs and command lines of the federation's running processes, including pods.
 fn running_with(dir: &Path) -> BTreeMap<i32, String> {
     let below = ["controllers", "members", "burst"].map(|own| format!("{}/{own}/", dir.display()));
     let entries = std::fs::read_dir("/proc").expect("/proc").flatten();

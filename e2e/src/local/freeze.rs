@@ -1,5 +1,5 @@
-//! A process that stands still: SIGSTOP now, SIGCONT at the latest when the guard goes, so that a failed test leaves nothing
-//! behind that cannot be stopped.
+//! Pauses a process with SIGSTOP. Dropping the guard sends SIGCONT, so that a failed test leaves no process that cannot
+//! be stopped.
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -10,7 +10,7 @@ use super::witness::now_ms;
 /// A frozen child of `muster up`.
 pub struct Frozen {
     pid: Pid,
-    /// When it was stopped, Unix time.
+    /// Unix time at which the process was paused.
     pub since_ms: u64,
 }
 
@@ -23,7 +23,7 @@ impl Frozen {
         Frozen { pid, since_ms: now_ms() }
     }
 
-    /// Lets it go on.
+    /// Resumes the process.
     pub fn thaw(self) {}
 }
 

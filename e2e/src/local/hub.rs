@@ -11,16 +11,16 @@ use nix::libc;
 
 use super::federation::muster_exe;
 
-/// What an fsync of a replica does.
+/// The behavior of fsync in a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fsync {
-    /// What it should.
+    /// Syncs data normally.
     Works,
-    /// Nothing, and says that it did: the deliberate bug "acknowledged before it is durable".
+    /// Reports success without syncing: the deliberate bug "acknowledged before it is durable".
     Lies,
 }
 
-/// The replicas of a folder that `muster up` made, and that no `up` uses now. Dropped, they are killed.
+/// Replicas started from an unused state folder of `muster up`. They are killed on drop.
 pub struct Hub {
     dir: PathBuf,
     fsync: Fsync,
@@ -52,14 +52,14 @@ impl Hub {
         self.children.clear();
     }
 
-    /// Replicas that ended by themselves, with the end of what they said.
+    /// Returns the last log line of each replica that exited on its own.
     pub fn refused(&mut self) -> Vec<String> {
         let ended = |(at, child): (usize, &mut Child)| child.try_wait().ok().flatten().map(|_| at + 1);
         let numbers: Vec<usize> = self.children.iter_mut().enumerate().filter_map(ended).collect();
         numbers.into_iter().map(|number| last_line(&self.log(number))).collect()
     }
 
-    /// The way to one replica's own API, as the administrator.
+    /// Returns an administrator's client for one replica's API.
     pub fn api(&self, number: usize) -> Api {
         let text = std::fs::read_to_string(self.dir.join("kubeconfig")).expect("a kubeconfig");
         let target = Kubeconfig::parse(&text).expect("our own").target(Some(&format!("muster-{number}")));
@@ -74,7 +74,7 @@ impl Hub {
         let log = File::options().create(true).append(true).open(self.log(number)).expect("a log");
         let config = self.dir.join("controllers").join(format!("controller-{number}")).join("config.json");
         let mut command = Command::new(muster_exe());
-        // Its standard input is ours: it does not outlive a test that is killed.
+        // The stdin pipe makes the replica exit if the test is killed.
         command.args(["controller", "--with-parent", "--config"]).arg(config).stdin(Stdio::piped());
         command.stdout(log.try_clone().expect("shared")).stderr(log);
         if self.fsync == Fsync::Lies {

@@ -1,4 +1,4 @@
-//! Jobs to submit, and how to look at them.
+//! Builds Jobs and reads their status.
 
 use serde_json::{Value, json};
 
@@ -14,7 +14,7 @@ pub fn job_path(name: &str) -> String {
     format!("/apis/batch/v1/namespaces/default/jobs/{name}")
 }
 
-/// An unmodified Kubernetes Job that runs a shell script on so many GPUs.
+/// Returns a plain Kubernetes Job that runs a shell script on `gpus` GPUs.
 pub fn job(name: &str, script: &str, gpus: u32) -> Value {
     let limits = if gpus == 0 { json!({"cpu": "1"}) } else { json!({"nvidia.com/gpu": gpus.to_string()}) };
     json!({
@@ -47,14 +47,11 @@ pub fn condition(object: &Value, kind: &str) -> Option<(String, String)> {
     Some((text("status"), text("message")))
 }
 
-/// One attempt of a job, as the hub tells it.
+/// One attempt of a job, as the hub reports it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Run {
-    /// Its epoch.
     pub epoch: u64,
-    /// Where.
     pub cluster: String,
-    /// How it stands.
     pub phase: String,
 }
 

@@ -1,14 +1,14 @@
-//! A hub and members in network namespaces of their own, joined by cables that can be cut: nothing leaves them, and all of it
-//! goes with the test.
+//! A hub and members in separate network namespaces, joined by veth pairs (cables) that can be cut. No traffic leaves
+//! them, and they are removed with the test.
 //!
 //! ```text
 //!  namespace of the hub                              namespace of a member
 //!  muster up on 127.0.0.1, 10.77.N.1 ===cable=== 10.77.N.2, agent and pods
 //! ```
 //!
-//! A member's namespace has no loopback, and its route to 127.0.0.0/8 leads through the cable: so it reaches the hub under
-//! the hub's own addresses. A cable is cut by sending to a hardware address that nobody has: every packet, of connections
-//! that stand and of new ones, is lost without a word to its sender, in one direction or in both.
+//! A member's namespace has no loopback and routes 127.0.0.0/8 through the cable, so it reaches the hub at the hub's
+//! own addresses. A cable is cut by sending to an unused MAC address: packets of established and new connections are
+//! silently dropped, in one direction or both.
 
 use std::fs::{self, File};
 use std::os::fd::{AsFd, AsRawFd};
@@ -16,14 +16,14 @@ use std::process::{Command, Stdio};
 
 use nix::sched::{CloneFlags, setns, unshare};
 
-/// The control of the kernel that lets 127.0.0.0/8 leave a machine.
+/// The sysctl that makes 127.0.0.0/8 routable.
 const ROUTE_LOCALNET: &str = "/proc/sys/net/ipv4/conf/all/route_localnet";
-/// The control of the kernel that lets packets through.
+/// The sysctl that enables packet forwarding.
 const IP_FORWARD: &str = "/proc/sys/net/ipv4/ip_forward";
 /// A hardware address that no cable has.
 const NOBODY: &str = "02:00:00:00:00:99";
 
-/// A network namespace. It goes when nobody is inside any more.
+/// A network namespace, removed by the kernel once it is unused.
 pub struct Namespace(File);
 
 impl Namespace {
@@ -35,7 +35,7 @@ impl Namespace {
         made.join().expect("it does not panic").map(Namespace)
     }
 
-    /// Does something inside: processes and threads that are started there stay there.
+    /// Runs a closure in the namespace. Processes and threads that it starts stay there.
     pub fn inside<T: Send>(&self, what: impl FnOnce() -> T + Send) -> T {
         std::thread::scope(|scope| {
             let thread = scope.spawn(|| {
@@ -46,7 +46,7 @@ impl Namespace {
         })
     }
 
-    /// The same once more.
+    /// Returns another handle to the same namespace.
     pub fn same(&self) -> Namespace {
         Namespace(self.0.try_clone().expect("a descriptor"))
     }
@@ -59,7 +59,7 @@ impl Namespace {
         if output.status.success() { Ok(()) } else { Err(format!("ip {line}: {said}")) }
     }
 
-    /// As a path that others can open.
+    /// Returns a path by which other processes can open the namespace.
     fn path(&self) -> String {
         format!("/proc/{}/fd/{}", std::process::id(), self.0.as_raw_fd())
     }
@@ -67,30 +67,28 @@ impl Namespace {
 
 /// The hub's namespace.
 pub struct Lab {
-    /// Where the hub, its clients and the test itself are.
+    /// The namespace of the hub, its clients and the test.
     pub hub: Namespace,
 }
 
 /// Which direction of a cable is cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cut {
-    /// Both.
     Both,
-    /// What the hub sends is lost; it hears the member.
+    /// Drops only packets from the hub to the member.
     FromHub,
-    /// What the member sends is lost; it hears the hub.
+    /// Drops only packets from the member to the hub.
     FromMember,
 }
 
 /// A member's namespace and its cable.
 pub struct Cable {
-    /// Where the member is.
     pub member: Namespace,
     number: u8,
 }
 
 impl Cable {
-    /// The one of this number to the namespace that a process is in.
+    /// Returns the existing cable `number` to the namespace of process `pid`.
     pub fn to(pid: i32, number: u8) -> Cable {
         let member = File::open(format!("/proc/{pid}/ns/net")).expect("the process lives");
         Cable { member: Namespace(member), number }
@@ -98,13 +96,13 @@ impl Cable {
 }
 
 impl Lab {
-    /// The one that the caller is in.
+    /// Returns the lab that the calling thread is in.
     pub fn here() -> Lab {
         let hub = File::open("/proc/thread-self/ns/net").expect("every thread is in one");
         Lab { hub: Namespace(hub) }
     }
 
-    /// An empty one. None, with the reason on stderr, where that is not permitted.
+    /// Creates an empty lab. Returns `None`, with the reason on stderr, if that is not permitted.
     pub fn new() -> Option<Lab> {
         let made = Namespace::new().and_then(|hub| {
             hub.ip("link set lo up")?;
@@ -115,7 +113,7 @@ impl Lab {
             .ok()
     }
 
-    /// Lays a cable to a new namespace.
+    /// Creates a member namespace and connects it to the hub's.
     pub fn lay(&self, number: u8) -> Cable {
         let member = Namespace::new().expect("the hub's could be made");
         let Lab { hub } = self;
@@ -130,7 +128,7 @@ impl Lab {
         Cable { member, number }
     }
 
-    /// Lays a cable to a new namespace that has a loopback of its own, and no way but the cable.
+    /// Creates a namespace with its own loopback, connected only to the hub's.
     pub fn lay_with_loopback(&self, number: u8) -> Namespace {
         let there = Namespace::new().expect("the hub's could be made");
         let path = there.path();
@@ -143,31 +141,31 @@ impl Lab {
         there
     }
 
-    /// Leads the way to other addresses through a cable.
+    /// Adds a route to `to` through a cable.
     pub fn lead(&self, to: &str, number: u8) {
         self.hub.ip(&format!("route add {to} via 10.77.{number}.2")).expect("the cable is there");
     }
 
-    /// Passes on what members send each other.
+    /// Enables forwarding between members.
     pub fn pass_on(&self) {
         self.hub.inside(|| fs::write(IP_FORWARD, "1")).expect("it may set up its own");
     }
 
-    /// From now on packets are lost.
+    /// Starts dropping packets on a cable.
     pub fn cut(&self, cable: &Cable, cut: Cut) {
         for (side, line) in self.ends(cable, cut) {
             side.ip(&format!("neigh replace {line} lladdr {NOBODY} nud permanent")).expect("it can be cut");
         }
     }
 
-    /// As it was.
+    /// Restores a cut cable.
     pub fn mend(&self, cable: &Cable, cut: Cut) {
         for (side, line) in self.ends(cable, cut) {
             side.ip(&format!("neigh del {line}")).expect("it was cut");
         }
     }
 
-    /// Who sends to whom in the directions that are cut.
+    /// Returns the sending namespace and its neighbor entry for each cut direction.
     fn ends<'a>(&'a self, cable: &'a Cable, cut: Cut) -> Vec<(&'a Namespace, String)> {
         let Cable { member, number } = cable;
         let hub = (&self.hub, format!("10.77.{number}.2 dev c{number}"));

@@ -1,5 +1,5 @@
-//! A disk that loses power: ext4 on a loop device, whose cache is thrown away on command. What was not synced is gone then, as
-//! in a real machine; what was synced is found by the file system's own recovery.
+//! A disk that can lose power: ext4 on a loop device whose cache is discarded on command. Unsynced data is lost, as on
+//! a real machine; synced data survives through the file system's recovery.
 
 use std::fs::File;
 use std::os::fd::AsRawFd;
@@ -16,8 +16,8 @@ const SHUTDOWN: libc::c_ulong = 0x8004_587d;
 /// `FS_SHUTDOWN_FLAGS_NOLOGFLUSH`: at once, nothing more is written.
 const WITHOUT_FLUSH: u32 = 2;
 
-/// Does something where mounts are nobody else's: a pod that is started beside it, by another test, would take a copy of them
-/// along, and a file system is not gone before its last copy is. None, with the reason on stderr, where that is not permitted.
+/// Runs a closure in a private mount namespace. Otherwise another test's pod could inherit the mounts and keep the file
+/// system alive. Returns `None`, with the reason on stderr, if that is not permitted.
 pub fn with_own_mounts<T: Send>(what: impl FnOnce() -> T + Send) -> Option<T> {
     const NONE: Option<&str> = None;
     let apart = || {
@@ -36,15 +36,15 @@ pub fn with_own_mounts<T: Send>(what: impl FnOnce() -> T + Send) -> Option<T> {
     })
 }
 
-/// A mounted disk, taken away when the guard goes.
+/// A mounted disk, unmounted on drop.
 pub struct LossyDisk {
     image: PathBuf,
     folder: PathBuf,
 }
 
 impl LossyDisk {
-    /// Makes one of so many MiB in the file `image` and mounts it on an empty folder. None, with the reason on stderr, where
-    /// that is not possible.
+    /// Creates a disk in the file `image` and mounts it on an empty folder. Returns `None`, with the reason on stderr,
+    /// if that is not possible.
     pub fn mount(image: &Path, folder: &Path, size_mib: u64) -> Option<LossyDisk> {
         let file = File::create(image).expect("a file for the disk");
         file.set_len(size_mib << 20).expect("a sparse file");
@@ -55,7 +55,7 @@ impl LossyDisk {
         Some(LossyDisk { image: image.to_owned(), folder: folder.to_owned() })
     }
 
-    /// From now on nothing reaches the disk any more, and what had not is lost.
+    /// Stops all writes to the disk and discards unsynced data.
     pub fn lose_power(&self) {
         let folder = File::open(&self.folder).expect("it is mounted");
         // SAFETY: the request reads one integer, a local one that outlives the call.
@@ -63,7 +63,7 @@ impl LossyDisk {
         assert!(answer == 0, "{}: cannot be shut down: {}", self.folder.display(), Errno::last());
     }
 
-    /// Mounts what is left on the disk. Nobody may have a file open on it any more.
+    /// Remounts the disk after a power loss. All files on it must be closed.
     pub fn come_back(&self) {
         umount2(&self.folder, MntFlags::empty()).expect("nobody uses it");
         mount(&self.image, &self.folder).expect("it could be mounted before");
@@ -84,7 +84,7 @@ fn run(program: &str, arguments: &[&str], last: &Path) -> Result<(), String> {
 
 impl Drop for LossyDisk {
     fn drop(&mut self) {
-        // Detached at once, even if something of a failed test still has a file open on it; the loop device goes with it.
+        // Detach lazily, since a failed test may still have a file open. This also releases the loop device.
         if let Err(error) = umount2(&self.folder, MntFlags::MNT_DETACH) {
             eprintln!("{}: cannot be unmounted: {error}", self.folder.display());
         }

@@ -1,4 +1,4 @@
-//! A member's agent that joined by token and runs outside of `muster up`: killed, it stays dead.
+//! A member agent that joined by token and runs outside `muster up`, so nothing restarts it.
 
 use std::fs::File;
 use std::path::PathBuf;
@@ -12,11 +12,11 @@ use super::jobs::condition;
 use super::lab::Namespace;
 use super::wait::until;
 
-/// An agent. Dropped, it is killed.
+/// An agent process, killed on drop.
 pub struct MemberAgent {
     /// The member's name.
     pub name: String,
-    /// Its state folder.
+    /// The agent's state folder.
     pub dir: PathBuf,
     place: Namespace,
     process: Child,
@@ -38,7 +38,7 @@ impl MemberAgent {
         agent
     }
 
-    /// Waits until the hub calls the member Ready.
+    /// Waits until the hub reports the member as Ready.
     pub async fn until_ready(&self, federation: &Federation) {
         until(&format!("{} to be Ready", self.name), || async {
             (self.readiness(federation).await? == "True").then_some(())
@@ -46,25 +46,25 @@ impl MemberAgent {
         .await;
     }
 
-    /// What the hub says of it: `True`, `False`, `Unknown`.
+    /// Returns the status of the member's Ready condition: `True`, `False` or `Unknown`.
     pub async fn readiness(&self, federation: &Federation) -> Option<String> {
         let cluster = federation.get(&format!("/apis/muster.sh/v1alpha1/clusters/{}", self.name)).await?;
         Some(condition(&cluster, "Ready")?.0)
     }
 
-    /// SIGKILL. Nobody starts it again.
+    /// Kills the agent with SIGKILL. It is not restarted.
     pub fn kill(&mut self) {
         self.process.kill().expect("it runs");
         self.process.wait().expect("it ends");
     }
 
-    /// The same where it may be dead already.
+    /// Kills the agent unless it has already exited.
     pub fn kill_if_alive(&mut self) {
         let _gone_already = self.process.kill();
         let _gone_already = self.process.wait();
     }
 
-    /// Starts it again.
+    /// Restarts the agent.
     pub fn start(&mut self) {
         self.process = self.place.inside(|| spawn(&self.name, &self.dir, None));
     }
@@ -90,7 +90,7 @@ fn spawn(name: &str, dir: &std::path::Path, token: Option<&Value>) -> Child {
         let pin = format!("sha256:{}", text("caPin").trim_start_matches("sha256:"));
         command.args(["--join", &text("url"), "--ca-pin", &pin]).env("MUSTER_JOIN_TOKEN", text("token"));
     }
-    // Its standard input is ours: it does not outlive a test that is killed.
+    // The stdin pipe makes the agent exit if the test is killed.
     command.stdin(Stdio::piped()).stdout(log.try_clone().expect("shared")).stderr(log);
     command.spawn().expect("it starts")
 }

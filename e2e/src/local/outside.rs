@@ -10,17 +10,16 @@ use super::federation::Federation;
 use super::lab::{Cable, Lab};
 use super::member_agent::MemberAgent;
 
-/// A member with an agent of its own. Dropped, all of it is killed.
+/// A member with its own agent. Agent and shims are killed on drop.
 pub struct Outside {
-    /// Its name.
     pub name: String,
-    /// Its way to the hub.
+    /// The member's link to the hub.
     pub cable: Cable,
     agent: MemberAgent,
 }
 
 impl Outside {
-    /// Joins a member of this name and waits until it is ready. `number` is its own.
+    /// Joins a member and waits until it is ready. `number` must be unique in the lab.
     pub async fn join(federation: &Federation, lab: &Lab, name: &str, number: u8) -> Outside {
         let cable = lab.lay(number);
         let entry = json!({"name": name, "location": {"provider": "onprem", "region": "lab"}, "priceClass": "onPrem",
@@ -30,12 +29,12 @@ impl Outside {
         Outside { name: name.to_owned(), cable, agent }
     }
 
-    /// Waits until the hub calls it Ready.
+    /// Waits until the hub reports the member as Ready.
     pub async fn until_ready(&self, federation: &Federation) {
         self.agent.until_ready(federation).await;
     }
 
-    /// What the hub says of it: `True`, `False`, `Unknown`.
+    /// Returns the status of the member's Ready condition: `True`, `False` or `Unknown`.
     pub async fn readiness(&self, federation: &Federation) -> Option<String> {
         self.agent.readiness(federation).await
     }
@@ -50,7 +49,7 @@ impl Outside {
         self.agent.start();
     }
 
-    /// The ends that the member's shims wrote down themselves: time and reason.
+    /// Returns the time and reason of each exit that the member's shims recorded.
     pub fn ends(&self) -> Vec<(u64, String)> {
         let folders = std::fs::read_dir(self.agent.dir.join("pods")).into_iter().flatten().flatten();
         let records = folders.filter_map(|folder| std::fs::read(folder.path().join("exit.json")).ok());
@@ -66,10 +65,10 @@ impl Outside {
 
 impl Drop for Outside {
     fn drop(&mut self) {
-        // First: it would start others.
+        // Kill the agent first, or it would start new shims.
         self.agent.kill_if_alive();
         for shim in shims(&self.agent.dir) {
-            // The death of one may be that of another.
+            // Killing one shim may already have ended another.
             let _gone_already = kill(shim, Signal::SIGKILL);
         }
     }

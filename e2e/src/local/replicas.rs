@@ -1,4 +1,4 @@
-//! What the replicas say of themselves and of each other.
+//! Helpers that read and compare the state of the replicas.
 
 use http::Method;
 use serde_json::Value;

@@ -1,4 +1,4 @@
-//! A disk so small that it can be filled: a tmpfs on a folder, taken away when the guard goes.
+//! A disk small enough to fill: a tmpfs that is unmounted on drop.
 
 use std::fs::{File, OpenOptions};
 use std::io::{ErrorKind, Write};
@@ -13,12 +13,12 @@ pub struct SmallDisk {
 }
 
 impl SmallDisk {
-    /// Mounts one of so many MiB on an empty folder. None, with the reason on stderr, where mounting is not permitted.
+    /// Mounts a tmpfs on an empty folder. Returns `None`, with the reason on stderr, if mounting is not permitted.
     pub fn mount(folder: &Path, size_mib: u32) -> Option<SmallDisk> {
         SmallDisk::mount_as(folder, size_mib, MsFlags::empty())
     }
 
-    /// The same, but nothing can be written to it.
+    /// Like `mount`, but read-only.
     pub fn mount_read_only(folder: &Path) -> Option<SmallDisk> {
         SmallDisk::mount_as(folder, 1, MsFlags::MS_RDONLY)
     }

@@ -1,17 +1,17 @@
-//! Waiting for a condition, with a deadline: tests never sleep for luck.
+//! Polling for a condition with a deadline, so that tests need no fixed sleeps.
 
 use std::future::Future;
 use std::time::{Duration, Instant};
 
-/// Between two looks.
+/// Interval between polls.
 const LOOK: Duration = Duration::from_millis(20);
 
-/// Waits until `look` gives something, at most 30 s. Panics with what was waited for.
+/// Polls `look` until it returns `Some`. Panics after 30 s with `what` in the message.
 pub async fn until<T, F: Future<Output = Option<T>>>(what: &str, look: impl FnMut() -> F) -> T {
     until_within(Duration::from_secs(30), what, look).await
 }
 
-/// The same with a deadline of its own.
+/// Like `until`, with a custom timeout.
 pub async fn until_within<T, F: Future<Output = Option<T>>>(
     limit: Duration,
     what: &str,

@@ -1,5 +1,4 @@
-//! A TCP proxy between two processes that makes a bad line of a good one: delay, jitter, little bandwidth, loss, silence, and
-//! connections that are closed by half or torn. Drawn from a seed.
+//! A TCP proxy that injects seeded faults: delay, jitter, low bandwidth, loss, stalls, half-closes and resets.
 //!
 //! ```text
 //!  process --> Line --> [ chunk, due ] [ chunk, due ] ... --> process      at most QUEUE chunks each way, then it reads no more
@@ -8,7 +7,7 @@
 //!               +-- hold, go on, half-close, tear
 //! ```
 //!
-//! A kernel delivers TCP in order and whole, so what is lost below it shows as a pause, and that is what a lost chunk is here.
+//! TCP delivers all data in order, so packet loss appears as a pause. The proxy models a lost chunk the same way.
 
 use std::net::SocketAddr;
 use std::ops::Range;
@@ -27,24 +26,24 @@ use muster_sim::splitmix::SplitMix64;
 
 /// Bytes read at once.
 const CHUNK_BYTES: usize = 16 << 10;
-/// Chunks under way in one direction: about what the buffers of a real path hold.
+/// Maximum chunks in flight per direction, roughly the buffering of a real path.
 const QUEUE: usize = 64;
 
-/// What a line does to what it carries.
+/// The network conditions that the proxy simulates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Weather {
-    /// Each chunk takes so many milliseconds, one way.
+    /// One-way delay of each chunk.
     pub delay_ms: Range<u64>,
-    /// At most so much each way; absent: as fast as it goes.
+    /// Bandwidth limit per direction; `None` is unlimited.
     pub bytes_per_second: Option<u64>,
-    /// One chunk in so many is lost, and comes after a retransmission; 0: none.
+    /// One in this many chunks is delayed by a retransmission; 0 disables loss.
     pub lost_one_in: u64,
     /// How long a retransmission takes.
     pub retransmission: Duration,
 }
 
 impl Weather {
-    /// A line that takes so long, one way, and does nothing else.
+    /// Returns conditions with only a one-way delay.
     pub fn slow(delay_ms: Range<u64>) -> Weather {
         Weather {
             delay_ms,
@@ -55,18 +54,18 @@ impl Weather {
     }
 }
 
-/// What is done to the connections that stand.
+/// Faults applied to open connections.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Deed {
-    /// Grows with each tear: connections of before are reset.
+    /// Incremented to reset all existing connections.
     torn: u64,
-    /// Grows with each half-close: the way to the server of connections of before is closed.
+    /// Incremented to close the client-to-server direction of all existing connections.
     halved: u64,
-    /// Connections with a number up to this one carry nothing.
+    /// Connections numbered up to this value are stalled.
     held: u64,
 }
 
-/// What a line has seen.
+/// Traffic counters of a proxy.
 #[derive(Debug, Default)]
 struct Seen {
     connections: AtomicU64,
@@ -75,9 +74,9 @@ struct Seen {
     lost: AtomicU64,
 }
 
-/// A line to a server. Dropped, it is gone with all its connections.
+/// A faulty proxy in front of a server. Dropping it resets all its connections.
 pub struct Line {
-    /// Where it is entered.
+    /// The proxy's listening address.
     pub address: SocketAddr,
     deeds: watch::Sender<Deed>,
     seen: Arc<Seen>,
@@ -85,7 +84,7 @@ pub struct Line {
 }
 
 impl Line {
-    /// A line to this server.
+    /// Starts a proxy to `server`.
     pub async fn to(server: SocketAddr, weather: Weather, seed: u64) -> Line {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port of this machine");
         let address = listener.local_addr().expect("it is bound");
@@ -95,28 +94,28 @@ impl Line {
         Line { address, deeds, seen, task }
     }
 
-    /// Resets every connection that stands: both ends learn it at once, and what was under way is lost.
+    /// Resets all open connections: both ends notice at once, and data in flight is lost.
     pub fn tear(&self) {
         self.deeds.send_modify(|deed| deed.torn += 1);
     }
 
-    /// Closes the way to the server of every connection that stands, as a client that is done speaking does.
+    /// Closes the client-to-server direction of all open connections, like a client that has finished sending.
     pub fn half_close(&self) {
         self.deeds.send_modify(|deed| deed.halved += 1);
     }
 
-    /// Connections that stand carry nothing from now on, and stay open; new ones do.
+    /// Stalls existing connections without closing them. New connections work.
     pub fn hold(&self) {
         let newest = self.connections();
         self.deeds.send_modify(|deed| deed.held = newest);
     }
 
-    /// No connection carries anything from now on, and new ones do not either.
+    /// Stalls all connections, including new ones.
     pub fn hold_all(&self) {
         self.deeds.send_modify(|deed| deed.held = u64::MAX);
     }
 
-    /// What was held goes on, with all that waited.
+    /// Resumes stalled connections and delivers their queued data.
     pub fn go_on(&self) {
         self.deeds.send_modify(|deed| deed.held = 0);
     }
@@ -126,7 +125,7 @@ impl Line {
         self.seen.connections.load(Ordering::Relaxed)
     }
 
-    /// Connections that stand.
+    /// Returns the number of open connections.
     pub fn open(&self) -> u64 {
         self.seen.open.load(Ordering::Relaxed)
     }
@@ -149,7 +148,7 @@ impl Drop for Line {
     }
 }
 
-/// A connection that stands.
+/// Guard that counts a connection as open.
 struct Open(Arc<Seen>);
 
 impl Open {
@@ -193,7 +192,7 @@ async fn accept(
     }
 }
 
-/// One connection, until it ends or is torn.
+/// Proxies one connection until it closes or is reset.
 async fn connect(client: TcpStream, server: SocketAddr, ways: [Way; 2], mut deeds: watch::Receiver<Deed>) {
     let before = *deeds.borrow_and_update();
     let Ok(server) = TcpStream::connect(server).await else { return };
@@ -221,13 +220,13 @@ struct Way {
     seen: Arc<Seen>,
 }
 
-/// A writer that is torn when it is dropped before its end.
+/// A writer that resets its connection if dropped early.
 struct Torn(Option<OwnedWriteHalf>);
 
 impl Drop for Torn {
     fn drop(&mut self) {
         if let Some(writer) = self.0.take() {
-            // A reset instead of an end: what waits in the kernel is thrown away.
+            // Reset instead of closing, which discards the kernel's buffered data.
             let _gone_already = writer.as_ref().set_zero_linger();
             writer.forget();
         }
@@ -235,7 +234,7 @@ impl Drop for Torn {
 }
 
 impl Way {
-    /// Carries until the reader's end, which is passed on; `halved`: or until more half-closes than this.
+    /// Forwards data and then EOF. Also stops once the half-close counter exceeds `halved`.
     async fn carry(mut self, mut reader: OwnedReadHalf, writer: OwnedWriteHalf, halved: Option<u64>) {
         let (sender, chunks) = mpsc::channel(QUEUE);
         let mut torn = Torn(Some(writer));
@@ -271,7 +270,7 @@ impl Way {
         }
     }
 
-    /// When a chunk that was read now comes out.
+    /// Returns the delivery time of a chunk that was just read.
     fn due(&mut self, last: Instant, bytes: usize) -> Instant {
         let Weather { delay_ms, bytes_per_second, lost_one_in, retransmission } = &self.weather;
         let spread = delay_ms.end.saturating_sub(delay_ms.start);
@@ -282,12 +281,12 @@ impl Way {
         }
         let takes =
             bytes_per_second.map(|rate| Duration::from_micros(bytes as u64 * 1_000_000 / rate.max(1)));
-        // In order, and not faster than the line is.
+        // Preserve order and respect the bandwidth limit.
         due.max(last + takes.unwrap_or_default())
     }
 }
 
-/// Writes chunks when they are due. Whether all were written.
+/// Writes chunks when they are due. Returns whether all were written.
 async fn deliver(
     mut chunks: mpsc::Receiver<(Instant, Vec<u8>)>,
     torn: &mut Torn,

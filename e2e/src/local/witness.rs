@@ -1,4 +1,4 @@
-//! A job's own record of when it lived: what no report can embellish.
+//! A job's own record of when it ran, independent of Muster's reports.
 //!
 //! ```text
 //! FILE   EPOCH LIFE NANOSECONDS   one line about every 50 ms, as long as the script runs
@@ -11,19 +11,19 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// What one job wrote.
+/// The heartbeat file of one job.
 pub struct Witness {
     file: PathBuf,
 }
 
-/// How long a job's script goes on.
+/// How long a job's script runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Script {
     /// Until it is stopped.
     Endless,
-    /// Until it is killed: it does not listen to SIGTERM.
+    /// Runs until it is killed, ignoring SIGTERM.
     Stubborn,
-    /// About so many times 50 ms; then it ends by itself.
+    /// Exits after this many heartbeats of about 50 ms.
     Beats(u32),
 }
 
@@ -34,19 +34,19 @@ pub struct Life {
     pub epoch: u64,
     /// First sign of life, Unix time.
     pub first_ms: u64,
-    /// Last one.
+    /// Last sign of life, Unix time.
     pub last_ms: u64,
-    /// Whether it came to its own end.
+    /// Whether the script ran to completion.
     pub ended: bool,
 }
 
 impl Witness {
-    /// Of a job of this name, in a folder.
+    /// Returns the witness of `job`, with its file in `folder`.
     pub fn new(folder: &Path, job: &str) -> Witness {
         Witness { file: folder.join(format!("{job}.witness")) }
     }
 
-    /// The shell script that writes it.
+    /// Returns the shell script that writes the heartbeats.
     pub fn script(&self, script: Script) -> String {
         let say = |what: &str| format!("echo \"$MUSTER_EPOCH $life {what}\" >> {}", self.file.display());
         let beat = format!("{}; sleep 0.05", say("$(date +%s%N)"));
@@ -64,7 +64,7 @@ impl Witness {
     pub fn lives(&self) -> Vec<Life> {
         let text = std::fs::read_to_string(&self.file).unwrap_or_default();
         let mut lives: BTreeMap<u64, Life> = BTreeMap::new();
-        // The last line may be in the making.
+        // The last line may be incomplete.
         for line in text.split_inclusive('\n').filter(|line| line.ends_with('\n')) {
             let (epoch, life, what) = parsed(line);
             let found = lives.entry(life).or_insert(Life {
@@ -88,7 +88,7 @@ impl Witness {
         epochs
     }
 
-    /// Whether its newest life gave a sign within the last second.
+    /// Returns whether the job wrote a heartbeat within the last second.
     pub fn is_alive(&self) -> bool {
         self.lives().iter().any(|life| life.last_ms + 1_000 > now_ms())
     }

@@ -7,31 +7,28 @@ use std::process::{Command, Stdio};
 
 use super::tool::Tool;
 
-/// Why a program is not there.
+/// The reason that a program is unavailable.
 #[derive(Debug, thiserror::Error)]
 pub enum Missing {
-    /// The folder that the environment names lacks it.
+    /// The program is not in the folder named by `MUSTER_KUBE_TOOLS`.
     #[error("MUSTER_KUBE_TOOLS: {} is not there; build it with `e2e/kube/build {} {}`", .0.display(), folder_of(.0), file_of(.0))]
     NotInFolder(PathBuf),
-    /// It would have to be built, and Go is not there.
+    /// The program must be built, but Go is not installed.
     #[error(
         "{0} is built from its Go module, and `go` is not on PATH; install Go 1.26 or newer, or set MUSTER_KUBE_TOOLS to a folder that has it"
     )]
     NoGo(&'static str),
-    /// Its build failed.
+    /// The program's build failed.
     #[error("{tool} could not be built: {reason}")]
     Build {
-        /// The program.
         tool: &'static str,
-        /// What the build said last.
+        /// The end of the build's error output.
         reason: String,
     },
     /// The cache cannot be used.
     #[error("the cache {}", .path.display())]
     Cache {
-        /// Which folder.
         path: PathBuf,
-        /// What the system said.
         #[source]
         source: io::Error,
     },
@@ -40,7 +37,7 @@ pub enum Missing {
 /// The path of a program, built if need be.
 ///
 /// # Errors
-/// See [`Missing`].
+/// Returns [`Missing`] if the program can be neither found nor built.
 pub fn find(tool: Tool) -> Result<PathBuf, Missing> {
     if let Some(folder) = std::env::var_os("MUSTER_KUBE_TOOLS").filter(|folder| !folder.is_empty()) {
         let path = PathBuf::from(folder).join(tool.file());
@@ -49,14 +46,15 @@ pub fn find(tool: Tool) -> Result<PathBuf, Missing> {
     cached(tool, &cache_folder())
 }
 
-/// `${XDG_CACHE_HOME:-$HOME/.cache}/muster/kube`.
+/// Returns the folder `${XDG_CACHE_HOME:-$HOME/.cache}/muster/kube`.
 fn cache_folder() -> PathBuf {
     let given = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let base = given("XDG_CACHE_HOME").or_else(|| given("HOME").map(|home| home.join(".cache")));
     base.unwrap_or_else(std::env::temp_dir).join("muster/kube")
 }
 
-/// One build at a time over all processes: the others find what it made.
+/// Returns the cached program, building it if needed. A file lock serializes builds, so other processes reuse the
+/// result.
 fn cached(tool: Tool, folder: &Path) -> Result<PathBuf, Missing> {
     let cache = |source| Missing::Cache { path: folder.to_owned(), source };
     fs::create_dir_all(folder).map_err(cache)?;
@@ -73,7 +71,8 @@ fn cached(tool: Tool, folder: &Path) -> Result<PathBuf, Missing> {
     Ok(path)
 }
 
-/// What a program is built from, other programs' lines of the script left out: a clone with other versions builds anew.
+/// Returns a program's build inputs, without the script lines of other programs. A clone with other versions triggers a
+/// rebuild.
 fn versions(tool: Tool) -> io::Result<Vec<u8>> {
     let module = kube_folder().join(tool.module());
     let script = fs::read_to_string(kube_folder().join("build"))?;

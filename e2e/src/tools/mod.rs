@@ -5,7 +5,7 @@
 //!         \-------otherwise-----> the user's cache: there and of these versions, or built now by e2e/kube/build
 //! ```
 //!
-//! Nothing is downloaded as a binary. Without Go a test says that it is skipped; in CI (`CI` is set) it fails instead.
+//! No binaries are downloaded. Without Go a test is skipped with a message; in CI (`CI` is set) it fails instead.
 
 mod build;
 mod tool;
@@ -19,14 +19,14 @@ use std::path::PathBuf;
 /// The programs, in order. `None` if one is missing and this is not CI: then the reason was printed.
 ///
 /// # Panics
-/// In CI, with the reason: there nothing is skipped.
+/// Panics in CI if a program is missing, because CI skips no tests.
 pub fn or_skip<const N: usize>(tools: [Tool; N]) -> Option<[PathBuf; N]> {
     let found: Result<Vec<PathBuf>, Missing> = tools.iter().map(|tool| find(*tool)).collect();
     match found {
         Ok(paths) => paths.try_into().ok(),
         Err(missing) if in_ci() => panic!("in CI nothing is skipped: {missing}"),
         Err(missing) => {
-            // Past the capture of the test's output: a skipped test must be seen.
+            // Bypass the test's output capture, so that the skip is visible.
             let _ = writeln!(std::io::stderr(), "skipped: {missing}");
             None
         }

@@ -1,9 +1,8 @@
-//! Which programs there are.
+//! The list of external programs.
 
 /// A program of another project.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tool {
-    /// kubectl 1.34.
     Kubectl134,
     /// kubectl 1.32, two minor versions older.
     Kubectl132,
@@ -13,38 +12,38 @@ pub enum Tool {
     KubeControllerManager,
     /// Kubernetes' own scheduler.
     KubeScheduler,
-    /// What runs pods on a Node.
+    /// The Kubernetes Node agent.
     Kubelet,
     /// A driver of Kubernetes' own tests that offers devices by ResourceSlices.
     DraDriver,
-    /// A cluster's names.
+    /// The cluster DNS server.
     Coredns,
-    /// Plays Nodes and their pods.
+    /// Simulates Nodes and their pods.
     Kwok,
-    /// A queue for one cluster, and in front of several.
+    /// A job queue for one or several clusters.
     Kueue,
-    /// What makes Jobs of JobSets.
+    /// The controller that creates Jobs from JobSets.
     JobSet,
-    /// What makes Pods of PyTorchJobs.
+    /// The controller that creates Pods from PyTorchJobs.
     TrainingOperator,
-    /// What makes JobSets of TrainJobs.
+    /// The controller that creates JobSets from TrainJobs.
     Trainer,
-    /// What makes Pods of LeaderWorkerSets.
+    /// The controller that creates Pods from LeaderWorkerSets.
     LeaderWorkerSet,
-    /// What makes Pods of RayJobs.
+    /// The controller that creates Pods from RayJobs.
     KubeRay,
-    /// What runs in those. Written in Python: a folder beside it has the rest.
+    /// The runtime in RayJob Pods. Its Python environment is in a folder next to it.
     Ray,
     /// The API server's store.
     Etcd,
     /// A load generator.
     Hey,
-    /// What installs charts.
+    /// The chart installer.
     Helm,
 }
 
 impl Tool {
-    /// The file it is in, which is what `e2e/kube/build` calls it.
+    /// Returns the executable's file name, which is also its name in `e2e/kube/build`.
     pub fn file(self) -> &'static str {
         match self {
             Tool::Kubectl134 => "kubectl-1.34",
@@ -69,7 +68,7 @@ impl Tool {
         }
     }
 
-    /// The folder below `e2e/kube` that says its version.
+    /// Returns the folder under `e2e/kube` that pins the program's version.
     pub fn module(self) -> &'static str {
         match self {
             Tool::Kubectl134

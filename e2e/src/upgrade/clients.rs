@@ -1,4 +1,4 @@
-//! Clients that write and read during an upgrade, and repeat only what every client of Kubernetes repeats.
+//! Clients that write and read during an upgrade, retrying only the errors that Kubernetes clients retry.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,20 +12,18 @@ use tokio::task::JoinSet;
 use crate::local::Federation;
 
 const CLIENTS: usize = 3;
-/// Between two requests of a client.
+/// Pause between a client's requests.
 const PACE: Duration = Duration::from_millis(50);
-/// How long one request may have to be repeated.
+/// Maximum time to retry one request.
 const PATIENCE: Duration = Duration::from_secs(20);
 const PATH: &str = "/api/v1/namespaces/default/configmaps";
 
-/// Running clients.
 pub struct Clients {
     stop: Arc<AtomicBool>,
     running: JoinSet<(u64, u64)>,
 }
 
 impl Clients {
-    /// Starts them.
     pub fn start(federation: &Federation) -> Clients {
         let stop = Arc::new(AtomicBool::new(false));
         let mut running = JoinSet::new();
@@ -35,10 +33,10 @@ impl Clients {
         Clients { stop, running }
     }
 
-    /// Ends them; gives how many writes were acknowledged, and how many requests were repeated.
+    /// Stops the clients. Returns the numbers of acknowledged writes and of retries.
     ///
     /// # Panics
-    /// A request was refused in a way that clients do not repeat.
+    /// Panics if a request failed with a non-retryable error.
     pub async fn stop(self) -> (u64, u64) {
         self.stop.store(true, Ordering::Relaxed);
         let sums = self.running.join_all().await;
@@ -51,7 +49,7 @@ async fn write_and_read(api: Api, client: usize, stop: Arc<AtomicBool>) -> (u64,
     while !stop.load(Ordering::Relaxed) {
         let name = format!("note-{client}-{written}");
         let note = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}});
-        // A write whose answer was lost is there when it is repeated: under its key the hub does it once.
+        // The idempotency key makes the hub apply a write once, even if it is retried after a lost response.
         let writer = api.with_idempotency_key(&name);
         repeated += answered(&writer, (Method::POST, PATH), Some(&note), StatusCode::CREATED).await;
         written += 1;
@@ -62,7 +60,7 @@ async fn write_and_read(api: Api, client: usize, stop: Arc<AtomicBool>) -> (u64,
     (written, repeated)
 }
 
-/// Repeats a request until it is answered as wanted; gives how often.
+/// Retries a request until it gets the status `wanted`. Returns the number of retries.
 async fn answered(
     api: &Api,
     (method, path): (Method, &str),
@@ -77,7 +75,7 @@ async fn answered(
             Ok(reply) => format!("{}: {}", reply.status, String::from_utf8_lossy(&reply.body)),
             Err(error) => format!("{error:?}"),
         };
-        // What client-go repeats: no connection, 429, and server errors that say when to come back.
+        // Retry what client-go retries: connection errors, 429 and server errors (here also without Retry-After).
         let is_repeated = answer.is_err()
             || answer.is_ok_and(|reply| {
                 reply.status == StatusCode::TOO_MANY_REQUESTS || reply.status.is_server_error()

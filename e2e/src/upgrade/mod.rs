@@ -6,8 +6,8 @@
 //!  each agent --> `muster upgrade finish` --> jobs end, each after one attempt
 //! ```
 //!
-//! `muster up` starts a process that ended again from the path of its own executable, so that replacing this file and ending
-//! the process is what an administrator does on a machine.
+//! `muster up` restarts an exited process from its own executable's path. Replacing that file and stopping the process
+//! therefore mimics an administrator's upgrade.
 
 mod clients;
 
@@ -23,7 +23,7 @@ use serde_json::Value;
 use crate::local::{Federation, Options, condition, job, job_path, jobs_path, runs_of, until_within};
 use clients::Clients;
 
-/// How long one process may take to be back.
+/// Timeout for one process to restart.
 const PATIENCE: Duration = Duration::from_secs(60);
 /// Jobs that run through the whole upgrade.
 const JOBS: usize = 8;
@@ -39,7 +39,7 @@ struct Args {
     new: PathBuf,
 }
 
-/// Runs the upgrade and says how it went.
+/// Runs the upgrade and prints the result.
 pub fn main() -> ExitCode {
     let args = Args::parse();
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
@@ -94,7 +94,7 @@ fn say(text: &str) {
     println!("{text}");
 }
 
-/// Puts an executable in the place of another one in one step.
+/// Replaces an executable atomically.
 fn install(from: &Path, to: &Path) {
     let beside = to.with_extension("new");
     std::fs::copy(from, &beside).unwrap_or_else(|error| panic!("{}: {error}", from.display()));
@@ -153,7 +153,7 @@ impl Upgrade {
         names
     }
 
-    /// Ends a process in good order and waits until it is there again and, as a replica, has caught up.
+    /// Stops a process gracefully and waits until it has restarted and, if it is a replica, caught up.
     async fn replace(&self, name: &str) {
         let old = self.federation.pid(name);
         assert!(self.federation.signal(name, Signal::SIGTERM), "{name} runs");

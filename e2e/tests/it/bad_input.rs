@@ -1,4 +1,5 @@
-//! Input that is wrong, hostile, too large or breaks off: a clear answer, nothing half stored, and the hub goes on.
+//! Invalid, hostile, oversized or truncated input gets a clear error, stores nothing partial, and leaves the hub
+//! running.
 
 mod bodies;
 mod crowds;
@@ -7,7 +8,7 @@ mod vanishing;
 
 use muster_e2e::local::{Federation, Options};
 
-/// One federation: each part leaves it as it found it, which the next one would notice.
+/// All parts share one federation, so each would notice leftovers of the previous one.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_hub_takes_what_it_gets() {
     let federation = Federation::start(&Options::default());

@@ -1,5 +1,5 @@
-//! What happened stays known: costs equal the runs after failover, deletion and restart; the audit chain is whole on every
-//! replica, and a flipped byte is found; what a replica misses it fetches from its peers.
+//! History is durable: costs match the runs after failover, deletion and restart; the audit chain is complete on every
+//! replica and a flipped byte is detected; a replica fetches missing records from its peers.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -65,7 +65,7 @@ fn rows(cost: &Value) -> BTreeMap<String, i64> {
     rows.map(|row| (row["name"].as_str().expect("a name").to_owned(), micro(&row["total"]))).collect()
 }
 
-/// Micro-dollars of all runs that are there, and of those of a job.
+/// Returns the cost of all stored runs by job, in micro-dollars.
 async fn runs(federation: &Federation) -> BTreeMap<String, i64> {
     let list = until("every run is over", || async {
         let runs = federation.get(RUNS).await?["items"].as_array()?.clone();
@@ -150,7 +150,7 @@ async fn what_happened_stays_known() {
     costs_are(&federation, &by_job).await;
 }
 
-/// The same by every question and at every replica.
+/// Asserts that costs agree for every grouping and on every replica.
 async fn costs_are(federation: &Federation, by_job: &BTreeMap<String, i64>) {
     let total: i64 = by_job.values().sum();
     for by in ["namespace", "cluster", "job", "run", "label:team"] {
@@ -173,7 +173,7 @@ async fn costs_are(federation: &Federation, by_job: &BTreeMap<String, i64>) {
     assert!(code == 0 && text.contains("TEAM") && text.contains("vision"), "{text}");
 }
 
-/// A live attempt counts with what it has cost up to now.
+/// A live attempt is counted with its cost so far.
 async fn what_runs_is_counted(federation: &Federation) {
     until("an open period", || async {
         let answer = federation.get("/muster/v1/cost?by=job").await?;
@@ -247,7 +247,7 @@ async fn a_flipped_byte_is_found(federation: &Federation) {
     assert_eq!(muster(federation, &["audit", "verify"]).0, 0);
 }
 
-/// As if a snapshot of a peer had brought a replica this far: its history is not there, and it knows.
+/// Deletes a replica's history and records the gap, as if it had caught up from a peer's snapshot.
 fn forget_history(options: &Options, replica: &str) {
     let folder = history(options.dir.as_deref().expect("it was given"), replica);
     let progress = folder.join("progress.json");

@@ -1,5 +1,5 @@
-//! Members that Terraform makes: a job that fits nowhere else gets one, runs there, and the member goes when it is idle. The
-//! leader is killed in the middle. With the real `terraform`, whose built-in `terraform_data` needs no download.
+//! Members created by Terraform: a job that fits nowhere else gets one and runs there, and the member is destroyed when
+//! idle. The leader is killed midway. Uses the real `terraform`, whose built-in `terraform_data` needs no download.
 
 mod pool;
 mod states;
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use pool::{POOLS, Pool, Step, agents_below, burst_job, pool_document, terraform};
 
-/// From the queue's growth to the job running on the new member.
+/// Time limit from submission until the job runs on the new member.
 const LOOP_LIMIT: Duration = Duration::from_secs(20);
 
 #[tokio::test(flavor = "multi_thread")]
@@ -134,7 +134,7 @@ fn with_terraform(program: &str) -> Options {
     Options { env: vec![("MUSTER_TERRAFORM".to_owned(), program.to_owned())], ..Options::default() }
 }
 
-/// The step in the middle of which this run kills: another one in each run, named when it fails.
+/// Picks the step at which to kill the leader. It varies between runs and is printed for reproduction.
 fn step_of_seed(federation: &Federation) -> Step {
     let seed: usize = match std::env::var("MUSTER_BURST_SEED") {
         Ok(text) => text.parse().expect("MUSTER_BURST_SEED is a number"),
@@ -162,7 +162,7 @@ async fn completed(federation: &Federation, name: &str) -> Value {
     .await
 }
 
-/// Each mistake is refused by its field, and says what would help.
+/// Each invalid value is rejected with its field name and a hint.
 async fn refusals(federation: &Federation) {
     let cases: [(&str, Value, &str, &str); 7] = [
         ("/spec/module", json!("aws-moon"), "spec.module", "process-cluster"),

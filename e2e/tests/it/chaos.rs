@@ -1,4 +1,4 @@
-//! Chaos on real processes: `muster chaos` and `muster gameday` as people type them, and hands that kill what injects.
+//! Chaos on real processes: runs `muster chaos` and `muster gameday` as users do, and kills the injecting processes.
 
 mod faults;
 mod game_days;

@@ -1,5 +1,4 @@
-//! Replicas of which one has another time of day, and members whose clocks run at another speed: real processes, with a
-//! library that is loaded before the C library.
+//! A replica with a wrong wall clock, and members with drifting clocks: real processes with an `LD_PRELOAD` library.
 
 mod drift;
 
@@ -19,7 +18,7 @@ const REPLICAS: [&str; 3] = ["controller-1", "controller-2", "controller-3"];
 struct Clocks(PathBuf);
 
 impl Clocks {
-    /// The library, and a file for each process.
+    /// Compiles the preload library and creates a clock file for each process.
     fn make(folder: &Path, names: &[&str]) -> (Clocks, Options) {
         let (source, library) = (folder.join("wrong_clock.c"), folder.join("wrong_clock.so"));
         std::fs::write(&source, LIBRARY).expect("a file");
@@ -41,12 +40,12 @@ impl Clocks {
         (clocks, Options { env, ..Options::default() })
     }
 
-    /// Sets a replica's clock so many milliseconds ahead of this machine's. Not truncated: it is mapped.
+    /// Sets a replica's clock `ahead_ms` ahead of the host's. The file is memory-mapped, so it is not truncated.
     fn set(&self, replica: &str, ahead_ms: i64) {
         self.write(replica, 0, &[ahead_ms]);
     }
 
-    /// Writes so many numbers from the position of one.
+    /// Writes `numbers` to a clock file, starting at the 8-byte slot `position`.
     fn write(&self, name: &str, position: u64, numbers: &[i64]) {
         let file = OpenOptions::new().write(true).create(true).truncate(false).open(self.0.join(name));
         let bytes: Vec<u8> = numbers.iter().flat_map(|number| number.to_ne_bytes()).collect();
@@ -54,14 +53,14 @@ impl Clocks {
     }
 }
 
-/// Who leads, and how far the clock of one replica is off.
+/// The current leader and one replica's clock offset.
 struct Standing {
     leader: String,
     term: u64,
     off_ms: Option<i64>,
 }
 
-/// What `muster replicas` says.
+/// Reads the status that `muster replicas` shows.
 async fn standing(federation: &Federation, name: &str) -> Option<Standing> {
     let reply = federation.api().request(http::Method::GET, "/muster/v1/replicas", None).await.ok()?;
     let all: Value = reply.json().ok()?;

@@ -1,5 +1,5 @@
-//! A job as people write them: ConfigMap as variable and file, an init container, two containers that share a volume,
-//! restarts in place, and a pod that waits for what it names.
+//! A realistic job: ConfigMap as variable and file, an init container, two containers that share a volume, restarts in
+//! place, and a pod that waits for the objects it references.
 
 use http::{Method, StatusCode};
 use muster_e2e::local::{Federation, Options, condition, job, job_path, jobs_path, until};
@@ -25,7 +25,7 @@ fn container(name: &str, script: &str) -> Value {
     json!({"name": name, "image": format!("example/{name}:1"), "command": ["sh", "-c", script]})
 }
 
-/// The job of the acceptance: everything in it depends on everything else.
+/// Returns the acceptance test's job, whose parts all depend on each other.
 fn pipeline(name: &str) -> Value {
     let mount = |volume: &str, path: &str| json!({"name": volume, "mountPath": path});
     let mut fetch = container("fetch", "cp /etc/muster-app/recipe.txt /muster-shared/recipe");

@@ -1,4 +1,4 @@
-//! Disks that fill up, cannot be written, or give back something else than what was written.
+//! Disks that are full, read-only or corrupt.
 
 mod damaged;
 mod full;
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 /// How long a command that refuses may take.
 const REFUSAL: Duration = Duration::from_secs(30);
 
-/// A job that stays where it is, about so large.
+/// Returns a suspended job of roughly `bytes` in size.
 fn suspended(name: &str, bytes: usize) -> Value {
     let mut job = job(name, "true", 1);
     job["spec"]["suspend"] = json!(true);
@@ -34,19 +34,19 @@ async fn submit(federation: &Federation, name: &str) {
     .await;
 }
 
-/// Panics if one of these is not there.
+/// Panics if any of the named jobs is missing.
 async fn all_there(federation: &Federation, names: &[String]) {
     let there = until("a list", || async { names_in(federation, &jobs_path()).await }).await;
     let lost: Vec<&String> = names.iter().filter(|name| !there.contains(name)).collect();
     assert!(lost.is_empty(), "acknowledged and lost: {lost:?}");
 }
 
-/// Runs `muster` until it ends by itself; gives how, and what it said on stderr.
+/// Runs `muster` until it exits. Returns the exit status and stderr.
 async fn ended(args: &[&str]) -> (ExitStatus, String) {
     ended_with(Path::new("/nonexistent"), args).await
 }
 
-/// The same with this kubeconfig.
+/// Like `ended`, with the given kubeconfig.
 async fn ended_with(kubeconfig: &Path, args: &[&str]) -> (ExitStatus, String) {
     let mut command = tokio::process::Command::new(muster_exe());
     command
@@ -61,7 +61,7 @@ async fn ended_with(kubeconfig: &Path, args: &[&str]) -> (ExitStatus, String) {
     (output.status, String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
-/// Waits until a log says this.
+/// Waits until a log line contains all of `wanted`.
 async fn until_log_says(log: &Path, wanted: &[&str]) {
     let what = format!("{wanted:?} in {}", log.display());
     until(&what, || async {

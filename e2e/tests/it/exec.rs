@@ -1,8 +1,8 @@
 //! Commands in running pods: `kubectl exec`, `attach` and `cp` in two versions, `muster exec` and `muster attach`.
 //!
-//! A stream ends with the leader that carries it, so what streams do is looked at on a hub of one replica. On a hub of three
-//! the leader dies under one command and the member's agent under another: both clients hear why, and neither command is left
-//! behind.
+//! A stream ends with the leader that relays it, so stream behavior is tested on a single-replica hub. With three
+//! replicas, the leader dies during one command and the agent during another: both clients get the reason, and neither
+//! command keeps running.
 
 pub mod attach;
 mod ends;
@@ -43,7 +43,7 @@ async fn commands_end_with_who_carries_them() {
     ends::with_the_member(&federation, &kubectl, &pod).await;
 }
 
-/// A pod that goes on, in a namespace of its own.
+/// Starts a long-running pod in a new namespace and returns its name.
 async fn host(kubectl: &Kubectl) -> String {
     kubectl.ok(&format!("create namespace {}", kubectl.namespace)).await;
     let script = "while :; do echo tick; sleep 0.1; done";
@@ -70,7 +70,7 @@ async fn everything(kubectl: &Kubectl) -> String {
     pod
 }
 
-/// In a pod of the job `host`.
+/// Requires a pod of the job `host`.
 pub async fn a_command_tells_its_output_and_code(kubectl: &Kubectl, pod: &str) {
     let said = kubectl
         .run(&["exec", pod, "-c", "main", "--", "sh", "-c", "echo out; echo err >&2; exit 7"], "")
@@ -81,7 +81,7 @@ pub async fn a_command_tells_its_output_and_code(kubectl: &Kubectl, pod: &str) {
     assert_eq!(job.out.trim(), format!("{}/host", kubectl.namespace));
 }
 
-/// The first one, unless the template's annotation names another.
+/// The default container is the first, unless the template's annotation names another.
 async fn a_command_goes_to_the_container_that_is_meant(kubectl: &Kubectl) {
     for (name, annotations, meant) in [
         ("first", json!({}), "main"),
@@ -108,7 +108,7 @@ pub async fn input_comes_back_whole(kubectl: &Kubectl, pod: &str) {
     assert!(back == bytes, "{} of {BYTES} bytes came back, or others", back.len());
 }
 
-/// kubectl does it by tar.
+/// `kubectl cp` uses tar.
 async fn files_are_copied_both_ways(kubectl: &Kubectl, pod: &str, folder: &Path) {
     let (there, back) = (folder.join("there"), folder.join("back"));
     let bytes: Vec<u8> = (0..(1_u32 << 20)).map(|i| u8::try_from(i * 31 % 255).expect("small")).collect();
@@ -150,7 +150,7 @@ pub async fn muster_exec_ends_with_its_code(federation: &Federation, namespace: 
     assert!(said.status.code() == Some(1) && err.contains("container side is not valid"), "{err}");
 }
 
-/// Who, where and what, before it runs; what is named like a secret is left out.
+/// User, pod and command are recorded before the command runs. Values with secret-like names are redacted.
 async fn commands_are_in_the_audit_log(federation: &Federation, kubectl: &Kubectl, pod: &str) {
     kubectl.ok(&format!("exec {pod} -- env API_TOKEN=hunter2 true")).await;
     let records = until("its record", || async {
@@ -175,11 +175,11 @@ async fn commands_are_in_the_audit_log(federation: &Federation, kubectl: &Kubect
 fn runs(text: &str) -> bool {
     let entries = std::fs::read_dir("/proc").expect("/proc").flatten();
     let mut lines = entries.filter_map(|entry| std::fs::read(entry.path().join("cmdline")).ok());
-    // A client's own command line names the command too; it begins otherwise.
+    // The client's command line also contains the text, but does not start with `sleep`.
     lines.any(|line| line.starts_with(b"sleep\0") && String::from_utf8_lossy(&line).contains(text))
 }
 
-/// Waits until it runs, or does not.
+/// Waits until the command is running or, if `wanted` is false, gone.
 async fn await_running(text: &str, wanted: bool) {
     until(&format!("{text} to run: {wanted}"), || async { (runs(text) == wanted).then_some(()) }).await;
 }

@@ -1,4 +1,4 @@
-//! Members and hub that fall silent, on real processes: what the partition policy promises, in milliseconds.
+//! Silent members and a silent hub, on real processes: checks the time limits of each partition policy.
 //!
 //! Each job writes a line about every 50 ms as long as it lives; intervals of its epochs must never overlap (S4).
 
@@ -12,7 +12,7 @@ use nix::sys::signal::{Signal, kill};
 use serde_json::{Value, json};
 
 pub const FENCE_AFTER_MS: u64 = 12_000;
-/// What the hub waits beyond the deadline (2 s and two drifting clocks), and what L4 allows on top.
+/// The fence deadline, plus the hub's margin (2 s and the drift of two clocks), plus the allowance of L4.
 pub const REPLACED_WITHIN_MS: u64 = FENCE_AFTER_MS + 2_005 + 10_000;
 pub const LEASE_MS: u64 = 18_000;
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -38,14 +38,14 @@ impl Watched {
         Watched { name, witness }
     }
 
-    /// When its second life began.
+    /// Waits for the job's second run and returns its start time.
     pub async fn second_life(&self) -> u64 {
         let what = format!("a second life of {}", self.name);
         until_within(PATIENCE, &what, || async { self.witness.lives().get(1).map(|life| life.first_ms) })
             .await
     }
 
-    /// The last sign of its first life.
+    /// Returns the time of the first run's last heartbeat.
     pub fn first_end(&self) -> u64 {
         self.witness.lives()[0].last_ms
     }
@@ -81,7 +81,7 @@ async fn until_ready(federation: &Federation, member: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_silent_member_ends_its_fenced_attempts_before_the_hub_starts_the_next() {
     let federation = Federation::start(&Options::default());
-    // Deaf to SIGTERM: only the deadline's SIGKILL ends it.
+    // The job ignores SIGTERM, so only the deadline's SIGKILL ends it.
     let fenced = Watched::start(&federation, "fenced", fence(), Script::Stubborn).await;
     let kept = Watched::start(&federation, "kept", json!({"partitionPolicy": "Keep"}), Script::Endless).await;
     let doubled =
@@ -113,7 +113,7 @@ async fn a_silent_member_ends_its_fenced_attempts_before_the_hub_starts_the_next
     until_ready(&federation, &member).await;
     println!("ms after SIGSTOP of the agent: Ready again {}", now_ms() - since);
     the_old_ends(&doubled).await;
-    // The member takes new work, so it has seen what it shall not run any more.
+    // Accepting new work proves that the member has learned which attempts to stop.
     let probe = Watched::start(&federation, "probe", json!({}), Script::Endless).await;
     assert_eq!(probe.cluster(&federation).await, member);
     fenced.witness.assert_alone();
@@ -124,7 +124,7 @@ async fn a_silent_member_ends_its_fenced_attempts_before_the_hub_starts_the_next
     assert_eq!(kept.phases(&federation).await, ["Running"]);
 }
 
-/// Of two lives the first one ends, the second goes on.
+/// Waits until the first of two runs has ended while the second continues.
 pub async fn the_old_ends(job: &Watched) {
     until("the replaced attempt to end", || async {
         let lives = job.witness.lives();
@@ -192,7 +192,7 @@ async fn a_killed_shim_takes_its_processes_along() {
     assert!(shims.len() >= 2, "{shims:?}");
     let killed = now_ms();
     for shim in shims {
-        // The death of one may be that of another.
+        // Killing one shim may already have ended another.
         let _ = kill(shim, Signal::SIGKILL);
     }
     let job = until("the job without retries to fail", || async {

@@ -1,10 +1,11 @@
-//! Every history of one job's grants, within bounds: one run at a time with all rules, and what goes wrong without each.
+//! Bounded model check of one job's grants: all rules together give one run at a time, and omitting any yields a
+//! counterexample.
 //!
 //! ```text
 //! MUSTER_MODEL_TICKS=6 MUSTER_MODEL_TERMS=3 cargo test --release -p muster-e2e --test it grants -- --nocapture
 //! ```
 //!
-//! Without these it is 4 ticks and 2 leaders: enough for each rule's counter-example.
+//! The default is 4 ticks and 2 leaders, enough for each rule's counterexample.
 
 mod model;
 

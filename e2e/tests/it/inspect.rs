@@ -8,7 +8,7 @@ use std::process::Command;
 use muster_e2e::local::{Federation, Options, jobs_path, muster_exe, sleep_job};
 use serde_json::{Value, json};
 
-/// Exit code, what it printed, what it complained of.
+/// Runs `muster inspect` and returns exit code, stdout and stderr.
 fn inspect(what: &str, folder: &Path, more: &[&str]) -> (i32, String, String) {
     let output = Command::new(muster_exe()).args(["inspect", what]).arg(folder).args(more).output();
     let output = output.expect("muster runs");
@@ -16,7 +16,7 @@ fn inspect(what: &str, folder: &Path, more: &[&str]) -> (i32, String, String) {
     (output.status.code().unwrap_or(-1), text(&output.stdout), text(&output.stderr))
 }
 
-/// Every file below a folder, and what is in it.
+/// Returns the contents of every file under a folder.
 fn contents(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = BTreeMap::new();
     for entry in fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry")) {

@@ -1,4 +1,4 @@
-//! JobSets on real processes: a driver and workers that find each other, fail, start anew together and end by policy.
+//! JobSets on real processes: a driver and workers that find each other, fail, restart together and end by policy.
 
 use muster_e2e::local::{Federation, Options};
 use muster_e2e::tools::{self, Tool};
@@ -37,7 +37,8 @@ pub fn job_set(name: &str, image: &str, scripts: &[(&str, u32, &str)]) -> Value 
         "spec": {"replicatedJobs": scripts.iter().map(group).collect::<Vec<_>>()}})
 }
 
-/// Each worker waits for the driver's word, so that nobody ends unless all run at the same time; the second one fails once.
+/// Each worker waits for the driver's signal, so none finishes unless all run concurrently. The second worker fails
+/// once.
 async fn they_talk_and_start_anew(kubectl: &Kubectl) {
     let board = tempfile::tempdir().expect("a folder");
     let board = board.path().display();
@@ -84,7 +85,7 @@ async fn the_first_failure_is_enough(kubectl: &Kubectl) {
     );
 }
 
-/// A PyTorchJob: each process learns from its environment who it is and where the master listens.
+/// Each process of a PyTorchJob gets its rank and the master's address from the environment.
 async fn a_training_finds_its_master(kubectl: &Kubectl) {
     let board = tempfile::tempdir().expect("a folder");
     let board = board.path().display();
@@ -112,7 +113,7 @@ async fn a_training_finds_its_master(kubectl: &Kubectl) {
     assert_eq!(log, "rank 0\n");
 }
 
-/// A TrainJob, whose runtime nobody installed.
+/// A TrainJob runs without its runtime being installed.
 async fn nodes_of_a_train_job_find_each_other(kubectl: &Kubectl) {
     let script = "echo node $PET_NODE_RANK of $PET_NNODES, first at $PET_MASTER_ADDR:$PET_MASTER_PORT; getent hosts $PET_MASTER_ADDR";
     let training = json!({
@@ -130,7 +131,7 @@ async fn nodes_of_a_train_job_find_each_other(kubectl: &Kubectl) {
     assert!(log.contains("127.0.0.1"), "{log}");
 }
 
-/// A runtime of one's own, with a job before the trainer's. The TrainJob keeps it as it was.
+/// Uses a custom runtime with a job before the trainer's. Later changes to the runtime do not affect the TrainJob.
 async fn a_train_job_starts_what_its_runtime_says(kubectl: &Kubectl) {
     let pod = |name: &str, script: &str| json!({"spec": {"template": {"spec": {"containers": [{"name": name, "image": "any", "command": ["sh", "-c", script]}]}}}});
     let script = "echo $JAX_PROCESS_ID of $JAX_NUM_PROCESSES at $JAX_COORDINATOR_ADDRESS";
@@ -150,7 +151,7 @@ async fn a_train_job_starts_what_its_runtime_says(kubectl: &Kubectl) {
     kubectl.ok_with("apply -f -", training.clone()).await;
     runtime["spec"]["mlPolicy"] = json!({"torch": {}});
     kubectl.ok_with("apply -f -", runtime).await;
-    // The file says nothing of what the runtime was: the TrainJob keeps it.
+    // The manifest lacks the recorded runtime, but the TrainJob keeps it across a replace.
     kubectl.ok_with("replace -f -", training).await;
     kubectl.ok("wait --for=condition=complete trainjob/own --timeout=90s").await;
     let second = "jobset.sigs.k8s.io/jobset-name=own,batch.kubernetes.io/job-completion-index=1";

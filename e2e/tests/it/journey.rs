@@ -1,4 +1,4 @@
-//! What a person does first: submit a job, see it placed, run and finished, read its log.
+//! A user's first steps: submit a job, see it placed, run and finished, read its log.
 
 use http::{Method, StatusCode};
 use muster_e2e::local::{Federation, Options, condition, job, job_path, jobs_path, sleep_job, until};
@@ -32,7 +32,7 @@ async fn log(federation: &Federation, name: &str) -> String {
     String::from_utf8_lossy(&reply.body).into_owned()
 }
 
-/// One federation for everything that does not break it.
+/// All non-destructive checks share one federation.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_job_is_placed_run_and_explained() {
     let mut federation = Federation::start(&Options::default());

@@ -1,6 +1,6 @@
-//! Members that are real Kubernetes clusters, beside `cargo xtask kube`; elsewhere these tests say that they are skipped.
+//! Members that are real Kubernetes clusters. These tests run under `cargo xtask kube` and are skipped elsewhere.
 //!
-//! A member that a test broke is whole again when the test ends.
+//! A test that breaks a member restores it before it ends.
 
 mod by_hand;
 mod capacity;
@@ -40,15 +40,15 @@ use serde_json::{Value, json};
 
 use crate::kubectl::run::Kubectl;
 
-/// How long a pod may take to be where it is waited for, on a busy machine.
+/// Timeout for a pod to reach an expected state on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(90);
 /// The image on the clusters' Nodes.
 const IMAGE: &str = "docker.io/local/busybox:1";
 
-/// A script that runs until [`World::finish`], however long what happens to it takes.
+/// A script that runs until [`World::finish`], however long the test takes.
 const LASTS: &str = "echo began; until test -e /tmp/over; do sleep 0.2; done; echo done";
 
-/// Tests break clusters: one has them at a time.
+/// Serializes the tests, because they break the shared clusters.
 static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 #[tokio::test(flavor = "multi_thread")]
@@ -116,17 +116,17 @@ async fn jobs_run_once_on_clusters_that_are_repaired_by_hand() {
     by_hand::all(&world).await;
 }
 
-/// A federation of clusters, and the way to both sides of it.
+/// A federation of clusters, with access to both the hub and the clusters.
 struct World {
     federation: Federation,
     clusters: Vec<Handle>,
-    /// At the hub.
+    /// kubectl for the hub.
     kubectl: Kubectl,
     exe: std::path::PathBuf,
 }
 
 impl World {
-    /// All clusters as members, and a namespace; none where there are no clusters.
+    /// Starts a hub with all clusters as members and creates a namespace. Returns `None` without clusters.
     async fn new() -> Option<World> {
         let clusters = clusters()?;
         let [exe] = tools::or_skip([Tool::Kubectl134])?;
@@ -138,23 +138,23 @@ impl World {
         Some(World { kubectl, federation, clusters, exe })
     }
 
-    /// A job of the namespace, which the Nodes have the image of.
+    /// Returns a job in the test namespace with an image that the Nodes have.
     fn job(&self, name: &str, script: &str) -> Value {
         let mut job = self.kubectl.job(name, script);
         let pod = &mut job["spec"]["template"]["spec"];
         pod["containers"][0]["image"] = json!(IMAGE);
         pod["containers"][0]["resources"] = json!({"requests": {"cpu": "100m", "memory": "16Mi"}});
-        // Else the shell is the first process of its PID namespace, and hears no SIGTERM that it does not handle.
+        // Otherwise the shell is PID 1 and ignores an unhandled SIGTERM.
         pod["shareProcessNamespace"] = json!(true);
         job
     }
 
-    /// The same, held to one cluster.
+    /// Like `job`, pinned to one cluster.
     fn job_on(&self, name: &str, script: &str, cluster: &Handle) -> Value {
         held_to(cluster, self.job(name, script))
     }
 
-    /// Has a job that runs [`LASTS`] end, and waits until it is complete.
+    /// Ends a job that runs [`LASTS`] and waits until it is complete.
     async fn finish(&self, job: &str) {
         until_within(PATIENCE, &format!("a pod of {job} to be told that it is over"), || async {
             let told = self.kubectl.run_line(&format!("exec job/{job} -- touch /tmp/over")).await;
@@ -171,7 +171,7 @@ impl World {
         runs["items"].as_array().expect("a list").iter().filter(of_job).count()
     }
 
-    /// What kubectl says to these words at a cluster itself, as its administrator.
+    /// Runs kubectl directly against a cluster, as its administrator, and returns stdout.
     async fn on(&self, cluster: &Handle, words: &[&str]) -> String {
         let mut command = tokio::process::Command::new(&self.exe);
         command.arg("--kubeconfig").arg(cluster.file("kubeconfig")).args(words);
@@ -179,7 +179,7 @@ impl World {
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
-    /// Has these words said to a cluster when the answer is dropped, also by a test that fails: others need it as it was.
+    /// Returns a guard that runs kubectl against a cluster on drop, restoring it for other tests even after a failure.
     fn at_end<'a>(&'a self, cluster: &'a Handle, words: &[&str]) -> AtEnd<'a> {
         AtEnd { world: self, cluster, words: words.iter().map(ToString::to_string).collect() }
     }
@@ -202,7 +202,7 @@ impl World {
     }
 }
 
-/// A document that goes to this cluster only.
+/// Pins a manifest to one cluster.
 fn held_to(cluster: &Handle, mut document: Value) -> Value {
     let region = json!({"topology.kubernetes.io/region": cluster.name});
     let spec = json!({"clusterSelector": {"matchLabels": region}}).to_string();
@@ -210,7 +210,7 @@ fn held_to(cluster: &Handle, mut document: Value) -> Value {
     document
 }
 
-/// What a test takes back.
+/// A cleanup command that runs on drop.
 struct AtEnd<'a> {
     world: &'a World,
     cluster: &'a Handle,

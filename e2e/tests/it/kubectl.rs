@@ -1,6 +1,6 @@
 //! kubectl works on the hub as on any Kubernetes API server: two versions of it, one federation.
 //!
-//! What matters of its output is asserted, not its spacing. Each version has a namespace of its own.
+//! Assertions check the content of the output, not its spacing. Each version has its own namespace.
 
 mod leaderless;
 mod reading;

@@ -1,5 +1,5 @@
-//! LeaderWorkerSets on real processes: groups that find their leader, come and go with their number, start anew when a pod ends, and are
-//! replaced one after the other.
+//! LeaderWorkerSets on real processes: groups find their leader, scale, restart when a pod exits, and are replaced one
+//! by one.
 
 use muster_e2e::local::{Federation, Options, until};
 use muster_e2e::tools::{self, Tool};
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::kubectl::run::Kubectl;
 
-/// Who waits for a state of the groups.
+/// Timeout flag for `kubectl wait`.
 const PATIENCE: &str = "--timeout=90s";
 
 #[tokio::test(flavor = "multi_thread")]
@@ -39,7 +39,7 @@ async fn groups_serve_until_they_are_scaled_down() {
     let row: Vec<&str> = table.lines().nth(1).expect("a row").split_whitespace().collect();
     assert_eq!(row[..4], ["serve", "2", "2", "2"], "{table}");
 
-    // Whichever pod ends takes its group with it, and no other.
+    // A pod's exit restarts only its own group.
     std::fs::write(&failing, "").expect("written");
     until("one group to start anew", || async {
         let groups = kubectl.get("jobsets").await["items"].take();
@@ -58,7 +58,7 @@ async fn groups_serve_until_they_are_scaled_down() {
     kubectl.ok(&format!("wait --for=delete jobset/serve-0 {PATIENCE}")).await;
 }
 
-/// One group of a leader and a worker that run this.
+/// Returns a set with one leader and one worker that run `script`.
 fn serving(script: &str) -> Value {
     let container = json!({"name": "main", "image": "any", "command": ["sh", "-c", script]});
     let pod = json!({"spec": {"terminationGracePeriodSeconds": 1, "containers": [container]}});

@@ -1,5 +1,5 @@
-//! Real processes over bad lines: each agent to each replica, each replica to each other, and people to the API. What runs, runs
-//! once; what stalls is noticed; what comes late does nothing.
+//! Real processes over faulty links: agents to replicas, between replicas, and users to the API. Jobs run once, stalls
+//! are detected, and late messages have no effect.
 
 mod world;
 
@@ -13,14 +13,14 @@ use world::World;
 
 const SEED: u64 = 20_261_121;
 const JOBS: usize = 8;
-/// About 50 ms each.
+/// Heartbeats per job, about 50 ms each.
 const BEATS: u32 = 100;
 /// How long all jobs may take.
 const PATIENCE: Duration = Duration::from_secs(180);
-/// Between two connections that are torn or closed by half.
+/// Interval between connection resets or half-closes.
 const CUT_EVERY: Duration = Duration::from_millis(700);
-/// Silence on a connection that stands is noticed within this: a keepalive of five seconds that is not answered for five, or
-/// the member's own limit; and then it is dialled anew.
+/// Time limit to detect a stalled connection and redial: a keepalive after five seconds with a five-second timeout, or
+/// the member's own limit.
 const NOTICED: Duration = Duration::from_secs(15);
 
 fn bad() -> Weather {
@@ -87,7 +87,7 @@ fn ran_once(witness: &Witness) {
     assert!(lives.len() == 1 && lives[0].ended, "one life, to its end: {lives:?}");
 }
 
-/// Connections that stand and carry nothing: noticed, and replaced; what was in them comes when nobody waits for it any more.
+/// Stalled connections are detected and replaced. Their buffered data arrives later, when it is no longer expected.
 #[tokio::test(flavor = "multi_thread")]
 async fn silence_is_noticed_and_what_comes_late_does_nothing() {
     let mut world = World::start(Weather::slow(1..3), Weather::slow(1..3), SEED).await;
@@ -107,7 +107,7 @@ async fn silence_is_noticed_and_what_comes_late_does_nothing() {
         world.until_ready(member, NOTICED).await;
     }
     println!("noticed after {noticed} ms, all Ready after {} ms", now_ms() - held);
-    // What the old sessions said and were told arrives now, at both ends.
+    // Deliver the old sessions' buffered messages to both ends.
     world.agent.values().for_each(Line::go_on);
 
     let after = world.submit("after", Script::Beats(20)).await;
@@ -119,8 +119,8 @@ async fn silence_is_noticed_and_what_comes_late_does_nothing() {
     ran_once(&after);
 }
 
-/// A leader whose peers hear nothing of it and cannot tell it, on connections that stand: another one is elected, and writes
-/// go on; when the lines go on, the old one follows.
+/// When a leader's peer connections stall in both directions, another is elected and writes continue. The old leader
+/// follows once they resume.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_behind_silent_lines_is_replaced() {
     let world = World::start(Weather::slow(1..3), Weather::slow(1..3), SEED).await;

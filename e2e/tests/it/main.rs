@@ -1,4 +1,4 @@
-//! Real processes: `muster up`, real certificates, real disks, and hands that kill them.
+//! Tests on real processes: `muster up`, real certificates, real disks, and fault injection.
 
 mod bad_input;
 mod books;

@@ -1,11 +1,11 @@
-//! Members whose cable to the hub is cut, or whose agent is killed, each in a network namespace of its own: what the partition
-//! policies promise, by the records of the members themselves.
+//! Members in separate network namespaces are partitioned from the hub or lose their agent. Checks the guarantees of
+//! the partition policies against the members' own records.
 //!
 //! ```text
 //! MUSTER_PARTITIONS=all cargo test -p muster-e2e --test it partitions -- --nocapture
 //! ```
 //!
-//! Without that the breaker is left out, which takes a minute of its own.
+//! By default the breaker test is skipped, because it takes a minute.
 
 mod breaker;
 mod election;
@@ -18,13 +18,13 @@ use serde_json::{Value, json};
 
 use crate::fencing::{FENCE_AFTER_MS, REPLACED_WITHIN_MS, Watched, fence, the_old_ends};
 
-/// What the guarantees give: silent to suspected, lease expired, granted again.
+/// Guaranteed times from silence to suspicion, lease expiry and a new grant.
 const SUSPECTED_WITHIN_MS: u64 = 10_000;
 const LEASE_WITHIN_MS: u64 = 20_000;
 const GRANTED_WITHIN_MS: u64 = FENCE_AFTER_MS + 10_000;
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Does a test in the hub's namespace. Threads are in the namespace of who started them.
+/// Runs a test in the hub's namespace, on a new runtime because threads inherit their creator's namespace.
 fn in_a_lab<F: Future<Output = ()>>(test: impl FnOnce(Lab) -> F + Send) {
     let Some(lab) = Lab::new() else { return };
     let inside = lab.hub.same();
@@ -47,7 +47,7 @@ async fn policies(lab: &Lab) {
         Outside::join(&federation, lab, "lost", 3),
     );
     let keep = || json!({"partitionPolicy": "Keep"});
-    // Deaf to SIGTERM: only the deadline's SIGKILL ends them.
+    // These jobs ignore SIGTERM, so only the deadline's SIGKILL ends them.
     let fenced = start_on(&federation, &cut, "fenced", fence(), Script::Stubborn).await;
     let kept = start_on(&federation, &cut, "kept", keep(), Script::Endless).await;
     let doubled =
@@ -100,7 +100,7 @@ async fn policies(lab: &Lab) {
         member.until_ready(&federation).await;
     }
     println!("ms after the cables were mended: all Ready {}", now_ms() - mended);
-    // What was started twice by policy or by an operator's word is once again.
+    // Jobs duplicated by policy or by `declare-lost` return to a single run.
     the_old_ends(&doubled).await;
     the_old_ends(&declared).await;
     for (job, lives) in [(&fenced, 2), (&orphan, 2), (&doubled, 2), (&declared, 2), (&kept, 1)] {
@@ -139,7 +139,7 @@ pub async fn only(federation: &Federation, names: &[String]) {
     }
 }
 
-/// Milliseconds until the hub calls a member not ready.
+/// Returns the milliseconds until the hub reports a member as not ready.
 async fn suspected(federation: &Federation, member: &Outside, since: u64) -> u64 {
     until_within(PATIENCE, "the member to be suspected", || async {
         (member.readiness(federation).await? != "True").then_some(())
@@ -157,7 +157,7 @@ async fn granted_again(federation: &Federation, job: &Watched, since: u64) -> u6
     now_ms() - since
 }
 
-/// The only end under a fence, as the member's shim wrote it down.
+/// Returns the time of the only fenced exit that the member's shims recorded.
 fn end_of_fenced(member: &Outside) -> u64 {
     let ends = member.ends();
     let fenced: Vec<u64> = ends.iter().filter(|(_, reason)| reason == "Fenced").map(|(at, _)| *at).collect();

@@ -1,4 +1,4 @@
-//! What the end of a single pod decides about its job, and gangs that meet: by kubectl, on real processes.
+//! Pod failure and success policies, and gang rendezvous, tested with kubectl on real processes.
 
 use muster_e2e::local::{Federation, Options};
 use muster_e2e::tools::{self, Tool};
@@ -145,7 +145,7 @@ async fn rules_that_make_no_sense_are_refused(kubectl: &Kubectl) {
     }
 }
 
-/// A gang of so many ranks that sums their numbers up.
+/// Returns a gang of `ranks` ranks that sums their numbers.
 fn gang(kubectl: &Kubectl, name: &str, ranks: u32, env: &Value) -> Value {
     let mut job = indexed(kubectl.job(name, ""), ranks, &json!({}));
     let container = &mut job["spec"]["template"]["spec"]["containers"][0];
@@ -154,7 +154,7 @@ fn gang(kubectl: &Kubectl, name: &str, ranks: u32, env: &Value) -> Value {
     job
 }
 
-/// What all pods of a job printed, the failed ones included.
+/// Returns the log lines of all pods of a job, including failed ones.
 async fn printed(kubectl: &Kubectl, name: &str) -> Vec<String> {
     let pods = kubectl.get(&format!("pods -l job-name={name}")).await;
     let mut lines = Vec::new();
@@ -197,7 +197,7 @@ async fn a_gang_starts_anew_when_one_of_it_fails(kubectl: &Kubectl, federation: 
     assert_eq!(pods["items"].as_array().map(Vec::len), Some(6), "every rank ran twice");
 }
 
-/// Rank 0 goes down with the connection, and finds the other again on the same port.
+/// Rank 0 fails with its connection, then finds the other rank again on the same port.
 async fn one_rank_starts_again_by_default(kubectl: &Kubectl, federation: &Federation) {
     let env = json!([{"name": "FAIL_ONCE", "value": federation.dir.join("failed-alone")}]);
     kubectl.ok_with("apply -f -", gang(kubectl, "alone", 2, &env)).await;

@@ -1,12 +1,11 @@
-//! All replicas killed together under load, and the disk under them loses what was not synced: nothing acknowledged is lost.
+//! All replicas are killed together under load and their disk drops unsynced data. No acknowledged write is lost.
 //!
 //! ```text
 //! MUSTER_POWER_CUTS=1000 cargo test -p muster-e2e --test it power_loss -- --nocapture
 //! ```
 //!
-//! Without that it is a few times. The disk is ext4 on a loop device that is shut down without a flush in the moment of the
-//! kill, so logs, marks, snapshots and history are all cut off alike. That this can fail is shown by replicas whose fsync
-//! does nothing.
+//! The default is a few cuts. The disk is ext4 on a loop device that is shut down without a flush at the moment of the
+//! kill, which hits logs, marks, snapshots and history alike. Replicas with a no-op fsync show that the test can fail.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,12 +22,12 @@ use tempfile::TempDir;
 use tokio::task::JoinSet;
 
 const CUTS: u64 = 8;
-/// Cuts after which replicas that lie must have been found out.
+/// Number of power cuts within which a no-op fsync must be detected.
 const LIES: u64 = 3;
 const CLIENTS: usize = 4;
 /// Acknowledged writes before each cut.
 const WRITES: usize = 8;
-/// All is looked at after so many cuts, and at the end.
+/// Number of cuts between checks of all writes. They are also checked at the end.
 const LOOK_EVERY: u64 = 100;
 /// How long replicas may take to serve again.
 const BACK: Duration = Duration::from_secs(60);
@@ -44,7 +43,7 @@ fn power_loss_finds_a_replica_that_acknowledges_before_its_fsync() {
     with_own_mounts(|| on_threads(a_lying_fsync_is_found_out()));
 }
 
-/// Threads see the mounts of who started them.
+/// Runs a test on a new runtime, because threads inherit their creator's mount namespace.
 fn on_threads(test: impl Future<Output = ()>) {
     let threads = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("threads");
     threads.block_on(test);
@@ -70,13 +69,13 @@ async fn a_lying_fsync_is_found_out() {
 
 /// A hub on a disk that loses power.
 struct Machine {
-    // In this order: the disk goes before the folder it is mounted in.
+    // Drop order matters: unmount the disk before deleting its folder.
     disk: LossyDisk,
     state: PathBuf,
     _root: TempDir,
 }
 
-/// What came of it.
+/// The outcome of a series of power cuts.
 #[derive(Debug, Default)]
 struct Found {
     acknowledged: usize,
@@ -85,7 +84,7 @@ struct Found {
 }
 
 impl Machine {
-    /// None where no such disk can be made.
+    /// Returns `None` if the disk cannot be created here.
     async fn new() -> Option<Machine> {
         let root = tempfile::tempdir().expect("a folder");
         let state = root.path().join("state");
@@ -164,7 +163,7 @@ impl Load {
         self.acknowledged.lock().expect("nobody panicked").clone()
     }
 
-    /// Waits until so many more are acknowledged. Replicas that end by themselves meanwhile are given.
+    /// Waits for `more` acknowledged writes. Returns early with the errors of replicas that exit meanwhile.
     async fn until_written(&self, hub: &mut Hub, more: usize) -> Vec<String> {
         let wanted = self.acknowledged().len() + more;
         let hub = Mutex::new(hub);
@@ -175,7 +174,7 @@ impl Load {
         .await
     }
 
-    /// What was acknowledged and is not there.
+    /// Returns the acknowledged jobs that are missing.
     async fn lost(&self, hub: &mut Hub) -> Vec<String> {
         let acknowledged = self.acknowledged();
         let mut there = until_within(BACK, "all jobs", || async { names(&hub.api(1)).await }).await;
@@ -184,7 +183,7 @@ impl Load {
     }
 }
 
-/// Repeats until it is stored; false if nobody wants it any more.
+/// Retries until the job is stored. Returns false if stopped first.
 async fn write(apis: &[Api], name: &str, stop: &AtomicBool) -> bool {
     let mut suspended = job(name, "true", 1);
     suspended["spec"]["suspend"] = json!(true);
@@ -203,7 +202,7 @@ async fn write(apis: &[Api], name: &str, stop: &AtomicBool) -> bool {
     false
 }
 
-/// A replica that is away refuses at once.
+/// Pauses between retries, because a replica that is down refuses connections at once.
 async fn until_the_next_try() {
     tokio::time::sleep(Duration::from_millis(5)).await;
 }

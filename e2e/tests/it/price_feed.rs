@@ -1,4 +1,4 @@
-//! Prices from a file change what a plan says; a bad feed does not.
+//! Imported prices change a plan; a bad feed does not.
 
 use std::fs;
 use std::process::Command;
@@ -23,7 +23,7 @@ fn muster(federation: &Federation, args: &[&str]) -> (i32, String) {
     (output.status.code().unwrap_or(-1), text)
 }
 
-/// The day so many days ago.
+/// Returns the date `days_ago` days ago.
 fn day(days_ago: u64) -> String {
     let days = muster_e2e::local::now_ms() / 86_400_000 - days_ago;
     let time = muster_model::TimeMs(days * 86_400_000).to_string();
@@ -117,7 +117,7 @@ async fn a_feed_changes_plans_and_bad_lines_do_not() {
     stale_prices_are_said(&federation, &row("4.00", "2.00", &day(20))).await;
 }
 
-/// What was fresh when it was imported is called stale when it is older than its book says.
+/// Prices that were fresh at import are marked stale once they exceed the book's `maxAge`.
 async fn stale_prices_are_said(federation: &Federation, row: &str) {
     let (code, text) = import_into(federation, "old", row, &["--max-age", "30d"]);
     assert_eq!(code, 0, "{text}");

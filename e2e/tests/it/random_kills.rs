@@ -4,7 +4,8 @@
 //! MUSTER_CHAOS_SECONDS=300 MUSTER_SEED=7 cargo test -p muster-e2e --test it random_kills -- --nocapture
 //! ```
 //!
-//! Without these it is 30 s of a fixed seed. The seed gives victims and pauses; what they meet is up to the machine.
+//! The default is 30 s with a fixed seed. The seed determines victims and pauses; the state that a kill hits depends on
+//! the machine.
 
 mod load;
 mod schedule;
@@ -19,7 +20,7 @@ use schedule::{Schedule, Victim};
 
 const SECONDS: u64 = 30;
 const SEED: u64 = 3;
-/// How long real jobs may take to their ends once nothing is killed any more.
+/// Timeout for the running jobs to finish after the last kill.
 const HEALED: Duration = Duration::from_secs(90);
 
 #[tokio::test(flavor = "multi_thread")]
@@ -47,7 +48,7 @@ fn from_environment(name: &str, default: u64) -> u64 {
     }
 }
 
-/// Kills until the time is over; gives how many processes that were.
+/// Kills random processes for `time` and returns their number.
 async fn kill_at_random(federation: &Federation, seed: u64, time: Duration) -> u64 {
     let end = Instant::now() + time;
     let mut schedule = Schedule::new(seed, federation.names("controller"), federation.names("agent"));
@@ -64,7 +65,7 @@ async fn kill_at_random(federation: &Federation, seed: u64, time: Duration) -> u
     kills
 }
 
-/// The pause is the schedule: it waits for nothing.
+/// This sleep is part of the schedule, not a wait for a condition.
 async fn until_the_next_kill(pause: Duration) {
     tokio::time::sleep(pause).await;
 }
@@ -90,6 +91,6 @@ async fn nothing_is_lost_or_double(federation: &Federation, kept: &Kept) {
     let lost: Vec<&String> = kept.names.iter().filter(|name| there.binary_search(name).is_err()).collect();
     assert!(lost.is_empty(), "acknowledged and lost: {lost:?}");
     let unknown: Vec<&String> = there.iter().filter(|name| !kept.names.contains(*name)).collect();
-    // Every submission was tried until it was acknowledged: what is there beyond is a second copy.
+    // Every submission was retried until acknowledged, so any other job is a duplicate.
     assert!(unknown.is_empty(), "there twice under another name: {unknown:?}");
 }

@@ -18,7 +18,7 @@ const PLACEMENTS: &str = "/apis/muster.sh/v1alpha1/namespaces/default/placements
 const BAD_INPUT: i32 = 65;
 const STATE_UNUSABLE: i32 = 73;
 
-/// Runs `muster`; its exit code and all that it said.
+/// Runs `muster` and returns its exit code and combined output.
 fn muster(args: &[&str]) -> (i32, String) {
     let output = Command::new(muster_exe()).args(args).stdin(Stdio::null()).output().expect("it runs");
     let said = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
@@ -35,8 +35,8 @@ fn take_backup(federation: &Federation, file: &Path) {
     assert_eq!(code, 0, "{said}");
 }
 
-/// All replicas are killed and what they knew is thrown away; only their configurations are left. Who would start them again is
-/// held still until the restore is done.
+/// Kills all replicas and deletes everything but their configurations. The supervisor is paused until `restore` is
+/// done.
 fn lose_the_hub(federation: &Federation, restore: impl FnOnce(&[PathBuf])) {
     let up = Pid::from_raw(federation.up_json()["pid"].as_i64().expect("a pid").try_into().expect("a pid"));
     kill(up, Signal::SIGSTOP).expect("it runs");
@@ -127,7 +127,7 @@ async fn a_lost_hub_comes_back_and_its_members_run_on() {
     starts_again_elsewhere(federation, &options, folder.path()).await;
 }
 
-/// A watch from a version of the lost hub misses what was undone: it must list anew.
+/// A watch from a version of the lost hub would miss the rollback, so the client must relist.
 async fn refuses_to_go_on_from(federation: &Federation, object: &Value) {
     let version = object["metadata"]["resourceVersion"].as_str().expect("a version");
     let path = format!("{MAPS}?watch=true&timeoutSeconds=1&resourceVersion={version}");
@@ -136,7 +136,7 @@ async fn refuses_to_go_on_from(federation: &Federation, object: &Value) {
     assert!(said.contains("\"code\":410"), "{}: {said}", reply.status);
 }
 
-/// The same for `muster up`: its replicas' folders are gone, its members' are there.
+/// Restores a `muster up` state folder that has lost its replicas' folders but kept its members'.
 async fn starts_again_elsewhere(mut federation: Federation, options: &Options, folder: &Path) {
     let backup = folder.join("second.backup");
     take_backup(&federation, &backup);

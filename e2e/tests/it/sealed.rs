@@ -1,4 +1,4 @@
-//! What must not lie open, and what must come back by itself: Secrets, sealing keys, authorities, certificates.
+//! Encryption at rest and automatic recovery: Secrets, sealing keys, authorities, certificates.
 
 mod ageing;
 mod grep;
@@ -22,7 +22,7 @@ const SECRET: &str = "/api/v1/namespaces/default/secrets/db";
 const PLAIN: [&str; 3] = ["hunter2-created", "hunter2-applied", "hunter2-patched"];
 const STATE_UNUSABLE: i32 = 73;
 
-/// One folder through a life: sealed, restarted, without its key, with another one, weeks later.
+/// Follows one state folder: sealed, restarted, without its key, with a wrong key, and weeks later.
 #[tokio::test(flavor = "multi_thread")]
 async fn secrets_are_sealed_and_weeks_later_everything_comes_back() {
     let folder = tempfile::tempdir().expect("a folder");
@@ -74,7 +74,7 @@ async fn keys_and_authority_rotate_under_a_running_job() {
     assert_eq!(lapsed["items"], json!([]), "no lease was dropped");
 }
 
-/// Created, applied with what kubectl remembers, patched.
+/// Creates a Secret, applies it with kubectl's last-applied annotation, and patches it.
 async fn write_secret(federation: &Federation) {
     let api = federation.api();
     let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "db"}, "stringData": {"a": PLAIN[0]}});
@@ -89,7 +89,7 @@ async fn write_secret(federation: &Federation) {
         let reply = api.request_as(Method::PATCH, SECRET, "application/json", body).await.expect("an answer");
         assert_eq!(reply.status, StatusCode::OK, "{}", String::from_utf8_lossy(&reply.body));
     }
-    // Refused, and told of without a value.
+    // The rejection must not contain the value.
     let bad = json!({"metadata": {"name": "bad"}, "data": {"k": "hunter2-created!"}});
     let reply = api.request(Method::POST, SECRETS, Some(&bad)).await.expect("an answer");
     assert!(reply.status.is_client_error() && !String::from_utf8_lossy(&reply.body).contains("hunter2"));
@@ -101,7 +101,7 @@ async fn value(federation: &Federation) -> Value {
     secret["data"].clone()
 }
 
-/// Without its key, and with another one, a hub says so at once, names what is missing, and loses nothing.
+/// With a missing or wrong key, the hub fails at once, names the key it needs, and loses nothing.
 async fn refuses_another_key(dir: &std::path::Path) {
     let (file, kept) = (dir.join("keys/secrets.key"), dir.join("keys/kept"));
     std::fs::rename(&file, &kept).expect("moved");
@@ -122,7 +122,7 @@ async fn refuses_another_key(dir: &std::path::Path) {
     std::fs::rename(&kept, &file).expect("moved back");
 }
 
-/// A new key in the file of all replicas, sealed anew, and the old one is of no more use.
+/// Adds a key to the replicas' key file, reseals all objects and removes the old key.
 async fn rotate_key(federation: &Federation) {
     let kubeconfig = federation.dir.join("kubeconfig").display().to_string();
     let file = federation.dir.join("keys/secrets.key");
@@ -130,7 +130,7 @@ async fn rotate_key(federation: &Federation) {
     assert!(code != Some(0) && said.contains("no newer key"), "{said}");
     let (code, said) = muster(&["secrets", "add-key", "--file", &file.display().to_string()]).await;
     assert_eq!(code, Some(0), "{said}");
-    // Read by every replica within a second.
+    // Every replica reloads the key file within a second.
     let said = until("the rotation", || async {
         let (code, said) = muster(&["secrets", "rotate", "--kubeconfig", &kubeconfig]).await;
         (code == Some(0)).then_some(said)
@@ -154,7 +154,7 @@ async fn rotate_key(federation: &Federation) {
     .await;
 }
 
-/// Everybody moves to a new authority; the old one is trusted by nobody at the end.
+/// Rotates the authority and asserts that the old one is no longer trusted.
 async fn rotate_authority(federation: &Federation) {
     let status = async || federation.get("/muster/v1/authority").await;
     let before = until("the authority", status).await;
@@ -172,7 +172,7 @@ async fn rotate_authority(federation: &Federation) {
     assert!(code == Some(0) && said.contains("db"), "{said}");
 }
 
-/// Runs `muster` to its end; gives its exit code, and all that it said.
+/// Runs `muster` and returns its exit code and combined output.
 async fn muster(args: &[&str]) -> (Option<i32>, String) {
     let mut command = tokio::process::Command::new(muster_exe());
     command.args(args).stdin(Stdio::null()).kill_on_drop(true);

@@ -1,4 +1,4 @@
-//! Who gets in where: every kind of certificate on every port, tokens, joining, revocation. Real connections throughout.
+//! Access control over real connections: every kind of certificate on every port, tokens, joining, revocation.
 
 mod certificates;
 pub use certificates::authorities;
@@ -10,7 +10,7 @@ mod tokens;
 
 use muster_e2e::local::{Federation, Options};
 
-/// One federation for everything that does not break it.
+/// All non-destructive checks share one federation.
 #[tokio::test(flavor = "multi_thread")]
 async fn only_who_may_gets_in() {
     let federation = Federation::start(&Options::default());

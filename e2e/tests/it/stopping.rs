@@ -1,4 +1,4 @@
-//! `muster up` is told to stop while its agents are dead, are starting again, or do not move: what they ran ends all the same.
+//! Stopping `muster up` ends all pods, even if its agents are dead, restarting or frozen.
 
 use muster_e2e::local::{Federation, Options, job, jobs_path, until};
 use nix::sys::signal::Signal;
@@ -40,7 +40,7 @@ fn signal_agents(federation: &Federation, signal: Signal) {
     }
 }
 
-/// Kills them all, and returns as soon as there is a next life of each.
+/// Kills all agents and returns as soon as each has restarted.
 async fn start_again(federation: &Federation) {
     let agents = federation.names("agent");
     let lives =

@@ -1,5 +1,5 @@
-//! Datasets that members carry, with real files in real folders: one transfer for two jobs, cut by SIGKILL and resumed,
-//! damaged on both sides and found, refused where the data may not be, and given up where it cannot be.
+//! Dataset transfers with real files: shared by two jobs, resumed after SIGKILL, corruption detected on both sides,
+//! refused for forbidden regions, and abandoned where the copy cannot be stored.
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::FileExt;
@@ -17,7 +17,7 @@ const DATASETS: &str = "/apis/muster.sh/v1alpha1/namespaces/default/datasets";
 const TRANSFERS: &str = "/apis/muster.sh/v1alpha1/namespaces/default/transfers";
 const SOURCE: &str = "aws-use1-spot";
 const TARGET: &str = "onprem-berlin";
-/// Placement goes here first, when it has the choice.
+/// The member that placement prefers.
 const OTHER: &str = "onprem-paris";
 const MIB: usize = 1 << 20;
 
@@ -48,7 +48,7 @@ fn datasets_of(federation: &Federation, member: &str) -> PathBuf {
 }
 
 impl Files {
-    /// So many MiB in two files, no two chunks alike.
+    /// Writes `mib` MiB into two files, with no two chunks alike.
     pub fn new(federation: &Federation, name: &'static str, mib: usize) -> Files {
         let folder = datasets_of(federation, SOURCE).join("default").join(name).join("v1");
         fs::create_dir_all(folder.join("train")).expect("a folder");
@@ -69,7 +69,7 @@ impl Files {
         serde_json::from_slice(&output.stdout).expect("JSON")
     }
 
-    /// Creates the object and waits until the hub knows who has it.
+    /// Creates the Dataset and waits until the hub knows the source's copy.
     pub async fn declare(&self, federation: &Federation, allowed: &[&str]) {
         let Value::Object(found) = self.digest() else { panic!("no object") };
         assert_eq!(found["size"], self.bytes.len().to_string());
@@ -81,7 +81,7 @@ impl Files {
         self.copy(federation, SOURCE, "Complete").await;
     }
 
-    /// What [`reader`] prints of them.
+    /// Returns the checksum that [`reader`] prints for these files.
     pub fn checksum(&self) -> String {
         let script = "cat \"$0\"/train/0 \"$0\"/train/1 | sha256sum";
         let output = Command::new("sh").args(["-c", script]).arg(&self.folder).output().expect("sha256sum");
@@ -97,7 +97,7 @@ impl Files {
         .await
     }
 
-    /// Changes one byte of the last chunk; gives what it was.
+    /// Flips the byte at `offset` and returns its old value.
     fn damage(path: &Path, offset: usize) -> u8 {
         let file = OpenOptions::new().read(true).write(true).open(path).expect("the file");
         let mut byte = [0];
@@ -128,7 +128,7 @@ pub fn reader(name: &str, dataset: &str, regions: &[&str]) -> Value {
     job
 }
 
-/// What `muster VERB` prints, whatever it thinks of it.
+/// Runs `muster` and returns its combined output, ignoring the exit code.
 pub fn muster(federation: &Federation, args: &[&str]) -> String {
     let kubeconfig = federation.dir.join("kubeconfig");
     let output = Command::new(muster_exe()).args(args).arg("--kubeconfig").arg(kubeconfig).output();
@@ -183,11 +183,11 @@ async fn a_transfer_survives_kills_and_damage(federation: &Federation, corpus: &
     .await;
     let why = muster(federation, &["why", "one"]);
     assert!(why.contains("starts on onprem-berlin when dataset corpus v1 is there: "), "{why}");
-    // The last chunk of the source, which is still to come.
+    // Corrupt the source's last chunk, which is not transferred yet.
     let was = Files::damage(&corpus.folder.join("train/1"), 6 * MIB - 1);
     let pid = federation.pid(TARGET);
     assert!(federation.signal(TARGET, Signal::SIGKILL));
-    // A chunk that is here already.
+    // Corrupt a chunk that has already arrived.
     let incoming = datasets_of(federation, TARGET).join(".incoming/default/corpus/v1/files/train/0");
     Files::damage(&incoming, 17);
     until("the agent is back", || async { (![0, pid].contains(&federation.pid(TARGET))).then_some(()) })
@@ -212,7 +212,7 @@ async fn a_transfer_survives_kills_and_damage(federation: &Federation, corpus: &
     assert!(bytes == corpus.bytes, "every byte is right");
 }
 
-/// By the agent's own words: how much was there when it began.
+/// Checks in the agent's log how many chunks it held at each start.
 fn the_second_life_went_on_where_the_first_was(federation: &Federation) {
     let log =
         federation.process(TARGET)["log"].as_str().map(fs::read_to_string).expect("a log").expect("read");
@@ -259,7 +259,7 @@ async fn the_jobs_read_the_right_bytes(federation: &Federation, corpus: &Files) 
     }
 }
 
-/// The log of the pod that ran: the agent's first life left one that never began.
+/// Returns the log of the pod that succeeded. The killed agent left another that never started.
 pub async fn log_of(federation: &Federation, name: &str) -> String {
     until(&format!("the log of {name}"), || async {
         let path = "/api/v1/namespaces/default/pods";

@@ -1,4 +1,4 @@
-//! A cluster that nobody reaches: its Jobs go on there and nowhere else, and new ones run on the other.
+//! A partitioned cluster: its Jobs keep running only there, and new Jobs run on the other cluster.
 
 use std::time::Duration;
 
@@ -14,14 +14,14 @@ use super::witness::Witness;
 use super::{Giver, job_on};
 use crate::kube::Handle;
 
-/// Between two new Jobs.
+/// Interval between new Jobs.
 const EVERY: Duration = Duration::from_secs(2);
-/// How long a Job may take to run.
+/// Timeout for a Job to start.
 const PATIENCE: Duration = Duration::from_secs(400);
-/// Jobs that run when it begins.
+/// Number of Jobs running when the partition begins.
 const LASTING: u32 = 10;
 
-/// Measures.
+/// Measures duplicate runs and start latency during a partition.
 pub async fn measure(clusters: &[Handle], giver: &Giver, context: &Context) -> anyhow::Result<Vec<Sample>> {
     let witness = Witness::of(clusters);
     let lasting: Vec<String> =
@@ -47,7 +47,7 @@ pub async fn measure(clusters: &[Handle], giver: &Giver, context: &Context) -> a
         let back = witness.first("healed", PATIENCE).await?.told.ms_since(healed);
         samples.push(sample("a Job for it runs after", "ms", back));
     }
-    // What the lost cluster accepted in the moment in which it fell silent runs there now.
+    // Jobs that the cluster accepted just as it was cut off run there now.
     let during = waits(&witness, during).await?;
     let twice = lasting.iter().filter(|name| witness.of_job(name).len() > 1).count();
     for name in &lasting {
@@ -63,7 +63,7 @@ pub async fn measure(clusters: &[Handle], giver: &Giver, context: &Context) -> a
     Ok(samples)
 }
 
-/// Submits a Job every two seconds for so long; gives when each was.
+/// Submits a Job every two seconds for `length`. Returns the names and submission times.
 async fn submit(giver: &Giver, prefix: &str, length: Duration) -> anyhow::Result<Vec<(String, Moment)>> {
     let count = (length.as_secs() / EVERY.as_secs()).max(1);
     let bar = progress::bar(prefix, count);
@@ -79,7 +79,7 @@ async fn submit(giver: &Giver, prefix: &str, length: Duration) -> anyhow::Result
     Ok(submitted)
 }
 
-/// Milliseconds until each ran.
+/// Returns each Job's start latency in milliseconds.
 async fn waits(witness: &Witness, submitted: Vec<(String, Moment)>) -> anyhow::Result<Vec<f64>> {
     let mut waits = Vec::new();
     for (name, start) in submitted {

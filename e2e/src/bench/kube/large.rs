@@ -1,4 +1,4 @@
-//! A cluster of thousands of Nodes: what its agent needs to count them. Nobody plays them: they are there, and say that they are ready.
+//! Resource use of an agent that tracks thousands of Nodes. The Nodes are plain objects marked ready, with no kubelet.
 
 use std::time::Duration;
 
@@ -19,25 +19,25 @@ use crate::local::Federation;
 
 const NODES: &str = "/api/v1/nodes";
 const GPUS: u32 = 8;
-/// Objects on their way at a time.
+/// Maximum requests in flight.
 const AT_ONCE: usize = 64;
-/// Over how many connections.
+/// Number of connections that share the requests.
 const CONNECTIONS: usize = 4;
 
-/// Measures.
+/// Measures the agent's memory, CPU and lag on a large cluster.
 pub async fn measure(
     cluster: &Handle,
     federation: &Federation,
     context: &Context,
 ) -> anyhow::Result<Vec<Sample>> {
-    // It would call Nodes dead that no kubelet speaks for.
+    // The controller manager would mark Nodes without a kubelet as dead.
     let _held = cluster.hold("kube-controller-manager");
     let (nodes, pods): (u32, u32) = context.amount((5_000, 50_000), (50, 500));
     let (api, agent) = (cluster.api(), [federation.pid(&cluster.name)]);
     let before = cpu_ms(&agent);
     let new = |path: &str, object| (Method::POST, path.to_owned(), object);
     send(&api, "Nodes", (0..nodes).map(|number| new(NODES, node(number)))).await?;
-    // New ones are tainted until somebody finds them ready.
+    // New Nodes carry a not-ready taint, so remove it.
     let untainted = |number| (Method::PUT, format!("{NODES}/many-{number}"), node(number));
     send(&api, "ready Nodes", (0..nodes).map(untainted)).await?;
     send(&api, "Pods", (0..pods).map(|number| new(PODS, pod(number, nodes)))).await?;
@@ -95,7 +95,7 @@ fn node(number: u32) -> Value {
     })
 }
 
-/// One of somebody else, on one of the Nodes.
+/// Returns a foreign Pod bound to one of the Nodes.
 fn pod(number: u32, nodes: u32) -> Value {
     let requests = json!({"cpu": "500m", "memory": "1Gi"});
     let container = json!({"name": "main", "image": "none", "resources": {"requests": requests}});

@@ -1,5 +1,5 @@
-//! Hundreds of Jobs at once. No machine runs so many containers: their Nodes are played by kwok, which says of each Pod that it
-//! runs. API servers, schedulers and agents are real.
+//! Hundreds of Jobs at once. One machine cannot run that many containers, so kwok simulates the Nodes and reports every
+//! Pod as running. API servers, schedulers and agents are real.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,19 +21,19 @@ use crate::kube::Handle;
 use crate::local::{Federation, until_within};
 use crate::tools::{self, Tool};
 
-/// On each cluster.
+/// Nodes per cluster.
 const NODES: u32 = 100;
-/// Of each Node.
+/// GPUs per Node.
 const GPUS: u32 = 8;
 /// How long the whole lot may take.
 const PATIENCE: Duration = Duration::from_secs(900);
-/// Of whoever gives Jobs to the clusters.
+/// Metric name for the CPU time of the system that dispatches Jobs.
 pub const CPU: &str = "CPU, that of the clusters left out";
 const SLEEP: &[&str] = &["sleep", "10000"];
-/// The annotation of a Node that is played.
+/// Annotation that marks a Node as simulated by kwok.
 const PLAYED: &str = "kwok.x-k8s.io/node";
 
-/// Has all Nodes played; who plays them does so until the answer is dropped.
+/// Adds simulated Nodes and cordons the real ones. kwok runs until the result is dropped.
 pub async fn play(clusters: &[Handle]) -> anyhow::Result<Played> {
     let folder = Folder::new("kwok")?;
     let mut players = Vec::new();
@@ -44,13 +44,13 @@ pub async fn play(clusters: &[Handle]) -> anyhow::Result<Played> {
     Ok(Played { _players: players, _folder: folder })
 }
 
-/// Who plays Nodes.
+/// The kwok processes that simulate Nodes.
 pub struct Played {
     _players: Vec<Server>,
     _folder: Folder,
 }
 
-/// Hundreds of Jobs.
+/// Measures hundreds of Jobs submitted at once.
 pub async fn all_at_once(
     clusters: &[Handle],
     giver: &Giver,
@@ -87,7 +87,8 @@ fn one_gpu() -> Value {
     json!({"nvidia.com/gpu": "1"})
 }
 
-/// How many Jobs run a second when each cluster is given its part of them: what the machine can do. They are gone after that.
+/// Returns the machine's limit: Jobs started per second when submitted directly to the clusters. Deletes them
+/// afterwards.
 async fn by_themselves(clusters: &[Handle], count: u32) -> anyhow::Result<f64> {
     let witness = Witness::of(clusters);
     let clusters: Vec<Endpoint> = clusters.iter().map(Handle::api).collect();
@@ -109,7 +110,7 @@ async fn by_themselves(clusters: &[Handle], count: u32) -> anyhow::Result<f64> {
     Ok(rate)
 }
 
-/// Submits Jobs in turn to each of these, all at once; gives how many ran a second, and where.
+/// Submits all Jobs concurrently, round-robin over `apis`. Returns the starts per second and where each Job ran.
 async fn run(
     witness: &Witness,
     apis: &[Endpoint],
@@ -138,7 +139,7 @@ async fn run(
     Ok((f64::from(count) * 1000.0 / last.ms_since(start), ran))
 }
 
-/// What agents need while nothing happens but that Nodes say that they live.
+/// Measures the agents' resource use while Node heartbeats are the only activity.
 pub async fn at_rest(
     clusters: &[Handle],
     federation: &Federation,
@@ -163,7 +164,7 @@ pub async fn at_rest(
     ])
 }
 
-/// Adds Nodes to a cluster, and starts who plays them.
+/// Adds Nodes to a cluster and starts kwok to simulate them.
 async fn play_on(cluster: &Handle, number: usize, folder: &Folder) -> anyhow::Result<Server> {
     let kwok = tools::find(Tool::Kwok)?;
     let arguments = [
@@ -188,7 +189,7 @@ async fn play_on(cluster: &Handle, number: usize, folder: &Folder) -> anyhow::Re
     Ok(server)
 }
 
-/// Waits until the hub has all played GPUs in its books.
+/// Waits until the hub counts all simulated GPUs.
 pub async fn counted(federation: &Federation, cluster: &Handle, gpus: u32) {
     let path = format!("/apis/muster.sh/v1alpha1/clusters/{}", cluster.name);
     until_within(PATIENCE, "the hub to count the played Nodes", || async {
@@ -199,7 +200,7 @@ pub async fn counted(federation: &Federation, cluster: &Handle, gpus: u32) {
     .await;
 }
 
-/// Keeps new Pods from the Node that has a kubelet, which writes to it too: what came in between is read again.
+/// Cordons the real Node, retrying on conflicts with the kubelet's writes.
 async fn cordon(cluster: &Handle) {
     let path = format!("/api/v1/nodes/{}", cluster.node());
     until_within(PATIENCE, "the Node to be cordoned", || async {

@@ -1,14 +1,14 @@
-//! `kube`: members that are real clusters, beside what the clusters do by themselves, and beside MultiKueue. `cargo xtask bench kube`
-//! starts them.
+//! `kube`: real clusters as members, compared with direct submission and with MultiKueue. `cargo xtask bench kube`
+//! starts the clusters.
 //!
 //! ```text
 //!  one      one Job at a time, POST to Running: given to the hub, and to the cluster itself
-//!  cut      a cluster that is cut off: what runs twice, and how long new Jobs wait meanwhile
-//!  many     on Nodes that kwok plays: the agents at rest, then hundreds at once
-//!  large    what an agent needs for a cluster of thousands of Nodes
+//!  cut      a partitioned cluster: duplicate runs, and how long new Jobs wait meanwhile
+//!  many     on Nodes simulated by kwok: idle agents, then hundreds of Jobs at once
+//!  large    resource use of an agent on a cluster of thousands of Nodes
 //! ```
 //!
-//! What a Job does is taken from the clusters' own API servers, in all cases.
+//! All cases observe Jobs through the clusters' own API servers.
 
 mod cut;
 mod large;
@@ -30,10 +30,10 @@ use crate::local::{Federation, Options};
 
 /// The image on the clusters' Nodes.
 const IMAGE: &str = "docker.io/local/busybox:1";
-/// Clusters that run Jobs. One more is in front of them, for the peer.
+/// Number of clusters that run Jobs. One more is MultiKueue's manager cluster.
 const WORKERS: usize = 2;
 
-/// What can be measured by itself.
+/// A case that can be run separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Case {
     /// One Job at a time
@@ -46,13 +46,13 @@ pub enum Case {
     Large,
 }
 
-/// Who gives Jobs to the clusters.
+/// The system that dispatches Jobs to the clusters: Muster or MultiKueue.
 struct Giver {
     role: Role,
     api: Endpoint,
-    /// Its processes; those of the clusters are left out.
+    /// PIDs of the dispatcher, excluding the clusters' processes.
     processes: Vec<i32>,
-    /// Says in a Job what it wants to read there.
+    /// Adds the fields that the dispatcher requires to a Job.
     prepare: fn(&mut Value),
 }
 
@@ -75,7 +75,7 @@ impl Giver {
     }
 }
 
-/// Measures.
+/// Runs the selected cases of the `kube` benchmark.
 pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
     let Some(mut clusters) = clusters() else {
         anyhow::bail!("there are no clusters here: `cargo xtask bench kube` starts them")
@@ -83,7 +83,7 @@ pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
     let front = clusters.split_off(WORKERS.min(clusters.len())).pop();
     context.wait(async {
         let mut samples = Vec::new();
-        // Who is measured has the clusters for itself.
+        // Each measured system has the clusters to itself.
         if context.wants(Case::One) || context.wants(Case::Cut) {
             if let Some(front) = &front {
                 let peer = MultiKueue::start(front, &clusters).await?;
@@ -97,7 +97,7 @@ pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
             let _players = many::play(&clusters).await?;
             let hub = hub_of(&clusters);
             samples.extend(many::at_rest(&clusters, &hub, context).await?);
-            // Last: who plays a Node lets Pods vanish without a word of how they ended, and that is no end for us.
+            // Must be last: kwok removes Pods without a final status, which Muster does not count as an end.
             samples.extend(many::all_at_once(&clusters, &Giver::of(&hub)?, context).await?);
             tokio::task::block_in_place(|| drop(hub));
             if let Some(front) = &front {
@@ -112,7 +112,7 @@ pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
     })
 }
 
-/// A hub whose members these clusters are.
+/// Starts a hub with these clusters as members.
 fn hub_of(clusters: &[Handle]) -> Federation {
     let names: Vec<&str> = clusters.iter().map(|cluster| &*cluster.name).collect();
     Federation::start(&Options { args: vec!["--kube".into(), names.join(",")], ..Options::default() })
@@ -129,8 +129,8 @@ async fn on_kubelets(clusters: &[Handle], giver: &Giver, context: &Context) -> a
     Ok(samples)
 }
 
-/// What is wanted. Where MultiKueue was not measured beside us its figures are those of Kueue 0.15.2 between clusters like these: 1.2
-/// Jobs a second when 500 come at once, for 0.5 s of CPU each.
+/// Returns the `kube` targets. If MultiKueue was not measured in this run, uses the figures of Kueue 0.15.2 on similar
+/// clusters: 1.2 Jobs per second with 500 submitted at once, at 0.5 s of CPU each.
 pub fn targets(summary: &Summary) -> Vec<Target> {
     let ours = |case, metric, bound| summary.median_target(case, metric, bound);
     let beside = |metric, ratio, by_itself| {
@@ -168,7 +168,7 @@ fn job(name: &str, command: &[&str], limits: &Value) -> Value {
     })
 }
 
-/// The same for one cluster only, as the hub reads it.
+/// Returns a single-Pod Job that the hub may place only on `cluster`.
 fn job_on(cluster: &Handle, name: &str, command: &[&str]) -> Value {
     let region = json!({"topology.kubernetes.io/region": cluster.name});
     let spec = json!({"clusterSelector": {"matchLabels": region}}).to_string();

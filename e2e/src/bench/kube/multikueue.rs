@@ -8,7 +8,7 @@ use super::super::report::Role;
 use super::Giver;
 use crate::kube::{Handle, kueue};
 
-/// Everything that it is asked to make, and that Jobs name.
+/// Name of the Kueue objects, including the queue that Jobs refer to.
 const NAME: &str = "all";
 
 /// Kueue on all clusters, until it is dropped.
@@ -19,7 +19,7 @@ pub struct MultiKueue {
 }
 
 impl MultiKueue {
-    /// Starts it; waits until its queues take Jobs.
+    /// Starts Kueue on all clusters and waits until the queues accept Jobs.
     pub async fn start(front: &Handle, workers: &[Handle]) -> anyhow::Result<MultiKueue> {
         let folder = Folder::new("multikueue")?;
         let mut servers = Vec::new();
@@ -33,7 +33,7 @@ impl MultiKueue {
         Ok(MultiKueue { servers, api: front.api(), _folder: folder })
     }
 
-    /// As one who gives Jobs to the clusters.
+    /// Returns MultiKueue as a Job dispatcher.
     pub fn giver(&self) -> Giver {
         Giver {
             role: Role::Peer,
@@ -48,7 +48,7 @@ impl MultiKueue {
     }
 }
 
-/// Makes a queue that takes all Jobs; with workers they are handed on.
+/// Creates a queue that admits all Jobs and dispatches them to `workers`, if given.
 async fn queue(api: &Endpoint, workers: Option<&[Handle]>) -> anyhow::Result<()> {
     let mut spec = json!({"namespaceSelector": {}, "resourceGroups": [{
         "coveredResources": ["cpu", "memory", "nvidia.com/gpu"],

@@ -1,7 +1,7 @@
-//! One Job at a time: what the hub adds to what the cluster needs by itself.
+//! One Job at a time: the latency that the hub adds to the cluster's own.
 //!
-//! That is counted until the Job's program says its first word, by the time that the container runtime writes beside it. When its
-//! Pod is told to be `Running` says less: the kubelet looks for that once a second.
+//! Latency ends at the container runtime's timestamp of the Job's first output. The Pod's `Running` phase is less
+//! precise, because the kubelet polls once a second.
 
 use std::time::Duration;
 
@@ -22,12 +22,12 @@ use super::{Giver, job, job_on};
 use crate::kube::Handle;
 
 const SPEAKS: &[&str] = &["sh", "-c", "echo runs; exec sleep 1000"];
-/// Between two looks at a log that is empty yet.
+/// Polling interval while a log is empty.
 const LOOK: Duration = Duration::from_millis(20);
-/// How long a Job may take to run.
+/// Timeout for a Job to start.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Takes turns with the cluster itself, so that both meet the same machine.
+/// Alternates with direct submission to the cluster, so that both see the same machine load.
 pub async fn measure(clusters: &[Handle], giver: &Giver, context: &Context) -> anyhow::Result<Vec<Sample>> {
     let rounds: u32 = context.amount(25, 2);
     let direct = clusters[0].api();
@@ -69,20 +69,20 @@ pub async fn measure(clusters: &[Handle], giver: &Giver, context: &Context) -> a
 
 /// Milliseconds from the POST.
 struct Took {
-    /// Until the cluster's API server told that the Pod has a Node.
+    /// Until the cluster's API server reported the Pod as scheduled.
     placed: f64,
-    /// Until its program said its first word.
+    /// Until the program's first output.
     ran: f64,
 }
 
-/// The clusters, and who watches them.
+/// The clusters and their Pod watcher.
 struct Sides<'a> {
     clusters: &'a [Handle],
     witness: Witness,
 }
 
 impl Sides<'_> {
-    /// Gives a Job and waits until it runs. It is gone after that.
+    /// Submits a Job, waits until it runs, then deletes it.
     async fn submit(&self, api: &Endpoint, job: &Value) -> anyhow::Result<Took> {
         let name = job["metadata"]["name"].as_str().context("it has a name")?;
         let start = Moment::now();
@@ -93,7 +93,7 @@ impl Sides<'_> {
         Ok(Took { placed: ran.placed.ms_since(start), ran: spoke.ms_since(start) })
     }
 
-    /// When a Pod said its first word, as the log of its cluster has it.
+    /// Returns the timestamp of a Pod's first log line.
     async fn first_word(&self, ran: &Ran) -> anyhow::Result<Moment> {
         let cluster = self.clusters.iter().find(|cluster| cluster.name == ran.cluster);
         let api = cluster.context("it runs on a cluster")?.api();

@@ -1,4 +1,4 @@
-//! When Pods began to run, as the API servers of their clusters told it.
+//! Records when the clusters' API servers reported Pods as running.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,29 +12,28 @@ use super::super::endpoint::Endpoint;
 use super::super::stopwatch::Moment;
 use crate::kube::Handle;
 
-/// Where Pods of these Jobs are.
+/// API path of the benchmark's Pods.
 pub(super) const PODS: &str = "/api/v1/namespaces/default/pods";
-/// Before a watch that ended is begun again.
+/// Delay before an ended watch is restarted.
 const AGAIN: Duration = Duration::from_millis(200);
-/// Between two looks at what was seen.
+/// Polling interval for the recorded events.
 const LOOK: Duration = Duration::from_millis(1);
 
 /// A Pod that ran.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ran {
-    /// On which cluster.
     pub cluster: String,
-    /// Its name there.
+    /// Name of the Pod on the cluster.
     pub pod: String,
-    /// Its uid there.
+    /// UID of the Pod on the cluster.
     pub uid: String,
-    /// When it was told to have a Node.
+    /// Time at which the Pod was reported as scheduled.
     pub placed: Moment,
-    /// When it was told to run.
+    /// Time at which the Pod was reported as running.
     pub told: Moment,
 }
 
-/// What counts of the news of a Pod. The rest is not read: it would cost the machine that is measured.
+/// The needed fields of a Pod event. Parsing the rest would load the machine being measured.
 #[derive(Deserialize)]
 struct Event {
     object: Pod,
@@ -76,7 +75,7 @@ struct Status {
     phase: String,
 }
 
-/// Of Pods that have a Node, and of those that ran, by their Jobs.
+/// Scheduling times of Pods, and the started Pods of each Job.
 #[derive(Default)]
 struct News {
     placed: BTreeMap<String, Moment>,
@@ -92,14 +91,14 @@ pub struct Witness {
 }
 
 impl Witness {
-    /// Begins.
+    /// Starts a Pod watch on each cluster.
     pub fn of(clusters: &[Handle]) -> Witness {
         let seen = Seen::default();
         let watch = |cluster: &Handle| {
             let (api, name, seen) = (cluster.api(), cluster.name.clone(), Arc::clone(&seen));
             tokio::spawn(async move {
                 loop {
-                    // A cluster that was cut off tells of its Pods once it is back: each watch begins with all of them.
+                    // Each watch starts with all existing Pods, so it catches up after a partition.
                     let _ended = watch(&api, &name, &seen).await;
                     tokio::time::sleep(AGAIN).await;
                 }

@@ -1,16 +1,16 @@
-//! Who comes in which order: all pods of the list once, shuffled, then pods drawn from the list with replacement, until so
-//! much was asked for as the protocol says.
+//! Arrival order: all pods once, shuffled, then pods sampled with replacement until GPU demand reaches the level of the
+//! published protocol.
 
 use muster_placement::Ask;
 
 use super::trace::Trace;
 use muster_sim::splitmix::SplitMix64;
 
-/// GPUs asked for in the end, in hundredths of those that there are.
+/// Final GPU demand, in percent of capacity.
 const ASKED_PERCENT: u64 = 130;
 
-/// What arrives under a seed, as positions in the trace's pods. The order is not that of the publication, which used
-/// another generator; the distribution is.
+/// Returns the arrivals for a seed, as indexes into the trace's pods. The distribution matches the paper's; the order
+/// does not, because the paper used another generator.
 pub fn arrivals(trace: &Trace, seed: u64) -> Vec<usize> {
     let mut draw = SplitMix64(seed);
     let mut order: Vec<usize> = (0..trace.pods.len()).collect();

@@ -1,10 +1,10 @@
 //! Fragmentation Gradient Descent, implemented from its paper (Weng et al., ATC'23) to be compared with.
 //!
-//! A Node's fragmentation is, summed over typical pods by their frequency, what that pod could not use of its idle GPUs: all
-//! of them if the pod does not fit, else those with less free than it asks for. Typical are the most frequent requests that
-//! make up 95 % of all, pods without GPUs included; memory is not looked at. A pod goes where fragmentation grows least, as
-//! far as a score of 0 to 100 tells growths apart, and among equals to the last Node. With other rules for equals the
-//! published figures are not met; the paper does not name one.
+//! A Node's fragmentation is the idle GPU capacity that a typical pod could not use, weighted by the pod's frequency:
+//! all of it if the pod does not fit, otherwise the GPUs with less free than it requests. Typical pods are the most
+//! frequent requests that make up 95 % of all, including those without GPUs; memory is ignored. A pod is placed where
+//! fragmentation grows least, on a score of 0 to 100, and the last Node wins ties. The paper names no tie-break, but
+//! others do not reproduce its figures.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -16,12 +16,12 @@ use super::replay::Policy;
 
 const POPULAR: f64 = 0.95;
 
-/// The Nodes under this rule.
+/// Node state under the FGD policy.
 pub struct Fgd {
     nodes: Vec<Node>,
     typical: Vec<(Ask, f64)>,
     asks: BTreeMap<Ask, usize>,
-    /// Score per kind of request and Node, and the Node's version that it is of.
+    /// Cached score per kind of request and Node, with the Node version it was computed for.
     scores: Vec<Vec<(u64, Option<u8>)>>,
 }
 
@@ -29,13 +29,13 @@ pub struct Fgd {
 struct Node {
     model: Option<GpuModel>,
     free: Resources,
-    /// Free on each GPU.
+    /// Free milli-GPUs on each GPU.
     gpus: Vec<u64>,
     version: u64,
 }
 
 impl Fgd {
-    /// Empty Nodes, and what all pods that will arrive ask for.
+    /// Starts with empty Nodes, knowing the requests of all future pods.
     pub fn new(nodes: &Nodes, arrivals: &[&Ask]) -> Fgd {
         let node = |node: &muster_model::NodeFree| Node {
             model: nodes.shapes[usize::from(node.shape)].gpu_model.clone(),
@@ -78,7 +78,7 @@ impl Policy for Fgd {
     }
 }
 
-/// The score of a placement, and the Node after it. Of several GPUs for a fraction the one with the best score.
+/// Returns the score of a placement and the resulting Node. A fractional request takes the best-scoring GPU.
 fn score_of(node: &Node, ask: &Ask, typical: &[(Ask, f64)]) -> Option<(u8, Node)> {
     if !node.holds(ask) || node.free.memory_bytes < ask.request.memory_bytes {
         return None;

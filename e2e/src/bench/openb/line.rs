@@ -1,4 +1,4 @@
-//! What is printed of one seed.
+//! The output line for one seed.
 
 use serde::Serialize;
 
@@ -7,45 +7,43 @@ use super::replay::Allocation;
 /// One line of JSON. Allocations are percent of all GPUs.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Line {
-    /// The seed.
     pub seed: u64,
-    /// What the engine's rule has allocated when 95 % of all GPUs were asked for.
+    /// The engine's allocation when GPU demand reaches 95 % of capacity.
     pub allocation_at_95: f64,
-    /// When 100 % were.
+    /// Allocation at 100 % demand.
     pub allocation_at_100: f64,
-    /// When 130 % were, the end.
+    /// Final allocation, at 130 % demand.
     pub allocation_at_130: f64,
     /// Pods that were placed or turned away.
     pub decisions: u64,
-    /// Of these per second, on one core.
+    /// Decisions per second on one core.
     pub decisions_per_s: u64,
     /// The same trace under our own implementation of FGD; published: 94.91, 95.23 and 95.39 on average.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fgd: Option<Beside>,
 }
 
-/// What another rule has allocated.
+/// Allocations of the policy used for comparison.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Beside {
-    /// At 95 %.
+    /// Allocation at 95 % demand.
     pub allocation_at_95: f64,
-    /// At 100 %.
+    /// Allocation at 100 % demand.
     pub allocation_at_100: f64,
-    /// At 130 %.
+    /// Allocation at 130 % demand.
     pub allocation_at_130: f64,
 }
 
 /// How many decisions, and how fast.
 #[derive(Clone, Copy, Debug)]
 pub struct Figures {
-    /// Pods.
+    /// Number of pods placed or rejected.
     pub decisions: usize,
     /// Pods per second.
     pub per_second: f64,
 }
 
 impl Line {
-    /// The line of these figures.
     pub fn new(seed: u64, found: Allocation, figures: Figures, fgd: Option<Allocation>) -> Line {
         let fgd = fgd.map(|fgd| Beside {
             allocation_at_95: hundredths(fgd.at_95),

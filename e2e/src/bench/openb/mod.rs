@@ -6,8 +6,8 @@
 //!                                 -> replay on Fgd             /
 //! ```
 //!
-//! The trace is read from files that are named; none of it is part of this repository. Without files a small made-up trace
-//! is replayed, which says that it works and nothing more.
+//! The trace is read from the given files and is not part of this repository. Without files, a small synthetic trace is
+//! replayed as a smoke test.
 
 mod arrivals;
 mod fgd;

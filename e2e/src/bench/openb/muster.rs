@@ -1,4 +1,4 @@
-//! What the engine does: the same [`Packer`] that the planner places jobs with, on one member with all Nodes.
+//! The engine's policy: the planner's own [`Packer`], on one member with all Nodes.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use super::replay::Policy;
 pub struct Muster(Packer);
 
 impl Muster {
-    /// Empty Nodes, and what all pods that will arrive ask for: what FGD knows too.
+    /// Starts with empty Nodes, knowing the requests of all future pods, as FGD does.
     pub fn new(nodes: &Nodes, arrivals: &[&Ask]) -> Muster {
         let mut mix = Mix::default();
         arrivals.iter().for_each(|ask| mix.add(ask, 1));

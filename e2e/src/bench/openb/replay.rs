@@ -2,24 +2,24 @@
 
 use muster_placement::Ask;
 
-/// What decides where a pod goes.
+/// A rule that chooses the Node for each pod.
 pub trait Policy {
     /// Places a pod; `false` if it fits nowhere.
     fn place(&mut self, ask: &Ask) -> bool;
 }
 
-/// How much of the cluster was allocated when so much had been asked for, in percent.
+/// Percent of the cluster's GPUs allocated at several levels of demand.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Allocation {
-    /// At 95 % of its GPUs.
+    /// Allocation when demand reaches 95 % of the GPUs.
     pub at_95: f64,
-    /// At 100 %.
+    /// Allocation at 100 % demand.
     pub at_100: f64,
-    /// At the end.
+    /// Allocation after the last arrival.
     pub at_130: f64,
 }
 
-/// Lets pods arrive. `gpu_milli` is what the cluster has.
+/// Offers the pods to `policy` in order. `gpu_milli` is the cluster's capacity.
 pub fn replay(policy: &mut dyn Policy, arrivals: &[&Ask], gpu_milli: u64) -> Allocation {
     let (mut asked, mut allocated) = (0_u64, 0_u64);
     let mut found = Allocation::default();

@@ -1,4 +1,4 @@
-//! The figures of the lines, and what they should be.
+//! Samples and targets of the `openb` benchmark.
 
 use super::line::Line;
 use super::run::{Order, run};
@@ -6,7 +6,7 @@ use super::synthetic::synthetic;
 use crate::bench::context::Context;
 use crate::bench::report::{Bound, Role, Sample, Summary, Target};
 
-/// What FGD's authors publish for this trace at 130 %, the mean of ten seeds, in percent.
+/// FGD's published allocation for this trace at 130 % demand, in percent (mean of ten seeds).
 const PUBLISHED_FGD: f64 = 95.39;
 const DECISIONS_PER_S: f64 = 50_000.0;
 
@@ -39,7 +39,7 @@ pub fn samples(line: &Line, order: Order) -> Vec<Sample> {
     samples
 }
 
-/// What is wanted on the published trace.
+/// Returns the targets for the published trace.
 pub fn published(summary: &Summary, order: Order) -> Vec<Target> {
     let target = |metric, least| summary.median_target(case(order), metric, Bound::AtLeast(least));
     [target("allocated at 130", PUBLISHED_FGD), target("decisions", DECISIONS_PER_S)]
@@ -48,7 +48,7 @@ pub fn published(summary: &Summary, order: Order) -> Vec<Target> {
         .collect()
 }
 
-/// The made-up trace says that it works, not how well.
+/// Returns no targets: the synthetic trace is only a smoke test.
 pub fn targets(_: &Summary) -> Vec<Target> {
     Vec::new()
 }

@@ -12,10 +12,10 @@ use super::muster::Muster;
 use super::replay::{Allocation, replay};
 use super::trace::Trace;
 
-/// In which order pods are looked at.
+/// The order in which pods are placed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// As they arrive, and those that do not fit are lost: the published protocol.
+    /// Arrival order, dropping pods that do not fit: the published protocol.
     Arrival,
     /// All that have arrived wait in one queue, which is placed largest first.
     QueueAware,
@@ -37,7 +37,7 @@ fn in_order_of_arrival(trace: &Trace, seed: u64, pods: &[&Ask]) -> Line {
     Line::new(seed, muster, Figures { decisions: pods.len(), per_second }, Some(fgd))
 }
 
-/// Of a queue at each load, which is placed as a whole.
+/// Places all arrived pods as one queue, largest first, at each level of demand.
 fn largest_first(trace: &Trace, seed: u64, pods: &[&Ask]) -> Line {
     let at = |percent: u64| {
         let mut asked = 0;

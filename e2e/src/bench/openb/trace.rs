@@ -7,12 +7,12 @@ use anyhow::{Context, bail};
 use muster_model::{GpuModel, NodeShape, Nodes, Resources};
 use muster_placement::Ask;
 
-/// A cluster, and what was asked of it.
+/// A cluster's Nodes and the pods submitted to it.
 #[derive(Clone, Debug, Default)]
 pub struct Trace {
     /// The Nodes, alike ones together, otherwise in order of the file.
     pub nodes: Nodes,
-    /// What each pod asks for, in order of the file.
+    /// The request of each pod, in file order.
     pub pods: Vec<Ask>,
 }
 
@@ -20,7 +20,7 @@ impl Trace {
     /// Reads both files.
     ///
     /// # Errors
-    /// If one cannot be read, or a line is not as the header says.
+    /// Fails if a file cannot be read or a line does not match the header.
     pub fn read(nodes: &Path, pods: &Path) -> anyhow::Result<Trace> {
         let text = |path: &Path| {
             std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))
@@ -32,10 +32,10 @@ impl Trace {
             .with_context(|| format!("{}, or {}", in_file(nodes), in_file(pods)))
     }
 
-    /// Takes both files' text.
+    /// Parses the contents of both files.
     ///
     /// # Errors
-    /// If a line is not as the header says.
+    /// Fails if a line does not match the header.
     pub fn parse(nodes: &str, pods: &str) -> anyhow::Result<Trace> {
         let columns = ["cpu_milli", "memory_mib", "gpu", "model"];
         let mut shapes: Vec<NodeShape> = Vec::new();
@@ -68,7 +68,7 @@ impl Trace {
     }
 }
 
-/// One GPU may be asked for in part; several are whole.
+/// Parses a pod's request. Only single-GPU requests can be fractional.
 fn ask([cpu, memory, gpus, milli, models]: [&str; 5]) -> anyhow::Result<Ask> {
     let gpu_milli = match number(gpus)? {
         0 => 0,

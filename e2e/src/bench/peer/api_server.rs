@@ -11,11 +11,11 @@ use crate::bench::endpoint::Endpoint;
 use crate::bench::process::{Folder, Server, free_port};
 use crate::tools::Tool;
 
-/// Of a user in `system:masters`, whom priority and fairness do not hold back.
+/// Token of a user in `system:masters`, which is exempt from API priority and fairness.
 const TOKEN: &str = "bench";
-/// How long it may take to serve.
+/// Startup timeout of the API server.
 const READY: Duration = Duration::from_secs(90);
-/// Between two looks.
+/// Polling interval for readiness.
 const LOOK: Duration = Duration::from_millis(100);
 
 /// A running API server.
@@ -27,7 +27,7 @@ pub struct ApiServer {
 }
 
 impl ApiServer {
-    /// Starts one; waits until it serves.
+    /// Starts an API server and waits until it is ready.
     pub async fn start(binaries: &Binaries) -> anyhow::Result<ApiServer> {
         let folder = Folder::new("kube")?;
         let dir = folder.path();
@@ -44,12 +44,11 @@ impl ApiServer {
         Ok(ApiServer { server, etcd, endpoint, _folder: folder })
     }
 
-    /// Its API.
     pub fn endpoint(&self) -> Endpoint {
         self.endpoint.clone()
     }
 
-    /// The server and its etcd.
+    /// Returns the PIDs of the server and its etcd.
     pub fn processes(&self) -> Vec<i32> {
         vec![self.server.pid(), self.etcd.pid()]
     }
@@ -74,7 +73,7 @@ fn arguments(dir: &Path, etcd_port: u16, port: u16) -> Vec<String> {
     ]
 }
 
-/// It makes its own certificate first, then opens its port, then its namespaces.
+/// Waits until the server has written its certificate, opened its port and created its namespaces.
 async fn ready(server: &mut Server, port: u16, dir: &Path) -> anyhow::Result<Endpoint> {
     let start = Instant::now();
     while start.elapsed() < READY && server.is_running() {

@@ -1,4 +1,4 @@
-//! Where the peers' executables are.
+//! Locates the peers' executables.
 
 use std::path::{Path, PathBuf};
 
@@ -10,17 +10,17 @@ use crate::tools::{self, Tool};
 pub struct Binaries(Vec<(Tool, PathBuf)>);
 
 impl Binaries {
-    /// Finds them in `root`, or where tests have theirs: in the user's cache, where they are built if Go is there.
+    /// Finds the executables in `root`, or else in the user's cache, building them there if Go is installed.
     ///
     /// # Errors
-    /// [`PeerMissing`], naming what is missing and what would help.
+    /// [`PeerMissing`], with the missing executable and how to get it.
     pub fn find(root: Option<&Path>, wanted: &[Tool]) -> anyhow::Result<Binaries> {
         let find =
             |tool: &Tool| Ok((*tool, root.map_or_else(|| cached(*tool), |root| in_folder(*tool, root))?));
         wanted.iter().map(find).collect::<anyhow::Result<_>>().map(Binaries)
     }
 
-    /// One of those that were asked for.
+    /// Returns the path of a tool that was passed to `find`.
     pub fn path(&self, tool: Tool) -> &Path {
         let found = self.0.iter().find(|(found, _)| *found == tool);
         found.map(|(_, path)| path.as_path()).expect("a benchmark starts what it asked for")

@@ -18,9 +18,9 @@ use super::Binaries;
 use crate::bench::process::{Folder, Server, free_port};
 use crate::tools::Tool;
 
-/// How long a group may take to serve.
+/// Timeout for a group to become healthy.
 const READY: Duration = Duration::from_secs(60);
-/// Between two looks.
+/// Polling interval for health.
 const LOOK: Duration = Duration::from_millis(20);
 
 /// One member of a group.
@@ -33,7 +33,7 @@ pub struct Etcd {
     pub port: u16,
 }
 
-/// Where a member listens.
+/// The listening ports of a member.
 #[derive(Clone, Copy)]
 struct Ports {
     client: u16,
@@ -41,7 +41,7 @@ struct Ports {
 }
 
 impl Etcd {
-    /// A group of one.
+    /// Starts a single-member etcd.
     pub fn alone(binaries: &Binaries, dir: &Path) -> anyhow::Result<Etcd> {
         let ports = [Ports { client: free_port()?, peer: free_port()? }];
         Etcd::start(binaries, dir, 0, &ports)
@@ -66,7 +66,6 @@ impl Etcd {
         Ok(Etcd { program, arguments, log, server, port: group[own].client })
     }
 
-    /// Its process.
     pub fn pid(&self) -> i32 {
         self.server.pid()
     }
@@ -76,7 +75,7 @@ impl Etcd {
         self.server.kill();
     }
 
-    /// Starts it again after a kill, at once, as a supervisor would.
+    /// Restarts a killed member immediately, as a supervisor would.
     pub fn restart(&mut self) -> anyhow::Result<()> {
         self.server = Server::start(&self.program, &self.arguments, &self.log)?;
         Ok(())
@@ -85,13 +84,12 @@ impl Etcd {
 
 /// Three members on this machine.
 pub struct EtcdGroup {
-    /// The members.
     pub members: Vec<Etcd>,
     _folder: Folder,
 }
 
 impl EtcdGroup {
-    /// Starts one; waits until it serves.
+    /// Starts the group and waits until it is healthy.
     pub async fn start(binaries: &Binaries) -> anyhow::Result<EtcdGroup> {
         let folder = Folder::new("etcd")?;
         let ports = (0..3).map(|_| Ok(Ports { client: free_port()?, peer: free_port()? }));
@@ -102,7 +100,7 @@ impl EtcdGroup {
         Ok(group)
     }
 
-    /// Waits until all members serve and know everything; gives the leader's position.
+    /// Waits until all members serve and have caught up. Returns the leader's index.
     pub async fn healed(&self) -> anyhow::Result<usize> {
         let start = Instant::now();
         while start.elapsed() < READY {
@@ -127,7 +125,7 @@ impl EtcdGroup {
         leader.filter(|_| indexes.iter().all(|index| *index == indexes[0]))
     }
 
-    /// Writes a key at a member; an answer means that it is kept.
+    /// Writes a key through a member. `Ok` means that the write was acknowledged.
     pub async fn put(&self, member: usize, key: &str) -> anyhow::Result<()> {
         let member = &self.members[member % self.members.len()];
         let answer =

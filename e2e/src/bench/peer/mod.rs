@@ -1,4 +1,4 @@
-//! What people use today, as real processes: kube-apiserver with one etcd, and etcd as a group of three.
+//! The peers, as real processes: kube-apiserver with one etcd, and a three-member etcd.
 
 mod api_server;
 mod binaries;

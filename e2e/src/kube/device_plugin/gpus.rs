@@ -1,4 +1,4 @@
-//! The GPUs that a Node of a test has, and a file that says which of them have failed.
+//! The simulated GPUs of a test Node, and the file that lists the failed ones.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -6,21 +6,21 @@ use std::path::Path;
 
 use super::api::Device;
 
-/// How many a Node has.
+/// GPUs per Node.
 pub const COUNT: u32 = 8;
-/// Their product, as GPU feature discovery would label it.
+/// Product name, as GPU feature discovery would label it.
 pub const PRODUCT: &str = "NVIDIA-H100-80GB-HBM3";
-/// The memory of one, as GPU feature discovery would label it.
+/// Memory per GPU, as GPU feature discovery would label it.
 pub const MEMORY_MIB: u32 = 81_559;
-/// The variable that tells a container which it was given.
+/// Environment variable that lists a container's allocated GPUs.
 pub const ALLOCATED: &str = "NVIDIA_VISIBLE_DEVICES";
 
-/// What the kubelet calls one.
+/// Returns the device ID that the kubelet sees.
 pub fn id(number: u32) -> String {
     format!("simulated-gpu-{number}")
 }
 
-/// All of them, by the numbers in the file, one in a line; no file: all are healthy.
+/// Returns all GPUs with their health. `file` lists failed GPU numbers, one per line; without it all are healthy.
 pub(super) fn read(file: &Path) -> io::Result<Vec<Device>> {
     let text = match std::fs::read_to_string(file) {
         Ok(text) => text,

@@ -1,11 +1,12 @@
-//! A device plugin whose GPUs are simulated: a real kubelet counts them, gives them to containers, and is told which have failed.
+//! A device plugin with simulated GPUs: a real kubelet counts them, allocates them to containers and learns of
+//! failures.
 //!
 //! ```text
 //!  test --file of failed GPUs--> plugin --ListAndWatch--> kubelet --> Node's allocatable
 //!                                plugin <--Allocate------ kubelet: ids into the container's environment
 //! ```
 //!
-//! It is a part of a test's cluster, never of the product. Its ids say that they are simulated.
+//! The plugin belongs to test clusters, never to the product. Its device IDs mark the GPUs as simulated.
 
 mod gpus;
 mod program;
@@ -13,7 +14,7 @@ mod service;
 
 /// The kubelet's API for plugins.
 mod api {
-    // What the generator writes and nobody here calls.
+    // Parts of the generated code are unused.
     #![allow(dead_code, clippy::all)]
     tonic::include_proto!("v1beta1");
 }

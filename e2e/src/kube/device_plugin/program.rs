@@ -1,4 +1,4 @@
-//! The plugin's life beside one kubelet: it registers, serves, and ends when that kubelet starts anew.
+//! The plugin process: registers with one kubelet, serves it, and exits when that kubelet restarts.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -16,34 +16,34 @@ use super::api::{Device, DevicePluginOptions, RegisterRequest};
 use super::gpus;
 use super::service::Service;
 
-/// What the kubelet of a first Node counts them as.
+/// Resource name of the GPUs on a cluster's first Node.
 pub const RESOURCE: &str = "nvidia.com/gpu";
-/// The same for a second Node, whose GPUs are another vendor's.
+/// Resource name on a second Node, whose GPUs are from another vendor.
 pub const OTHER_RESOURCE: &str = "amd.com/gpu";
-/// Where kubelets have their socket, whatever else they are told.
+/// Folder of the kubelet's socket, regardless of its flags.
 pub const FOLDER: &str = "/var/lib/kubelet/device-plugins";
-/// The kubelet's socket there.
+/// File name of the kubelet's socket.
 const KUBELET: &str = "kubelet.sock";
-/// Ours, beside it.
+/// File name of the plugin's socket.
 const SOCKET: &str = "simulated-gpus.sock";
-/// Between two looks at the file of failed GPUs.
+/// Polling interval for the file of failed GPUs.
 const LOOK: Duration = Duration::from_millis(20);
 
-/// Simulated GPUs for the kubelet beside it
+/// Offer simulated GPUs to the local kubelet
 #[derive(Args)]
 pub struct PluginOptions {
     /// The folder of the kubelet's socket
     #[arg(long, default_value = FOLDER)]
     folder: PathBuf,
-    /// What the kubelet counts them as
+    /// Resource name of the GPUs
     #[arg(long, default_value = RESOURCE)]
     resource: String,
-    /// The file that names the GPUs that have failed, a number in a line
+    /// File that lists the numbers of failed GPUs, one per line
     #[arg(long)]
     failed: PathBuf,
 }
 
-/// Runs until the kubelet starts anew, which removes the sockets of all plugins.
+/// Runs until the kubelet restarts, which removes the sockets of all plugins.
 pub async fn run(options: &PluginOptions) -> anyhow::Result<()> {
     let (kubelet, socket) = (options.folder.join(KUBELET), options.folder.join(SOCKET));
     until_listening(&kubelet).await;
@@ -65,7 +65,7 @@ pub async fn run(options: &PluginOptions) -> anyhow::Result<()> {
     }
 }
 
-/// The socket is there a moment before anybody listens on it.
+/// Waits until the kubelet accepts connections; its socket file appears slightly earlier.
 async fn until_listening(kubelet: &Path) {
     while UnixStream::connect(kubelet).await.is_err() {
         tokio::time::sleep(LOOK).await;

@@ -1,4 +1,4 @@
-//! What the kubelet asks of the plugin.
+//! The gRPC service that the kubelet calls.
 
 use futures::StreamExt;
 use futures::stream::BoxStream;
@@ -13,7 +13,7 @@ use super::api::{
 };
 use super::gpus::ALLOCATED;
 
-/// Answers by what the GPUs are now.
+/// Serves the current state of the GPUs.
 pub(super) struct Service {
     pub(super) devices: watch::Receiver<Vec<Device>>,
 }

@@ -12,13 +12,13 @@ const YAML: &str = "application/yaml";
 const PROTOBUF: &str = "application/vnd.kubernetes.protobuf";
 const CONFIG_MAPS: &str = "/api/v1/namespaces/default/configmaps";
 
-/// A body, and what must become of it.
+/// A request body and its expected response.
 struct Case {
     what: &'static str,
     media_type: &'static str,
     body: Bytes,
     code: u16,
-    /// What the message must contain.
+    /// Text that the message must contain.
     says: &'static str,
 }
 
@@ -154,7 +154,7 @@ fn yaml_bomb() -> String {
     text
 }
 
-/// A Job whose spec's template's spec's volumes hold messages in messages, each saying that it is as long as the rest.
+/// Returns a Job with deeply nested protobuf messages, each as long as the rest of the body.
 fn protobuf_bomb() -> Vec<u8> {
     let mut message = Vec::new();
     for _ in 0..2_000 {
@@ -196,7 +196,7 @@ async fn nothing_is_stored(federation: &Federation) {
     assert_eq!(jobs["items"], json!([]));
 }
 
-/// A ConfigMap may be 1 MiB by its own rule; what is around it counts too.
+/// A ConfigMap has its own limit of 1 MiB; the size of the whole object counts too.
 async fn large_objects_have_a_limit(federation: &Federation) {
     let map = |name: &str, bytes: usize| json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": {"a": "x".repeat(bytes)}});
     let api = federation.api();
@@ -206,7 +206,7 @@ async fn large_objects_have_a_limit(federation: &Federation) {
     let larger =
         api.request(Method::POST, CONFIG_MAPS, Some(&map("larger", 1_100_000))).await.expect("an answer");
     assert_eq!(larger.status, StatusCode::UNPROCESSABLE_ENTITY, "{}", String::from_utf8_lossy(&larger.body));
-    // A patch may not make what a create may not.
+    // A patch must not bypass the size limit of a create.
     let patch = json!({"binaryData": {"b": "A".repeat(1 << 20)}}).to_string();
     let path = format!("{CONFIG_MAPS}/large");
     let body = Some(("application/merge-patch+json", patch.into()));
@@ -255,7 +255,7 @@ pub async fn queries_are_read(federation: &Federation) {
     for (method, path, body, code) in cases {
         let body = (!body.is_empty()).then(|| (JSON, Bytes::from(body.to_owned())));
         let reply = api.request_as(method.clone(), &path, JSON, body).await.expect("an answer");
-        // 422 is the real server's word for options that it could read and does not like.
+        // kube-apiserver returns 422 for options that parse but are invalid.
         let fits = reply.status.as_u16() == code
             || (code == 400 && reply.status == StatusCode::UNPROCESSABLE_ENTITY);
         if !fits {

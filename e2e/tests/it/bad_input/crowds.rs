@@ -1,4 +1,4 @@
-//! Many at once: watches, and requests past what may be in flight.
+//! Many concurrent watches, and requests beyond the in-flight limit.
 
 use std::time::Duration;
 
@@ -15,11 +15,11 @@ use super::h2::{Door, Later};
 const CONFIG_MAPS: &str = "/api/v1/namespaces/default/configmaps";
 /// Watches on each of two replicas.
 const WATCHES: usize = 1_000;
-/// What a replica must take before it says 429.
+/// Concurrent requests that a replica must accept before it returns 429.
 const IN_FLIGHT_MIN: usize = 1_024;
-/// How many are sent: more than it takes.
+/// Number of requests sent, more than a replica accepts.
 const SENT: usize = 2_600;
-/// How many are seen being turned away before the others go on.
+/// Number of rejections to await before the other requests continue.
 const TURNED_AWAY: usize = 64;
 
 fn config_map(name: &str) -> Value {
@@ -52,7 +52,7 @@ pub async fn two_thousand_watches(federation: &Federation) {
     assert_eq!(seen.count().await, 2 * WATCHES);
 }
 
-/// Requests that wait for the rest of their bodies fill the replica; more are turned away, and of those taken none is lost.
+/// Requests with unfinished bodies fill the replica. Further ones are rejected, and no accepted one is lost.
 pub async fn more_than_may_be_in_flight(federation: &Federation) {
     let door = Door::of(federation, "muster-1");
     let lines = [door.h2().await, door.h2().await, door.h2().await];
@@ -64,7 +64,7 @@ pub async fn more_than_may_be_in_flight(federation: &Federation) {
         answers.push(async move { (index, line.send("POST", CONFIG_MAPS, body).await.expect("an answer")) });
     }
     for _ in 0..TURNED_AWAY {
-        // Those that are taken do not answer yet.
+        // Accepted requests get no response yet.
         let answer = tokio::time::timeout(Duration::from_secs(30), answers.next()).await;
         let (index, response) = answer.expect("it says 429 in time").expect("more were sent");
         is_turned_away(response).await;
@@ -75,7 +75,7 @@ pub async fn more_than_may_be_in_flight(federation: &Federation) {
     other_replicas_answer(federation).await;
     for (index, hand) in hands.iter_mut().enumerate() {
         if let Some(hand) = hand.take() {
-            // One that was turned away in the meantime has let go of its body.
+            // A request that was rejected in the meantime has dropped its body.
             let _ = hand.send(config_map(&format!("crowd-{index}")).to_string().into());
         }
     }
@@ -109,7 +109,7 @@ async fn other_replicas_answer(federation: &Federation) {
     let reply =
         federation.api_of(Some("muster-2")).request(Method::GET, CONFIG_MAPS, None).await.expect("an answer");
     assert_eq!(reply.status, StatusCode::OK);
-    // Whether it lives is nobody's turn to wait for.
+    // Liveness checks bypass the in-flight limit.
     let full = federation.api_of(Some("muster-1"));
     assert_eq!(full.request(Method::GET, "/livez", None).await.expect("an answer").status, StatusCode::OK);
 }

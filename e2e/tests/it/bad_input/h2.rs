@@ -18,15 +18,15 @@ use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
-/// Where a replica's API is, and how to be let in as the administrator.
+/// A replica's API address and the administrator's TLS configuration.
 pub struct Door {
-    /// `127.0.0.1:PORT`.
+    /// The address, as `127.0.0.1:PORT`.
     pub address: String,
     config: ClientConfig,
 }
 
 impl Door {
-    /// Of the replica with this context.
+    /// Reads address and credentials from a kubeconfig context.
     pub fn of(federation: &Federation, context: &str) -> Door {
         let text = std::fs::read_to_string(federation.dir.join("kubeconfig")).expect("a kubeconfig");
         let target = Kubeconfig::parse(&text).expect("our own").target(Some(context)).expect("the context");
@@ -82,12 +82,12 @@ impl Line {
 pub struct Later(Option<mpsc::UnboundedReceiver<Bytes>>);
 
 impl Later {
-    /// No body.
+    /// Returns an empty body.
     pub fn never() -> Later {
         Later(None)
     }
 
-    /// A body, and the hand that gives it: it ends when that is dropped.
+    /// Returns a sender and its body, which ends when the sender is dropped.
     pub fn new() -> (mpsc::UnboundedSender<Bytes>, Later) {
         let (hand, parts) = mpsc::unbounded_channel();
         (hand, Later(Some(parts)))

@@ -1,4 +1,4 @@
-//! Clients that go without a word: in a handshake, in a header, in a body, in a watch.
+//! Clients that disconnect abruptly during a handshake, header, body or watch.
 
 use muster_e2e::local::{Federation, jobs_path, until};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -58,7 +58,7 @@ impl Client {
     }
 }
 
-/// Every connection is one, and a task that holds one keeps it open.
+/// Counts a process's file descriptors. A leaked connection task keeps one open.
 fn open_files(pid: i32) -> usize {
     std::fs::read_dir(format!("/proc/{pid}/fd")).map(Iterator::count).unwrap_or_default()
 }

@@ -1,4 +1,4 @@
-//! A pool under test: its members, what of them is there as processes, and its books.
+//! A pool under test: its members, their processes and its costs.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use muster_e2e::local::{Federation, condition, job, until, until_within};
 use serde_json::{Value, json};
 
-/// Where pools are.
+/// API path of the BurstPools.
 pub const POOLS: &str = "/apis/muster.sh/v1alpha1/burstpools";
 
 /// GPUs of a member's Node: more than any member of the default federation has on one, so that the job fits nowhere else.
@@ -27,7 +27,7 @@ impl Step {
     pub const ALL: [Step; 6] =
         [Step::Applying, Step::Joining, Step::Ready, Step::Draining, Step::Destroying, Step::Requested];
 
-    /// How far a phase is.
+    /// Maps a phase to its step.
     fn of(phase: &str) -> Option<Step> {
         Some(match phase {
             "Requested" => Step::Requested,
@@ -41,7 +41,7 @@ impl Step {
     }
 }
 
-/// The `terraform` to test with, or why there is none. Continuous integration has one: there its absence is a failure.
+/// Finds `terraform`. If it is missing, prints the reason for skipping, or panics in CI.
 pub fn terraform() -> Option<String> {
     if let Some(path) = std::env::var_os("MUSTER_TERRAFORM") {
         return Some(path.to_string_lossy().into_owned());
@@ -57,7 +57,7 @@ pub fn terraform() -> Option<String> {
     found.map(|path| path.to_string_lossy().into_owned())
 }
 
-/// A pool whose members cost $12 per hour and go after a second without a job.
+/// Returns a pool whose members cost $12 per hour and are destroyed after one idle second.
 pub fn pool_document(name: &str) -> Value {
     json!({
         "apiVersion": "muster.sh/v1alpha1",
@@ -84,7 +84,7 @@ pub fn burst_job(name: &str, script: &str) -> Value {
 
 pub struct Pool {
     pub name: String,
-    /// Where its members lie.
+    /// Folder that holds the state of the pool's members.
     pub root: PathBuf,
 }
 
@@ -114,7 +114,7 @@ impl Pool {
         until("an answer", || async { self.members(federation).await }).await.last().map(name_of)
     }
 
-    /// Waits until a member is at a step; gives its name.
+    /// Waits until a member is at `step` and returns its name.
     pub async fn member_at(&self, federation: &Federation, step: Step) -> String {
         self.wait_for(federation, step, |at| at == Some(step)).await
     }
@@ -156,7 +156,8 @@ impl Pool {
         assert!(federation.get(&state).await.is_none(), "its state is gone");
     }
 
-    /// Every intent has one member, and what they cost is what the pool costs. At least so many were made.
+    /// Asserts that at least `at_least` members were created, one per intent, and that their costs add up to the
+    /// pool's.
     pub async fn check_books(&self, federation: &Federation, at_least: usize) {
         let pool = until("the pool", || async { self.get(federation).await }).await;
         let members = pool["status"]["members"].as_array().cloned().unwrap_or_default();
@@ -182,7 +183,7 @@ fn name_of(member: &Value) -> String {
     member["name"].as_str().unwrap_or_default().to_owned()
 }
 
-/// Processes that have something below the folder as an argument: agents and their shims.
+/// Returns the PIDs of agents that have a path under `root` as an argument.
 pub fn agents_below(root: &Path) -> Vec<i32> {
     let root = format!("{}/", root.display());
     let processes = std::fs::read_dir("/proc").expect("Linux").flatten();

@@ -26,7 +26,7 @@ pub async fn are_locked_and_bounded(federation: &Federation) {
     assert_eq!(call("LOCK", STATE.to_owned(), one.clone()).await.0, StatusCode::OK, "a retry is not refused");
     assert_eq!(call("POST", STATE.to_owned(), b"{}".to_vec()).await.0, StatusCode::LOCKED);
     assert_eq!(call("POST", format!("{STATE}?ID=two"), b"{}".to_vec()).await.0, StatusCode::CONFLICT);
-    // In pieces: beyond what one log entry takes.
+    // This state exceeds one log entry, so it is stored in chunks.
     let large: Vec<u8> = (0..6_u32 << 20).map(|n| (n.wrapping_mul(2_654_435_761) >> 24) as u8).collect();
     assert_eq!(call("POST", format!("{STATE}?ID=one"), large.clone()).await.0, StatusCode::OK);
     let (status, read) = call("GET", STATE.to_owned(), vec![]).await;

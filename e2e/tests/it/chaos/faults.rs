@@ -1,4 +1,4 @@
-//! Single faults: the interface, their limits, and their end whatever dies.
+//! Single faults: interface, limits, and timely reversal whichever process dies.
 
 use std::time::{Duration, Instant};
 
@@ -57,7 +57,7 @@ async fn a_partition_is_taken_back_in_time_though_hub_and_agent_are_killed() {
 async fn what_is_aborted_is_healed() {
     let federation = Federation::start(&Options::default());
     let members = federation.names("agent");
-    // A leader that stands still cannot tell that it does, and for a moment nobody answers.
+    // Pause a follower: a paused leader cannot report the fault, and the hub would briefly not answer.
     let leader = federation.leader().await;
     let replica = federation.names("controller").into_iter().find(|name| *name != leader);
     let replica = replica.expect("three replicas");
@@ -92,7 +92,7 @@ async fn what_is_aborted_is_healed() {
         (healed && all.len() == ids.len()).then_some(())
     })
     .await;
-    // 3 s is the figure of a machine that has time for it; a busy one gets three times that above.
+    // The target of 3 s applies to an idle machine; the wait above allows three times that for a busy one.
     println!("healed {:?} after the abort", start.elapsed());
     assert_eq!(state_of(federation.pid(&replica)), Some('S'));
     until("no residue", || async { records(&federation).is_empty().then_some(()) }).await;

@@ -95,7 +95,7 @@ async fn an_aborted_game_day_heals_and_two_never_overlap() {
     .await;
     assert!(start.elapsed().as_secs() < 3, "{:?}", start.elapsed());
     assert_eq!(status["report"]["verdict"], "Aborted");
-    // A member that has gone since the dry run is another plan.
+    // Deleting a member after the dry run changes the plan.
     assert!(muster(&federation, &["delete", "cluster", &member]).status.success());
     let gone = refusal(&federation, &["gameday", "run", "second", "--plan-hash", &second]);
     assert!(gone.contains("1 wanted, 0 in contact match"), "{gone}");

@@ -1,11 +1,11 @@
-//! Many faults, and SIGKILL for whoever is to take them back: each is over one second after its end.
+//! Many faults, with SIGKILL for the processes that must revert them: each fault ends within one second of its expiry.
 //!
 //! ```text
 //! MUSTER_CHAOS_FAULTS=300 MUSTER_SEED=7 cargo test -p muster-e2e --test it chaos::many -- --nocapture
 //! ```
 //!
-//! Without these it is two rounds of a fixed seed. What is believed is not what the hub tells but what the hosts' own records
-//! and the states of the processes say, looked at all the time.
+//! The default is two rounds with a fixed seed. The test polls the hosts' own records and the process states instead of
+//! trusting the hub.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -19,7 +19,7 @@ use serde_json::Value;
 use super::faults::{is_ready, state_of};
 use super::verbs::{faults, ms, muster, records};
 
-/// How long a fault may outlive its end.
+/// Maximum time that a fault may outlive its expiry.
 const SLACK_MS: i64 = 1_000;
 
 /// How long a process that was started may take to read what its folder holds.
@@ -109,8 +109,8 @@ fn kill_some(federation: &Federation, random: &mut SplitMix64) -> u64 {
     victims.iter().filter(|name| federation.signal(name, Signal::SIGKILL)).count() as u64
 }
 
-/// Notes which faults are in effect now: a pause by how its process stands, others by what their host keeps. What is dead has
-/// no fault, and what was started just now is given a moment to read its folder.
+/// Records the faults now in effect: pauses by process state, others by the host's record. A dead process has no fault,
+/// and a new one gets a moment to read its folder.
 fn look(federation: &Federation, begun: &[Begun], last_seen: &mut BTreeMap<String, i64>) {
     let now = now_ms();
     let open: BTreeSet<String> = records(federation).iter().filter_map(|path| open_record(path)).collect();
@@ -126,8 +126,8 @@ fn look(federation: &Federation, begun: &[Begun], last_seen: &mut BTreeMap<Strin
     }
 }
 
-/// The fault of a host's record, if it is not taken back. None as well for one that is just being written or removed: the next
-/// look sees it.
+/// Returns the ID in a host's record unless the fault is reverted. A record being written or removed yields `None`
+/// until the next poll.
 fn open_record(path: &Path) -> Option<String> {
     let record: Value = serde_json::from_slice(&std::fs::read(path).ok()?).ok()?;
     record["revertedMs"].is_null().then(|| record["id"].as_str().unwrap_or_default().to_owned())
@@ -143,7 +143,7 @@ fn age(pid: i32) -> Option<Duration> {
     Some(Duration::from_secs_f64(uptime).saturating_sub(Duration::from_millis(started * 10)))
 }
 
-/// The hub has heard the end of each from its host, and no member is drained.
+/// Waits until every host has confirmed its faults as reverted, and asserts that no member is drained.
 async fn all_is_told(federation: &Federation, begun: &[Begun]) {
     until_within(Duration::from_secs(60), "the hub knows all ends", || async {
         let told = faults(federation).await;
@@ -161,7 +161,7 @@ async fn all_is_told(federation: &Federation, begun: &[Begun]) {
     }
 }
 
-/// The time between two looks.
+/// Sleeps for one polling interval.
 async fn tick() {
     tokio::time::sleep(Duration::from_millis(40)).await;
 }

@@ -19,20 +19,20 @@ pub fn json(federation: &Federation, args: &[&str]) -> Value {
     serde_json::from_slice(&output.stdout).expect("JSON")
 }
 
-/// Why `muster ARGS` was refused; it must be, with exit code 1.
+/// Runs `muster ARGS`, expects exit code 1 and returns stderr.
 pub fn refusal(federation: &Federation, args: &[&str]) -> String {
     let output = muster(federation, args);
     assert_eq!(output.status.code(), Some(1), "{args:?}");
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
-/// All faults, as the hub tells them; none if it does not answer.
+/// Returns all faults that the hub reports; none if it does not answer.
 pub async fn faults(federation: &Federation) -> Vec<Value> {
     let list = federation.get("/muster/v1/faults").await.unwrap_or_default();
     list["faults"].as_array().cloned().unwrap_or_default()
 }
 
-/// One of them.
+/// Returns the fault with this ID.
 pub async fn fault(federation: &Federation, id: &str) -> Option<Value> {
     faults(federation).await.into_iter().find(|fault| fault["id"] == id)
 }

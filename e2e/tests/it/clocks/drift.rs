@@ -1,4 +1,5 @@
-//! A member whose clocks run slower than the hub's: alarmed, and what it ran is not started elsewhere because time passed.
+//! A member whose clocks run slower than the hub's raises an alarm, and its jobs are not restarted elsewhere on a
+//! timeout.
 
 use std::time::Duration;
 
@@ -14,21 +15,21 @@ const SLOW_PPM: i64 = -20_000;
 const MEMBERS: [&str; 4] = ["onprem-berlin", "onprem-paris", "aws-use1-spot", "gcp-usc1-spot"];
 
 impl Clocks {
-    /// Both clocks of a process run so much faster from now on; what they show does not jump.
+    /// Speeds up both clocks of a process by `ppm` from now on, without a jump.
     fn drift(&self, name: &str, line: &mut Line, ppm: i64) {
         let now = clock_gettime(ClockId::CLOCK_BOOTTIME).expect("Linux has it");
         let now_ns = now.tv_sec() * 1_000_000_000 + now.tv_nsec();
         line.ahead_ns += (now_ns - line.from_ns) / 1_000_000 * line.ppm;
         (line.ppm, line.from_ns) = (ppm, now_ns);
         line.which ^= 1;
-        // The line that nobody reads, then which one counts.
+        // Write the inactive slot, then switch to it.
         let position = 2 + 3 * u64::try_from(line.which).expect("0 or 1");
         self.write(name, position, &[line.ppm, line.from_ns, line.ahead_ns]);
         self.write(name, 1, &[line.which]);
     }
 }
 
-/// How a process's clocks run.
+/// Drift parameters of a process's clocks.
 #[derive(Default)]
 struct Line {
     which: i64,
@@ -60,7 +61,7 @@ async fn is_told(federation: &Federation, reason: &str) -> bool {
     list["items"].as_array().is_some_and(|events| events.iter().any(of_reason))
 }
 
-/// What the ops port of the only replica says of a member's clock, in millionths.
+/// Reads a member's clock drift in ppm from the only replica's metrics.
 async fn measured_ppm(federation: &Federation, member: &str) -> i64 {
     let start = format!("muster_member_clock_drift_ppm{{member=\"{member}\"}} ");
     until("the metric", || async {
@@ -88,7 +89,7 @@ async fn a_member_with_a_slow_clock_is_alarmed_and_not_replaced_by_time() {
     let (clocks, mut options) = Clocks::make(folder.path(), &MEMBERS);
     options.args = vec!["--controllers".to_owned(), "1".to_owned()];
     let federation = Federation::start(&options);
-    // Deaf to SIGTERM: only the deadline's SIGKILL ends it.
+    // The job ignores SIGTERM, so only the deadline's SIGKILL ends it.
     let fenced = Watched::start(&federation, "fenced", fence(), Script::Stubborn).await;
     fenced.until_phases(&federation, &["Running"]).await;
     let member = fenced.cluster(&federation).await;

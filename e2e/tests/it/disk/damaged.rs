@@ -1,4 +1,5 @@
-//! Files that are not what was written: refused by name, never guessed at, and what is left goes on.
+//! Corrupt files are rejected with an error that names them, never repaired by guessing, and the other processes keep
+//! running.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,7 +12,7 @@ use serde_json::Value;
 
 use super::{all_there, ended, submit, until_log_says};
 
-/// What may happen to the log of a replica, and what is then said.
+/// One way to damage a replica's log, and the expected error text.
 struct Damage {
     what: &'static str,
     damage: fn(&Folders),
@@ -20,11 +21,11 @@ struct Damage {
 
 /// Folders of a stopped federation.
 struct Folders {
-    /// Whose log is damaged.
+    /// The raft folder to damage.
     raft: PathBuf,
-    /// The same of another replica.
+    /// The raft folder of another replica.
     other: PathBuf,
-    /// As the first one was.
+    /// An undamaged copy of `raft`.
     intact: PathBuf,
 }
 
@@ -88,7 +89,7 @@ fn flip_entry(folders: &Folders) {
     fs::write(folders.log(), content).expect("a log");
 }
 
-/// The last bytes that were written did not arrive. A batch that nobody was told of may be torn; this one was acknowledged.
+/// Zeroes the last bytes written. An unacknowledged batch may be torn, but this one was acknowledged.
 fn tear_last_batch(folders: &Folders) {
     let mut content = fs::read(folders.log()).expect("a log");
     let last = content.iter().rposition(|byte| *byte != 0).expect("something was written");
@@ -143,13 +144,13 @@ async fn a_damaged_log_is_refused_by_name_and_the_others_serve() {
     submit(&federation, "meanwhile").await;
     names.push("meanwhile".to_owned());
     until_log_says(&state.join("logs/controller-1.log"), &["log.0", "damaged at offset"]).await;
-    // Its folder is restored: it catches up.
+    // Once its folder is restored, the replica catches up.
     folders.heal();
     until_equal(&federation).await;
     all_there(&federation, &names).await;
 }
 
-/// Nothing in it is damaged: only a leader that saw it acknowledge more can tell. It does, and nothing is missing in the end.
+/// An older copy has no corruption, so only a leader that saw later acknowledgements can detect it. No data is lost.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_older_copy_of_a_folder_is_named_and_brought_up_to_date() {
     let root = tempfile::tempdir().expect("a folder");
@@ -231,7 +232,7 @@ async fn a_damaged_journal_is_refused_and_what_runs_goes_on() {
     assert_eq!(witness.lives().len(), 1, "it ran once: {:?}", witness.lives());
 }
 
-/// Flips one bit of what the first record holds; a second time puts it back.
+/// Flips one bit in the first record's payload. A second call restores it.
 fn flip_first_record(journal: &Path) {
     use std::os::unix::fs::FileExt;
     let file = fs::OpenOptions::new().read(true).write(true).open(journal).expect("a journal");

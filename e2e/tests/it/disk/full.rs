@@ -11,7 +11,7 @@ use muster_e2e::local::{
 
 use super::{all_there, submit, suspended, until_log_says};
 
-/// Room for three logs and what the members keep.
+/// Room for three logs and the members' state.
 const DISK_MIB: u32 = 64;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -20,7 +20,7 @@ async fn a_full_disk_is_told_and_loses_nothing() {
     let state = root.path().join("state");
     std::fs::create_dir(&state).expect("a folder");
     let Some(disk) = SmallDisk::mount(&state, DISK_MIB) else { return };
-    // On another disk, as where a journal daemon takes them: what is said when the disk is full is to be read.
+    // Keep the logs on another disk, as with a journal daemon, so that the disk-full messages can be read.
     let logs = root.path().join("logs");
     std::fs::create_dir(&logs).expect("a folder");
     symlink(&logs, state.join("logs")).expect("a link");
@@ -80,7 +80,7 @@ async fn one_full_disk_stops_one_replica_only() {
     all_there(&federation, &names).await;
 }
 
-/// Submits large jobs until one is not acknowledged; gives what was said.
+/// Submits large jobs until one is not acknowledged, and returns the error.
 async fn submit_until_refused(federation: &Federation, acknowledged: &mut Vec<String>) -> String {
     for i in 0..500 {
         let name = format!("ballast-{i}");

@@ -1,4 +1,4 @@
-//! What `muster up` cannot use is refused at once, with the exit code of the interface and what to do.
+//! `muster up` rejects unusable settings at once, with the documented exit code and a next step.
 
 use std::net::{Ipv4Addr, TcpListener};
 use std::process::{ExitStatus, Stdio};
@@ -35,7 +35,7 @@ async fn a_folder_that_cannot_be_made_or_written() {
     refused(&["up", "--state", &path, "--port-base", "0"], 73, &[&path, "ead-only"]).await;
 }
 
-/// The log of a replica lies on the disk that is full.
+/// Covers a replica whose log output is on the full disk.
 #[test]
 fn an_error_that_cannot_be_written_keeps_its_code() {
     let full = std::fs::OpenOptions::new().write(true).open("/dev/full").expect("Linux has it");
@@ -57,7 +57,7 @@ async fn an_address_at_which_nobody_reaches_the_hub() {
 async fn a_port_that_is_taken() {
     let taken = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a free port");
     let port = taken.local_addr().expect("it is bound").port();
-    // It is the first of those that are used, or one of the next, if there are too few after it.
+    // The taken port is the base port, or a later one if too few ports follow it.
     let base = port.min(65_000).to_string();
     let root = tempfile::tempdir().expect("a folder");
     let state = root.path().join("state").display().to_string();
@@ -74,7 +74,7 @@ async fn a_folder_that_another_one_uses() {
     assert!(federation.get("/api/v1/namespaces/default").await.is_some(), "the first one goes on");
 }
 
-/// Before anything is started: an agent that cannot reach its cluster would be started again and again.
+/// The check runs before anything starts, because an agent that cannot reach its cluster would restart forever.
 #[tokio::test]
 async fn a_cluster_to_which_there_is_no_way() {
     let root = tempfile::tempdir().expect("a folder");

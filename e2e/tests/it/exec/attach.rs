@@ -1,4 +1,4 @@
-//! Standard input of what runs: `attach -i` and `-it`, `stdinOnce`, and an input that outlives client, agent and leader.
+//! Stdin of running containers: `attach -i` and `-it`, `stdinOnce`, and a stdin that outlives client, agent and leader.
 
 use std::io::{Read, Write};
 use std::process::Stdio;
@@ -14,7 +14,7 @@ use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use super::member_of;
 use crate::kubectl::run::Kubectl;
 
-/// Answers each line with a count, so that a container that was started anew is told apart.
+/// Echoes each line with a counter, which reveals a container restart.
 pub const ECHO: &str = "n=0; while read line; do n=$((n+1)); echo \"$n $line\"; done; echo end";
 
 /// Asks for a name when its terminal has the size of ours.
@@ -39,14 +39,14 @@ impl Talk {
         Talk { child, input, lines }
     }
 
-    /// Says a line and waits for the answer. What is said before the connection stands is carried when it does.
+    /// Sends a line and waits for the answer. Early input is delivered once the connection is up.
     async fn say(&mut self, line: &str, answer: &str) {
         self.input.write_all(format!("{line}\n").as_bytes()).await.expect("it takes input");
         let heard = tokio::time::timeout(PATIENCE, self.lines.next_line()).await;
         assert_eq!(heard.expect("an answer in time").expect("UTF-8").as_deref(), Some(answer));
     }
 
-    /// Ends its input and waits for its end; gives what it still said, its exit code and its errors.
+    /// Closes stdin and waits for the client to exit. Returns its remaining output, exit code and stderr.
     async fn end(self) -> (Vec<String>, Option<i32>, String) {
         let Talk { child, input, mut lines } = self;
         drop(input);
@@ -59,7 +59,7 @@ impl Talk {
     }
 }
 
-/// The pod of a new job whose container has these fields too.
+/// Starts a job with `fields` set to true on its container and returns the pod's name.
 async fn pod(kubectl: &Kubectl, name: &str, script: &str, fields: &[&str]) -> String {
     let mut job = kubectl.job(name, script);
     for field in fields {
@@ -97,12 +97,12 @@ pub async fn stays_open_between_clients(kubectl: &Kubectl, pod: &str) {
     assert_eq!(code, Some(0), "{err}");
     let mut second = attach(kubectl, pod);
     second.say("b", "2 b").await;
-    // It does not say goodbye.
+    // The client disconnects without closing the stream.
     second.child.kill().await.expect("killed");
     attach(kubectl, pod).say("c", "3 c").await;
 }
 
-/// Of the job `once`.
+/// Requires a pod of the job `once`.
 pub async fn ends_with_the_first_client(kubectl: &Kubectl, pod: &str) {
     let mut client = attach(kubectl, pod);
     client.say("a", "1 a").await;
@@ -132,7 +132,7 @@ pub async fn a_terminal_of_the_container(kubectl: &Kubectl, pod: &str) {
     let mut master = std::fs::File::from(terminal.master);
     let shown = tokio::task::spawn_blocking(move || {
         let (mut shown, mut buffer, mut typed) = (String::new(), [0; 4096], false);
-        // It ends with an error when the last one that has it open is gone.
+        // The read fails once the last process has closed the terminal.
         while let Ok(length @ 1..) = master.read(&mut buffer) {
             shown.push_str(&String::from_utf8_lossy(&buffer[..length]));
             if !typed && shown.contains("name? ") {
@@ -149,7 +149,7 @@ pub async fn a_terminal_of_the_container(kubectl: &Kubectl, pod: &str) {
     assert_eq!(pods["spec"]["containers"][0]["tty"], true);
 }
 
-/// The container's input is the shim's: who carries bytes to it may die.
+/// The shim owns the container's stdin, so it survives the processes that relay it.
 pub async fn survives_agent_and_leader(federation: &Federation, kubectl: &Kubectl) {
     let pod = pod(kubectl, "kept", ECHO, &["stdin"]).await;
     let mut client = attach(kubectl, &pod);
@@ -169,7 +169,7 @@ pub async fn survives_agent_and_leader(federation: &Federation, kubectl: &Kubect
     muster_attach(federation, kubectl, &pod).await;
 }
 
-/// Attaches as soon as somebody is in contact again.
+/// Attaches as soon as the member is reachable again.
 async fn reattach(kubectl: &Kubectl, pod: &str, line: &str, answer: &str) {
     until("a command to run again", || async {
         let said = kubectl.run_line(&format!("exec {pod} -- true")).await;

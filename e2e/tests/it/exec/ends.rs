@@ -1,4 +1,4 @@
-//! A command does not outlive whoever asked for it.
+//! A command does not outlive its client.
 
 use muster_e2e::local::{Federation, until};
 use nix::sys::signal::Signal;
@@ -6,7 +6,7 @@ use nix::sys::signal::Signal;
 use super::{await_running, member_of};
 use crate::kubectl::run::Kubectl;
 
-/// A length of sleep that no other process of this machine has: names the command.
+/// Returns a sleep duration that identifies the command on this machine.
 fn unique(last: u32) -> String {
     format!("{}.{last}", 100_000 + std::process::id())
 }
@@ -18,7 +18,7 @@ pub async fn with_its_client(kubectl: &Kubectl, pod: &str) {
     await_running(&reads, true).await;
     drop(client);
     await_running(&reads, false).await;
-    // One that takes no input, while more waits than all buffers hold.
+    // This command reads no input, while the client sends more than all buffers hold.
     let blocked = unique(20 + version);
     let client = kubectl.flooding(&["exec", "-i", pod, "--", "sleep", &blocked]);
     await_running(&blocked, true).await;

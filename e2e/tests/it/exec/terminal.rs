@@ -20,7 +20,7 @@ pub async fn has_the_size_of_ours(kubectl: &Kubectl, pod: &str) {
     let mut master = std::fs::File::from(terminal.master);
     let shown = tokio::task::spawn_blocking(move || {
         let mut shown = Vec::new();
-        // It ends with an error when the last one that has it open is gone.
+        // The read fails once the last process has closed the terminal.
         let _end = master.read_to_end(&mut shown);
         String::from_utf8_lossy(&shown).into_owned()
     });

@@ -1,8 +1,9 @@
-//! The rules of grants as a small machine that a checker walks through in all its ways.
+//! The grant rules as a small state machine for an exhaustive model checker.
 //!
-//! One job, one member in every detail, and *elsewhere*: a second member that starts what it is granted at once, which is the
-//! worst it can do. Raft is an oracle: a leader is elected whenever it likes, and the deposed one goes on believing. A session
-//! is a connection: what it carries arrives in order or not at all. Time is in ticks; both clocks may be off by one.
+//! One job, one fully modeled member, and *elsewhere*: a second member that starts every grant immediately, the worst
+//! case. Raft is an oracle: an election can happen at any time, and the deposed leader still believes that it leads. A
+//! session is a connection whose messages arrive in order or not at all. Time is in ticks; both clocks may be off by
+//! one.
 //!
 //! ```text
 //!   hub      GrantHere ----- Start ----> Take     member
@@ -12,20 +13,20 @@
 //!            GrantElsewhere
 //! ```
 //!
-//! Each [`Rule`] can be left out. What then goes wrong is in the test beside this file.
+//! Each [`Rule`] can be omitted. The tests in the parent module show the resulting counterexamples.
 
 use stateright::{Model, Property};
 
 /// Ticks of the member's clock, from the sending of an acknowledged heartbeat, after which nothing of an attempt is alive.
 const FENCE_AFTER: u8 = 2;
-/// Ticks of the same clock, counted alike, after which the member drops its session and starts nothing. Longer here, so that a
-/// deadline passes while the session lives; where it is shorter, less can happen.
+/// Member ticks, counted like `FENCE_AFTER`, after which the member drops its session and starts nothing. Longer here,
+/// so that a deadline can pass during a session; a shorter lease allows fewer behaviors.
 const LEASE: u8 = 3;
 /// Ticks of the hub's clock: one for a member's clock that is slow, one for a hub's that is fast.
 const HUB_WAIT: u8 = FENCE_AFTER + 2;
-/// Messages to the member that wait in a connection; past it the connection is cut.
+/// Maximum messages queued for the member on a connection; more cut the connection.
 const BUFFERED_MAX: usize = 3;
-/// Grants to the member in detail.
+/// Maximum grants to the fully modeled member.
 const EPOCHS: u8 = 2;
 
 /// A rule of architecture.md, "Leases, grants and fencing".
@@ -39,31 +40,31 @@ pub enum Rule {
     Incarnation,
     /// The hub waits longer than the member does, by what their clocks may be off.
     ClockDrift,
-    /// What an earlier connection still carries is not listened to.
+    /// Messages still in flight on an earlier connection are ignored.
     OneConnection,
 }
 
-/// What a job says about lost contact.
+/// A job's partition policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Policy {
-    /// Its attempt ends by a deadline, and then it is granted again.
+    /// The attempt ends by a deadline, and the job is then granted again.
     Fence,
-    /// Its attempt goes on, and nothing is granted before its end is known.
+    /// The attempt keeps running, and nothing is granted until its end is known.
     Keep,
 }
 
-/// What is checked, within which bounds.
+/// The model's configuration and bounds.
 #[derive(Clone, Copy, Debug)]
 pub struct Grants {
     pub policy: Policy,
     pub left_out: Option<Rule>,
-    /// Ticks.
+    /// Maximum number of ticks.
     pub horizon: u8,
-    /// Leaders, one after the other.
+    /// Maximum number of leader terms.
     pub terms: u8,
 }
 
-/// Everything there is.
+/// The complete state of the model.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct World {
     now: u8,
@@ -74,16 +75,16 @@ pub struct World {
     term: u8,
     /// Whether a process was restarted, or the data folder wiped: once in a history.
     disturbed: bool,
-    /// In the log.
+    /// The committed grant.
     grant: Option<Grant>,
-    /// In the log: the last epoch.
+    /// The last committed epoch.
     epoch: u8,
-    /// Of the leader: when it heard of the member, or was elected.
+    /// Time of the leader's last contact with the member, or of its election.
     heard: u8,
-    /// The epoch that a deposed leader takes for granted to the member.
+    /// The epoch that a deposed leader believes is granted to the member.
     deposed: Option<u8>,
     session: Option<Session>,
-    /// What an earlier connection still carries, where somebody listens to it.
+    /// Messages in flight on an earlier connection, if they are not ignored.
     leftover: Vec<Down>,
     member: Member,
     runs_elsewhere: bool,
@@ -95,14 +96,14 @@ enum Grant {
     Elsewhere,
 }
 
-/// A connection of the member with a leader, or with one that believes to be.
+/// The member's connection to a current or deposed leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Session {
     with_deposed: bool,
     /// Whether its first heartbeat was acknowledged and the full set sent.
     greeted: bool,
     up: Option<Heartbeat>,
-    /// Heard at this time, and not yet confirmed by a ReadIndex round.
+    /// A heartbeat that awaits its ReadIndex round, with its arrival time.
     unconfirmed: Option<(Heartbeat, u8)>,
     down: Vec<Down>,
 }
@@ -117,11 +118,11 @@ struct Member {
     attempt: Option<Attempt>,
     /// The last epoch that is over here.
     over: u8,
-    /// The deadline of what an earlier incarnation left running.
+    /// Deadline of an attempt that an earlier incarnation left running.
     orphan: Option<u8>,
 }
 
-/// Not running: its process failed, and is to be tried again.
+/// An attempt on the member. If it is not running, its process failed and awaits a retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Attempt {
     epoch: u8,
@@ -143,7 +144,7 @@ enum Down {
     Start { epoch: u8 },
 }
 
-/// What may happen.
+/// A transition of the model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Action {
     Tick,
@@ -203,7 +204,7 @@ impl Grants {
         self.left_out != Some(rule)
     }
 
-    /// What time does by itself, before anything else is looked at: the lease and the deadlines.
+    /// Expires the lease and the deadlines, before any other input is handled.
     fn pass_time(&self, world: &mut World) {
         let clock = world.member_clock();
         if world.member.base > 0 && clock >= world.member.base + LEASE {
@@ -238,7 +239,7 @@ impl Grants {
         let heartbeat = session.up.take()?;
         match (self.has(Rule::ReadIndex), session.with_deposed) {
             (true, false) => session.unconfirmed = Some((heartbeat, received)),
-            // Its round never ends: the others follow somebody else.
+            // A deposed leader's ReadIndex round never completes.
             (true, true) => {}
             (false, false) => self.confirmed(world, heartbeat, received),
             (false, true) => world.send_down(Down::Ack { sent: heartbeat.sent, renews: believed }),
@@ -246,7 +247,7 @@ impl Grants {
         Some(())
     }
 
-    /// The leader is one still: what the heartbeat says is committed, and it is acknowledged.
+    /// Commits and acknowledges a heartbeat once leadership is confirmed.
     fn confirmed(&self, world: &mut World, heartbeat: Heartbeat, received: u8) {
         let is_first =
             world.session.as_mut().is_some_and(|session| !std::mem::replace(&mut session.greeted, true));
@@ -282,7 +283,7 @@ impl Grants {
             }
             Down::Start { epoch } => {
                 if member.base > 0 && epoch > member.over && member.attempt.is_none() {
-                    // Passed already, it is over before it began.
+                    // If the deadline has already passed, the attempt ends before it starts.
                     let deadline = member.base + FENCE_AFTER;
                     member.attempt = Some(Attempt { epoch, deadline, runs: true });
                 }

@@ -1,6 +1,6 @@
-//! Capacity as it is: slices and shares of GPUs are told apart from GPUs, and Nodes that take no pods give nothing.
+//! Capacity accounting: GPU slices and shares are distinct from whole GPUs, and unschedulable Nodes count as zero.
 //!
-//! By Nodes without a kubelet: nothing is started on them.
+//! The Nodes have no kubelet, so nothing starts on them.
 
 use http::Method;
 use muster_e2e::bench::JSON;
@@ -28,9 +28,9 @@ pub(super) async fn all(world: &World) {
         chosen(world, cluster, RESOURCE, 1, Some(&shared)).await,
         (json!(cluster.name), json!(shared))
     );
-    // A share would be cheaper to lose, and is not what was asked for.
+    // A shared GPU would be cheaper to give up, but the job requested a whole one.
     assert_eq!(chosen(world, cluster, RESOURCE, 1, None).await, (json!(cluster.name), json!(PRODUCT)));
-    // What is not counted must be there.
+    // Resources that the hub does not count must still exist on the Node.
     assert_eq!(chosen(world, cluster, "rdma/hca", 4, None).await.0, json!(cluster.name));
     assert_eq!(chosen(world, cluster, "rdma/hca", 5, None).await.0, Value::Null);
     chosen_by_labels(world, cluster).await;
@@ -47,7 +47,7 @@ pub(super) async fn all(world: &World) {
     counted(world, cluster, &[(PRODUCT, COUNT)]).await;
 }
 
-/// Nodes are chosen by what they are labelled and tainted with there, and it is told if none is.
+/// Placement respects the Nodes' labels and taints, and reports when no Node matches.
 async fn chosen_by_labels(world: &World, cluster: &Handle) {
     let on = async |key: &str, operator: &str, value: &str, tolerations: Value| {
         let expression = json!({"key": key, "operator": operator, "values": [value]});
@@ -81,7 +81,7 @@ async fn chosen_by_labels(world: &World, cluster: &Handle) {
     world.on(cluster, &["taint", "node", "shared", "team-"]).await;
 }
 
-/// Whatever they ask for. The Node takes ten.
+/// The Node's limit of ten pods applies however little they request.
 async fn no_more_pods_than_a_kubelet_takes(world: &World, cluster: &Handle) {
     let chosen = async |pods: u32| {
         let mut job = world.job_on("planned", "true", cluster);
@@ -97,7 +97,7 @@ async fn no_more_pods_than_a_kubelet_takes(world: &World, cluster: &Handle) {
     .await;
 }
 
-/// A Node that says that it is ready.
+/// Creates a Node object that is marked ready.
 pub(super) async fn add(cluster: &Handle, name: &str, labels: Value, mut has: Value) {
     for (resource, amount) in [("cpu", "16"), ("memory", "64Gi"), ("pods", "10")] {
         has[resource] = json!(amount);
@@ -110,7 +110,7 @@ pub(super) async fn add(cluster: &Handle, name: &str, labels: Value, mut has: Va
     assert!(reply.as_ref().is_ok_and(|reply| reply.status.is_success()), "{reply:?}");
 }
 
-/// Waits until the hub has these devices in its books, by model.
+/// Waits until the hub counts these devices, by model.
 pub(super) async fn counted(world: &World, cluster: &Handle, want: &[(&str, u32)]) {
     let want: Vec<Value> = want.iter().map(|(model, total)| json!([model, total])).collect();
     until_within(PATIENCE, &format!("the hub to count {want:?}"), || async {
@@ -121,7 +121,7 @@ pub(super) async fn counted(world: &World, cluster: &Handle, want: &[(&str, u32)
     .await;
 }
 
-/// Where `muster plan` would have a job for these devices, and on which of them.
+/// Returns the cluster and GPU model that `muster plan` picks for this device request.
 async fn chosen(
     world: &World,
     cluster: &Handle,
@@ -141,7 +141,7 @@ async fn chosen(
     (plan["chosen"].clone(), place.map(|place| place["gpuModel"].clone()).unwrap_or_default())
 }
 
-/// What `muster plan` says of a job.
+/// Returns the output of `muster plan` for a job.
 async fn plan(world: &World, job: &Value) -> Value {
     let mut command = Command::new(muster_exe());
     command.arg("plan").arg("--kubeconfig").arg(world.federation.dir.join("kubeconfig"));

@@ -32,7 +32,7 @@ pub(super) async fn all(world: &World) {
     kubectl.ok("delete job host talk once shown --timeout=60s").await;
 }
 
-/// The pod of a new job on the first cluster, whose container has these fields too.
+/// Starts a job on the first cluster with `fields` set to true on its container, and returns the pod's name.
 async fn pod(world: &World, name: &str, script: &str, fields: &[&str]) -> String {
     let mut job = world.job_on(name, script, &world.clusters[0]);
     job["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] = json!(1);
@@ -46,7 +46,7 @@ async fn pod(world: &World, name: &str, script: &str, fields: &[&str]) -> String
     pods["items"][0]["metadata"]["name"].as_str().expect("a name").to_owned()
 }
 
-/// kubectl does it by tar.
+/// `kubectl cp` uses tar.
 async fn files_are_copied_both_ways(world: &World, pod: &str) {
     let folder = tempfile::tempdir().expect("a folder");
     let (own, back) = (folder.path().join("own"), folder.path().join("back"));

@@ -22,9 +22,9 @@ async fn datasets_reach_pods_of_clusters() {
     let mut entry = entry(without, &clusters[0]);
     let _without = MemberAgent::join(&federation, Lab::here().hub, &entry).await;
     (entry["name"], entry["datasetVolume"]) = (json!(with), json!({"hostPath": {"path": folder}}));
-    // Who has the files takes no jobs.
+    // Cordon the member that has the files.
     only(&federation, &[without.to_owned()]).await;
-    // The job waits until somebody can give it the data.
+    // The job waits for a member whose pods can read datasets.
     let mut job = reader("reads", "corpus", &["us-east-1"]);
     let container = &mut job["spec"]["template"]["spec"]["containers"][0];
     (container["image"], container["resources"]) = (json!(IMAGE), json!({"requests": {"cpu": "100m"}}));
@@ -43,7 +43,7 @@ async fn datasets_reach_pods_of_clusters() {
     assert_eq!(log_of(&federation, "reads").await, corpus.checksum());
 }
 
-/// A member of its own on a cluster.
+/// Returns the entry of a separate member on `cluster`.
 fn entry(name: &str, cluster: &Handle) -> Value {
     // Within a region bytes cost nothing.
     let location = json!({"provider": "aws", "region": "us-east-1"});

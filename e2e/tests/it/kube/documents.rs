@@ -11,7 +11,7 @@ pub(super) async fn all(world: &World) {
     a_document_may_be_as_large_as_a_cluster_takes_it(world).await;
 }
 
-/// A job that prints what it was given.
+/// Returns a job that prints its ConfigMap and Secret values.
 fn reader(world: &World, name: &str) -> Value {
     let mut job = world.job_on(name, "cat /etc/settings/color; echo; echo $PASSWORD", &world.clusters[0]);
     let pod = &mut job["spec"]["template"]["spec"];
@@ -29,7 +29,7 @@ async fn what_a_template_names_travels_and_goes(world: &World) {
     kubectl.ok("create configmap settings --from-literal=color=green").await;
     kubectl.ok("create secret docker-registry registry --docker-server=r --docker-username=u --docker-password=p").await;
     kubectl.ok_with("apply -f -", reader(world, "first")).await;
-    // It waits for the Secret, as on any cluster, and starts when it comes.
+    // The pod waits for the Secret, as on any cluster, and starts once it exists.
     until_within(PATIENCE, "why it waits", || async {
         let mirror = kubectl.get("pods -l job-name=first").await;
         mirror.to_string().contains("CreateContainerConfigError").then_some(())
@@ -79,7 +79,7 @@ async fn a_document_may_be_as_large_as_a_cluster_takes_it(world: &World) {
     let large = json!({
         "apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "large"}, "data": {"text": text},
     });
-    // Not applied: that would write it down a second time, as an annotation.
+    // Use create: apply would duplicate the data in an annotation.
     kubectl.ok_with("create -f -", large).await;
     let mut job = world.job_on("large", "wc -c < /etc/large/text", cluster);
     let pod = &mut job["spec"]["template"]["spec"];

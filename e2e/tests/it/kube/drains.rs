@@ -1,4 +1,4 @@
-//! A cluster that is drained while one of its disruption budgets wants the pods of a job to stay, until a deadline.
+//! Drains a cluster while a disruption budget protects a job's pods, until a deadline.
 
 use std::process::Output;
 
@@ -19,7 +19,7 @@ pub(super) async fn a_drain_waits_for_disruption_budgets(world: &World) {
     let pods = world.pods("moved").await;
     let (here, _) = pods.first().expect("a pod");
     let cluster = world.clusters.iter().find(|cluster| cluster.name == *here).expect("one of ours");
-    // One of the two may go at a time: the job may not, since it moves as a whole.
+    // The budget allows one of two pods to be evicted, which blocks the job because it moves as a whole.
     let budget = ["create", "pdb", "stay", "-n", "team", "--selector=job-name=moved", "--min-available=1"];
     world.on(cluster, &budget).await;
     let counted = ["get", "pdb", "stay", "-n", "team", "-o", "jsonpath={.status.disruptionsAllowed}"];
@@ -38,7 +38,7 @@ pub(super) async fn a_drain_waits_for_disruption_budgets(world: &World) {
     assert_eq!(uids(&world.pods("moved").await), uids(&pods), "the same Pods, none touched");
     assert_eq!(world.runs("moved").await, 1, "one attempt");
 
-    // Whoever changes their mind finds all as it was, and the next drain asks again.
+    // An undrain restores the previous state, and the next drain checks the budget again.
     assert!(drain(world, &["undrain", here]).await.status.success());
     until_within(PATIENCE, "nobody to hold it back", || async {
         let pods = kubectl.get("pods -l job-name=moved").await;
@@ -51,7 +51,7 @@ pub(super) async fn a_drain_waits_for_disruption_budgets(world: &World) {
     assert!(said.ends_with(&format!("cluster.muster.sh/{here} is empty\n")), "{said}");
     kubectl.ok("wait --for=jsonpath={.status.ready}=2 job/moved --timeout=90s").await;
     assert_eq!(world.runs("moved").await, 2, "one more attempt");
-    // Whoever drains the cluster's Nodes next does not wait for what left, though the job runs on.
+    // A later Node drain does not wait for the Pods that moved, although the job is still running.
     let opened = world.at_end(cluster, &["uncordon", &cluster.node()]);
     let its_own = ["--force", "--ignore-daemonsets", "--pod-selector=job-name=moved", "--timeout=60s"];
     let emptied = world.on(cluster, &[&["drain", &*cluster.node()], &its_own[..]].concat()).await;

@@ -10,17 +10,17 @@ use super::capacity::counted;
 use super::gpus::books;
 use super::{PATIENCE, World};
 
-/// By which Pods ask for a device of the class below. The Node has none that a device plugin advertises.
+/// Resource name by which Pods request a device of the class below. No device plugin advertises it.
 const RESOURCE: &str = "google.com/tpu";
-/// By which the kubelet hears of the driver.
+/// Registration socket by which the kubelet discovers the driver.
 const SOCKET: &str = "kubelet/plugins_registry/test-driver.cdi.k8s.io-reg.sock";
 
 pub(super) async fn all(world: &World) {
     let cluster = &world.clusters[1];
     let (plugin, driver) = (cluster.hold("device-plugin"), cluster.hold("dra-driver"));
-    // A kubelet that finds it registers the driver, forgets it, and registers it again.
+    // A stale socket would make the kubelet register, drop and re-register the driver.
     std::fs::remove_file(cluster.file(SOCKET)).expect("the driver left it");
-    // A kubelet that starts anew forgets what a plugin had told, and removes what drivers offered.
+    // A restarted kubelet forgets the plugin's devices and deletes the drivers' ResourceSlices.
     drop(cluster.hold("kubelet"));
     until_within(PATIENCE, "the kubelet to forget", || async {
         world.on(cluster, &["get", "resourceslices", "-o", "name"]).await.is_empty().then_some(())
@@ -28,7 +28,7 @@ pub(super) async fn all(world: &World) {
     .await;
     let before = registrations(cluster);
     drop(driver);
-    // A Pod that comes before is tried again after a minute only.
+    // A Pod that arrives before the registration is retried only after a minute.
     until_within(PATIENCE, "the kubelet to know the driver", || async {
         (registrations(cluster) > before).then_some(())
     })
@@ -46,7 +46,7 @@ pub(super) async fn all(world: &World) {
     counted(world, cluster, &[(PRODUCT, COUNT)]).await;
 }
 
-/// How often the kubelet has told the driver that it knows it.
+/// Counts the kubelet's registrations of the driver.
 fn registrations(cluster: &Handle) -> usize {
     let log = std::fs::read_to_string(cluster.file("dra-driver.log")).expect("it has one");
     log.lines()
@@ -71,7 +71,7 @@ async fn a_job_gets_a_device_by_its_class(world: &World, cluster: &Handle) {
     kubectl.ok("delete job driven-two --timeout=55s").await;
 }
 
-/// The hub hears of it when it holds the device.
+/// The hub learns of a claim only once it holds the device.
 async fn a_claim_of_ones_own_is_counted_while_it_holds(world: &World, cluster: &Handle) {
     let request = json!({"name": "device", "exactly": {"deviceClassName": "driven"}});
     let template = json!({

@@ -1,5 +1,4 @@
-//! Jobs that their cluster does not get to run, or not any more, go on elsewhere: what is used up there, and a Node that is gone for
-//! good.
+//! Jobs move when their cluster cannot run them: an exhausted quota, or a deleted Node.
 
 use muster_e2e::local::until_within;
 use serde_json::{Value, json};
@@ -19,7 +18,7 @@ pub(super) async fn all(world: &World) {
     );
 }
 
-/// These clusters were given no address for questions of sidecars.
+/// These members have no fence address for sidecars to query.
 async fn a_job_that_can_have_no_fence_runs_without(world: &World) {
     let mut job = world.job("unfenced", "echo done");
     let placement = json!({"partitionPolicy": "Fence"}).to_string();
@@ -66,7 +65,7 @@ async fn a_job_leaves_a_cluster_whose_quota_is_used_up(world: &World) {
     kubectl.ok("delete job roams --timeout=55s").await;
 }
 
-/// On Nodes without kubelets: as if their machines had gone down with the job.
+/// Uses Nodes without kubelets, as if their machines had gone down with the job.
 async fn a_job_survives_a_node_that_is_deleted(world: &World) {
     let (kubectl, cluster) = (&world.kubectl, &world.clusters[0]);
     let mut job = world.job_on("bereft", "true", cluster);
@@ -86,7 +85,7 @@ async fn a_job_survives_a_node_that_is_deleted(world: &World) {
         world.pods_on(cluster, "bereft").await.is_empty().then_some(())
     })
     .await;
-    // Not before: a Node that nobody hears of is closed after 50 s.
+    // Add the Node only now: without heartbeats it becomes unschedulable after 50 s.
     add(cluster, "frail-2", labels(), json!({})).await;
     let gone = world.at_end(cluster, &["delete", "node", "frail-2"]);
     until_within(PATIENCE, "another Node to have it", || is_on("frail-2")).await;

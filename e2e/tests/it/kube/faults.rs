@@ -1,4 +1,4 @@
-//! What a cluster and its agent go through: an agent that is killed, an API server that is down. No job is lost or run twice.
+//! Faults of a cluster and its agent: a killed agent, an API server outage. No job is lost or run twice.
 
 use muster_e2e::local::until_within;
 use nix::sys::signal::Signal;
@@ -38,7 +38,7 @@ async fn an_api_server_that_is_down_costs_nothing(world: &World) {
     kubectl.ok("wait --for=jsonpath={.status.ready}=1 job/through --timeout=90s").await;
     let before = uid(&world.pods_on(cluster, "through").await);
     let down = cluster.hold("kube-apiserver");
-    // Submitted while nobody can take it: it is not left there, and waits for a cluster that can.
+    // A job submitted during the outage is taken back and waits for a cluster that can run it.
     kubectl.ok_with("apply -f -", world.job_on("later", "echo late", cluster)).await;
     until_within(PATIENCE, "the hub to take it back", || async {
         let why = world.kubectl.ok("events --for job/later").await;
@@ -46,7 +46,7 @@ async fn an_api_server_that_is_down_costs_nothing(world: &World) {
     })
     .await;
     kubectl.ok("wait --for=condition=Placed=false job/later --timeout=90s").await;
-    // What may run elsewhere does not wait for it.
+    // Jobs that can run elsewhere do not wait for this cluster.
     until_within(PATIENCE, "the hub to count nothing there", || async {
         (books(world, cluster).await["total"] == 0).then_some(())
     })

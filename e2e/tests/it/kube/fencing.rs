@@ -1,7 +1,7 @@
-//! Fence deadlines on real kubelets: whatever falls silent, a fenced job is dead in time and runs elsewhere once, and a job under
-//! `Keep` beside it goes on.
+//! Fence deadlines on real kubelets: whichever component fails, a fenced job dies in time and runs once elsewhere,
+//! while a job under `Keep` keeps running.
 //!
-//! Each job writes a line about every 50 ms. When it lived is read from the Node's own log files, whose lines containerd dates.
+//! Each job writes a line about every 50 ms. Its lifetime is read from containerd's timestamps in the Node's log files.
 
 use std::any::Any;
 use std::path::Path;
@@ -25,17 +25,17 @@ const PATIENCE: Duration = Duration::from_secs(90);
 const A_MINUTE_AND_MORE: Duration = Duration::from_secs(150);
 /// From the second grant to the first line: scheduler, kubelet, sidecar and its probe on a busy machine.
 const START_MS: u64 = 15_000;
-/// What a line of a container that lives may be old.
+/// Maximum age of a live container's last log line.
 const ALIVE_MS: u64 = 2_000;
 
-/// What falls silent.
+/// The component that fails.
 #[derive(Clone, Copy, Debug)]
 enum Fault {
-    /// SIGKILL, and nobody starts it again.
+    /// The agent is killed with SIGKILL and not restarted.
     Agent,
-    /// SIGKILL, and it stays down.
+    /// The API server is killed with SIGKILL and stays down.
     ApiServer,
-    /// Its cable is cut: neither its API server nor its Pods are reached, and they reach nobody.
+    /// The cluster's API server and Pods are partitioned in both directions.
     Cluster,
 }
 
@@ -70,7 +70,7 @@ async fn deadlines_are_kept_whatever_falls_silent() {
     }
 }
 
-/// A member of its own on a cluster.
+/// Returns the entry of a separate member on `cluster`.
 fn entry(number: u8, cluster: &Handle) -> Value {
     let context = &cluster.name;
     json!({
@@ -86,7 +86,7 @@ impl World {
         let word = format!("{fault:?}").to_lowercase();
         let (fenced, kept) = (format!("fenced-{word}"), format!("kept-{word}"));
         only(&self.federation, &[self.agents[0].name.clone()]).await;
-        // Deaf to SIGTERM: only the deadline's SIGKILL ends it.
+        // The job ignores SIGTERM, so only the deadline's SIGKILL ends it.
         self.run(&fenced, "trap '' TERM; ", json!({"partitionPolicy": "Fence", "fenceAfter": "12s"})).await;
         self.run(&kept, "", json!({"partitionPolicy": "Keep"})).await;
         let names: Vec<String> = self.agents.iter().map(|agent| agent.name.clone()).collect();
@@ -123,7 +123,7 @@ impl World {
             self.agents[0].start();
         }
         self.agents[0].until_ready(&self.federation).await;
-        // It takes new work, so it has seen what it shall not run any more.
+        // Accepting new work proves that the member has learned which attempts to stop.
         only(&self.federation, &names[..1]).await;
         let probe = format!("probe-{word}");
         self.run(&probe, "", json!({"partitionPolicy": "Fence", "fenceAfter": "12s"})).await;
@@ -137,7 +137,7 @@ impl World {
         }
     }
 
-    /// A Pod that nobody would end in time does not go on.
+    /// A Pod must stop when no sidecar is left to enforce its deadline.
     async fn a_killed_sidecar_takes_its_pod_along(&self) {
         let job = "sidecar";
         self.run(job, "trap '' TERM; ", json!({"partitionPolicy": "Fence", "fenceAfter": "60s"})).await;
@@ -147,7 +147,7 @@ impl World {
         assert!(!sidecars.is_empty(), "its sidecar runs");
         let since = now_ms();
         for sidecar in sidecars {
-            // The death of one is that of the other.
+            // Killing one sidecar process also ends the other.
             let _gone_already = kill(Pid::from_raw(sidecar), Signal::SIGKILL);
         }
         until_within(PATIENCE, "its processes to end", || async {
@@ -159,7 +159,8 @@ impl World {
         self.delete(job).await;
     }
 
-    /// The program is an ordinary user by its image, of which the sidecar knows nothing: that would have to be root.
+    /// Only the image sets the program's non-root user. The sidecar cannot know that user, so it would have to run as
+    /// root.
     async fn a_namespace_may_forbid_sidecars(&self) {
         let cluster = &self.clusters[0];
         let labels = json!({"pod-security.kubernetes.io/enforce": "restricted"});
@@ -200,7 +201,7 @@ impl World {
         .await;
     }
 
-    /// Submits a job and waits until it lives.
+    /// Submits a job and waits until it runs.
     async fn run(&self, name: &str, before: &str, mut placement: Value) {
         placement["clusterSelector"] = json!({"matchLabels": {"lab": "fences"}});
         let mut job = job(name, &format!("{before}while :; do echo .; sleep 0.05; done"), 0);
@@ -216,7 +217,7 @@ impl World {
         .await;
     }
 
-    /// It is one life, and that is not over.
+    /// Asserts that the job is still in its first run.
     async fn goes_on(&self, job: &str) {
         until_within(PATIENCE, &format!("a new line of {job}"), || async {
             (self.lives(job).last()?.last_ms + ALIVE_MS > now_ms()).then_some(())
@@ -226,7 +227,7 @@ impl World {
         assert_eq!(runs_of(&self.federation, job).await.len(), 1, "{job}: one attempt");
     }
 
-    /// All lives of a job, by all Nodes, in the order in which they began.
+    /// Returns a job's runs on all Nodes, ordered by start time.
     fn lives(&self, job: &str) -> Vec<Life> {
         let mut lives: Vec<Life> = self.clusters.iter().flat_map(|cluster| lives_on(cluster, job)).collect();
         lives.sort_by_key(|life| life.first_ms);
@@ -252,13 +253,13 @@ fn lives_on(cluster: &Handle, job: &str) -> Vec<Life> {
 fn ends(log: &Path) -> Option<(u64, u64)> {
     let text = std::fs::read_to_string(log).ok()?;
     let time = |line: &str| Some(parse_time(line.split(' ').next()?).ok()?.0);
-    // The last line may be in the making.
+    // The last line may be incomplete.
     let mut lines = text.split_inclusive('\n').filter(|line| line.ends_with('\n'));
     let first = time(lines.next()?)?;
     Some((first, lines.next_back().and_then(time).unwrap_or(first)))
 }
 
-/// Processes on this machine, in whatever container, with a variable that begins so.
+/// Returns the PIDs, in any container, whose environment has an entry that starts with `variable`.
 fn processes(variable: &str) -> Vec<i32> {
     let pids = std::fs::read_dir("/proc").expect("a /proc").flatten();
     let pids = pids.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());

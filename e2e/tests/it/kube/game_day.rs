@@ -25,7 +25,7 @@ pub(super) async fn jobs_live_through_it(world: &World) {
         {"kind": "drain", "after": "18s", "for": "15s", "targets": members(&here)},
     ]);
     begin(world, "clusters", &faults, 1).await;
-    // Submitted in the middle of it, for wherever there is room.
+    // Submit an unpinned job during the game day.
     kubectl.ok_with("apply -f -", world.job("meanwhile", "echo done")).await;
     passed(world, "clusters", 3).await;
     kubectl.ok("wait --for=condition=complete job/meanwhile --timeout=90s").await;
@@ -33,14 +33,14 @@ pub(super) async fn jobs_live_through_it(world: &World) {
         world.finish(job).await;
         assert_eq!(world.runs(job).await, attempts, "{job}");
     }
-    // Whom it was given to first may have been cut off already: that attempt was taken back, and nothing of it ran.
+    // The first member chosen may already have been cut off; that attempt was then taken back without running.
     assert_eq!(world.pods("meanwhile").await.len(), 1);
     let there = |(cluster, pod): &(String, Value)| pod["status"]["phase"] == "Succeeded" && *cluster != here;
     assert!(world.pods("moved-on").await.iter().any(there), "it ended on the other cluster");
     kubectl.ok("delete job moved-on stays meanwhile --timeout=60s").await;
 }
 
-/// Single Nodes and Pods, on both clusters at the same time: what was struck starts again where it was.
+/// Injects Node and Pod faults on both clusters at once. The affected pods restart on the same cluster.
 pub(super) async fn nodes_and_pods_are_struck(world: &World) {
     let kubectl = &world.kubectl;
     let jobs = ["evicted", "killed"];
@@ -77,7 +77,7 @@ async fn begin(world: &World, name: &str, faults: &Value, members: u32) {
     assert!(muster(&world.federation, &["gameday", "run", name, "--plan-hash", hash]).status.success());
 }
 
-/// Waits for its end.
+/// Waits for the game day to end and asserts that it passed.
 async fn passed(world: &World, name: &str, steps: usize) {
     let path = format!("/apis/muster.sh/v1alpha1/gamedays/{name}");
     let status = until_within(PATIENCE, "the end of the game day", || async {

@@ -1,4 +1,5 @@
-//! GPUs of real kubelets, which a device plugin advertises: counted, given to containers, and out of the hub's books when they fail.
+//! GPUs that a device plugin advertises to real kubelets: counted, allocated to containers, and removed from the hub's
+//! capacity when they fail.
 
 use std::io::Write;
 use std::time::{Duration, Instant};
@@ -10,9 +11,9 @@ use serde_json::{Value, json};
 
 use super::{PATIENCE, World};
 
-/// From a GPU's failure to the hub's books without it.
+/// Time limit for the hub to stop counting a failed GPU.
 const DEADLINE: Duration = Duration::from_secs(3);
-/// How often it is measured.
+/// Number of measurements.
 const ROUNDS: u32 = 5;
 
 pub(super) async fn all(world: &World) {
@@ -28,7 +29,7 @@ async fn a_job_gets_the_gpus_that_it_asks_for(world: &World) {
         json!({"model": PRODUCT, "total": COUNT, "free": COUNT,
         "shapes": [{"gpus": COUNT, "nodes": 1}]})
     );
-    // Only for who needs its GPUs, as on many clusters.
+    // Reserve the Node for GPU pods, as many clusters do.
     let taint = format!("{RESOURCE}=present:NoSchedule");
     world.on(cluster, &["taint", "node", &cluster.node(), &taint]).await;
     let tainted = world.at_end(cluster, &["taint", "node", &cluster.node(), &format!("{taint}-")]);
@@ -48,7 +49,7 @@ async fn a_job_gets_the_gpus_that_it_asks_for(world: &World) {
     assert_eq!(given.len(), 2, "{said}");
     assert!(given.iter().all(|given| (0..COUNT).any(|number| *given == id(number))), "{said}");
     assert_eq!(books(world, cluster).await["free"], COUNT - 2);
-    // One that it holds: what it holds stays its own, and nobody else gets the broken one.
+    // Fail a GPU that the job holds: the job keeps its GPUs, and no other job gets the broken one.
     let held = (0..COUNT).find(|number| id(*number) == given[0]).expect("one of them");
     cluster.fail_gpus(&[held]);
     until_free(world, cluster, COUNT - 3).await;
@@ -85,7 +86,7 @@ async fn a_gpu_that_fails_leaves_the_books(world: &World) {
     }
 }
 
-/// A plugin that dies: nobody can say any more that its GPUs are well.
+/// Without the plugin, the health of its GPUs is unknown.
 async fn gpus_without_their_plugin_leave_the_books(world: &World) {
     let cluster = &world.clusters[0];
     let died = Instant::now();
@@ -97,7 +98,7 @@ async fn gpus_without_their_plugin_leave_the_books(world: &World) {
     seen(world, cluster, COUNT, Instant::now()).await;
 }
 
-/// How long after `since` the Node has so many GPUs to give, and the hub so many in its books.
+/// Returns the times from `since` until the Node and the hub each report `gpus` GPUs.
 async fn seen(world: &World, cluster: &Handle, gpus: u32, since: Instant) -> (Duration, Duration) {
     let (api, path) = (cluster.api(), format!("/api/v1/nodes/{}", cluster.node()));
     let node = until_within(PATIENCE, "the kubelet to tell", || async {
@@ -110,12 +111,12 @@ async fn seen(world: &World, cluster: &Handle, gpus: u32, since: Instant) -> (Du
     tokio::join!(node, hub)
 }
 
-/// What the hub has of a cluster's GPUs.
+/// Returns the hub's view of a cluster's GPU capacity.
 pub(super) async fn books(world: &World, cluster: &Handle) -> Value {
     capacity(world, cluster).await.into_iter().next().unwrap_or_default()
 }
 
-/// The same of all devices, by model; those of a second Node apart.
+/// Returns the hub's capacity entries for all device models, except those of a second Node.
 pub(super) async fn capacity(world: &World, cluster: &Handle) -> Vec<Value> {
     let path = format!("/apis/muster.sh/v1alpha1/clusters/{}", cluster.name);
     let object = world.federation.get(&path).await.expect("a member");
@@ -123,7 +124,7 @@ pub(super) async fn capacity(world: &World, cluster: &Handle) -> Vec<Value> {
     all.into_iter().filter(|one| one["model"] != OTHER_RESOURCE).collect()
 }
 
-/// A figure, past the capture of what tests print.
+/// Prints a measurement, bypassing the test's output capture.
 fn report(line: &str) {
     writeln!(std::io::stderr(), "{line}").expect("stderr");
 }

@@ -1,5 +1,5 @@
-//! A hub inside of a cluster, by the manifests that `muster install` prints: three replicas that know each other by name. The one
-//! that leads is killed while a job runs. And one with a member elsewhere.
+//! A hub inside a cluster, from the manifests of `muster install`: three replicas that find each other by name, whose
+//! leader is killed while a job runs. A second test adds an external member.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -15,9 +15,9 @@ use tokio::process::{Child, Command};
 use super::{IMAGE, PATIENCE, TURN};
 use crate::kubectl::run::Kubectl;
 
-/// Where members elsewhere find the hub: a load balancer, as far as this machine can have one.
+/// Address of a stand-in load balancer through which external members reach the hub.
 const BALANCER: &str = "127.1.0.1";
-/// Of a replica, for members.
+/// A replica's port for agents.
 const AGENTS_PORT: u16 = 7451;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -50,7 +50,7 @@ async fn a_hub_in_a_cluster_goes_on_without_its_leader() {
     let others = inside.hub((leader + 1) % inside.replicas).await;
     others.ok("create configmap written-meanwhile").await;
     others.ok("wait --for=condition=complete job/lasting --timeout=50s").await;
-    // Its Pod has another address now, and the others find it.
+    // The old leader's Pod has a new address, and the other replicas find it.
     inside.ready().await;
     let back = inside.hub(leader).await;
     assert_eq!(back.ok("logs job/lasting").await, "began\ndone\n");
@@ -77,14 +77,14 @@ async fn a_member_elsewhere_runs_jobs_of_a_hub_in_a_cluster() {
     hub.ok_with("apply -f -", hub.job("far", "echo from afar")).await;
     hub.ok("wait --for=condition=complete job/far --timeout=50s").await;
     assert_eq!(hub.ok("logs job/far").await, "from afar\n");
-    // It ends, and its pods with it, when its standard input does.
+    // Closing stdin stops the agent and its pods.
     drop(agent.stdin.take());
     agent.wait().await.expect("it ends");
     balancer.abort();
     inside.remove().await;
 }
 
-/// Leads who comes to the replica at this address.
+/// Forwards incoming connections to the replica at this address.
 async fn balance(replica: String) {
     let port = TcpListener::bind((BALANCER, AGENTS_PORT)).await.expect("a port of this machine");
     loop {
@@ -97,7 +97,7 @@ async fn balance(replica: String) {
     }
 }
 
-/// The agent that this line starts, on this machine.
+/// Starts a local agent with this command line.
 fn member(line: &str, home: &Path) -> Child {
     let programs = muster_exe().parent().expect("a folder").display().to_string();
     let path = format!("{programs}:{}", std::env::var("PATH").expect("a PATH"));
@@ -108,7 +108,7 @@ fn member(line: &str, home: &Path) -> Child {
     shell.spawn().expect("it starts")
 }
 
-/// What the chart makes of `muster install --values` changes nothing of what runs.
+/// Applying the chart with the output of `muster install --values` leaves the running hub unchanged.
 async fn the_chart_makes_the_same(inside: &Inside<'_>, helm: &Path) {
     let values = inside.home.join("values.yaml");
     let text = inside.muster(&["install", MUSTER, "--state", &inside.state(), "--values"]).await;
@@ -122,7 +122,7 @@ async fn the_chart_makes_the_same(inside: &Inside<'_>, helm: &Path) {
     command.env("HELM_CACHE_HOME", inside.home).env("HELM_CONFIG_HOME", inside.home);
     inside.cluster.ok_with("apply -f -", output(&mut command).await).await;
     for same in ["statefulset/muster-hub", "poddisruptionbudget/muster-hub"] {
-        // Counted by the API server whenever what is asked for is another thing.
+        // The API server increments the generation on every spec change.
         assert_eq!(inside.cluster.get(same).await["metadata"]["generation"], 1, "{same}");
     }
 }
@@ -137,7 +137,7 @@ async fn another_hub_does_not_take_its_place(inside: &Inside<'_>, first: &str) {
 
 /// A hub that is being made inside of a cluster.
 struct Inside<'a> {
-    /// At the cluster itself, as its administrator.
+    /// kubectl for the cluster itself, as its administrator.
     cluster: Kubectl,
     exe: std::path::PathBuf,
     home: &'a Path,
@@ -146,7 +146,7 @@ struct Inside<'a> {
 
 impl Inside<'_> {
     fn new<'a>(cluster: &Handle, exe: std::path::PathBuf, home: &'a Path, replicas: usize) -> Inside<'a> {
-        // Pods are not root, and nobody gives them a folder of this machine.
+        // The Pods are not root, and nothing changes the owner of a host folder for them.
         std::fs::set_permissions(home, PermissionsExt::from_mode(0o711)).expect("ours");
         let cluster = Kubectl::of(exe.clone(), cluster.file("kubeconfig"), "muster-system");
         Inside { cluster, exe, home, replicas }
@@ -156,9 +156,9 @@ impl Inside<'_> {
         self.home.join("hub").display().to_string()
     }
 
-    /// Applies what `muster install` prints with these flags, and gives it.
+    /// Applies and returns the manifests that `muster install` prints with these flags.
     async fn install(&self, flags: &[&str]) -> String {
-        // A test that failed may have left its own.
+        // A failed test may have left its hub behind.
         self.remove().await;
         for replica in 0..self.replicas {
             self.volume(&format!("state-muster-hub-{replica}")).await;
@@ -178,7 +178,7 @@ impl Inside<'_> {
         .await;
     }
 
-    /// The volume of a claim: the cluster has no storage of its own to give.
+    /// Creates the volume for a claim, since the cluster has no storage provisioner.
     async fn volume(&self, claim: &str) {
         let folder = self.home.join(claim);
         std::fs::create_dir(&folder).expect("made");
@@ -200,7 +200,7 @@ impl Inside<'_> {
         pod["status"]["podIP"].as_str().expect("an address").to_owned()
     }
 
-    /// The hub as this replica has it.
+    /// Returns a kubectl that talks to one replica.
     async fn hub(&self, replica: usize) -> Kubectl {
         let address = self.address(replica).await;
         let file = self.home.join(format!("kubeconfig-{replica}"));
@@ -217,7 +217,7 @@ impl Inside<'_> {
         name.and_then(|number| number.parse().ok()).unwrap_or_else(|| panic!("a leader: {said}"))
     }
 
-    /// What `muster` prints, as the administrator of the hub.
+    /// Runs `muster` as the hub's administrator and returns stdout.
     async fn muster(&self, words: &[&str]) -> String {
         let mut command = Command::new(muster_exe());
         command.args(words).env("KUBECONFIG", self.home.join("kubeconfig-0"));

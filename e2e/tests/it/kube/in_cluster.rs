@@ -15,12 +15,12 @@ use tokio::process::Command;
 use super::{LASTS, PATIENCE, TURN, World};
 use crate::kubectl::run::Kubectl;
 
-/// Where the first cluster reaches the hub.
+/// The hub's address as seen from the first cluster.
 const HUB: &str = "10.77.1.1";
 const MEMBER: &str = "inside";
-/// The member that the chart makes of the same cluster.
+/// Name of the member that the chart installs on the same cluster.
 const CHARTED: &str = "charted";
-/// The one that two agents make of it.
+/// Name of the member with two agent replicas.
 const SHIFTS: &str = "shifts";
 
 #[tokio::test(flavor = "multi_thread")]
@@ -42,7 +42,7 @@ async fn an_agent_runs_in_its_own_cluster() {
     world.kubectl.ok("wait --for=jsonpath={.status.ready}=1 job/lasting --timeout=90s").await;
     let uid = |pods: Vec<Value>| pods[0]["metadata"]["uid"].clone();
     let before = uid(world.pods_on(cluster, "lasting").await);
-    // Its place is taken by another, which goes on with its state.
+    // A replacement agent continues from the same state.
     world.on(cluster, &["delete", "pod", "muster-agent-0", "-n", "muster-system"]).await;
     world.finish("lasting").await;
     assert_eq!(uid(world.pods_on(cluster, "lasting").await), before, "the same Pod to its end");
@@ -54,7 +54,7 @@ async fn an_agent_runs_in_its_own_cluster() {
     by_the_chart(&world, cluster, &helm).await;
 }
 
-/// A Kustomization of one's own over the one that is there, with the Secret that `muster cluster join` prints.
+/// Installs a Kustomize overlay on the shipped base, with the Secret that `muster cluster join` prints.
 async fn by_kustomize(world: &World, cluster: &Handle, state: &Path) {
     volume(world, cluster, state, ("state-muster-agent-0", MEMBER)).await;
     let (folder, base) = (state.join("overlay"), state.join("overlay/base"));
@@ -73,7 +73,7 @@ async fn by_kustomize(world: &World, cluster: &Handle, state: &Path) {
     assert!(said.contains("statefulset.apps/muster-agent created"), "{said}");
 }
 
-/// Two agents on one volume: the one that works is killed under a running job.
+/// Two agents share one volume; the active one is killed while a job runs.
 async fn one_of_two_takes_over(world: &World, cluster: &Handle) {
     let state = tempfile::tempdir().expect("a folder");
     install(world, cluster, state.path(), ("muster-agent", SHIFTS, &["--replicas", "2"])).await;
@@ -88,7 +88,7 @@ async fn one_of_two_takes_over(world: &World, cluster: &Handle) {
     };
     let first = holder().await;
     let other = if first == "muster-agent-0" { "muster-agent-1" } else { "muster-agent-0" };
-    // Its Pod is not to come back before the other one has taken over.
+    // Keep the killed agent's Pod from returning before the other agent has taken over.
     let cordoned = world.at_end(cluster, &["uncordon", &cluster.node()]);
     world.on(cluster, &["cordon", &format!("{}-node", cluster.name)]).await;
     let killed = kill(&first);
@@ -177,7 +177,7 @@ async fn by_the_chart(world: &World, cluster: &Handle, helm: &Path) {
     remove(world, cluster, ("state-muster-agent-0", CHARTED)).await;
 }
 
-/// Waits until the agent in this cluster is a member that is Ready; says how its Pods stand if it is not.
+/// Waits until the member is Ready. On timeout, panics with the state of the agent's Pods.
 async fn ready(world: &World, cluster: &Handle, member: &str) {
     let is_ready = until_within(PATIENCE * 2, "the member to be Ready", || async {
         let member = world.federation.get(&format!("/apis/muster.sh/v1alpha1/clusters/{member}")).await?;
@@ -190,7 +190,7 @@ async fn ready(world: &World, cluster: &Handle, member: &str) {
     }
 }
 
-/// A job held to a member that is at a site of its name.
+/// Returns a job pinned to a member whose region equals its name.
 fn job_on(world: &World, name: &str, script: &str, member: &str) -> Value {
     let mut job = world.job(name, script);
     let region = json!({"topology.kubernetes.io/region": member});
@@ -213,7 +213,7 @@ async fn install(
     assert!(said.contains("statefulset.apps/muster-agent created"), "{said}");
 }
 
-/// The volume that the agent claims: the cluster has no storage of its own to give.
+/// Creates the volume that the agent claims, since the cluster has no storage provisioner.
 async fn volume(world: &World, cluster: &Handle, state: &Path, (claim, member): (&str, &str)) {
     let claim = json!({"namespace": "muster-system", "name": claim});
     let volume = json!({
@@ -225,13 +225,13 @@ async fn volume(world: &World, cluster: &Handle, state: &Path, (claim, member): 
     });
     let file = state.join("volume.yaml");
     std::fs::write(&file, volume.to_string()).expect("written");
-    // The agent is not root, and nobody gives it a folder of this machine.
+    // The agent is not root, and nothing changes the owner of a host folder for it.
     std::fs::set_permissions(state, PermissionsExt::from_mode(0o777)).expect("ours");
     let said = world.on(cluster, &["apply", "-f", &file.display().to_string()]).await;
     assert!(said.contains("created"), "{said}");
 }
 
-/// Removes what the other tests do not share.
+/// Deletes the agent's objects, except those shared with other tests.
 async fn remove(world: &World, cluster: &Handle, (claim, member): (&str, &str)) {
     let own = ["statefulset/muster-agent", "secret/muster-join", &format!("pvc/{claim}")];
     world.on(cluster, &[&["delete", "-n", "muster-system", "--timeout=60s"], &own[..]].concat()).await;

@@ -1,5 +1,5 @@
-//! What people train and serve with, on real clusters without the controllers of these kinds: pods reach each other over the
-//! network by the addresses that they are told.
+//! Training and serving kinds on real clusters without their controllers: pods reach each other at the addresses they
+//! are given.
 
 use muster_e2e::local::until_within;
 use serde_json::{Value, json};
@@ -20,8 +20,8 @@ pub(super) fn pod(container: &str, script: &str) -> Value {
     json!({"spec": {"terminationGracePeriodSeconds": 1, "containers": [container]}})
 }
 
-/// Says this to who listens there, as soon as somebody does. From a file: `nc` ends when the other side has no more to say, also
-/// before it was given a word.
+/// Returns a script that sends `text` to an address, retrying until it connects. The text comes from a file, because
+/// `nc` exits when the peer closes, even before reading its input.
 pub(super) fn say(text: &str, address: &str, port: &str) -> String {
     let heard = format!("nc -w 5 {address} {port} < /tmp/words 2>/dev/null");
     format!("echo {text} > /tmp/words; until {heard}; do sleep 0.2; done")
@@ -60,8 +60,8 @@ async fn nodes_of_a_train_job_reach_the_first(world: &World) {
     world.kubectl.ok("delete trainjob tune --timeout=50s").await;
 }
 
-/// With commands of its own in the place of Ray's: who reaches whom, and what becomes of the others at the end. The head hears the
-/// submitter, whose end is that of all, after the worker.
+/// Replaces Ray's commands to test connectivity and cleanup. The head receives the worker's message before the
+/// submitter's, whose exit ends all pods.
 async fn a_ray_cluster_ends_with_its_job(world: &World) {
     let reached = |who: &str, port: &str| say(who, "$FQ_RAY_IP", port);
     let group = |script: &str| json!({"rayStartParams": {}, "template": pod("ray", script)});
@@ -87,7 +87,7 @@ async fn a_ray_cluster_ends_with_its_job(world: &World) {
     world.kubectl.ok("delete rayjob sweep --timeout=50s").await;
 }
 
-/// Two groups, one of which starts anew when somebody deletes a pod of it on its cluster.
+/// Two groups, one of which restarts when one of its pods is deleted on the cluster.
 async fn groups_that_serve_reach_their_leader(world: &World) {
     let kubectl = &world.kubectl;
     let worker = say("worker $LWS_WORKER_INDEX of $LWS_GROUP_SIZE", "$LWS_LEADER_ADDRESS", "9000");

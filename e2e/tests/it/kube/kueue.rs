@@ -1,4 +1,4 @@
-//! A Kueue on a cluster: pods of Muster wait for its word as all others do, and who waits is told.
+//! Kueue on a member cluster: Muster's pods wait for admission like all others, and the wait is reported.
 
 use muster_e2e::kube::kueue;
 use muster_e2e::local::until_within;
@@ -7,7 +7,8 @@ use serde_json::json;
 use super::layers::{job, told};
 use super::{PATIENCE, World};
 
-/// Its quota is for one of the two jobs. What its webhook writes into Pods stands in the template: Kueue runs without one here.
+/// The quota fits one of the two jobs. Kueue runs without its webhook here, so the template has the fields that it
+/// would add.
 pub(super) async fn all(world: &World) {
     let api = world.clusters[0].api();
     let folder = tempfile::tempdir().expect("a folder");

@@ -1,4 +1,4 @@
-//! Why a job waits or failed on a cluster: each layer by its own words, in `muster why`.
+//! `muster why` shows the layer that blocked or failed a job on a cluster, with that layer's own message.
 
 use muster_e2e::bench::JSON;
 use muster_e2e::local::{muster_exe, until_within};
@@ -55,7 +55,7 @@ async fn failed_by(world: &World, job: &str, layer: &str) {
     assert!(message.contains(&format!("the last pod failed by {layer}: ")), "{message}");
 }
 
-/// So it does while pods wait.
+/// Asserts that the `PodsReady` condition names the layer while pods wait.
 async fn held_up_by(world: &World, name: &str, layer: &str) {
     world.kubectl.ok(&format!("wait --for=condition=PodsReady=false job/{name} --timeout=30s")).await;
     let job = world.kubectl.get(&format!("job {name}")).await;
@@ -130,7 +130,8 @@ async fn a_pod_that_a_policy_refuses(world: &World) {
 }
 
 async fn a_program_that_uses_too_much_memory(world: &World) {
-    // The shell outlives what the kernel killed: of a container that ends in the same moment the kubelet may not hear why.
+    // The shell outlives the OOM-killed process, because the kubelet may miss the reason if the container exits at
+    // once.
     let mut job = job(world, "layer-memory", "tail -c 200000000 /dev/zero; code=$?; sleep 3; exit $code");
     job["spec"]["template"]["spec"]["containers"][0]["resources"]["limits"] = json!({"memory": "16Mi"});
     world.kubectl.ok_with("apply -f -", job).await;
@@ -146,7 +147,7 @@ async fn a_program_that_fails(world: &World) {
     failed_by(world, "layer-program", "program").await;
 }
 
-/// The Pod of a job that runs, at its cluster.
+/// Applies a job, waits until it runs, and returns its Pod's name on the cluster.
 async fn running(world: &World, job: Value, name: &str) -> String {
     world.kubectl.ok_with("apply -f -", job).await;
     world.kubectl.ok(&format!("wait --for=jsonpath={{.status.ready}}=1 job/{name} --timeout=90s")).await;
@@ -154,7 +155,7 @@ async fn running(world: &World, job: Value, name: &str) -> String {
     pods[0]["metadata"]["name"].as_str().expect("a name").to_owned()
 }
 
-/// As a drain does it: a disruption by the rules of Jobs.
+/// Evicts the pod as a drain would, which counts as a disruption for Jobs.
 async fn a_pod_that_is_evicted(world: &World) {
     let cluster = &world.clusters[0];
     let pod = running(world, job(world, "layer-evicted", "sleep 600"), "layer-evicted").await;
@@ -168,7 +169,7 @@ async fn a_pod_that_is_evicted(world: &World) {
     failed_by(world, "layer-evicted", "eviction").await;
 }
 
-/// By hand: a failure like any other, which a rule about disruptions does not excuse.
+/// A manual deletion is an ordinary failure, which a rule for disruptions does not ignore.
 async fn a_pod_that_is_deleted(world: &World) {
     let mut job = job(world, "layer-deleted", "sleep 600");
     let rule = json!({"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]});
@@ -193,7 +194,7 @@ async fn a_quota_that_is_used_up(world: &World) {
     assert!(!done["status"]["conditions"].to_string().contains("PodsReady"), "{done:#}");
 }
 
-/// The job waits until it is gone, and has it made anew.
+/// The job waits until the namespace is deleted, which is then recreated for it.
 async fn a_namespace_that_is_being_deleted(world: &World) {
     let (cluster, kubectl) = (&world.clusters[0], &world.kubectl);
     world.on(cluster, &["create", "namespace", "ending"]).await;

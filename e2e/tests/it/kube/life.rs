@@ -1,4 +1,4 @@
-//! A job's life on a cluster: applied at the hub, run by a real kubelet, told, read, deleted.
+//! A job's lifecycle on a cluster: applied at the hub, run by a real kubelet, reported, read, deleted.
 
 use muster_e2e::local::until_within;
 use serde_json::json;
@@ -89,7 +89,7 @@ async fn an_index_is_told_and_restarts_are_counted(world: &World) {
     gone(world, "indexed").await;
 }
 
-/// Nothing of a job that is gone stays on any cluster.
+/// Waits until no cluster has Pods of a deleted job.
 async fn gone(world: &World, job: &str) {
     until_within(PATIENCE, "its Pods to go with it", || async {
         world.pods(job).await.is_empty().then_some(())

@@ -1,4 +1,5 @@
-//! The rules of `batch/v1 Job` on a cluster: held and resumed, ended by time, by an exit code, by a success, and index by index.
+//! `batch/v1 Job` semantics on a cluster: suspend and resume, deadlines, exit code rules, success policies and
+//! per-index failures.
 
 use muster_e2e::local::until_within;
 use serde_json::{Value, json};
@@ -15,7 +16,7 @@ pub(super) async fn all(world: &World) {
     );
 }
 
-/// Applies a job, and gives the condition by which it ended.
+/// Applies a job, waits for `condition`, and returns its reason and the job's status.
 async fn end(world: &World, job: Value, condition: &str) -> Value {
     let name = job["metadata"]["name"].as_str().expect("a name").to_owned();
     world.kubectl.ok_with("apply -f -", job).await;

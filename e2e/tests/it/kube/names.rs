@@ -1,5 +1,5 @@
-//! Pods of an Indexed job find each other over the network of their cluster: by what they are told, and by names in a Service that
-//! came with the job.
+//! Pods of an Indexed job find each other on the cluster network: through environment variables, and through DNS names
+//! of a Service submitted with the job.
 
 use muster_e2e::local::until_within;
 use serde_json::{Value, json};
@@ -11,7 +11,7 @@ pub(super) async fn all(world: &World) {
     tokio::join!(ranks_are_told_where_the_first_listens(world), a_service_comes_with_its_job(world));
 }
 
-/// The first pod hears what the second has to say to this address.
+/// Returns a job whose second pod sends `text` to the first at `address`.
 fn pair(world: &World, name: &str, text: &str, address: &str) -> Value {
     let other = say(text, address, "$MASTER_PORT");
     let script = format!("if [ $JOB_COMPLETION_INDEX = 0 ]; then nc -l -p $MASTER_PORT; else {other}; fi");
@@ -34,7 +34,7 @@ async fn ranks_are_told_where_the_first_listens(world: &World) {
     world.kubectl.ok("delete job told --timeout=59s").await;
 }
 
-/// As Kubernetes' documentation has it for jobs whose pods talk to each other.
+/// Follows the Kubernetes documentation on Jobs with pod-to-pod communication.
 async fn a_service_comes_with_its_job(world: &World) {
     let service = json!({
         "apiVersion": "v1", "kind": "Service", "metadata": {"name": "friends"},

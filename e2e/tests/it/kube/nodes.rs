@@ -1,4 +1,5 @@
-//! Single Nodes: seen through the hub, drained at their cluster, and struck on purpose. Each cluster has one with a kubelet.
+//! Single Nodes: listed through the hub, drained on their cluster, and hit by injected faults. Each cluster has one
+//! with a kubelet.
 
 use muster_e2e::kube::device_plugin::{COUNT, PRODUCT};
 use muster_e2e::kube::{Handle, RACK};
@@ -129,7 +130,7 @@ async fn strike(world: &World, cluster: &Handle, kind: &str, time: &str) -> Stri
     fault["id"].as_str().expect("an id").to_owned()
 }
 
-/// Submits a job that any cluster may run until it is finished, and says which does.
+/// Submits an unpinned job that runs until it is finished, and returns its cluster.
 async fn runs<'a>(world: &'a World, name: &str) -> &'a Handle {
     let mut job = world.job(name, LASTS);
     job["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] = json!(1);
@@ -140,7 +141,7 @@ async fn runs<'a>(world: &'a World, name: &str) -> &'a Handle {
     world.clusters.iter().find(|cluster| cluster.name == *here).expect("one of ours")
 }
 
-/// Waits until nothing keeps jobs from a cluster's Node any more.
+/// Waits until the hub counts all GPUs of the cluster's Node again.
 pub(super) async fn whole_again(world: &World, cluster: &Handle) {
     until_within(PATIENCE, "the Node to be in the books again", || async {
         (books(world, cluster).await["total"] == COUNT).then_some(())

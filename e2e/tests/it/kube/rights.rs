@@ -1,10 +1,10 @@
-//! What the agent may do on a cluster: what its manifest says, under which all of these tests run, and nothing else.
+//! The agent has exactly the permissions in its manifest, under which all these tests run.
 
 use expect_test::expect;
 
 use super::World;
 
-/// What everybody with an identity may do.
+/// Permissions of every authenticated user.
 const EVERYBODY: [&str; 2] = ["[/", "selfsubject"];
 
 pub(super) async fn nothing_else_is_allowed(world: &World) {

@@ -1,7 +1,7 @@
-//! What a cluster with several Nodes can do that one with a single Node cannot: a pod that loses its Node gets another while the
-//! rest of its job runs on, a gang leaves whole, pods stay in one rack, and GPUs of another vendor are for who asks for them.
+//! Behavior that needs several Nodes: a pod that loses its Node gets another while the rest of its job keeps running, a
+//! gang moves as a whole, pods stay in one rack, and GPU requests match the vendor.
 //!
-//! Pods ask for so much memory that each Node has room for one of them, which says where they go.
+//! Memory requests are sized so that each Node fits one pod, which determines the placement.
 
 use muster_e2e::kube::device_plugin::{ALLOCATED, OTHER_RESOURCE, RESOURCE};
 use muster_e2e::kube::{Handle, RACK, TAINT};
@@ -26,12 +26,12 @@ pub(super) async fn all(world: &World) {
 struct TwoNodes<'a> {
     world: &'a World,
     cluster: &'a Handle,
-    /// Of each Node, in KiB.
+    /// Allocatable memory per Node, in KiB.
     memory: u64,
 }
 
 impl TwoNodes<'_> {
-    /// Two pods, each of which takes so much of a Node's memory.
+    /// Returns a job with two pods that each request `percent` of a Node's memory.
     fn job(&self, name: &str, percent: u64) -> Value {
         let mut job = self.world.job_on(name, "echo began; sleep 600", self.cluster);
         (job["spec"]["parallelism"], job["spec"]["completions"]) = (json!(2), json!(2));

@@ -1,4 +1,4 @@
-//! What a cluster tells of its pods: when they are ready, when they were made, and what they take from their Node.
+//! Pod details reported from a cluster: readiness, creation time and resources taken from the Node.
 
 use muster_e2e::local::until_within;
 use serde_json::{Value, json};
@@ -62,7 +62,7 @@ fn runs_and_is_not_ready(pod: &Both) {
     assert_eq!(hub["containers"][0]["resources"], there["containers"][0]["resources"]);
 }
 
-/// One that took the place of a Pod that was deleted there.
+/// A pod that replaces one deleted on the cluster has its own creation time.
 async fn another_pod_has_its_own_age(world: &World) {
     let first = Both::of(world, "probed").await.expect("it runs");
     let name = first.there["metadata"]["name"].as_str().expect("a name").to_owned();

@@ -1,4 +1,4 @@
-//! A leader that stands still in the middle of a write: nobody who wrote hears of it.
+//! A leader that freezes during a write causes no client error.
 
 use muster_e2e::local::{Federation, Frozen, Options};
 use muster_e2e::tools::{self, Tool};
@@ -22,7 +22,7 @@ async fn a_write_outlives_the_leader_that_it_was_sent_to() {
     std::fs::write(&file, json!({"apiVersion": "v1", "kind": "List", "items": jobs}).to_string())
         .expect("room");
 
-    // One job after the other is sent to the leader, by a follower. One of them is on its way whenever it stands still.
+    // A follower forwards the jobs to the leader one by one, so one is in flight when the leader freezes.
     let mut creating =
         kubectl.start(&format!("--context {context} create --save-config -f {}", file.display()));
     creating.line_with(&format!("{} created", name(JOBS / 10))).await;

@@ -1,4 +1,4 @@
-//! Looking at objects: every form of get, watch, explain, discovery, access.
+//! Reading objects: every form of get, watch, explain, discovery, access.
 
 use super::run::Kubectl;
 
@@ -48,12 +48,12 @@ async fn documents(kubectl: &Kubectl) {
     assert_eq!(job["spec"]["template"]["metadata"]["labels"]["job-name"], "story");
     assert_eq!(kubectl.ok("get job story -o name").await.trim(), "job.batch/story");
     assert_eq!(kubectl.ok("get job story -o jsonpath={.status.succeeded}").await, "1");
-    // A manifest that was got can be applied again.
+    // The output of get can be applied again.
     let said = kubectl.ok_with("apply -f -", yaml).await;
     assert!(said.contains("job.batch/story"), "{said}");
 }
 
-/// Those of members that are no clusters.
+/// Checks the Nodes of members without Kubernetes.
 async fn nodes(kubectl: &Kubectl) {
     let table = kubectl.ok("get nodes").await;
     assert_eq!(header(&table), ["NAME", "STATUS", "ROLES", "AGE", "VERSION", "CLUSTER", "GPUS"], "{table}");
@@ -97,7 +97,7 @@ async fn watches(kubectl: &Kubectl) {
     kubectl.ok_with("create -f -", kubectl.held_job("watched")).await;
     watch.line_with("job.batch/watched").await;
     let mut table = kubectl.start("get jobs --watch-only --output-watch-events");
-    // It has begun when it sees a change; changes are made until it does.
+    // Keep making changes until the watch shows one, which proves that it has started.
     let seen = async { table.line_with("MODIFIED").await };
     let stirred = async {
         for i in 0.. {

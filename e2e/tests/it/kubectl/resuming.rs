@@ -1,4 +1,4 @@
-//! A watch goes on through another replica from where it broke off: every change once, in order, though leaders die.
+//! A watch resumes on another replica and delivers every change once, in order, although leaders die.
 
 use std::sync::{Arc, Mutex};
 
@@ -16,7 +16,7 @@ const CONFIG_MAPS: &str = "/api/v1/namespaces/default/configmaps";
 const WRITES: usize = 15;
 const KILLS: usize = 2;
 
-/// What one watcher saw, as `TYPE NAME`.
+/// The events that one watcher received, as `TYPE NAME`.
 type Seen = Arc<Mutex<Vec<String>>>;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -46,7 +46,8 @@ async fn a_watch_goes_on_after_the_leader_died() {
     }
 }
 
-/// Creates, changes and deletes one; gives the events of that. A try whose answer was lost may have been done.
+/// Creates, updates and deletes a ConfigMap and returns the expected events. A request with a lost response may have
+/// been applied.
 async fn write(federation: &Federation, name: &str) -> [String; 3] {
     let path = format!("{CONFIG_MAPS}/{name}");
     let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}});
@@ -66,7 +67,7 @@ async fn write(federation: &Federation, name: &str) -> [String; 3] {
     ["ADDED", "MODIFIED", "DELETED"].map(|event| format!("{event} {name}"))
 }
 
-/// Watches, at the replica of this number first, and at the next one when that breaks off.
+/// Watches replica `first`, and moves to the next replica whenever the connection breaks.
 fn watch(federation: &Federation, first: usize, from: u64) -> (Seen, tokio::task::JoinHandle<()>) {
     let seen = Seen::default();
     let apis = ["muster-1", "muster-2", "muster-3"].map(|context| federation.api_of(Some(context)));
@@ -115,7 +116,7 @@ impl Lines {
         Lines { body, buffer: Vec::new() }
     }
 
-    /// The next event; `None` when the connection broke, with whatever came of an event thrown away.
+    /// Returns the next event, or `None` if the connection broke. A partial event is discarded.
     async fn next(&mut self) -> Option<Value> {
         loop {
             if let Some(end) = self.buffer.iter().position(|byte| *byte == b'\n') {
@@ -128,7 +129,7 @@ impl Lines {
     }
 }
 
-/// kubectl's own watch ends when its connection does; one that it opens then goes on.
+/// A kubectl watch ends with its connection; a new connection then works.
 #[tokio::test(flavor = "multi_thread")]
 async fn kubectl_watches_through_any_replica() {
     let Some([exe]) = tools::or_skip([Tool::Kubectl134]) else { return };

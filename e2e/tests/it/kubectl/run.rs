@@ -13,45 +13,42 @@ use tokio::process::{Child, ChildStdout, Command};
 /// No command takes longer on a machine that is not broken.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// One version of kubectl, and where it works.
+/// One version of kubectl with its kubeconfig and namespace.
 pub struct Kubectl {
     exe: PathBuf,
     kubeconfig: PathBuf,
-    /// Its cache, so that no other run's discovery is believed.
+    /// A private home folder, so that no other run's discovery cache is used.
     home: TempDir,
     /// The namespace it works in.
     pub namespace: String,
 }
 
-/// What it said.
+/// The result of a kubectl command.
 pub struct Said {
-    /// Its exit code.
     pub code: Option<i32>,
-    /// Standard output.
     pub out: String,
-    /// Standard error.
     pub err: String,
 }
 
-/// A kubectl that goes on until it ends or is dropped.
+/// A running kubectl, killed on drop.
 pub struct Running {
     child: Child,
     lines: Lines<BufReader<ChildStdout>>,
 }
 
 impl Kubectl {
-    /// This executable, as the administrator of a federation.
+    /// Returns a kubectl that acts as the federation's administrator.
     pub fn new(exe: PathBuf, federation: &Federation, namespace: &str) -> Kubectl {
         Kubectl::of(exe, federation.dir.join("kubeconfig"), namespace)
     }
 
-    /// The same with any kubeconfig.
+    /// Like `new`, with any kubeconfig.
     pub fn of(exe: PathBuf, kubeconfig: PathBuf, namespace: &str) -> Kubectl {
         let home = tempfile::tempdir().expect("a folder");
         Kubectl { exe, kubeconfig, home, namespace: namespace.to_owned() }
     }
 
-    /// The command of these words, not yet started.
+    /// Builds the command without starting it.
     pub fn command(&self, words: &[&str]) -> Command {
         let mut command = Command::new(&self.exe);
         command.args(["--namespace", &self.namespace]).args(words);
@@ -60,11 +57,11 @@ impl Kubectl {
         command
     }
 
-    /// Runs these words with this standard input.
+    /// Runs kubectl with these arguments and this stdin.
     pub async fn run(&self, words: &[&str], input: &str) -> Said {
         let mut child = self.command(words).spawn().expect("kubectl starts");
         let mut stdin = child.stdin.take().expect("piped");
-        // It may end before it has read all.
+        // kubectl may exit before it has read all input.
         let _ = stdin.write_all(input.as_bytes()).await;
         drop(stdin);
         let output = tokio::time::timeout(PATIENCE, child.wait_with_output()).await;
@@ -74,13 +71,13 @@ impl Kubectl {
         Said { code: output.status.code(), out: text(output.stdout), err: text(output.stderr) }
     }
 
-    /// Runs a line of words.
+    /// Runs kubectl with whitespace-separated arguments.
     pub async fn run_line(&self, line: &str) -> Said {
         let words: Vec<&str> = line.split_whitespace().collect();
         self.run(&words, "").await
     }
 
-    /// What these words, which must succeed, make of this standard input.
+    /// Pipes `input` through a command that must succeed and returns stdout.
     pub async fn piped(&self, words: &[&str], input: &[u8]) -> Vec<u8> {
         let mut child = self.command(words).spawn().expect("kubectl starts");
         let mut stdin = child.stdin.take().expect("piped");
@@ -93,7 +90,7 @@ impl Kubectl {
         output.stdout
     }
 
-    /// What it says to these words when it may speak SPDY only.
+    /// Runs a command with SPDY only, expects failure and returns stderr.
     pub async fn without_websocket(&self, words: &[&str]) -> String {
         let mut command = self.command(words);
         command.env("KUBECTL_REMOTE_COMMAND_WEBSOCKETS", "false").stdin(Stdio::null());
@@ -103,18 +100,18 @@ impl Kubectl {
         String::from_utf8_lossy(&output.stderr).into_owned()
     }
 
-    /// Starts words whose standard input never ends.
+    /// Starts a command with endless input.
     pub fn flooding(&self, words: &[&str]) -> Child {
         let zeros = std::fs::File::open("/dev/zero").expect("/dev/zero");
         self.command(words).stdin(zeros).spawn().expect("kubectl starts")
     }
 
-    /// Runs a line of words that must succeed; gives its output.
+    /// Runs a command that must succeed and returns stdout.
     pub async fn ok(&self, line: &str) -> String {
         self.ok_with(line, "").await
     }
 
-    /// The same with an object or a text as standard input.
+    /// Like `ok`, with an object or text as stdin.
     pub async fn ok_with(&self, line: &str, input: impl ToString) -> String {
         let words: Vec<&str> = line.split_whitespace().collect();
         let said = self.run(&words, &input.to_string()).await;
@@ -125,7 +122,7 @@ impl Kubectl {
         said.out
     }
 
-    /// Of what was waited for in vain: how it stands, and what happened.
+    /// Collects object state and events to diagnose a failed `kubectl wait`.
     async fn stands(&self, words: &[&str]) -> String {
         let ["wait", rest @ ..] = words else { return String::new() };
         let mut told = String::new();
@@ -138,7 +135,7 @@ impl Kubectl {
         told
     }
 
-    /// Runs a line of words that must be refused; gives what it says.
+    /// Runs a command that must fail and returns stderr.
     pub async fn refused(&self, line: &str, input: impl ToString) -> String {
         let words: Vec<&str> = line.split_whitespace().collect();
         let said = self.run(&words, &input.to_string()).await;
@@ -151,7 +148,7 @@ impl Kubectl {
         serde_json::from_str(&self.ok(&format!("get {what} -o json")).await).expect("JSON")
     }
 
-    /// Starts a line of words that goes on.
+    /// Starts a long-running command.
     pub fn start(&self, line: &str) -> Running {
         let words: Vec<&str> = line.split_whitespace().collect();
         let mut child = self.command(&words).spawn().expect("kubectl starts");
@@ -168,7 +165,7 @@ impl Kubectl {
         job
     }
 
-    /// The manifest of a Job that is held.
+    /// Returns the manifest of a suspended Job.
     pub fn held_job(&self, name: &str) -> Value {
         let mut job = self.job(name, "true");
         job["spec"]["suspend"] = json!(true);
@@ -183,7 +180,7 @@ impl Running {
         line.unwrap_or_else(|_| panic!("no line within {PATIENCE:?}")).expect("UTF-8")
     }
 
-    /// Waits for a line that contains this text, and gives it.
+    /// Waits for a line that contains `text` and returns it.
     pub async fn line_with(&mut self, text: &str) -> String {
         let mut passed = Vec::new();
         while let Some(line) = self.line().await {
@@ -195,7 +192,7 @@ impl Running {
         panic!("ended without {text:?}: {passed:?}")
     }
 
-    /// Waits until it ends; gives its exit code.
+    /// Waits for kubectl to exit and returns its exit code.
     pub async fn end(mut self) -> Option<i32> {
         while self.line().await.is_some() {}
         let status = tokio::time::timeout(PATIENCE, self.child.wait()).await.expect("it ends in time");

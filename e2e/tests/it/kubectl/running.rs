@@ -51,7 +51,7 @@ async fn mirrored(kubectl: &Kubectl) {
     assert!(why.contains("MethodNotAllowed") || why.contains("not allow"), "{why}");
 }
 
-/// As with `kubectl logs | less`: the member's heartbeats come the same way as its logs.
+/// Mimics `kubectl logs | less`. The member's heartbeats share a connection with its logs.
 async fn logs_that_nobody_reads_hold_nothing_else_back(kubectl: &Kubectl) {
     let script = "head -c 20000000 /dev/zero | tr '\\0' x | fold -w 1000";
     kubectl.ok_with("apply -f -", kubectl.job("long", script)).await;

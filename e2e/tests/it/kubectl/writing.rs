@@ -1,4 +1,4 @@
-//! Changing objects: apply, create, patch, replace, delete, and what is refused.
+//! Changing objects: apply, create, patch, replace, delete, and rejected changes.
 
 use serde_json::{Value, json};
 
@@ -59,7 +59,7 @@ async fn apply(kubectl: &Kubectl) {
     assert_eq!(kubectl.ok_with("apply -f -", &job).await.trim(), "job.batch/applied configured");
     assert_eq!(kubectl.get("job applied").await["metadata"]["labels"]["team"], "speech");
     assert_eq!(kubectl.run(&["diff", "-f", "-"], &job.to_string()).await.code, Some(0), "no difference");
-    // What left the manifest leaves the object.
+    // A field removed from the manifest is removed from the object.
     job["metadata"]["labels"] = json!({});
     kubectl.ok_with("apply -f -", &job).await;
     assert_eq!(kubectl.get("job applied").await["metadata"]["labels"]["team"], Value::Null);
@@ -115,7 +115,7 @@ async fn change(kubectl: &Kubectl) {
     assert!(said.contains("server-side apply is not served yet"), "it says what to do instead: {said}");
 }
 
-/// What `kubectl edit` does when somebody else was faster.
+/// Mimics a `kubectl edit` that conflicts with a concurrent write.
 async fn replace(kubectl: &Kubectl) {
     let mut mine = kubectl.get("job applied").await;
     kubectl.ok("label job applied faster=yes").await;
@@ -179,7 +179,7 @@ async fn delete(kubectl: &Kubectl) {
     assert!(said.is_empty() || said.contains("condition met"), "{said}");
 }
 
-/// What belongs to a deleted object goes with it, unless it is left behind on purpose.
+/// Dependents are deleted with their owner, unless they are orphaned on purpose.
 async fn cascade(kubectl: &Kubectl) {
     for (how, stays) in [("background", false), ("foreground", false), ("orphan", true)] {
         let (owner, owned) = (format!("owner-{how}"), format!("owned-{how}"));

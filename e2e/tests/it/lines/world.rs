@@ -1,4 +1,4 @@
-//! A federation of real processes in which nobody reaches anybody but over a line.
+//! A federation of real processes that communicate only through faulty proxies.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -21,31 +21,31 @@ use tempfile::TempDir;
 const REPLICAS: [usize; 3] = [1, 2, 3];
 /// The members that run here.
 pub const MEMBERS: [&str; 2] = ["onprem-berlin", "onprem-paris"];
-/// How long the federation may take to be there, over its lines.
+/// Startup timeout of the federation behind its proxies.
 const READY: Duration = Duration::from_secs(90);
 
 /// How long an answer may take.
 const ANSWER: Duration = Duration::from_secs(5);
 
-/// The federation. Dropped, all of it is gone.
+/// The federation, torn down on drop.
 pub struct World {
     agents: BTreeMap<String, Child>,
     hub: Hub,
-    /// From one replica to another.
+    /// Proxies from one replica to another.
     pub raft: BTreeMap<(usize, usize), Line>,
-    /// From agents to a replica.
+    /// Proxies from agents to a replica.
     pub agent: BTreeMap<usize, Line>,
-    /// From people to a replica.
+    /// Proxies from users to a replica.
     pub api: BTreeMap<usize, Line>,
     folder: TempDir,
 }
 
 impl World {
-    /// Lines of this weather between replicas, and of that one to everybody else.
+    /// Starts with the conditions `between` on links between replicas, and `others` on all other links.
     pub async fn start(between: Weather, others: Weather, seed: u64) -> World {
         let folder = tempfile::tempdir().expect("a folder");
         let dir = Some(folder.path().to_owned());
-        // Makes folders, certificates and members; then everything ends.
+        // Run `muster up` once to create folders, certificates and members.
         Federation::start(&Options { dir, ..Options::default() }).stop();
         let ports: BTreeMap<usize, Value> =
             REPLICAS.map(|number| (number, config(folder.path(), number))).into();
@@ -107,8 +107,8 @@ impl World {
         None
     }
 
-    /// Waits until every member's session goes over a line. A replica names itself by its own address, so after an election an
-    /// agent may have found the leader without one.
+    /// Waits until every member's session uses a proxy. A replica advertises its own address, so after an election an
+    /// agent may have reached the leader directly.
     pub async fn until_on_lines(&mut self) {
         let own = u64::try_from(MEMBERS.len()).expect("few");
         while self.agent.values().map(Line::open).sum::<u64>() < own {
@@ -144,25 +144,25 @@ impl World {
         condition(&found, "Complete").is_some_and(|(status, _)| status == "True")
     }
 
-    /// Waits until the hub calls a member Ready.
+    /// Waits until the hub reports a member as Ready.
     pub async fn until_ready(&self, member: &str, limit: Duration) {
         let what = format!("{member} to be Ready");
         until_within(limit, &what, || async { (self.readiness(member).await? == "True").then_some(()) })
             .await;
     }
 
-    /// What the hub says of a member.
+    /// Returns the status of a member's Ready condition.
     pub async fn readiness(&self, member: &str) -> Option<String> {
         let cluster = self.get(&format!("/apis/muster.sh/v1alpha1/clusters/{member}")).await?;
         Some(condition(&cluster, "Ready")?.0)
     }
 
-    /// All lines.
+    /// Iterates over all proxies.
     pub fn lines(&self) -> impl Iterator<Item = &Line> {
         self.raft.values().chain(self.agent.values()).chain(self.api.values())
     }
 
-    /// Tears the connections of one line, drawn, or closes them by half.
+    /// Resets or half-closes the connections of a random proxy.
     pub fn cut_one(&self, random: &mut SplitMix64) {
         let lines: Vec<&Line> = self.lines().collect();
         let line = lines[random.index(lines.len())];
@@ -173,7 +173,7 @@ impl World {
         REPLICAS.iter().map(|number| self.api_of(*number)).collect()
     }
 
-    /// The way to one replica's API, over its line.
+    /// Returns a client for one replica's API, through its proxy.
     fn api_of(&self, number: usize) -> Api {
         let text = std::fs::read_to_string(self.folder.path().join("kubeconfig")).expect("a kubeconfig");
         let mut target = Kubeconfig::parse(&text).expect("our own").target(None).expect("the context");
@@ -190,7 +190,7 @@ impl World {
         command.args(["agent", "--with-parent", "--name", name, "--hub", &hub.join(",")]);
         command.arg("--state").arg(dir.join("members").join(name));
         command.arg("--members-entry").arg(dir.join("members").join(format!("{name}.json")));
-        // Its standard input is ours: it does not outlive a test that is killed.
+        // The stdin pipe makes the agent exit if the test is killed.
         command.stdin(Stdio::piped()).stdout(log.try_clone().expect("shared")).stderr(log);
         command.spawn().expect("it starts")
     }
@@ -203,7 +203,7 @@ impl Drop for World {
             let _gone_already = agent.wait();
         }
         for shim in shims(self.folder.path()) {
-            // The death of one may be that of another.
+            // Killing one shim may already have ended another.
             let _gone_already = kill(shim, Signal::SIGKILL);
         }
         if std::thread::panicking() {
@@ -212,7 +212,7 @@ impl Drop for World {
     }
 }
 
-/// An answer, unless it takes so long that the connection may have been cut without a word.
+/// Awaits a response with a timeout, since the connection may have been cut silently.
 async fn in_time<T, E>(answer: impl Future<Output = Result<T, E>>) -> Option<T> {
     tokio::time::timeout(ANSWER, answer).await.ok()?.ok()
 }
@@ -226,14 +226,14 @@ fn config(folder: &Path, number: usize) -> Value {
     serde_json::from_slice(&text).expect("our own")
 }
 
-/// An address of the replica that a configuration is of.
+/// Returns a replica's own address for `port` from its configuration.
 fn own(config: &Value, port: &str) -> SocketAddr {
     let replicas = config["replicas"].as_array().expect("a list");
     let own = replicas.iter().find(|replica| replica["name"] == config["name"]).expect("it is among them");
     own[port].as_str().and_then(|text| text.parse().ok()).expect("an address")
 }
 
-/// From now on a replica knows the others by lines.
+/// Rewrites a replica's configuration to reach its peers through proxies.
 fn lead_over_lines(
     folder: &Path,
     number: usize,

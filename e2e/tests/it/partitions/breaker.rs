@@ -1,5 +1,5 @@
-//! Most of the fleet falls silent at once: the hub suspects itself. Work that may run twice is not started twice; what ends by its
-//! own clock is started again all the same.
+//! When most of the fleet falls silent at once, the hub suspects itself: `DuplicateOk` jobs are not duplicated, but
+//! fenced jobs still restart.
 
 use muster_e2e::local::{Cut, Federation, Frozen, Lab, Options, Outside, Script, now_ms, until_within};
 use serde_json::json;
@@ -7,7 +7,7 @@ use serde_json::json;
 use super::{GRANTED_WITHIN_MS, LEASE_WITHIN_MS, PATIENCE, granted_again, in_a_lab, only, start_on};
 use crate::fencing::fence;
 
-/// How long after the end of all leases nothing may have been doubled.
+/// Time after all leases expire during which no job may be duplicated.
 const LONGER_MS: u64 = 10_000;
 
 #[test]

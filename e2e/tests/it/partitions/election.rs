@@ -1,5 +1,4 @@
-//! Cables that are cut in one direction only, and a new leader in the middle: it counts from its own election, so it waits longer
-//! and never shorter.
+//! One-way partitions with a leader change: the new leader counts from its election, so it waits longer, never shorter.
 
 use muster_e2e::local::{Cut, Federation, Lab, Options, Outside, Script, now_ms, until_within};
 use nix::sys::signal::Signal;
@@ -7,7 +6,7 @@ use nix::sys::signal::Signal;
 use super::{GRANTED_WITHIN_MS, PATIENCE, end_of_fenced, granted_again, in_a_lab, only, start_on};
 use crate::fencing::{FENCE_AFTER_MS, fence};
 
-/// When the leader is killed, after the cut.
+/// Delay from the partition until the leader is killed.
 const ELECTION_MS: u64 = 5_000;
 
 #[test]

@@ -1,4 +1,4 @@
-//! Clients that submit all the time, and repeat what was not answered until it is.
+//! Clients that submit continuously and retry each request until it is answered.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -12,23 +12,23 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 const CLIENTS: usize = 4;
-/// Between two submissions of a client.
+/// Interval between a client's submissions.
 const PACE: Duration = Duration::from_millis(40);
-/// How long the hub may be away: all of it killed twice, and the back-off of the supervisor.
+/// Maximum hub downtime: all replicas killed twice, plus the supervisor's backoff.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// Running clients.
+/// The running clients that generate load.
 pub struct Load {
     stop: Arc<AtomicBool>,
     clients: JoinSet<Kept>,
 }
 
-/// What was acknowledged.
+/// The acknowledged jobs.
 #[derive(Default)]
 pub struct Kept {
     /// Names of all jobs.
     pub names: Vec<String>,
-    /// What those wrote that were not suspended.
+    /// Witnesses of the jobs that are not suspended.
     pub real: Vec<Witness>,
 }
 
@@ -80,7 +80,7 @@ impl Client {
         self.kept
     }
 
-    /// A job that runs: its name keeps it from being there twice.
+    /// Submits a job that runs. Its fixed name prevents duplicates.
     async fn submit_real(&mut self, serial: u64) {
         let name = format!("real-{}-{serial}", self.number);
         let witness = Witness::new(Path::new(&self.folder), &name);
@@ -97,7 +97,7 @@ impl Client {
         self.kept.names.push(name);
     }
 
-    /// The hub chooses the name: only the key keeps it from being there twice.
+    /// Submits a job with a generated name, so only the idempotency key prevents duplicates.
     async fn submit_keyed(&mut self, serial: u64) {
         let api = self.api.with_idempotency_key(&format!("{}-{serial}", self.number));
         let mut generated = suspended("");
@@ -106,7 +106,7 @@ impl Client {
         self.kept.names.push(stored["metadata"]["name"].as_str().expect("a name").to_owned());
     }
 
-    /// Repeats until it is stored; gives the object, or none if it was stored by a try whose answer was lost.
+    /// Retries until the job is stored. Returns the object, or `None` if a request with a lost response stored it.
     async fn until_acknowledged(&self, api: &Api, job: &Value) -> Option<Value> {
         until_within(PATIENCE, "an acknowledgement", || async {
             let reply = api.request(Method::POST, &jobs_path(), Some(job)).await.ok()?;

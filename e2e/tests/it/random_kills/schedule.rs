@@ -1,14 +1,14 @@
-//! Whom to kill and when, from a seed.
+//! A seeded schedule of kills.
 
 use std::time::Duration;
 
 use muster_sim::splitmix::SplitMix64;
 
-/// Whom to kill.
+/// The target of a kill.
 pub enum Victim {
-    /// A process.
+    /// One process, by name.
     One(String),
-    /// All controllers.
+    /// All replicas at once.
     Hub,
 }
 
@@ -24,14 +24,14 @@ impl Schedule {
         Schedule { numbers: SplitMix64(seed), controllers, agents }
     }
 
-    /// Before the next kill: now and then so short that what was killed before is just coming back; on average long
-    /// enough that the supervisor's back-off, meant for what dies by itself, does not keep the hub away.
+    /// Returns the pause before the next kill. Some are short enough to hit a restart; the average is long enough that
+    /// the supervisor's crash backoff does not keep the hub down.
     pub fn pause(&mut self) -> Duration {
         let longest = if self.numbers.below(4) == 0 { 100 } else { 3_500 };
         Duration::from_millis(self.numbers.below(longest))
     }
 
-    /// The next one: now and then the whole hub, else controllers and agents alike.
+    /// Picks the next victim: occasionally the whole hub, otherwise a controller or an agent.
     pub fn victim(&mut self) -> Victim {
         match self.numbers.below(12) {
             0 => Victim::Hub,

@@ -14,8 +14,8 @@ use crate::security::authorities;
 
 const WEEK_MS: u64 = 7 * 24 * 3_600_000;
 
-/// Members' certificates ended a second after they were issued, one's for longer than a renewal takes it, and the
-/// administrator's a year ago. Replicas keep none.
+/// Makes the members' certificates expire a second after issue, one of them too long ago for renewal, and the
+/// administrator's a year ago. Replicas store none.
 pub fn weeks_pass(dir: &Path) {
     let authority = authorities(dir).issuing().expect("an authority");
     let now = muster_controller::now();
@@ -49,7 +49,8 @@ fn members(dir: &Path) -> Vec<PathBuf> {
     folders
 }
 
-/// Without a time its certificate was issued when the real one was: what is older than the join is refused.
+/// Gives a member a one-second certificate. `issued` defaults to the real issue time, since certificates older than the
+/// join are rejected.
 fn age_member(folder: &Path, authority: &Authority, issued: Option<TimeMs>) {
     let read = |name: &str| std::fs::read_to_string(folder.join(name)).expect(name);
     let key = KeyPair::from_pem(&read("key.pem")).expect("its key");

@@ -48,12 +48,12 @@ async fn complete(federation: &Federation, name: &str) -> Option<()> {
     (condition(&job, "Complete")?.0 == "True").then_some(())
 }
 
-/// What a reader writes: no value as it is, each letter by the one after it.
+/// Shifts each lowercase letter by one, as the reader job does to keep plain values out of its log.
 fn told(text: &str) -> String {
     text.chars().map(|c| if c.is_ascii_lowercase() { char::from(c as u8 + 1) } else { c }).collect()
 }
 
-/// A job that tells what it was given in every way there is, and then does this.
+/// Returns a job that prints the Secret from every kind of reference, then runs `then`.
 fn reader(name: &str, then: &str) -> Value {
     let script = format!(
         "tell() {{ tr a-y b-z; echo; }}; printf %s \"$PASSWORD\" | tell; printf %s \"$DB_token\" | tell; \
@@ -96,7 +96,7 @@ async fn change(federation: &Federation, method: Method, path: &str, object: &Va
     assert!(reply.status.is_success(), "{path}: {}", String::from_utf8_lossy(&reply.body));
 }
 
-/// For the Secret, then for a key of it; then it runs and has everything.
+/// The pod waits for the Secret, then for a missing key, and then runs with all values.
 async fn a_pod_waits_for_its_secret(federation: &Federation) {
     federation.create(&jobs_path(), &reader("reads", "while :; do sleep 0.1; done")).await;
     waits_for(federation, "secret \"db\" not found").await;
@@ -122,7 +122,7 @@ async fn a_pod_waits_for_its_secret(federation: &Federation) {
     assert!(log.ends_with("tmpfs\ntmpfs\nunset\n"), "in memory, and what is optional is left out: {log}");
 }
 
-/// A command in its pod has it; another pod, and the agents of other members, never had it.
+/// A command in the pod sees the Secret; other pods and other members' agents never get it.
 async fn only_its_pod_has_it(federation: &Federation) {
     federation.create(&jobs_path(), &sleep_job("other", 0)).await;
     let other = until("the other job's pod", || async {
@@ -166,7 +166,7 @@ pub async fn force_snapshots(federation: &Federation) {
     .await;
 }
 
-/// Offline, and while its replica runs: it checks out, and says what is in it without what is sealed.
+/// Offline inspection works while the replica runs: it verifies the snapshot and summarizes it without sealed data.
 fn a_snapshot_can_be_inspected(federation: &Federation) {
     let folder = federation.dir.join("controllers").join("controller-1");
     let output = Command::new(muster_exe()).args(["inspect", "snapshot"]).arg(folder).output();
@@ -176,7 +176,8 @@ fn a_snapshot_can_be_inspected(federation: &Federation) {
     assert!(text.contains("It checks out: ") && text.contains("\nsecrets "), "{text}");
 }
 
-/// `create secret generic`, `get -o yaml`, `describe`, `apply`, `edit`; a job gets what is there when it starts.
+/// Covers `create secret generic`, `get -o yaml`, `describe`, `apply` and `edit`. A job gets the value that is current
+/// at its start.
 async fn kubectl_works_on_it(federation: &Federation) {
     let Some([kubectl]) = tools::or_skip([Tool::Kubectl134]) else { return };
     let kubectl = Kubectl::new(kubectl, federation, "default");
@@ -190,7 +191,7 @@ async fn kubectl_works_on_it(federation: &Federation) {
     kubectl.ok_with("apply -f -", &manifest).await;
     assert!(kubectl.ok("describe secret lit").await.contains("password:  15 bytes"));
     let mut edit = kubectl.command(&["edit", "secret", "lit"]);
-    // The base64 of the value as it is, and as it shall be.
+    // The old and new values, in base64.
     edit.env("KUBE_EDITOR", "sed -i s/aHVudGVyMi1hcHBsaWVk/aHVudGVyMi1lZGl0ZWQ=/");
     let said = edit.output().await.expect("it runs");
     assert!(said.status.success(), "{}", String::from_utf8_lossy(&said.stderr));

@@ -1,5 +1,5 @@
-//! The authority is replaced, twice, under load and under the death of the leader; and replicas and members that were left
-//! behind come back.
+//! Rotates the authority under load and again while the leader dies. Replicas and members that missed a rotation
+//! recover.
 
 use std::cell::{Cell, RefCell};
 use std::path::Path;
@@ -43,7 +43,7 @@ async fn the_authority_rotates_under_load() {
     federation.stop();
 }
 
-/// A replica and a member stand still during a rotation. At the next start of `up` they are with the others again.
+/// A replica and a member are frozen during a rotation. They rejoin at the next start of `up`.
 #[tokio::test(flavor = "multi_thread")]
 async fn who_was_left_behind_comes_back() {
     let folder = tempfile::tempdir().expect("a folder");
@@ -125,7 +125,7 @@ async fn rotate_under_load(federation: &Federation) {
     }
 }
 
-/// Whoever leads next goes on with it.
+/// The next leader completes the rotation.
 async fn rotate_while_the_leader_dies(federation: &Federation) -> Value {
     let before = authority(federation).await;
     let leader = federation.leader().await;
@@ -139,9 +139,9 @@ async fn rotate_while_the_leader_dies(federation: &Federation) -> Value {
     after
 }
 
-/// A replica and a member stand still; they are named, and left behind.
+/// Freezes a replica and a member, checks that the rotation lists them as missing, and leaves them behind.
 async fn rotate_without_some(federation: &Federation) -> Value {
-    // It is in the log a second after the first leader at the latest.
+    // The authority is in the log within a second of the first election.
     authority(federation).await;
     let leader = federation.leader().await;
     let replica = federation.names("controller").into_iter().find(|name| *name != leader).expect("another");

@@ -12,25 +12,25 @@ use rcgen::{CertificateParams, KeyPair};
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
 
-/// What a client shows.
+/// The credentials that a client presents.
 #[derive(Clone)]
 pub struct Identity {
-    /// What it is, for messages.
+    /// Description for failure messages.
     pub what: &'static str,
-    /// Certificate and key in PEM; none means that it shows nothing.
+    /// Certificate and key in PEM, or `None` for no client certificate.
     pub issued: Option<Issued>,
 }
 
-/// Makes certificates.
+/// Issues certificates from one authority.
 pub struct Maker(Authority);
 
 impl Maker {
-    /// With the authority of a federation.
+    /// Uses the federation's authority.
     pub fn of(federation: &Federation) -> Maker {
         Maker(authorities(&federation.dir).issuing().expect("an authority"))
     }
 
-    /// With an authority that nobody trusts.
+    /// Uses a new, untrusted authority.
     pub fn foreign() -> Maker {
         let issued = Authority::generate(now()).expect("an authority");
         Maker(Authority::load(&issued.certificate, &issued.key).expect("PEM"))
@@ -50,7 +50,7 @@ impl Maker {
         Identity { what, issued: Some(self.0.issue_replica(name, &names, now()).expect("issued")) }
     }
 
-    /// A member's certificate that was issued so many hours ago; it is good for 48.
+    /// Returns a member certificate issued `hours_ago` hours ago and valid for 48 hours.
     pub fn member(&self, what: &'static str, name: &str, hours_ago: u64) -> Identity {
         let (key, request) = key_and_request();
         let from = TimeMs(now().0 / 1000 * 1000 - hours_ago * HOUR_MS);
@@ -61,7 +61,7 @@ impl Maker {
         Identity { what, issued: Some(Issued { certificate: pem(&signed), key }) }
     }
 
-    /// The same, expired for longer than a renewal takes it.
+    /// Returns a member certificate that expired too long ago to be renewed.
     pub fn long_expired_member(&self, what: &'static str, name: &str) -> Identity {
         self.member(what, name, (31 * DAY_MS) / HOUR_MS + 48)
     }
@@ -76,7 +76,7 @@ pub fn authorities(dir: &Path) -> AuthoritySet {
     AuthoritySet::read(&copy, &vault, cluster_id).expect("its authorities")
 }
 
-/// Nothing.
+/// Returns an identity without a certificate.
 pub fn nobody() -> Identity {
     Identity { what: "no certificate", issued: None }
 }

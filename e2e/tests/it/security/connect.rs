@@ -83,7 +83,7 @@ pub async fn get(
     tokio::time::timeout(PATIENCE, exchange).await.expect("the port answers or refuses in time")
 }
 
-/// A gRPC channel that is made at the first call.
+/// Returns a gRPC channel that connects on the first call.
 pub fn channel(address: &str, ca: &str, identity: &Identity) -> Channel {
     let (dialled, ca, identity) = (address.to_owned(), ca.to_owned(), identity.clone());
     let connector = tower::service_fn(move |_: http::Uri| {

@@ -1,4 +1,4 @@
-//! One-time tokens, and the pin by which an agent knows the hub.
+//! One-time join tokens, and the CA pin by which an agent verifies the hub.
 
 use std::process::Command;
 
@@ -14,7 +14,7 @@ use super::certificates::{Identity, Maker, key_and_request, nobody, pem};
 use super::connect::{Port, address, channel};
 use super::tokens::is_stored_nowhere;
 
-/// A token for a member of this name: what `muster cluster join` prints, in parts.
+/// Creates a join token and returns the fields that `muster cluster join` prints.
 pub async fn join_token(federation: &Federation, name: &str, ttl_s: u64) -> Value {
     let body = json!({"name": name, "ttlSeconds": ttl_s});
     let reply = federation
@@ -26,7 +26,7 @@ pub async fn join_token(federation: &Federation, name: &str, ttl_s: u64) -> Valu
     reply.json().expect("a token")
 }
 
-/// Joins as an agent does; gives the identity that the hub signed, or its code and its words.
+/// Joins as an agent does. Returns the signed identity, or the hub's error code and message.
 pub async fn join(federation: &Federation, name: &str, token: &str) -> Result<Identity, (Code, String)> {
     let (key, csr) = key_and_request();
     let location = Location { provider: "onprem".to_owned(), region: "test".to_owned(), zone: None };
@@ -39,7 +39,7 @@ pub async fn join(federation: &Federation, name: &str, token: &str) -> Result<Id
         cluster: Some(cluster),
     };
     let ca = Maker::of(federation).ca().to_owned();
-    // Any replica takes it.
+    // Any replica accepts a join.
     let at = address(federation, "controller-3", Port::Agents);
     let joined = FederationClient::new(channel(&at, &ca, &nobody())).join(request).await;
     let joined = joined.map_err(|status| (status.code(), status.message().to_owned()))?;
@@ -71,7 +71,7 @@ pub async fn tokens_are_good_once(federation: &Federation) {
     is_stored_nowhere(federation, token);
 }
 
-/// An agent that is led to another hub tells it nothing.
+/// An agent reveals nothing to a hub that does not match its pin.
 pub async fn the_agent_checks_the_pin(federation: &Federation) {
     let state = tempfile::tempdir().expect("a folder");
     let line = join_token(federation, "pinned", 60).await;

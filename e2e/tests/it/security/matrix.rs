@@ -9,16 +9,14 @@ use tonic::{Code, Status};
 use super::certificates::{Identity, Maker, key_and_request, nobody};
 use super::connect::{Port, address, channel, get};
 
-/// What became of a try.
+/// The outcome of an access attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Got {
-    /// It was let in.
+    /// The request was accepted.
     In,
-    /// Its connection was refused.
+    /// The connection was refused.
     NoConnection,
-    /// HTTP status.
     Http(u16),
-    /// gRPC status.
     Grpc(Code),
 }
 
@@ -27,7 +25,7 @@ use Got::{Grpc, Http, In, NoConnection};
 const UNKNOWN: Got = Grpc(Code::Unauthenticated);
 const FORBIDDEN: Got = Grpc(Code::PermissionDenied);
 
-/// What an identity gets: on the API, renewing, opening a session, asking as a replica.
+/// An identity and its expected outcomes: API request, renewal, session, and replica request.
 type Row = (Identity, [Got; 4]);
 
 pub async fn each_certificate_on_each_port(federation: &Federation) {
@@ -87,7 +85,7 @@ async fn tries(federation: &Federation, hub: &Maker, leader: &str, identity: &Id
     let (_held, messages) = tokio::sync::mpsc::channel::<MemberMessage>(1);
     let messages = tokio_stream::wrappers::ReceiverStream::new(messages);
     let session = FederationClient::new(agents).session(messages).await;
-    // What a replica may ask for anybody, which is the most that there is to get.
+    // A replica may forward requests as any user, which is the highest privilege.
     let request = HttpRequest {
         method: "GET".to_owned(),
         uri: "/api/v1/namespaces".to_owned(),
@@ -102,7 +100,7 @@ async fn tries(federation: &Federation, hub: &Maker, leader: &str, identity: &Id
 fn outcome(failure: Option<Status>) -> Got {
     match failure.map(|status| status.code()) {
         None => In,
-        // What tonic says when there is no connection; the hub itself gives these codes to nobody whom it lets in here.
+        // tonic returns these codes on connection failure; the hub never returns them to an admitted client here.
         Some(Code::Unavailable | Code::Unknown | Code::Internal | Code::Cancelled) => NoConnection,
         Some(code) => Grpc(code),
     }

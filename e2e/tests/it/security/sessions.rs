@@ -16,10 +16,10 @@ use super::certificates::{Identity, Maker};
 use super::connect::{Port, address, channel};
 use super::joining::{join, join_token};
 
-/// How long anything may take that the hub does at once.
+/// Timeout for the hub's immediate responses.
 const SOON: Duration = Duration::from_secs(5);
 
-/// An agent as far as the hub can see.
+/// A fake agent that speaks the session protocol.
 struct Agent {
     out: mpsc::Sender<MemberMessage>,
     incoming: Streaming<HubMessage>,
@@ -72,7 +72,7 @@ impl Agent {
         }
     }
 
-    /// Waits for the end of the session; gives the hub's reason.
+    /// Waits until the session ends and returns the hub's reason.
     async fn closed(&mut self) -> String {
         let mut reason = String::new();
         while let Some(message) = self.hear().await {
@@ -97,7 +97,7 @@ pub async fn a_revoked_member_is_out(federation: &Federation) {
     agent.say(Body::Heartbeat(Heartbeat { seq: 1, clock: None })).await;
     assert!(agent.closed().await.contains("revoked"), "its open session is closed");
     assert!(revoked_at.elapsed() < SOON);
-    // On every replica, for renewal and for a new session.
+    // Every replica must reject the revoked certificate.
     let hub = Maker::of(federation);
     for controller in federation.names("controller") {
         let refused = until_within(SOON, "every replica to know", || async {

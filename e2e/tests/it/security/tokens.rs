@@ -34,7 +34,7 @@ pub async fn bearer_tokens(federation: &Federation) {
     }
 }
 
-/// Asked of every replica until each knows it: a token is looked for in what a replica has applied.
+/// Creates a token and makes every replica catch up, because a replica looks tokens up in its applied state.
 async fn new_token(federation: &Federation, user: &str, groups: &[&str]) -> String {
     let body = json!({"user": user, "groups": groups});
     let reply = federation
@@ -52,7 +52,7 @@ async fn new_token(federation: &Federation, user: &str, groups: &[&str]) -> Stri
     reply.json().expect("a token")["token"].as_str().expect("text").to_owned()
 }
 
-/// Whoever reads the hub's disk or logs learns no token.
+/// Asserts that the token is in no state folder or log.
 pub fn is_stored_nowhere(federation: &Federation, token: &str) {
     for folder in ["controllers", "members", "logs"] {
         let mut folders = vec![federation.dir.join(folder)];
@@ -63,7 +63,7 @@ pub fn is_stored_nowhere(federation: &Federation, token: &str) {
                     Ok(kind) if kind.is_dir() => folders.push(entry.path()),
                     Ok(kind) if kind.is_file() => {
                         files += 1;
-                        // A file may go while we look.
+                        // A file may be deleted during the scan.
                         let bytes = std::fs::read(entry.path()).unwrap_or_default();
                         let found = bytes.windows(token.len()).any(|window| window == token.as_bytes());
                         assert!(!found, "{} holds a token in plain text", entry.path().display());

@@ -1,4 +1,4 @@
-//! JobSets, beside JobSet's own controller.
+//! Compares Muster's JobSets with the upstream controller's.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ pub(super) async fn all(world: &World) {
     );
 }
 
-/// With what JobSets can say of how they fail and find each other.
+/// Returns a JobSet with a failure policy and a coordinator.
 fn set(name: &str, jobs: &[(&str, u32, &str)]) -> Value {
     let mut set = job_set(name, IMAGE, jobs);
     for job in set["spec"]["replicatedJobs"].as_array_mut().expect("two") {
@@ -52,8 +52,8 @@ async fn comes_to_the_same(world: &World, end: &str, document: Value) {
     twins.delete().await;
 }
 
-/// A status without its times and what only the hub tells, in one order. After a failure it counts jobs there as they were then, and
-/// here as they ended.
+/// Normalizes a status: sorted, without times and hub-only conditions. Drops job counts after a failure, because
+/// upstream reports them as of the failure and the hub as the jobs ended.
 fn told(status: &Value) -> Value {
     let mut status = status.clone();
     status["conditions"] = conditions(&status);
@@ -65,7 +65,7 @@ fn told(status: &Value) -> Value {
     status
 }
 
-/// Of the last start: by host name what programs and people find them by.
+/// Returns the identifying fields of the last restart's Pods, by host name.
 async fn pods(api: &Endpoint, name: &str) -> Value {
     let selector =
         format!("jobset.sigs.k8s.io/jobset-name%3D{name}%2Cjobset.sigs.k8s.io/restart-attempt%3D1");

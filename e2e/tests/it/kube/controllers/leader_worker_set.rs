@@ -1,4 +1,4 @@
-//! LeaderWorkerSets, beside their own controller.
+//! Compares Muster's LeaderWorkerSets with the upstream controller's.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ pub(super) async fn all(world: &World) {
     let twins = Twins { world, document: serving(), path: &path };
     let [ours, theirs] = twins.end("Available").await;
     let looks = async |mut set: Value, cluster: &Handle| {
-        // Theirs has `{}` where nothing was given: its webhook reads them into a type.
+        // Upstream has `{}` for omitted fields, because its webhook decodes them into a struct.
         for template in ["leaderTemplate", "workerTemplate"] {
             set["spec"]["leaderWorkerTemplate"][template].take();
         }
@@ -38,7 +38,7 @@ pub(super) async fn all(world: &World) {
     controller::stop(running, there).await.expect("it ends");
 }
 
-/// A new group comes before an old one goes.
+/// A new group is created before an old one is deleted.
 async fn a_change_replaces_all_groups_of_both(world: &World) {
     let change = json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": {"metadata": {"labels": {"version": "2"}}}}}});
     let (change, [here, there]) = (change.to_string(), sides(world));
@@ -78,8 +78,8 @@ fn serving() -> Value {
     })
 }
 
-/// By group and place their labels and what their programs read. The leader's address is another here; that it is one is seen when the
-/// workers speak to it.
+/// Returns the Pods' labels and environment, by group and index. The leader's address differs in Muster; the workers
+/// check it by connecting.
 async fn pods(api: &Endpoint) -> Value {
     let path = format!("/api/v1/namespaces/team/pods?labelSelector={NAME}%3Dtwin");
     let list = api.get(&path).await.expect("Pods are listed");
@@ -102,7 +102,7 @@ async fn pods(api: &Endpoint) -> Value {
     json!(found)
 }
 
-/// Its webhook refuses Pods that it takes for its own and did not make.
+/// The upstream webhook rejects Pods that look like its own but that it did not create.
 async fn a_cluster_that_has_it_runs_groups_of_the_hub(world: &World, cluster: &Handle) {
     world.kubectl.ok_with("apply -f -", held_to(cluster, serving())).await;
     world.kubectl.ok("wait --for=condition=available lws/twin --timeout=90s").await;

@@ -1,5 +1,5 @@
-//! What people know comes to the same at the hub as with its own controller: the same document is given to that on one cluster, and to
-//! the hub for the other.
+//! Checks that the hub handles well-known kinds like their upstream controllers. The same manifest is submitted to the
+//! controller on one cluster, and to the hub for the other.
 
 mod job_set;
 mod leader_worker_set;
@@ -33,21 +33,21 @@ pub(super) async fn all(world: &World) {
     ray_job::all(world).await;
 }
 
-/// The cluster that runs what the hub gets, and the one that has the controllers.
+/// Returns the cluster that runs the hub's jobs and the one with the upstream controllers.
 fn sides(world: &World) -> [&Handle; 2] {
     [&world.clusters[1], &world.clusters[0]]
 }
 
-/// A document, given to the hub and to its own controller.
+/// A manifest that is submitted to both the hub and the upstream controller.
 struct Twins<'a> {
     world: &'a World,
     document: Value,
-    /// Where its controller's cluster has documents of its kind.
+    /// API path of the kind on the upstream controller's cluster.
     path: &'a str,
 }
 
 impl Twins<'_> {
-    /// Gives it to both, and waits until both say that it has ended so; ours and theirs.
+    /// Submits to both sides and waits for `condition`. Returns the hub's object, then upstream's.
     async fn end(&self, condition: &str) -> [Value; 2] {
         let holds = |one: &Value| one["type"] == condition && one["status"] == "True";
         let has_ended =
@@ -55,7 +55,7 @@ impl Twins<'_> {
         self.come_to(has_ended).await
     }
 
-    /// Gives it to both, and waits until both have such a status; ours and theirs.
+    /// Submits to both sides and waits until both statuses match. Returns the hub's object, then upstream's.
     async fn come_to(&self, is_there: impl Fn(&Value) -> bool) -> [Value; 2] {
         let (kubectl, [here, there]) = (&self.world.kubectl, sides(self.world));
         let (api, name) = (there.api(), self.name());
@@ -85,13 +85,13 @@ impl Twins<'_> {
         self.document["metadata"]["name"].as_str().expect("a name")
     }
 
-    /// As kubectl takes it.
+    /// Returns the kind, for use as a kubectl argument.
     fn kind(&self) -> &str {
         self.document["kind"].as_str().expect("a kind")
     }
 }
 
-/// Makes these changes to a document, one at a time, and asks both sides whether they take it.
+/// Applies each change separately and asserts that both sides accept or reject it alike.
 async fn agree_on(world: &World, path: &str, document: &Value, changes: &[(&str, Value)]) {
     let api = sides(world)[1].api();
     let mut differ = Vec::new();
@@ -109,7 +109,7 @@ async fn agree_on(world: &World, path: &str, document: &Value, changes: &[(&str,
     assert!(differ.is_empty(), "{}", differ.join("\n"));
 }
 
-/// Names each place where two documents are not the same.
+/// Asserts that two documents are equal, listing every difference.
 fn assert_same(ours: &Value, theirs: &Value) {
     let mut found = Vec::new();
     differences("", ours, theirs, &mut found);
@@ -124,7 +124,7 @@ fn conditions(status: &Value) -> Value {
     conditions.map(|condition| words.map(|word| condition[word].clone())).map(|words| json!(words)).collect()
 }
 
-/// What a pod that printed its environment has of these variables.
+/// Reads the variables with these prefixes from the log of a pod that printed its environment.
 async fn environment(api: &Endpoint, pod: &Value, variables: &[&str]) -> BTreeMap<String, String> {
     let name = pod["metadata"]["name"].as_str().expect("a name");
     let path = format!("/api/v1/namespaces/team/pods/{name}/log");

@@ -1,4 +1,4 @@
-//! RayJobs, beside KubeRay's operator, with Ray itself.
+//! Compares Muster's RayJobs with the KubeRay operator's, using real Ray.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ const JOBS: &str = "/apis/ray.io/v1/namespaces/team/rayjobs";
 const PROGRAM: &str = "import ray, time; ray.init(log_to_driver=False); \
     where = ray.remote(num_cpus=1)(lambda: (time.sleep(1), ray.util.get_node_ip_address())[1]); \
     print('ran on', len(set(ray.get([where.remote(), where.remote()]))))";
-/// What Ray reports to its makers, and a setting of its dashboard.
+/// Variables that Muster may omit: Ray's usage telemetry and a dashboard setting.
 const NOT_READ: [&str; 3] =
     ["RAY_USAGE_STATS_KUBERAY_IN_USE", "RAY_USAGE_STATS_EXTRA_TAGS", "RAY_DASHBOARD_ENABLE_K8S_DISK_USAGE"];
 
@@ -87,7 +87,7 @@ fn nodes(pods: &Value, cluster: &str) -> BTreeMap<String, Value> {
     pods["items"].as_array().expect("a list").iter().filter_map(of_node).collect()
 }
 
-/// Programs find each variable that the operator gives them.
+/// Asserts that Muster sets every variable that the operator sets, except `NOT_READ`.
 fn what_theirs_read_ours_read(cluster: &Value, pods: &Value) {
     let names = |container: &Value| -> BTreeSet<String> {
         let variables = container["env"].as_array().expect("there are some").iter();

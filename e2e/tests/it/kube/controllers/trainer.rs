@@ -1,4 +1,4 @@
-//! TrainJobs, beside Kubeflow's Trainer.
+//! Compares Muster's TrainJobs with Kubeflow Trainer's.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +28,7 @@ pub(super) async fn all(world: &World) {
     drop(running);
 }
 
-/// The first node hears the second before it ends.
+/// Returns a TrainJob whose first node waits for a message from the second.
 fn training() -> Value {
     let other = say("$PET_NODE_RANK", "$PET_MASTER_ADDR", "$PET_MASTER_PORT");
     let script =
@@ -42,7 +42,7 @@ fn training() -> Value {
     })
 }
 
-/// By host name their labels and what `torchrun` reads.
+/// Returns the Pods' labels and `torchrun` variables, by host name.
 async fn pods(api: &Endpoint) -> Value {
     let path = "/api/v1/namespaces/team/pods?labelSelector=jobset.sigs.k8s.io/jobset-name%3Dtwin";
     let list = api.get(path).await.expect("Pods are listed");

@@ -1,4 +1,4 @@
-//! PyTorchJobs, beside Kubeflow's training operator.
+//! Compares Muster's PyTorchJobs with the Kubeflow training operator's.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use super::super::{IMAGE, World};
 use super::{Twins, assert_same, conditions, environment, sides};
 
 const JOBS: &str = "/apis/kubeflow.org/v1/namespaces/team/pytorchjobs";
-/// What programs read. The master's address is another here; that it is one is seen when the workers speak to it.
+/// Prefixes of the variables to compare. The master's address differs in Muster; the workers check it by connecting.
 const READ: [&str; 5] = ["MASTER_PORT", "WORLD_SIZE", "RANK", "PET_N", "PYTHON"];
 
 pub(super) async fn all(world: &World) {
@@ -31,7 +31,7 @@ pub(super) async fn all(world: &World) {
     drop(running);
 }
 
-/// The master hears both workers before it ends.
+/// Returns a PyTorchJob whose master waits for a message from both workers.
 fn training() -> Value {
     let replicas = |script: &str, replicas: u32| json!({"replicas": replicas, "restartPolicy": "OnFailure", "template": pod("pytorch", script)});
     let worker = format!("export -p; {}", say("$RANK", "$MASTER_ADDR", "$MASTER_PORT"));
@@ -45,7 +45,7 @@ fn training() -> Value {
     })
 }
 
-/// By type and index their labels and what their programs read.
+/// Returns the Pods' labels and environment, by replica type and index.
 async fn pods(api: &Endpoint) -> Value {
     let path = "/api/v1/namespaces/team/pods";
     let list = api.get(&format!("{path}?labelSelector=training.kubeflow.org/job-name%3Dtwin")).await;
