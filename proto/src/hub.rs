@@ -1,4 +1,4 @@
-//! What replicas ask each other: forwarded proposals and requests that only the leader answers.
+//! RPCs between replicas: forwarded proposals and requests that only the leader answers.
 
 /// Generated from `proto/hub/v1/hub.proto`.
 #[allow(clippy::all)]

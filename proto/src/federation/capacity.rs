@@ -10,9 +10,9 @@ use muster_model::{
 use super::field::{FieldError, UNKNOWN_VALUE, convert, convert_all, id_bytes, id128, nonempty, required};
 use super::pb;
 
-/// The most Nodes of one member.
+/// Maximum number of Nodes per member.
 const MOST_NODES: u64 = u16::MAX as u64;
-/// The most of any resource that a Node may say it has: 64 TiB of memory.
+/// Maximum amount of any resource that a Node may report: 64 TiB for memory.
 const MOST_OF_A_NODE: u64 = 1 << 46;
 
 impl From<&CapacityChange> for pb::Capacity {
@@ -80,7 +80,7 @@ impl TryFrom<pb::NodeRun> for NodeRun {
     }
 }
 
-/// Whether these can be Nodes of one member: what replicas keep of them is bounded, and sums of them fit.
+/// Validates a member's Nodes, so that replica state stays bounded and sums do not overflow.
 pub(super) fn check(shapes: &[NodeShape]) -> Result<(), FieldError> {
     let mut nodes = 0_u64;
     for NodeShape { allocatable, nodes: alike, .. } in shapes {

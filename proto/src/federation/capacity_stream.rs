@@ -1,4 +1,5 @@
-//! A member's capacity on a stream: whole at first, then only the Nodes that are otherwise. Either side remembers what was said last.
+//! Delta encoding of a member's capacity: sent in full first, then only the changed Nodes. Both sides remember the last
+//! capacity.
 //!
 //! ```text
 //!  agent: Capacity(5,000 Nodes) --write--> ChangedNodes(one of them) --read--> Capacity(5,000 Nodes) :hub
@@ -12,17 +13,17 @@ use super::member_message::MemberMessage;
 use super::pb;
 use super::pb::member_message::Body;
 
-/// In the header of the hub's answer: it reads [`pb::ChangedNodes`]. Hubs of before do not.
+/// Response header by which the hub announces support for [`pb::ChangedNodes`]. Older hubs lack it.
 pub const TAKES_NODES: &str = "muster-takes-nodes";
 
-/// One side's memory of a stream.
+/// The last capacity sent or received on a stream.
 #[derive(Debug, Default)]
 pub struct CapacityStream {
     told: Option<CapacityChange>,
 }
 
 impl CapacityStream {
-    /// A message to a hub that takes changed Nodes.
+    /// Encodes a message for a hub that accepts Node deltas.
     pub fn write(&mut self, message: &MemberMessage) -> pb::MemberMessage {
         let before = self.told.take();
         self.remember(message, before.clone());
@@ -34,10 +35,10 @@ impl CapacityStream {
         }
     }
 
-    /// A message from a member, its capacity whole again.
+    /// Decodes a member's message, expanding Node deltas to the full capacity.
     ///
     /// # Errors
-    /// A field is wrong, or Nodes changed of which nothing was said.
+    /// Fails if a field is invalid or a delta does not fit a previously sent capacity.
     pub fn read(&mut self, message: pb::MemberMessage) -> Result<MemberMessage, FieldError> {
         let before = self.told.take();
         let message = match (message.body, &before) {
@@ -63,7 +64,7 @@ impl CapacityStream {
     }
 }
 
-/// `None` if more than Nodes changed, or there are fewer.
+/// Returns the Node delta, or `None` if other fields changed or Nodes were removed.
 fn changed_nodes(before: CapacityChange, now: &CapacityChange) -> Option<pb::MemberMessage> {
     let diff = NodesDiff::between(&before.shapes, &now.shapes);
     let only_nodes = CapacityChange { shapes: now.shapes.clone(), ..before } == *now;

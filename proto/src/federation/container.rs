@@ -9,33 +9,32 @@ use super::pb::container_mirror::State;
 /// One container of a pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ContainerMirror {
-    /// Its name in the template.
+    /// The container's name in the template.
     pub name: String,
     /// Whether it is an init container, sidecars included.
     pub init: bool,
-    /// Where it stands.
     pub state: ContainerState,
-    /// How it ended before it was started again.
+    /// The termination before the last restart.
     pub last: Option<ContainerEnd>,
-    /// How often it was started again in place.
+    /// Number of in-place restarts.
     pub restarts: u32,
-    /// What its readiness probe says; none where nobody plays probes.
+    /// Result of the readiness probe; `None` if the member runs no probes.
     pub ready: Option<bool>,
 }
 
-/// Where a container stands.
+/// The state of a container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ContainerState {
-    /// Not started, or not started again yet.
+    /// Waiting for the first start or a restart.
     Waiting {
-        /// One word.
+        /// One-word, machine-readable reason.
         reason: String,
         /// One sentence, or empty.
         message: String,
     },
-    /// Runs.
+    /// The container is running.
     Running {
-        /// Since when.
+        /// Start time of the current run.
         since: TimeMs,
     },
     /// Ended, and is not started again.
@@ -53,7 +52,7 @@ pub struct ContainerEnd {
     pub exit_code: Option<i32>,
     /// The signal that ended it.
     pub signal: Option<i32>,
-    /// One word.
+    /// One-word, machine-readable reason.
     pub reason: String,
     /// One sentence, or empty.
     pub message: String,

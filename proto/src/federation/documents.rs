@@ -1,4 +1,4 @@
-//! What pod templates name: the data of ConfigMaps and Secrets, on its way to the member that runs the pods.
+//! Data of the ConfigMaps and Secrets that pod templates reference, as sent to the member that runs the pods.
 //!
 //! Values never show in `Debug`: these messages hold secrets.
 
@@ -11,34 +11,30 @@ use muster_model::Epoch;
 use super::field::{FieldError, UNKNOWN_VALUE, convert_all, nonempty};
 use super::pb;
 
-/// All documents of one attempt; what is missing here is not there.
+/// All documents of one attempt. A document that is not listed does not exist.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AttemptDocuments {
-    /// The attempt.
+    /// Identifies the attempt.
     pub epoch: Epoch,
-    /// What its template names.
+    /// The documents that the attempt's template references.
     pub documents: Vec<PodDocument>,
 }
 
 /// One ConfigMap, Secret or Service.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PodDocument {
-    /// Which of them.
     pub kind: DocumentKind,
-    /// Its name, in the job's namespace.
+    /// The document's name in the job's namespace.
     pub name: String,
-    /// Its values by key; of a Secret in the clear; of a Service its `spec` as JSON.
+    /// Values by key. A Secret's are in plain text; a Service has its `spec` as JSON.
     pub data: BTreeMap<String, Bytes>,
 }
 
-/// What a template may name.
+/// The kinds of object that a template can reference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum DocumentKind {
-    /// `v1 ConfigMap`.
     ConfigMap,
-    /// `v1 Secret`.
     Secret,
-    /// `v1 Service`.
     Service,
 }
 

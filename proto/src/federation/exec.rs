@@ -1,4 +1,4 @@
-//! Commands that people run in pods: what the hub asks, and the frames of the member's call.
+//! Exec and attach: the hub's request, and the frames of the member's call.
 
 use bytes::Bytes;
 
@@ -7,70 +7,64 @@ use super::member_message::StreamError;
 use super::pb;
 use super::pb::exec_frame::Body;
 
-/// Run a command in a pod, or attach to what runs there.
+/// A request to run a command in a pod or attach to a running container.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExecRequest {
     /// Chosen by the hub, unique in a session.
     pub request: u64,
-    /// The member's call must show it.
+    /// Token that the member's call must present.
     pub ticket: u128,
     /// Namespace of the pod.
     pub namespace: String,
     /// Name of the pod.
     pub pod: String,
-    /// Which container; none means the only one.
+    /// Name of the container; `None` selects the only one.
     pub container: Option<String>,
     /// Program and arguments; empty: attach.
     pub command: Vec<String>,
-    /// What is connected.
+    /// The streams to connect.
     pub streams: ExecStreams,
 }
 
 /// Which streams of a command are connected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ExecStreams {
-    /// Standard input.
     pub stdin: bool,
-    /// Standard output.
     pub stdout: bool,
     /// Standard error. Never with a terminal, which has one output.
     pub stderr: bool,
-    /// Whether they are a terminal.
+    /// Whether the streams use a terminal.
     pub tty: bool,
 }
 
-/// One part of what is said to and by a command.
+/// One frame of an exec stream, in either direction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ExecFrame {
-    /// The member's first: which request its call answers.
+    /// The member's first frame, which identifies the request that its call answers.
     Ticket {
         /// The request's number.
         request: u64,
-        /// Its ticket.
+        /// The ticket from the request.
         ticket: u128,
     },
-    /// To the command.
+    /// Input for the command.
     Stdin(Bytes),
-    /// Nothing more comes to the command.
+    /// End of the command's input.
     StdinClosed,
     /// The terminal's size.
     Resize(TerminalSize),
-    /// Of the command.
     Stdout(Bytes),
-    /// Of the command.
     Stderr(Bytes),
-    /// The last: its exit code, 128 + signal if it was killed.
+    /// Final frame: the exit code, or 128 + signal if the command was killed.
     Exited(i32),
-    /// The last: it was not run, or how it ended is not known.
+    /// Final frame: the command did not run, or its result is unknown.
     Failed(StreamError),
 }
 
 /// The size of a terminal in characters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TerminalSize {
-    /// Width.
     pub columns: u16,
-    /// Height.
     pub rows: u16,
 }
 

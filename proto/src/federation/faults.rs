@@ -1,32 +1,31 @@
-//! Faults on purpose: what the hub wants of a member, and what the member says.
+//! Fault injection: the hub's orders to a member, and the member's reports.
 
 use muster_model::{DurationMs, FaultKind, FaultNews, FaultOrder, TimeMs, Uid};
 
 use super::field::{FieldError, UNKNOWN_VALUE, convert_all, id_bytes, nonempty, uid};
 use super::pb;
 
-/// What a member asks and says.
+/// A member's request for fault orders, with an optional report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FaultsRequest {
-    /// How far a fault is; `None`: only the orders are asked for.
+    /// Progress of a fault; `None` only fetches the orders.
     pub report: Option<FaultReport>,
 }
 
-/// How far a fault is.
+/// A member's report on the progress of a fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FaultReport {
     /// The fault's name.
     pub id: String,
-    /// Its uid.
     pub uid: Uid,
-    /// How far it is.
+    /// Whether the fault is being injected or was reverted.
     pub news: FaultNews,
 }
 
-/// What the hub says to that.
+/// The hub's response to a `FaultsRequest`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FaultsResponse {
-    /// What it wants now.
+    /// The hub's current orders.
     pub orders: Vec<FaultOrder>,
     /// Why the report was refused; `None`: it is committed.
     pub refused: Option<String>,

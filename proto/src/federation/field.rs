@@ -5,12 +5,12 @@ use std::fmt;
 use bytes::Bytes;
 use muster_model::Uid;
 
-/// A field of a message is not what it has to be.
+/// An invalid field in a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FieldError {
     /// Path of the field: `hello.attempts[3].uid`.
     pub field: String,
-    /// What it must be.
+    /// Description of the problem.
     pub problem: &'static str,
 }
 
@@ -27,7 +27,7 @@ impl FieldError {
         FieldError { field: field.to_owned(), problem }
     }
 
-    /// The same error, seen from the message around it.
+    /// Prefixes the field path with the enclosing field.
     pub(super) fn inside(self, outer: &str) -> FieldError {
         FieldError { field: format!("{outer}.{}", self.field), problem: self.problem }
     }
@@ -36,12 +36,12 @@ impl FieldError {
 /// The problem of an enum value that this version does not know, 0 included.
 pub(super) const UNKNOWN_VALUE: &str = "is not a value of this version";
 
-/// A message that must be there.
+/// Unwraps a required message.
 pub(super) fn required<T>(value: Option<T>, field: &str) -> Result<T, FieldError> {
     value.ok_or_else(|| FieldError::new(field, "is missing"))
 }
 
-/// A message that must be there, converted.
+/// Unwraps and converts a required message.
 pub(super) fn convert<P, T>(value: Option<P>, field: &str) -> Result<T, FieldError>
 where
     T: TryFrom<P, Error = FieldError>,
@@ -49,7 +49,7 @@ where
     T::try_from(required(value, field)?).map_err(|error| error.inside(field))
 }
 
-/// All elements, converted; an error names the position.
+/// Converts all elements. An error includes the index.
 pub(super) fn convert_all<P, T>(values: Vec<P>, field: &str) -> Result<Vec<T>, FieldError>
 where
     T: TryFrom<P, Error = FieldError>,
@@ -59,7 +59,7 @@ where
     values.into_iter().enumerate().map(convert_one).collect()
 }
 
-/// Messages of the log's language. Which of their fields is wrong is said in the agent's own log.
+/// Converts messages in the log's format. The error names only the outer field; the agent's own log has the details.
 pub(super) fn log_forms<T: crate::log::LogForm>(
     values: Vec<T::Form>,
     field: &str,
@@ -67,23 +67,23 @@ pub(super) fn log_forms<T: crate::log::LogForm>(
     crate::log::read_forms(values).map_err(|_| FieldError::new(field, "is not what the log's format says"))
 }
 
-/// An id of 128 bits.
+/// Parses a 128-bit ID.
 pub(super) fn id128(bytes: &[u8], field: &str) -> Result<u128, FieldError> {
     let bytes = bytes.try_into().map_err(|_| FieldError::new(field, "must be 16 bytes"))?;
     Ok(u128::from_be_bytes(bytes))
 }
 
-/// A uid.
+/// Parses a UID from 16 bytes.
 pub(super) fn uid(bytes: &[u8], field: &str) -> Result<Uid, FieldError> {
     id128(bytes, field).map(Uid)
 }
 
-/// An id of 128 bits as it is sent.
+/// Encodes a 128-bit ID for the wire.
 pub(super) fn id_bytes(id: u128) -> Bytes {
     Bytes::copy_from_slice(&id.to_be_bytes())
 }
 
-/// A text that must not be empty.
+/// Rejects an empty string.
 pub(super) fn nonempty(text: String, field: &str) -> Result<String, FieldError> {
     if text.is_empty() { Err(FieldError::new(field, "must not be empty")) } else { Ok(text) }
 }

@@ -10,14 +10,14 @@ use super::{MAX_FRAME_BYTES, pb};
 
 /// Payload of one fragment; the rest of the frame is room for its own fields.
 const PART_BYTES: usize = 1 << 20;
-/// The largest message that is put together.
+/// Maximum size of a reassembled message.
 const MAX_MESSAGE_BYTES: usize = 64 << 20;
 
 /// A frame of either direction.
 pub trait Frame: Message + Default {
-    /// A frame with a part of another one.
+    /// Wraps a fragment in a frame.
     fn of_fragment(fragment: pb::Fragment) -> Self;
-    /// The part it carries, or the frame itself.
+    /// Returns the frame's fragment, or the frame itself as `Err` if it has none.
     fn into_fragment(self) -> Result<pb::Fragment, Self>;
 }
 
@@ -41,7 +41,7 @@ macro_rules! frame {
 frame!(MemberMessage, pb::member_message::Body::Fragment);
 frame!(HubMessage, pb::hub_message::Body::Fragment);
 
-/// The frames that carry `message`: itself if it is small enough.
+/// Splits `message` into frames, unless it fits into one.
 pub fn frames<F: Frame>(message: F) -> Vec<F> {
     if message.encoded_len() <= MAX_FRAME_BYTES {
         return vec![message];
@@ -55,7 +55,7 @@ pub fn frames<F: Frame>(message: F) -> Vec<F> {
     frames
 }
 
-/// Why fragments do not make a message. The stream cannot go on.
+/// A reassembly error, which is fatal for the stream.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FragmentError {
     /// Another frame came between the parts of a message.
@@ -69,7 +69,7 @@ pub enum FragmentError {
     Malformed(#[source] prost::DecodeError),
 }
 
-/// Puts the frames of one stream together.
+/// Reassembles the fragmented messages of one stream.
 #[derive(Debug, Default)]
 pub struct Assembler {
     parts: BytesMut,

@@ -15,49 +15,48 @@ use crate::log::forms;
 /// Hub to member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HubMessage {
-    /// What the machines of both sides say to each other.
+    /// A message from the leader's state machine to the member's.
     ToMember(ToMember),
-    /// Send a pod's log, in chunks of this request's number.
+    /// Requests a pod's log, as chunks tagged with the request number.
     Log(LogRequest),
-    /// Who reads the answer to a request took some chunks: as many more may be sent.
+    /// Flow control: the reader consumed some chunks, so the member may send as many more.
     More {
-        /// Its number.
         request: u64,
-        /// How many.
+        /// Number of additional chunks allowed.
         chunks: u32,
     },
-    /// Nobody waits for the answer to this request any more.
+    /// Cancels a request whose response is no longer needed.
     Cancel {
-        /// Its number.
+        /// Number of the cancelled request.
         request: u64,
     },
-    /// The hub no longer has these jobs: their pods and logs may go. Sent when a job goes, and again when a mirrored pod
-    /// is of a job that is not there, so that a lost message does not matter.
+    /// The hub no longer has these jobs, so their pods and logs may be deleted. Sent on deletion, and again whenever a
+    /// mirrored pod belongs to an unknown job, so that a lost message does not matter.
     ForgetJobs {
-        /// The jobs.
+        /// UIDs of the deleted jobs.
         uids: Vec<Uid>,
     },
-    /// Faults that shall be in effect at the member itself, or shall not any more. What is not named is not changed.
+    /// Faults to inject or revert on the member itself. Faults that are not listed are unchanged.
     Faults(Vec<FaultOrder>),
     /// This replica does not lead: dial one of these instead, best first.
     LeaderHint {
         /// `HOST:PORT` of agent ports.
         addresses: Vec<String>,
     },
-    /// Send the member's Nodes, in chunks of this request's number.
+    /// Requests the member's Nodes, as chunks tagged with the request number.
     Nodes(NodesRequest),
-    /// End a pod, unless somebody at its cluster wants it to stay.
+    /// Evicts a pod, unless its cluster refuses the eviction.
     Evict(EvictRequest),
     /// Run a command in a pod: dial an exec call for it.
     Exec(ExecRequest),
-    /// What the templates of these attempts name. Sent before the attempts themselves, and again when it changes.
+    /// The documents that these attempts' templates reference. Sent before the attempts, and again on every change.
     Documents(Vec<AttemptDocuments>),
-    /// The hub's authorities changed: renew the certificate now, and open a new session with it. Said again until a
-    /// session shows such a certificate.
+    /// The hub's authorities changed: renew the certificate now and open a new session with it. Repeated until a
+    /// session presents a renewed certificate.
     RenewNow,
 }
 
-/// A pod's log, as `PodLogOptions` of the Kubernetes API asks for it.
+/// A request for a pod's log, modeled on Kubernetes' `PodLogOptions`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogRequest {
     /// Chosen by the hub, unique in a session.
@@ -66,13 +65,13 @@ pub struct LogRequest {
     pub namespace: String,
     /// Name of the pod.
     pub pod: String,
-    /// Which container; none means the only one.
+    /// Name of the container; `None` selects the only one.
     pub container: Option<String>,
-    /// Whether to go on until the pod has ended.
+    /// Whether to keep streaming until the pod has ended.
     pub follow: bool,
-    /// Only so many lines from the end.
+    /// Number of lines to return from the end of the log.
     pub tail_lines: Option<u64>,
-    /// Only what is not older. `sinceSeconds` is made a time by the hub.
+    /// Omits lines older than this. The hub converts `sinceSeconds` to a time.
     pub since: Option<TimeMs>,
     /// Whether each line begins with its time.
     pub timestamps: bool,
@@ -80,18 +79,18 @@ pub struct LogRequest {
     pub limit_bytes: Option<u64>,
 }
 
-/// The Nodes of a member, each a `v1 Node` as JSON in a line of its own.
+/// A request for a member's Nodes, answered with one `v1 Node` as JSON per line.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodesRequest {
     /// Chosen by the hub, unique in a session.
     pub request: u64,
-    /// Only the one of this name.
+    /// Restricts the request to this Node.
     pub name: Option<String>,
-    /// First close it to new pods, or open it again.
+    /// Cordons or uncordons the Node first.
     pub unschedulable: Option<bool>,
 }
 
-/// The end of one pod, as the Eviction API asks for it. Answered by one last chunk.
+/// A request to evict one pod, as in the Eviction API. Answered by one final chunk.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EvictRequest {
     /// Chosen by the hub, unique in a session.
@@ -100,7 +99,7 @@ pub struct EvictRequest {
     pub namespace: String,
     /// Name of the pod.
     pub pod: String,
-    /// Seconds between SIGTERM and SIGKILL; none: its own.
+    /// Seconds between SIGTERM and SIGKILL; `None` uses the pod's own grace period.
     pub grace_seconds: Option<u32>,
 }
 

@@ -8,7 +8,7 @@ use muster_model::{ClusterSpec, DurationMs, MemberName};
 use super::field::{FieldError, convert, nonempty};
 use super::pb;
 
-/// How long after its end a member's certificate still proves who asks for a renewal.
+/// Time after expiry during which a member's certificate still authenticates a renewal.
 pub const RENEWAL_GRACE: DurationMs = DurationMs::from_secs(30 * 24 * 3600);
 
 /// An agent asks to become a member.
@@ -16,7 +16,7 @@ pub const RENEWAL_GRACE: DurationMs = DurationMs::from_secs(30 * 24 * 3600);
 pub struct JoinRequest {
     /// The one-time token.
     pub token: String,
-    /// The name it is bound to.
+    /// The member name that the token is bound to.
     pub name: MemberName,
     /// PKCS#10 request; only its public key counts.
     pub csr_der: Bytes,
@@ -25,13 +25,13 @@ pub struct JoinRequest {
 }
 
 impl fmt::Debug for JoinRequest {
-    /// Without the token.
+    /// Omits the token.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("JoinRequest").field("name", &self.name).finish_non_exhaustive()
     }
 }
 
-/// A member's certificate and whom it may trust.
+/// A member's certificate, with the hub's CAs and addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
     /// Certificates in DER, leaf first; at least one.

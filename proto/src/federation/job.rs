@@ -1,4 +1,4 @@
-//! What a member needs of a job.
+//! The parts of a job that a member needs.
 
 use muster_model::{
     Completion, Constraints, DurationMs, JobSpec, Key, PlacementChoice, PodCounts, PodSet, Selector,
@@ -42,7 +42,7 @@ impl From<&JobSpec> for pb::JobSpec {
 impl TryFrom<pb::JobSpec> for JobSpec {
     type Error = FieldError;
 
-    /// How the place was chosen is not sent, but for what keeps the job from a Node: those fields get their defaults.
+    /// Placement fields other than tolerations are not sent, and get their defaults.
     fn try_from(spec: pb::JobSpec) -> Result<Self, FieldError> {
         Ok(Self {
             pod_sets: convert_all(spec.pod_sets, "pod_sets")?,

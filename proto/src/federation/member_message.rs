@@ -14,18 +14,18 @@ use crate::log::forms;
 /// Member to hub.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MemberMessage {
-    /// What the machines of both sides say to each other.
+    /// A message from the member's state machine to the leader's.
     ToHub(ToHub),
-    /// Pods, for people.
+    /// Pod mirrors, for display to users.
     Pods(PodUpdates),
     /// A part of the answer to a request.
     Chunk(StreamChunk),
-    /// Something that people should see at a job.
+    /// An event to show on a job.
     Note(JobNote),
 }
 
-/// Chunks of one answer that a member sends before the hub asks for more. Heartbeats take the same way, and must not wait for
-/// somebody who reads a log slowly, or not at all.
+/// Number of response chunks that a member sends before the hub must ask for more. Heartbeats share the stream and must
+/// not wait for a slow or stalled log reader.
 pub const ANSWER_WINDOW: u32 = 32;
 
 /// A part of the answer to a request of the hub.
@@ -33,20 +33,20 @@ pub const ANSWER_WINDOW: u32 = 32;
 pub struct StreamChunk {
     /// The request's number.
     pub request: u64,
-    /// Bytes; may be empty on the last one.
+    /// The payload, which may be empty in the last chunk.
     pub data: Bytes,
-    /// Whether it is the last one.
+    /// Whether this is the last chunk.
     pub eof: bool,
-    /// Why the request failed; only on the last one.
+    /// The request's error; only in the last chunk.
     pub error: Option<StreamError>,
 }
 
 /// Why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StreamError {
-    /// For programs.
+    /// Machine-readable error category.
     pub code: StreamErrorCode,
-    /// For people.
+    /// Explanation for users.
     pub message: String,
 }
 
@@ -63,20 +63,18 @@ pub enum StreamErrorCode {
     Internal,
 }
 
-/// Something that people should see at a job: becomes an Event.
+/// A note for users, which becomes an Event on the job.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JobNote {
-    /// The job.
     pub job: Key,
-    /// Its uid.
+    /// UID of the job.
     pub uid: Uid,
-    /// The attempt.
+    /// Identifies the attempt.
     pub epoch: Epoch,
-    /// One word.
+    /// One-word, machine-readable reason.
     pub reason: String,
-    /// One sentence.
+    /// One sentence for users.
     pub message: String,
-    /// How grave.
     pub severity: EventSeverity,
 }
 

@@ -1,11 +1,11 @@
-//! The agent stream: what a member's agent and the hub say to each other.
+//! The agent stream: messages between a member's agent and the hub.
 //!
 //! ```text
 //!  MemberMessage --From--> pb::MemberMessage --fragment--> frames <= 1.5 MiB --> wire
 //!  MemberMessage <-TryFrom- pb::MemberMessage <-Assembler-- frames            <-- wire
 //! ```
 //!
-//! Nothing is checked here that needs to know who speaks: that a member reports only on itself is the hub's to see.
+//! Checks that depend on the sender's identity belong to the hub, such as that a member reports only on itself.
 
 mod beat_clock;
 mod capacity;

@@ -1,4 +1,4 @@
-//! Mirrors of pods: what a member shows of the pods of our own attempts, for people.
+//! Pod mirrors: the pods of Muster's attempts, as a member reports them for display to users.
 
 use muster_model::{Epoch, Key, TimeMs, Uid};
 
@@ -9,7 +9,7 @@ use super::pb;
 /// Changes of pod mirrors. Not in the hub's log: the leader keeps them as long as the session lasts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PodUpdates {
-    /// What is not named in this message or after it is gone: set on the first one after a hello.
+    /// Discards all pods not listed in this or a later message. Set on the first update after a hello.
     pub resync: bool,
     /// New or changed pods.
     pub pods: Vec<PodMirror>,
@@ -20,34 +20,29 @@ pub struct PodUpdates {
 /// Names a pod.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PodRef {
-    /// Its job.
     pub job_uid: Uid,
-    /// Its name.
     pub name: String,
 }
 
-/// One pod.
+/// The reported state of one pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodMirror {
-    /// The job.
     pub job: Key,
-    /// Its uid.
     pub job_uid: Uid,
-    /// The attempt.
+    /// Identifies the attempt.
     pub epoch: Epoch,
-    /// `JOB[-INDEX]-xxxxx`.
+    /// The pod's name, as `JOB[-INDEX]-xxxxx`.
     pub name: String,
     /// Completion index, of Indexed jobs.
     pub index: Option<u32>,
-    /// Where it stands.
     pub phase: PodPhase,
-    /// Whether it runs and is ready; absent from members that do not tell.
+    /// Whether the pod is running and ready; absent if the member does not report it.
     pub ready: Option<bool>,
     /// Name of its container.
     pub container: String,
-    /// The Node it counts on.
+    /// The Node whose capacity the pod uses.
     pub node: String,
-    /// When it was created: on a cluster, its object there. Absent from members that do not tell.
+    /// Creation time; on a cluster, that of the Pod object. Absent if the member does not report it.
     pub created: Option<TimeMs>,
     /// When its command was executed.
     pub started: Option<TimeMs>,
@@ -63,26 +58,24 @@ pub struct PodMirror {
     pub message: String,
     /// The GPUs it was given, as the inventory names them.
     pub gpus: Vec<String>,
-    /// How often its containers were started again in place.
+    /// Number of in-place container restarts.
     pub restarts: u32,
-    /// Init containers first, each in the order of the template. Empty from members that do not tell.
+    /// Init containers first, in template order. Empty if the member does not report them.
     pub containers: Vec<ContainerMirror>,
-    /// Labels that it has beside its template's, of pods of child jobs.
+    /// Labels that pods of child jobs have in addition to their template's.
     pub labels: Vec<(String, String)>,
 }
 
-/// Where a pod stands, as `status.phase` says it.
+/// A pod's `status.phase`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PodPhase {
     /// Not started yet.
     Pending,
-    /// Runs.
     Running,
-    /// Ended well.
     Succeeded,
     /// Ended badly, or was stopped.
     Failed,
-    /// It may run or not.
+    /// The pod may or may not be running.
     Unknown,
 }
 

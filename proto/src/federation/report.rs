@@ -1,4 +1,4 @@
-//! What a member says of an attempt.
+//! A member's report on an attempt.
 
 use muster_model::{AttemptOutcome, AttemptReport, Epoch, FinishReason, ReportedState, TimeMs};
 

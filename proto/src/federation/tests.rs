@@ -1,4 +1,4 @@
-//! Every message comes back as it was; what is not sound is refused by field.
+//! Every message survives a round trip; invalid ones are rejected with the field's name.
 
 use std::sync::Arc;
 

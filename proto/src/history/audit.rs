@@ -6,7 +6,7 @@ use prost::Message;
 use super::{RecordError, bytes_of, number, pb};
 use crate::log::{enum_form, read_enum};
 
-/// The bytes of a record.
+/// Encodes an audit record.
 pub fn encode_audit(record: &AuditRecord) -> Vec<u8> {
     let form = pb::AuditRecord {
         sequence: record.sequence,
@@ -26,10 +26,10 @@ pub fn encode_audit(record: &AuditRecord) -> Vec<u8> {
     form.encode_to_vec()
 }
 
-/// The record of these bytes.
+/// Decodes an audit record.
 ///
 /// # Errors
-/// Bytes that are none.
+/// Fails if the bytes are not a valid audit record.
 pub fn decode_audit(bytes: &[u8]) -> Result<AuditRecord, RecordError> {
     let form = pb::AuditRecord::decode(bytes).map_err(RecordError::Malformed)?;
     let uid = form.uid.map(|uid| bytes_of("uid", &uid)).transpose()?;

@@ -14,13 +14,12 @@ use crate::log::{enum_form, read_enum};
 /// A booking with the labels that its job had: apply does not read documents, the edge does.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Booked {
-    /// The booking.
     pub booking: Booking,
     /// Labels of the job when the attempt ended.
     pub labels: BTreeMap<Arc<str>, Arc<str>>,
 }
 
-/// The bytes of a booking.
+/// Encodes a booking.
 pub fn encode_booking(booked: &Booked) -> Vec<u8> {
     let Booked { booking, labels } = booked;
     let run = &booking.run;
@@ -49,10 +48,10 @@ pub fn encode_booking(booked: &Booked) -> Vec<u8> {
     form.encode_to_vec()
 }
 
-/// The booking of these bytes.
+/// Decodes a booking.
 ///
 /// # Errors
-/// Bytes that are none.
+/// Fails if the bytes are not a valid booking.
 pub fn decode_booking(bytes: &[u8]) -> Result<Booked, RecordError> {
     let form = pb::Booking::decode(bytes).map_err(RecordError::Malformed)?;
     let line = |line: &pb::Line| -> Result<CostLine, RecordError> {

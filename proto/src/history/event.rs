@@ -1,4 +1,4 @@
-//! What people were told.
+//! Records of the event history.
 
 use std::sync::Arc;
 
@@ -8,20 +8,19 @@ use prost::Message;
 
 use super::{RecordError, bytes_of, pb};
 
-/// An event as of a revision: one that happens again is told again, with a higher count.
+/// An event as of a revision. A repeated event is recorded again with a higher count.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Told {
     /// The revision of the change.
     pub revision: Revision,
     /// The event's namespace.
     pub namespace: Arc<str>,
-    /// Its name.
+    /// The event's name.
     pub name: Arc<str>,
-    /// What it says.
     pub event: EventSpec,
 }
 
-/// The bytes of an event.
+/// Encodes an event.
 pub fn encode_event(told: &Told) -> Vec<u8> {
     let event = &told.event;
     let form = pb::EventRecord {
@@ -43,10 +42,10 @@ pub fn encode_event(told: &Told) -> Vec<u8> {
     form.encode_to_vec()
 }
 
-/// The event of these bytes.
+/// Decodes an event.
 ///
 /// # Errors
-/// Bytes that are none.
+/// Fails if the bytes are not a valid event.
 pub fn decode_event(bytes: &[u8]) -> Result<Told, RecordError> {
     let form = pb::EventRecord::decode(bytes).map_err(RecordError::Malformed)?;
     let event = EventSpec {

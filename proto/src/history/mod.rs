@@ -25,10 +25,10 @@ pub mod pb {
 /// A record that cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
-    /// The bytes are no message.
+    /// The bytes are not a protobuf message.
     #[error("the record cannot be decoded: {0}")]
     Malformed(#[source] prost::DecodeError),
-    /// A field is not what it has to be.
+    /// A field is invalid.
     #[error(transparent)]
     Field(#[from] FieldError),
 }

@@ -1,4 +1,4 @@
-//! Where a job is placed, how far it is, and what members say of it.
+//! Durable forms of a job's placement, progress and attempt reports.
 
 use muster_model::{
     Assignment, Attempt, AttemptOutcome, AttemptReport, AttemptState, Epoch, Finish, FinishReason,
@@ -54,7 +54,7 @@ impl Durable for (Key, Epoch) {
     }
 }
 
-/// The form of a job whose spec goes where `share` says.
+/// Converts a job to its durable form, storing its spec through `share`.
 pub(super) fn job_form(job: &Job, share: &mut impl Share) -> pb::Job {
     let phase = match &job.phase {
         JobPhase::Suspended => job::Phase::Suspended(job::Suspended {}),
@@ -78,7 +78,7 @@ pub(super) fn job_form(job: &Job, share: &mut impl Share) -> pb::Job {
     }
 }
 
-/// The job of a form that may name a shared spec.
+/// Reads a job whose durable form may reference a shared spec.
 pub(super) fn read_job(form: pb::Job, shared: &impl Shared) -> Result<Job, FieldError> {
     let phase = match form.phase.ok_or_else(|| FieldError::missing("phase"))? {
         job::Phase::Suspended(job::Suspended {}) => JobPhase::Suspended,
@@ -217,12 +217,12 @@ impl Durable for AttemptReport {
     }
 }
 
-/// The form of what keeps pods from running.
+/// Converts the reason that pods are waiting to its durable form.
 pub(crate) fn waiting_form(waiting: Option<&Waiting>) -> Option<pb::Waiting> {
     waiting.map(Durable::form)
 }
 
-/// What keeps pods from running, from a form.
+/// Reads the reason that pods are waiting from its durable form.
 pub(crate) fn read_waiting(form: Option<pb::Waiting>) -> Option<Box<Waiting>> {
     let read = |form: pb::Waiting| Waiting {
         reason: form.reason.into(),

@@ -1,4 +1,4 @@
-//! Faults on purpose, and game days.
+//! Durable forms of injected faults and game days.
 
 use muster_model::{
     AbortFaults, Approval, ApproveGameDay, ChaosStop, Drain, Fault, FaultEnd, FaultEndCause, FaultKind,

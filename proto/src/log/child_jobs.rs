@@ -1,4 +1,4 @@
-//! The child jobs of a job, and how they stand. The agent stream carries them in the same form.
+//! Child jobs and their progress. The agent stream uses the same form.
 
 use muster_model::{
     ChildFailureAction, ChildFailurePolicy, ChildFailureRule, ChildJobs, ChildProgress, ChildSet,
@@ -33,7 +33,7 @@ durable_structs! {
     PodNetwork => PodNetwork { subdomain: subdomain, publish_not_ready: publish_not_ready }
 }
 
-/// A job without child jobs has no bytes of this: they are those of the time before there were any.
+/// The default is omitted, so that jobs without child jobs encode as in older versions.
 impl Durable for ChildProgress {
     type Form = Option<pb::ChildProgress>;
 
@@ -51,12 +51,12 @@ impl Durable for ChildProgress {
     }
 }
 
-/// The form of how child jobs stand.
+/// Converts the progress of child jobs to its durable form.
 pub(crate) fn child_progress_form(progress: &ChildProgress) -> Option<pb::ChildProgress> {
     progress.form()
 }
 
-/// How child jobs stand, from a form.
+/// Reads the progress of child jobs from its durable form.
 pub(crate) fn read_child_progress(form: Option<pb::ChildProgress>) -> ChildProgress {
     let form = form.unwrap_or_default();
     ChildProgress {

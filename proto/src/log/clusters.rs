@@ -74,7 +74,7 @@ impl Durable for Nodes {
         pb::Nodes { shapes: self.shapes.form(), free: self.free.form() }
     }
 
-    /// Whoever holds `Nodes` looks a Node's shape up without asking whether it is there.
+    /// Validates the shape indexes, because users of `Nodes` rely on them.
     fn read(form: pb::Nodes) -> Result<Nodes, FieldError> {
         let nodes = Nodes { shapes: value("shapes", form.shapes)?, free: value("free", form.free)? };
         match nodes.free.iter().position(|node| usize::from(node.shape) >= nodes.shapes.len()) {

@@ -1,4 +1,4 @@
-//! What a model type is in the durable format, and the two macros that say it.
+//! The trait that maps model types to their durable forms, and the macros that implement it.
 
 use std::sync::Arc;
 
@@ -9,25 +9,25 @@ pub(crate) trait Durable: Sized {
     /// The generated type.
     type Form;
 
-    /// The form. Cannot fail.
+    /// Converts the value to its durable form. Cannot fail.
     fn form(&self) -> Self::Form;
 
-    /// The value of a form that may come from another version.
+    /// Reads a form, which may come from another version.
     fn read(form: Self::Form) -> Result<Self, FieldError>;
 }
 
-/// The value of a field.
+/// Reads a field, adding its name to any error.
 pub(super) fn value<T: Durable>(field: &str, form: T::Form) -> Result<T, FieldError> {
     T::read(form).map_err(|error| error.inside(field))
 }
 
-/// The value of a message that must be there.
+/// Reads a required message field.
 pub(super) fn message<T: Durable>(field: &str, form: Option<T::Form>) -> Result<T, FieldError> {
     value(field, form.ok_or_else(|| FieldError::missing(field))?)
 }
 
-/// Structs of which each field has one of its own in the form, perhaps with its unit in the name; `required` stands
-/// behind messages, which the generated code always makes optional, and `or_zero` behind enums that may be absent.
+/// Implements `Durable` for structs that map field by field; the form's field name may add a unit. `required` marks
+/// messages, which generated code always makes optional, and `or_zero` marks enums that may be absent.
 macro_rules! durable_structs {
     ($($model:ident => $form:ident { $($field:ident : $slot:ident $($required:ident)?),* $(,)? })*) => {$(
         impl $crate::log::durable::Durable for $model {
@@ -50,7 +50,8 @@ macro_rules! durable_structs {
     (@read $form:expr, $name:expr, required) => { $crate::log::durable::message($name, $form)? };
 }
 
-/// Enums without fields, whose variants have the same names in the form. 0 and what a newer version added are refused.
+/// Implements `Durable` for fieldless enums with the same variant names in the form. Rejects 0 and values from newer
+/// versions.
 macro_rules! durable_enums {
     ($($name:ident { $($variant:ident),* $(,)? })*) => {$(
         impl $crate::log::durable::Durable for $name {
@@ -72,7 +73,7 @@ macro_rules! durable_enums {
     )*};
 }
 
-/// Tuple structs around one value.
+/// Implements `Durable` for newtypes.
 macro_rules! durable_newtypes {
     ($($name:ident($inner:ty)),* $(,)?) => {$(
         impl $crate::log::durable::Durable for $name {

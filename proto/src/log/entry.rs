@@ -1,4 +1,4 @@
-//! The envelope of a log entry: what tells a replica whether it may read on.
+//! The envelope of a log entry, from which a replica decides whether it can read the command.
 
 use muster_model::{
     AttemptReport, Command, Entry, FaultKind, FenceReason, ReportedState, Requirement, Spec, TimeMs,
@@ -13,20 +13,20 @@ use super::{DecodeError, FieldError, pb};
 /// The format of the envelope that is written and read.
 pub const FORMAT_VERSION: u32 = 1;
 
-/// What this version can do. An entry that needs more stops the replica.
+/// The highest feature level that this version supports. An entry that needs more stops the replica.
 ///
-/// | level | what it adds |
-/// |---|---|
-/// | 1 | alarms of clocks that drift, and objects that say which reading made their typed part |
-/// | 2 | jobs that are made of child jobs, and jobs that another controller runs |
-/// | 3 | attempts that their member has accepted, and those that are taken back because it had not |
-/// | 4 | outages of the API servers of members, on purpose |
-/// | 5 | drains and kills of single Nodes and pods, on purpose |
-/// | 6 | records of what is done to Nodes of members |
-/// | 7 | what keeps pods of an attempt from running |
-/// | 8 | labels of Nodes, and jobs that choose them by numbers or want one value for all pods |
-/// | 9 | jobs that have not left a member when it is drained no more stay there |
-/// | 10 | other places for those of an attempt that are on closed Nodes; deadlines of drains; what keeps a member from running anything; changes of single Nodes |
+/// | level | added features |
+/// | --- | --- |
+/// | 1 | clock drift alarms, and objects that record the version of their typed part |
+/// | 2 | jobs made of child jobs, and jobs managed by another controller |
+/// | 3 | attempts accepted by their member, and taking back unaccepted ones |
+/// | 4 | injected outages of members' API servers |
+/// | 5 | injected drains and kills of single Nodes and pods |
+/// | 6 | records of operations on members' Nodes |
+/// | 7 | the reason that an attempt's pods are waiting |
+/// | 8 | Node labels, and jobs that compare them numerically or need one value for all pods |
+/// | 9 | jobs that have not yet left a member stay there when its drain ends |
+/// | 10 | moving an attempt's claims off cordoned Nodes; drain deadlines; the reason that a member cannot run anything; changes of single Nodes |
 /// | 11 | members whose pods cannot read datasets |
 /// | 12 | gangs that restart as a whole do so in each new attempt; how many pods a Node takes; finished jobs without a TTL that are kept until someone deletes them; price feeds, zone ids, separate dates of spot prices; constraints of jobs, an absent partition policy, the silence of attempts, single jobs declared lost |
 pub const FEATURE_LEVEL: u32 = 12;
@@ -34,7 +34,7 @@ pub const FEATURE_LEVEL: u32 = 12;
 /// The first field number of a command in `Entry`; those below are the envelope's.
 const FIRST_COMMAND: u32 = 16;
 
-/// The bytes of a log entry.
+/// Encodes a log entry.
 pub fn encode_entry(entry: &Entry) -> Vec<u8> {
     let form = pb::Entry {
         format_version: FORMAT_VERSION,
@@ -46,8 +46,7 @@ pub fn encode_entry(entry: &Entry) -> Vec<u8> {
     form.encode_to_vec()
 }
 
-/// What a replica must be able to do to apply a command. Whoever writes one that needs more than 0 has seen that level
-/// committed.
+/// Returns the feature level needed to apply a command. Above 0, the proposer must have seen that level committed.
 pub fn level_of(command: &Command) -> u32 {
     match command {
         Command::RaiseFeatureLevel { level } => *level,
@@ -91,7 +90,7 @@ pub fn level_of(command: &Command) -> u32 {
     }
 }
 
-/// Requirements that came with the labels of Nodes.
+/// Returns whether a requirement uses an operator introduced with Node labels.
 fn is_about_nodes(requirement: &Requirement) -> bool {
     match requirement {
         Requirement::In(..) | Requirement::NotIn(..) | Requirement::Exists(_) | Requirement::Absent(_) => {
@@ -112,8 +111,7 @@ fn level_of_fault(kind: FaultKind) -> u32 {
     }
 }
 
-/// The log entry of these bytes. What this version does not know is a [`Command::Tick`] if the entry says that it may be
-/// ignored.
+/// Decodes a log entry. Unknown content becomes a [`Command::Tick`] if the entry is marked ignorable.
 ///
 /// # Errors
 /// On any error the replica must stop: the others may have applied the entry.

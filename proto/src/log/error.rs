@@ -1,25 +1,25 @@
-//! Why bytes are not an entry or an object.
+//! Errors from decoding entries and objects.
 
 use prost::Message;
 
 use super::FieldError;
 
-/// Why bytes are not an entry or an object that this version can take.
+/// The reason that this version cannot decode an entry or object.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum DecodeError {
-    /// The bytes are damaged, or of something else.
+    /// The bytes are corrupt or in another format.
     #[error("not a message of the durable format")]
     Malformed(#[source] prost::DecodeError),
-    /// Another format of the envelope.
+    /// The envelope has an unknown format version.
     #[error(
         "format version {found} is not known here; this replica knows version {known}: upgrade it",
         known = super::FORMAT_VERSION
     )]
     UnknownFormat {
-        /// The version it says.
+        /// The entry's format version.
         found: u32,
     },
-    /// The entry needs a replica that can do more.
+    /// The entry needs a higher feature level.
     #[error(
         "the entry needs feature level {found}; this replica has {known}: upgrade it",
         known = super::FEATURE_LEVEL
@@ -28,16 +28,16 @@ pub enum DecodeError {
         /// The level it needs.
         found: u32,
     },
-    /// A command that this version does not know. The replica must stop: to pass it over would make it differ.
+    /// An unknown command. The replica must stop, because skipping it would make its state diverge.
     #[error("command {number} is not known here: upgrade this replica")]
     UnknownCommand {
-        /// Its field number in `Entry`.
+        /// The command's field number in `Entry`.
         number: u32,
     },
-    /// Fields that this version does not know, or an encoding that nobody here writes.
+    /// Unknown fields, or a non-canonical encoding.
     #[error("{excess_bytes} bytes are of fields that are not known here: upgrade this replica")]
     UnknownContent {
-        /// How much of it.
+        /// Number of bytes that the decoder dropped.
         excess_bytes: usize,
     },
     /// A field is missing, or not a value of this version.
@@ -57,15 +57,15 @@ impl DecodeError {
     }
 }
 
-/// A message of which this version knows every byte.
+/// Decodes a message, rejecting unknown fields.
 pub(super) fn decode_known<M: Message + Default>(bytes: &[u8]) -> Result<M, DecodeError> {
     let message = M::decode(bytes).map_err(DecodeError::Malformed)?;
     check_known(&message, bytes)?;
     Ok(message)
 }
 
-/// Refuses bytes that the decoder dropped. It keeps what it knows in the only encoding that is written here, so that
-/// the lengths differ if and only if something was dropped.
+/// Fails if the decoder dropped bytes. Only the canonical encoding is ever written, so the re-encoded length differs
+/// exactly when something was dropped.
 pub(super) fn check_known<M: Message>(message: &M, bytes: &[u8]) -> Result<(), DecodeError> {
     match bytes.len().saturating_sub(message.encoded_len()) {
         0 => Ok(()),

@@ -2,28 +2,28 @@
 
 use std::borrow::Cow;
 
-/// A field is not what it has to be.
+/// An invalid or missing field.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{field}: {problem}")]
 pub struct FieldError {
-    /// Its path: `put.spec.pod_sets[0].request`.
+    /// Path of the field: `put.spec.pod_sets[0].request`.
     pub field: String,
-    /// What is wrong with it.
+    /// Description of the problem.
     pub problem: Cow<'static, str>,
 }
 
 impl FieldError {
-    /// A problem of the value itself; [`FieldError::inside`] says where the value is.
+    /// Creates an error without a path; [`FieldError::inside`] adds it.
     pub(super) fn new(problem: impl Into<Cow<'static, str>>) -> FieldError {
         FieldError { field: String::new(), problem: problem.into() }
     }
 
-    /// A value that must be there and is not.
+    /// Creates the error for a missing required field.
     pub(super) fn missing(field: &str) -> FieldError {
         FieldError { field: field.to_owned(), problem: "is missing".into() }
     }
 
-    /// The same error, seen from the message around the field.
+    /// Prefixes the field path with the enclosing field.
     pub(super) fn inside(mut self, outer: &str) -> FieldError {
         let join = if self.field.is_empty() || self.field.starts_with('[') { "" } else { "." };
         self.field = format!("{outer}{join}{}", self.field);

@@ -1,4 +1,4 @@
-//! What a job needs.
+//! Durable forms of job specs.
 
 use muster_model::{
     Checkpoint, Completion, Constraints, GpuChoice, GpuChoices, JobSpec, NodeAffinity, PartitionPolicy,

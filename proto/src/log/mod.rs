@@ -8,9 +8,9 @@
 //!     words  data  transfers  chaos  clusters  burst  jobs  child_jobs  attempts  objects  commands
 //! ```
 //!
-//! Encoding cannot fail, and every value comes back as it was. Decoding refuses what this version does not know instead
-//! of dropping it: a replica that dropped a field would differ from the others without a word. The rules of how the
-//! format may change stand in `proto/log/v1/common.proto`; golden files hold its bytes.
+//! Encoding cannot fail, and every value survives a round trip. Decoding rejects unknown content, because a replica
+//! that dropped a field would silently diverge. The rules for changing the format are in `proto/log/v1/common.proto`;
+//! golden files pin its bytes.
 
 #[macro_use]
 mod durable;
@@ -47,7 +47,7 @@ pub(crate) fn enum_form<T: durable::Durable<Form = i32>>(value: &T) -> u32 {
     value.form().cast_unsigned()
 }
 
-/// The value of such a number.
+/// Reads an enum value from its number in the durable format.
 pub(crate) fn read_enum<T: durable::Durable<Form = i32>>(form: i32) -> Result<T, FieldError> {
     T::read(form)
 }
@@ -57,7 +57,7 @@ pub mod pb {
     #![allow(clippy::all)]
     tonic::include_proto!("muster.log.v1");
 }
-// Where generated code of other packages looks for this one.
+// Generated code of other protobuf packages refers to this one as `v1`.
 pub(crate) use attempts::{read_waiting, waiting_form};
 pub(crate) use child_jobs::{child_progress_form, read_child_progress};
 pub(crate) use durable::Durable as LogForm;

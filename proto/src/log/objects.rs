@@ -69,7 +69,7 @@ durable_structs! {
     }
 }
 
-/// Absent is the first: so it is in what was written before objects said it.
+/// An absent field means the first version, as in objects written before the field existed.
 impl Durable for TypedVersion {
     type Form = Option<u32>;
 
@@ -82,20 +82,20 @@ impl Durable for TypedVersion {
     }
 }
 
-/// The bytes of an object that stands alone.
+/// Encodes a standalone object.
 pub fn encode_object(object: &Object) -> Vec<u8> {
     object_form(object, &mut Inline).encode_to_vec()
 }
 
-/// The object of these bytes.
+/// Decodes a standalone object.
 ///
 /// # Errors
-/// The bytes are damaged, or hold what this version does not know, or a field is not what it must be.
+/// Fails on corrupt bytes, unknown content or an invalid field.
 pub fn decode_object(bytes: &[u8]) -> Result<Object, DecodeError> {
     Ok(read_object(decode_known(bytes)?, &Inline)?)
 }
 
-/// The form of an object whose texts and spec go where `share` says.
+/// Converts an object to its durable form, storing its texts and spec through `share`.
 pub(super) fn object_form(object: &Object, share: &mut impl Share) -> pb::Object {
     pb::Object {
         key: Some(object.key.form()),
@@ -106,7 +106,7 @@ pub(super) fn object_form(object: &Object, share: &mut impl Share) -> pb::Object
     }
 }
 
-/// The object of a form that may name shared texts and a shared spec.
+/// Reads an object whose durable form may reference shared texts and a shared spec.
 pub(super) fn read_object(form: pb::Object, shared: &impl Shared) -> Result<Object, FieldError> {
     Ok(Object {
         key: message("key", form.key)?,
@@ -140,7 +140,7 @@ fn status_form(status: &Status, share: &mut impl Share) -> object::Status {
     }
 }
 
-/// As it always was while no member holds anything of it.
+/// Uses the encoding of older versions while no member holds a copy.
 fn dataset_form(dataset: &Dataset) -> object::Status {
     let (spec, copies) = (dataset.spec.form(), copies_form(&dataset.copies));
     if copies.is_empty() {

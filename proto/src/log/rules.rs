@@ -45,7 +45,7 @@ impl Durable for FailureRule {
     }
 }
 
-/// A job without rules has none in its form: its bytes are those of the time before there were rules.
+/// The default is omitted, so that jobs without rules encode as in older versions.
 impl Durable for JobRules {
     type Form = Option<pb::JobRules>;
 
@@ -77,7 +77,7 @@ impl Durable for JobRules {
     }
 }
 
-/// The same: no failures, no bytes.
+/// The default is omitted, so that jobs without index failures encode as in older versions.
 impl Durable for IndexFailures {
     type Form = Option<pb::IndexFailures>;
 
@@ -92,22 +92,22 @@ impl Durable for IndexFailures {
     }
 }
 
-/// The form of a job's rules.
+/// Converts a job's rules to their durable form.
 pub(crate) fn rules_form(rules: &JobRules) -> Option<pb::JobRules> {
     rules.form()
 }
 
-/// The rules of a form that may come from another version.
+/// Reads a job's rules from a form that may come from another version.
 pub(crate) fn read_rules(form: Option<pb::JobRules>) -> Result<JobRules, FieldError> {
     JobRules::read(form)
 }
 
-/// The form of failures by index.
+/// Converts per-index failures to their durable form.
 pub(crate) fn index_failures_form(failures: &IndexFailures) -> Option<pb::IndexFailures> {
     failures.form()
 }
 
-/// The failures of a form.
+/// Reads per-index failures from their durable form.
 pub(crate) fn read_index_failures(form: Option<pb::IndexFailures>) -> IndexFailures {
     form.map(|form| IndexFailures { failed: form.failed.into(), counts: form.counts.into() })
         .unwrap_or_default()

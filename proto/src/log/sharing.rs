@@ -1,5 +1,5 @@
-//! What objects have in common: a million jobs of one template have one text and one spec. A snapshot writes each once
-//! and names it by number; an object that stands alone has everything inline.
+//! Deduplication: a million jobs of one template share one text and one spec. A snapshot writes each once and
+//! references it by number; a standalone object has everything inline.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use super::FieldError;
 use super::durable::{Durable, value};
 use super::pb::{self, shared_job_spec, text};
 
-/// Where the texts and specs of written objects go.
+/// Stores the texts and specs of objects being written.
 pub(super) trait Share {
     /// The form of a text.
     fn text(&mut self, text: &Arc<str>) -> pb::Text;
@@ -18,7 +18,7 @@ pub(super) trait Share {
     fn spec(&mut self, spec: &Arc<JobSpec>) -> pb::SharedJobSpec;
 }
 
-/// Where the texts and specs of read objects come from.
+/// Resolves the shared texts and specs of objects being read.
 pub(super) trait Shared {
     /// The text of this number.
     fn text(&self, number: u32) -> Option<Arc<str>>;
@@ -26,7 +26,7 @@ pub(super) trait Shared {
     /// The spec of this number.
     fn spec(&self, number: u32) -> Option<Arc<JobSpec>>;
 
-    /// The text of a field.
+    /// Reads a text field, inline or shared.
     fn read_text(&self, field: &str, form: Option<pb::Text>) -> Result<Arc<str>, FieldError> {
         match form.and_then(|form| form.text).ok_or_else(|| FieldError::missing(field))? {
             text::Text::Inline(text) => Ok(text.into()),
@@ -34,7 +34,7 @@ pub(super) trait Shared {
         }
     }
 
-    /// The spec of a field.
+    /// Reads a spec field, inline or shared.
     fn read_spec(&self, field: &str, form: Option<pb::SharedJobSpec>) -> Result<Arc<JobSpec>, FieldError> {
         match form.and_then(|form| form.spec).ok_or_else(|| FieldError::missing(field))? {
             shared_job_spec::Spec::Inline(spec) => value(field, spec),

@@ -100,7 +100,7 @@ impl Durable for Transfer {
     }
 }
 
-/// Copies of a dataset by member.
+/// Converts a dataset's copies to their durable form.
 pub(super) fn copies_form(copies: &BTreeMap<MemberName, DataCopy>) -> Vec<pb::MemberCopy> {
     let form = |(member, copy): (&MemberName, &DataCopy)| pb::MemberCopy {
         member: member.form(),
@@ -109,18 +109,18 @@ pub(super) fn copies_form(copies: &BTreeMap<MemberName, DataCopy>) -> Vec<pb::Me
     copies.iter().map(form).collect()
 }
 
-/// Back from their form.
+/// Reads a dataset's copies from their durable form.
 pub(super) fn read_copies(form: Vec<pb::MemberCopy>) -> Result<BTreeMap<MemberName, DataCopy>, FieldError> {
     let read = |one: pb::MemberCopy| Ok((value("member", one.member)?, message("copy", one.copy)?));
     form.into_iter().map(read).collect::<Result<_, FieldError>>().map_err(|e| e.inside("copies"))
 }
 
-/// Messages of the agent stream that are the same as the log's.
+/// Converts values to their durable forms, which the agent stream reuses.
 pub(crate) fn forms<T: Durable>(all: &[T]) -> Vec<T::Form> {
     all.iter().map(T::form).collect()
 }
 
-/// Back from such messages.
+/// Reads values from durable forms received on the agent stream.
 pub(crate) fn read_forms<T: Durable>(forms: Vec<T::Form>) -> Result<Vec<T>, FieldError> {
     Vec::read(forms)
 }

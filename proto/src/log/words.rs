@@ -1,4 +1,4 @@
-//! Words that all groups use: ids, keys, amounts, places, labels and what selects by them.
+//! Durable forms of the basic types: IDs, keys, amounts, locations, labels and selectors.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,7 +36,7 @@ impl Durable for BTreeMap<Arc<str>, Arc<str>> {
         self.iter().map(|(key, value)| pb::Label { key: key.form(), value: value.form() }).collect()
     }
 
-    /// Another order, or a key that is there twice, would be another encoding of the same labels.
+    /// Requires sorted, unique keys, so that labels have only one encoding.
     fn read(form: Vec<pb::Label>) -> Result<Self, FieldError> {
         if let Some(i) = (1..form.len()).find(|&i| form[i - 1].key >= form[i].key) {
             let problem = format!("{:?} must not stand after {:?}", form[i].key, form[i - 1].key);

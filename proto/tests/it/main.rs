@@ -1,3 +1,3 @@
-//! What the formats promise, from outside the crate.
+//! Tests of the formats' guarantees through the public API.
 
 mod log;

@@ -1,4 +1,4 @@
-//! Why a stream is not a snapshot.
+//! Errors from reading a snapshot.
 
 use std::io;
 
@@ -6,19 +6,17 @@ use muster_model::Key;
 
 use crate::log::DecodeError;
 
-/// Why a stream is not a snapshot. Records count from 0, the header.
+/// The reason that a snapshot cannot be read. Records are numbered from 0, the header.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
     /// The stream could not be read.
     #[error("cannot read record {record} of the snapshot")]
     Read {
-        /// The record.
         record: u64,
-        /// Why.
         #[source]
         source: io::Error,
     },
-    /// Something else than a snapshot.
+    /// The magic bytes are missing.
     #[error("not a snapshot: it does not begin with MUSTER-S")]
     NotASnapshot,
     /// Written by another version.
@@ -27,65 +25,60 @@ pub enum SnapshotError {
         known = super::SNAPSHOT_VERSION
     )]
     UnknownVersion {
-        /// The version it says.
+        /// The snapshot's version.
         found: u32,
     },
-    /// It ends too early.
+    /// The stream ends too early.
     #[error("the snapshot is truncated at record {record}: fetch it again")]
     Truncated {
-        /// The record that is not whole, or not there.
+        /// The incomplete or missing record.
         record: u64,
     },
     /// Bytes of a record changed.
     #[error("record {record} of the snapshot is damaged: its checksum differs")]
     Checksum {
-        /// The record.
+        /// Index of the corrupt record.
         record: u64,
     },
     /// A record is larger than any that is written: its length is damaged.
     #[error("record {record} of the snapshot is damaged: {length} bytes are more than a record may have")]
     TooLong {
-        /// The record.
         record: u64,
-        /// What it says.
+        /// The length that the record declares.
         length: u32,
     },
-    /// A record is whole, but not what this version can take.
+    /// A record is intact, but this version cannot decode it.
     #[error("record {record} of the snapshot cannot be taken")]
     Record {
-        /// The record.
         record: u64,
-        /// Why.
         #[source]
         source: DecodeError,
     },
-    /// A record stands where another one must be.
+    /// A record has the wrong type for its position.
     #[error("record {record} of the snapshot is {found}, where {expected} must be")]
     Misplaced {
-        /// The record.
         record: u64,
-        /// What it is.
+        /// The actual record type.
         found: &'static str,
-        /// What must be there.
+        /// The expected record type.
         expected: &'static str,
     },
-    /// An object is not behind the one before it.
+    /// An object's key is not greater than the previous one.
     #[error("record {record} of the snapshot, {key}, is out of order")]
     OutOfOrder {
-        /// The record.
         record: u64,
-        /// The object.
+        /// Key of the misplaced object.
         key: Key,
     },
-    /// Objects are missing, or more than there were.
+    /// The number of objects does not match the end record.
     #[error("the snapshot has {found} objects, and says that it has {expected}")]
     ObjectCount {
-        /// As the end says.
+        /// The count in the end record.
         expected: u64,
-        /// As read.
+        /// The number of objects read.
         found: u64,
     },
-    /// Records are missing, or stand elsewhere.
+    /// Records are missing or reordered.
     #[error("the snapshot is damaged: the checksum of all records differs")]
     WholeChecksum,
     /// Something follows the end.

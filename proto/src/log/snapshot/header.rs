@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use muster_model::{Revision, TimeMs, Uid};
 
-/// All of a state that is not an object.
+/// The parts of the state that are not objects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Header {
     /// The last revision.
@@ -15,30 +15,30 @@ pub struct Header {
     pub generation: u16,
     /// Audit records so far.
     pub audit_sequence: u64,
-    /// Hash of the last one.
+    /// Hash of the last audit record.
     pub audit_hash: [u8; 32],
-    /// Namespaces whose objects go.
+    /// Namespaces whose objects are being deleted.
     pub garbage_namespaces: Vec<Arc<str>>,
-    /// Owners whose dependents go.
+    /// Owners whose dependents are being deleted.
     pub garbage_dependents: Vec<Uid>,
-    /// Owners whose dependents stay without them.
+    /// Owners whose dependents are being orphaned.
     pub garbage_orphans: Vec<Uid>,
-    /// The state's digest, to be found again after a restore.
+    /// The state's digest, which a restore must reproduce.
     pub digest: u128,
-    /// Where the ledger ends; `None`: nothing was booked yet.
+    /// Head of the ledger; `None` before the first booking.
     pub ledger: Option<LedgerHead>,
-    /// What every replica that votes can do.
+    /// The feature level that all voters support.
     pub feature_level: u32,
-    /// Whether it comes from a backup, and nothing was applied to it since.
+    /// Whether the state comes from a backup and no entry has been applied since.
     pub restored: bool,
 }
 
-/// Where the ledger ends.
+/// The head of the ledger's hash chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LedgerHead {
     /// Bookings so far.
     pub sequence: u64,
-    /// Hash of the last one.
+    /// Hash of the last booking.
     pub hash: [u8; 32],
 }
 

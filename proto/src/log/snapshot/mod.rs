@@ -5,9 +5,9 @@
 //!                       each record: length, crc32c, payload
 //! ```
 //!
-//! Written and read record by record, so that neither side holds a second copy of the state. Texts and job specs that
-//! objects have in common are there once. Each record has its own checksum, so that no damaged byte is decoded; the end
-//! has the number of objects and a checksum of everything, so that no record can be missing or stand elsewhere.
+//! Snapshots are written and read record by record, so neither side holds a second copy of the state. Shared texts and
+//! job specs are stored once. Each record has a checksum, so no corrupt byte is decoded; the end record has the object
+//! count and an overall checksum, which reveal missing or reordered records.
 
 mod error;
 mod header;
@@ -25,6 +25,6 @@ pub const SNAPSHOT_VERSION: u32 = 1;
 /// The first bytes of every snapshot.
 const MAGIC: [u8; 8] = *b"MUSTER-S";
 
-/// The most bytes of a record's payload. Far above what an object may be; below what a reader should hold of a file
-/// whose length field is damaged.
+/// Maximum payload size of a record. Far above the object size limit, but it bounds a reader's memory if a length field
+/// is corrupt.
 const MAX_RECORD_BYTES: u32 = 64 << 20;

@@ -13,8 +13,8 @@ use crate::log::pb::{self, record::Record};
 use crate::log::sharing::Shared;
 use crate::log::{DecodeError, FieldError};
 
-/// Reads a snapshot: an iterator over its objects, in key order. After the last object it checks the end; only a stream
-/// that ended in `None` without an error was whole.
+/// Iterates over a snapshot's objects in key order, then verifies the end record. The snapshot is intact only if
+/// iteration reaches `None` without an error.
 #[derive(Debug)]
 pub struct SnapshotReader<R: Read> {
     input: Input<R>,
@@ -29,7 +29,7 @@ impl<R: Read> SnapshotReader<R> {
     /// Opens a snapshot and reads its header. `reader` need not be buffered.
     ///
     /// # Errors
-    /// It is not a snapshot, of another version, or damaged up to here.
+    /// Fails if the stream is not a snapshot, has another version, or has a corrupt header.
     pub fn open(reader: R) -> Result<Self, SnapshotError> {
         let mut input = Input { reader: BufReader::new(reader), crc32c: 0, next: 0 };
         if input.array()? != MAGIC {
@@ -46,7 +46,7 @@ impl<R: Read> SnapshotReader<R> {
         Ok(SnapshotReader { input, header, shares: Shares::default(), last: None, objects: 0, over: false })
     }
 
-    /// What the state holds besides objects.
+    /// Returns the parts of the state that are not objects.
     pub fn header(&self) -> &Header {
         &self.header
     }
@@ -55,7 +55,7 @@ impl<R: Read> SnapshotReader<R> {
     /// what `restore` made of them is dropped.
     ///
     /// # Errors
-    /// Why the snapshot is not whole.
+    /// Fails if the snapshot is unreadable, incomplete or corrupt.
     pub fn read_all<T>(
         mut self,
         restore: impl FnOnce(&Header, &mut dyn Iterator<Item = Object>) -> T,
@@ -65,13 +65,13 @@ impl<R: Read> SnapshotReader<R> {
         let mut objects =
             self.by_ref().map_while(|object| object.map_err(|error| failure = Some(error)).ok());
         let made = restore(&header, &mut objects);
-        // `restore` may have stopped early; what it left must be whole too.
+        // `restore` may have stopped early; verify the rest too.
         objects.by_ref().for_each(drop);
         drop(objects);
         failure.map_or(Ok(made), Err)
     }
 
-    /// The next object; `None` after an end that fits.
+    /// Reads the next object; `None` after a valid end record.
     fn object(&mut self) -> Result<Option<Object>, SnapshotError> {
         loop {
             let crc32c = self.input.crc32c;
@@ -127,15 +127,15 @@ impl<R: Read> Iterator for SnapshotReader<R> {
 
 impl<R: Read> std::iter::FusedIterator for SnapshotReader<R> {}
 
-/// Reads a whole snapshot, objects in key order. [`SnapshotReader::read_all`] needs no room for all of them.
+/// Reads a whole snapshot, with objects in key order. [`SnapshotReader::read_all`] avoids collecting them.
 ///
 /// # Errors
-/// Why it is not a snapshot, or not whole.
+/// Fails if the stream is not a complete, valid snapshot.
 pub fn read_snapshot(reader: impl Read) -> Result<(Header, Vec<Object>), SnapshotError> {
     SnapshotReader::open(reader)?.read_all(|header, objects| (header.clone(), objects.collect()))
 }
 
-/// Takes records out of their frames and sums all bytes up.
+/// Reads framed records and keeps a running checksum.
 #[derive(Debug)]
 struct Input<R: Read> {
     reader: BufReader<R>,
@@ -144,7 +144,7 @@ struct Input<R: Read> {
 }
 
 impl<R: Read> Input<R> {
-    /// The next record, if it is whole.
+    /// Reads and verifies the next record.
     fn record(&mut self) -> Result<Record, SnapshotError> {
         let length_bytes = self.array()?;
         let length = u32::from_le_bytes(length_bytes);
@@ -162,7 +162,7 @@ impl<R: Read> Input<R> {
         record.map_err(|source| SnapshotError::Record { record: self.current(), source })
     }
 
-    /// Grows with what is there, not with what a damaged length says.
+    /// Reads a payload without preallocating, because `length` may be corrupt.
     fn payload(&mut self, length: u32) -> Result<Vec<u8>, SnapshotError> {
         let mut payload = Vec::new();
         let read = (&mut self.reader).take(u64::from(length)).read_to_end(&mut payload);

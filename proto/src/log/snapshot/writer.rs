@@ -14,10 +14,10 @@ use crate::log::objects::object_form;
 use crate::log::pb::{self, record::Record, shared_job_spec, text};
 use crate::log::sharing::{Inline, Share, inline_text};
 
-/// Texts shorter than this stand in each object: a record of their own would save nothing.
+/// Shorter texts are stored inline, because a separate record would save nothing.
 const MIN_SHARED_TEXT_BYTES: usize = 64;
-/// Writer and reader hold all shared texts and specs. Beyond these limits new ones stand in their objects, so that archived jobs
-/// do not return to memory.
+/// Writer and reader hold all shared texts and specs. Beyond these limits new ones are stored inline, so that archived
+/// jobs do not return to memory.
 const MAX_SHARED_TEXT_BYTES: usize = 64 << 20;
 const MAX_SHARED_SPECS: usize = 1 << 16;
 
@@ -35,7 +35,7 @@ impl<W: Write> SnapshotWriter<W> {
     /// Begins a snapshot. `writer` need not be buffered.
     ///
     /// # Errors
-    /// Those of `writer`.
+    /// Fails if `writer` fails.
     pub fn begin(writer: W, header: &Header) -> io::Result<Self> {
         let mut output = Output { writer: BufWriter::new(writer), crc32c: 0, buffer: Vec::new() };
         output.write(&MAGIC)?;
@@ -47,10 +47,10 @@ impl<W: Write> SnapshotWriter<W> {
     /// Writes the next object.
     ///
     /// # Errors
-    /// Those of the writer; `InvalidInput` if the object is larger than a record may be.
+    /// Fails if the writer fails, or with `InvalidInput` if the object exceeds the record size limit.
     ///
     /// # Panics
-    /// If its key is not behind the last one's: no reader would take the snapshot.
+    /// Panics if the key is not greater than the previous one, since readers would reject the snapshot.
     pub fn object(&mut self, object: &Object) -> io::Result<()> {
         let last = self.last.replace(object.key.clone());
         assert!(last.is_none_or(|last| last < object.key), "objects come in key order");
@@ -65,7 +65,7 @@ impl<W: Write> SnapshotWriter<W> {
     /// Writes the end, flushes, and gives the writer back.
     ///
     /// # Errors
-    /// Those of the writer.
+    /// Fails if the writer fails.
     pub fn finish(mut self) -> io::Result<W> {
         let end = pb::End { objects: self.objects, crc32c: self.output.crc32c };
         self.output.record(Record::End(end))?;
@@ -76,7 +76,7 @@ impl<W: Write> SnapshotWriter<W> {
 /// Writes a whole snapshot. `objects` come in key order.
 ///
 /// # Errors
-/// Those of `writer`; `InvalidInput` if an object is larger than a record may be.
+/// Fails if `writer` fails, or with `InvalidInput` if an object exceeds the record size limit.
 pub fn write_snapshot(
     writer: impl Write,
     header: &Header,
@@ -87,7 +87,7 @@ pub fn write_snapshot(
     snapshot.finish().map(drop)
 }
 
-/// Frames records and sums all bytes up.
+/// Writes framed records and keeps a running checksum.
 #[derive(Debug)]
 struct Output<W: Write> {
     writer: BufWriter<W>,
@@ -121,8 +121,8 @@ impl<W: Write> Output<W> {
     }
 }
 
-/// The texts and specs that were written so far, by number. By content, not by address, so that the bytes depend on
-/// nothing but the state.
+/// Numbers of the texts and specs written so far. Keyed by content, not address, so that the bytes depend only on the
+/// state.
 #[derive(Debug, Default)]
 struct Shares {
     texts: HashMap<Arc<str>, u32>,

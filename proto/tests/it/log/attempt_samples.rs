@@ -1,4 +1,4 @@
-//! Samples of what members say of attempts, for the golden files.
+//! Samples of attempt reports, for the golden files.
 
 use muster_model::*;
 
@@ -22,7 +22,7 @@ pub fn waiting_job() -> Job {
     job
 }
 
-/// What came with the exchange of closed places.
+/// Returns the commands that report and exchange claims on cordoned Nodes.
 pub fn closed() -> [(&'static str, Command); 2] {
     let mut reports = reports();
     reports.truncate(1);

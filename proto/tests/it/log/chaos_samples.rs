@@ -45,12 +45,11 @@ pub fn fault() -> Fault {
     }
 }
 
-/// The lever.
+/// Returns a sample of the switch that stops all chaos.
 pub fn stop() -> ChaosStop {
     ChaosStop { by: Principal::new("ada"), at: at(9) }
 }
 
-/// What a game day does.
 pub fn day_spec() -> GameDaySpec {
     let selector = Selector(vec![Requirement::In("site".into(), vec!["a".into()])]);
     let fault = |kind, targets| GameDayFault {

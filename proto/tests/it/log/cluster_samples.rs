@@ -45,13 +45,13 @@ pub fn drifting() -> Cluster {
     Cluster { status: ClusterStatus { clock_drift, ..cluster().status }, spec: cluster_spec() }
 }
 
-/// After a restore from a backup.
+/// Returns a member that is awaited after a restore from a backup.
 pub fn awaited() -> Cluster {
     let awaited = Awaited(Some(at(70)));
     Cluster { status: ClusterStatus { awaited, ..cluster().status }, spec: cluster_spec() }
 }
 
-/// Drained with deadlines, and out of reach of its own cluster.
+/// Returns a member that has drain deadlines and cannot reach its cluster.
 pub fn troubled() -> Cluster {
     let deadline = |owner: &str, seconds| DrainDeadline { owner: owner.into(), at: at(seconds) };
     let drain_deadlines = DrainDeadlines(vec![deadline("petra", 80), deadline("upgrade", 70)]);
@@ -61,7 +61,7 @@ pub fn troubled() -> Cluster {
     Cluster { status, spec: cluster_spec() }
 }
 
-/// One whose pods cannot read datasets.
+/// Returns a member whose pods cannot read datasets.
 pub fn without_data() -> Cluster {
     let data_refusal = DataRefusal("no volume".into());
     Cluster { status: ClusterStatus { data_refusal, ..cluster().status }, spec: cluster_spec() }

@@ -1,8 +1,8 @@
 //! The bytes of the format, kept in files. A log that was written by a released version must be readable for good, so a
 //! change of these bytes is a change of the format: see the rules in `proto/log/v1/common.proto`.
 //!
-//! A golden file is the value as text in lines that begin with `#`, and its bytes as hex digits. `MUSTER_BLESS=1` writes
-//! all files anew.
+//! A golden file has the value as text in lines that begin with `#`, and its bytes in hex. `MUSTER_BLESS=1` rewrites
+//! all files.
 
 use std::collections::BTreeSet;
 use std::fmt::{Debug, Write};
@@ -17,7 +17,7 @@ use super::{samples, schema, snapshots};
 /// The file that holds the schema, not a value.
 pub const SCHEMA: &str = "schema.txt";
 
-/// A golden file as it has to be.
+/// The expected content of a golden file.
 struct Golden {
     file: String,
     bytes: Vec<u8>,
@@ -126,7 +126,7 @@ fn files() -> BTreeSet<String> {
     fs::read_dir(folder()).unwrap().map(name).collect()
 }
 
-/// Writes all files anew, once for all tests, if the caller asks for it.
+/// Rewrites all golden files, once for all tests, if `MUSTER_BLESS` is set.
 pub fn bless_if_asked() {
     static BLESSED: Once = Once::new();
     BLESSED.call_once(|| {

@@ -1,4 +1,4 @@
-//! What sample jobs need, without and with rules.
+//! Sample job specs, with and without rules.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The durable format: every value comes back, its bytes do not change, and nothing else is taken.
+//! The durable format: every value survives a round trip, its bytes are stable, and other input is rejected.
 
 mod attempt_samples;
 mod burst_samples;

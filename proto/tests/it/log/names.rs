@@ -2,7 +2,7 @@
 
 use muster_model::*;
 
-/// Of a command.
+/// Returns the golden file name of a command.
 pub fn command_name(command: &Command) -> &'static str {
     match command {
         Command::Tick => "tick",
@@ -41,7 +41,7 @@ pub fn command_name(command: &Command) -> &'static str {
     }
 }
 
-/// Of a spec.
+/// Returns the golden file name of a spec.
 pub fn spec_name(spec: &Spec) -> &'static str {
     match spec {
         Spec::Opaque => "opaque",
@@ -58,7 +58,7 @@ pub fn spec_name(spec: &Spec) -> &'static str {
     }
 }
 
-/// Of a status.
+/// Returns the golden file name of a status.
 pub fn status_name(status: &Status) -> &'static str {
     match status {
         Status::Opaque => "opaque",

@@ -1,4 +1,4 @@
-//! Every value comes back, and no bytes make a decoder panic.
+//! Every value survives a round trip, and no input makes a decoder panic.
 
 use muster_proto::log::{decode_entry, decode_object, encode_entry, encode_object};
 use proptest::prelude::*;
@@ -38,7 +38,7 @@ proptest! {
     }
 }
 
-/// What is taken is a value like any other: it comes back from its own bytes.
+/// Any value that decodes must also survive a round trip.
 fn check_bytes(bytes: &[u8]) -> Result<(), TestCaseError> {
     if let Ok(entry) = decode_entry(bytes) {
         prop_assert_eq!(decode_entry(&encode_entry(&entry)), Ok(entry));

@@ -18,7 +18,7 @@ use super::names::{command_name, spec_name, status_name};
 use super::samples_books::{denials, price_book};
 use super::transfer_samples;
 
-/// The time of all samples, and times after it.
+/// Returns the samples' base time plus `seconds`.
 pub fn at(seconds: u64) -> TimeMs {
     TimeMs(1_795_171_445_000 + seconds * 1000)
 }
@@ -96,7 +96,7 @@ pub fn entries() -> Vec<(String, Entry)> {
     all.into_iter().map(|(name, command)| (name, Entry { time: at(0), command })).collect()
 }
 
-/// What came with the labels of Nodes.
+/// Returns the commands that use Node labels.
 fn labelled() -> [(&'static str, Command); 2] {
     let Adopt { capacity, .. } = adopt();
     let label = |key: &str, value: &str, nodes: &str| NodeLabel {
@@ -140,7 +140,7 @@ pub fn objects() -> Vec<(String, Object)> {
     jobs.chain(others).chain(transfers).chain(later).map(object).collect()
 }
 
-/// One of each; that of `Put` replaces, and [`specs`] has those that create.
+/// Returns one sample per command. The `Put` is a replace; [`specs`] supplies the creates.
 fn commands() -> Vec<Command> {
     let member = MemberName::new("aws-use1-spot");
     let principal = Principal::new("ada");

@@ -1,4 +1,4 @@
-//! Samples of prices, and of what goes into the audit chain.
+//! Samples of prices and of audited actions.
 
 use muster_model::*;
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::{golden, samples};
 
-/// What a line of a `.proto` file opens.
+/// A block that a line of a `.proto` file opens.
 enum Scope {
     /// A message or an enum: part of the path.
     Named(String),
@@ -37,18 +37,18 @@ fn every_command_and_status_has_a_golden_file() {
         schema().lines().filter(is_variant).count()
     };
     let variants = |message: &str| variants_below(message, u32::MAX);
-    // Further forms of commands and statuses that have one already.
+    // The `carried-` samples are extra variants of commands and statuses that are already covered.
     let is_first = |name: &String| !name.starts_with("carried-");
     let entries: Vec<_> = samples::entries().into_iter().map(|(name, _)| name).filter(is_first).collect();
     let specs = entries.iter().filter(|name| name.starts_with("put-")).count();
-    // What is done to a burst pool is one command of several forms.
+    // All burst pool operations are variants of one command.
     let bursts = entries.iter().filter(|name| name.starts_with("burst-")).count();
     let commands = entries.len() - specs - bursts + 1;
     assert_eq!((commands, specs), (variants("Entry."), variants("Spec.")));
     let objects: Vec<_> = samples::objects().into_iter().map(|(name, _)| name).filter(is_first).collect();
     let jobs = objects.iter().filter(|name| name.starts_with("job-")).count();
-    // All phases of a job are one status; an active one may be granted, accepted or running, a finished one may have failed, and
-    // one has rules and one child jobs. Numbers of a job from 100 are fields.
+    // All job phases share one status. Five job samples are extra: two more active states, a failure, one with rules
+    // and one with child jobs. Job field numbers from 100 are not phases.
     assert_eq!((objects.len() - jobs + 1, jobs - 5), (variants("Object."), variants_below("Job.", 100)));
 }
 

@@ -1,4 +1,4 @@
-//! Snapshots: they come back whole, and a damaged one is found.
+//! Snapshots survive a round trip, and corruption is detected.
 
 use std::io::{self, Read, Write};
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use prost::Message;
 
 use super::{samples, strategies};
 
-/// Where the first record begins.
+/// Offset of the first record.
 const RECORDS_AT: usize = 12;
 
 pub fn write<'a>(header: &Header, objects: impl IntoIterator<Item = &'a Object>) -> Vec<u8> {
@@ -63,7 +63,7 @@ fn framed(record: pb::record::Record) -> Vec<u8> {
     [&length[..], &crc32c.to_le_bytes(), &payload].concat()
 }
 
-/// What a person reads of an error, its source included.
+/// Formats an error with its source.
 fn told(error: &SnapshotError) -> String {
     std::error::Error::source(error).map_or(error.to_string(), |source| format!("{error}: {source}"))
 }
@@ -128,7 +128,7 @@ fn every_flipped_bit_is_found() {
     }
 }
 
-/// Whole records, but not the ones that were written.
+/// Each record is intact, but the sequence is wrong.
 #[test]
 fn a_missing_doubled_or_moved_record_is_found() {
     let snapshot = sample();
@@ -183,7 +183,7 @@ fn an_error_says_what_is_wrong() {
     );
 }
 
-/// Records that are whole and hold something that this version cannot take.
+/// The records are intact, but their content is invalid for this version.
 #[test]
 fn an_error_names_the_record_and_the_field() {
     let snapshot = sample();
@@ -208,7 +208,7 @@ fn an_error_names_the_record_and_the_field() {
     );
 }
 
-/// Not even if the end is made to fit.
+/// The order is checked independently of the end record.
 #[test]
 fn objects_out_of_order_are_not_read() {
     let snapshot = sample();
@@ -239,7 +239,7 @@ fn an_unknown_record_is_refused() {
     }
 }
 
-/// A snapshot grows by what differs, and what was one text or one spec is one again.
+/// A snapshot stores shared texts and specs once, and they are shared again after reading.
 #[test]
 fn jobs_of_one_template_share_it() {
     let (_, template) = samples::objects().into_iter().find(|(name, _)| name == "job-queued").unwrap();
@@ -268,7 +268,7 @@ fn objects_out_of_order_are_not_written() {
     write(&samples::header(), objects.iter().rev());
 }
 
-/// No reader would take it: the one who writes must hear of it.
+/// Readers would reject the record, so the writer must report an error.
 #[test]
 fn an_object_that_no_record_holds_is_not_written() {
     let mut object = sample_objects().remove(0);
@@ -286,7 +286,7 @@ fn a_full_disk_is_reported() {
     }
 }
 
-/// Takes so many bytes.
+/// A writer that is full after `room` bytes.
 #[derive(Debug)]
 struct Disk {
     room: usize,
@@ -311,7 +311,7 @@ fn a_failed_read_is_no_truncation() {
     assert_eq!(told(&error), "cannot read record 0 of the snapshot: unplugged");
 }
 
-/// Cannot be read.
+/// A reader that always fails.
 struct Broken;
 
 impl Read for Broken {
@@ -320,7 +320,7 @@ impl Read for Broken {
     }
 }
 
-/// Damage behind what `restore` looked at is found too.
+/// Corruption after the objects that `restore` consumed is detected too.
 #[test]
 fn what_is_restored_early_is_dropped_if_the_rest_is_damaged() {
     let snapshot = sample();

@@ -29,7 +29,7 @@ fn copy(missing_bytes: u64) -> DataCopy {
     }
 }
 
-/// A spec that members carry.
+/// Returns the spec of a dataset that members transfer.
 pub fn spec() -> DatasetSpec {
     DatasetSpec {
         version: "2026-05".into(),
@@ -76,7 +76,7 @@ fn progress() -> TransferProgress {
     TransferProgress { missing_bytes: 1 << 29, fetched_bytes: 5 << 29, refetched_chunks: 2 }
 }
 
-/// What a member tells.
+/// Returns a member's report on its copies and transfers.
 pub fn report() -> ReportData {
     let transfer = Key::transfer("team-a", "corpus", "aws-use1-spot");
     let news =

@@ -1,5 +1,5 @@
-//! What a newer version may write, and what no version writes: refused, with the field's name; a command that may be
-//! ignored is a tick.
+//! Input from a newer version and invalid input are rejected with the field's name. An unknown but ignorable command
+//! becomes a tick.
 
 use expect_test::{Expect, expect};
 use muster_model::{Command, Entry, TimeMs};
@@ -53,7 +53,7 @@ fn a_higher_feature_level_stops_the_replica_unless_flagged() {
     assert_eq!(decode_entry(&form.encode_to_vec()), ticked());
 }
 
-/// Whatever the envelope says: who takes it would write entries that this version cannot read.
+/// This holds regardless of the envelope: after the raise, others would write entries that this version cannot read.
 #[test]
 fn a_level_that_this_version_does_not_have_is_never_raised() {
     let raise = |level| envelope(Some(entry::Command::RaiseFeatureLevel(pb::RaiseFeatureLevel { level })));
@@ -97,7 +97,7 @@ fn an_unknown_field_of_an_object_is_refused() {
     assert_eq!(decode_object(&bytes), Err(DecodeError::UnknownContent { excess_bytes: 5 }));
 }
 
-/// Changes the form of a sample entry and compares what the decoder says of it.
+/// Mutates the form of a sample entry and checks the decoder's error.
 fn check(name: &str, change: impl Fn(&mut entry::Command), expect: &Expect) {
     let (_, entry) = samples::entries().into_iter().find(|(n, _)| n == name).unwrap();
     let mut form = pb::Entry::decode(&*encode_entry(&entry)).unwrap();
@@ -105,7 +105,7 @@ fn check(name: &str, change: impl Fn(&mut entry::Command), expect: &Expect) {
     expect.assert_eq(&decode_entry(&form.encode_to_vec()).unwrap_err().to_string());
 }
 
-/// Changes the form of a sample object and compares what the decoder says of it.
+/// Mutates the form of a sample object and checks the decoder's error.
 fn check_object(name: &str, change: impl Fn(&mut pb::Object), expect: &Expect) {
     let (_, object) = samples::objects().into_iter().find(|(n, _)| n == name).unwrap();
     let mut form = pb::Object::decode(&*muster_proto::log::encode_object(&object)).unwrap();

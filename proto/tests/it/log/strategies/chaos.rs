@@ -1,4 +1,4 @@
-//! Faults on purpose, and game days.
+//! Strategies for injected faults and game days.
 
 use std::sync::Arc;
 

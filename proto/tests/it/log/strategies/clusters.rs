@@ -96,7 +96,7 @@ pub fn node_labels() -> Of<NodeLabels> {
     vec(label, 0..3).prop_map(|labels| NodeLabels(std::sync::Arc::new(labels))).boxed()
 }
 
-/// Nodes whose shapes are there.
+/// Generates Nodes with valid shape indexes.
 pub fn nodes() -> Of<Nodes> {
     let free = |shapes: Vec<NodeShape>| {
         let shape = 0..shapes.len().max(1) as u16;

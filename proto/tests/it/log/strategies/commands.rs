@@ -50,7 +50,7 @@ pub fn command() -> Of<Command> {
     .boxed()
 }
 
-/// What is said of attempts.
+/// Generates commands that report or fence attempts.
 pub fn of_attempts() -> Of<Command> {
     let reason = one_of![FenceReason::DeadlinePassed, FenceReason::DuplicateOk, FenceReason::NotAccepted];
     prop_oneof![

@@ -1,4 +1,4 @@
-//! Words that all groups use.
+//! Strategies for the basic types.
 
 use std::sync::Arc;
 
