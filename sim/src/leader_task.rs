@@ -53,19 +53,36 @@ pub enum TaskInput {
     /// A read or proposal of the leader finished.
     Ended(Ended),
     /// A member opened a stream.
-    Open { stream: u64, member: MemberName, certificate_from: TimeMs },
+    Open {
+        stream: u64,
+        member: MemberName,
+        certificate_from: TimeMs,
+    },
     /// A member sent a message.
-    From { stream: u64, message: ToHub },
+    From {
+        stream: u64,
+        message: ToHub,
+    },
     /// A stream is gone.
-    Closed { stream: u64 },
+    Closed {
+        stream: u64,
+    },
     Tick,
 }
 
 /// The result of a leader's read or proposal.
 pub enum Ended {
     /// A ReadIndex round finished.
-    Read { term: u64, round: RoundId, index: u64 },
-    Proposal { term: u64, id: ProposalId, outcome: Outcome },
+    Read {
+        term: u64,
+        round: RoundId,
+        index: u64,
+    },
+    Proposal {
+        term: u64,
+        id: ProposalId,
+        outcome: Outcome,
+    },
 }
 
 impl LeaderTask {

@@ -65,9 +65,13 @@ pub enum Down {
     /// The leader accepted the stream.
     Accepted,
     /// This replica does not lead; `hint` names the presumed leader.
-    Refused { hint: Option<usize> },
+    Refused {
+        hint: Option<usize>,
+    },
     /// The certificate has expired and is replaced by one issued at `from`.
-    Renewed { from: TimeMs },
+    Renewed {
+        from: TimeMs,
+    },
     Message(ToMember),
     /// Orders for the member's fault host.
     Faults(Vec<FaultOrder>),

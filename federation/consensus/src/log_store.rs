@@ -98,9 +98,7 @@ pub enum StoreError {
     },
     /// The folder is not that of a replica.
     #[error("{folder}: holds no log; name the data folder of a replica (`dataDir` in up.json)")]
-    NoLog {
-        folder: String,
-    },
+    NoLog { folder: String },
     /// The store holds a log already.
     #[error("there is a log of {owner} already; move it away first")]
     NotFresh {
@@ -118,9 +116,7 @@ pub enum StoreError {
     },
     /// Another process has the folder open.
     #[error("{file}: is in use by another process; stop that one first")]
-    InUse {
-        file: String,
-    },
+    InUse { file: String },
     /// A newer version wrote the file.
     #[error("{file}: has format {found}, this version knows up to {known}; use the newer version")]
     UnknownFormat {
@@ -132,9 +128,7 @@ pub enum StoreError {
     },
     /// An earlier error was final.
     #[error("{file}: not used any more after an earlier error; restart this replica")]
-    Stopped {
-        file: String,
-    },
+    Stopped { file: String },
 }
 
 impl StoreError {

@@ -37,23 +37,13 @@ pub enum Input {
         certificate_from: TimeMs,
     },
     /// A message arrived.
-    FromMember {
-        session: SessionId,
-        message: ToHub,
-    },
+    FromMember { session: SessionId, message: ToHub },
     /// A stream is gone.
-    SessionClosed {
-        session: SessionId,
-    },
+    SessionClosed { session: SessionId },
     /// This replica was leader when the round began or later, and the state given last has reached its read index.
-    ReadDone {
-        round: RoundId,
-    },
+    ReadDone { round: RoundId },
     /// A proposal has finished.
-    ProposalDone {
-        id: ProposalId,
-        outcome: Outcome,
-    },
+    ProposalDone { id: ProposalId, outcome: Outcome },
     /// Facts for game days, sent by the edge about once a second.
     ChaosFacts(ChaosFacts),
     /// Time passed. At least ten times a second.
@@ -73,19 +63,11 @@ pub enum Outcome {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Put this into the log; answer with [`Input::ProposalDone`].
-    Propose {
-        id: ProposalId,
-        command: Command,
-    },
+    Propose { id: ProposalId, command: Command },
     /// Begin a ReadIndex round; answer with [`Input::ReadDone`], or not at all.
-    StartRead {
-        round: RoundId,
-    },
+    StartRead { round: RoundId },
     /// Send a message.
-    Send {
-        session: SessionId,
-        message: ToMember,
-    },
+    Send { session: SessionId, message: ToMember },
     /// Send the member the reason and close the stream.
     Close {
         session: SessionId,

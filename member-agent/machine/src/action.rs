@@ -36,14 +36,10 @@ pub enum Action {
         reason: PodStop,
     },
     /// Ask whether the backend can start a newly assigned attempt now. Repeated until `MayAccept` arrives.
-    AskToAccept {
-        epoch: Epoch,
-    },
+    AskToAccept { epoch: Epoch },
     /// Ask whether the pods of an attempt that the hub is moving may be evicted. Repeated until `MayMove` arrives; the
     /// attempt keeps running meanwhile.
-    AskToMove {
-        epoch: Epoch,
-    },
+    AskToMove { epoch: Epoch },
     /// Move a pod's fence deadline to `fence_after` from `base`.
     RenewDeadline {
         pod: PodId,
@@ -53,18 +49,11 @@ pub enum Action {
         fence_after: DurationMs,
     },
     /// Remove an ended pod with its log.
-    RemovePod {
-        pod: PodId,
-    },
+    RemovePod { pod: PodId },
     /// Send the mirror of a pod whose user-visible state changed.
-    ShowPod {
-        pod: PodId,
-    },
+    ShowPod { pod: PodId },
     /// Remove the mirror of a pod that is no longer kept.
-    HidePod {
-        job_uid: Uid,
-        name: String,
-    },
+    HidePod { job_uid: Uid, name: String },
     /// Emit a user-visible event for a job.
     Warn(Note),
 }

@@ -68,13 +68,9 @@ pub enum FetchInput {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FetchAction {
     /// Read this chunk from the source. Answered by `ChunkRead` or `NotRead`.
-    Read {
-        chunk: usize,
-    },
+    Read { chunk: usize },
     /// Write and sync the buffered chunk, then record it as present. Answered by `Stored`.
-    Store {
-        chunk: usize,
-    },
+    Store { chunk: usize },
     /// Read everything back and compare. Answered by `Checked`.
     CheckAll,
     /// Put the files where pods find them. Answered by `Published`.

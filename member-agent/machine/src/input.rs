@@ -90,9 +90,7 @@ pub enum Absent {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Observation {
     /// The pod is running and ready.
-    Running {
-        since: TimeMs,
-    },
+    Running { since: TimeMs },
     /// The pod is running but not ready: containers have yet to start, or a readiness probe fails.
     Unready {
         /// When the pod started running.

@@ -18,10 +18,7 @@ pub enum Record {
     /// An agent process started.
     Life(Incarnation),
     /// The greatest epoch seen of a job; older ones are refused.
-    Seen {
-        uid: Uid,
-        epoch: Epoch,
-    },
+    Seen { uid: Uid, epoch: Epoch },
     /// An attempt was accepted, or its desired form changed.
     Attempt(AttemptRecord),
     /// A pod is about to be started.
@@ -35,28 +32,15 @@ pub enum Record {
         seen: Clock,
     },
     /// A child job failed for a reason other than a pod's end.
-    ChildFailed {
-        epoch: Epoch,
-        failure: ChildFailure,
-    },
+    ChildFailed { epoch: Epoch, failure: ChildFailure },
     /// The outcome of an attempt was decided. Final.
-    Ending {
-        epoch: Epoch,
-        ending: Ending,
-    },
+    Ending { epoch: Epoch, ending: Ending },
     /// Every pod of an attempt is dead. Final.
-    Ended {
-        epoch: Epoch,
-        ended: Ended,
-    },
+    Ended { epoch: Epoch, ended: Ended },
     /// The hub committed the end of an attempt.
-    Taken {
-        epoch: Epoch,
-    },
+    Taken { epoch: Epoch },
     /// Nothing of an attempt is kept any more.
-    Forgotten {
-        epoch: Epoch,
-    },
+    Forgotten { epoch: Epoch },
 }
 
 /// An accepted attempt.

@@ -47,7 +47,10 @@ pub(crate) fn reap_one() -> Reaped {
 /// The result of [`reap_one`].
 pub(crate) enum Reaped {
     /// A child has ended.
-    Child { pid: i32, status: ExitStatus },
+    Child {
+        pid: i32,
+        status: ExitStatus,
+    },
     /// All children still run.
     NoneYet,
     NoChildren,

@@ -15,10 +15,7 @@ pub enum Input {
     /// One tick of the clock passed.
     Tick,
     /// A message from a peer. `from` is the identity of the connection, not the sender named in the message.
-    Peer {
-        from: ReplicaId,
-        bytes: Bytes,
-    },
+    Peer { from: ReplicaId, bytes: Bytes },
     /// Append an entry.
     Propose {
         /// Identifies the request in its answer.
@@ -78,20 +75,11 @@ pub struct Effects<L: LogStore, M: StateMachine> {
 #[derive(Debug)]
 pub enum Answer<A> {
     /// Outcome of a proposal.
-    Proposal {
-        token: Token,
-        outcome: Outcome<A>,
-    },
+    Proposal { token: Token, outcome: Outcome<A> },
     /// Outcome of a membership change.
-    Membership {
-        token: Token,
-        outcome: Outcome<Membership>,
-    },
+    Membership { token: Token, outcome: Outcome<Membership> },
     /// Outcome of a read.
-    Read {
-        token: Token,
-        outcome: ReadOutcome,
-    },
+    Read { token: Token, outcome: ReadOutcome },
 }
 
 /// How a proposal ends.
@@ -139,19 +127,14 @@ pub enum Event {
         size_bytes: u64,
     },
     /// A snapshot could not be written; it is tried again later.
-    SnapshotFailed {
-        reason: String,
-    },
+    SnapshotFailed { reason: String },
     /// A snapshot of another replica replaced the state.
     SnapshotInstalled {
         /// Index of the snapshot's last entry.
         index: u64,
     },
     /// A message from a peer was refused.
-    PeerRefused {
-        from: ReplicaId,
-        error: PeerError,
-    },
+    PeerRefused { from: ReplicaId, error: PeerError },
 }
 
 /// Why a driver stopped.

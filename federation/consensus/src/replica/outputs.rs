@@ -78,9 +78,7 @@ pub enum Refusal {
     },
     /// Leadership is being handed over.
     #[error("leadership is being handed over to replica {to}; ask it in a moment")]
-    HandingOver {
-        to: ReplicaId,
-    },
+    HandingOver { to: ReplicaId },
     /// Too much is in flight.
     #[error("too many proposals are in flight; try again in a moment")]
     Busy,
@@ -89,10 +87,7 @@ pub enum Refusal {
     Empty,
     /// The payload is too large.
     #[error("the proposal has {bytes} bytes, at most {max} are taken; split it")]
-    TooLarge {
-        bytes: usize,
-        max: usize,
-    },
+    TooLarge { bytes: usize, max: usize },
     /// Another change of membership is under way.
     #[error("another change of membership is under way; try again when it is applied")]
     ChangeInProgress,

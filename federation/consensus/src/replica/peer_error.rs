@@ -8,10 +8,7 @@ use crate::ids::ReplicaId;
 pub enum PeerError {
     /// The message exceeds the size limit.
     #[error("the message has {bytes} bytes, at most {max} are taken")]
-    TooLarge {
-        bytes: usize,
-        max: usize,
-    },
+    TooLarge { bytes: usize, max: usize },
     /// The bytes cannot be decoded.
     #[error("{0}")]
     Undecodable(&'static str),

@@ -23,10 +23,7 @@ pub enum Problem {
         offset: u64,
     },
     /// An inclusive range of missing records.
-    Missing {
-        from: u64,
-        to: u64,
-    },
+    Missing { from: u64, to: u64 },
     /// A record whose hash does not follow from its content and its predecessor; one of the two was changed.
     Broken {
         sequence: u64,
