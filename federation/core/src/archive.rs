@@ -13,10 +13,9 @@ use std::cmp::Ordering;
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use muster_model::{Key, Kind, Object, mutant};
+use muster_model::{Key, Kind, Object, level, mutant};
 
 use crate::by_key::ByKey;
-use crate::index::KEEPS_LEVEL;
 use crate::state::{State, is_listed, list_start};
 
 /// Immutable storage of archived objects. It is dropped with the last state that refers to it.
@@ -122,7 +121,7 @@ impl State {
     /// The next object to archive. There is none below the feature level that keeps finished jobs.
     pub fn oldest_finished(&self) -> Option<&Arc<Object>> {
         let (_, ByKey(object)) = self.indexes.finished.get_min()?;
-        (self.feature_level >= KEEPS_LEVEL).then_some(object)
+        (self.feature_level >= level::KEPT_JOBS).then_some(object)
     }
 
     /// Drops [`State::oldest_finished`] from memory, after the caller has written it to a page.

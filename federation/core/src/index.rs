@@ -11,10 +11,8 @@ use crate::by_key::ByKey;
 
 /// How long an event is kept after it last happened, as kube-apiserver's `--event-ttl`.
 pub const EVENT_TTL: DurationMs = DurationMs::HOUR;
-/// How long a finished job without a TTL was kept below [`KEEPS_LEVEL`].
+/// How long a finished job without a TTL was kept below `level::KEPT_JOBS`.
 pub const FINISHED_TTL: DurationMs = DurationMs::from_secs(7 * 24 * 3600);
-/// From this feature level on, finished jobs without a TTL are kept until someone deletes them, as `batch/v1` specifies.
-pub const KEEPS_LEVEL: u32 = 12;
 /// How long a fault is kept after its end.
 pub const FAULT_TTL: DurationMs = DurationMs::from_secs(24 * 3600);
 /// The memory of a finished job or a run without its document, indexes included.
@@ -35,7 +33,7 @@ pub struct Indexes {
     pub by_member: OrdSet<(MemberName, Key)>,
     /// Objects by expiry time.
     pub expiry: OrdSet<(TimeMs, ByKey)>,
-    /// Finished jobs without a TTL, by when they expire below [`KEEPS_LEVEL`].
+    /// Finished jobs without a TTL, by when they expire below `level::KEPT_JOBS`.
     pub untimed: OrdSet<(TimeMs, ByKey)>,
     /// The expiry times of archived objects.
     pub archived_expiry: OrdSet<(TimeMs, Key)>,
@@ -224,7 +222,7 @@ pub fn expires_at(object: &Object) -> Option<TimeMs> {
     }
 }
 
-/// When a finished job without a TTL expires below [`KEEPS_LEVEL`].
+/// When a finished job without a TTL expires below `level::KEPT_JOBS`.
 fn untimed_until(object: &Object) -> Option<TimeMs> {
     let job = object.job().filter(|job| job.spec.ttl_after_finished.is_none())?;
     let JobPhase::Finished(finish) = &job.phase else { return None };

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use imbl::OrdSet;
 use muster_model::{
     Attempt, Document, FaultOrder, FaultTarget, JobSpec, Key, Kind, MemberName, Object, Revision, Silence,
-    Status, TimeMs, TransferOrder, Uid, kinds,
+    Status, TimeMs, TransferOrder, Uid, kinds, level,
 };
 
 use crate::archive::Archived;
 use crate::audit::ChainHead;
 use crate::by_key::ByKey;
 use crate::digest::hash128;
-use crate::index::{Indexes, KEEPS_LEVEL};
+use crate::index::Indexes;
 use crate::intern::Pool;
 
 /// The state of the hub. Cheap to clone: a clone is a frozen view.
@@ -238,7 +238,7 @@ impl State {
 
     /// Whether finished jobs without a TTL are kept.
     fn keeps_jobs(&self) -> bool {
-        self.feature_level >= KEEPS_LEVEL && !muster_model::mutant!(kept_jobs_expire)
+        self.feature_level >= level::KEPT_JOBS && !muster_model::mutant!(kept_jobs_expire)
     }
 
     /// Whether an expiry at this time would delete jobs that are kept once the feature level is raised.

@@ -2,21 +2,10 @@
 
 use muster_model::{
     CapacityChange, ClusterStatus, Command, NodeLabels, NodeRun, NodeShape, NodesChange, NodesDiff, PodRoom,
-    Resources, TimeMs, mutant,
+    Resources, TimeMs, level, mutant,
 };
 
 use crate::config::Config;
-
-/// The feature level from which labels of Nodes are committed.
-const LABELS_LEVEL: u32 = 8;
-/// The feature level from which the reason why a member can run nothing is committed.
-const TROUBLE_LEVEL: u32 = 10;
-/// The feature level from which the reason why a member's pods cannot read datasets is committed.
-const DATA_LEVEL: u32 = 11;
-/// The feature level from which pod limits of Nodes are committed.
-const PODS_LEVEL: u32 = 12;
-/// The feature level from which single Nodes are committed.
-const NODES_LEVEL: u32 = 10;
 
 /// Tracks a member's reported capacity until it is committed.
 #[derive(Clone, Debug, Default)]
@@ -50,19 +39,19 @@ impl CapacityDesk {
         }
         let mut change = self.wanted.clone()?;
         let before = change.clone();
-        if level < LABELS_LEVEL && !mutant!(unheld_taints_are_none) {
+        if level < level::NODE_LABELS && !mutant!(unheld_taints_are_none) {
             close_tainted(&mut change);
         }
-        if level < LABELS_LEVEL {
+        if level < level::NODE_LABELS {
             change.node_labels = NodeLabels::default();
         }
-        if level < TROUBLE_LEVEL {
+        if level < level::MEMBER_TROUBLE {
             change.trouble = "".into();
         }
-        if level < DATA_LEVEL {
+        if level < level::DATA_REFUSAL {
             change.data_refusal = "".into();
         }
-        if level < PODS_LEVEL {
+        if level < level::POD_LIMITS {
             forget_pod_room(&mut change.shapes);
         }
         let waits = change != before;
@@ -79,7 +68,7 @@ impl CapacityDesk {
         self.proposed = Some(now);
         self.under_way = true;
         let CapacityChange { member, incarnation, .. } = change;
-        Some(match only_nodes && nodes.fewer == 0 && level >= NODES_LEVEL {
+        Some(match only_nodes && nodes.fewer == 0 && level >= level::NODE_CHANGES {
             true => Command::ChangeNodes(NodesChange { member, incarnation, runs: nodes.runs }),
             false => Command::ChangeCapacity(CapacityChange { member, incarnation, ..change }),
         })

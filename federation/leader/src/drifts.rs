@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use muster_core::State;
-use muster_model::{BeatClock, Command, Incarnation, Key, MemberName, TimeMs, mutant};
+use muster_model::{BeatClock, Command, Incarnation, Key, MemberName, TimeMs, level, mutant};
 
 use crate::config::Config;
 use crate::drift_meter::{Drift, DriftMeter, Moment, Verdict};
@@ -15,8 +15,6 @@ use crate::leader::Leader;
 use crate::outbox::Purpose;
 use crate::session::Session;
 
-/// The feature level at which alarms are written.
-const ALARM_LEVEL: u32 = 1;
 /// Acknowledgements kept per session; a heartbeat refers to one of the last few.
 const ACKS_MAX: usize = 16;
 
@@ -124,7 +122,7 @@ impl Leader {
             Verdict::Beyond(_) | Verdict::Within | Verdict::Unknown => return,
         };
         // Below this level replacement is still blocked; the alarm is committed once every replica can read it.
-        if self.state.feature_level() >= ALARM_LEVEL && self.drifts.telling.insert(member.clone()) {
+        if self.state.feature_level() >= level::DRIFT_ALARMS && self.drifts.telling.insert(member.clone()) {
             let command = Command::SetClockDrift { member: member.clone(), ppm };
             self.out.propose(Purpose::Drift(member.clone()), command);
         }

@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use muster_model::{Command, Epoch, FenceReason, Key, MemberName, PartitionPolicy, PodClaim};
+use muster_model::{Command, Epoch, FenceReason, Key, MemberName, PartitionPolicy, PodClaim, level};
 
 use crate::grants::Grant;
 use crate::leader::Leader;
 use crate::outbox::Purpose;
-use crate::reports::ACCEPT_LEVEL;
 
 impl Leader {
     /// Records contact with a member.
@@ -78,7 +77,7 @@ impl Leader {
     /// Withdraws attempts that the member never accepted. The first of withdrawal and acceptance in the log wins; the
     /// member starts nothing before its acceptance is committed. Attempts from before a restore may run without one.
     fn withdraw_unaccepted(&mut self, member: &MemberName, is_meant: impl Fn(&Key) -> bool) {
-        if self.state.feature_level() < ACCEPT_LEVEL || self.is_awaited(member) {
+        if self.state.feature_level() < level::ACCEPTED_ATTEMPTS || self.is_awaited(member) {
             return;
         }
         let mut attempts = self.grants.unaccepted_of(member);

@@ -4,16 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use muster_core::State;
-use muster_model::{AttemptReport, Epoch, Key, ReportedState, TimeMs};
+use muster_model::{AttemptReport, Epoch, Key, ReportedState, TimeMs, level};
 
 use crate::input::SessionId;
 
-/// The feature level from which a member's acceptance of an attempt is committed.
-pub const ACCEPT_LEVEL: u32 = 3;
-/// The feature level from which the reasons why pods wait are committed.
-const WAITING_LEVEL: u32 = 7;
-/// The feature level from which pods can be placed again while the rest of their attempt keeps running.
-const EXCHANGE_LEVEL: u32 = 10;
 /// Maximum number of attempts with queued reports; beyond it the member has to resend.
 const MAX_WAITING: usize = 10_000;
 
@@ -55,13 +49,13 @@ impl ReportDesk {
             return None;
         }
         self.waiting.reports.retain(|_, report| is_live(state, report));
-        if state.feature_level() < ACCEPT_LEVEL {
+        if state.feature_level() < level::ACCEPTED_ATTEMPTS {
             self.waiting.reports.values_mut().for_each(|report| say_running(report, now));
         }
-        if state.feature_level() < WAITING_LEVEL {
+        if state.feature_level() < level::WAITING_REASONS {
             self.waiting.reports.values_mut().for_each(|report| report.waiting = None);
         }
-        if state.feature_level() < EXCHANGE_LEVEL {
+        if state.feature_level() < level::CLAIM_EXCHANGES {
             self.waiting.reports.values_mut().for_each(|report| report.closed.clear());
         }
         let batch = std::mem::take(&mut self.waiting);

@@ -29,6 +29,7 @@ mod job;
 mod job_rules;
 mod key;
 mod layer;
+pub mod level;
 mod locality;
 mod meta;
 mod money;

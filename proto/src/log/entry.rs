@@ -1,7 +1,7 @@
 //! The envelope of a log entry, from which a replica decides whether it can read the command.
 
 use muster_model::{
-    AttemptReport, Command, Entry, FaultKind, FenceReason, ReportedState, Requirement, Spec, TimeMs,
+    AttemptReport, Command, Entry, FaultKind, FenceReason, ReportedState, Requirement, Spec, TimeMs, level,
 };
 use prost::Message;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
@@ -13,22 +13,7 @@ use super::{DecodeError, FieldError, pb};
 /// The format of the envelope that is written and read.
 pub const FORMAT_VERSION: u32 = 1;
 
-/// The highest feature level that this version supports. An entry that needs more stops the replica.
-///
-/// | level | added features |
-/// | --- | --- |
-/// | 1 | clock drift alarms, and objects that record the version of their typed part |
-/// | 2 | jobs made of child jobs, and jobs managed by another controller |
-/// | 3 | attempts accepted by their member, and taking back unaccepted ones |
-/// | 4 | injected outages of members' API servers |
-/// | 5 | injected drains and kills of single Nodes and pods |
-/// | 6 | records of operations on members' Nodes |
-/// | 7 | the reason that an attempt's pods are waiting |
-/// | 8 | Node labels, and jobs that compare them numerically or need one value for all pods |
-/// | 9 | jobs that have not yet left a member stay there when its drain ends |
-/// | 10 | moving an attempt's claims off cordoned Nodes; drain deadlines; the reason that a member cannot run anything; changes of single Nodes |
-/// | 11 | members whose pods cannot read datasets |
-/// | 12 | gangs that restart as a whole do so in each new attempt; how many pods a Node takes; finished jobs without a TTL that are kept until someone deletes them; price feeds, zone ids, separate dates of spot prices; constraints of jobs, an absent partition policy, the silence of attempts, single jobs declared lost |
+/// The highest [`level`] that this version supports. An entry that needs more stops the replica.
 pub const FEATURE_LEVEL: u32 = 12;
 
 /// The first field number of a command in `Entry`; those below are the envelope's.
@@ -51,12 +36,16 @@ pub fn level_of(command: &Command) -> u32 {
     match command {
         Command::RaiseFeatureLevel { level } => *level,
         Command::Put(put) => match &put.spec {
-            Spec::Job(spec) if !spec.constraints.is_empty() => 12,
-            Spec::Job(spec) if spec.inline_placement().is_some_and(|it| it.partition_policy.is_none()) => 12,
-            Spec::Placement(spec) if spec.partition_policy.is_none() => 12,
-            Spec::Job(spec) if spec.node_selector.0.iter().any(is_about_nodes) => 8,
-            Spec::Job(spec) if spec.rules.child_jobs.is_some() || spec.rules.managed_by.is_some() => 2,
-            Spec::PriceBook(book) if book.has_details() => 12,
+            Spec::Job(spec) if !spec.constraints.is_empty() => level::CONSTRAINTS,
+            Spec::Job(spec) if spec.inline_placement().is_some_and(|it| it.partition_policy.is_none()) => {
+                level::CONSTRAINTS
+            }
+            Spec::Placement(spec) if spec.partition_policy.is_none() => level::CONSTRAINTS,
+            Spec::Job(spec) if spec.node_selector.0.iter().any(is_about_nodes) => level::NODE_LABELS,
+            Spec::Job(spec) if spec.rules.child_jobs.is_some() || spec.rules.managed_by.is_some() => {
+                level::CHILD_JOBS
+            }
+            Spec::PriceBook(book) if book.has_details() => level::PRICE_DETAILS,
             Spec::GameDay(spec) => {
                 spec.faults.iter().map(|fault| level_of_fault(fault.kind)).max().unwrap_or(0)
             }
@@ -64,25 +53,29 @@ pub fn level_of(command: &Command) -> u32 {
         },
         Command::ReportAttempts { reports, .. } => {
             let level = |report: &AttemptReport| match (&report.waiting, &report.state) {
-                _ if !report.closed.is_empty() => 10,
-                (Some(_), _) => 7,
-                (None, ReportedState::Accepted) => 3,
+                _ if !report.closed.is_empty() => level::CLAIM_EXCHANGES,
+                (Some(_), _) => level::WAITING_REASONS,
+                (None, ReportedState::Accepted) => level::ACCEPTED_ATTEMPTS,
                 (None, _) => 0,
             };
             reports.iter().map(level).max().unwrap_or(0)
         }
-        Command::CommitPlan(plan) if !plan.exchanges.is_empty() => 10,
-        Command::ChangeNodes(change) if change.runs.iter().any(|run| run.shape.pods.0.is_some()) => 12,
-        Command::ChangeNodes(_) => 10,
-        Command::DeclareJobLost(_) => 12,
-        Command::ChangeCapacity(change) if change.shapes.iter().any(|shape| shape.pods.0.is_some()) => 12,
-        Command::ChangeCapacity(change) if !change.data_refusal.is_empty() => 11,
-        Command::ChangeCapacity(change) if !change.trouble.is_empty() => 10,
-        Command::ChangeCapacity(change) if change.node_labels.are_told() => 8,
-        Command::Drain(drain) if drain.deadline.is_some() => 10,
-        Command::FenceAttempts { reason: FenceReason::NotAccepted, .. } => 3,
+        Command::CommitPlan(plan) if !plan.exchanges.is_empty() => level::CLAIM_EXCHANGES,
+        Command::ChangeNodes(change) if change.runs.iter().any(|run| run.shape.pods.0.is_some()) => {
+            level::POD_LIMITS
+        }
+        Command::ChangeNodes(_) => level::NODE_CHANGES,
+        Command::DeclareJobLost(_) => level::SILENCE,
+        Command::ChangeCapacity(change) if change.shapes.iter().any(|shape| shape.pods.0.is_some()) => {
+            level::POD_LIMITS
+        }
+        Command::ChangeCapacity(change) if !change.data_refusal.is_empty() => level::DATA_REFUSAL,
+        Command::ChangeCapacity(change) if !change.trouble.is_empty() => level::MEMBER_TROUBLE,
+        Command::ChangeCapacity(change) if change.node_labels.are_told() => level::NODE_LABELS,
+        Command::Drain(drain) if drain.deadline.is_some() => level::DRAIN_DEADLINES,
+        Command::FenceAttempts { reason: FenceReason::NotAccepted, .. } => level::ACCEPTED_ATTEMPTS,
         Command::StartFault(start) => level_of_fault(start.spec.kind),
-        Command::Connect(connect) if connect.namespace.is_empty() => 6,
+        Command::Connect(connect) if connect.namespace.is_empty() => level::NODE_AUDIT,
         Command::StartGameDay(start) => {
             start.plan.steps.iter().map(|step| level_of_fault(step.kind)).max().unwrap_or(0)
         }
@@ -106,8 +99,8 @@ fn is_about_nodes(requirement: &Requirement) -> bool {
 fn level_of_fault(kind: FaultKind) -> u32 {
     match kind {
         FaultKind::Drain | FaultKind::Partition | FaultKind::Kill | FaultKind::Pause => 0,
-        FaultKind::Outage => 4,
-        FaultKind::NodeDrain | FaultKind::NodeKill | FaultKind::PodKill => 5,
+        FaultKind::Outage => level::OUTAGE_FAULTS,
+        FaultKind::NodeDrain | FaultKind::NodeKill | FaultKind::PodKill => level::NODE_FAULTS,
     }
 }
 

@@ -10,7 +10,7 @@ use muster_kubeapi::kinds::StoredKind;
 use muster_kubeapi::status::Status;
 use muster_kubeapi::validate::{FieldValidation, decode};
 use muster_model::{
-    Answer, Command, Event, Key, Kind, MemberName, Object, Precondition, Put, PutMode, Spec, kinds,
+    Answer, Command, Event, Key, Kind, MemberName, Object, Precondition, Put, PutMode, Spec, kinds, level,
 };
 use muster_placement::{View, moved_jobs, over_cap, unpriced};
 use serde_json::{Value, json};
@@ -23,8 +23,6 @@ use crate::pricing::priced_objects;
 
 /// Waiting jobs that a review compares, and running jobs that it lists.
 const JOBS_MAX: usize = 1_000;
-/// The feature level of the details of prices, and the last version that read books without them.
-const DETAILS_LEVEL: u32 = 12;
 const VERSION_WITHOUT_DETAILS: u16 = 2;
 
 /// During an upgrade, stores a book as the older version reads it. The document keeps everything, and it is read again when
@@ -35,7 +33,7 @@ const VERSION_WITHOUT_DETAILS: u16 = 2;
 pub fn for_this_hub(call: &Call, mut put: Put) -> Result<Put, Status> {
     let Spec::PriceBook(book) = &mut put.spec else { return Ok(put) };
     let level = call.api.hub.stale().feature_level();
-    if book.has_details() && level < DETAILS_LEVEL {
+    if book.has_details() && level < level::PRICE_DETAILS {
         // An entry without an on-demand price would be read as free, so such a book waits for the level.
         let complete = Arc::make_mut(book).compute.iter_mut().filter(|price| price.on_demand().is_some());
         complete.for_each(|price| price.details = None);

@@ -10,13 +10,11 @@ use muster_model::{
     AbortFaults, Answer, AuditVerb, Backend, ChaosStop, Document, Drain, EventSeverity, Fault, FaultEnd,
     FaultEndCause, FaultKind, FaultNews, FaultOwner, FaultPhase, FaultTarget, Key, MemberName, Meta, Object,
     Principal, Readiness, Rejection, ReportFault, Revision, StartFault, Status, TimeMs, TypedVersion, Uid,
+    level,
 };
 
 use super::Step;
 
-/// From this feature level on, undraining a member keeps the jobs that have not left yet, and suspending a job
-/// overrides its pending eviction.
-pub(super) const STAYS_LEVEL: u32 = 9;
 /// Maximum number of open faults.
 const FAULTS_MAX: usize = 64;
 
@@ -358,7 +356,8 @@ impl Step<'_> {
             }
         })?;
         let is_open = object.cluster().is_some_and(|cluster| !cluster.is_draining());
-        let stays = self.state.feature_level >= STAYS_LEVEL && !muster_model::mutant!(undrained_jobs_leave);
+        let stays = self.state.feature_level >= level::UNDRAIN_KEEPS_JOBS
+            && !muster_model::mutant!(undrained_jobs_leave);
         if !on && is_open && stays {
             let there: Vec<Key> = self.state.jobs_on(member).cloned().collect();
             there.iter().for_each(|job| self.stay(job, member));

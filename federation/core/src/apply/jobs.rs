@@ -4,14 +4,10 @@ use std::sync::Arc;
 
 use muster_model::{
     AttemptState, Completion, EventSeverity, IndexSet, Job, JobPhase, Object, Status, StopReason, TimeMs,
-    mutant,
+    level, mutant,
 };
 
 use super::Step;
-use super::faults::STAYS_LEVEL;
-
-/// The feature level at which a gang that restarts as a whole does so in each new attempt.
-pub(super) const WHOLE_GANGS_LEVEL: u32 = 12;
 
 /// Before a new attempt: lets all ranks of a gang start if those left cannot run without those that completed. A gang that
 /// is complete stays so: its last rank may have ended while it was being stopped.
@@ -84,7 +80,7 @@ impl Step<'_> {
     /// old size.
     fn follow_size(&mut self, before: Completion, object: Arc<Object>) -> Arc<Object> {
         let is_resized = object.job().is_some_and(|job| job.spec.completion != before);
-        if !is_resized || self.state.feature_level < WHOLE_GANGS_LEVEL || mutant!(resized_gangs_go_on) {
+        if !is_resized || self.state.feature_level < level::WHOLE_GANGS || mutant!(resized_gangs_go_on) {
             return object;
         }
         let now = self.time;
@@ -106,7 +102,7 @@ impl Step<'_> {
     fn hold(&mut self, object: &Object) -> Arc<Object> {
         let now = self.time;
         self.release_reservation(object);
-        let ends_moves = self.state.feature_level >= STAYS_LEVEL;
+        let ends_moves = self.state.feature_level >= level::UNDRAIN_KEEPS_JOBS;
         let object = self.change_job(object, |job| {
             stop(job, StopReason::Suspended, now);
             // Disruption budgets delay evictions, but must not delay a suspension.

@@ -5,12 +5,11 @@ use std::sync::Arc;
 use muster_model::{
     Answer, AuditVerb, CapacityChange, Cluster, ClusterStatus, DataRefusal, EventSeverity, Join, Key,
     MemberName, Meta, NodeRun, Nodes, NodesChange, Object, Principal, Readiness, Rejection, Revision, Status,
-    TimeMs, TypedVersion, kinds,
+    TimeMs, TypedVersion, kinds, level,
 };
 
 use super::Step;
 use super::plan::recount;
-use super::silence::SILENCE_LEVEL;
 
 /// The member that a `Cluster` object names.
 pub(super) fn name_of(key: &Key) -> MemberName {
@@ -151,7 +150,7 @@ impl Step<'_> {
         } else {
             let member = name_of(&object.key);
             let message = match self.state.silence(&member) {
-                Some(silence) if self.state.feature_level >= SILENCE_LEVEL => {
+                Some(silence) if self.state.feature_level >= level::SILENCE => {
                     silence.of_member(&member, None)
                 }
                 _ => "The member is out of contact; what runs there is left to each job's partitionPolicy"

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use muster_model::{
     Answer, Assignment, Attempt, AttemptState, Cluster, ClusterStatus, Epoch, EventSeverity, Eviction,
     Incarnation, Job, JobPhase, Key, MemberName, Object, PartitionPolicy, Plan, PlanAnswer, PodClaim,
-    Readiness, Reservation, Resources, Status, StopReason, Uid,
+    Readiness, Reservation, Resources, Status, StopReason, Uid, level,
 };
 
 use super::Step;
-use super::jobs::{WHOLE_GANGS_LEVEL, forget_completed_ranks};
+use super::jobs::forget_completed_ranks;
 
 impl Step<'_> {
     /// Applies evictions, grants or reserves the assignments that still fit, and replaces claims on closed Nodes.
@@ -145,7 +145,7 @@ impl Step<'_> {
         let member = assignment.member.clone();
         let because = Arc::clone(&assignment.because);
         let holder = self.holder_of(&member);
-        let restarts_gangs = self.state.feature_level >= WHOLE_GANGS_LEVEL;
+        let restarts_gangs = self.state.feature_level >= level::WHOLE_GANGS;
         let object = self.change_job(object, |job| {
             if restarts_gangs {
                 forget_completed_ranks(job);

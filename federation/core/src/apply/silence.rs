@@ -1,12 +1,9 @@
 //! Copies a member's silence to the attempts that run there, so that conditions, events and watches of their jobs show it.
 
-use muster_model::{EventSeverity, Key, Kind, MemberName, Object, kinds, mutant};
+use muster_model::{EventSeverity, Key, Kind, MemberName, Object, kinds, level, mutant};
 
 use super::Step;
 use super::members::name_of;
-
-/// The feature level from which attempts store their silence.
-pub(super) const SILENCE_LEVEL: u32 = 12;
 
 impl Step<'_> {
     /// Updates the attempts of every member, after a restore or a rise of the feature level.
@@ -19,7 +16,7 @@ impl Step<'_> {
 
     /// Updates the attempts of a member whose contact changed. O(attempts there)
     pub(super) fn follow_contact(&mut self, member: &MemberName) {
-        if self.state.feature_level < SILENCE_LEVEL || mutant!(silent_jobs_look_running) {
+        if self.state.feature_level < level::SILENCE || mutant!(silent_jobs_look_running) {
             return;
         }
         let jobs: Vec<_> = self.state.jobs_on(member).filter_map(|key| self.state.load(key)).collect();

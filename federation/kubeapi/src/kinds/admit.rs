@@ -18,7 +18,7 @@ pub const TYPED_VERSION: u16 = 3;
 
 /// The feature level that the hub must have committed before specs read by an older version are stored again as this
 /// version reads them.
-pub const READING_LEVEL: u32 = 12;
+pub const READING_LEVEL: u32 = muster_model::level::CONSTRAINTS;
 
 /// Fields of `metadata` that the hub sets. Client values for them are dropped from the document.
 const SERVER_OWNED: [&str; 12] = [
