@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use bytes::Bytes;
 use muster_consensus::{FrozenState, MachineError, StateMachine};
 use muster_controller::watch_cache::WatchCache;
-use muster_core::{ChainHead, Header, State};
+use muster_core::State;
 use muster_model::{Answer, Event, Object, kinds};
 use muster_proto::log;
 
@@ -179,48 +179,11 @@ pub fn empty_state() -> State {
 /// Writes a snapshot.
 pub fn write_state(state: &State, out: &mut dyn Write) -> io::Result<()> {
     let objects = state.objects().map(|object| -> &Object { object });
-    log::write_snapshot(out, &to_wire(state.header()), objects)
+    log::write_snapshot(out, &state.header(), objects)
 }
 
 /// Reads a snapshot.
 pub fn read_state(reader: &mut dyn Read) -> Result<State, MachineError> {
     let (header, objects) = log::read_snapshot(reader)?;
-    Ok(State::restore(&from_wire(header), objects.into_iter())?)
-}
-
-fn to_wire(header: Header) -> log::Header {
-    log::Header {
-        revision: header.revision,
-        time: header.time,
-        generation: header.generation,
-        audit_sequence: header.audit_sequence,
-        audit_hash: header.audit_hash,
-        garbage_namespaces: header.garbage_namespaces,
-        garbage_dependents: header.garbage_dependents,
-        garbage_orphans: header.garbage_orphans,
-        digest: header.digest,
-        feature_level: header.feature_level,
-        restored: header.restored,
-        ledger: (header.ledger.sequence > 0)
-            .then_some(log::LedgerHead { sequence: header.ledger.sequence, hash: header.ledger.hash }),
-    }
-}
-
-fn from_wire(header: log::Header) -> Header {
-    Header {
-        revision: header.revision,
-        time: header.time,
-        generation: header.generation,
-        audit_sequence: header.audit_sequence,
-        audit_hash: header.audit_hash,
-        garbage_namespaces: header.garbage_namespaces,
-        garbage_dependents: header.garbage_dependents,
-        garbage_orphans: header.garbage_orphans,
-        digest: header.digest,
-        feature_level: header.feature_level,
-        restored: header.restored,
-        ledger: header
-            .ledger
-            .map_or_else(ChainHead::default, |head| ChainHead { sequence: head.sequence, hash: head.hash }),
-    }
+    Ok(State::restore(&header, objects.into_iter())?)
 }

@@ -3,8 +3,9 @@
 
 use muster_consensus::Membership;
 use muster_consensus::log_store::found;
-use muster_core::{Header, State};
+use muster_core::State;
 use muster_model::Object;
+use muster_model::snapshot::Header;
 
 use super::event::REPLICAS;
 use super::hub_machine::write_state;

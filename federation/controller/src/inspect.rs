@@ -14,7 +14,6 @@ use muster_proto::log;
 use serde::Serialize;
 
 use crate::backup::Backup;
-use crate::machine::from_wire;
 
 /// A log on disk.
 #[derive(Debug, Serialize)]
@@ -150,7 +149,7 @@ pub fn snapshot(folder: &Path) -> anyhow::Result<SnapshotReport> {
     let bytes = open.metadata()?.len();
     let damaged = || format!("{}: the snapshot does not check out", file.display());
     let (header, objects) = log::read_snapshot(BufReader::new(open)).with_context(damaged)?;
-    let state = State::restore(&from_wire(header), objects.into_iter()).with_context(damaged)?;
+    let state = State::restore(&header, objects.into_iter()).with_context(damaged)?;
     Ok(report(&file, bytes, &state))
 }
 

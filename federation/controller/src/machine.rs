@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use muster_consensus::{FrozenState, MachineError, StateMachine};
-use muster_core::{ChainHead, Header, State, Stored};
+use muster_core::{State, Stored};
 use muster_model::{Answer, Event};
 use muster_proto::log;
 use parking_lot::Mutex;
@@ -159,7 +159,7 @@ impl StateMachine for HubMachine {
 
     fn restore(&mut self, index: u64, reader: &mut dyn Read) -> Result<(), MachineError> {
         self.state = log::SnapshotReader::open(reader)?.read_all(|header, objects| {
-            State::restore_with(&from_wire(header.clone()), objects, |state| self.archive.trim(state))
+            State::restore_with(header, objects, |state| self.archive.trim(state))
         })??;
         self.events.clear();
         self.emitted.clear();
@@ -187,46 +187,7 @@ impl FrozenState for Frozen {
             self.history.sync().map_err(std::io::Error::other)?;
         }
         let objects = self.state.all_stored().map(Stored::load);
-        log::write_snapshot(out, &to_wire(self.state.header()), objects)
-    }
-}
-
-/// Converts a snapshot header to the durable format.
-pub(crate) fn to_wire(header: Header) -> log::Header {
-    log::Header {
-        revision: header.revision,
-        time: header.time,
-        generation: header.generation,
-        audit_sequence: header.audit_sequence,
-        audit_hash: header.audit_hash,
-        garbage_namespaces: header.garbage_namespaces,
-        garbage_dependents: header.garbage_dependents,
-        garbage_orphans: header.garbage_orphans,
-        digest: header.digest,
-        feature_level: header.feature_level,
-        restored: header.restored,
-        ledger: (header.ledger.sequence > 0)
-            .then_some(log::LedgerHead { sequence: header.ledger.sequence, hash: header.ledger.hash }),
-    }
-}
-
-/// Converts a snapshot header from the durable format.
-pub(crate) fn from_wire(header: log::Header) -> Header {
-    Header {
-        revision: header.revision,
-        time: header.time,
-        generation: header.generation,
-        audit_sequence: header.audit_sequence,
-        audit_hash: header.audit_hash,
-        garbage_namespaces: header.garbage_namespaces,
-        garbage_dependents: header.garbage_dependents,
-        garbage_orphans: header.garbage_orphans,
-        digest: header.digest,
-        feature_level: header.feature_level,
-        restored: header.restored,
-        ledger: header
-            .ledger
-            .map_or_else(ChainHead::default, |head| ChainHead { sequence: head.sequence, hash: head.hash }),
+        log::write_snapshot(out, &self.state.header(), objects)
     }
 }
 

@@ -30,4 +30,4 @@ pub use archive::{Archived, Page, Stored};
 pub use audit::{ChainHead, audit_link};
 pub use invariants::{Violation, check as check_invariants, check_jobs as check_job_invariants};
 pub use ledger::{Bill, booking_link};
-pub use state::{Header, RestoreError, State};
+pub use state::{RestoreError, State};

@@ -4,6 +4,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use imbl::OrdSet;
+use muster_model::snapshot::{Header, LedgerHead};
 use muster_model::{
     Attempt, Document, FaultOrder, FaultTarget, JobSpec, Key, Kind, MemberName, Object, Revision, Silence,
     Status, TimeMs, TransferOrder, Uid, kinds, level,
@@ -45,35 +46,6 @@ pub enum Garbage {
     Dependents(Uid),
     /// The dependents of an owner that was deleted without them.
     Orphans(Uid),
-}
-
-/// The scalars of a state: with the objects, all that a snapshot holds.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Header {
-    /// The last revision.
-    pub revision: Revision,
-    /// The time of the last entry.
-    pub time: TimeMs,
-    /// The hub generation.
-    pub generation: u16,
-    /// Audit records so far.
-    pub audit_sequence: u64,
-    /// Hash of the last audit record.
-    pub audit_hash: [u8; 32],
-    /// The head of the ledger chain.
-    pub ledger: ChainHead,
-    /// The feature level that all voting replicas support.
-    pub feature_level: u32,
-    /// Whether the state comes from a backup and no entry was applied since. The next entry starts recovery.
-    pub restored: bool,
-    /// Namespaces whose objects are to be deleted.
-    pub garbage_namespaces: Vec<Arc<str>>,
-    /// Owners whose dependents are to be deleted.
-    pub garbage_dependents: Vec<Uid>,
-    /// Owners whose dependents are to be orphaned.
-    pub garbage_orphans: Vec<Uid>,
-    /// The state digest, verified on restore.
-    pub digest: u128,
 }
 
 /// A snapshot does not match its header.
@@ -296,7 +268,8 @@ impl State {
             generation: self.generation,
             audit_sequence: self.audit.sequence,
             audit_hash: self.audit.hash,
-            ledger: self.ledger,
+            ledger: (self.ledger.sequence > 0)
+                .then_some(LedgerHead { sequence: self.ledger.sequence, hash: self.ledger.hash }),
             feature_level: self.feature_level,
             restored: self.restored,
             garbage_namespaces: Vec::new(),
@@ -339,7 +312,9 @@ impl State {
         state.revision = header.revision;
         state.time = header.time;
         state.audit = ChainHead { sequence: header.audit_sequence, hash: header.audit_hash };
-        state.ledger = header.ledger;
+        if let Some(LedgerHead { sequence, hash }) = header.ledger {
+            state.ledger = ChainHead { sequence, hash };
+        }
         state.restored = header.restored;
         let namespaces = header.garbage_namespaces.iter().cloned().map(Garbage::Namespace);
         let dependents = header.garbage_dependents.iter().copied().map(Garbage::Dependents);

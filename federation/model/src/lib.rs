@@ -42,6 +42,7 @@ mod resources;
 mod selector;
 mod session;
 mod silence;
+pub mod snapshot;
 mod taint;
 mod time;
 mod transfer;

@@ -18,7 +18,7 @@ use muster_proto::log;
 use serde::{Deserialize, Serialize};
 
 use crate::history::hex;
-use crate::machine::{View, to_wire};
+use crate::machine::View;
 
 pub use check::Check;
 pub use restore::{Backup, Place};
@@ -103,7 +103,7 @@ impl Label {
 
 /// Writes a state as a snapshot; `restored` says that a new hub begins with it.
 pub(crate) fn write_state(state: &State, restored: bool, out: &mut dyn Write) -> io::Result<()> {
-    let header = log::Header { restored, ..to_wire(state.header()) };
+    let header = log::Header { restored, ..state.header() };
     log::write_snapshot(out, &header, state.all_stored().map(Stored::load))
 }
 

@@ -14,7 +14,6 @@ use muster_proto::log;
 use super::{Check, Label, write_state};
 use crate::authorities::{AuthoritySet, authority_key, write_sealed};
 use crate::config::{ControllerConfig, GROUP_FILE};
-use crate::machine::from_wire;
 use crate::secrets::{Vault, write_private};
 
 /// Size of the read buffer.
@@ -64,8 +63,7 @@ impl Backup {
         let mut reader = BufReader::new(open()?);
         reader.read_until(b'\n', &mut Vec::new())?;
         let (header, objects) = log::read_snapshot(reader).with_context(|| name.to_string())?;
-        let state =
-            State::restore(&from_wire(header), objects.into_iter()).with_context(|| name.to_string())?;
+        let state = State::restore(&header, objects.into_iter()).with_context(|| name.to_string())?;
         Ok(Backup { label, state })
     }
 

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use muster_core::{Header, State, check_invariants};
+use muster_core::{State, check_invariants};
+use muster_model::snapshot::Header;
 use muster_model::*;
 use proptest::prelude::*;
 

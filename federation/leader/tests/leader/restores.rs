@@ -1,7 +1,8 @@
 //! A restored hub adopts a member's attempts before sending its desired set.
 
 use expect_test::expect;
-use muster_core::{Header, State};
+use muster_core::State;
+use muster_model::snapshot::Header;
 use muster_model::{HeldAttempt, Key, PartitionPolicy};
 
 use crate::hub::{Hub, hello_with, incarnation, running, show};
