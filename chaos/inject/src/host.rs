@@ -190,7 +190,9 @@ impl<L: FaultLink> Host<L> {
         tracing::warn!(fault = %id, kind = record.kind().map(FaultKind::word), "fault injected");
         let done = match record.kind() {
             Some(FaultKind::Partition) => true,
-            Some(kind) if kind.needs_cluster() => self.wires.cluster.is_some(),
+            Some(FaultKind::Outage | FaultKind::NodeDrain | FaultKind::NodeKill | FaultKind::PodKill) => {
+                self.wires.cluster.is_some()
+            }
             Some(FaultKind::Kill) => {
                 // Killing our own process cannot fail, and nothing runs afterwards.
                 let _ = kill(Pid::this(), Signal::SIGKILL);
@@ -203,7 +205,7 @@ impl<L: FaultLink> Host<L> {
                     false
                 }
             },
-            Some(_) | None => false,
+            Some(FaultKind::Drain) | None => false,
         };
         Input::Injected { id, done }
     }

@@ -217,37 +217,6 @@ pub struct FaultOrder {
 }
 
 impl FaultKind {
-    /// All fault kinds.
-    pub const ALL: [FaultKind; 8] = [
-        FaultKind::Drain,
-        FaultKind::Partition,
-        FaultKind::Kill,
-        FaultKind::Pause,
-        FaultKind::Outage,
-        FaultKind::NodeDrain,
-        FaultKind::NodeKill,
-        FaultKind::PodKill,
-    ];
-
-    /// Returns the name used in the API.
-    pub fn word(self) -> &'static str {
-        match self {
-            FaultKind::Drain => "drain",
-            FaultKind::Partition => "partition",
-            FaultKind::Kill => "kill",
-            FaultKind::Pause => "pause",
-            FaultKind::Outage => "outage",
-            FaultKind::NodeDrain => "node-drain",
-            FaultKind::NodeKill => "node-kill",
-            FaultKind::PodKill => "pod-kill",
-        }
-    }
-
-    /// Parses the name used in the API.
-    pub fn of_word(word: &str) -> Option<FaultKind> {
-        FaultKind::ALL.into_iter().find(|kind| kind.word() == word)
-    }
-
     /// Whether a process has to do it, rather than the hub's state alone.
     pub fn needs_host(self) -> bool {
         self != FaultKind::Drain

@@ -347,33 +347,3 @@ impl GameDayRun {
         self.steps.iter().any(|step| step.fault.is_some() && step.reverted.is_none())
     }
 }
-
-impl ProbeKind {
-    /// All probe kinds.
-    pub const ALL: [ProbeKind; 3] = [ProbeKind::NoLostJob, ProbeKind::NoDoubleRun, ProbeKind::SubmitWorks];
-
-    /// Returns the name used in the API.
-    pub fn word(self) -> &'static str {
-        match self {
-            ProbeKind::NoLostJob => "noLostJob",
-            ProbeKind::NoDoubleRun => "noDoubleRun",
-            ProbeKind::SubmitWorks => "submitWorks",
-        }
-    }
-
-    /// Parses the name used in the API.
-    pub fn of_word(word: &str) -> Option<ProbeKind> {
-        ProbeKind::ALL.into_iter().find(|kind| kind.word() == word)
-    }
-}
-
-impl Verdict {
-    /// Returns the name used in the API.
-    pub fn word(self) -> &'static str {
-        match self {
-            Verdict::Passed => "Passed",
-            Verdict::Failed => "Failed",
-            Verdict::Aborted => "Aborted",
-        }
-    }
-}

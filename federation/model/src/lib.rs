@@ -46,6 +46,7 @@ pub mod snapshot;
 mod taint;
 mod time;
 mod transfer;
+mod words;
 
 pub use attempt::{
     Attempt, AttemptOutcome, AttemptReport, AttemptState, HeldAttempt, IndexFailures, PodCounts,

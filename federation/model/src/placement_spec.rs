@@ -122,17 +122,6 @@ pub enum PartitionPolicy {
     DuplicateOk,
 }
 
-impl PartitionPolicy {
-    /// The policy's name in the API.
-    pub fn word(self) -> &'static str {
-        match self {
-            PartitionPolicy::Keep => "Keep",
-            PartitionPolicy::Fence => "Fence",
-            PartitionPolicy::DuplicateOk => "DuplicateOk",
-        }
-    }
-}
-
 impl PlacementSpec {
     /// The default for `fence_after`.
     pub const DEFAULT_FENCE_AFTER: DurationMs = DurationMs(600_000);

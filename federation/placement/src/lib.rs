@@ -57,7 +57,7 @@ pub use packer::{Packer, Share};
 pub use plan::{PlacementPlan, explain, plan};
 pub use price_review::{MovedJob, OverCap, moved_jobs, over_cap, unpriced};
 pub use rejected::Rejected;
-pub use report::{ClusterReport, PlacementReport, Reserved, Verdict, kind_text};
+pub use report::{ClusterReport, PlacementReport, Reserved, Verdict};
 pub use reservations::{MAX_RESERVATIONS, RESERVE_AFTER};
 pub use room::Room;
 pub use typical::Typical;

@@ -4,7 +4,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use muster_model::{CostKind, GpuModel, GrantPolicy, Key, MemberName, Revision, TimeMs};
+use muster_model::{GpuModel, GrantPolicy, Key, MemberName, Revision, TimeMs};
 
 use crate::cost::Quote;
 use crate::hold::Hold;
@@ -182,7 +182,7 @@ impl fmt::Display for PlacementReport {
             let total = cluster.quote.as_ref().map(|q| format!(" ${}{model}", q.total)).unwrap_or_default();
             writeln!(f, "  {}{total}", cluster.name)?;
             for line in cluster.quote.iter().flat_map(|quote| &quote.lines) {
-                writeln!(f, "    {} ${}: {}", kind_text(line.kind), line.amount, line.basis)?;
+                writeln!(f, "    {} ${}: {}", line.kind.word(), line.amount, line.basis)?;
             }
             if let Some(reason) = &cluster.rejected {
                 writeln!(f, "    no: {reason}")?;
@@ -190,17 +190,6 @@ impl fmt::Display for PlacementReport {
             }
         }
         Ok(())
-    }
-}
-
-/// The name of a kind of cost in the API.
-pub fn kind_text(kind: CostKind) -> &'static str {
-    match kind {
-        CostKind::Compute => "compute",
-        CostKind::Waste => "waste",
-        CostKind::Egress => "egress",
-        CostKind::TransferWait => "transferWait",
-        CostKind::QueueWait => "queueWait",
     }
 }
 

@@ -136,7 +136,14 @@ impl World {
                 true
             }
             Some(FaultKind::Pause) => self.hold_still(host, record),
-            Some(_) | None => false,
+            Some(
+                FaultKind::Drain
+                | FaultKind::Outage
+                | FaultKind::NodeDrain
+                | FaultKind::NodeKill
+                | FaultKind::PodKill,
+            )
+            | None => false,
         };
         Input::Injected { id, done }
     }

@@ -142,25 +142,14 @@ impl MemberEntry {
                 Location { zone: zone.as_deref().map(Into::into), ..Location::region(provider, region) }
             }
         };
-        let price_class = match self.price_class.as_deref().unwrap_or("onPrem") {
-            "onPrem" => PriceClass::OnPrem,
-            "onDemand" => PriceClass::OnDemand,
-            "spot" => PriceClass::Spot,
-            other => {
-                return Err(Failure::input(format!(
-                    "priceClass: {other:?} must be one of onPrem, onDemand, spot"
-                )));
-            }
+        let unknown = |field: &str, word: &str, allowed: &[&str]| {
+            Failure::input(format!("{field}: {word:?} must be one of {}", allowed.join(", ")))
         };
-        let backend = match self.backend.as_str() {
-            "process" => Backend::Process,
-            "simulated" => Backend::Simulated,
-            "kubernetes" => Backend::Kubernetes,
-            other => {
-                let allowed = "process, simulated, kubernetes";
-                return Err(Failure::input(format!("backend: {other:?} must be one of {allowed}")));
-            }
-        };
+        let class = self.price_class.as_deref().unwrap_or(PriceClass::OnPrem.word());
+        let price_class = PriceClass::of_word(class)
+            .ok_or_else(|| unknown("priceClass", class, &PriceClass::ALL.map(PriceClass::word)))?;
+        let backend = Backend::of_word(&self.backend)
+            .ok_or_else(|| unknown("backend", &self.backend, &Backend::ALL.map(Backend::word)))?;
         let taints = self.taints.iter().map(TaintEntry::taint).collect::<Result<_, _>>()?;
         let labels =
             self.labels.iter().map(|(key, value)| (key.as_str().into(), value.as_str().into())).collect();

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use http::StatusCode;
 use muster_core::State;
-use muster_model::{JobPhase, Key, Kind, MemberName, MicroUsd, Object, PriceClass, Readiness, kinds};
+use muster_model::{JobPhase, Key, Kind, MemberName, MicroUsd, Object, Readiness, kinds};
 use serde_json::{Value, json};
 
 use super::call::Call;
@@ -104,7 +104,7 @@ pub async fn top(call: &Call) -> Answered {
             "outOfContact": lost::about_member(&state, &member),
             "cordoned": cluster.spec.unschedulable,
             "location": cluster.spec.location.to_string(),
-            "priceClass": price_class(cluster.spec.price_class),
+            "priceClass": cluster.spec.price_class.word(),
             "gpus": gpus.collect::<Vec<_>>(),
             "jobs": running,
             "hourly": price.to_string(),
@@ -130,12 +130,4 @@ fn shown_gpus(model: &str, total_milli: u64, free_milli: u64) -> Value {
 fn running_on(state: &State, member: &MemberName) -> (u64, MicroUsd) {
     let attempts = lost::attempts_on(state, member).map(|(_, attempt)| attempt.assignment.hourly);
     attempts.fold((0, MicroUsd(0)), |(count, sum), hourly| (count + 1, sum + hourly))
-}
-
-fn price_class(class: PriceClass) -> &'static str {
-    match class {
-        PriceClass::OnPrem => "onPrem",
-        PriceClass::OnDemand => "onDemand",
-        PriceClass::Spot => "spot",
-    }
 }

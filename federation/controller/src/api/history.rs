@@ -141,17 +141,10 @@ impl Row {
 
     fn shown(&self, name: &str) -> Value {
         let all = self.all();
-        let kinds = [
-            ("compute", CostKind::Compute),
-            ("waste", CostKind::Waste),
-            ("egress", CostKind::Egress),
-            ("transferWait", CostKind::TransferWait),
-            ("queueWait", CostKind::QueueWait),
-        ];
-        let lines: BTreeMap<&str, String> = kinds
+        let lines: BTreeMap<&str, String> = CostKind::ALL
             .into_iter()
-            .filter(|(_, kind)| all.line(*kind) != 0)
-            .map(|(text, kind)| (text, money(all.line(kind))))
+            .filter(|kind| all.line(*kind) != 0)
+            .map(|kind| (kind.word(), money(all.line(kind))))
             .collect();
         json!({
             "name": name,

@@ -12,7 +12,7 @@ use muster_kubeapi::negotiate;
 use muster_kubeapi::status::Status;
 use muster_kubeapi::validate::{FieldValidation, decode, identity, names};
 use muster_model::{AttemptState, Job, JobPhase, JobSpec, Key, Kind, PartitionPolicy, PutMode, Spec, kinds};
-use muster_placement::{ClusterReport, Hold, PlacementReport, Verdict, kind_text};
+use muster_placement::{ClusterReport, Hold, PlacementReport, Verdict};
 use serde_json::{Map, Value, json};
 
 use super::admission;
@@ -218,7 +218,7 @@ fn cluster(report: &ClusterReport) -> Value {
     }
     if let Some(quote) = &report.quote {
         let lines = quote.lines.iter().map(|line| {
-            json!({"kind": kind_text(line.kind), "amount": line.amount.to_string(), "basis": line.basis.text(now())})
+            json!({"kind": line.kind.word(), "amount": line.amount.to_string(), "basis": line.basis.text(now())})
         });
         out["total"] = json!(quote.total.to_string());
         out["lines"] = lines.collect();

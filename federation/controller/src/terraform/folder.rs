@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use muster_model::{BurstPoolSpec, IntentId, MemberName, NodeShape, PriceClass, Taint};
+use muster_model::{BurstPoolSpec, IntentId, MemberName, NodeShape, Taint};
 use serde_json::{Map, Value, json};
 
 use super::modules;
@@ -138,11 +138,7 @@ fn member_entry(name: &str, spec: &BurstPoolSpec) -> Value {
     json!({
         "name": name,
         "location": location,
-        "priceClass": match member.price_class {
-            PriceClass::OnPrem => "onPrem",
-            PriceClass::OnDemand => "onDemand",
-            PriceClass::Spot => "spot",
-        },
+        "priceClass": member.price_class.word(),
         "backend": "process",
         "labels": labels,
         "taints": member.taints.iter().map(taint).collect::<Vec<_>>(),

@@ -1,6 +1,6 @@
 //! `muster.sh/v1alpha1 Run`: one attempt of a job. Created by the hub for users to read.
 
-use muster_model::{CostKind, CostLine, MicroUsd, Object, Run, RunPhase, Spec, Status};
+use muster_model::{CostLine, MicroUsd, Object, Run, RunPhase, Spec, Status};
 use serde_json::{Value, json};
 
 use super::column::{AGE, NAME, text, wide};
@@ -65,17 +65,6 @@ fn phase(phase: RunPhase) -> &'static str {
     }
 }
 
-/// Returns the API name of a cost kind.
-fn line(kind: CostKind) -> &'static str {
-    match kind {
-        CostKind::Compute => "compute",
-        CostKind::Waste => "waste",
-        CostKind::Egress => "egress",
-        CostKind::TransferWait => "transferWait",
-        CostKind::QueueWait => "queueWait",
-    }
-}
-
 fn show(object: &Object, _: &Live<'_>, out: &mut String) {
     let Status::Run(run) = &object.status else { return };
     let mut spec = Fields::open(show_field(out, "spec"));
@@ -99,7 +88,7 @@ fn show(object: &Object, _: &Live<'_>, out: &mut String) {
 
 fn cost(out: &mut String, one: &CostLine) {
     let mut fields = Fields::open(out);
-    push_text(fields.name("line"), line(one.kind));
+    push_text(fields.name("line"), one.kind.word());
     fields.plain("amount", &one.amount);
     fields.close();
 }

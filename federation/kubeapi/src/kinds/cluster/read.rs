@@ -101,8 +101,8 @@ pub(super) fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
             region: location.field("region").text().into(),
             zone: location.field("zone").some_text().map(Into::into),
         },
-        price_class: price_class(spec.field("priceClass").text()),
-        backend: backend(spec.field("backend").text()),
+        price_class: PriceClass::of_word(spec.field("priceClass").text()).unwrap_or(PriceClass::OnPrem),
+        backend: Backend::of_word(spec.field("backend").text()).unwrap_or(Backend::Process),
         labels,
         taints: spec.field("taints").items().map(|item| taint(&item)).collect(),
         unschedulable: spec.field("unschedulable").is_true(),
@@ -119,7 +119,7 @@ pub fn complete_labels(spec: &mut ClusterSpec) {
         (PROVIDER, Some(Arc::clone(&spec.location.provider))),
         (REGION, Some(Arc::clone(&spec.location.region))),
         (ZONE, zone),
-        (PRICE_CLASS, Some(price_class_word(spec.price_class).into())),
+        (PRICE_CLASS, Some(spec.price_class.word().into())),
     ];
     for (key, value) in known {
         if let Some(value) = value {
@@ -146,8 +146,8 @@ pub(super) fn cluster_value(spec: &ClusterSpec) -> Value {
     }
     let mut inner = json!({
         "location": location,
-        "priceClass": price_class_word(spec.price_class),
-        "backend": backend_word(spec.backend),
+        "priceClass": spec.price_class.word(),
+        "backend": spec.backend.word(),
     });
     if !spec.taints.is_empty() {
         inner["taints"] = spec.taints.iter().map(taint_value).collect();
@@ -181,39 +181,5 @@ fn taint(item: &At<'_>) -> Taint {
         key: item.field("key").text().into(),
         value: item.field("value").text().into(),
         effect: TaintEffect::parse(item.field("effect").text()).unwrap_or(TaintEffect::NoSchedule),
-    }
-}
-
-fn price_class(word: &str) -> PriceClass {
-    match word {
-        "spot" => PriceClass::Spot,
-        "onDemand" => PriceClass::OnDemand,
-        _ => PriceClass::OnPrem,
-    }
-}
-
-/// Returns the API name of a price class.
-pub(super) fn price_class_word(class: PriceClass) -> &'static str {
-    match class {
-        PriceClass::OnPrem => "onPrem",
-        PriceClass::OnDemand => "onDemand",
-        PriceClass::Spot => "spot",
-    }
-}
-
-fn backend(word: &str) -> Backend {
-    match word {
-        "kubernetes" => Backend::Kubernetes,
-        "simulated" => Backend::Simulated,
-        _ => Backend::Process,
-    }
-}
-
-/// Returns the API name of a backend.
-pub(super) fn backend_word(backend: Backend) -> &'static str {
-    match backend {
-        Backend::Process => "process",
-        Backend::Simulated => "simulated",
-        Backend::Kubernetes => "kubernetes",
     }
 }

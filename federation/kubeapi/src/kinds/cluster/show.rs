@@ -2,13 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use muster_model::{
-    Cluster, ClusterStatus, GpuModel, GpuSource, MemberName, Nodes, Object, Readiness, TimeMs,
-};
+use muster_model::{Cluster, ClusterStatus, GpuModel, MemberName, Nodes, Object, Readiness, TimeMs};
 use serde_json::{Value, json};
 
 use super::COLUMNS;
-use super::read::{backend_word, price_class_word};
 use crate::kinds::column::or_none;
 use crate::kinds::json::{Fields, push_text};
 use crate::kinds::kind::Live;
@@ -39,7 +36,7 @@ pub(super) fn show(object: &Object, live: &Live<'_>, out: &mut String) {
         inner.close();
     }
     if status.joined_at.is_some() {
-        fields.text("gpuSource", gpu_source(status.gpu_source));
+        fields.text("gpuSource", status.gpu_source.word());
     }
     if !status.drains.is_empty() {
         fields.list("drainedBy", &status.drains, |out, owner| push_text(out, owner));
@@ -91,14 +88,6 @@ fn troubled(status: &ClusterStatus) -> Option<Condition<'_>> {
     Some(Condition { kind: "ClusterReachable", status: "False", since, reason: "NoAnswer", message })
 }
 
-fn gpu_source(source: GpuSource) -> &'static str {
-    match source {
-        GpuSource::Nvml => "nvml",
-        GpuSource::Simulated => "simulated",
-        GpuSource::Kubernetes => "kubernetes",
-    }
-}
-
 fn capacity(out: &mut String, nodes: &Nodes, (model, total, free): (GpuModel, u64, u64)) {
     let mut fields = Fields::open(out);
     fields.text("model", model.as_str());
@@ -136,13 +125,13 @@ pub(super) fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
     vec![
         json!(&*object.key.name),
         json!(spec.location.to_string()),
-        json!(price_class_word(spec.price_class)),
+        json!(spec.price_class.word()),
         json!(format!("{}/{}", free / 1000, total / 1000)),
         json!(ready_cell(object)),
         rows.age(object),
         or_none(&models.join(",")),
         json!(status.nodes.free.len().to_string()),
-        json!(backend_word(spec.backend)),
+        json!(spec.backend.word()),
         or_none(&status.agent_version),
         json!(if status.can_fence { "yes" } else { "no" }),
         or_none(&taints.join(",")),

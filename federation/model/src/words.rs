@@ -1,0 +1,49 @@
+//! The words by which the API, files and messages name the variants of an enum.
+
+use crate::{Backend, CostKind, FaultKind, GpuSource, PartitionPolicy, PriceClass, ProbeKind, Verdict};
+
+/// Implements `ALL`, `word` and `of_word`. A variant without a word does not compile.
+macro_rules! words {
+    ($($name:ident { $($variant:ident: $word:literal),* $(,)? })*) => {$(
+        impl $name {
+            /// Every variant, in the order in which messages list them.
+            pub const ALL: [Self; [$($word),*].len()] = [$(Self::$variant),*];
+
+            /// Returns the variant's name in the API.
+            pub fn word(self) -> &'static str {
+                match self { $(Self::$variant => $word),* }
+            }
+
+            /// Returns the variant with exactly this name.
+            pub fn of_word(word: &str) -> Option<Self> {
+                Self::ALL.into_iter().find(|variant| variant.word() == word)
+            }
+        }
+    )*};
+}
+
+words! {
+    Backend { Process: "process", Simulated: "simulated", Kubernetes: "kubernetes" }
+    CostKind {
+        Compute: "compute",
+        Waste: "waste",
+        Egress: "egress",
+        TransferWait: "transferWait",
+        QueueWait: "queueWait",
+    }
+    FaultKind {
+        Drain: "drain",
+        Partition: "partition",
+        Kill: "kill",
+        Pause: "pause",
+        Outage: "outage",
+        NodeDrain: "node-drain",
+        NodeKill: "node-kill",
+        PodKill: "pod-kill",
+    }
+    GpuSource { Nvml: "nvml", Simulated: "simulated", Kubernetes: "kubernetes" }
+    PartitionPolicy { Keep: "Keep", Fence: "Fence", DuplicateOk: "DuplicateOk" }
+    PriceClass { OnPrem: "onPrem", OnDemand: "onDemand", Spot: "spot" }
+    ProbeKind { NoLostJob: "noLostJob", NoDoubleRun: "noDoubleRun", SubmitWorks: "submitWorks" }
+    Verdict { Passed: "Passed", Failed: "Failed", Aborted: "Aborted" }
+}
