@@ -328,7 +328,8 @@ impl Lane {
         let bound = bound.filter(|bound| *bound <= LONGEST.0);
         let ends_within = bound.map_or(NEVER, |bound| rounded(bound.div_ceil(1000)));
         let least = least_request(spec);
-        let model = spec.gpu_model.clone().filter(|_| least.gpu_milli > 0);
+        // A vendor's resource, such as `amd.com/gpu`, matches any product on a member without Kubernetes.
+        let model = spec.gpu_model.clone().filter(|model| least.gpu_milli > 0 && !model.is_of_vendor());
         Lane { least, model, ends_within }
     }
 }

@@ -127,6 +127,16 @@ fn several_pod_sets_are_one_gang() {
 }
 
 #[test]
+fn a_job_that_names_only_a_vendor_starts_when_gpus_become_free() {
+    let mut world = world("member m onPrem onprem/berlin 1*8xMI300X@8\n job a 1x8 model=amd.com/gpu");
+    let full = plan(&world.view, NOW);
+    assert_eq!(full.unplaced.len(), 1);
+    world.view.note(&full);
+    world.line("member m onPrem onprem/berlin 1*8xMI300X@0");
+    assert_eq!(plan(&world.view, NOW).plan.assignments.len(), 1);
+}
+
+#[test]
 fn a_job_that_found_no_place_is_looked_at_again_only_after_a_gain() {
     let mut world = world("member m onPrem onprem/berlin 1*8xA100@4\n job a 1x8\n job b 1x8");
     let first = plan(&world.view, NOW);
