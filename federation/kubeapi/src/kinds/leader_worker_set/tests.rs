@@ -172,6 +172,17 @@ fn an_update_replaces_one_group_after_the_other() {
 }
 
 #[test]
+fn a_surge_in_percent_is_rounded_up() {
+    let surge = "rolloutStrategy: {type: RollingUpdate, rollingUpdateConfiguration: {maxUnavailable: 0, maxSurge: 60%}}";
+    let text = with("future: null", surge);
+    let mut world = World::new(&text);
+    assert_eq!(world.settle(), "+serve-0, +serve-1");
+    world.run(&["serve-0", "serve-1"]);
+    world.change(&text.replace("command: [work]", "command: [work, better]"));
+    assert_eq!(world.settle(), "+serve-2, +serve-3");
+}
+
+#[test]
 fn with_a_surge_none_goes_before_another_serves() {
     let surge = "rolloutStrategy: {type: RollingUpdate, rollingUpdateConfiguration: {maxUnavailable: 0, maxSurge: 20%}}";
     let text = with("future: null", surge);
