@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 
-use super::cage::Cage;
 use super::certificates::{Certificates, SERVICE};
 use super::device_plugin;
 use super::images;
+use super::namespaces::Cage;
 use super::node::{self, Node, Site};
 use super::part::Part;
 use super::spare::{self, RACK, Spare};

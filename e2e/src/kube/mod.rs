@@ -13,7 +13,6 @@
 //! A cage is isolated: its only link is a veth pair (cable), its mounts are private, and all its processes die with the
 //! first one, which exits with its parent. State folders and cgroups are removed at the end and at the next start.
 
-mod cage;
 mod certificates;
 mod cgroups;
 mod cluster;
@@ -24,6 +23,7 @@ pub mod job_set;
 pub mod kueue;
 mod lab;
 pub mod leader_worker_set;
+mod namespaces;
 mod node;
 mod part;
 mod program;

@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 
-use super::cage::Cage;
 use super::cgroups::Cgroups;
 use super::cluster::DEVICES_BY_RESOURCE;
 use super::device_plugin::{MEMORY_MIB, PRODUCT};
 use super::images;
+use super::namespaces::Cage;
 use super::part::Part;
 use super::state;
 use crate::tools::{self, Tool};

@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 
 use anyhow::Context;
 
-use super::cage::Cage;
+use super::namespaces::Cage;
 
 /// A part of a cluster.
 pub struct Part {

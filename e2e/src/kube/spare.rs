@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use super::cage::Cage;
 use super::cluster::{Plan, lead_to_api};
 use super::device_plugin::OTHER_RESOURCE;
+use super::namespaces::Cage;
 use super::node::{Node, Site};
 use super::part::Part;
 use crate::local::Namespace;

@@ -1,5 +1,6 @@
 //! A federation of real processes on this machine: `muster up` in a folder of its own, on free ports.
 
+mod faulty_proxy;
 mod federation;
 mod freeze;
 mod hub;
@@ -11,9 +12,9 @@ mod outside;
 mod replicas;
 mod small_disk;
 mod wait;
-mod weather;
 mod witness;
 
+pub use faulty_proxy::{Line, Weather};
 pub use federation::{Federation, Options, muster_exe};
 pub use freeze::Frozen;
 pub use hub::{Fsync, Hub};
@@ -25,5 +26,4 @@ pub use outside::{Outside, shims};
 pub use replicas::{names_in, until_equal};
 pub use small_disk::SmallDisk;
 pub use wait::{until, until_within};
-pub use weather::{Line, Weather};
 pub use witness::{Life, Script, Witness, now_ms};

@@ -15,9 +15,9 @@
 mod convert;
 mod election;
 mod group;
-mod lies;
 mod log_view;
 mod lost_log;
+mod mutants;
 mod outputs;
 mod peer_error;
 mod pending;

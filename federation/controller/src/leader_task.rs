@@ -24,9 +24,9 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::agents::{Mirrors, Place, SessionOutbox, Sessions, TravellingDocuments};
+use crate::applied_batches::{Happened, HappenedReceiver};
 use crate::chaos::{self, DayAnswer};
 use crate::clock::monotonic;
-use crate::happened::{Happened, HappenedReceiver};
 use crate::hub::{Hub, HubError, now};
 use crate::secrets::Vault;
 

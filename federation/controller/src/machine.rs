@@ -18,8 +18,8 @@ use muster_proto::log;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use crate::applied_batches::{self, Happened, HappenedReceiver, HappenedSender};
 use crate::archive::Archive;
-use crate::happened::{self, Happened, HappenedReceiver, HappenedSender};
 use crate::history::{Heads, History, Item, items_of};
 use crate::watch_cache::WatchCache;
 
@@ -87,7 +87,7 @@ impl HubMachine {
     pub fn new(history: History, archive: Archive) -> (HubMachine, Published) {
         let state = State::new(0);
         let (view, view_receiver) = watch::channel(View { state: state.clone(), applied: 0 });
-        let (happened, happened_receiver) = happened::channel();
+        let (happened, happened_receiver) = applied_batches::channel();
         let watch_cache = Arc::<WatchCache>::default();
         let answers = Arc::<RecentAnswers>::default();
         let published = Published {

@@ -27,10 +27,10 @@ use crate::certificates::Certificates;
 use crate::chaos;
 use crate::clocks::compare_clocks;
 use crate::config::{ControllerConfig, ReplicaConfig};
+use crate::credential_refresh::Keeper;
 use crate::groups::keep_groups;
 use crate::history::{History, keep_whole};
 use crate::hub::{Hub, HubParts};
-use crate::keeper::Keeper;
 use crate::leader_task::{self, LeaderParts};
 use crate::listen;
 use crate::machine::HubMachine;
@@ -229,7 +229,7 @@ impl Edges {
         config: &ControllerConfig,
         own: &ReplicaConfig,
         hub: &Hub,
-        (happened, sealing): (crate::happened::HappenedReceiver, Sealing),
+        (happened, sealing): (crate::applied_batches::HappenedReceiver, Sealing),
         cancel: &CancellationToken,
     ) -> Edges {
         let Sealing { vault, certificates, sessions, states, rotation } = sealing;

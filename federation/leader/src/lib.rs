@@ -52,7 +52,7 @@ mod planner;
 mod probes;
 mod reports;
 mod rounds;
-mod run_desk;
+mod run_tracker;
 mod session;
 
 pub use burst::{PoolOutlook, Verdict as PoolVerdict};
@@ -64,4 +64,4 @@ pub use holder::Holder;
 pub use input::{Action, Input, Outcome, ProposalId, RoundId, SessionId};
 pub use leader::Leader;
 pub use lease::LeaseTimes;
-pub use run_desk::{RunAction, RunDesk, RunEnd, RunInput, RunOrder, RunWork, strays};
+pub use run_tracker::{RunAction, RunDesk, RunEnd, RunInput, RunOrder, RunWork, strays};

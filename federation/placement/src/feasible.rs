@@ -12,7 +12,7 @@ use muster_model::{
 use crate::cost::Quote;
 use crate::demand::{Demand, GpuUse};
 use crate::fit::{Fit, Gang, emptied};
-use crate::grounds::{Ground, grounds, one_value, taint_on_gpus};
+use crate::node_subsets::{Ground, grounds, one_value, taint_on_gpus};
 use crate::packer::Packer;
 use crate::prices::Prices;
 use crate::rejected::Rejected;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use muster_model::{Assignment, Command, Eviction, Job, JobPhase, PartitionPolicy, Plan, PodClaim};
 
-use super::hands::{job, stubborn};
 use super::script::{Memory, Stage};
 use super::sign::Sign;
+use super::stage_actions::{job, stubborn};
 use super::thaw_before_timer::runs;
 use crate::world::World;
 

@@ -5,9 +5,9 @@
 use muster_member_machine::PodEnd;
 use muster_model::{Job, JobPhase, Key, PartitionPolicy};
 
-use super::hands::{job, stubborn};
 use super::script::{Memory, Stage};
 use super::sign::Sign;
+use super::stage_actions::{job, stubborn};
 use crate::event::{MEMBERS, REPLICAS};
 use crate::invariants::{
     EndedAlone, FencedAlone, RanAlone, check_ended_alone, check_fenced_alone, check_ran_once,

@@ -3,9 +3,9 @@
 
 use muster_model::PartitionPolicy;
 
-use super::hands::{job, stubborn};
 use super::script::{Memory, Stage};
 use super::sign::Sign;
+use super::stage_actions::{job, stubborn};
 use super::thaw_before_timer::{freeze, over, thaw};
 use crate::event::member_host;
 use crate::pod::Nature;

@@ -3,9 +3,9 @@
 
 use muster_model::PartitionPolicy;
 
-use super::hands::{job, stubborn};
 use super::script::{Memory, Stage};
 use super::sign::Sign;
+use super::stage_actions::{job, stubborn};
 use crate::event::POOL_SLOTS;
 use crate::fault::around;
 use crate::pools::{RunPart, for_the_pool};

@@ -3,9 +3,9 @@
 
 use muster_model::{Key, PartitionPolicy};
 
-use super::hands::{job, stubborn};
 use super::script::{Memory, Stage};
 use super::sign::Sign;
+use super::stage_actions::{job, stubborn};
 use crate::invariants::{GrantedAgain, check_granted_again};
 use crate::world::World;
 

@@ -5,9 +5,9 @@
 
 use muster_model::{JobSpec, PartitionPolicy};
 
-use super::hands::{job, stubborn};
 use super::script::{Memory, Stage};
 use super::sign::Sign;
+use super::stage_actions::{job, stubborn};
 use super::thaw_before_timer::runs;
 use crate::pod_object::Disruption;
 use crate::world::World;

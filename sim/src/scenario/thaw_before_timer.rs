@@ -3,9 +3,9 @@
 
 use muster_model::PartitionPolicy;
 
-use super::hands::{job, stubborn};
 use super::script::{Memory, Stage};
 use super::sign::Sign;
+use super::stage_actions::{job, stubborn};
 use crate::event::member_host;
 use crate::world::World;
 

@@ -4,9 +4,9 @@
 
 use muster_model::PartitionPolicy;
 
-use super::hands::{job, stubborn};
 use super::script::{Memory, Stage};
 use super::sign::Sign;
+use super::stage_actions::{job, stubborn};
 use super::thaw_before_timer::runs;
 use crate::workload::declare_lost;
 use crate::world::World;

@@ -36,7 +36,9 @@ use serde_json::{Value, json};
 use super::call::{Call, read_body};
 use super::chaos::{self, ChaosVerb};
 use super::respond::{self, Answered};
-use super::{backups, burst, fleet, history, lost, plans, proxy_out, refusal, sealing, told, upgrades};
+use super::{
+    backups, burst, event_history, fleet, history, lost, plans, proxy_out, refusal, sealing, upgrades,
+};
 use crate::agents::{random_uid, secret, token_hash};
 use crate::clocks::REPLICA_PATH;
 use crate::hub::now;
@@ -190,7 +192,7 @@ pub async fn answer(call: &Call, verb: Verb, body: axum::body::Body) -> Answered
         Verb::Top => fleet::top(call).await,
         Verb::PriceReview => super::prices::review(call, &body).await,
         Verb::Cost => history::cost(call).await,
-        Verb::Events => told::events(call).await,
+        Verb::Events => event_history::events(call).await,
         Verb::Audit => history::audit(call).await,
         Verb::AuditVerify => history::verify(call).await,
         Verb::AuditCheck => history::check(call).await,

@@ -19,5 +19,5 @@ mod incarnations;
 mod properties;
 mod reports;
 mod restores;
-mod run_desk;
+mod run_tracker;
 mod sessions;

@@ -31,6 +31,7 @@ mod gang;
 mod inventory;
 mod kept_logs;
 mod labels;
+mod leader_election;
 mod logs;
 mod manifest;
 mod marks;
@@ -51,7 +52,6 @@ mod status;
 #[cfg(test)]
 mod status_tests;
 mod sweeper;
-mod turn;
 mod vanished;
 mod view;
 mod watch;
@@ -63,7 +63,7 @@ pub use backend::{KubernetesBackend, PodExtras};
 pub use connect::{Access, ConnectError};
 pub use fencing::{FenceConfig, Fencing};
 pub use inventory::Inventory;
-pub(crate) use turn::Turn;
+pub(crate) use leader_election::Turn;
 
 /// Converts a Pod in API server JSON to the machine's observation, for cluster simulations. Returns `None` if the value
 /// is not one of our Pods.
