@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::found::{found, placed};
 use crate::answers::Answers;
-use crate::backend::kubernetes::Turn;
+use crate::backend::kubernetes::LeaderElection;
 use crate::backend::{Backend, ObservedPod, Opened, Opening, PodState, open_backend};
 use crate::cluster_watch::watch_cluster;
 use crate::config::{AgentConfig, BadFlag, OnShutdown, UnusableFolder};
@@ -72,7 +72,7 @@ pub(crate) enum Event {
 /// journal.
 pub async fn run(config: AgentConfig, shutdown: CancellationToken) -> anyhow::Result<()> {
     let Some(pod) = &config.replica else { return Box::pin(work(config, shutdown)).await };
-    let turn = Turn::open(&config.access, pod).await?;
+    let turn = LeaderElection::open(&config.access, pod).await?;
     let taken = tokio::select! {
         taken = turn.wait() => taken,
         () = shutdown.cancelled() => return Ok(()),

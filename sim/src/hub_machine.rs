@@ -27,7 +27,7 @@ pub struct Step {
 
 /// A batch of applied entries, for the leader task.
 #[derive(Clone, Debug)]
-pub struct Happened {
+pub struct AppliedBatch {
     /// The last entry.
     pub applied: u64,
     /// The state after the batch.
@@ -36,7 +36,7 @@ pub struct Happened {
     pub events: Option<Vec<Event>>,
 }
 
-impl Happened {
+impl AppliedBatch {
     /// Whether a fault may have changed.
     pub fn moves_faults(&self) -> bool {
         let is_fault = |event: &Event| match event {
@@ -55,7 +55,7 @@ pub struct Outlet {
     /// Index and digest of snapshots that were restored.
     pub restored: Vec<(u64, u128)>,
     /// Applied batches for the leader task.
-    pub happened: Vec<Happened>,
+    pub happened: Vec<AppliedBatch>,
 }
 
 /// The state machine of one simulated replica.
@@ -126,7 +126,7 @@ impl StateMachine for HubMachine {
             false => self.watch_cache.push(&events),
         }
         let state = Arc::clone(&self.state);
-        self.outlet.borrow_mut().happened.push(Happened { applied, state, events: Some(events) });
+        self.outlet.borrow_mut().happened.push(AppliedBatch { applied, state, events: Some(events) });
     }
 
     fn freeze(&mut self) -> Frozen {
@@ -141,7 +141,7 @@ impl StateMachine for HubMachine {
         let mut outlet = self.outlet.borrow_mut();
         outlet.restored.push((index, self.state.digest()));
         let state = Arc::clone(&self.state);
-        outlet.happened.push(Happened { applied: index, state, events: None });
+        outlet.happened.push(AppliedBatch { applied: index, state, events: None });
         Ok(())
     }
 }

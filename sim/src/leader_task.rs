@@ -10,7 +10,7 @@ use muster_proto::log;
 
 use super::coverage::leader_input_name;
 use super::event::{Event, Life};
-use super::hub_machine::Happened;
+use super::hub_machine::AppliedBatch;
 use super::identities::in_the_name_of;
 use super::replica::{REPLICA_NAMES, Waiter};
 use super::scenario::Sign;
@@ -49,7 +49,7 @@ pub enum TaskInput {
     /// Role or term changed.
     Role,
     /// Entries were applied.
-    Happened(Happened),
+    AppliedBatch(AppliedBatch),
     /// A read or proposal of the leader finished.
     Ended(Ended),
     /// A member opened a stream.
@@ -145,7 +145,7 @@ impl World {
     fn task_input(&mut self, replica: usize, input: TaskInput) {
         match input {
             TaskInput::Role => self.follow_role(replica),
-            TaskInput::Happened(happened) => self.tell_leader(replica, happened),
+            TaskInput::AppliedBatch(happened) => self.tell_leader(replica, happened),
             TaskInput::Ended(ended) => self.tell_end(replica, ended),
             TaskInput::Open { stream, member, certificate_from } => {
                 self.open_at_leader(replica, stream, member, certificate_from);
@@ -221,7 +221,7 @@ impl World {
         }
     }
 
-    fn tell_leader(&mut self, replica: usize, happened: Happened) {
+    fn tell_leader(&mut self, replica: usize, happened: AppliedBatch) {
         let Some(process) = &mut self.replicas[replica].process else { return };
         let Some(reign) = &mut process.task.reign else { return };
         if happened.applied <= reign.told {

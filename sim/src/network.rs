@@ -7,7 +7,7 @@ use super::random::Random;
 
 /// Network degradation caused by a fault.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Weather {
+pub struct NetworkConditions {
     /// Datagrams lost per thousand. Streams retransmit instead, which delays their data.
     pub lost_permille: u64,
     /// Datagrams duplicated per thousand.
@@ -27,7 +27,7 @@ pub struct Network {
     random: Random,
     /// How many faults cut each directed link.
     cuts: [[u32; ALL_HOSTS]; ALL_HOSTS],
-    weather: BTreeMap<usize, Weather>,
+    conditions: BTreeMap<usize, NetworkConditions>,
     /// How many datagrams were lost, doubled, or held by a cut.
     pub hurt: u64,
 }
@@ -38,7 +38,7 @@ pub type Arrivals = [Option<u64>; 2];
 impl Network {
     /// Creates a network with all links intact.
     pub fn new(random: Random) -> Network {
-        Network { random, cuts: [[0; ALL_HOSTS]; ALL_HOSTS], weather: BTreeMap::new(), hurt: 0 }
+        Network { random, cuts: [[0; ALL_HOSTS]; ALL_HOSTS], conditions: BTreeMap::new(), hurt: 0 }
     }
 
     /// Adds one cut to a directed link.
@@ -57,38 +57,38 @@ impl Network {
     }
 
     /// Adds a fault's network degradation.
-    pub fn set_weather(&mut self, fault: usize, weather: Weather) {
-        self.weather.insert(fault, weather);
+    pub fn set_weather(&mut self, fault: usize, conditions: NetworkConditions) {
+        self.conditions.insert(fault, conditions);
     }
 
     /// Removes a fault's network degradation.
     pub fn clear_weather(&mut self, fault: usize) {
-        self.weather.remove(&fault);
+        self.conditions.remove(&fault);
     }
 
     /// All faults end.
     pub fn mend(&mut self) {
         self.cuts = [[0; ALL_HOSTS]; ALL_HOSTS];
-        self.weather.clear();
+        self.conditions.clear();
     }
 
     /// Returns the arrivals of a datagram sent now. Cuts are checked on arrival.
     pub fn datagram(&mut self) -> Arrivals {
-        let weather = self.now();
-        if self.random.chance(weather.lost_permille) {
+        let conditions = self.now();
+        if self.random.chance(conditions.lost_permille) {
             self.hurt += 1;
             return [None, None];
         }
-        let mut first = self.delay(weather);
-        if self.random.chance(weather.overtaken_permille) {
+        let mut first = self.delay(conditions);
+        if self.random.chance(conditions.overtaken_permille) {
             self.hurt += 1;
             first += self.random.between(50, 1_000);
         }
-        if !self.random.chance(weather.doubled_permille) {
+        if !self.random.chance(conditions.doubled_permille) {
             return [Some(first), None];
         }
         self.hurt += 1;
-        [Some(first), Some(self.delay(weather))]
+        [Some(first), Some(self.delay(conditions))]
     }
 
     /// Returns the delay of a client response, or `None` if it is lost.
@@ -102,9 +102,9 @@ impl Network {
 
     /// Returns the delay of a stream message, including retransmissions.
     pub fn stream_delay(&mut self) -> u64 {
-        let weather = self.now();
-        let mut delay = self.delay(weather) + self.random.below(weather.streams_late_ms + 1);
-        while self.random.chance(weather.lost_permille.min(900)) {
+        let conditions = self.now();
+        let mut delay = self.delay(conditions) + self.random.below(conditions.streams_late_ms + 1);
+        while self.random.chance(conditions.lost_permille.min(900)) {
             self.hurt += 1;
             delay += 200;
         }
@@ -116,8 +116,8 @@ impl Network {
         self.random.between(100, 800)
     }
 
-    fn now(&self) -> Weather {
-        self.weather.values().fold(Weather::default(), |sum, one| Weather {
+    fn now(&self) -> NetworkConditions {
+        self.conditions.values().fold(NetworkConditions::default(), |sum, one| NetworkConditions {
             lost_permille: sum.lost_permille + one.lost_permille,
             doubled_permille: sum.doubled_permille + one.doubled_permille,
             late_ms: sum.late_ms.max(one.late_ms),
@@ -127,7 +127,7 @@ impl Network {
         })
     }
 
-    fn delay(&mut self, weather: Weather) -> u64 {
-        self.random.between(1, 3) + self.random.below(weather.late_ms + 1)
+    fn delay(&mut self, conditions: NetworkConditions) -> u64 {
+        self.random.between(1, 3) + self.random.below(conditions.late_ms + 1)
     }
 }

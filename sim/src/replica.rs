@@ -24,7 +24,7 @@ use muster_model::TimeMs;
 
 use super::client::TryId;
 use super::event::{Event, Life, REPLICAS};
-use super::hub_machine::{Frozen, Happened, HubMachine, Outlet};
+use super::hub_machine::{AppliedBatch, Frozen, HubMachine, Outlet};
 use super::leader_task::{Ended, LeaderTask, TaskInput};
 use super::operator::Care;
 use super::world::World;
@@ -377,8 +377,8 @@ impl World {
     fn tell_happened(&mut self, replica: usize) -> bool {
         let Some(process) = &mut self.replicas[replica].process else { return false };
         let happened = std::mem::take(&mut process.outlet.borrow_mut().happened);
-        let faults_moved = happened.iter().any(Happened::moves_faults);
-        process.task.inbox.extend(happened.into_iter().map(TaskInput::Happened));
+        let faults_moved = happened.iter().any(AppliedBatch::moves_faults);
+        process.task.inbox.extend(happened.into_iter().map(TaskInput::AppliedBatch));
         faults_moved
     }
 

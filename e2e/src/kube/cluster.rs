@@ -8,7 +8,7 @@ use anyhow::{Context, bail};
 use super::certificates::{Certificates, SERVICE};
 use super::device_plugin;
 use super::images;
-use super::namespaces::Cage;
+use super::namespaces::Namespaces;
 use super::node::{self, Node, Site};
 use super::part::Part;
 use super::spare::{self, RACK, Spare};
@@ -51,7 +51,7 @@ pub struct Cluster {
     pub api: Endpoint,
     parts: Vec<Part>,
     // Drop order matters: processes first, then the resources they held.
-    cage: Cage,
+    namespaces: Namespaces,
     _node: Node,
     spare: Option<Spare>,
 }
@@ -73,18 +73,18 @@ impl Cluster {
             &[(plan.name.clone(), url.clone(), ca.clone())],
             TOKEN,
         )?;
-        let cage = Cage::new(network)?;
-        lead_to_api(&cage, &address)?;
-        let mut parts = control_plane(&cage, &folder, &certificates, &address)?;
+        let namespaces = Namespaces::new(network)?;
+        lead_to_api(&namespaces, &address)?;
+        let mut parts = control_plane(&namespaces, &folder, &certificates, &address)?;
         let api = Endpoint::new(&url, &ca, TOKEN)?;
         until(&mut parts, "its API server is ready", || async {
             api.get("/api/v1/namespaces/default").await.is_ok()
         })
         .await?;
-        parts.push(names(&cage, &folder)?);
+        parts.push(names(&namespaces, &folder)?);
         let (images, kubeconfig) = (images::write(&folder)?, folder.join("kubeconfig"));
-        let node = Node::prepare(&cage, first_node(&plan), &certificates.file("ca.crt"))?;
-        parts.extend(node.start(&cage, &images, &kubeconfig).await?);
+        let node = Node::prepare(&namespaces, first_node(&plan), &certificates.file("ca.crt"))?;
+        parts.extend(node.start(&namespaces, &images, &kubeconfig).await?);
         let nodes = format!("/api/v1/nodes/{}", node.site.name);
         until(&mut parts, "its Node is ready, with its GPUs", || async {
             api.get(&nodes).await.is_ok_and(|answer| is_ready(&answer) && has_gpus(&answer))
@@ -96,10 +96,10 @@ impl Cluster {
             Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/agent/rbac.yaml").display().to_string();
         let kubeconfig = folder.join("kubeconfig").display().to_string();
         let kubectl = tools::find(Tool::Kubectl134)?.display().to_string();
-        cage.run(&kubectl, &["--kubeconfig", &kubeconfig, "apply", "-f", &rbac])?;
-        let mut cluster = Cluster { plan, api, parts, cage, _node: node, spare: None };
+        namespaces.run(&kubectl, &["--kubeconfig", &kubeconfig, "apply", "-f", &rbac])?;
+        let mut cluster = Cluster { plan, api, parts, namespaces, _node: node, spare: None };
         if let Some(network) = spare {
-            cluster.spare = Some(Spare::start(&cluster.plan, &cluster.cage, network, &images).await?);
+            cluster.spare = Some(Spare::start(&cluster.plan, &cluster.namespaces, network, &images).await?);
             let nodes = format!("/api/v1/nodes/{}", spare::name(&cluster.plan.name));
             let api = &cluster.api;
             until(&mut cluster.parts, "its second Node is ready", || async {
@@ -127,7 +127,7 @@ impl Cluster {
         let mut changed = false;
         for part in &mut self.parts {
             if !part.is_alive() && !state::is_held(&self.plan.folder, part.name) {
-                part.restart(&self.cage)?;
+                part.restart(&self.namespaces)?;
                 changed = true;
             }
         }
@@ -141,10 +141,10 @@ impl Cluster {
 }
 
 /// Routes the Service address to the API server for Pods, the only function of kube-proxy that tests need.
-pub(super) fn lead_to_api(cage: &Cage, address: &str) -> anyhow::Result<()> {
+pub(super) fn lead_to_api(namespaces: &Namespaces, address: &str) -> anyhow::Result<()> {
     let rule = ["-t", "nat", "-A", "PREROUTING", "-d", SERVICE, "-p", "tcp", "--dport", "443"];
     let to = ["-j", "DNAT", "--to-destination", &format!("{address}:6443")];
-    cage.run("iptables", &[&rule[..], &to].concat()).map(drop)
+    namespaces.run("iptables", &[&rule[..], &to].concat()).map(drop)
 }
 
 fn first_node(plan: &Plan) -> Site {
@@ -161,7 +161,7 @@ fn first_node(plan: &Plan) -> Site {
 }
 
 fn control_plane(
-    cage: &Cage,
+    namespaces: &Namespaces,
     folder: &Path,
     certificates: &Certificates,
     address: &str,
@@ -184,18 +184,18 @@ fn control_plane(
         ),
         ("kube-scheduler", Tool::KubeScheduler, vec![kubeconfig, alone, local, gates]),
     ] {
-        parts.push(Part::start(cage, name, &program(tool)?, arguments, folder)?);
+        parts.push(Part::start(namespaces, name, &program(tool)?, arguments, folder)?);
     }
     Ok(parts)
 }
 
 /// Starts CoreDNS to resolve the names of Services and their Pods.
-fn names(cage: &Cage, folder: &Path) -> anyhow::Result<Part> {
+fn names(namespaces: &Namespaces, folder: &Path) -> anyhow::Result<Part> {
     let (file, kubeconfig) = (folder.join("Corefile"), folder.join("kubeconfig"));
     let zone = format!("kubernetes cluster.local {{\n kubeconfig {}\n }}", kubeconfig.display());
     std::fs::write(&file, format!(". {{\n errors\n {zone}\n}}\n"))?;
     let program = tools::find(Tool::Coredns).context("a part of Kubernetes")?;
-    Part::start(cage, "coredns", &program, vec!["-conf".to_owned(), file.display().to_string()], folder)
+    Part::start(namespaces, "coredns", &program, vec!["-conf".to_owned(), file.display().to_string()], folder)
 }
 
 fn etcd(folder: &Path) -> Vec<String> {

@@ -1,16 +1,16 @@
 //! Real Kubernetes clusters for tests: API server, controllers, scheduler, kubelet and containerd. Each cluster has its
-//! own Linux namespaces (a cage); hub, agents and tests reach them from another network namespace (the lab).
+//! own Linux namespaces; hub, agents and tests reach them from another network namespace (the lab).
 //!
 //! ```text
 //!  cargo xtask kube --> lab (network namespace): tests, muster up, agents
 //!                        |cable              |cable
-//!                       cage kube-a         cage kube-b      (network, mount and PID namespaces)
+//!                         kube-a              kube-b         (network, mount and PID namespaces)
 //!                       etcd, kube-*,       etcd, kube-*, kubelet,
 //!                       kubelet, containerd containerd, pods
 //!                       device plugin       device plugin
 //! ```
 //!
-//! A cage is isolated: its only link is a veth pair (cable), its mounts are private, and all its processes die with the
+//! A cluster is isolated: its only link is a veth pair (cable), its mounts are private, and all its processes die with the
 //! first one, which exits with its parent. State folders and cgroups are removed at the end and at the next start.
 
 mod certificates;

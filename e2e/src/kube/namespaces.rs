@@ -17,7 +17,7 @@ const OWN_FOLDERS: [&str; 4] = ["/run", "/var/log", "/var/lib/cni", KUBELET];
 const KUBELET: &str = "/var/lib/kubelet";
 
 /// The network, mount and PID namespaces of a cluster.
-pub struct Cage {
+pub struct Namespaces {
     network: Namespace,
     mounts: File,
     pids: File,
@@ -25,18 +25,18 @@ pub struct Cage {
     first: Child,
 }
 
-impl Cage {
+impl Namespaces {
     /// Adds mount and PID namespaces to a network namespace.
-    pub fn new(network: Namespace) -> anyhow::Result<Cage> {
+    pub fn new(network: Namespace) -> anyhow::Result<Namespaces> {
         // The mount point must exist; the kubelet would create it anyway.
         std::fs::create_dir_all(KUBELET).context(KUBELET)?;
         let (mounts, pids, first) = network.inside(apart).context("namespaces of a cluster")?;
-        let cage = Cage { network, mounts, pids, first };
-        cage.run("mount", &["-t", "proc", "proc", "/proc"])?;
+        let namespaces = Namespaces { network, mounts, pids, first };
+        namespaces.run("mount", &["-t", "proc", "proc", "/proc"])?;
         for folder in OWN_FOLDERS.iter().filter(|folder| std::path::Path::new(folder).is_dir()) {
-            cage.run("mount", &["-t", "tmpfs", "tmpfs", folder])?;
+            namespaces.run("mount", &["-t", "tmpfs", "tmpfs", folder])?;
         }
-        Ok(cage)
+        Ok(namespaces)
     }
 
     /// Starts a process inside.
@@ -64,7 +64,7 @@ impl Cage {
     }
 }
 
-impl Drop for Cage {
+impl Drop for Namespaces {
     fn drop(&mut self) {
         let _gone = self.first.kill();
         let _reaped = self.first.wait();

@@ -11,7 +11,7 @@ use super::cgroups::Cgroups;
 use super::cluster::DEVICES_BY_RESOURCE;
 use super::device_plugin::{MEMORY_MIB, PRODUCT};
 use super::images;
-use super::namespaces::Cage;
+use super::namespaces::Namespaces;
 use super::part::Part;
 use super::state;
 use crate::tools::{self, Tool};
@@ -52,33 +52,37 @@ pub struct Node {
 
 impl Node {
     /// Creates the Node's configuration files and cgroup.
-    pub fn prepare(cage: &Cage, site: Site, authority: &str) -> anyhow::Result<Node> {
+    pub fn prepare(namespaces: &Namespaces, site: Site, authority: &str) -> anyhow::Result<Node> {
         let cgroups = Cgroups::make(&site.cgroup)?;
         let folder = &site.folder;
         fs::create_dir_all(folder.join("cni"))?;
         fs::write(folder.join("cni/10-bridge.conflist"), bridge(&site))?;
         fs::write(folder.join("containerd.toml"), containerd(folder))?;
         fs::write(folder.join("kubelet.yaml"), kubelet(&site, &cgroups.path(), authority))?;
-        // Its default place is the machine's own.
-        cage.run("ip", &["link", "set", "lo", "up"])?;
+        namespaces.run("ip", &["link", "set", "lo", "up"])?;
         Ok(Node { site, cgroups })
     }
 
     /// Starts containerd, then, with these images in it, the kubelet.
     pub async fn start(
         &self,
-        cage: &Cage,
+        namespaces: &Namespaces,
         images: &[PathBuf],
         kubeconfig: &Path,
     ) -> anyhow::Result<Vec<Part>> {
         let folder = &self.site.folder;
         let file = |name: &str| folder.join(name).display().to_string();
         let program = Path::new("/usr/bin/containerd");
-        let mut containerd =
-            Part::start(cage, "containerd", program, vec!["-c".into(), file("containerd.toml")], folder)?;
+        let mut containerd = Part::start(
+            namespaces,
+            "containerd",
+            program,
+            vec!["-c".into(), file("containerd.toml")],
+            folder,
+        )?;
         let socket = file("containerd.sock");
         let start = Instant::now();
-        while !answers(cage, &socket)? {
+        while !answers(namespaces, &socket)? {
             if start.elapsed() > READY || !containerd.is_alive() {
                 bail!("containerd does not answer: {}", containerd.last_words());
             }
@@ -86,7 +90,7 @@ impl Node {
         }
         for image in images {
             let image = image.display().to_string();
-            cage.run("ctr", &["-a", &socket, "-n", "k8s.io", "images", "import", &image])?;
+            namespaces.run("ctr", &["-a", &socket, "-n", "k8s.io", "images", "import", &image])?;
         }
         let kubelet = tools::find(Tool::Kubelet).context("a part of Kubernetes")?;
         let mut arguments = vec![
@@ -98,7 +102,7 @@ impl Node {
             format!("--node-ip=10.77.{}.2", self.site.number),
         ];
         arguments.extend(self.site.flags.iter().cloned());
-        let kubelet = Part::start(cage, "kubelet", &kubelet, arguments, folder)?;
+        let kubelet = Part::start(namespaces, "kubelet", &kubelet, arguments, folder)?;
         let _held = &self.cgroups;
         let mut parts = vec![containerd, kubelet];
         let program = std::env::current_exe().context("this program")?;
@@ -107,15 +111,15 @@ impl Node {
             format!("--resource={}", self.site.gpus),
             format!("--failed={}", file(state::FAILED_GPUS)),
         ];
-        parts.push(Part::start(cage, "device-plugin", &program, arguments, folder)?);
+        parts.push(Part::start(namespaces, "device-plugin", &program, arguments, folder)?);
         if self.site.has_driver {
-            parts.push(self.offer_devices(cage, folder)?);
+            parts.push(self.offer_devices(namespaces, folder)?);
         }
         Ok(parts)
     }
 
     /// Starts a DRA driver. Its devices are used when a test holds the device plugin down.
-    fn offer_devices(&self, cage: &Cage, folder: &Path) -> anyhow::Result<Part> {
+    fn offer_devices(&self, namespaces: &Namespaces, folder: &Path) -> anyhow::Result<Part> {
         let sockets = ["kubelet/plugins", "kubelet/plugins_registry"].map(|name| folder.join(name));
         sockets.iter().chain([&sockets[0].join(DRIVER)]).try_for_each(fs::create_dir_all)?;
         let [data, registry] = sockets.map(|folder| folder.display().to_string());
@@ -132,7 +136,7 @@ impl Node {
             "--v=6".to_owned(),
         ];
         let program = tools::find(Tool::DraDriver).context("a part of Kubernetes")?;
-        Part::start(cage, "dra-driver", &program, arguments, folder)
+        Part::start(namespaces, "dra-driver", &program, arguments, folder)
     }
 }
 
@@ -143,10 +147,10 @@ pub fn gpu_labels() -> String {
     )
 }
 
-fn answers(cage: &Cage, socket: &str) -> anyhow::Result<bool> {
+fn answers(namespaces: &Namespaces, socket: &str) -> anyhow::Result<bool> {
     let mut command = Command::new("ctr");
     command.args(["-a", socket, "version"]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    Ok(Path::new(socket).exists() && cage.spawn(&mut command)?.wait()?.success())
+    Ok(Path::new(socket).exists() && namespaces.spawn(&mut command)?.wait()?.success())
 }
 
 fn bridge(site: &Site) -> String {

@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 
 use anyhow::Context;
 
-use super::namespaces::Cage;
+use super::namespaces::Namespaces;
 
 /// A part of a cluster.
 pub struct Part {
@@ -19,16 +19,16 @@ pub struct Part {
 }
 
 impl Part {
-    /// Starts the process in `cage`, with its log in `folder`.
+    /// Starts the process in `namespaces`, with its log in `folder`.
     pub fn start(
-        cage: &Cage,
+        namespaces: &Namespaces,
         name: &'static str,
         program: &Path,
         arguments: Vec<String>,
         folder: &Path,
     ) -> anyhow::Result<Part> {
         let log = folder.join(format!("{name}.log"));
-        let child = spawn(cage, program, &arguments, &log)?;
+        let child = spawn(namespaces, program, &arguments, &log)?;
         Ok(Part { name, program: program.to_owned(), arguments, log, child })
     }
 
@@ -40,8 +40,8 @@ impl Part {
         matches!(self.child.try_wait(), Ok(None))
     }
 
-    pub fn restart(&mut self, cage: &Cage) -> anyhow::Result<()> {
-        self.child = spawn(cage, &self.program, &self.arguments, &self.log)?;
+    pub fn restart(&mut self, namespaces: &Namespaces) -> anyhow::Result<()> {
+        self.child = spawn(namespaces, &self.program, &self.arguments, &self.log)?;
         Ok(())
     }
 
@@ -61,9 +61,9 @@ impl Drop for Part {
     }
 }
 
-fn spawn(cage: &Cage, program: &Path, arguments: &[String], log: &Path) -> anyhow::Result<Child> {
+fn spawn(namespaces: &Namespaces, program: &Path, arguments: &[String], log: &Path) -> anyhow::Result<Child> {
     let out = File::options().create(true).append(true).open(log)?;
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null()).stdout(out.try_clone()?).stderr(out);
-    cage.spawn(&mut command).with_context(|| program.display().to_string())
+    namespaces.spawn(&mut command).with_context(|| program.display().to_string())
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use super::cluster::{Plan, lead_to_api};
 use super::device_plugin::OTHER_RESOURCE;
-use super::namespaces::Cage;
+use super::namespaces::Namespaces;
 use super::node::{Node, Site};
 use super::part::Part;
 use crate::local::Namespace;
@@ -18,7 +18,7 @@ pub const RACK: &str = "example.com/rack";
 pub struct Spare {
     // Drop order matters: processes first, then the resources they held.
     parts: Vec<Part>,
-    cage: Cage,
+    namespaces: Namespaces,
     _node: Node,
 }
 
@@ -36,19 +36,19 @@ impl Spare {
     /// Adds the Node to a running cluster.
     pub async fn start(
         plan: &Plan,
-        cluster: &Cage,
+        cluster: &Namespaces,
         network: Namespace,
         images: &[PathBuf],
     ) -> anyhow::Result<Spare> {
         let (first, number) = (plan.number, number(plan.number));
         let folder = plan.folder.join("spare");
         std::fs::create_dir_all(&folder)?;
-        let cage = Cage::new(network)?;
-        cage.run("ip", &["route", "add", "default", "via", &format!("10.77.{number}.1")])?;
+        let namespaces = Namespaces::new(network)?;
+        namespaces.run("ip", &["route", "add", "default", "via", &format!("10.77.{number}.1")])?;
         for there in [format!("10.77.{number}.0/24"), format!("10.88.{number}.0/24")] {
             cluster.run("ip", &["route", "add", &there, "via", &format!("10.77.{first}.1")])?;
         }
-        lead_to_api(&cage, &format!("10.77.{first}.2"))?;
+        lead_to_api(&namespaces, &format!("10.77.{first}.2"))?;
         let site = Site {
             name: name(&plan.name),
             number,
@@ -63,14 +63,14 @@ impl Spare {
             ],
         };
         let authority = plan.folder.join("pki/ca.crt").display().to_string();
-        let node = Node::prepare(&cage, site, &authority)?;
-        let parts = node.start(&cage, images, &plan.folder.join("kubeconfig")).await?;
-        Ok(Spare { parts, cage, _node: node })
+        let node = Node::prepare(&namespaces, site, &authority)?;
+        let parts = node.start(&namespaces, images, &plan.folder.join("kubeconfig")).await?;
+        Ok(Spare { parts, namespaces, _node: node })
     }
 
     /// Restarts the Node's dead components.
     pub fn supervise(&mut self) -> anyhow::Result<()> {
         let dead = self.parts.iter_mut().filter_map(|part| (!part.is_alive()).then_some(part));
-        dead.into_iter().try_for_each(|part| part.restart(&self.cage))
+        dead.into_iter().try_for_each(|part| part.restart(&self.namespaces))
     }
 }

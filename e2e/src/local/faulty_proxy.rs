@@ -3,7 +3,7 @@
 //! ```text
 //!  process --> Line --> [ chunk, due ] [ chunk, due ] ... --> process      at most QUEUE chunks each way, then it reads no more
 //!               |
-//!               +-- weather: delay_ms, bytes per second, one chunk in N waits for a retransmission
+//!               +-- conditions: delay_ms, bytes per second, one chunk in N waits for a retransmission
 //!               +-- hold, go on, half-close, tear
 //! ```
 //!
@@ -31,7 +31,7 @@ const QUEUE: usize = 64;
 
 /// The network conditions that the proxy simulates.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Weather {
+pub struct NetworkConditions {
     /// One-way delay of each chunk.
     pub delay_ms: Range<u64>,
     /// Bandwidth limit per direction; `None` is unlimited.
@@ -42,10 +42,10 @@ pub struct Weather {
     pub retransmission: Duration,
 }
 
-impl Weather {
+impl NetworkConditions {
     /// Returns conditions with only a one-way delay.
-    pub fn slow(delay_ms: Range<u64>) -> Weather {
-        Weather {
+    pub fn slow(delay_ms: Range<u64>) -> NetworkConditions {
+        NetworkConditions {
             delay_ms,
             bytes_per_second: None,
             lost_one_in: 0,
@@ -85,12 +85,12 @@ pub struct Line {
 
 impl Line {
     /// Starts a proxy to `server`.
-    pub async fn to(server: SocketAddr, weather: Weather, seed: u64) -> Line {
+    pub async fn to(server: SocketAddr, conditions: NetworkConditions, seed: u64) -> Line {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port of this machine");
         let address = listener.local_addr().expect("it is bound");
         let (deeds, _) = watch::channel(Deed::default());
         let seen = Arc::<Seen>::default();
-        let task = tokio::spawn(accept(listener, server, weather, seed, (deeds.clone(), seen.clone())));
+        let task = tokio::spawn(accept(listener, server, conditions, seed, (deeds.clone(), seen.clone())));
         Line { address, deeds, seen, task }
     }
 
@@ -169,7 +169,7 @@ type Shared = (watch::Sender<Deed>, Arc<Seen>);
 async fn accept(
     listener: TcpListener,
     server: SocketAddr,
-    weather: Weather,
+    conditions: NetworkConditions,
     seed: u64,
     (deeds, seen): Shared,
 ) {
@@ -178,7 +178,7 @@ async fn accept(
         let Ok((client, _)) = listener.accept().await else { continue };
         let number = seen.connections.fetch_add(1, Ordering::Relaxed) + 1;
         let ways = [seeds.bits(), seeds.bits()].map(|seed| Way {
-            weather: weather.clone(),
+            conditions: conditions.clone(),
             random: SplitMix64(seed),
             number,
             deeds: deeds.subscribe(),
@@ -213,7 +213,7 @@ async fn connect(client: TcpStream, server: SocketAddr, ways: [Way; 2], mut deed
 
 /// One direction of a connection.
 struct Way {
-    weather: Weather,
+    conditions: NetworkConditions,
     random: SplitMix64,
     number: u64,
     deeds: watch::Receiver<Deed>,
@@ -272,7 +272,7 @@ impl Way {
 
     /// Returns the delivery time of a chunk that was just read.
     fn due(&mut self, last: Instant, bytes: usize) -> Instant {
-        let Weather { delay_ms, bytes_per_second, lost_one_in, retransmission } = &self.weather;
+        let NetworkConditions { delay_ms, bytes_per_second, lost_one_in, retransmission } = &self.conditions;
         let spread = delay_ms.end.saturating_sub(delay_ms.start);
         let mut due = Instant::now() + Duration::from_millis(delay_ms.start + self.random.below(spread));
         if *lost_one_in > 0 && self.random.below(*lost_one_in) == 0 {

@@ -14,7 +14,7 @@ mod small_disk;
 mod wait;
 mod witness;
 
-pub use faulty_proxy::{Line, Weather};
+pub use faulty_proxy::{Line, NetworkConditions};
 pub use federation::{Federation, Options, muster_exe};
 pub use freeze::Frozen;
 pub use hub::{Fsync, Hub};

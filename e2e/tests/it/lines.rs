@@ -6,7 +6,7 @@ mod world;
 use std::cell::Cell;
 use std::time::Duration;
 
-use muster_e2e::local::{Line, Script, Weather, Witness, now_ms, until, until_within};
+use muster_e2e::local::{Line, NetworkConditions, Script, Witness, now_ms, until, until_within};
 use muster_sim::splitmix::SplitMix64;
 
 use world::World;
@@ -23,8 +23,8 @@ const CUT_EVERY: Duration = Duration::from_millis(700);
 /// the member's own limit.
 const NOTICED: Duration = Duration::from_secs(15);
 
-fn bad() -> Weather {
-    Weather {
+fn bad() -> NetworkConditions {
+    NetworkConditions {
         delay_ms: 50..200,
         bytes_per_second: Some(4 << 20),
         lost_one_in: 100,
@@ -35,7 +35,7 @@ fn bad() -> Weather {
 /// Agents and people are 50 to 200 ms away, one way; replicas half of that, as between regions.
 #[tokio::test(flavor = "multi_thread")]
 async fn jobs_run_once_over_slow_lines_that_are_cut() {
-    let replicas = Weather { delay_ms: 25..100, ..bad() };
+    let replicas = NetworkConditions { delay_ms: 25..100, ..bad() };
     let world = World::start(replicas, bad(), SEED).await;
     let began = now_ms();
     let names: Vec<String> = (0..JOBS).map(|number| format!("once-{number}")).collect();
@@ -90,7 +90,7 @@ fn ran_once(witness: &Witness) {
 /// Stalled connections are detected and replaced. Their buffered data arrives later, when it is no longer expected.
 #[tokio::test(flavor = "multi_thread")]
 async fn silence_is_noticed_and_what_comes_late_does_nothing() {
-    let mut world = World::start(Weather::slow(1..3), Weather::slow(1..3), SEED).await;
+    let mut world = World::start(NetworkConditions::slow(1..3), NetworkConditions::slow(1..3), SEED).await;
     world.until_on_lines().await;
     let witness = world.submit("through-silence", Script::Beats(600)).await;
     until("it to run", || async { witness.is_alive().then_some(()) }).await;
@@ -123,7 +123,7 @@ async fn silence_is_noticed_and_what_comes_late_does_nothing() {
 /// follows once they resume.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_behind_silent_lines_is_replaced() {
-    let world = World::start(Weather::slow(1..3), Weather::slow(1..3), SEED).await;
+    let world = World::start(NetworkConditions::slow(1..3), NetworkConditions::slow(1..3), SEED).await;
     let leader = until("a leader", || world.leader_by(1)).await;
     let of_leader = world.raft.iter().filter(|((from, to), _)| [*from, *to].contains(&leader));
     of_leader.for_each(|(_, line)| line.hold_all());

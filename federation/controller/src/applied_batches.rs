@@ -1,7 +1,7 @@
 //! Bounded channel that carries applied events to the leader task; the sender never blocks.
 //!
 //! ```text
-//!  consensus thread --Happened--> [ at most BATCHES_MAX, of at most EVENTS_MAX events ] --> leader's task
+//!  consensus thread --AppliedBatch--> [ at most BATCHES_MAX, of at most EVENTS_MAX events ] --> leader's task
 //!                                   full: the queue collapses into "restart from this state"
 //! ```
 //!
@@ -23,7 +23,7 @@ const EVENTS_MAX: usize = 262_144;
 
 /// A batch of applied entries: their events in order, and the resulting state.
 #[derive(Clone, Debug)]
-pub struct Happened {
+pub struct AppliedBatch {
     /// The last entry of the batch.
     pub applied: u64,
     /// The state after the batch.
@@ -33,16 +33,16 @@ pub struct Happened {
 }
 
 /// Creates a channel of applied batches.
-pub fn channel() -> (HappenedSender, HappenedReceiver) {
+pub fn channel() -> (BatchSender, BatchReceiver) {
     let shared = Arc::<Shared>::default();
-    (HappenedSender(Arc::clone(&shared)), HappenedReceiver(shared))
+    (BatchSender(Arc::clone(&shared)), BatchReceiver(shared))
 }
 
 /// The sending half of the channel.
-pub struct HappenedSender(Arc<Shared>);
+pub struct BatchSender(Arc<Shared>);
 
 /// The receiving half of the channel.
-pub struct HappenedReceiver(Arc<Shared>);
+pub struct BatchReceiver(Arc<Shared>);
 
 #[derive(Default)]
 struct Shared {
@@ -52,21 +52,21 @@ struct Shared {
 
 #[derive(Default)]
 struct Queue {
-    batches: VecDeque<Happened>,
+    batches: VecDeque<AppliedBatch>,
     events: usize,
 }
 
-impl HappenedSender {
+impl BatchSender {
     /// Queues a batch without blocking.
-    pub fn send(&self, happened: Happened) {
+    pub fn send(&self, happened: AppliedBatch) {
         self.0.queue.lock().push(happened);
         self.0.news.notify_one();
     }
 }
 
-impl HappenedReceiver {
+impl BatchReceiver {
     /// Waits for the next batch.
-    pub async fn recv(&mut self) -> Happened {
+    pub async fn recv(&mut self) -> AppliedBatch {
         loop {
             if let Some(happened) = self.try_recv() {
                 return happened;
@@ -76,13 +76,13 @@ impl HappenedReceiver {
     }
 
     /// Returns the next batch if one is queued.
-    pub fn try_recv(&mut self) -> Option<Happened> {
+    pub fn try_recv(&mut self) -> Option<AppliedBatch> {
         self.0.queue.lock().pop()
     }
 }
 
 impl Queue {
-    fn push(&mut self, happened: Happened) {
+    fn push(&mut self, happened: AppliedBatch) {
         let is_full = self.batches.len() >= BATCHES_MAX || self.events + happened.count() > EVENTS_MAX;
         if happened.events.is_none() || (is_full && !self.batches.is_empty()) {
             if is_full {
@@ -94,21 +94,21 @@ impl Queue {
             }
             self.batches.clear();
             self.events = 0;
-            self.batches.push_back(Happened { events: None, ..happened });
+            self.batches.push_back(AppliedBatch { events: None, ..happened });
             return;
         }
         self.events += happened.count();
         self.batches.push_back(happened);
     }
 
-    fn pop(&mut self) -> Option<Happened> {
+    fn pop(&mut self) -> Option<AppliedBatch> {
         let happened = self.batches.pop_front()?;
         self.events -= happened.count();
         Some(happened)
     }
 }
 
-impl Happened {
+impl AppliedBatch {
     fn count(&self) -> usize {
         self.events.as_ref().map_or(0, |events| events.len())
     }
@@ -120,7 +120,7 @@ mod tests {
 
     use super::*;
 
-    fn batch(applied: u64, events: usize) -> Happened {
+    fn batch(applied: u64, events: usize) -> AppliedBatch {
         let event = |_| Event::Changed {
             key: Key::namespace("default"),
             old: None,
@@ -128,10 +128,10 @@ mod tests {
             revision: Revision(applied),
         };
         let events = Some(Arc::new((0..events).map(event).collect()));
-        Happened { applied, state: Arc::new(State::new(0)), events }
+        AppliedBatch { applied, state: Arc::new(State::new(0)), events }
     }
 
-    fn drained(receiver: &mut HappenedReceiver) -> Vec<(u64, Option<usize>)> {
+    fn drained(receiver: &mut BatchReceiver) -> Vec<(u64, Option<usize>)> {
         let next = || receiver.try_recv();
         std::iter::from_fn(next).map(|one| (one.applied, one.events.map(|events| events.len()))).collect()
     }
@@ -176,7 +176,7 @@ mod tests {
     fn a_snapshot_takes_the_place_of_what_waited() {
         let (sender, mut receiver) = channel();
         sender.send(batch(1, 2));
-        sender.send(Happened { events: None, ..batch(9, 0) });
+        sender.send(AppliedBatch { events: None, ..batch(9, 0) });
         sender.send(batch(10, 1));
         assert_eq!(drained(&mut receiver), [(9, None), (10, Some(1))]);
     }

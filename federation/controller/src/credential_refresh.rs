@@ -25,7 +25,7 @@ use crate::terraform::StateStore;
 const LOOK: Duration = Duration::from_secs(1);
 
 /// The task that refreshes keys and certificates.
-pub struct Keeper {
+pub struct CredentialRefresh {
     pub hub: Hub,
     pub vault: Vault,
     /// The store of Terraform states.
@@ -48,7 +48,7 @@ enum KeepError {
     Certificates(#[from] CertificatesError),
 }
 
-impl Keeper {
+impl CredentialRefresh {
     /// Runs until it is cancelled.
     pub async fn run(self, cancel: CancellationToken) {
         let mut moved = self.hub.moved(&Kind::new(kinds::AUTHORITY));

@@ -24,7 +24,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::agents::{Mirrors, Place, SessionOutbox, Sessions, TravellingDocuments};
-use crate::applied_batches::{Happened, HappenedReceiver};
+use crate::applied_batches::{AppliedBatch, BatchReceiver};
 use crate::chaos::{self, DayAnswer};
 use crate::clock::monotonic;
 use crate::hub::{Hub, HubError, now};
@@ -45,7 +45,7 @@ const FACTS: Duration = Duration::from_secs(1);
 pub struct LeaderParts {
     pub hub: Hub,
     /// Receives the applied batches.
-    pub happened: HappenedReceiver,
+    pub happened: BatchReceiver,
     /// Sessions by member, for logs.
     pub sessions: Sessions,
     /// Pod mirrors served to users.
@@ -191,7 +191,7 @@ impl Task {
         }
     }
 
-    fn applied(&mut self, happened: &Happened) {
+    fn applied(&mut self, happened: &AppliedBatch) {
         let Some(reign) = &mut self.leader else { return };
         if happened.applied <= reign.told {
             return;

@@ -18,7 +18,7 @@ use muster_proto::log;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::applied_batches::{self, Happened, HappenedReceiver, HappenedSender};
+use crate::applied_batches::{self, AppliedBatch, BatchReceiver, BatchSender};
 use crate::archive::Archive;
 use crate::history::{Heads, History, Item, items_of};
 use crate::watch_cache::WatchCache;
@@ -41,7 +41,7 @@ pub struct Published {
     /// Changes by kind.
     pub watch_cache: Arc<WatchCache>,
     /// Applied batches, for the leader task.
-    pub happened: HappenedReceiver,
+    pub happened: BatchReceiver,
     /// Answers of the last entries by index.
     pub answers: Arc<RecentAnswers>,
 }
@@ -73,7 +73,7 @@ pub struct HubMachine {
     events: Vec<Event>,
     view: watch::Sender<View>,
     watch_cache: Arc<WatchCache>,
-    happened: HappenedSender,
+    happened: BatchSender,
     answers: Arc<RecentAnswers>,
     history: History,
     archive: Archive,
@@ -122,7 +122,7 @@ impl HubMachine {
 
     fn publish(&self, applied: u64, events: Option<Arc<Vec<Event>>>) {
         self.view.send_replace(View { state: self.state.clone(), applied });
-        self.happened.send(Happened { applied, state: Arc::new(self.state.clone()), events });
+        self.happened.send(AppliedBatch { applied, state: Arc::new(self.state.clone()), events });
     }
 }
 

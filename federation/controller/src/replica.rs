@@ -27,7 +27,7 @@ use crate::certificates::Certificates;
 use crate::chaos;
 use crate::clocks::compare_clocks;
 use crate::config::{ControllerConfig, ReplicaConfig};
-use crate::credential_refresh::Keeper;
+use crate::credential_refresh::CredentialRefresh;
 use crate::groups::keep_groups;
 use crate::history::{History, keep_whole};
 use crate::hub::{Hub, HubParts};
@@ -201,7 +201,7 @@ impl Sealing {
             replicas: config.names(),
             cluster_id,
         });
-        let keeper = Keeper {
+        let keeper = CredentialRefresh {
             hub: hub.clone(),
             vault: vault.clone(),
             states: states.clone(),
@@ -229,7 +229,7 @@ impl Edges {
         config: &ControllerConfig,
         own: &ReplicaConfig,
         hub: &Hub,
-        (happened, sealing): (crate::applied_batches::HappenedReceiver, Sealing),
+        (happened, sealing): (crate::applied_batches::BatchReceiver, Sealing),
         cancel: &CancellationToken,
     ) -> Edges {
         let Sealing { vault, certificates, sessions, states, rotation } = sealing;

@@ -25,8 +25,8 @@ use crate::planner::Planner;
 
 /// The leader's tracking state for all burst pools.
 #[derive(Clone, Debug, Default)]
-pub struct BurstDesk {
-    pools: BTreeMap<Key, PoolDesk>,
+pub struct BurstTracker {
+    pools: BTreeMap<Key, PoolTracker>,
     looked_at: Option<TimeMs>,
     /// Members of pools that had a job under this leader.
     used: BTreeSet<MemberName>,
@@ -34,7 +34,7 @@ pub struct BurstDesk {
 
 /// The leader's tracking state for one burst pool.
 #[derive(Clone, Debug, Default)]
-struct PoolDesk {
+struct PoolTracker {
     under_way: bool,
     retry_at: Option<TimeMs>,
     /// Time since which the queue has continuously justified another member.
@@ -76,7 +76,7 @@ pub enum Verdict {
     },
 }
 
-impl BurstDesk {
+impl BurstTracker {
     /// Handles a created, updated or deleted pool.
     pub fn pool_changed(&mut self, key: &Key, is_there: bool) {
         if is_there {
@@ -95,11 +95,11 @@ impl BurstDesk {
 
     /// Handles the outcome of a pool's proposal; a failure delays the next one.
     pub fn done(&mut self, pool: &Key, outcome: &Outcome, now: TimeMs, config: &Config) {
-        let Some(desk) = self.pools.get_mut(pool) else { return };
-        desk.under_way = false;
+        let Some(tracker) = self.pools.get_mut(pool) else { return };
+        tracker.under_way = false;
         let is_in_vain =
             !matches!(outcome, Outcome::Answered(answer) if !matches!(answer, Answer::Rejected(_)));
-        desk.retry_at = is_in_vain.then(|| now.plus(config.retry));
+        tracker.retry_at = is_in_vain.then(|| now.plus(config.retry));
     }
 
     /// Proposes the next due command of each pool.
@@ -117,16 +117,16 @@ impl BurstDesk {
         self.looked_at = Some(now);
         self.used.retain(|member| state.get(&Key::cluster(member.as_str())).is_some());
         let used = &self.used;
-        for (key, desk) in &mut self.pools {
+        for (key, tracker) in &mut self.pools {
             let Some(object) = state.get(key) else { continue };
             let Some(pool) = object.burst_pool() else { continue };
             let look = Look { key, object, pool, state, used, now, config };
-            desk.watch(&look);
-            if desk.under_way || desk.retry_at.is_some_and(|at| now < at) {
+            tracker.watch(&look);
+            if tracker.under_way || tracker.retry_at.is_some_and(|at| now < at) {
                 continue;
             }
-            if let Some(command) = desk.next_step(&look).or_else(|| desk.more(&look, planner)) {
-                desk.under_way = true;
+            if let Some(command) = tracker.next_step(&look).or_else(|| tracker.more(&look, planner)) {
+                tracker.under_way = true;
                 out.propose(Purpose::Burst(key.clone()), Command::Burst(Box::new(command)));
             }
         }
@@ -183,7 +183,7 @@ impl Look<'_> {
     }
 }
 
-impl PoolDesk {
+impl PoolTracker {
     /// Starts and stops the intents' timers.
     fn watch(&mut self, look: &Look<'_>) {
         let active: BTreeMap<IntentId, &Intent> =

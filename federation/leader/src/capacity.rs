@@ -9,13 +9,13 @@ use crate::config::Config;
 
 /// Tracks a member's reported capacity until it is committed.
 #[derive(Clone, Debug, Default)]
-pub struct CapacityDesk {
+pub struct CapacityTracker {
     wanted: Option<CapacityChange>,
     proposed: Option<TimeMs>,
     under_way: bool,
 }
 
-impl CapacityDesk {
+impl CapacityTracker {
     /// Records a capacity report.
     pub fn arrived(&mut self, change: CapacityChange) {
         self.wanted = Some(change);

@@ -20,7 +20,7 @@ const MAX_ITEMS: usize = 10_000;
 
 /// Tracks a member's latest data report.
 #[derive(Clone, Debug, Default)]
-pub struct DataDesk {
+pub struct DataTracker {
     latest: Option<DataReport>,
     /// Whether the report or the state changed since they were last compared.
     changed: bool,
@@ -30,7 +30,7 @@ pub struct DataDesk {
     told: Vec<TransferOrder>,
 }
 
-impl DataDesk {
+impl DataTracker {
     /// Records a data report.
     pub fn arrived(&mut self, mut report: DataReport) {
         report.copies.truncate(MAX_ITEMS);

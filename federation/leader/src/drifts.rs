@@ -24,7 +24,7 @@ pub struct Acks(BTreeMap<u64, TimeMs>);
 
 /// The clocks of all members that are in contact.
 #[derive(Clone, Debug, Default)]
-pub struct DriftDesk {
+pub struct DriftTracker {
     members: BTreeMap<MemberName, Watched>,
     /// Members whose drift exceeds the bound, whether or not that is committed.
     beyond: BTreeSet<MemberName>,
@@ -49,7 +49,7 @@ impl Acks {
     }
 }
 
-impl DriftDesk {
+impl DriftTracker {
     /// Whether clock drift forbids replacing the member's attempts on a timeout.
     pub fn holds(&self, member: &MemberName, state: &State) -> bool {
         let is_alarmed = || committed(member, state).is_some_and(|alarmed| alarmed);

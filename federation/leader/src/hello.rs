@@ -7,15 +7,15 @@ use muster_model::{
     Incarnation, Key, MemberName, NodeLabels, Readiness, TimeMs, ToHub, ToMember,
 };
 
-use crate::capacity::{CapacityDesk, forget_pod_room};
-use crate::data::DataDesk;
+use crate::capacity::{CapacityTracker, forget_pod_room};
+use crate::data::DataTracker;
 use crate::desired::Told;
 use crate::drifts::Acks;
 use crate::input::{Outcome, SessionId};
 use crate::leader::Leader;
 use crate::lease::Lease;
 use crate::outbox::Purpose;
-use crate::reports::ReportDesk;
+use crate::reports::ReportTracker;
 use crate::rounds::Beat;
 use crate::session::{Adoption, Greeted, Progress, Session, Stage};
 
@@ -106,9 +106,9 @@ impl Leader {
         let known = hello.attempts.iter().map(|report| report.epoch).collect();
         let mut greeted = Greeted {
             incarnation: hello.incarnation.clone(),
-            reports: ReportDesk::default(),
-            capacity: CapacityDesk::default(),
-            data: DataDesk::default(),
+            reports: ReportTracker::default(),
+            capacity: CapacityTracker::default(),
+            data: DataTracker::default(),
             acks: Acks::default(),
             progress: Progress::Hello { known, adoption },
         };

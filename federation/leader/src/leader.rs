@@ -12,11 +12,11 @@ use muster_model::{
 use muster_placement::{PlacementReport, View, explain};
 
 use crate::breaker::Breaker;
-use crate::burst::{BurstDesk, PoolOutlook};
+use crate::burst::{BurstTracker, PoolOutlook};
 use crate::config::Config;
 use crate::drains::Drains;
 use crate::drift_meter::Drift;
-use crate::drifts::DriftDesk;
+use crate::drifts::DriftTracker;
 use crate::fences::FenceRetries;
 use crate::game_days::{DayPlan, GameDays};
 use crate::grants::Grants;
@@ -53,9 +53,9 @@ pub struct Leader {
     /// Members whose unaccepted attempts are being withdrawn.
     pub(crate) withdrawing: BTreeSet<MemberName>,
     /// Clock drift of the members.
-    pub(crate) drifts: DriftDesk,
+    pub(crate) drifts: DriftTracker,
     planner: Planner,
-    burst: BurstDesk,
+    burst: BurstTracker,
     housekeeping: Housekeeping,
     pub(crate) drains: Drains,
     pub(crate) days: GameDays,
@@ -92,9 +92,9 @@ impl Leader {
             grants: Grants::default(),
             fences: FenceRetries::default(),
             withdrawing: BTreeSet::new(),
-            drifts: DriftDesk::default(),
+            drifts: DriftTracker::default(),
             planner: Planner::new(View::new(state.objects(), state.revision())),
-            burst: BurstDesk::default(),
+            burst: BurstTracker::default(),
             housekeeping: Housekeeping::default(),
             drains: Drains::default(),
             days: GameDays::new(state, now),

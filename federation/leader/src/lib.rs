@@ -14,7 +14,7 @@
 //! ```
 //!
 //! Two deciders run alongside the leader. [`Clocks`], on every replica, decides whether its wall clock is good enough
-//! to lead. [`RunDesk`], on the leader only, decides which Terraform runs the edge starts for burst pools.
+//! to lead. [`RunTracker`], on the leader only, decides which Terraform runs the edge starts for burst pools.
 //!
 //! Pure: no clock, no I/O, no randomness. All state is dropped with leadership; anything durable goes through the log.
 //! A new leader restarts every timer, so that a brief hub outage affects no job.
@@ -64,4 +64,4 @@ pub use holder::Holder;
 pub use input::{Action, Input, Outcome, ProposalId, RoundId, SessionId};
 pub use leader::Leader;
 pub use lease::LeaseTimes;
-pub use run_tracker::{RunAction, RunDesk, RunEnd, RunInput, RunOrder, RunWork, strays};
+pub use run_tracker::{RunAction, RunEnd, RunInput, RunOrder, RunTracker, RunWork, strays};

@@ -13,7 +13,7 @@ const MAX_WAITING: usize = 10_000;
 
 /// Reports of one session.
 #[derive(Clone, Debug, Default)]
-pub struct ReportDesk {
+pub struct ReportTracker {
     waiting: Batch,
     under_way: Option<Batch>,
 }
@@ -25,7 +25,7 @@ struct Batch {
     messages: BTreeSet<(SessionId, u64)>,
 }
 
-impl ReportDesk {
+impl ReportTracker {
     /// Queues a message's reports. A resent message only updates the content.
     pub fn arrived(&mut self, session: SessionId, seq: u64, reports: Vec<AttemptReport>) {
         if self.waiting.reports.len() + reports.len() > MAX_WAITING {

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Level-triggered: after one sweep of a pool, each pass starts a run for every intent that is being created or removed
-//! and has none. Pure: the caller executes the runs; when leadership is lost it kills them and drops the desk. Each
+//! and has none. Pure: the caller executes the runs; when leadership is lost it kills them and drops the tracker. Each
 //! proposal must be in the state of the next step, or have failed.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +28,7 @@ const APPLY_TRIES: u32 = 3;
 const RETRY_MS: u64 = 1_000;
 const RETRY_MAX_MS: u64 = 60_000;
 
-/// An input to `RunDesk`.
+/// An input to `RunTracker`.
 #[derive(Clone, Debug)]
 pub enum RunInput {
     /// Leadership began; the state has everything that earlier leaders committed.
@@ -129,7 +129,7 @@ type Slot = (Key, Option<IntentId>);
 
 /// Tracks the Terraform runs of one leadership.
 #[derive(Clone, Debug, Default)]
-pub struct RunDesk {
+pub struct RunTracker {
     /// Folder of the run logs, for messages to users.
     logs: Arc<str>,
     busy: BTreeSet<Slot>,
@@ -143,10 +143,10 @@ pub struct RunDesk {
     out: Vec<RunAction>,
 }
 
-impl RunDesk {
-    /// The desk of a new leader, whose logs of runs are in `logs`.
-    pub fn new(logs: &str) -> RunDesk {
-        RunDesk { logs: logs.into(), ..RunDesk::default() }
+impl RunTracker {
+    /// The tracker of a new leader, whose logs of runs are in `logs`.
+    pub fn new(logs: &str) -> RunTracker {
+        RunTracker { logs: logs.into(), ..RunTracker::default() }
     }
 
     /// Handles one input and returns the resulting actions.

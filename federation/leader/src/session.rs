@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use muster_model::{Adopt, Epoch, Incarnation, MemberName, TimeMs};
 
-use crate::capacity::CapacityDesk;
-use crate::data::DataDesk;
+use crate::capacity::CapacityTracker;
+use crate::data::DataTracker;
 use crate::desired::Told;
 use crate::drifts::Acks;
 use crate::input::SessionId;
-use crate::reports::ReportDesk;
+use crate::reports::ReportTracker;
 
 /// One stream from a member.
 #[derive(Clone, Debug)]
@@ -38,11 +38,11 @@ pub struct Greeted {
     /// Incarnation of the connected agent.
     pub incarnation: Incarnation,
     /// Pending attempt reports.
-    pub reports: ReportDesk,
+    pub reports: ReportTracker,
     /// Pending capacity report.
-    pub capacity: CapacityDesk,
+    pub capacity: CapacityTracker,
     /// Latest dataset report.
-    pub data: DataDesk,
+    pub data: DataTracker,
     /// Acknowledgement times of the latest heartbeats.
     pub acks: Acks,
     /// Whether the hello was acknowledged.

@@ -12,7 +12,7 @@ use muster_model::{
 use crate::cost::Quote;
 use crate::demand::{Demand, GpuUse};
 use crate::fit::{Fit, Gang, emptied};
-use crate::node_subsets::{Ground, grounds, one_value, taint_on_gpus};
+use crate::node_subsets::{NodeSubset, grounds, one_value, taint_on_gpus};
 use crate::packer::Packer;
 use crate::prices::Prices;
 use crate::rejected::Rejected;
@@ -92,7 +92,7 @@ pub fn has_what_it_takes(demand: &Demand, member: &Member) -> bool {
 }
 
 /// Returns the GPU options and Node subsets that a job may use on a member.
-fn ways(demand: &Demand, member: &Member) -> Result<(Vec<GpuUse>, Vec<Ground>), Rejected> {
+fn ways(demand: &Demand, member: &Member) -> Result<(Vec<GpuUse>, Vec<NodeSubset>), Rejected> {
     for filter in FILTERS {
         filter(demand, member)?;
     }
@@ -293,7 +293,7 @@ fn can_fence(demand: &Demand, member: &Member) -> Result<(), Rejected> {
 }
 
 /// Whether each pod set's pod fits an empty Node: eight GPUs on eight Nodes are not one Node with eight.
-fn fits_a_node(gpus: &GpuUse, nodes: &Nodes, ground: &Ground) -> Result<(), Rejected> {
+fn fits_a_node(gpus: &GpuUse, nodes: &Nodes, ground: &NodeSubset) -> Result<(), Rejected> {
     for (set, request) in gpus.requests.iter().enumerate() {
         let shapes = ground.shapes(Some(set), nodes);
         let model = gpus.model.as_ref().filter(|_| request.gpu_milli > 0);
@@ -378,7 +378,7 @@ fn each_max(a: &Resources, b: &Resources) -> Resources {
 }
 
 /// The GPU models of the Nodes that a job may use, each once, in order.
-fn models(nodes: &Nodes, grounds: &[Ground]) -> Vec<GpuModel> {
+fn models(nodes: &Nodes, grounds: &[NodeSubset]) -> Vec<GpuModel> {
     let shapes = grounds.iter().flat_map(|ground| ground.shapes(None, nodes));
     let models: BTreeSet<_> = shapes.filter_map(|shape| shape.gpu_model.clone()).collect();
     models.into_iter().collect()

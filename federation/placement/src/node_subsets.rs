@@ -14,7 +14,7 @@ use crate::view::Member;
 
 /// A subset of Nodes that must hold all pods of a job.
 #[derive(Clone, Debug, Default)]
-pub struct Ground {
+pub struct NodeSubset {
     /// The allowed Nodes; `None` allows all.
     pub nodes: Option<Arc<BTreeSet<u32>>>,
     /// The part of these Nodes that each pod set may use; empty if all sets may use all of them.
@@ -24,16 +24,16 @@ pub struct Ground {
 }
 
 /// Returns the Node subsets of a member that a job may use.
-pub fn grounds(demand: &Demand, member: &Member) -> Result<Vec<Ground>, Rejected> {
+pub fn grounds(demand: &Demand, member: &Member) -> Result<Vec<NodeSubset>, Rejected> {
     let ClusterStatus { nodes, node_labels, .. } = &member.cluster().status;
     let whole = allowed_nodes(demand, member)?;
     let Some((label, is_must)) = one_value(demand).filter(|_| node_labels.are_told()) else {
         return Ok(vec![whole]);
     };
     let alike = node_labels.alike(label, nodes.free.len() as u32);
-    let mut grounds: Vec<Ground> = alike.filter_map(|alike| whole.within(&alike)).collect();
+    let mut grounds: Vec<NodeSubset> = alike.filter_map(|alike| whole.within(&alike)).collect();
     if !is_must {
-        grounds.push(Ground { apart: true, ..whole });
+        grounds.push(NodeSubset { apart: true, ..whole });
     }
     if grounds.is_empty() {
         return Err(Rejected::NodeLabels(Requirement::Same(Arc::clone(label))));
@@ -42,7 +42,7 @@ pub fn grounds(demand: &Demand, member: &Member) -> Result<Vec<Ground>, Rejected
 }
 
 /// The Nodes that the job's selector, its tolerations and the affinity of each pod set allow.
-fn allowed_nodes(demand: &Demand, member: &Member) -> Result<Ground, Rejected> {
+fn allowed_nodes(demand: &Demand, member: &Member) -> Result<NodeSubset, Rejected> {
     let ClusterStatus { nodes, node_labels, .. } = &member.cluster().status;
     let (spec, count) = (&demand.spec, nodes.free.len() as u32);
     let common = selected(member, &spec.node_selector)?;
@@ -53,12 +53,12 @@ fn allowed_nodes(demand: &Demand, member: &Member) -> Result<Ground, Rejected> {
     }
     if by_set.windows(2).all(|pair| pair[0] == pair[1]) {
         let nodes = by_set.pop().map_or_else(|| without_tainted(demand, node_labels, common, count), Ok)?;
-        return Ok(Ground { nodes: nodes.map(Arc::new), ..Ground::default() });
+        return Ok(NodeSubset { nodes: nodes.map(Arc::new), ..NodeSubset::default() });
     }
     let listed = |nodes: NodeSet| Arc::new(nodes.unwrap_or_else(|| (0..count).collect()));
     let by_set: Vec<_> = by_set.into_iter().map(listed).collect();
     let all = by_set.iter().flat_map(|nodes| nodes.iter().copied()).collect();
-    Ok(Ground { nodes: Some(Arc::new(all)), by_set, apart: false })
+    Ok(NodeSubset { nodes: Some(Arc::new(all)), by_set, apart: false })
 }
 
 /// Removes the Nodes with untolerated taints from `nodes`, where `None` means all Nodes.
@@ -105,12 +105,12 @@ pub fn one_value(demand: &Demand) -> Option<(&Arc<str>, bool)> {
     })
 }
 
-impl Ground {
+impl NodeSubset {
     /// The part that lies in one rack or zone; `None` if that leaves a pod set without Nodes.
-    fn within(&self, alike: &BTreeSet<u32>) -> Option<Ground> {
+    fn within(&self, alike: &BTreeSet<u32>) -> Option<NodeSubset> {
         let part = |nodes: &BTreeSet<u32>| Some(Arc::new(nodes & alike)).filter(|part| !part.is_empty());
         let by_set = self.by_set.iter().map(|nodes| part(nodes)).collect::<Option<_>>()?;
-        Some(Ground { nodes: Some(part(self.nodes.as_deref().unwrap_or(alike))?), by_set, apart: false })
+        Some(NodeSubset { nodes: Some(part(self.nodes.as_deref().unwrap_or(alike))?), by_set, apart: false })
     }
 
     /// The shapes of the Nodes that one pod set may use, or any set (`None`).

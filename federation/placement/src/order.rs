@@ -84,7 +84,7 @@ pub struct Queue {
     /// The first job of each class that is not known to be unplaceable.
     firsts: BTreeMap<Position, ClassId>,
     /// Unplaceable classes, which would not fit any member even if it were empty.
-    hopeless: BTreeSet<ClassId>,
+    unplaceable: BTreeSet<ClassId>,
     /// The most room on one Node that was gained, by member.
     gains: BTreeMap<MemberName, Resources>,
     /// The position at which the last cycle stopped retrying jobs for the gains.
@@ -153,13 +153,13 @@ impl Queue {
             }
         }
         let Some(mut class) = change(old) else {
-            self.hopeless.remove(&id);
+            self.unplaceable.remove(&id);
             return;
         };
         if let Some(first) = class.first().cloned() {
             // An older job may use Nodes that are reserved for one between the two.
             class.is_open |= was_first.is_some_and(|was| first < was);
-            if !self.hopeless.contains(&id) {
+            if !self.unplaceable.contains(&id) {
                 self.firsts.insert(first.clone(), id);
             }
             if class.is_open {
@@ -200,13 +200,13 @@ impl Queue {
     pub fn give_up_hope(&mut self, id: ClassId) {
         if let Some(first) = self.classes.get(&id).and_then(Class::first) {
             self.firsts.remove(first);
-            self.hopeless.insert(id);
+            self.unplaceable.insert(id);
         }
     }
 
     /// Clears all unplaceable marks, since members may now hold other jobs. O(unplaceable classes)
     pub fn hope(&mut self) {
-        for id in std::mem::take(&mut self.hopeless) {
+        for id in std::mem::take(&mut self.unplaceable) {
             if let Some(first) = self.classes.get(&id).and_then(Class::first) {
                 self.firsts.insert(first.clone(), id);
             }

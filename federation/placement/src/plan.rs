@@ -19,8 +19,8 @@ use crate::order::{ClassId, Lane, Position};
 use crate::packer::{Packer, Share};
 use crate::rejected::Rejected;
 use crate::report::{ClusterReport, PlacementReport, Reserved, Verdict, because};
-use crate::reserving::{Kept, Outcome};
-use crate::score::{Score, Standing};
+use crate::reserving::{ActiveReservations, Outcome};
+use crate::score::{Rank, Score};
 use crate::turns::{Head, Scope, Turns};
 use crate::typical::Typical;
 use crate::usage::Usage;
@@ -43,7 +43,7 @@ pub struct PlacementPlan {
     /// Classes that found no place.
     pub(crate) settled: Vec<ClassId>,
     /// Classes that no member could ever hold.
-    pub(crate) hopeless: Vec<ClassId>,
+    pub(crate) unplaceable: Vec<ClassId>,
     /// The cycle's changes to reservations.
     pub(crate) reserved: Outcome,
     /// Jobs that were examined for replacing claims on closed Nodes.
@@ -95,7 +95,7 @@ struct Cycle<'a> {
     packers: BTreeMap<MemberName, Packer>,
     nodes_seen: usize,
     priced: BTreeMap<(ClassId, Scope), Option<Arc<Priced>>>,
-    kept: Kept<'a>,
+    kept: ActiveReservations<'a>,
     out: PlacementPlan,
 }
 
@@ -113,7 +113,7 @@ struct Priced {
 
 /// One way to run a job at one member.
 struct Place {
-    standing: Standing,
+    standing: Rank,
     member: MemberName,
     offer: Offer,
 }
@@ -124,7 +124,16 @@ impl<'a> Cycle<'a> {
         let out = PlacementPlan { plan, at: now, ..PlacementPlan::default() };
         let typical = view.mix().typical();
         let (packers, priced) = (BTreeMap::new(), BTreeMap::new());
-        Cycle { view, now, typical, packers, nodes_seen: 0, priced, kept: Kept::new(view, now), out }
+        Cycle {
+            view,
+            now,
+            typical,
+            packers,
+            nodes_seen: 0,
+            priced,
+            kept: ActiveReservations::new(view, now),
+            out,
+        }
     }
 
     fn finish(mut self) -> PlacementPlan {
@@ -189,7 +198,7 @@ impl<'a> Cycle<'a> {
             }
         }
         if self.kept.may_reserve(head) && !self.reserve(head) {
-            self.out.hopeless.push(head.class);
+            self.out.unplaceable.push(head.class);
         }
     }
 
@@ -437,13 +446,13 @@ impl<'a> Cycle<'a> {
 /// An offer and whether it is feasible now.
 struct Judged {
     offer: Offer,
-    standing: Standing,
+    standing: Rank,
     score: Option<Score>,
     rejected: Option<Rejected>,
 }
 
 impl Judged {
-    fn rank(&self) -> (Option<bool>, Option<&Score>, &Standing) {
+    fn rank(&self) -> (Option<bool>, Option<&Score>, &Rank) {
         (self.rejected.as_ref().map(|reason| !reason.is_temporary()), self.score.as_ref(), &self.standing)
     }
 }
@@ -461,8 +470,8 @@ fn refused(name: &MemberName, reason: Rejected) -> (Option<Score>, ClusterReport
     )
 }
 
-fn standing(demand: &Demand, member: &Member, offer: &Offer) -> Standing {
-    Standing {
+fn standing(demand: &Demand, member: &Member, offer: &Offer) -> Rank {
+    Rank {
         choice: offer.gpus.rank,
         estimated: offer.quote.is_estimated(),
         total: offer.quote.total,
@@ -472,7 +481,7 @@ fn standing(demand: &Demand, member: &Member, offer: &Offer) -> Standing {
     }
 }
 
-fn score(standing: Standing, member: &MemberName, fit: &Fit) -> Score {
+fn score(standing: Rank, member: &MemberName, fit: &Fit) -> Score {
     let load = if standing.class == PriceClass::OnPrem { fit.taken } else { u32::MAX - fit.taken };
     Score { standing, lost: fit.lost, left_in_pieces: fit.left_in_pieces, load, member: member.clone() }
 }

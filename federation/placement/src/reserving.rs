@@ -30,7 +30,7 @@ const LOOK_EVERY: DurationMs = DurationMs::from_secs(60);
 
 /// The active reservations of a cycle. A released or moved one stays active until the next cycle, so that the jobs it
 /// blocked get their turn in order.
-pub struct Kept<'a> {
+pub struct ActiveReservations<'a> {
     view: &'a View,
     now: TimeMs,
     by_member: BTreeMap<MemberName, Vec<Arc<NodeReservation>>>,
@@ -41,14 +41,14 @@ pub struct Kept<'a> {
     changes: Vec<(MemberName, Option<Arc<NodeReservation>>)>,
 }
 
-impl<'a> Kept<'a> {
+impl<'a> ActiveReservations<'a> {
     /// Starts from the view's current reservations.
-    pub fn new(view: &'a View, now: TimeMs) -> Kept<'a> {
+    pub fn new(view: &'a View, now: TimeMs) -> ActiveReservations<'a> {
         let all = view.reservations().by_member().iter();
         let by_member = all.map(|(member, one)| (member.clone(), vec![Arc::clone(one)])).collect();
         let window = view.queue().firsts().take(MAX_RESERVATIONS);
         let window_end = window.last().map(|(position, _)| position.clone());
-        Kept { view, now, by_member, placed: BTreeMap::new(), window_end, changes: Vec::new() }
+        ActiveReservations { view, now, by_member, placed: BTreeMap::new(), window_end, changes: Vec::new() }
     }
 
     /// Reviews the reservations that are due.

@@ -4,7 +4,7 @@ use muster_model::{MemberName, MicroUsd, PriceClass};
 
 /// The rank of a placement before its Nodes are examined. Lower is better.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Standing {
+pub struct Rank {
     /// Position among the job's ordered GPU choices.
     pub choice: u16,
     /// Whether the GPUs have no price there. Such places come after all places with a price.
@@ -23,7 +23,7 @@ pub struct Standing {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Score {
     /// The part of the rank that is independent of Nodes.
-    pub standing: Standing,
+    pub standing: Rank,
     /// The value that the chosen Nodes lose for typical jobs.
     pub lost: u64,
     /// Thousandths of GPUs, then of CPU, that stay free on the chosen Nodes.

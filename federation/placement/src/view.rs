@@ -108,7 +108,7 @@ impl View {
             self.queue.settle(*id);
         }
         self.queue.cycle_done(plan.resume.clone());
-        for id in &plan.hopeless {
+        for id in &plan.unplaceable {
             self.queue.give_up_hope(*id);
         }
         self.reservations.consider(plan.reserved.considered.clone());

@@ -4,7 +4,7 @@ use super::Undo;
 use super::target::Target;
 use crate::event::Event;
 use crate::event::{ALL_HOSTS, HOSTS, REPLICAS, member_host};
-use crate::network::Weather;
+use crate::network::NetworkConditions;
 use crate::schedule::{Fault, FaultKind};
 use crate::world::World;
 
@@ -23,7 +23,10 @@ impl World {
             CutToDeadline => {
                 let links = around(&[host]);
                 self.cut_links(&links);
-                self.network.set_weather(target.number, Weather { late_ms: 1_200, ..Weather::default() });
+                self.network.set_weather(
+                    target.number,
+                    NetworkConditions { late_ms: 1_200, ..NetworkConditions::default() },
+                );
                 Some(Undo::JoinThenClear(links))
             }
             Flapping => {
@@ -66,21 +69,31 @@ impl World {
 
     fn bring_weather(&mut self, kind: FaultKind, target: &mut Target) -> Undo {
         let random = &mut target.random;
-        let weather = match kind {
-            FaultKind::Loss => Weather { lost_permille: random.between(50, 600), ..Weather::default() },
-            FaultKind::Delay => Weather { late_ms: random.between(20, 2_000), ..Weather::default() },
-            FaultKind::Reordering => {
-                Weather { overtaken_permille: random.between(100, 700), ..Weather::default() }
+        let conditions = match kind {
+            FaultKind::Loss => {
+                NetworkConditions { lost_permille: random.between(50, 600), ..NetworkConditions::default() }
             }
-            FaultKind::StreamsStalled => {
-                Weather { streams_late_ms: random.between(500, 8_000), ..Weather::default() }
+            FaultKind::Delay => {
+                NetworkConditions { late_ms: random.between(20, 2_000), ..NetworkConditions::default() }
             }
-            FaultKind::AnswersLost => {
-                Weather { answers_lost_permille: random.between(300, 1_000), ..Weather::default() }
-            }
-            _ => Weather { doubled_permille: random.between(100, 900), ..Weather::default() },
+            FaultKind::Reordering => NetworkConditions {
+                overtaken_permille: random.between(100, 700),
+                ..NetworkConditions::default()
+            },
+            FaultKind::StreamsStalled => NetworkConditions {
+                streams_late_ms: random.between(500, 8_000),
+                ..NetworkConditions::default()
+            },
+            FaultKind::AnswersLost => NetworkConditions {
+                answers_lost_permille: random.between(300, 1_000),
+                ..NetworkConditions::default()
+            },
+            _ => NetworkConditions {
+                doubled_permille: random.between(100, 900),
+                ..NetworkConditions::default()
+            },
         };
-        self.network.set_weather(target.number, weather);
+        self.network.set_weather(target.number, conditions);
         Undo::Clear
     }
 }

@@ -1,9 +1,9 @@
-//! The leader's Terraform driver: executes the actions of `RunDesk` in order and polls once a second.
+//! The leader's Terraform driver: executes the actions of `RunTracker` in order and polls once a second.
 
 use std::collections::VecDeque;
 
 use muster_consensus::{Input as RaftInput, Role};
-use muster_leader::{RunAction, RunDesk, RunInput};
+use muster_leader::{RunAction, RunInput, RunTracker};
 use muster_model::{Answer, Command, Delete, Key, Precondition, Principal, Propagation, TimeMs};
 
 use super::{Caller, Reign};
@@ -13,7 +13,7 @@ use crate::world::World;
 /// The Terraform driver for one term of leadership.
 pub(super) struct Edge {
     reign: Reign,
-    desk: RunDesk,
+    desk: RunTracker,
     began: u64,
     inputs: VecDeque<RunInput>,
     actions: VecDeque<RunAction>,
@@ -40,7 +40,7 @@ impl World {
                 let call = pools.call(Caller::Edge(replica));
                 pools.edges[replica] = Some(Edge {
                     reign,
-                    desk: RunDesk::new("/var/lib/muster/terraform"),
+                    desk: RunTracker::new("/var/lib/muster/terraform"),
                     began: self.now,
                     inputs: VecDeque::new(),
                     actions: VecDeque::new(),

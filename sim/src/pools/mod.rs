@@ -1,7 +1,7 @@
 //! Burst pools: the leader's edge that runs Terraform, Terraform, and the cloud in which members are made.
 //!
 //! ```text
-//!  log --state--> RunDesk (the product's) --order--> Run: credential, token, plan, lock, create, write, unlock --+
+//!  log --state--> RunTracker (the product's) --order--> Run: credential, token, plan, lock, create, write, unlock --+
 //!   ^  ^--------------- ends: steps of intents ---------------------------------------------------------------'  |
 //!   '-- joins by its token, runs jobs --- member of the pool <--- Machine, with its intent's tag <---------------'
 //! ```

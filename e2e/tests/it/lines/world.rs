@@ -10,8 +10,8 @@ use std::time::Duration;
 use http::{Method, StatusCode};
 use muster::client::{Api, Kubeconfig};
 use muster_e2e::local::{
-    Federation, Fsync, Hub, Line, Options, Script, Weather, Witness, condition, job, job_path, jobs_path,
-    muster_exe, shims, until_within,
+    Federation, Fsync, Hub, Line, NetworkConditions, Options, Script, Witness, condition, job, job_path,
+    jobs_path, muster_exe, shims, until_within,
 };
 use muster_sim::splitmix::SplitMix64;
 use nix::sys::signal::{Signal, kill};
@@ -42,7 +42,7 @@ pub struct World {
 
 impl World {
     /// Starts with the conditions `between` on links between replicas, and `others` on all other links.
-    pub async fn start(between: Weather, others: Weather, seed: u64) -> World {
+    pub async fn start(between: NetworkConditions, others: NetworkConditions, seed: u64) -> World {
         let folder = tempfile::tempdir().expect("a folder");
         let dir = Some(folder.path().to_owned());
         // Run `muster up` once to create folders, certificates and members.

@@ -11,7 +11,7 @@
 //!  POST /muster/v1/jointokens {name, ttlSeconds}                  a token for a new member     muster cluster join
 //!  POST /muster/v1/credentials {user, groups}                     a bearer token for a user
 //!  GET  /muster/v1/queue | top                                    waiting | running jobs       muster queue, top
-//!  GET  /muster/v1/cost, events, audit..., history/... as `history` and `told` say
+//!  GET  /muster/v1/cost, events, audit..., history/... see `history` and `event_history`
 //!  GET  /muster/v1/burstpools/NAME/why | POST .../destroy         explain | destroy members    muster burst
 //!  .... /muster/v1/secrets, authority, kubeconfig                 see `sealing`
 //!  POST /muster/v1/clusters/NAME/revoke | declare-lost            its certificates | attempts are over

@@ -7,7 +7,7 @@
 //!                    /terraform/state/NAME (api::terraform) --> StateStore: sealed, locked, through raft
 //! ```
 //!
-//! This module makes no decisions: the log holds the intents and their progress, `muster_leader::RunDesk` chooses the
+//! This module makes no decisions: the log holds the intents and their progress, `muster_leader::RunTracker` chooses the
 //! runs, and each result is proposed as a step that apply checks. Intent, lock and state survive a leader's death; the
 //! next leader repeats the run, which is always safe.
 

@@ -1,4 +1,4 @@
-//! The task that carries intents out while this replica leads: it does what [`RunDesk`] decides, and kills its runs when
+//! The task that carries intents out while this replica leads: it does what [`RunTracker`] decides, and kills its runs when
 //! leadership is lost.
 
 use std::ffi::OsString;
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use muster_core::State;
-use muster_leader::{Holder, RunAction, RunDesk, RunEnd, RunInput, RunOrder, RunWork, strays};
+use muster_leader::{Holder, RunAction, RunEnd, RunInput, RunOrder, RunTracker, RunWork, strays};
 use muster_model::{
     BurstCommand, Command, CredentialSpec, Delete, Document, DurationMs, Intent, JoinTokenSpec, Key, Kind,
     MemberName, Precondition, Principal, Propagation, Put, PutMode, Spec, TimeMs, kinds,
@@ -56,7 +56,7 @@ struct Reign {
     parts: Arc<RunnerParts>,
     term: u64,
     cancel: CancellationToken,
-    desk: RunDesk,
+    tracker: RunTracker,
     began: Instant,
     runs: JoinSet<RunInput>,
 }
@@ -88,7 +88,7 @@ impl Runner {
             parts: Arc::clone(&self.0),
             term,
             cancel: cancel.clone(),
-            desk: RunDesk::new(&self.0.folders.to_string_lossy()),
+            tracker: RunTracker::new(&self.0.folders.to_string_lossy()),
             began: Instant::now(),
             runs: JoinSet::new(),
         };
@@ -116,12 +116,12 @@ impl Runner {
 }
 
 impl Reign {
-    /// Feeds an input to the `RunDesk` and executes its actions in order.
+    /// Feeds an input to the `RunTracker` and executes its actions in order.
     async fn step(&mut self, input: RunInput, state: &State) {
         let mut inputs = vec![input];
         while let Some(input) = inputs.pop() {
             let now = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
-            for action in self.desk.step(input, state, TimeMs(now)) {
+            for action in self.tracker.step(input, state, TimeMs(now)) {
                 match action {
                     RunAction::DropCredential(key) => self.parts.delete(key).await,
                     RunAction::LookForTerraform => {

@@ -2,16 +2,16 @@
 
 use expect_test::{Expect, expect};
 use muster_core::State;
-use muster_leader::{Holder, RunAction, RunDesk, RunEnd, RunInput, RunOrder, RunWork, strays};
+use muster_leader::{Holder, RunAction, RunEnd, RunInput, RunOrder, RunTracker, RunWork, strays};
 use muster_model::*;
 
 use crate::burst::{pool, pool_key};
 use crate::hub::{apply, create};
 
-/// A desk, the state it sees, and the runs that it started.
+/// A tracker, the state it sees, and the runs that it started.
 struct Edge {
     state: State,
-    desk: RunDesk,
+    tracker: RunTracker,
     now: u64,
     runs: Vec<RunOrder>,
 }
@@ -20,12 +20,12 @@ impl Edge {
     fn new() -> Edge {
         let mut state = State::new(1);
         apply(&mut state, 0, pool(|_| {}));
-        Edge { state, desk: RunDesk::new("/logs"), now: 0, runs: Vec::new() }
+        Edge { state, tracker: RunTracker::new("/logs"), now: 0, runs: Vec::new() }
     }
 
-    /// Passes an input to the desk and commits its proposals.
+    /// Passes an input to the tracker and commits its proposals.
     fn step(&mut self, input: RunInput) -> String {
-        let actions = self.desk.step(input, &self.state, TimeMs(self.now));
+        let actions = self.tracker.step(input, &self.state, TimeMs(self.now));
         let lines: Vec<String> = actions.into_iter().map(|action| self.follow(action)).collect();
         lines.join("\n")
     }

@@ -39,7 +39,7 @@ const LABEL: &str = "muster.sh/agent";
 const WORKS: &str = "active";
 
 /// One of several agents of a member, each in a Pod of its own.
-pub(crate) struct Turn {
+pub(crate) struct LeaderElection {
     leases: Api<Lease>,
     pods: Api<Pod>,
     /// The name of this agent's Pod.
@@ -52,14 +52,14 @@ struct Seen {
     since: Instant,
 }
 
-impl Turn {
+impl LeaderElection {
     /// Creates a candidate in the client's default namespace.
-    pub(crate) async fn open(access: &Access, pod: &str) -> Result<Turn, ConnectError> {
-        Ok(Turn::of(renewal::client(access, watch::channel(false).1).await?, pod))
+    pub(crate) async fn open(access: &Access, pod: &str) -> Result<LeaderElection, ConnectError> {
+        Ok(LeaderElection::of(renewal::client(access, watch::channel(false).1).await?, pod))
     }
 
-    fn of(client: kube::Client, pod: &str) -> Turn {
-        Turn {
+    fn of(client: kube::Client, pod: &str) -> LeaderElection {
+        LeaderElection {
             leases: Api::default_namespaced(client.clone()),
             pods: Api::default_namespaced(client),
             pod: pod.to_owned(),
@@ -208,7 +208,7 @@ mod tests {
     type Server = Arc<Mutex<Option<Value>>>;
 
     /// Returns an agent and a flag that disconnects it from the server.
-    fn agent(server: &Server, pod: &str) -> (Arc<Turn>, Arc<AtomicBool>) {
+    fn agent(server: &Server, pod: &str) -> (Arc<LeaderElection>, Arc<AtomicBool>) {
         let is_cut = Arc::<AtomicBool>::default();
         let (server, cut) = (server.clone(), is_cut.clone());
         let serve = move |request: Request<Body>| {
@@ -229,7 +229,7 @@ mod tests {
             }
         };
         let client = kube::Client::new(tower::service_fn(serve), "default");
-        (Arc::new(Turn::of(client, pod)), is_cut)
+        (Arc::new(LeaderElection::of(client, pod)), is_cut)
     }
 
     fn answer(server: &Server, method: &Method, mut sent: Value) -> (u16, Value) {

@@ -63,7 +63,7 @@ pub use backend::{KubernetesBackend, PodExtras};
 pub use connect::{Access, ConnectError};
 pub use fencing::{FenceConfig, Fencing};
 pub use inventory::Inventory;
-pub(crate) use leader_election::Turn;
+pub(crate) use leader_election::LeaderElection;
 
 /// Converts a Pod in API server JSON to the machine's observation, for cluster simulations. Returns `None` if the value
 /// is not one of our Pods.
