@@ -29,7 +29,7 @@ const BUFFERED_MAX: usize = 3;
 /// Maximum grants to the fully modeled member.
 const EPOCHS: u8 = 2;
 
-/// A rule of architecture.md, "Leases, grants and fencing".
+/// A rule of the protocol for leases, grants and fencing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
     /// A heartbeat is acknowledged after a ReadIndex round that began when it had arrived.

@@ -70,7 +70,7 @@ fn an_unknown_format_stops_the_replica_even_if_flagged() {
     }
 }
 
-/// A field that this version would drop: in the envelope, in a command, deep inside one, and a second command.
+/// A field that this version would drop: in the envelope, in a command, and a second command.
 #[test]
 fn an_unknown_field_stops_the_replica_unless_flagged() {
     let envelope_field = |form: &pb::Entry| [form.encode_to_vec(), unknown_field(15)].concat();
