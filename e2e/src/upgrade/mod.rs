@@ -153,16 +153,19 @@ impl Upgrade {
         names
     }
 
-    /// Stops a process gracefully and waits until it has restarted and, if it is a replica, caught up.
+    /// Ends a process and waits until it has restarted and, if it is a replica, caught up.
     async fn replace(&self, name: &str) {
         let old = self.federation.pid(name);
-        assert!(self.federation.signal(name, Signal::SIGTERM), "{name} runs");
+        let is_replica = self.federation.names("controller").iter().any(|replica| replica == name);
+        // SIGTERM would make an agent stop its pods. After SIGKILL they keep running, and the next agent adopts them.
+        let signal = if is_replica { Signal::SIGTERM } else { Signal::SIGKILL };
+        assert!(self.federation.signal(name, signal), "{name} runs");
         until_within(PATIENCE, &format!("{name} is started again"), || async {
             let pid = self.federation.pid(name);
             (pid != old && pid != 0).then_some(())
         })
         .await;
-        if !self.federation.names("controller").iter().any(|replica| replica == name) {
+        if !is_replica {
             return;
         }
         until_within(PATIENCE, &format!("{name} has caught up"), || async {
