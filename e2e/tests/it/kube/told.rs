@@ -26,7 +26,7 @@ pub(super) async fn all(world: &World) {
     let mut job = world.job_on("probed", LASTS, cluster);
     let container = &mut job["spec"]["template"]["spec"]["containers"][0];
     container["readinessProbe"] =
-        json!({"exec": {"command": ["test", "-e", "/tmp/serves"]}, "periodSeconds": 1});
+        json!({"exec": {"command": ["sh", "-c", "test -e /tmp/serves"]}, "periodSeconds": 1});
     // Only the hub knows the member's label, and the cluster refuses `nodeName` beside a scheduling gate.
     let pod = &mut job["spec"]["template"]["spec"];
     pod["nodeSelector"]["muster.sh/cluster"] = json!(cluster.name);

@@ -58,9 +58,15 @@ impl Twins<'_> {
     /// Submits to both sides and waits until both statuses match. Returns the hub's object, then upstream's.
     async fn come_to(&self, is_there: impl Fn(&Value) -> bool) -> [Value; 2] {
         let (kubectl, [here, there]) = (&self.world.kubectl, sides(self.world));
-        let (api, name) = (there.api(), self.name());
-        api.post(self.path, &self.document).await.expect("its own controller's cluster takes it");
+        there.api().post(self.path, &self.document).await.expect("its own controller's cluster takes it");
         kubectl.ok_with("apply -f -", held_to(here, self.document.clone())).await;
+        self.wait_for(is_there).await
+    }
+
+    /// Waits until both statuses match. Returns the hub's object, then upstream's.
+    async fn wait_for(&self, is_there: impl Fn(&Value) -> bool) -> [Value; 2] {
+        let (kubectl, [_, there]) = (&self.world.kubectl, sides(self.world));
+        let (api, name) = (there.api(), self.name());
         let ours = until_within(TWO_AT_ONCE, "it to end at the hub", || async {
             let object = kubectl.get(&format!("{} {name}", self.kind())).await;
             is_there(&object["status"]).then_some(object)
