@@ -17,28 +17,31 @@ pub(super) async fn nothing_else_is_allowed(world: &World) {
         .map(|line| {
             let verbs =
                 line.rsplit_once('[').map(|(_, verbs)| verbs.trim_end_matches(']')).unwrap_or_default();
-            format!("{} {verbs}", line.split_whitespace().next().unwrap_or_default())
+            // The API server lists the agent's roles in no fixed order.
+            let mut verbs: Vec<&str> = verbs.split(' ').collect();
+            verbs.sort_unstable();
+            format!("{} {}", line.split_whitespace().next().unwrap_or_default(), verbs.join(" "))
         })
         .collect();
     rights.sort();
     expect![[r#"
-        configmaps get create patch delete
+        configmaps create delete get patch
         deviceclasses.resource.k8s.io list watch
         events list
-        jobs.batch get create delete
-        leases.coordination.k8s.io get create update
-        namespaces get create
-        nodes list watch patch
+        jobs.batch create delete get
+        leases.coordination.k8s.io create get update
+        namespaces create get
+        nodes list patch watch
         poddisruptionbudgets.policy list
-        pods get list watch create patch delete
-        pods/attach get create
+        pods create delete get list patch watch
+        pods/attach create get
         pods/eviction create
-        pods/exec get create
+        pods/exec create get
         pods/log get
         resourceclaims.resource.k8s.io list watch
         resourceslices.resource.k8s.io list watch
-        secrets get create patch delete
-        serviceaccounts get create patch delete
-        services get create patch delete"#]]
+        secrets create delete get patch
+        serviceaccounts create delete get patch
+        services create delete get patch"#]]
     .assert_eq(&rights.join("\n"));
 }
