@@ -5,7 +5,7 @@ use muster_e2e::local::{muster_exe, until_within};
 use serde_json::{Value, json};
 use tokio::process::Command;
 
-use super::{PATIENCE, World};
+use super::{LASTS, PATIENCE, World};
 
 pub(super) async fn all(world: &World) {
     tokio::join!(
@@ -130,11 +130,14 @@ async fn a_pod_that_a_policy_refuses(world: &World) {
 }
 
 async fn a_program_that_uses_too_much_memory(world: &World) {
-    // The shell outlives the OOM-killed process, because the kubelet may miss the reason if the container exits at
-    // once.
-    let mut job = job(world, "layer-memory", "tail -c 200000000 /dev/zero; code=$?; sleep 3; exit $code");
-    job["spec"]["template"]["spec"]["containers"][0]["resources"]["limits"] = json!({"memory": "16Mi"});
+    // The kubelet may miss an OOM kill at the very start or end of a container. The program therefore allocates only
+    // once it is reported as running, and the shell outlives it.
+    let script = format!("{LASTS}; tail -c 200000000 /dev/zero; code=$?; sleep 3; exit $code");
+    let mut job = job(world, "layer-memory", &script);
+    job["spec"]["template"]["spec"]["containers"][0]["resources"]["limits"] = json!({"memory": "64Mi"});
     world.kubectl.ok_with("apply -f -", job).await;
+    world.kubectl.ok("wait --for=jsonpath={.status.ready}=1 job/layer-memory --timeout=90s").await;
+    let _may_be_killed_too = world.kubectl.run_line("exec job/layer-memory -- touch /tmp/over").await;
     world.kubectl.ok("wait --for=condition=failed job/layer-memory --timeout=90s").await;
     told(world, "layer-memory", "memory", "OOMKilled").await;
     failed_by(world, "layer-memory", "memory").await;
