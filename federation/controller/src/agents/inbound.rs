@@ -9,13 +9,10 @@ use muster_proto::federation::{
 };
 use tonic::Streaming;
 
-use super::arrivals::Arrivals;
-use super::mirrors::Mirrors;
-use super::sessions::SessionOutbox;
-use super::streams::Streams;
 use crate::hub::{Hub, now};
-use crate::identity::MemberCertificate;
-use crate::leader_task::{LeaderInbox, Opened, Taken};
+use crate::identity::peer::MemberCertificate;
+use crate::leading::{LeaderInbox, Opened, Taken};
+use crate::members::{Arrivals, Mirrors, SessionOutbox, Streams};
 
 /// Interval between validity checks of a session's certificate (S20: 5 s).
 const CERTIFICATE_CHECK: Duration = Duration::from_secs(2);

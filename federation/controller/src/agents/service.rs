@@ -21,20 +21,16 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::arrivals::Arrivals;
-use super::execs::{Caller, Execs};
 use super::inbound::Session;
-use super::mirrors::Mirrors;
-use super::sessions::SessionOutbox;
-use super::streams::Streams;
-use crate::authorities::authority_key;
-use crate::certificates::Certificates;
 use crate::chaos::{orders_of, report_fault};
 use crate::hub::{Hub, HubError, now};
-use crate::identity::{MemberCertificate, Peer};
-use crate::leader_task::LeaderInbox;
-use crate::listen::Connection;
-use crate::pki::CERTIFICATE_LIFETIME;
+use crate::identity::authorities::authority_key;
+use crate::identity::certificates::Certificates;
+use crate::identity::listen::Connection;
+use crate::identity::peer::{MemberCertificate, Peer};
+use crate::identity::pki::CERTIFICATE_LIFETIME;
+use crate::leading::LeaderInbox;
+use crate::members::{Arrivals, Caller, Execs, Mirrors, SessionOutbox, Streams};
 
 /// Timeout for a call's first frame, which identifies the request that it answers.
 const FIRST_FRAME_PATIENCE: Duration = Duration::from_secs(5);

@@ -16,27 +16,29 @@ use muster_kubeapi::resource::{Registry, Verb};
 use muster_kubeapi::status::{Reason, Status};
 use tokio::sync::watch;
 
-use super::authn::{self, User};
-use super::call::{Call, read_body};
-use super::denials::Denials;
-use super::limits::{Gate, Limits, Ticket};
-use super::node_watch::NodeLooks;
-use super::respond::{self, Answered};
-use super::snapshots::Snapshots;
-use super::standing::Standing;
-use super::{
-    access, authz, delete, discover, members, nodes, pods, read, scale, terraform, verbs, watch as watches,
-    write,
-};
-use crate::agents::{Execs, Mirrors, Sessions, Streams, random_id};
-use crate::certificates::Certificates;
+use super::access::authn::{self, User};
+use super::access::{authz, reviews};
+use super::http::call::{Call, read_body};
+use super::http::denials::Denials;
+use super::http::gate::{Gate, Limits, Ticket};
+use super::http::leadership::Standing;
+use super::http::respond::{self, Answered};
+use super::http::snapshots::Snapshots;
+use super::objects::{delete, discover, members, read, scale, write};
+use super::own::{terraform, verbs};
+use super::pods::{nodes, serve};
+use super::watch::node_feed::NodeLooks;
+use super::watch::stream;
+use crate::agents::random_id;
 use crate::config::ControllerConfig;
 use crate::hub::Hub;
-use crate::leader_task::LeaderInbox;
-use crate::ops;
-use crate::rotation::Rotation;
+use crate::identity::certificates::Certificates;
+use crate::leading::LeaderInbox;
+use crate::members::{Execs, Mirrors, Sessions, Streams};
+use crate::replica;
 use crate::secrets::Vault;
 use crate::terraform::{STATE_MAX_BYTES, StateStore};
+use crate::upkeep::rotation::Rotation;
 
 /// The components from which the API is built.
 pub struct ApiState {
@@ -187,11 +189,11 @@ fn without_identity(api: &Api, method: &Method, path: &str) -> Option<Response<B
     }
     match path {
         "/livez" | "/healthz" => {
-            let (code, text) = ops::live(&api.hub);
+            let (code, text) = replica::live(&api.hub);
             Some(respond::text(code, text))
         }
         "/readyz" => {
-            let (code, text) = ops::ready(&api.hub);
+            let (code, text) = replica::ready(&api.hub);
             Some(respond::text(code, text))
         }
         "/version" => Some(discover::version()),
@@ -203,7 +205,7 @@ fn without_identity(api: &Api, method: &Method, path: &str) -> Option<Response<B
 enum Target {
     Api(Route),
     Own(verbs::Verb),
-    Review(access::Review),
+    Review(reviews::Review),
     Terraform(String),
 }
 
@@ -246,7 +248,7 @@ async fn identified(api: &Arc<Api>, parts: http::request::Parts, body: Body) -> 
 /// Routes and authorizes a request.
 fn target(api: &Api, user: &User, parts: &http::request::Parts) -> Result<Target, Status> {
     let (method, path) = (&parts.method, parts.uri.path());
-    if let Some(review) = access::review_of(path) {
+    if let Some(review) = reviews::review_of(path) {
         return if *method == Method::POST {
             Ok(Target::Review(review))
         } else {
@@ -278,7 +280,7 @@ fn of_mirrors(status: &Status, path: &str) -> Option<Status> {
     let below = path.strip_prefix("/api/v1/").filter(|_| status.reason == Reason::MethodNotAllowed)?;
     match (below.starts_with("nodes"), below.contains("/pods")) {
         (true, _) => Some(nodes::read_only()),
-        (false, true) => Some(pods::read_only()),
+        (false, true) => Some(serve::read_only()),
         (false, false) => None,
     }
 }
@@ -298,7 +300,7 @@ async fn dispatch(call: &Call, target: Target, body: Body) -> Answered {
         }
         Target::Review(review) => {
             let body = read_body(body, call.api.limits.body_max_bytes).await?;
-            return access::answer(call, review, &body);
+            return reviews::answer(call, review, &body);
         }
         Target::Api(route) => route,
     };
@@ -315,8 +317,8 @@ async fn dispatch(call: &Call, target: Target, body: Body) -> Answered {
 
 async fn resource(call: &Call, request: &Request, body: Body) -> Answered {
     let body = read_body(body, call.api.limits.body_max_bytes).await?;
-    if pods::are_pods(request.resource) {
-        return Box::pin(pods::answer(call, request, &body)).await;
+    if serve::are_pods(request.resource) {
+        return Box::pin(serve::answer(call, request, &body)).await;
     }
     if nodes::are_nodes(request.resource) {
         return Box::pin(nodes::answer(call, request, &body)).await;
@@ -330,7 +332,7 @@ async fn resource(call: &Call, request: &Request, body: Body) -> Answered {
     match request.verb {
         Verb::Get => read::get(call, request).await,
         Verb::List => read::list(call, request).await,
-        Verb::Watch => watches::stored(call, request).await,
+        Verb::Watch => stream::stored(call, request).await,
         Verb::Create => Box::pin(write::create(call, request, &body)).await,
         Verb::Update => Box::pin(write::update(call, request, &body)).await,
         Verb::Patch => Box::pin(write::patch(call, request, &body)).await,

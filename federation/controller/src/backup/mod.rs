@@ -18,7 +18,7 @@ use muster_proto::log;
 use serde::{Deserialize, Serialize};
 
 use crate::history::hex;
-use crate::machine::View;
+use crate::hub::View;
 
 pub use check::Check;
 pub use restore::{Backup, Place};

@@ -11,9 +11,10 @@ use muster_consensus::{ClusterId, Identity, Membership, ReplicaId};
 use muster_core::State;
 use muster_proto::log;
 
-use super::{Check, Label, write_state};
-use crate::authorities::{AuthoritySet, authority_key, write_sealed};
+use super::check::Check;
+use super::{Label, write_state};
 use crate::config::{ControllerConfig, GROUP_FILE};
+use crate::identity::authorities::{AuthoritySet, authority_key, write_sealed};
 use crate::secrets::{Vault, write_private};
 
 /// Size of the read buffer.

@@ -8,10 +8,9 @@ use muster_core::State;
 use muster_model::{Command, Entry, Key, NamespaceSpec, Principal, Put, PutMode, Spec, TimeMs, Uid};
 
 use super::*;
-use crate::archive::Archive;
-use crate::authorities::{AuthoritySet, authority_key, authority_uid};
 use crate::history::{History, HistoryConfig};
-use crate::machine::HubMachine;
+use crate::hub::{Archive, HubMachine};
+use crate::identity::authorities::{AuthoritySet, authority_key, authority_uid};
 use crate::secrets::{Vault, add_key};
 
 const CLUSTER: u128 = 7;

@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::agents::random_uid;
 use crate::hub::{Hub, now};
-use crate::secrets::hub_principal;
+use crate::upkeep::reseal::hub_principal;
 
 /// The time between two checks while no book and no Placement changes.
 const INTERVAL: Duration = Duration::from_secs(30);

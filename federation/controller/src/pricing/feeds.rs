@@ -15,11 +15,11 @@ use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::Allowed;
 use super::fetch::Fetch;
 use crate::api::Limits;
+use crate::config::Allowed;
 use crate::hub::{Hub, now};
-use crate::secrets::hub_principal;
+use crate::upkeep::reseal::hub_principal;
 
 const TICK: Duration = Duration::from_millis(500);
 /// Feeds that are read at the same time.

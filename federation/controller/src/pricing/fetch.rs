@@ -14,7 +14,7 @@ use reqwest::{Client, Response, StatusCode, Url};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
-use super::Allowed;
+use crate::config::Allowed;
 use crate::hub::now;
 
 /// Pages of a URL, or entries of a folder.

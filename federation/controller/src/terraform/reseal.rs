@@ -5,7 +5,8 @@ use muster_core::State;
 use muster_model::{Kind, kinds};
 
 use super::store::{StateStore, StoreError, find, sealed_with};
-use crate::secrets::{KeyId, hub_principal};
+use crate::secrets::KeyId;
+use crate::upkeep::reseal::hub_principal;
 
 impl StateStore {
     /// Reseals the states that do not use the current key.

@@ -4,8 +4,8 @@ use http::Request;
 use serde_json::json;
 
 use super::world::{World, job};
-use crate::identity::{MemberCertificate, Peer};
-use crate::listen::Connection;
+use crate::identity::listen::Connection;
+use crate::identity::peer::{MemberCertificate, Peer};
 
 const JOBS: &str = "/apis/batch/v1/namespaces/default/jobs";
 

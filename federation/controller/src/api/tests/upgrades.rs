@@ -8,7 +8,7 @@ use prost::Message;
 
 use super::world::{PATIENCE, World};
 use crate::hub::now;
-use crate::upgrade::{raise, read_again};
+use crate::upkeep::upgrade::{raise, read_again};
 
 const JOBS: usize = 300;
 

@@ -1,0 +1,131 @@
+//! The context of one request: user, request head and shared API state.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use bytes::{Bytes, BytesMut};
+use http::HeaderMap;
+use http::header::HeaderName;
+use http::request::Parts;
+use http_body_util::BodyExt;
+use muster_core::State;
+use muster_kubeapi::status::Status;
+use muster_model::{Answer, AuditVerb, Command, Connect, Entry};
+use muster_proto::log::level_of;
+
+use super::gate::Ticket;
+use super::refusal;
+use crate::api::access::authn::User;
+use crate::api::objects::write::check_level;
+use crate::api::router::Api;
+use crate::hub::now;
+
+/// An oversized body is drained up to this multiple of the limit.
+const PATIENCE_WITH_TOO_LARGE: usize = 8;
+
+/// A request whose user is known.
+#[derive(Clone)]
+pub struct Call {
+    /// The shared state of this replica's API.
+    pub api: Arc<Api>,
+    pub user: User,
+    /// The head of the request.
+    pub parts: Arc<Parts>,
+    /// The request's concurrency slot, also held by responses that outlive the call.
+    pub ticket: Ticket,
+}
+
+impl Call {
+    /// A header's value, if it is text.
+    pub fn header(&self, name: &HeaderName) -> Option<&str> {
+        header(&self.parts.headers, name)
+    }
+
+    /// Commits a command, or with `dry_run` applies it to a copy of the state.
+    ///
+    /// # Errors
+    /// Hub errors only; a rejection is returned as an [`Answer`].
+    pub async fn propose(&self, command: Command, dry_run: bool) -> Result<Answer, Status> {
+        if !dry_run {
+            return self.api.hub.propose(command).await.map_err(|error| refusal::of_hub(&error));
+        }
+        let mut state = self.newest().await?;
+        Ok(state.apply(&Entry { time: now(), command }).answer)
+    }
+
+    /// Records an action on a pod, or on a Node if the namespace is empty, in the audit chain. Actions run only after
+    /// they are recorded.
+    ///
+    /// # Errors
+    /// 503 without a leader, or while a replica could not read it.
+    pub async fn record(
+        &self,
+        verb: AuditVerb,
+        (namespace, name): (&str, &str),
+        detail: &str,
+    ) -> Result<(), Status> {
+        let (principal, namespace) = (self.user.principal(), namespace.into());
+        let connect = Connect { principal, verb, namespace, name: name.into(), detail: detail.into() };
+        let command = Command::Connect(connect);
+        check_level(level_of(&command), self.api.hub.stale().feature_level())?;
+        self.propose(command, false).await.map(drop)
+    }
+
+    /// Audits and runs an action on a pod or Node. A failure adds a second audit record.
+    ///
+    /// # Errors
+    /// The errors of [`Call::record`] and of the action.
+    pub async fn recorded<T>(
+        &self,
+        verb: AuditVerb,
+        on: (&str, &str),
+        what: &str,
+        done: impl Future<Output = Result<T, Status>>,
+    ) -> Result<T, Status> {
+        self.record(verb, on, what).await?;
+        let done = done.await;
+        if let Err(refused) = &done
+            && let Err(error) = self.record(verb, on, &format!("{what} refused: {}", refused.message)).await
+        {
+            tracing::warn!(name = on.1, what, error = error.message, "its refusal is not in the audit log");
+        }
+        done
+    }
+
+    /// Returns a linearizable state, which includes every write acknowledged before this call.
+    ///
+    /// # Errors
+    /// 503 without a leader.
+    pub async fn newest(&self) -> Result<State, Status> {
+        self.api.hub.linearizable().await.map_err(|error| refusal::of_hub(&error))
+    }
+}
+
+/// A header's value, if it is text.
+pub fn header<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {
+    headers.get(name).and_then(|value| value.to_str().ok())
+}
+
+/// Reads a whole body. An oversized one is drained for a while and discarded: over HTTP/1, a client that is still
+/// sending when the connection closes never sees the response.
+///
+/// # Errors
+/// 413 for an oversized body, 400 for a truncated one.
+pub async fn read_body(mut body: Body, max_bytes: usize) -> Result<Bytes, Status> {
+    let (mut kept, mut length) = (BytesMut::new(), 0);
+    while let Some(frame) = body.frame().await {
+        let frame =
+            frame.map_err(|error| Status::bad_request(format!("the body could not be read: {error}")))?;
+        let Ok(part) = frame.into_data() else { continue };
+        length += part.len();
+        if length <= max_bytes {
+            kept.extend_from_slice(&part);
+        } else if length > max_bytes.saturating_mul(PATIENCE_WITH_TOO_LARGE) {
+            break;
+        }
+    }
+    if length > max_bytes {
+        return Err(Status::too_large(&format!("limit is {max_bytes}")));
+    }
+    Ok(kept.freeze())
+}

@@ -1,0 +1,138 @@
+//! Silent members in the API: warnings, refusals, and the two forms of `declare-lost`.
+
+use std::collections::BTreeMap;
+
+use http::StatusCode;
+use muster_core::State;
+use muster_kubeapi::status::{Reason, Status};
+use muster_model::{Answer, Attempt, Command, DeclareJobLost, Epoch, Key, MemberName, Object, Rejection};
+use muster_proto::log::level_of;
+use serde_json::json;
+
+use super::write::check_level;
+use crate::api::http::call::Call;
+use crate::api::http::query::Query;
+use crate::api::http::refusal;
+use crate::api::http::respond::{self, Answered};
+use crate::api::items::item::Item;
+use crate::api::own::plans;
+use crate::hub::now;
+use crate::members::MirroredPod;
+
+/// Maximum members named in the warnings of one response.
+const WARNINGS_MAX: usize = 5;
+
+/// The message about a job whose state is unknown.
+pub fn about_job(state: &State, job: &Object) -> Option<String> {
+    let attempt = job.job()?.attempt.as_deref()?;
+    Some(state.silence_of(attempt)?.of_job(&job.key, attempt, Some(now())))
+}
+
+/// The message about a member that is silent, or still has attempts of a previous agent.
+pub fn about_member(state: &State, member: &MemberName) -> Option<String> {
+    let of_attempts = || attempts_on(state, member).find_map(|(_, attempt)| attempt.silence);
+    Some(state.silence(member).or_else(of_attempts)?.of_member(member, Some(now())))
+}
+
+/// Warnings for an answer with these objects: one for each silent member that runs some of them.
+pub fn warnings(state: &State, items: &[Item]) -> Vec<String> {
+    if let [Item::Stored(_, job, _)] = items {
+        return Vec::from_iter(about_job(state, job));
+    }
+    let mut members = BTreeMap::new();
+    for item in items {
+        let Item::Stored(_, object, _) = item else { continue };
+        let Some(attempt) = object.job().and_then(|job| job.attempt.as_deref()) else { continue };
+        let member = &attempt.assignment.member;
+        let silence = members.entry(member).or_insert_with(|| state.silence(member));
+        *silence = silence.or(attempt.silence);
+    }
+    bounded(members.into_iter().filter_map(|(member, silence)| Some(silence?.of_member(member, Some(now())))))
+}
+
+/// The first few warnings about members, and the number of the others.
+pub fn bounded(mut all: impl Iterator<Item = String>) -> Vec<String> {
+    let mut warnings: Vec<String> = all.by_ref().take(WARNINGS_MAX).collect();
+    let more = all.count();
+    warnings.extend((more > 0).then(|| format!("{more} more out of contact; `muster status` lists them")));
+    warnings
+}
+
+/// Refuses logs and commands of a pod whose member is silent.
+///
+/// # Errors
+/// 503 without `Retry-After`: kubectl would obey that ten times before it shows the message.
+pub fn check_contact(call: &Call, pod: &MirroredPod) -> Result<(), Status> {
+    let state = call.api.hub.stale();
+    let Some(silence) = state.silence(&pod.member) else { return Ok(()) };
+    let message = match attempt_of(&state, &pod.pod.job).filter(|attempt| attempt.epoch == pod.pod.epoch) {
+        Some(attempt) => silence.of_job(&pod.pod.job, attempt, Some(now())),
+        None => format!("{}; ask again when it is back", silence.fact(&pod.member, Some(now()))),
+    };
+    Err(Status::service_unavailable(&message))
+}
+
+/// Ends the attempts of a member whose state is unknown. The answer counts them and the remaining ones.
+///
+/// # Errors
+/// 404, 503 without a leader.
+pub async fn declare_member(call: &Call, member: MemberName) -> Answered {
+    let before = call.newest().await?;
+    commit(call, Command::DeclareLost { member: member.clone(), principal: call.user.principal() }).await?;
+    let after = call.api.hub.stale();
+    let remains =
+        |(job, old): &(&Key, &Attempt)| attempt_of(&after, job).is_some_and(|new| new.epoch == old.epoch);
+    let remaining = attempts_on(&before, &member).filter(remains).count();
+    Ok(success(attempts_on(&before, &member).count() - remaining, remaining))
+}
+
+/// Ends the attempt of one job: the one that `?epoch=` names, else the current one.
+///
+/// # Errors
+/// 404, 409 for a job without an attempt, 403 if that attempt has ended, 503 before an upgrade is finished.
+pub async fn declare_job(call: &Call, namespace: &str, name: &str) -> Answered {
+    let state = call.newest().await?;
+    let job = plans::named(call, &state, namespace, name);
+    let Some(attempt) = attempt_of(&state, &job) else {
+        return Err(match state.load(&job) {
+            Some(_) => Status::new(
+                Reason::Conflict,
+                format!("{name} runs on no member; `muster why {name}` shows its state"),
+            ),
+            None => refusal::of_apply(&Rejection::NotFound(job)),
+        });
+    };
+    let epoch = Query::of(call).number("epoch")?.map_or(attempt.epoch, Epoch);
+    let command = Command::DeclareJobLost(DeclareJobLost { job, epoch, principal: call.user.principal() });
+    check_level(level_of(&command), state.feature_level())?;
+    commit(call, command).await?;
+    Ok(success(1, 0))
+}
+
+async fn commit(call: &Call, command: Command) -> Result<(), Status> {
+    match call.propose(command, false).await? {
+        Answer::Rejected(rejection) => Err(refusal::of_apply(&rejection)),
+        _ => Ok(()),
+    }
+}
+
+fn success(released: usize, remaining: usize) -> http::Response<axum::body::Body> {
+    let status = json!({
+        "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success",
+        "released": released, "remaining": remaining,
+    });
+    respond::json(StatusCode::OK, &status)
+}
+
+fn attempt_of<'a>(state: &'a State, job: &Key) -> Option<&'a Attempt> {
+    state.get(job)?.job()?.attempt.as_deref()
+}
+
+/// The live attempts on a member, with their jobs.
+pub fn attempts_on<'a>(
+    state: &'a State,
+    member: &'a MemberName,
+) -> impl Iterator<Item = (&'a Key, &'a Attempt)> {
+    let attempts = state.jobs_on(member).filter_map(|job| Some((job, attempt_of(state, job)?)));
+    attempts.filter(move |(_, attempt)| attempt.assignment.member == *member)
+}

@@ -1,0 +1,15 @@
+//! Muster's own endpoints beyond the Kubernetes API. `verbs` lists them.
+
+pub mod backups;
+pub mod burst;
+pub mod chaos;
+pub mod event_history;
+pub mod evidence;
+pub mod fleet;
+pub mod history;
+pub mod plans;
+pub mod prices;
+pub mod sealing;
+pub mod terraform;
+pub mod upgrades;
+pub mod verbs;

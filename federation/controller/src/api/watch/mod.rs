@@ -1,0 +1,5 @@
+//! Watches of stored objects, Pods and Nodes.
+
+pub mod node_feed;
+pub mod source;
+pub mod stream;

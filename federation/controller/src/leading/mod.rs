@@ -1,0 +1,7 @@
+//! The task that drives the pure leader while this replica leads, and its inbox.
+
+mod inbox;
+mod task;
+
+pub use inbox::{Explained, JobQuery, LeaderInbox, Opened, Taken};
+pub use task::{LeaderInbox, LeaderParts, start};
