@@ -287,7 +287,7 @@ impl Status {
 
     /// 405 for a write to the `status` of a kind, which the hub renders.
     pub fn status_is_read_only(resource: &Resource) -> Self {
-        let why = "is rendered from what the hub knows and cannot be written";
+        let why = "is derived from the hub's state and cannot be written";
         Self::new(Reason::MethodNotAllowed, format!("status of {} {why}", resource.qualified()))
     }
 

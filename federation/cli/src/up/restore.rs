@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::Context;
-use muster_controller::backup::{Backup, Place};
+use muster_controller::backup::{Backup, RestoreTarget};
 
 use super::layout::{controller_name, lock, private_dir};
 use super::state_file::write_by_rename;
@@ -54,7 +54,7 @@ pub fn restore(
         let data_dir = unfinished.join(controller_name(i));
         private_dir(&data_dir)?;
         backup
-            .lay(&Place { data_dir, id: i as u64 + 1, founders: founders.clone() })
+            .lay(&RestoreTarget { data_dir, id: i as u64 + 1, founders: founders.clone() })
             .map_err(|error| state(&format!("{error:#}")))?;
     }
     write_by_rename(&id, backup.label.cluster_id.as_bytes(), 0o600)?;

@@ -9,7 +9,8 @@ use muster_proto::federation::{
 };
 use tonic::Streaming;
 
-use crate::hub::{Hub, now};
+use crate::clock::now;
+use crate::hub::Hub;
 use crate::identity::peer::MemberCertificate;
 use crate::leading::{LeaderInbox, Opened, Taken};
 use crate::members::{Arrivals, Mirrors, SessionOutbox, Streams};

@@ -8,4 +8,4 @@
 mod inbound;
 mod service;
 
-pub use service::{AgentService, MESSAGE_MAX, random_id, random_uid, secret, token_hash};
+pub use service::{AgentService, MESSAGE_MAX};

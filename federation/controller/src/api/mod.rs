@@ -1,10 +1,8 @@
 //! The API port: the Kubernetes API over the hub.
 //!
 //! ```text
-//!  request --authn--> user --kubeapi::path--> route --authz--> read | watch | write | delete | logs, exec | verbs
-//!                                                                 |      |       |
-//!                                              frozen State <-----+------+       +--> Hub::propose(Command)
-//!  only the leader can answer (Pods, logs, plans) --proxy_out--> the leader's own router
+//!  request --router--> access --> objects | watch | pods | own --> Hub: read a frozen State, or propose a Command
+//!                                 all use http (context, responses, forwarding to the leader) and items (rendering)
 //! ```
 //!
 //! `muster-kubeapi` interprets requests and `muster-core` decides their effect on objects. This module handles access
@@ -20,11 +18,12 @@ mod router;
 mod watch;
 
 pub use http::denials::Denials;
-pub use http::gate::Limits;
+pub use http::state::ApiState;
+pub use http::user::CheckedUser;
 pub use pods::exec::Handoff;
+pub use router::router;
 #[cfg(test)]
 pub use router::router_within;
-pub use router::{ApiState, router};
 
 #[cfg(test)]
 mod tests;

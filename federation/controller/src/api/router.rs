@@ -1,116 +1,29 @@
 //! Routes requests to their handlers.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
 use http::{Method, Response};
-use muster_consensus::ReplicaId;
-use muster_kubeapi::kinds;
-use muster_kubeapi::list::TokenKey;
-use muster_kubeapi::openapi::OpenApi;
 use muster_kubeapi::path::{self, Request, Route};
-use muster_kubeapi::resource::{Registry, Verb};
+use muster_kubeapi::resource::Verb;
 use muster_kubeapi::status::{Reason, Status};
-use tokio::sync::watch;
 
-use super::access::authn::{self, User};
-use super::access::{authz, reviews};
+use super::access::{authn, authz, reviews};
 use super::http::call::{Call, read_body};
-use super::http::denials::Denials;
-use super::http::gate::{Gate, Limits, Ticket};
-use super::http::leadership::Standing;
+use super::http::gate::Ticket;
 use super::http::respond::{self, Answered};
-use super::http::snapshots::Snapshots;
+use super::http::state::{Api, ApiState};
+use super::http::user::User;
 use super::objects::{delete, discover, members, read, scale, write};
 use super::own::{terraform, verbs};
 use super::pods::{nodes, serve};
-use super::watch::node_feed::NodeLooks;
 use super::watch::stream;
-use crate::agents::random_id;
-use crate::config::ControllerConfig;
-use crate::hub::Hub;
-use crate::identity::certificates::Certificates;
-use crate::leading::LeaderInbox;
-use crate::members::{Execs, Mirrors, Sessions, Streams};
-use crate::replica;
-use crate::secrets::Vault;
-use crate::terraform::{STATE_MAX_BYTES, StateStore};
-use crate::upkeep::rotation::Rotation;
-
-/// The components from which the API is built.
-pub struct ApiState {
-    pub hub: Hub,
-    /// Pod mirrors served to users.
-    pub mirrors: Arc<Mirrors>,
-    /// Sessions of members.
-    pub sessions: Sessions,
-    /// Open log streams.
-    pub streams: Streams,
-    /// Running exec and attach commands.
-    pub execs: Execs,
-    /// The leader's task on this replica.
-    pub leader: LeaderInbox,
-    /// The store of Terraform states.
-    pub states: StateStore,
-    /// Keys that Secrets are sealed with.
-    pub vault: Vault,
-    /// The replica's certificates, which supply the CA pin for join commands.
-    pub certificates: Certificates,
-    /// Certificate authority rotation.
-    pub rotation: Rotation,
-    pub config: Arc<ControllerConfig>,
-    /// Requests that were denied.
-    pub denials: Arc<Denials>,
-}
-
-/// The state shared by all requests.
-pub struct Api {
-    pub hub: Hub,
-    /// Pod mirrors served to users.
-    pub mirrors: Arc<Mirrors>,
-    /// Sessions of members.
-    pub sessions: Sessions,
-    /// Open log streams.
-    pub streams: Streams,
-    /// Running exec and attach commands.
-    pub execs: Execs,
-    /// The leader's task on this replica.
-    pub leader: LeaderInbox,
-    /// The store of Terraform states.
-    pub states: StateStore,
-    /// The federation's id.
-    pub cluster_id: u128,
-    /// All replicas by number.
-    pub replicas: BTreeMap<ReplicaId, String>,
-    /// Keys that Secrets are sealed with.
-    pub vault: Vault,
-    /// The replica's certificates, which supply the CA pin for join commands.
-    pub certificates: Certificates,
-    /// Certificate authority rotation.
-    pub rotation: Rotation,
-    /// The URL that a joining agent contacts first.
-    pub join_url: String,
-    /// The served resources.
-    pub registry: Registry,
-    /// OpenAPI documents of the served resources.
-    pub openapi: OpenApi,
-    /// Polls of the members' Nodes.
-    pub node_looks: NodeLooks,
-    /// Frozen states for pages.
-    pub snapshots: Snapshots,
-    /// Key for `continue` tokens, the same on all replicas.
-    pub token_key: TokenKey,
-    /// Whether this replica runs and leads.
-    pub standing: watch::Receiver<Standing>,
-    pub limits: Limits,
-    /// Requests that were denied.
-    pub denials: Arc<Denials>,
-    /// Enforces the concurrency limits.
-    pub gate: Gate,
-}
+use crate::config::Limits;
+use crate::random::random_id;
+use crate::terraform::STATE_MAX_BYTES;
+use crate::upkeep::health;
 
 /// The API's router: every path goes to one handler. Must be called inside a Tokio runtime.
 pub fn router(state: ApiState) -> Router {
@@ -120,55 +33,6 @@ pub fn router(state: ApiState) -> Router {
 /// Builds the API router with custom limits.
 pub fn router_within(state: ApiState, limits: Limits) -> Router {
     Router::new().fallback(handle).with_state(Arc::new(Api::new(state, limits)))
-}
-
-impl Api {
-    fn new(state: ApiState, limits: Limits) -> Api {
-        let ApiState {
-            hub,
-            mirrors,
-            sessions,
-            streams,
-            execs,
-            leader,
-            states,
-            vault,
-            certificates,
-            rotation,
-            config,
-            denials,
-        } = state;
-        let registry = kinds::registry();
-        Api {
-            standing: Standing::follow(&hub),
-            hub,
-            mirrors,
-            sessions,
-            streams,
-            execs,
-            leader,
-            states,
-            cluster_id: config.cluster(),
-            replicas: config.names(),
-            vault,
-            certificates,
-            rotation,
-            join_url: config.own().map(|own| format!("https://{}", own.agents)).unwrap_or_default(),
-            openapi: OpenApi::new(&registry),
-            registry,
-            node_looks: NodeLooks::default(),
-            snapshots: Snapshots::default(),
-            token_key: TokenKey(config.cluster().to_be_bytes()),
-            gate: Gate::new(&limits),
-            limits,
-            denials,
-        }
-    }
-
-    /// The name of a replica.
-    pub fn name_of(&self, id: ReplicaId) -> String {
-        self.replicas.get(&id).cloned().unwrap_or_else(|| id.to_string())
-    }
 }
 
 async fn handle(State(api): State<Arc<Api>>, request: axum::extract::Request) -> Response<Body> {
@@ -189,11 +53,11 @@ fn without_identity(api: &Api, method: &Method, path: &str) -> Option<Response<B
     }
     match path {
         "/livez" | "/healthz" => {
-            let (code, text) = replica::live(&api.hub);
+            let (code, text) = health::live(&api.hub);
             Some(respond::text(code, text))
         }
         "/readyz" => {
-            let (code, text) = replica::ready(&api.hub);
+            let (code, text) = health::ready(&api.hub);
             Some(respond::text(code, text))
         }
         "/version" => Some(discover::version()),

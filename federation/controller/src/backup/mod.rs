@@ -21,7 +21,7 @@ use crate::history::hex;
 use crate::hub::View;
 
 pub use check::Check;
-pub use restore::{Backup, Place};
+pub use restore::{Backup, RestoreTarget};
 
 /// The value of the label's `format` field.
 const FORMAT: &str = "muster-backup";

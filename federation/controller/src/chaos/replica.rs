@@ -18,8 +18,9 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use crate::clock::now;
 use crate::config::ControllerConfig;
-use crate::hub::{Hub, Peers, now};
+use crate::hub::{Hub, Peers};
 use crate::identity::certificates::Certificates;
 
 /// How long another replica may take to answer.

@@ -13,9 +13,9 @@ use tempfile::TempDir;
 
 use super::books::{By, CostQuery, Question, Sums};
 use super::item::Encoded;
-use super::segment::SegmentName;
-use super::store::{Gap, Heads, HistoryConfig, Store, StreamConfig};
-use super::stream::StreamName;
+use super::segment::{SegmentName, StreamName};
+use super::store::{Gap, Heads, HistoryConfig, Store};
+use super::stream::StreamConfig;
 use super::verify::verify;
 
 const DAY_MS: u64 = 24 * 3600 * 1000;

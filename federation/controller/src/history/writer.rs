@@ -11,9 +11,9 @@ use tokio::sync::{Notify, oneshot, watch};
 
 use super::books::{CostQuery, CostRow, Question};
 use super::item::Item;
-use super::segment::SegmentName;
+use super::segment::{SegmentName, StreamName};
 use super::store::{Gap, Heads, HistoryConfig, Store};
-use super::stream::{Page, StreamName};
+use super::stream::Page;
 use super::verify::{self, Verdict};
 
 /// Maximum queued batches. A full queue blocks the consensus thread: the log would fill the disk just as fast.

@@ -58,8 +58,8 @@ struct Queue {
 
 impl BatchSender {
     /// Queues a batch without blocking.
-    pub fn send(&self, happened: AppliedBatch) {
-        self.0.queue.lock().push(happened);
+    pub fn send(&self, batches: AppliedBatch) {
+        self.0.queue.lock().push(batches);
         self.0.news.notify_one();
     }
 }
@@ -68,8 +68,8 @@ impl BatchReceiver {
     /// Waits for the next batch.
     pub async fn recv(&mut self) -> AppliedBatch {
         loop {
-            if let Some(happened) = self.try_recv() {
-                return happened;
+            if let Some(batches) = self.try_recv() {
+                return batches;
             }
             self.0.news.notified().await;
         }
@@ -82,29 +82,29 @@ impl BatchReceiver {
 }
 
 impl Queue {
-    fn push(&mut self, happened: AppliedBatch) {
-        let is_full = self.batches.len() >= BATCHES_MAX || self.events + happened.count() > EVENTS_MAX;
-        if happened.events.is_none() || (is_full && !self.batches.is_empty()) {
+    fn push(&mut self, batches: AppliedBatch) {
+        let is_full = self.batches.len() >= BATCHES_MAX || self.events + batches.count() > EVENTS_MAX;
+        if batches.events.is_none() || (is_full && !self.batches.is_empty()) {
             if is_full {
                 tracing::warn!(
-                    applied = happened.applied,
+                    applied = batches.applied,
                     batches = self.batches.len(),
-                    "what is applied is not followed; starting anew"
+                    "the leader task fell behind the log; reloading the state"
                 );
             }
             self.batches.clear();
             self.events = 0;
-            self.batches.push_back(AppliedBatch { events: None, ..happened });
+            self.batches.push_back(AppliedBatch { events: None, ..batches });
             return;
         }
-        self.events += happened.count();
-        self.batches.push_back(happened);
+        self.events += batches.count();
+        self.batches.push_back(batches);
     }
 
     fn pop(&mut self) -> Option<AppliedBatch> {
-        let happened = self.batches.pop_front()?;
-        self.events -= happened.count();
-        Some(happened)
+        let batches = self.batches.pop_front()?;
+        self.events -= batches.count();
+        Some(batches)
     }
 }
 

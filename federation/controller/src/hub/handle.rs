@@ -19,6 +19,7 @@ use tokio::time::{Instant, timeout_at};
 use super::machine::{RecentAnswers, View};
 use super::peers::{Forwarded, Peers};
 use super::watch_cache::{Change, Gone, WatchCache};
+use crate::clock::now;
 use crate::history::History;
 
 /// How long a request waits for a leader, for a commit, or for this replica to catch up. Longer than an election.
@@ -129,7 +130,7 @@ impl Hub {
         loop {
             let answer = self.propose_by(&command, deadline).await;
             let (Err(HubError::Unknown), Command::Put(put)) = (&answer, &command) else { return answer };
-            tracing::info!(key = %put.key, "its leader was lost: looking what became of a write");
+            tracing::info!(key = %put.key, "leader lost during a write; checking its outcome");
             // Once a new leader answers a read, the old one can commit nothing more.
             if self.linearizable_by(deadline).await.is_err() {
                 return answer;
@@ -358,10 +359,4 @@ enum Attempt {
     Done(Answer),
     Again,
     Failed(HubError),
-}
-
-/// The wall clock of this process. The only place in the controller that reads it for the log.
-pub fn now() -> TimeMs {
-    let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-    TimeMs(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }

@@ -41,7 +41,7 @@ pub struct Published {
     /// Changes by kind.
     pub watch_cache: Arc<WatchCache>,
     /// Applied batches, for the leader task.
-    pub happened: BatchReceiver,
+    pub batches: BatchReceiver,
     /// Answers of the last entries by index.
     pub answers: Arc<RecentAnswers>,
 }
@@ -73,7 +73,7 @@ pub struct HubMachine {
     events: Vec<Event>,
     view: watch::Sender<View>,
     watch_cache: Arc<WatchCache>,
-    happened: BatchSender,
+    batches: BatchSender,
     answers: Arc<RecentAnswers>,
     history: History,
     archive: Archive,
@@ -87,13 +87,13 @@ impl HubMachine {
     pub fn new(history: History, archive: Archive) -> (HubMachine, Published) {
         let state = State::new(0);
         let (view, view_receiver) = watch::channel(View { state: state.clone(), applied: 0 });
-        let (happened, happened_receiver) = applied_batches::channel();
+        let (batches, happened_receiver) = applied_batches::channel();
         let watch_cache = Arc::<WatchCache>::default();
         let answers = Arc::<RecentAnswers>::default();
         let published = Published {
             view: view_receiver,
             watch_cache: Arc::clone(&watch_cache),
-            happened: happened_receiver,
+            batches: happened_receiver,
             answers: Arc::clone(&answers),
         };
         let (events, emitted) = (Vec::new(), Vec::new());
@@ -103,7 +103,7 @@ impl HubMachine {
             events,
             view,
             watch_cache,
-            happened,
+            batches,
             answers,
             history,
             archive,
@@ -122,7 +122,7 @@ impl HubMachine {
 
     fn publish(&self, applied: u64, events: Option<Arc<Vec<Event>>>) {
         self.view.send_replace(View { state: self.state.clone(), applied });
-        self.happened.send(AppliedBatch { applied, state: Arc::new(self.state.clone()), events });
+        self.batches.send(AppliedBatch { applied, state: Arc::new(self.state.clone()), events });
     }
 }
 

@@ -8,12 +8,14 @@ mod applied_batches;
 mod archive;
 mod handle;
 mod machine;
+mod own_writes;
 mod peers;
 pub mod watch_cache;
 
 pub use applied_batches::{AppliedBatch, BatchReceiver};
 pub use archive::Archive;
-pub use handle::{Hub, HubError, HubParts, now};
+pub use handle::{Hub, HubError, HubParts};
 pub use machine::{HubMachine, View};
+pub(crate) use own_writes::{hub_principal, precondition, put};
 pub use peers::{Forwarded, MESSAGE_MAX, Peers, never_sent};
-pub use watch_cache::{Gone, WatchCache};
+pub use watch_cache::Gone;

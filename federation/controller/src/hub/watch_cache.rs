@@ -79,13 +79,16 @@ impl WatchCache {
         if let Some(ring) = self.rings.read().get(kind) {
             return ring.moved.subscribe();
         }
+        let mut rings = self.rings.write();
         let start = *self.start.read();
-        self.rings.write().entry(kind.clone()).or_insert_with(|| Ring::new(start)).moved.subscribe()
+        rings.entry(kind.clone()).or_insert_with(|| Ring::new(start)).moved.subscribe()
     }
 
     /// Forgets everything: the state was replaced by a snapshot of this revision.
     pub fn reset(&self, revision: Revision) {
-        self.rings.write().clear();
+        // The lock is held until `start` is set, so that no new ring claims to be complete since the old start.
+        let mut rings = self.rings.write();
+        rings.clear();
         *self.start.write() = revision;
     }
 

@@ -16,9 +16,8 @@ use tokio::sync::watch;
 use super::authorities::{AuthorityError, AuthoritySet};
 use super::pki::{Authority, CERTIFICATE_LIFETIME};
 use super::tls::{ClientAuth, TlsError, TlsMaterial};
-use crate::config::ControllerConfig;
-use crate::hub::now;
-use crate::replica::StartError;
+use crate::clock::now;
+use crate::config::{ControllerConfig, StartError};
 use crate::secrets::Vault;
 
 /// An error in activating certificates.
@@ -61,7 +60,8 @@ struct Current {
 
 impl Current {
     fn make(
-        (name, names): (&str, &[String]),
+        name: &str,
+        names: &[String],
         set: AuthoritySet,
         now: TimeMs,
     ) -> Result<Current, CertificatesError> {
@@ -97,7 +97,7 @@ impl Certificates {
         set: AuthoritySet,
         now: TimeMs,
     ) -> Result<Certificates, CertificatesError> {
-        let current = Current::make((name, &names), set, now)?;
+        let current = Current::make(name, &names, set, now)?;
         let inner = Inner {
             name: name.to_owned(),
             names,
@@ -147,7 +147,7 @@ impl Certificates {
     }
 
     fn replace(&self, set: AuthoritySet, now: TimeMs) -> Result<(), CertificatesError> {
-        let made = Current::make((&self.inner.name, &self.inner.names), set, now)?;
+        let made = Current::make(&self.inner.name, &self.inner.names, set, now)?;
         self.inner.current.store(Arc::new(made));
         Ok(())
     }

@@ -36,7 +36,8 @@ pub struct Connection {
 /// Serves a port until it is cancelled.
 pub async fn serve(
     listener: TcpListener,
-    (certificates, auth): (Certificates, ClientAuth),
+    certificates: Certificates,
+    auth: ClientAuth,
     router: axum::Router,
     cancel: CancellationToken,
 ) {

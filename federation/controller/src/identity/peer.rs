@@ -59,7 +59,7 @@ pub enum PeerError {
     #[error("the certificate's URI is not one SPIFFE id of this federation")]
     ForeignUri,
     /// Neither URI nor common name.
-    #[error("the certificate names nobody")]
+    #[error("the certificate has neither a URI nor a common name")]
     Nameless,
 }
 

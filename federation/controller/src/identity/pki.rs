@@ -145,7 +145,8 @@ impl Authority {
         &self,
         request: &[u8],
         member: &MemberName,
-        (from, lifetime): (TimeMs, DurationMs),
+        from: TimeMs,
+        lifetime: DurationMs,
     ) -> Result<CertificateDer<'static>, PkiError> {
         let request = CertificateSigningRequestParams::from_der(&CertificateSigningRequestDer::from(request))
             .map_err(PkiError::Request)?;
@@ -206,8 +207,7 @@ mod tests {
         params.distinguished_name = name("somebody-else", &["system:masters"]);
         let request = params.serialize_request(&key).expect("a request");
         let member = MemberName::new("onprem-a");
-        let certificate =
-            ca.sign_member(request.der(), &member, (now, CERTIFICATE_LIFETIME)).expect("signed");
+        let certificate = ca.sign_member(request.der(), &member, now, CERTIFICATE_LIFETIME).expect("signed");
         let Ok(Peer::Member(found)) = Peer::of(&certificate) else { panic!("a member") };
         assert_eq!((found.name, found.not_before), (member, now));
         assert_eq!(found.not_after, now.plus(CERTIFICATE_LIFETIME));
@@ -227,6 +227,6 @@ mod tests {
         let mut bytes = request.der().to_vec();
         let last = bytes.len() - 1;
         bytes[last] ^= 1;
-        assert!(ca.sign_member(&bytes, &MemberName::new("a"), (now, CERTIFICATE_LIFETIME)).is_err());
+        assert!(ca.sign_member(&bytes, &MemberName::new("a"), now, CERTIFICATE_LIFETIME).is_err());
     }
 }

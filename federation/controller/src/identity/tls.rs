@@ -82,7 +82,9 @@ impl TlsMaterial {
         };
         let builder = match auth {
             ClientAuth::Optional => ServerConfig::builder(),
-            _ => ServerConfig::builder_with_protocol_versions(&[&rustls::version::TLS13]),
+            ClientAuth::Members | ClientAuth::Required => {
+                ServerConfig::builder_with_protocol_versions(&[&rustls::version::TLS13])
+            }
         };
         let mut config = builder
             .with_client_cert_verifier(verifier)
@@ -93,7 +95,7 @@ impl TlsMaterial {
         config.send_tls13_tickets = 0;
         config.alpn_protocols = match auth {
             ClientAuth::Optional => vec![b"h2".to_vec(), b"http/1.1".to_vec()],
-            _ => vec![b"h2".to_vec()],
+            ClientAuth::Members | ClientAuth::Required => vec![b"h2".to_vec()],
         };
         Ok(config)
     }

@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::chaos::DayAnswer;
 use crate::identity::peer::MemberCertificate;
-use crate::members::{Place, SessionOutbox};
+use crate::members::{HandshakeSlot, SessionOutbox};
 
 /// A session that a member opened.
 pub struct Opened {
@@ -64,7 +64,7 @@ pub struct WaitingJob {
 /// A message to the leader task.
 pub(super) enum Message {
     Open { opened: Opened, reply: oneshot::Sender<Option<Taken>> },
-    From { session: SessionId, message: ToHub, place: Option<Place> },
+    From { session: SessionId, message: ToHub, place: Option<HandshakeSlot> },
     Close { session: SessionId },
     Explain { query: JobQuery, reply: oneshot::Sender<Option<Explained>> },
     Pool { pool: Key, reply: oneshot::Sender<Option<PoolOutlook>> },
@@ -87,7 +87,7 @@ impl LeaderInbox {
 
     /// Sends a session's message to the leader. A hello carries its handshake slot, released once the member has its
     /// full set.
-    pub async fn message(&self, session: SessionId, message: ToHub, place: Option<Place>) {
+    pub async fn message(&self, session: SessionId, message: ToHub, place: Option<HandshakeSlot>) {
         let _ = self.0.send(Message::From { session, message, place }).await;
     }
 

@@ -4,4 +4,4 @@ mod inbox;
 mod task;
 
 pub use inbox::{Explained, JobQuery, LeaderInbox, Opened, Taken};
-pub use task::{LeaderInbox, LeaderParts, start};
+pub use task::{LeaderParts, start};

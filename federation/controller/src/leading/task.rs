@@ -21,14 +21,12 @@ use muster_proto::log;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-use super::inbox::Message;
+use super::inbox::{Explained, JobQuery, LeaderInbox, Message, Opened, Taken, Waiting, WaitingJob};
 use crate::chaos::{self, DayAnswer};
-use crate::clock::monotonic;
-use crate::hub::{AppliedBatch, BatchReceiver, Hub, HubError, now};
-use crate::members::{Mirrors, Place, SessionOutbox, Sessions, TravellingDocuments};
+use crate::clock::{monotonic, now};
+use crate::hub::{AppliedBatch, BatchReceiver, Hub, HubError};
+use crate::members::{HandshakeSlot, Mirrors, SessionOutbox, Sessions, TravellingDocuments};
 use crate::secrets::Vault;
-
-use super::inbox::{Explained, JobQuery, LeaderInbox, Opened, Taken, Waiting, WaitingJob};
 
 /// Messages that may wait for the task.
 const INBOX_MAX: usize = 8_192;
@@ -42,7 +40,7 @@ const FACTS: Duration = Duration::from_secs(1);
 pub struct LeaderParts {
     pub hub: Hub,
     /// Receives the applied batches.
-    pub happened: BatchReceiver,
+    pub batches: BatchReceiver,
     /// Sessions by member, for logs.
     pub sessions: Sessions,
     /// Pod mirrors served to users.
@@ -63,12 +61,12 @@ enum Ended {
 }
 
 /// A session as this task holds it.
-struct Held {
+struct OpenSession {
     member: MemberName,
     outbox: SessionOutbox,
     over: CancellationToken,
     /// The handshake slot, held from the member's hello until it has its full set.
-    place: Option<Place>,
+    place: Option<HandshakeSlot>,
 }
 
 struct Task {
@@ -78,7 +76,7 @@ struct Task {
     next_session: u64,
     /// Number of times that this replica began to lead.
     reigns: u64,
-    held: BTreeMap<SessionId, Held>,
+    held: BTreeMap<SessionId, OpenSession>,
     documents: TravellingDocuments,
     ended: (mpsc::UnboundedSender<Ended>, mpsc::UnboundedReceiver<Ended>),
     proposals: mpsc::UnboundedSender<Proposal>,
@@ -140,7 +138,7 @@ impl Task {
                     Ok(()) => self.follow_role(),
                     Err(_) => break,
                 },
-                happened = self.parts.happened.recv() => self.applied(&happened),
+                batches = self.parts.batches.recv() => self.applied(&batches),
                 Some(ended) = self.ended.1.recv() => self.ended(ended),
                 Some(message) = inbox.recv() => self.message(message),
                 _ = ticks.tick() => self.step(Input::Tick),
@@ -188,23 +186,23 @@ impl Task {
         }
     }
 
-    fn applied(&mut self, happened: &AppliedBatch) {
+    fn applied(&mut self, batches: &AppliedBatch) {
         let Some(reign) = &mut self.leader else { return };
-        if happened.applied <= reign.told {
+        if batches.applied <= reign.told {
             return;
         }
-        reign.told = happened.applied;
-        match &happened.events {
+        reign.told = batches.applied;
+        match &batches.events {
             Some(events) if events.is_empty() => {}
             Some(events) => {
                 self.forget_jobs(events);
-                self.parts.mirrors.follow(&happened.state, events);
+                self.parts.mirrors.follow(&batches.state, events);
                 for member in chaos::told_members(events) {
-                    chaos::tell(&self.parts.sessions, &happened.state, &member);
+                    chaos::tell(&self.parts.sessions, &batches.state, &member);
                 }
-                let state = Arc::clone(&happened.state);
+                let state = Arc::clone(&batches.state);
                 self.step(Input::StateChanged { state, events: events.to_vec() });
-                for (session, message) in self.documents.changed(events, &happened.state) {
+                for (session, message) in self.documents.changed(events, &batches.state) {
                     self.send(session, message);
                 }
             }
@@ -242,8 +240,8 @@ impl Task {
 
     /// Feeds pending batches to the leader, so that its answers reflect every write that a caller has seen applied.
     fn catch_up(&mut self) {
-        while let Some(happened) = self.parts.happened.try_recv() {
-            self.applied(&happened);
+        while let Some(batches) = self.parts.batches.try_recv() {
+            self.applied(&batches);
         }
     }
 
@@ -255,7 +253,7 @@ impl Task {
         let Some(reign) = &self.leader else { return };
         match ended {
             Ended::Read { round, index, reign: number } if reign.number == number => {
-                assert!(reign.told >= index, "the state is told up to the read index");
+                assert!(reign.told >= index, "the state has reached the read index");
                 self.step(Input::ReadDone { round });
             }
             Ended::Proposal { id, outcome, reign: number } if reign.number == number => {
@@ -317,7 +315,8 @@ impl Task {
         let (member, certificate_from) = (opened.member.name.clone(), opened.member.not_before);
         let over = CancellationToken::new();
         self.parts.sessions.set(session, opened.outbox.clone(), opened.member);
-        let held = Held { member: member.clone(), outbox: opened.outbox, over: over.clone(), place: None };
+        let held =
+            OpenSession { member: member.clone(), outbox: opened.outbox, over: over.clone(), place: None };
         self.held.insert(session, held);
         chaos::tell(&self.parts.sessions, &self.parts.hub.stale(), &member);
         self.step(Input::SessionOpened { member, session, certificate_from });

@@ -26,7 +26,7 @@ pub struct Arrivals {
 }
 
 /// A handshake slot, released on drop.
-pub struct Place(OwnedSemaphorePermit);
+pub struct HandshakeSlot(OwnedSemaphorePermit);
 
 impl Default for Arrivals {
     fn default() -> Arrivals {
@@ -41,14 +41,14 @@ impl Arrivals {
     }
 
     /// Acquires a slot in arrival order. Returns `None` on timeout or if too many members are waiting.
-    pub async fn enter(&self) -> Option<Place> {
+    pub async fn enter(&self) -> Option<HandshakeSlot> {
         let _waits = self.waiting.try_acquire().ok()?;
         let place = tokio::time::timeout(PATIENCE, Arc::clone(&self.greeted).acquire_owned()).await;
-        Some(Place(place.ok()?.expect("it is never closed")))
+        Some(HandshakeSlot(place.ok()?.expect("it is never closed")))
     }
 }
 
-impl std::fmt::Debug for Place {
+impl std::fmt::Debug for HandshakeSlot {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "one of {} places", self.0.num_permits())
     }

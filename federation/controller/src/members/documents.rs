@@ -143,7 +143,7 @@ impl TravellingDocuments {
         let mut documents = Vec::new();
         for reference in &named.references {
             let found = open(&self.vault, state, &named.namespace, reference).unwrap_or_else(|error| {
-                tracing::error!(epoch = epoch.0, %error, "a Secret does not travel with its attempt");
+                tracing::error!(epoch = epoch.0, %error, "a Secret was not sent with its attempt");
                 None
             });
             if let Some(document) = found.filter(|document| bytes_of(document) <= left) {

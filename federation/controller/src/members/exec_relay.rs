@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::{Stream, StreamExt};
+use futures::StreamExt;
+use futures::stream::BoxStream;
 use http_body_util::{BodyExt, Limited};
 use muster_consensus::ReplicaId;
 use muster_proto::federation::{ExecFrame, pb as federation};
@@ -18,7 +19,6 @@ use tonic::{Status, Streaming};
 
 use super::execs::{ExecPipe, broken, pipe};
 use crate::hub::{Peers, never_sent};
-use crate::replica::Proxy;
 
 /// Maximum parts queued for the other replica.
 const PARTS_MAX: usize = 4;
@@ -85,15 +85,15 @@ async fn relay_to_leader(pipe: ExecPipe, incoming: Streaming<ExecPart>, out: mps
 }
 
 /// The leader's side: answers another replica's call.
-pub async fn answer(
-    proxy: &Proxy,
+pub async fn answer<Opened: Future<Output = Result<ExecPipe, ExecRefused>>>(
+    open: impl FnOnce(HttpRequest) -> Opened,
     mut incoming: Streaming<ExecPart>,
-) -> Result<impl Stream<Item = Result<ExecPart, Status>> + Send + use<>, Status> {
+) -> Result<BoxStream<'static, Result<ExecPart, Status>>, Status> {
     let Some(Part::Ask(ask)) = incoming.message().await?.and_then(|first| first.part) else {
         return Err(Status::invalid_argument("the first part must ask"));
     };
     let (out, parts) = mpsc::channel(PARTS_MAX);
-    let (first, pipe) = match proxy.exec(ask).await {
+    let (first, pipe) = match open(ask).await {
         Ok(pipe) => (Part::Taken(ExecTaken {}), Some(pipe)),
         Err(refused) => (Part::Refused(refused), None),
     };
@@ -109,7 +109,7 @@ pub async fn answer(
             }
         });
     }
-    Ok(ReceiverStream::new(parts).map(Ok))
+    Ok(ReceiverStream::new(parts).map(Ok).boxed())
 }
 
 /// Converts an API error response to its wire form.

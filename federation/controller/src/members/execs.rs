@@ -21,7 +21,7 @@ use tokio::sync::{mpsc, oneshot};
 use tonic::Streaming;
 
 use super::sessions::{SessionOutbox, Sessions};
-use crate::agents::random_id;
+use crate::random::random_id;
 
 /// Frames that may wait in each direction.
 const FRAMES_MAX: usize = 4;
@@ -90,9 +90,9 @@ impl Default for Execs {
 }
 
 /// One of the [`OPEN_MAX`] command slots, released on drop.
-struct Place(Arc<AtomicU64>);
+struct ExecSlot(Arc<AtomicU64>);
 
-impl Drop for Place {
+impl Drop for ExecSlot {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
@@ -145,7 +145,7 @@ impl Execs {
     }
 
     /// Accepts a member's call. Returns false if no matching request was sent to this member.
-    pub fn accept(&self, member: &MemberName, (request, ticket): (u64, u128), caller: Caller) -> bool {
+    pub fn accept(&self, member: &MemberName, request: u64, ticket: u128, caller: Caller) -> bool {
         let mut expected = self.expected.lock();
         let is_it = |expected: &Expected| expected.ticket == ticket && expected.member == *member;
         if !expected.get(&request).is_some_and(is_it) {
@@ -154,8 +154,8 @@ impl Execs {
         expected.remove(&request).is_some_and(|expected| expected.caller.send(caller).is_ok())
     }
 
-    fn place(&self) -> Option<Place> {
-        let place = Place(Arc::clone(&self.open));
+    fn place(&self) -> Option<ExecSlot> {
+        let place = ExecSlot(Arc::clone(&self.open));
         (self.open.fetch_add(1, Ordering::Relaxed) < OPEN_MAX as u64).then_some(place)
     }
 }
@@ -253,11 +253,11 @@ mod tests {
         let opened = execs.open(&sessions, &asked, ExecRequest::default());
         let answered = async {
             let Some(HubMessage::Exec(ask)) = messages.recv().await else { panic!("asked") };
-            assert!(!execs.accept(&other, (ask.request, ask.ticket), caller().0), "another member");
-            assert!(!execs.accept(&asked, (ask.request, ask.ticket ^ 1), caller().0), "another ticket");
-            assert!(!execs.accept(&asked, (ask.request + 1, ask.ticket), caller().0), "another request");
-            assert!(execs.accept(&asked, (ask.request, ask.ticket), caller().0));
-            assert!(!execs.accept(&asked, (ask.request, ask.ticket), caller().0), "twice");
+            assert!(!execs.accept(&other, ask.request, ask.ticket, caller().0), "another member");
+            assert!(!execs.accept(&asked, ask.request, ask.ticket ^ 1, caller().0), "another ticket");
+            assert!(!execs.accept(&asked, ask.request + 1, ask.ticket, caller().0), "another request");
+            assert!(execs.accept(&asked, ask.request, ask.ticket, caller().0));
+            assert!(!execs.accept(&asked, ask.request, ask.ticket, caller().0), "twice");
             ask.request
         };
         let (opened, request) = tokio::join!(opened, answered);

@@ -9,16 +9,16 @@
 
 mod arrivals;
 mod documents;
-mod exec_relay;
+pub mod exec_relay;
 mod execs;
 mod mirrors;
 mod sessions;
 mod silent_pods;
 mod streams;
 
-pub use arrivals::{Arrivals, Place};
+pub use arrivals::{Arrivals, HandshakeSlot};
 pub use documents::TravellingDocuments;
-pub use exec_relay::{NotTaken, answer, ask, refused};
+pub use exec_relay::NotTaken;
 pub use execs::{Caller, ExecPipe, ExecUnavailable, Execs, broken};
 pub use mirrors::{MirroredPod, Mirrors};
 pub use sessions::{CONTACT, SessionOutbox, Sessions};

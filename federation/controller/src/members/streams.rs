@@ -48,7 +48,7 @@ pub enum AnswerCut {
     #[error("{}", .0.message)]
     Told(StreamError),
     /// The member's session ended.
-    #[error("contact with the member was lost; what follows is not shown; ask again")]
+    #[error("contact with the member was lost; the output is incomplete; try again")]
     Lost,
 }
 

@@ -9,9 +9,9 @@ use muster_model::{Command, Key, Kind, Object, PutMode, kinds};
 use muster_placement::{OverCap, View, over_cap};
 use serde_json::json;
 
-use crate::agents::random_uid;
-use crate::hub::{Hub, now};
-use crate::upkeep::reseal::hub_principal;
+use crate::clock::now;
+use crate::hub::{Hub, hub_principal};
+use crate::random::random_uid;
 
 /// The time between two checks while no book and no Placement changes.
 const INTERVAL: Duration = Duration::from_secs(30);

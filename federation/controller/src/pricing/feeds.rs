@@ -16,10 +16,9 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::fetch::Fetch;
-use crate::api::Limits;
-use crate::config::Allowed;
-use crate::hub::{Hub, now};
-use crate::upkeep::reseal::hub_principal;
+use crate::clock::now;
+use crate::config::{Allowed, Limits};
+use crate::hub::{Hub, hub_principal};
 
 const TICK: Duration = Duration::from_millis(500);
 /// Feeds that are read at the same time.

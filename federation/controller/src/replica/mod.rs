@@ -5,6 +5,6 @@ mod proxy;
 mod raft_service;
 mod run;
 
-pub use ops::{live, metrics, ready};
-pub use proxy::{CheckedUser, Proxy};
-pub use run::{StartError, run};
+#[cfg(test)]
+pub(crate) use ops::metrics;
+pub use run::run;

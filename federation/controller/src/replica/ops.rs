@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::State as Shared;
-use axum::http::StatusCode;
 use axum::routing::get;
 use muster_consensus::Role;
 use muster_core::State;
@@ -16,6 +15,7 @@ use tokio_util::sync::CancellationToken;
 use crate::api::Denials;
 use crate::history::StreamName;
 use crate::hub::Hub;
+use crate::upkeep::health::{live, ready};
 
 /// Serves the port until it is cancelled.
 pub async fn serve(listener: TcpListener, hub: Hub, denials: Arc<Denials>, cancel: CancellationToken) {
@@ -29,36 +29,6 @@ pub async fn serve(listener: TcpListener, hub: Hub, denials: Arc<Denials>, cance
     if let Err(error) = served.await {
         tracing::error!(%error, "the ops port failed");
     }
-}
-
-/// Alive: the consensus thread runs.
-pub fn live(hub: &Hub) -> (StatusCode, &'static str) {
-    if hub.status().borrow().running {
-        (StatusCode::OK, "ok")
-    } else {
-        (StatusCode::SERVICE_UNAVAILABLE, "consensus has stopped")
-    }
-}
-
-/// Ready: there is a leader, and this replica has applied something of its term.
-pub fn ready(hub: &Hub) -> (StatusCode, &'static str) {
-    let status = hub.status().borrow().clone();
-    if !status.running {
-        return (StatusCode::SERVICE_UNAVAILABLE, "consensus has stopped");
-    }
-    if status.replica.leader.is_none() {
-        return (StatusCode::SERVICE_UNAVAILABLE, "no leader");
-    }
-    if hub.view().borrow().state.get(&muster_model::Key::namespace("default")).is_none() {
-        return (StatusCode::SERVICE_UNAVAILABLE, "the log is being applied");
-    }
-    if crate::upkeep::upgrade::awaits_first_level(hub) {
-        return (StatusCode::SERVICE_UNAVAILABLE, "the replicas are agreeing on their feature level");
-    }
-    if status.replica.role == Role::Leader {
-        return (StatusCode::OK, "ok, leader");
-    }
-    (StatusCode::OK, "ok")
 }
 
 /// Renders Prometheus text. Gauges are read from existing state, so no counter is duplicated.

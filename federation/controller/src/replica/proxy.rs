@@ -10,15 +10,8 @@ use parking_lot::RwLock;
 use tonic::Status;
 use tower::ServiceExt;
 
-use crate::api::Handoff;
-use crate::members::{self, ExecPipe};
-
-/// A user whose identity was checked by the replica that took the request.
-#[derive(Clone, Debug)]
-pub struct CheckedUser {
-    pub name: String,
-    pub groups: Vec<String>,
-}
+use crate::api::{CheckedUser, Handoff};
+use crate::members::{ExecPipe, exec_relay};
 
 /// Answers forwarded requests with the API router, once it is set.
 #[derive(Clone, Default)]
@@ -48,7 +41,7 @@ impl Proxy {
         };
         match handoff.take() {
             Some(pipe) => Ok(pipe),
-            None => Err(members::refused(response).await),
+            None => Err(exec_relay::refused(response).await),
         }
     }
 

@@ -20,7 +20,7 @@ use super::proxy::Proxy;
 use crate::hub::{Forwarded, Hub};
 use crate::identity::listen::Connection;
 use crate::identity::peer::Peer;
-use crate::members;
+use crate::members::exec_relay;
 
 /// Both services of the raft port.
 #[derive(Clone)]
@@ -104,7 +104,7 @@ impl Replica for RaftService {
         request: Request<Streaming<ExecPart>>,
     ) -> Result<Response<Self::ExecStream>, Status> {
         self.speaker(&request)?;
-        let answer = members::answer(&self.proxy, request.into_inner()).await?;
-        Ok(Response::new(answer.boxed()))
+        let answer = exec_relay::answer(|ask| self.proxy.exec(ask), request.into_inner()).await?;
+        Ok(Response::new(answer))
     }
 }

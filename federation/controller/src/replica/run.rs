@@ -24,7 +24,7 @@ use super::raft_service::RaftService;
 use crate::agents::{AgentService, MESSAGE_MAX as AGENT_MESSAGE_MAX};
 use crate::api::{self, ApiState, Denials};
 use crate::chaos;
-use crate::config::{ControllerConfig, ReplicaConfig};
+use crate::config::{ControllerConfig, ReplicaConfig, StartError};
 use crate::history::History;
 use crate::hub::{Archive, Hub, HubMachine, HubParts, MESSAGE_MAX, Peers};
 use crate::identity::certificates::Certificates;
@@ -43,24 +43,6 @@ use crate::upkeep::upgrade::{level_since, upgrade};
 
 /// Time allowed for graceful shutdown before the process exits anyway.
 const GOODBYE: Duration = Duration::from_secs(3);
-
-/// Startup failures that callers distinguish, attached as context to the error of [`run`].
-#[derive(Clone, Debug, thiserror::Error)]
-pub enum StartError {
-    /// The data folder was altered, belongs to another replica, is in use, or is full.
-    #[error("state folder {}", .0.display())]
-    Folder(PathBuf),
-    /// The sealing keys are missing, unreadable, or belong to another hub.
-    #[error("secrets key file {}", .0.display())]
-    Keys(PathBuf),
-    /// A port is already in use.
-    #[error("{what} port: cannot listen on {address}")]
-    Port {
-        /// The port's name.
-        what: &'static str,
-        address: SocketAddr,
-    },
-}
 
 /// Runs a replica until `cancel` fires or consensus fails. `guard` starts the process that pauses this replica for a
 /// fault.
@@ -113,9 +95,9 @@ pub async fn run(
     let watched = history.clone();
     tokio::spawn(keep_whole(history, hub.clone(), others, cancel.clone()));
     chaos::start_host(&hub, &config, &guard)?;
-    let sealing = Sealing::start(&config, &hub, (vault, certificates.clone()), &cancel);
-    let edges = Edges::start(&config, &own, &hub, (published.happened, sealing), &cancel);
-    edges.serve(ports, (&config, group), &certificates, &cancel);
+    let sealing = Sealing::start(&config, &hub, vault, certificates.clone(), &cancel);
+    let edges = Edges::start(&config, &own, &hub, published.batches, sealing, &cancel);
+    edges.serve(ports, &config, group, &certificates, &cancel);
 
     let result = tokio::select! {
         result = stopped.wait() => result.context("the replica cannot go on"),
@@ -144,7 +126,7 @@ fn open_driver(
     let mut settings =
         DriverConfig { bootstrap: Some(Membership::of_voters(voters)), ..DriverConfig::default() };
     // Replicas that draw from different seeds seldom campaign at the same time; the clock makes restarts differ too.
-    settings.replica.seed = identity.replica.get() ^ crate::hub::now().0.rotate_left(17);
+    settings.replica.seed = identity.replica.get() ^ crate::clock::now().0.rotate_left(17);
     Driver::open(&settings, store, machine).with_context(unusable)
 }
 
@@ -159,7 +141,7 @@ struct Ports {
 impl Ports {
     async fn bind(config: &ControllerConfig, own: &ReplicaConfig) -> anyhow::Result<Ports> {
         let bind = async |what: &'static str, address: Option<SocketAddr>| {
-            let address = address.context("listen: nobody said on which address")?;
+            let address = address.context("listen: no local address is given")?;
             TcpListener::bind(address).await.context(StartError::Port { what, address })
         };
         Ok(Ports {
@@ -185,7 +167,8 @@ impl Sealing {
     fn start(
         config: &ControllerConfig,
         hub: &Hub,
-        (vault, certificates): (Vault, Certificates),
+        vault: Vault,
+        certificates: Certificates,
         cancel: &CancellationToken,
     ) -> Sealing {
         let (sessions, cluster_id) = (Sessions::default(), config.cluster());
@@ -198,7 +181,7 @@ impl Sealing {
             replicas: config.names(),
             cluster_id,
         });
-        let keeper = CredentialRefresh {
+        let refresh = CredentialRefresh {
             hub: hub.clone(),
             vault: vault.clone(),
             states: states.clone(),
@@ -207,7 +190,7 @@ impl Sealing {
             copy: config.authority_file(),
             cluster_id,
         };
-        tokio::spawn(keeper.run(cancel.clone()));
+        tokio::spawn(refresh.run(cancel.clone()));
         Sealing { vault, certificates, sessions, states, rotation }
     }
 }
@@ -226,14 +209,15 @@ impl Edges {
         config: &ControllerConfig,
         own: &ReplicaConfig,
         hub: &Hub,
-        (happened, sealing): (crate::hub::BatchReceiver, Sealing),
+        batches: crate::hub::BatchReceiver,
+        sealing: Sealing,
         cancel: &CancellationToken,
     ) -> Edges {
         let Sealing { vault, certificates, sessions, states, rotation } = sealing;
         let (mirrors, streams, execs) = (Arc::<Mirrors>::default(), Streams::default(), Execs::default());
         let parts = LeaderParts {
             hub: hub.clone(),
-            happened,
+            batches,
             sessions: sessions.clone(),
             mirrors: Arc::clone(&mirrors),
             config: Config::default(),
@@ -243,7 +227,7 @@ impl Edges {
         let leader = leading::start(parts, cancel.clone());
         let denials = Arc::<Denials>::default();
         tokio::spawn(Arc::clone(&denials).commit(hub.clone(), cancel.clone()));
-        tokio::spawn(runner(config, own, hub, (&certificates, &states)).run(cancel.clone()));
+        tokio::spawn(runner(config, own, hub, &certificates, &states).run(cancel.clone()));
         let state = ApiState {
             states,
             hub: hub.clone(),
@@ -282,7 +266,8 @@ impl Edges {
     fn serve(
         self,
         ports: Ports,
-        (config, group): (&ControllerConfig, u128),
+        config: &ControllerConfig,
+        group: u128,
         certificates: &Certificates,
         cancel: &CancellationToken,
     ) {
@@ -295,10 +280,11 @@ impl Edges {
         .into_axum_router();
         let agents = FederationServer::new(self.agents).max_decoding_message_size(AGENT_MESSAGE_MAX);
         let agents = tonic::service::Routes::new(agents).into_axum_router();
-        let with = |auth| (certificates.clone(), auth);
-        tokio::spawn(listen::serve(ports.raft, with(ClientAuth::Required), raft, cancel.clone()));
-        tokio::spawn(listen::serve(ports.agents, with(ClientAuth::Members), agents, cancel.clone()));
-        tokio::spawn(listen::serve(ports.api, with(ClientAuth::Optional), self.api, cancel.clone()));
+        let serve =
+            |port, auth, router| listen::serve(port, certificates.clone(), auth, router, cancel.clone());
+        tokio::spawn(serve(ports.raft, ClientAuth::Required, raft));
+        tokio::spawn(serve(ports.agents, ClientAuth::Members, agents));
+        tokio::spawn(serve(ports.api, ClientAuth::Optional, self.api));
         tokio::spawn(ops::serve(ports.ops, self.hub, self.denials, cancel.clone()));
     }
 }
@@ -307,7 +293,8 @@ fn runner(
     config: &ControllerConfig,
     own: &ReplicaConfig,
     hub: &Hub,
-    (certificates, store): (&Certificates, &StateStore),
+    certificates: &Certificates,
+    store: &StateStore,
 ) -> Runner {
     let urls = agent_addresses(config, own).into_iter().map(|address| format!("https://{address}"));
     let program = config.terraform.program.clone();

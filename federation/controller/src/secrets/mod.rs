@@ -16,4 +16,5 @@ mod vault;
 pub(crate) use key_file::write_private;
 pub use key_file::{KeyFileError, add_key};
 pub use keyring::KeyId;
-pub use vault::{SealError, Vault, choice, chosen_key, is_sealed, sealed_with};
+pub use vault::{SealError, Vault, is_sealed};
+pub(crate) use vault::{choice, chosen_key, sealed_with};

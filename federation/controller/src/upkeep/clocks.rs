@@ -8,7 +8,8 @@ use muster_consensus::ReplicaId;
 use muster_leader::{ClockSample, Clocks};
 use tokio_util::sync::CancellationToken;
 
-use crate::hub::{Hub, now};
+use crate::clock::now;
+use crate::hub::Hub;
 
 /// The replica status endpoint, which also reports the time.
 pub const REPLICA_PATH: &str = "/muster/v1/replica";

@@ -14,9 +14,10 @@ use muster_core::State;
 use muster_model::{Answer, Command, Kind, PutMode, Rejection, Revision, kinds};
 use tokio_util::sync::CancellationToken;
 
-use super::reseal::{hub_principal, put};
+use super::reseal::reseal;
 use super::rotation::Rotation;
-use crate::hub::{Hub, now};
+use crate::clock::now;
+use crate::hub::{Hub, hub_principal, put};
 use crate::identity::authorities::{
     AuthorityError, AuthoritySet, authority_key, authority_uid, write_sealed,
 };
@@ -88,10 +89,10 @@ impl CredentialRefresh {
             self.found(&state).await;
         }
         if let Err(error) = reseal(&self.hub, &self.vault).await {
-            tracing::warn!(%error, "not everything is sealed anew; trying again");
+            tracing::warn!(%error, "some objects are not resealed yet; trying again");
         }
         if let Err(error) = self.states.reseal().await {
-            tracing::warn!(%error, "not every Terraform state is sealed anew; trying again");
+            tracing::warn!(%error, "some Terraform states are not resealed yet; trying again");
         }
         if let Err(error) = self.rotation.drive().await {
             tracing::warn!(%error, "rotation of the authority: no step made; trying again");

@@ -17,9 +17,9 @@ use muster_proto::log::level_of;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use super::reseal::hub_principal;
-use crate::agents::random_uid;
-use crate::hub::{Hub, HubError, now};
+use crate::clock::now;
+use crate::hub::{Hub, HubError, hub_principal};
+use crate::random::random_uid;
 
 /// Reconcile interval while nothing changes, because finished groups are recreated after a delay.
 const LOOK: Duration = Duration::from_secs(1);
@@ -35,7 +35,7 @@ pub async fn keep_groups(hub: Hub, cancel: CancellationToken) {
         let (mut set_moved, mut job_set_moved) = (hub.moved(&sets), hub.moved(&job_sets));
         is_settled = match hub.leads() {
             None => false,
-            Some(_) => look(&hub, (&sets, &job_sets), !is_settled).await.unwrap_or_else(|error| {
+            Some(_) => look(&hub, &sets, &job_sets, !is_settled).await.unwrap_or_else(|error| {
                 tracing::warn!(%error, "groups of LeaderWorkerSets: no step made; trying again");
                 false
             }),
@@ -51,7 +51,7 @@ pub async fn keep_groups(hub: Hub, cancel: CancellationToken) {
 
 /// Reconciles `all` LeaderWorkerSets, or only those with a finished group waiting out its delay. Returns whether every
 /// step was taken.
-async fn look(hub: &Hub, (sets, job_sets): (&Kind, &Kind), all: bool) -> Result<bool, HubError> {
+async fn look(hub: &Hub, sets: &Kind, job_sets: &Kind, all: bool) -> Result<bool, HubError> {
     let state = hub.stale();
     let mut all_taken = true;
     for set in state.list(sets, None, None).filter(|set| set.meta.deletion.is_none()) {
@@ -103,15 +103,15 @@ fn created(namespace: &Arc<str>, mut group: Value) -> Result<Command, Vec<FieldE
     group["metadata"]["uid"] = json!(uid.to_string());
     let name = group["metadata"]["name"].as_str().unwrap_or_default().into();
     let key = Key { kind: Kind::new(kinds::JOB_SET), namespace: Arc::clone(namespace), name };
-    put(key, (group, None), PutMode::Create { uid })
+    put(key, group, None, PutMode::Create { uid })
 }
 
 fn told(set: &Object, changed: Value) -> Result<Command, Vec<FieldError>> {
     let precondition = Precondition { revision: Some(set.meta.revision), uid: Some(set.meta.uid) };
-    put(set.key.clone(), (changed, Some(set)), PutMode::Replace(precondition))
+    put(set.key.clone(), changed, Some(set), PutMode::Replace(precondition))
 }
 
-fn put(key: Key, (object, old): (Value, Option<&Object>), mode: PutMode) -> Result<Command, Vec<FieldError>> {
+fn put(key: Key, object: Value, old: Option<&Object>, mode: PutMode) -> Result<Command, Vec<FieldError>> {
     let kind = StoredKind::of(&key.kind).expect("both kinds are served");
     let old = old.map(|old| render::value(kind, old));
     let put: Put = admit(kind, object, old.as_ref())?.put(key, mode, hub_principal(), None);

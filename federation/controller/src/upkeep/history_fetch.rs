@@ -134,7 +134,7 @@ impl Links {
         for record in frame_records(bytes).filter(|record| self.wanted.contains(&record.key)) {
             let (found, linked) = self.linked(record.payload).ok_or("a record that cannot be read")?;
             if found.sequence != self.head.sequence + 1 || found.hash != linked {
-                return Err(format!("record {} does not follow from what is here", found.sequence));
+                return Err(format!("record {} does not continue the local chain", found.sequence));
             }
             self.head = found;
         }

@@ -3,6 +3,7 @@
 pub mod clocks;
 pub mod credential_refresh;
 pub mod groups;
+pub mod health;
 pub mod history_fetch;
 pub mod reseal;
 pub mod rotation;

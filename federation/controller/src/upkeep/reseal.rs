@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use muster_core::State;
-use muster_model::{Command, Key, Kind, Object, Precondition, Principal, Put, PutMode, Spec, Status, kinds};
+use muster_model::{Command, Kind, Object, Principal, Put, PutMode, Status, kinds};
 use serde::Serialize;
 
-use crate::agents::random_uid;
-use crate::hub::{Hub, HubError};
+use crate::hub::{Hub, HubError, hub_principal, precondition, put};
+use crate::random::random_uid;
 use crate::secrets::{KeyId, SealError, Vault, choice, chosen_key, sealed_with};
 use crate::terraform;
 
@@ -17,8 +17,6 @@ use crate::terraform;
 const BATCH: usize = 256;
 /// Maximum concurrent writes.
 const CONCURRENT: usize = 16;
-/// The typed version stored with these documents.
-const TYPED_VERSION: u16 = 1;
 
 /// How many objects are sealed with which key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -48,26 +46,6 @@ fn sealed(state: &State) -> impl Iterator<Item = &Arc<Object>> {
     kinds.into_iter().flat_map(|kind| state.list(&kind, None, None).collect::<Vec<_>>())
 }
 
-/// The hub's own name in the audit log.
-pub(crate) fn hub_principal() -> Principal {
-    Principal::new("system:hub")
-}
-
-/// A change of an object whose typed part stays.
-pub(crate) fn put(key: Key, mode: PutMode, document: muster_model::Document, by: Principal) -> Put {
-    Put {
-        key,
-        mode,
-        spec: Spec::Opaque,
-        typed_version: TYPED_VERSION,
-        document,
-        finalizers: Vec::new(),
-        owners: Vec::new(),
-        principal: by,
-        idempotency: None,
-    }
-}
-
 /// The command that makes `id` the key that seals.
 pub(crate) fn choose(state: &State, id: KeyId, by: Principal) -> Command {
     let mode = match state.get(&chosen_key()) {
@@ -75,11 +53,6 @@ pub(crate) fn choose(state: &State, id: KeyId, by: Principal) -> Command {
         None => PutMode::Create { uid: random_uid() },
     };
     Command::Put(Box::new(put(chosen_key(), mode, choice(id), by)))
-}
-
-/// Returns a precondition that the object is unchanged.
-pub(crate) fn precondition(object: &Object) -> Precondition {
-    Precondition { revision: Some(object.meta.revision), uid: Some(object.meta.uid) }
 }
 
 /// Reseals up to one batch with the current key. Returns the number of objects that needed it, which is 0 when done.
@@ -97,13 +70,13 @@ pub(crate) async fn reseal(hub: &Hub, vault: &Vault) -> Result<usize, HubError> 
     let (can, cannot): (Vec<_>, Vec<_>) =
         old.iter().partition(|object| sealed_with(object).is_some_and(|id| known.contains(&id)));
     if let Some(object) = cannot.first() {
-        tracing::warn!(objects = cannot.len(), first = %object.key, "not sealed anew: the key they need is not here");
+        tracing::warn!(objects = cannot.len(), first = %object.key, "not resealed: this replica lacks their key");
     }
     for together in can[..can.len().min(BATCH)].chunks(CONCURRENT) {
         let changes = together.iter().filter_map(|object| match sealed_anew(vault, current, object) {
             Ok(put) => Some(hub.propose(Command::Put(Box::new(put)))),
             Err(error) => {
-                tracing::warn!(%error, "not sealed anew");
+                tracing::warn!(%error, "not resealed");
                 None
             }
         });

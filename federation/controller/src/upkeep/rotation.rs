@@ -18,8 +18,8 @@ use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::reseal::{hub_principal, precondition, put};
-use crate::hub::{Hub, HubError, now};
+use crate::clock::now;
+use crate::hub::{Hub, HubError, hub_principal, precondition, put};
 use crate::identity::authorities::{AuthorityError, AuthoritySet, Phase, authority_key};
 use crate::identity::certificates::Certificates;
 use crate::identity::peer::authority_key_id;
@@ -116,7 +116,7 @@ impl Rotation {
     pub async fn leave_behind(&self, by: Principal) -> Result<AuthoritySet, RotationError> {
         let state = self.parts.hub.linearizable().await?;
         let next = self.authorities(&state)?.advance(now());
-        let next = next.ok_or(AuthorityError::Phase("there is no rotation to go on with"))?;
+        let next = next.ok_or(AuthorityError::Phase("no rotation is in progress"))?;
         self.replace(&state, &next, by).await?;
         Ok(next)
     }

@@ -24,8 +24,8 @@ use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 
 use super::clocks::REPLICA_PATH;
-use super::reseal::hub_principal;
-use crate::hub::{Hub, HubError, now};
+use crate::clock::now;
+use crate::hub::{Hub, HubError, hub_principal};
 
 /// Intervals between passes while busy and while idle. A pass scans all objects.
 const LOOK: Duration = Duration::from_secs(1);

@@ -131,14 +131,15 @@ fn split(mut object: Value) -> Document {
         top.remove(key);
     }
     metadata.retain(|key, value| !SERVER_OWNED.contains(&key.as_str()) && !value.is_null());
-    document(&metadata, top, (&name, &uid))
+    document(&metadata, top, &name, &uid)
 }
 
 /// Builds the document of an object with this name and uid.
 pub(super) fn document(
     metadata: &Map<String, Value>,
     body: &Map<String, Value>,
-    (name, uid): (&str, &str),
+    name: &str,
+    uid: &str,
 ) -> Document {
     let (metadata, body) = (inside(metadata), inside(body));
     if uid.is_empty() {

@@ -23,6 +23,7 @@ mod downgrade;
 mod event;
 mod fault;
 mod game_day;
+mod group_labels;
 mod job;
 mod job_set;
 mod json;

@@ -8,39 +8,16 @@ use http::header::AUTHORIZATION;
 use http::request::Parts;
 use muster_core::State;
 use muster_kubeapi::status::{Reason, Status};
-use muster_model::{Key, Principal, Status as Stored, kinds};
+use muster_model::{Key, Status as Stored, kinds};
 
-use crate::agents::token_hash;
 use crate::api::http::call::header;
+use crate::api::http::user::{CheckedUser, User};
 use crate::identity::listen::Connection;
 use crate::identity::peer::Peer;
-use crate::replica::CheckedUser;
+use crate::random::token_hash;
 
-/// The group whose members may do everything.
-pub const MASTERS: &str = "system:masters";
 /// Prefix of all impersonation headers.
 const IMPERSONATE: &str = "impersonate-";
-
-/// An authenticated user.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct User {
-    pub name: String,
-    pub groups: Vec<String>,
-    /// Whether another replica forwarded the request, in which case it is not forwarded again.
-    pub passed_on: bool,
-}
-
-impl User {
-    /// Returns the user's name for the audit log.
-    pub fn principal(&self) -> Principal {
-        Principal::new(self.name.as_str())
-    }
-
-    /// Returns whether the user has all permissions.
-    pub fn is_master(&self) -> bool {
-        self.groups.iter().any(|group| group == MASTERS)
-    }
-}
 
 /// Authenticates a request. `state` is read only for bearer tokens.
 ///
@@ -87,7 +64,7 @@ pub fn refuse_impersonation(parts: &Parts, user: &User) -> Result<(), Status> {
 
 fn by_token(parts: &Parts, state: impl FnOnce() -> State) -> Result<User, Status> {
     let value = header(&parts.headers, &AUTHORIZATION);
-    let token = match parts.uri.path().starts_with(crate::api::own::terraform::PREFIX) {
+    let token = match parts.uri.path().starts_with(crate::terraform::PREFIX) {
         true => value.and_then(basic),
         false => None,
     };

@@ -4,7 +4,7 @@
 use muster_kubeapi::path::{Request, Route};
 use muster_kubeapi::status::{Attempt, Status};
 
-use super::authn::User;
+use crate::api::http::user::User;
 
 const ADVICE: &str = "only members of the group system:masters may do this until RBAC is served";
 

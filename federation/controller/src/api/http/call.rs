@@ -10,15 +10,15 @@ use http::request::Parts;
 use http_body_util::BodyExt;
 use muster_core::State;
 use muster_kubeapi::status::Status;
-use muster_model::{Answer, AuditVerb, Command, Connect, Entry};
+use muster_model::{Answer, AuditVerb, Command, Connect, Entry, mutant};
 use muster_proto::log::level_of;
+use serde::Deserialize;
 
 use super::gate::Ticket;
 use super::refusal;
-use crate::api::access::authn::User;
-use crate::api::objects::write::check_level;
-use crate::api::router::Api;
-use crate::hub::now;
+use super::state::Api;
+use super::user::User;
+use crate::clock::now;
 
 /// An oversized body is drained up to this multiple of the limit.
 const PATIENCE_WITH_TOO_LARGE: usize = 8;
@@ -61,7 +61,8 @@ impl Call {
     pub async fn record(
         &self,
         verb: AuditVerb,
-        (namespace, name): (&str, &str),
+        namespace: &str,
+        name: &str,
         detail: &str,
     ) -> Result<(), Status> {
         let (principal, namespace) = (self.user.principal(), namespace.into());
@@ -78,16 +79,18 @@ impl Call {
     pub async fn recorded<T>(
         &self,
         verb: AuditVerb,
-        on: (&str, &str),
+        namespace: &str,
+        name: &str,
         what: &str,
         done: impl Future<Output = Result<T, Status>>,
     ) -> Result<T, Status> {
-        self.record(verb, on, what).await?;
+        self.record(verb, namespace, name, what).await?;
         let done = done.await;
         if let Err(refused) = &done
-            && let Err(error) = self.record(verb, on, &format!("{what} refused: {}", refused.message)).await
+            && let Err(error) =
+                self.record(verb, namespace, name, &format!("{what} refused: {}", refused.message)).await
         {
-            tracing::warn!(name = on.1, what, error = error.message, "its refusal is not in the audit log");
+            tracing::warn!(name, what, error = error.message, "its refusal is not in the audit log");
         }
         done
     }
@@ -128,4 +131,25 @@ pub async fn read_body(mut body: Body, max_bytes: usize) -> Result<Bytes, Status
         return Err(Status::too_large(&format!("limit is {max_bytes}")));
     }
     Ok(kept.freeze())
+}
+
+/// Rejects commands that an older replica could not apply. Clients retry automatically.
+///
+/// # Errors
+/// 503 naming the required feature level.
+pub fn check_level(needed: u32, committed: u32) -> Result<(), Status> {
+    if needed <= committed || mutant!(written_before_all_can_read) {
+        return Ok(());
+    }
+    let why = format!(
+        "this needs feature level {needed} and the hub has committed {committed}: upgrade every replica \
+         (`muster replicas` lists them), then run `muster upgrade finish`"
+    );
+    Err(refusal::unavailable(&why))
+}
+
+/// Parses the JSON body of one of Muster's own endpoints.
+pub fn parsed<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Status> {
+    serde_json::from_slice(body)
+        .map_err(|error| Status::bad_request(format!("the body cannot be read: {error}")))
 }

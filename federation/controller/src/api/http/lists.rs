@@ -14,7 +14,7 @@ use muster_model::TimeMs;
 use super::gate::Ticket;
 use super::respond::{self, Answered, Wanted};
 use crate::api::items::item::Item;
-use crate::hub::now;
+use crate::clock::now;
 
 /// Approximate chunk size.
 const CHUNK_BYTES: usize = 64 << 10;
@@ -103,7 +103,7 @@ impl Iterator for Chunks {
         let mut writer = self.writer.take()?;
         while writer.len() < CHUNK_BYTES {
             let Some(item) = self.items.next() else { return Some(writer.finish().into()) };
-            writer.add(&item.loaded(), self.include, (&mut self.rows, self.now));
+            writer.add(&item.loaded(), self.include, &mut self.rows, self.now);
         }
         let chunk = writer.take();
         self.writer = Some(writer);
@@ -120,7 +120,7 @@ impl Writer {
         }
     }
 
-    fn add(&mut self, item: &Item, include: IncludeObject, (rows, now): (&mut Rows, TimeMs)) {
+    fn add(&mut self, item: &Item, include: IncludeObject, rows: &mut Rows, now: TimeMs) {
         match self {
             Writer::Items { out, first } => {
                 if !std::mem::take(first) {

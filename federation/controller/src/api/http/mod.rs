@@ -10,3 +10,5 @@ pub mod query;
 pub mod refusal;
 pub mod respond;
 pub mod snapshots;
+pub mod state;
+pub mod user;

@@ -68,14 +68,14 @@ pub async fn leader(call: &Call, deadline: Instant) -> Result<ReplicaId, Status>
 /// 503 if it cannot be reached.
 pub async fn pass_on(call: &Call, to: ReplicaId, body: Bytes) -> Answered {
     let uri = call.parts.uri.path_and_query().map_or("/", |path| path.as_str()).to_owned();
-    ask(call, to, (call.parts.method.as_str(), uri), body).await
+    ask(call, to, call.parts.method.as_str(), uri, body).await
 }
 
 /// Sends a request with the given method and path to another replica, as the same user.
 ///
 /// # Errors
 /// 503 if it cannot be reached.
-pub async fn ask(call: &Call, to: ReplicaId, (method, uri): (&str, String), body: Bytes) -> Answered {
+pub async fn ask(call: &Call, to: ReplicaId, method: &str, uri: String, body: Bytes) -> Answered {
     let request = HttpRequest { method: method.to_owned(), ..as_passed_on(call, uri, &body) };
     let unreachable = |error: tonic::Status| {
         refusal::unavailable(&format!(

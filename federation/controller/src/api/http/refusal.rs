@@ -1,11 +1,11 @@
 //! Converts hub errors and rejections to a `Status` with kube-apiserver's reason and code.
 
+use muster_kubeapi::kinds::StoredKind;
 use muster_kubeapi::resource::Resource;
 use muster_kubeapi::status::{Cause, Details, Reason, Status};
-use muster_model::{Key, MemberName, Rejection};
+use muster_model::{Key, Kind, MemberName, Rejection};
 use muster_proto::federation::StreamErrorCode;
 
-use crate::api::objects::lookup::resource_of;
 use crate::hub::HubError;
 use crate::members::{AnswerCut, AnswerUnavailable};
 use crate::secrets::SealError;
@@ -124,4 +124,9 @@ fn with_resource(key: &Key, status: impl FnOnce(&Resource, &str) -> Status) -> S
         Some(resource) => status(resource, &key.name),
         None => Status::new(Reason::NotFound, format!("{key} is not served")),
     }
+}
+
+/// How the API serves a kind of the model; `None` for kinds that are never served.
+pub fn resource_of(kind: &Kind) -> Option<&'static Resource> {
+    StoredKind::of(kind).map(|kind| &kind.resource)
 }

@@ -18,7 +18,7 @@ use serde_json::Value;
 
 use super::call::Call;
 use crate::api::items::item::Item;
-use crate::hub::now;
+use crate::clock::now;
 
 /// A response or an error status.
 pub type Answered = Result<Response<Body>, Status>;

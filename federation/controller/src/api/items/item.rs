@@ -1,18 +1,20 @@
 //! The items of lists and watches: stored objects, or mirrors of Pods and Nodes.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use muster_core::Archived;
 use muster_kubeapi::kinds::{self, Lease, Live, Rows, StoredKind, render};
 use muster_kubeapi::options::Options;
 use muster_kubeapi::select::{FieldSelector, LabelSelector};
-use muster_model::{Object, Revision, TimeMs};
+use muster_model::{Epoch, Object, Revision, TimeMs, Uid};
 use serde_json::Value;
 
+use super::node_polls::{self, MirroredNode};
+use super::pod;
 use super::templates::Template;
-use crate::api::pods::nodes::{self, MirroredNode};
-use crate::api::pods::serve;
+use crate::hub::Hub;
 use crate::members::MirroredPod;
 
 /// One object of a list or watch. Cheap to clone.
@@ -79,11 +81,11 @@ impl Item {
                     out,
                     kind,
                     object,
-                    &Live { lease: Some(&|_| *lease), now: Some(crate::hub::now()) },
+                    &Live { lease: Some(&|_| *lease), now: Some(crate::clock::now()) },
                 );
             }
             Item::Archived(..) => self.loaded().render_into(out),
-            Item::Pod(pod, template) => serve::render_into(out, pod, template),
+            Item::Pod(pod, template) => pod::render_into(out, pod, template),
             Item::Node(node) => out.push_str(&node.json),
         }
     }
@@ -114,8 +116,8 @@ impl Item {
         match self {
             Item::Stored(kind, object, _) => (kind.cells)(object, rows),
             Item::Archived(..) => self.loaded().cells(rows, now),
-            Item::Pod(pod, template) => serve::cells(pod, template, now),
-            Item::Node(node) => nodes::cells(node, now),
+            Item::Pod(pod, template) => pod::cells(pod, template, now),
+            Item::Node(node) => node_polls::cells(node, now),
         }
     }
 
@@ -174,5 +176,39 @@ impl Filter {
                 self.fields.matches_object(&object) && self.labels.matches_object(&object)
             }
         }
+    }
+}
+
+/// Maximum cached templates; the cache is cleared when full.
+const KEPT_MAX: usize = 4_096;
+
+/// Templates of the attempts of one answer, each read once.
+pub struct Templates {
+    hub: Hub,
+    /// Keyed by attempt and by the template's JSON pointer in the job's document.
+    read: BTreeMap<(Uid, Epoch, String), Arc<Template>>,
+}
+
+impl Templates {
+    pub fn new(hub: &Hub) -> Templates {
+        Templates { hub: hub.clone(), read: BTreeMap::new() }
+    }
+
+    /// A Pod with its template.
+    pub fn item(&mut self, pod: Arc<MirroredPod>) -> Item {
+        let state = self.hub.stale();
+        let object = state.load(&pod.pod.job);
+        let job = object.as_ref().and_then(|object| object.job());
+        let place = job.map(|job| job.spec.template_of(pod.pod.index).to_owned()).unwrap_or_default();
+        let key = (pod.pod.job_uid, pod.pod.epoch, place);
+        if self.read.len() >= KEPT_MAX {
+            self.read.clear();
+        }
+        let template = self
+            .read
+            .entry(key)
+            .or_insert_with_key(|(.., place)| Arc::new(Template::of(&state, &pod, place)));
+        let template = Arc::clone(template);
+        Item::Pod(pod, template)
     }
 }

@@ -1,19 +1,13 @@
 //! Pod fields taken from the job because members do not send them: labels, image, grant time.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use muster_core::State;
 use muster_kubeapi::kinds::{ContainerStreams, PodAsks, PodSettings, StoredKind, render};
-use muster_model::{Epoch, TimeMs, Uid};
+use muster_model::TimeMs;
 use serde_json::{Map, Value};
 
-use super::item::Item;
-use crate::hub::Hub;
 use crate::members::MirroredPod;
-
-/// Maximum cached templates; the cache is cleared when full.
-const KEPT_MAX: usize = 4_096;
 
 /// The parts of a job's template that Pods show.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -45,37 +39,6 @@ pub struct ContainerAsks {
     pub is_sidecar: bool,
 }
 
-/// Templates of the attempts of one answer, each read once.
-pub struct Templates {
-    hub: Hub,
-    /// Keyed by attempt and by the template's JSON pointer in the job's document.
-    read: BTreeMap<(Uid, Epoch, String), Arc<Template>>,
-}
-
-impl Templates {
-    pub fn new(hub: &Hub) -> Templates {
-        Templates { hub: hub.clone(), read: BTreeMap::new() }
-    }
-
-    /// A Pod with its template.
-    pub fn item(&mut self, pod: Arc<MirroredPod>) -> Item {
-        let state = self.hub.stale();
-        let object = state.load(&pod.pod.job);
-        let job = object.as_ref().and_then(|object| object.job());
-        let place = job.map(|job| job.spec.template_of(pod.pod.index).to_owned()).unwrap_or_default();
-        let key = (pod.pod.job_uid, pod.pod.epoch, place);
-        if self.read.len() >= KEPT_MAX {
-            self.read.clear();
-        }
-        let template = self
-            .read
-            .entry(key)
-            .or_insert_with_key(|(.., place)| Arc::new(Template::of(&state, &pod, place)));
-        let template = Arc::clone(template);
-        Item::Pod(pod, template)
-    }
-}
-
 impl Template {
     /// Standard streams of the container of this name.
     pub fn streams_of(&self, container: &str) -> ContainerStreams {
@@ -88,7 +51,7 @@ impl Template {
     }
 
     /// Reads the template from the Pod's job, or returns the default if the job was deleted.
-    fn of(state: &State, pod: &MirroredPod, place: &str) -> Template {
+    pub fn of(state: &State, pod: &MirroredPod, place: &str) -> Template {
         let object = state.load(&pod.pod.job).filter(|object| object.meta.uid == pod.pod.job_uid);
         let (Some(object), Some(kind)) = (object, StoredKind::of(&pod.pod.job.kind)) else {
             return Template::default();

@@ -6,7 +6,7 @@ use muster_kubeapi::status::Status;
 use muster_model::{DocumentHash, Principal, Uid};
 use serde_json::{Map, Value, json};
 
-use crate::agents::random_uid;
+use crate::random::random_uid;
 
 /// Metadata fields that only the hub sets.
 const SYSTEM_FIELDS: [&str; 7] = [

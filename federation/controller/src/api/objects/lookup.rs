@@ -30,11 +30,6 @@ pub fn key_of(request: &Request) -> Key {
     }
 }
 
-/// How the API serves a kind of the model; `None` for kinds that are never served.
-pub fn resource_of(kind: &Kind) -> Option<&'static Resource> {
-    StoredKind::of(kind).map(|kind| &kind.resource)
-}
-
 /// The object that a request names, as it is stored.
 ///
 /// # Errors

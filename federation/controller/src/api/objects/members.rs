@@ -3,10 +3,11 @@
 use axum::body::Body;
 use bytes::Bytes;
 use http::Response;
+use muster_core::State;
 use muster_kubeapi::kinds::Lease;
 use muster_kubeapi::path::Request;
 use muster_kubeapi::resource::Verb;
-use muster_model::{MemberName, kinds};
+use muster_model::{Kind, MemberName, TimeMs, kinds, kinds as model_kinds};
 
 use crate::api::http::call::Call;
 use crate::api::http::proxy_out;
@@ -34,4 +35,12 @@ pub async fn with_leases(call: &Call, items: &mut [Item]) {
             *lease = times.map(|times| Lease { renewed_at: times.renewed, expires_at: times.expires });
         }
     }
+}
+
+/// Members that have joined, and when.
+pub fn joined(state: &State) -> Vec<(MemberName, TimeMs)> {
+    let clusters = state.list(&Kind::new(model_kinds::CLUSTER), None, None);
+    let joined = clusters
+        .filter_map(|object| Some((MemberName::new(&*object.key.name), object.cluster()?.status.joined_at?)));
+    joined.collect()
 }

@@ -6,6 +6,8 @@ pub mod discover;
 pub mod lookup;
 pub mod lost;
 pub mod members;
+pub mod node_requests;
+pub mod price_checks;
 pub mod read;
 pub mod scale;
 pub mod write;

@@ -114,7 +114,7 @@ fn page(
 ) -> Result<Page, Status> {
     let revision = state.revision().0;
     let limit = request.options.limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
-    let mut items = select(call, state, request, (after, limit.saturating_add(1)))?;
+    let mut items = select(call, state, request, after, limit.saturating_add(1))?;
     if items.len() <= limit {
         return Ok(Page { meta: ListMeta::at(revision), items });
     }
@@ -141,7 +141,8 @@ pub fn select(
     call: &Call,
     state: &State,
     request: &Request,
-    (after, limit): (Option<&Key>, usize),
+    after: Option<&Key>,
+    limit: usize,
 ) -> Result<Vec<Item>, Status> {
     let filter = Filter::new(request.namespace.as_deref(), &request.options);
     let kind = lookup::kind_of(request.resource)?;

@@ -38,7 +38,7 @@ fn given(call: &Call, verb: Verb, body: &Bytes) -> Result<Value, Status> {
         return Err(Status::new(Reason::UnsupportedMediaType, message));
     }
     serde_json::from_slice(body)
-        .map_err(|error| Status::bad_request(format!("the body is no Scale of autoscaling/v1: {error}")))
+        .map_err(|error| Status::bad_request(format!("the body is not a Scale of autoscaling/v1: {error}")))
 }
 
 /// Returns the object with the requested replica count, after checking its resource version.

@@ -14,19 +14,16 @@ use muster_kubeapi::patch::{self, PatchKind};
 use muster_kubeapi::path::Request;
 use muster_kubeapi::status::{Reason, Status};
 use muster_kubeapi::validate::{Decoded, decode, identity, names};
-use muster_model::{
-    Answer, Command, DocumentHash, Key, Object, Precondition, Put, PutMode, Rejection, Uid, mutant,
-};
+use muster_model::{Answer, Command, DocumentHash, Key, Object, Precondition, Put, PutMode, Rejection, Uid};
 use muster_proto::log::level_of;
 use serde_json::{Value, json};
 
 use super::admission::{self, Given};
-use super::lookup;
-use crate::agents::random_id;
-use crate::api::http::call::Call;
+use super::{lookup, price_checks};
+use crate::api::http::call::{Call, check_level};
 use crate::api::http::refusal;
 use crate::api::http::respond::{self, Answered, Wanted};
-use crate::api::own::burst;
+use crate::random::random_id;
 use crate::secrets::is_sealed;
 
 /// The header by which a client makes a create safe to repeat.
@@ -51,7 +48,7 @@ pub async fn create(call: &Call, request: &Request, body: &Bytes) -> Answered {
     }
     let key = idempotency_key(call)?;
     let written = create_named(call, request, object, key).await?;
-    answer(call, request, &wanted, (StatusCode::CREATED, written, decoded.warnings))
+    answer(call, request, &wanted, StatusCode::CREATED, written, decoded.warnings)
 }
 
 /// Creates the object, generating a name if it has only `generateName`.
@@ -130,7 +127,7 @@ pub async fn update(call: &Call, request: &Request, body: &Bytes) -> Answered {
         Ok(object.clone())
     })
     .await?;
-    answer(call, request, &wanted, (StatusCode::OK, written, decoded.warnings))
+    answer(call, request, &wanted, StatusCode::OK, written, decoded.warnings)
 }
 
 /// PATCH of an object.
@@ -152,7 +149,7 @@ pub async fn patch(call: &Call, request: &Request, body: &Bytes) -> Answered {
         Ok(object)
     })
     .await?;
-    answer(call, request, &wanted, (StatusCode::OK, written, warnings))
+    answer(call, request, &wanted, StatusCode::OK, written, warnings)
 }
 
 /// Computes and writes a change from the stored and rendered object. Retries on conflict if `again` is set.
@@ -220,15 +217,15 @@ async fn propose(call: &Call, request: &Request, put: Put) -> Result<Result<Arc<
         PutMode::Replace(precondition) => precondition.revision,
         PutMode::Create { .. } => None,
     };
-    burst::check_price(call, &put.key.name, &put.spec).await?;
+    price_checks::check_price(call, &put.key.name, &put.spec).await?;
     let dry_run = request.options.dry_run;
-    let put = crate::api::own::prices::for_this_hub(call, put)?;
+    let put = crate::api::objects::price_checks::for_this_hub(call, put)?;
     let command = Command::Put(Box::new(put));
     check_level(level_of(&command), call.api.hub.stale().feature_level())?;
     let object = match call.propose(command, dry_run).await? {
         Answer::Stored(object) | Answer::Removed(object) | Answer::Deleting(object) => object,
         Answer::Rejected(rejection) => return Ok(Err(rejection)),
-        Answer::Done | Answer::Planned(_) => return Err(Status::internal("the hub stored something else")),
+        Answer::Done | Answer::Planned(_) => return Err(Status::internal("the write returned no object")),
     };
     match before {
         Some(revision) if dry_run => {
@@ -238,21 +235,6 @@ async fn propose(call: &Call, request: &Request, put: Put) -> Result<Result<Arc<
         }
         _ => Ok(Ok(object)),
     }
-}
-
-/// Rejects commands that an older replica could not apply. Clients retry automatically.
-///
-/// # Errors
-/// 503 naming the required feature level.
-pub fn check_level(needed: u32, committed: u32) -> Result<(), Status> {
-    if needed <= committed || mutant!(written_before_all_can_read) {
-        return Ok(());
-    }
-    let why = format!(
-        "this needs feature level {needed} and the hub has committed {committed}: upgrade every replica \
-         (`muster replicas` lists them), then run `muster upgrade finish`"
-    );
-    Err(refusal::unavailable(&why))
 }
 
 /// The result of a write.
@@ -267,7 +249,9 @@ fn answer(
     call: &Call,
     request: &Request,
     wanted: &Wanted,
-    (code, written, mut warnings): (StatusCode, Written, Vec<String>),
+    code: StatusCode,
+    written: Written,
+    mut warnings: Vec<String>,
 ) -> Answered {
     let item = lookup::item(&call.api.vault, request.resource, &written.object)?;
     warnings.extend(written.warnings);

@@ -2,22 +2,18 @@
 
 use bytes::Bytes;
 use http::StatusCode;
-use muster_kubeapi::field::FieldError;
-use muster_kubeapi::kinds::StoredKind;
 use muster_kubeapi::status::Status;
 use muster_leader::{PoolOutlook, PoolVerdict};
 use muster_model::{
-    Answer, BurstCommand, BurstPool, BurstPoolSpec, Command, Intent, Key, Kind, MemberName,
-    PoolConditionKind, Spec, TimeMs, kinds,
+    Answer, BurstCommand, BurstPool, Command, Intent, Key, MemberName, PoolConditionKind, TimeMs, kinds,
 };
-use muster_placement::{View, pool_price};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::api::http::call::Call;
 use crate::api::http::respond::{self, Answered};
 use crate::api::http::{proxy_out, refusal};
-use crate::hub::now;
+use crate::clock::now;
 
 /// Handles GET of a pool's current scaling decision and its reason.
 ///
@@ -106,27 +102,4 @@ pub async fn destroy(call: &Call, name: &str, body: &Bytes) -> Answered {
     let going = object.burst_pool().into_iter().flat_map(BurstPool::active).filter(|intent| intent.unwanted);
     let going: Vec<&str> = going.map(|intent| intent.member.as_str()).collect();
     Ok(respond::json(StatusCode::OK, &json!({"pool": name, "going": going})))
-}
-
-/// Rejects a pool whose cap is below its member price in the current price books. Later price changes are reported in
-/// the pool's condition.
-///
-/// # Errors
-/// 422 with the field.
-pub async fn check_price(call: &Call, name: &str, spec: &Spec) -> Result<(), Status> {
-    let Spec::BurstPool(pool) = spec else { return Ok(()) };
-    let state = call.newest().await?;
-    let books = state.list(&Kind::new(kinds::PRICE_BOOK), None, None);
-    let view = View::new(books, state.revision());
-    let kind = StoredKind::of(&Kind::new(kinds::BURST_POOL)).ok_or_else(Status::path_not_found)?;
-    over_cap(&view, pool).map_or(Ok(()), |error| Err(Status::invalid(&kind.resource, name, &[error])))
-}
-
-/// Returns an error if the member price exceeds the pool's cap. A missing price is not an error here.
-fn over_cap(view: &View, pool: &BurstPoolSpec) -> Option<FieldError> {
-    let hourly = pool_price(view, pool).ok().filter(|hourly| *hourly > pool.price_cap)?;
-    let rule = format!(
-        "is below the price of a member, ${hourly}/h: raise it, or choose smaller nodes or another place"
-    );
-    Some(FieldError::invalid_text("spec.priceCap".to_owned(), &pool.price_cap.to_string(), &rule))
 }

@@ -25,14 +25,13 @@ use muster_proto::log::level_of;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::verbs::{parsed, replicas_json};
-use crate::agents::{random_id, random_uid};
-use crate::api::http::call::Call;
+use super::replicas::replicas_json;
+use crate::api::http::call::{Call, check_level, parsed};
 use crate::api::http::respond::{self, Answered};
 use crate::api::http::{proxy_out, refusal};
-use crate::api::objects::write::check_level;
 use crate::chaos::{DayAnswer, OrderJson};
-use crate::hub::now;
+use crate::clock::now;
+use crate::random::{random_id, random_uid};
 
 /// Default and maximum validity of an approval.
 const APPROVAL: DurationMs = DurationMs::from_secs(7 * 24 * 3600);
@@ -311,8 +310,8 @@ async fn faults_of(call: &Call, command: Command) -> Answered {
     match committed(call, command).await? {
         Answer::Stored(object) => match object.fault() {
             Some(fault) => Ok(respond::json(StatusCode::OK, &fault_json(&object.key.name, fault))),
-            None => Err(Status::internal("a fault was answered with something else")),
+            None => Err(Status::internal("the command returned no fault")),
         },
-        _ => Err(Status::internal("a fault was answered with something else")),
+        _ => Err(Status::internal("the command returned no fault")),
     }
 }

@@ -14,7 +14,7 @@ const EVIDENCE_MAX: usize = 400;
 
 /// A problem shared by pods of one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Line {
+pub struct PodFinding {
     /// The layer at fault.
     pub layer: Layer,
     pub member: MemberName,
@@ -27,11 +27,11 @@ pub struct Line {
 }
 
 /// The lines of a job's pods: one for each layer and member, outermost first.
-pub fn lines<'a>(pods: impl Iterator<Item = (&'a MemberName, &'a PodMirror)>) -> Vec<Line> {
-    let mut lines = BTreeMap::<(Layer, &MemberName), Line>::new();
+pub fn lines<'a>(pods: impl Iterator<Item = (&'a MemberName, &'a PodMirror)>) -> Vec<PodFinding> {
+    let mut lines = BTreeMap::<(Layer, &MemberName), PodFinding>::new();
     for (member, pod) in pods {
         let Some((layer, evidence)) = fault(pod) else { continue };
-        let line = lines.entry((layer, member)).or_insert_with(|| Line {
+        let line = lines.entry((layer, member)).or_insert_with(|| PodFinding {
             layer,
             member: member.clone(),
             evidence: evidence.chars().take(EVIDENCE_MAX).collect(),
@@ -48,7 +48,7 @@ fn fault(pod: &PodMirror) -> Option<(Layer, String)> {
     match pod.phase {
         PodPhase::Succeeded => None,
         PodPhase::Unknown => {
-            let why = format!("Node {} is not heard of, or nobody reported the pod's end", pod.node);
+            let why = format!("Node {} does not respond, or the pod's end was not reported", pod.node);
             Some((Layer::Node, why))
         }
         PodPhase::Pending | PodPhase::Running => waits(pod),

@@ -81,7 +81,7 @@ pub async fn cost(call: &Call) -> Answered {
     let (history, up_to) = (call.api.hub.history().clone(), state.ledger().sequence);
     let question = CostQuery { by: by.clone(), since, up_to };
     let booked = blocking(move || history.cost(question)).await?;
-    let now = state.time().max(crate::hub::now());
+    let now = state.time().max(crate::clock::now());
     let rows = with_open(booked, &state, &by, now);
     let total: i128 = rows.values().map(|row| row.all().total()).sum();
     let missing = call.api.hub.history().gaps(StreamName::Ledger);
@@ -309,9 +309,8 @@ fn compare(replica: &mut Value, name: &str, head: ChainHead) {
 
 async fn check_of(call: &Call, id: ReplicaId, path: String) -> Value {
     let asked = async {
-        let response = proxy_out::ask(call, id, ("GET", path), Bytes::new())
-            .await
-            .map_err(|status| status.to_string())?;
+        let response =
+            proxy_out::ask(call, id, "GET", path, Bytes::new()).await.map_err(|status| status.to_string())?;
         let bytes = read_body(response.into_body(), 1 << 20).await.map_err(|status| status.to_string())?;
         serde_json::from_slice::<Value>(&bytes).map_err(|error| error.to_string())
     };

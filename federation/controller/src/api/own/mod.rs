@@ -3,12 +3,14 @@
 pub mod backups;
 pub mod burst;
 pub mod chaos;
+pub mod declare_lost;
 pub mod event_history;
 pub mod evidence;
 pub mod fleet;
 pub mod history;
 pub mod plans;
 pub mod prices;
+pub mod replicas;
 pub mod sealing;
 pub mod terraform;
 pub mod upgrades;

@@ -21,7 +21,7 @@ use crate::api::http::query::Query;
 use crate::api::http::respond::{self, Answered};
 use crate::api::http::{proxy_out, refusal};
 use crate::api::objects::admission;
-use crate::hub::now;
+use crate::clock::now;
 use crate::leading::{Explained, JobQuery};
 
 /// Maximum jobs per review; each is priced on every cluster.
@@ -49,7 +49,7 @@ pub async fn review(call: &Call, namespace: &str, body: &Bytes) -> Answered {
     }
     let response = respond::json(StatusCode::OK, &json!({ "jobs": reviewed }));
     let left_out = others.iter().map(|kind| {
-        format!("a document of kind {kind} was left out: what is planned is of kind {}", work_kinds())
+        format!("a document of kind {kind} was left out: only these kinds are planned: {}", work_kinds())
     });
     Ok(respond::with_warnings(response, &left_out.collect::<Vec<_>>()))
 }
@@ -119,7 +119,7 @@ fn pods_of(call: &Call, key: &Key, job: &Job) -> Vec<Value> {
     let (_, mirrors) = call.api.mirrors.list(Some(&key.namespace));
     let own = mirrors.iter().filter(|mirror| mirror.pod.job == *key);
     let lines = evidence::lines(own.map(|mirror| (&mirror.member, &mirror.pod)));
-    let value = |line: &evidence::Line| {
+    let value = |line: &evidence::PodFinding| {
         json!({"cluster": line.member.as_str(), "layer": line.layer.word(), "evidence": line.evidence,
             "pod": line.pod, "pods": line.pods})
     };
@@ -182,7 +182,7 @@ fn read(call: &Call, namespace: &str, mut job: Value, index: usize) -> Result<(K
     downgrade(&mut put, call.api.hub.stale().feature_level());
     match put.spec {
         Spec::Job(spec) => Ok((put.key, spec)),
-        _ => Err(Status::internal("a Job was read as something else")),
+        _ => Err(Status::internal("the document did not yield a job")),
     }
 }
 

@@ -1,4 +1,4 @@
-//! PriceBooks at the API: writes during an upgrade, and the review behind `muster prices import --dry-run`.
+//! The review behind `muster prices import --dry-run`.
 
 use std::sync::Arc;
 
@@ -9,9 +9,7 @@ use muster_kubeapi::document::Encoding;
 use muster_kubeapi::kinds::StoredKind;
 use muster_kubeapi::status::Status;
 use muster_kubeapi::validate::{FieldValidation, decode};
-use muster_model::{
-    Answer, Command, Event, Key, Kind, MemberName, Object, Precondition, Put, PutMode, Spec, kinds, level,
-};
+use muster_model::{Answer, Command, Event, Key, Kind, MemberName, Object, Precondition, PutMode, kinds};
 use muster_placement::{View, moved_jobs, over_cap, unpriced};
 use serde_json::{Value, json};
 
@@ -19,34 +17,11 @@ use crate::api::http::call::Call;
 use crate::api::http::refusal;
 use crate::api::http::respond::{self, Answered};
 use crate::api::objects::admission;
-use crate::hub::now;
+use crate::clock::now;
 use crate::pricing::priced_objects;
 
 /// Waiting jobs that a review compares, and running jobs that it lists.
 const JOBS_MAX: usize = 1_000;
-const VERSION_WITHOUT_DETAILS: u16 = 2;
-
-/// During an upgrade, stores a book as the older version reads it. The document keeps everything, and it is read again when
-/// the feature level rises.
-///
-/// # Errors
-/// 503 for a book that the older version cannot store.
-pub fn for_this_hub(call: &Call, mut put: Put) -> Result<Put, Status> {
-    let Spec::PriceBook(book) = &mut put.spec else { return Ok(put) };
-    let level = call.api.hub.stale().feature_level();
-    if book.has_details() && level < level::PRICE_DETAILS {
-        // An entry without an on-demand price would be read as free, so such a book waits for the level.
-        let complete = Arc::make_mut(book).compute.iter_mut().filter(|price| price.on_demand().is_some());
-        complete.for_each(|price| price.details = None);
-        if book.has_details() {
-            return Err(refusal::unavailable(
-                "feeds, zone ids and entries with only a spot price need an upgraded hub; run `muster upgrade finish`",
-            ));
-        }
-        put.typed_version = VERSION_WITHOUT_DETAILS;
-    }
-    Ok(put)
-}
 
 /// POST of a PriceBook that is reviewed and not stored. An empty body reviews the stored prices.
 ///

@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 use crate::api::http::call::Call;
 use crate::api::http::respond::{self, Answered};
 use crate::api::http::{proxy_out, refusal};
-use crate::hub::now;
+use crate::clock::now;
 use crate::identity::pki::ca_pin;
 use crate::secrets::KeyId;
 use crate::upkeep::reseal::{Progress, choose};

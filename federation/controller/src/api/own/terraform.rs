@@ -14,14 +14,12 @@ use http::{Method, Response, StatusCode};
 use muster_kubeapi::status::{Reason, Status};
 use muster_leader::Holder;
 
-use crate::api::access::authn::User;
 use crate::api::http::call::Call;
 use crate::api::http::refusal;
 use crate::api::http::respond::{self, Answered};
-use crate::terraform::{Locked, StoreError};
+use crate::api::http::user::User;
+use crate::terraform::{Locked, PREFIX, StoreError};
 
-/// URL prefix of Terraform states.
-pub const PREFIX: &str = "/terraform/state/";
 /// Maximum length of a state's name.
 const NAME_MAX: usize = 63;
 

@@ -19,11 +19,8 @@
 //! ```
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use bytes::Bytes;
 use http::{Method, StatusCode};
-use muster_consensus::{ReplicaId, Role};
 use muster_kubeapi::status::Status;
 use muster_kubeapi::validate::names;
 use muster_model::{
@@ -31,24 +28,21 @@ use muster_model::{
     Spec, kinds,
 };
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::chaos::{self, ChaosVerb};
-use super::{backups, burst, event_history, fleet, history, plans, sealing, upgrades};
-use crate::agents::{random_uid, secret, token_hash};
-use crate::api::http::call::{Call, read_body};
+use super::replicas::{own_replica, replicas_json};
+use super::{backups, burst, declare_lost, event_history, fleet, history, plans, sealing, upgrades};
+use crate::api::http::call::{Call, parsed, read_body};
+use crate::api::http::refusal;
 use crate::api::http::respond::{self, Answered};
-use crate::api::http::{proxy_out, refusal};
-use crate::api::objects::lost;
-use crate::hub::now;
+use crate::clock::now;
 use crate::identity::pki::ca_pin;
-use crate::upkeep::clocks::REPLICA_PATH;
+use crate::random::{random_uid, secret, token_hash};
 
 /// Default and maximum lifetime of a join token.
 const TOKEN_TTL_S: u64 = 300;
 const TOKEN_TTL_MAX_S: u64 = 24 * 3600;
-/// Timeout for another replica's status.
-const REPLICA_PATIENCE: Duration = Duration::from_secs(2);
 /// The typed version stored with join tokens and credentials.
 const TYPED_VERSION: u16 = 1;
 
@@ -186,8 +180,8 @@ pub async fn answer(call: &Call, verb: Verb, body: axum::body::Body) -> Answered
             let (member, principal) = (MemberName::new(name), call.user.principal());
             changed(call, Command::Revoke { member, principal }).await
         }
-        Verb::DeclareLost(name) => lost::declare_member(call, MemberName::new(name)).await,
-        Verb::DeclareJobLost(namespace, name) => lost::declare_job(call, &namespace, &name).await,
+        Verb::DeclareLost(name) => declare_lost::declare_member(call, MemberName::new(name)).await,
+        Verb::DeclareJobLost(namespace, name) => declare_lost::declare_job(call, &namespace, &name).await,
         Verb::Queue => fleet::queue(call).await,
         Verb::Top => fleet::top(call).await,
         Verb::PriceReview => crate::api::own::prices::review(call, &body).await,
@@ -199,62 +193,6 @@ pub async fn answer(call: &Call, verb: Verb, body: axum::body::Body) -> Answered
         Verb::Segments(stream) => history::segments(call, &stream).await,
         Verb::Segment(stream, segment) => history::segment(call, &stream, &segment).await,
     }
-}
-
-fn own_replica(call: &Call) -> Value {
-    let status = call.api.hub.status().borrow().clone();
-    let view = call.api.hub.view().borrow().clone();
-    let role = match status.replica.role {
-        Role::Leader => "leader",
-        Role::Follower | Role::Candidate => "follower",
-        Role::Learner => "learner",
-    };
-    json!({
-        "name": call.api.name_of(call.api.hub.id()),
-        "role": role,
-        "term": status.replica.term,
-        "leader": status.replica.leader.map(|id| call.api.name_of(id)),
-        "applied": view.applied,
-        "committed": status.replica.committed,
-        "digest": format!("{:032x}", view.state.digest()),
-        "clockOffMs": call.api.hub.clock_off_ms(),
-        "timeMs": now().0,
-        "featureLevel": muster_proto::log::FEATURE_LEVEL,
-        "featureLevelSinceMs": call.api.hub.level_since().0,
-        "version": env!("CARGO_PKG_VERSION"),
-    })
-}
-
-/// Returns the status of all replicas.
-pub async fn replicas_json(call: &Call) -> Value {
-    let others = call.api.replicas.keys().filter(|id| **id != call.api.hub.id());
-    let others = others.map(|id| other_replica(call, *id));
-    let mut all = futures::future::join_all(others).await;
-    all.push(own_replica(call));
-    all.sort_by_key(|replica| replica["name"].as_str().unwrap_or_default().to_owned());
-    // Take the leader from the replica with the newest term, so that an old leader is never shown with a newer term.
-    let newest = all.iter().max_by_key(|replica| (replica["term"].as_u64(), replica["leader"].is_string()));
-    let (term, leader) =
-        newest.map(|replica| (replica["term"].clone(), replica["leader"].clone())).unwrap_or_default();
-    for replica in &mut all {
-        // Remove fields that are only used between replicas.
-        for field in ["leader", "term", "timeMs", "featureLevelSinceMs"] {
-            replica.as_object_mut().map(|map| map.remove(field));
-        }
-    }
-    let level = call.api.hub.stale().feature_level();
-    json!({"leader": leader, "term": term, "featureLevel": level, "replicas": all})
-}
-
-/// Returns another replica's status, or marks it unreachable if it does not answer in time.
-async fn other_replica(call: &Call, id: ReplicaId) -> Value {
-    let asked = async {
-        let response = proxy_out::ask(call, id, ("GET", REPLICA_PATH.to_owned()), Bytes::new()).await.ok()?;
-        let bytes = read_body(response.into_body(), 1 << 20).await.ok()?;
-        serde_json::from_slice::<Value>(&bytes).ok().filter(|value| value.get("name").is_some())
-    };
-    let silent = || json!({"name": call.api.name_of(id), "role": "unreachable", "applied": null, "committed": null, "digest": null, "clockOffMs": null});
-    tokio::time::timeout(REPLICA_PATIENCE, asked).await.ok().flatten().unwrap_or_else(silent)
 }
 
 #[derive(Deserialize)]
@@ -344,12 +282,6 @@ async fn changed(call: &Call, command: Command) -> Answered {
             &json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success"}),
         )),
     }
-}
-
-/// Parses the JSON body of one of Muster's own endpoints.
-pub fn parsed<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Status> {
-    serde_json::from_slice(body)
-        .map_err(|error| Status::bad_request(format!("the body cannot be read: {error}")))
 }
 
 #[cfg(test)]

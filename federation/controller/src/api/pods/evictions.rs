@@ -11,7 +11,7 @@ use muster_model::AuditVerb;
 use muster_proto::federation::{EvictRequest, PodPhase, StreamErrorCode};
 use serde_json::{Value, json};
 
-use super::serve;
+use super::lookup;
 use crate::api::http::call::Call;
 use crate::api::http::refusal;
 use crate::api::http::respond::{self, Answered};
@@ -23,15 +23,15 @@ use crate::members::{AnswerCut, MirroredPod};
 /// 400 if the body is not an `Eviction`, 404 for a missing or ended pod, 409 for a uid mismatch, 429 while a disruption
 /// budget forbids it, 503 without contact to the member.
 pub async fn evict(call: &Call, request: &Request, body: &Bytes) -> Answered {
-    let pod = serve::find(call, request)?;
+    let pod = lookup::find(call, request)?;
     let options = options(request, body)?;
     if let Some(expected) = &options.preconditions.uid {
-        serve::has_uid(request, &pod, expected)?;
+        lookup::has_uid(request, &pod, expected)?;
     }
     let (namespace, name) = (&*pod.pod.job.namespace, &*pod.pod.name);
     if matches!(pod.pod.phase, PodPhase::Succeeded | PodPhase::Failed) {
         let why =
-            format!("pod {name} has ended, and holds nothing of its Node; it is shown until its job goes");
+            format!("pod {name} has ended and uses no resources; it is listed until its job is deleted");
         return Err(Status::new(Reason::NotFound, why));
     }
     if !options.dry_run {
@@ -41,7 +41,7 @@ pub async fn evict(call: &Call, request: &Request, body: &Bytes) -> Answered {
             pod: name.to_owned(),
             grace_seconds: options.grace_period_seconds.and_then(|seconds| u32::try_from(seconds).ok()),
         };
-        call.recorded(AuditVerb::Delete, (namespace, name), "eviction", ask_member(call, &pod, ask)).await?;
+        call.recorded(AuditVerb::Delete, namespace, name, "eviction", ask_member(call, &pod, ask)).await?;
         call.api.mirrors.evicted(&pod);
     }
     let done =
@@ -59,9 +59,11 @@ async fn ask_member(call: &Call, pod: &MirroredPod, ask: EvictRequest) -> Result
 /// Reads the delete options; the body overrides the query.
 fn options(request: &Request, body: &Bytes) -> Result<Options, Status> {
     let eviction: Value = serde_json::from_slice(body)
-        .map_err(|error| Status::bad_request(format!("the body is no Eviction of policy/v1: {error}")))?;
+        .map_err(|error| Status::bad_request(format!("the body is not an Eviction of policy/v1: {error}")))?;
     if eviction["kind"] != "Eviction" {
-        return Err(Status::bad_request("the body is no Eviction of policy/v1: kind must be \"Eviction\""));
+        return Err(Status::bad_request(
+            "the body is not an Eviction of policy/v1: kind must be \"Eviction\"",
+        ));
     }
     match &eviction["deleteOptions"] {
         Value::Null => Ok(request.options.clone()),

@@ -12,12 +12,12 @@ use muster_kubeapi::status::Status;
 use muster_model::{DurationMs, TimeMs};
 use muster_proto::federation::{ContainerState, LogRequest, PodPhase};
 
-use super::{containers, serve};
+use super::{containers, lookup};
 use crate::api::http::call::Call;
 use crate::api::http::refusal;
 use crate::api::http::respond::{self, Answered};
 use crate::api::objects::lost;
-use crate::hub::now;
+use crate::clock::now;
 use crate::members::{AnswerStream, MirroredPod};
 
 /// How long a followed log waits for its first line before responding, so that an error can still set the status code.
@@ -28,7 +28,7 @@ const FIRST_CHUNK: Duration = Duration::from_secs(2);
 /// # Errors
 /// 400 for options that do not fit the Pod, 404, 503 without contact to the member.
 pub async fn log(call: &Call, request: &Request) -> Answered {
-    let pod = serve::find(call, request)?;
+    let pod = lookup::find(call, request)?;
     let options = LogOptions::parse(request.resource, &pod.pod.name, &request.query)?;
     lost::check_contact(call, &pod)?;
     check(&pod, &options)?;

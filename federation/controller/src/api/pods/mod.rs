@@ -4,5 +4,6 @@ pub mod containers;
 pub mod evictions;
 pub mod exec;
 pub mod logs;
+pub mod lookup;
 pub mod nodes;
 pub mod serve;

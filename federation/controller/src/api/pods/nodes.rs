@@ -1,52 +1,29 @@
 //! Nodes are fetched on demand from connected members. Cordon and uncordon are applied at the Node's own cluster.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::join_all;
 use http::StatusCode;
-use muster_kubeapi::kinds::{exact_time, node_cells, node_of};
 use muster_kubeapi::list::ListMeta;
 use muster_kubeapi::negotiate::Endpoint;
 use muster_kubeapi::path::Request;
 use muster_kubeapi::resource::{Resource, Verb};
 use muster_kubeapi::status::{Reason, Status};
-use muster_model::{AuditVerb, MemberName, TimeMs};
+use muster_model::{AuditVerb, TimeMs};
 use muster_proto::federation::NodesRequest;
 use serde_json::Value;
 
-use super::serve;
+use super::lookup;
 use crate::api::http::call::Call;
 use crate::api::http::lists::{self, Page};
 use crate::api::http::respond::{self, Answered, Wanted};
 use crate::api::http::{proxy_out, refusal};
 use crate::api::items::item::{Filter, Item};
-use crate::api::router::Api;
+use crate::api::items::node_polls::MirroredNode;
+use crate::api::objects::node_requests::{ask_all, ask_one, read};
 use crate::api::watch::node_feed::Feed;
 use crate::api::watch::source::Source;
 use crate::api::watch::stream::{self, Initial, Start};
-use crate::members::AnswerStream;
-
-/// Timeout for a member to report its Nodes.
-const PATIENCE: Duration = Duration::from_secs(5);
-/// Maximum response size per member: about ten thousand Nodes.
-const ANSWER_MAX_BYTES: usize = 64 << 20;
-
-/// A Node of a member, as the hub shows it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MirroredNode {
-    /// The Node's name in its cluster.
-    pub name: String,
-    pub member: MemberName,
-    /// The object, as JSON.
-    pub json: String,
-    /// The resource version, derived from the poll that found the Node.
-    pub version: u64,
-    /// Hash of the Node as its member reported it.
-    pub digest: u64,
-}
 
 pub fn are_nodes(resource: &Resource) -> bool {
     resource.group.is_empty() && resource.plural == "nodes"
@@ -61,7 +38,7 @@ pub async fn answer(call: &Call, request: &Request, body: &Bytes) -> Answered {
     if let Some(answered) = proxy_out::at_leader(call, body).await {
         return answered;
     }
-    serve::settled(call).await;
+    lookup::settled(call).await;
     match request.verb {
         Verb::Get => {
             let wanted = Wanted::of(call, Endpoint::Object, &request.query)?;
@@ -75,7 +52,7 @@ pub async fn answer(call: &Call, request: &Request, body: &Bytes) -> Answered {
         Verb::List => list(call, request).await,
         Verb::Watch => follow(call, request).await,
         Verb::Patch => close(call, request, body).await,
-        _ => Err(read_only()),
+        Verb::Create | Verb::Update | Verb::Delete | Verb::DeleteCollection => Err(read_only()),
     }
 }
 
@@ -84,27 +61,6 @@ pub fn read_only() -> Status {
     let why = "Nodes here mirror those of the members: they can be cordoned, drained and uncordoned; change everything else at their \
                own cluster";
     Status::new(Reason::MethodNotAllowed, why)
-}
-
-/// A Node's cells in a Table.
-pub fn cells(node: &MirroredNode, now: TimeMs) -> Vec<Value> {
-    node_cells(&serde_json::from_str(&node.json).unwrap_or_default(), now)
-}
-
-/// The result of polling members for their Nodes.
-pub struct Found {
-    /// Sorted by member and name.
-    pub nodes: Vec<Arc<MirroredNode>>,
-    /// Members whose Nodes are missing, with the reason.
-    pub silent: Vec<(MemberName, String)>,
-    /// The version of the poll.
-    pub version: u64,
-}
-
-impl Found {
-    fn warnings(&self) -> Vec<String> {
-        self.silent.iter().map(|(member, why)| format!("{member}: {why}; its Nodes are not shown")).collect()
-    }
 }
 
 /// The Node that a request names.
@@ -134,7 +90,7 @@ async fn close(call: &Call, request: &Request, body: &Bytes) -> Answered {
     if !request.options.dry_run {
         let what = if closed { "cordon" } else { "uncordon" };
         let done = close_at_member(call, request, &node, closed);
-        node = call.recorded(AuditVerb::Update, ("", &node.name), what, done).await?;
+        node = call.recorded(AuditVerb::Update, "", &node.name, what, done).await?;
     }
     respond::object(request.resource, &wanted, StatusCode::OK, &Item::Node(node))
 }
@@ -178,7 +134,7 @@ async fn list(call: &Call, request: &Request) -> Answered {
     let wanted = Wanted::of(call, Endpoint::Collection, &request.query)?;
     let filter = Filter::new(None, &request.options);
     let found = ask_all(&call.api, None).await;
-    call.api.node_looks.keep(&found);
+    call.api.node_polls.keep(&found);
     let warnings = found.warnings();
     let items = found.nodes.into_iter().map(Item::Node).filter(|node| filter.matches(node)).collect();
     let page = Page { meta: ListMeta::at(found.version), items };
@@ -192,7 +148,7 @@ async fn follow(call: &Call, request: &Request) -> Answered {
         Start::After(after) => (Feed::after(&call.api, after), Initial { items: Vec::new(), after }),
         Start::Everything | Start::Now => {
             let found = ask_all(&call.api, None).await;
-            call.api.node_looks.keep(&found);
+            call.api.node_polls.keep(&found);
             let (feed, after) = (Feed::from(&call.api, &found), found.version);
             let filter = Filter::new(None, &request.options);
             let items = found.nodes.into_iter().map(Item::Node).filter(|node| filter.matches(node));
@@ -202,61 +158,6 @@ async fn follow(call: &Call, request: &Request) -> Answered {
     };
     let feed = feed.ok_or_else(|| refusal::unavailable("the leader has just changed; try again"))?;
     stream::respond(call, request, Source::nodes(&call.api, feed), initial)
-}
-
-/// Polls all members concurrently. Nodes are sorted by member and name.
-pub async fn ask_all(api: &Api, name: Option<&str>) -> Found {
-    let version = api.node_looks.version(*api.mirrors.version().borrow());
-    let members = serve::joined(&api.hub.stale());
-    let answers = join_all(members.iter().map(|(member, joined)| async move {
-        let ask = NodesRequest { request: 0, name: name.map(str::to_owned), unschedulable: None };
-        let told = ask_one(api, member, ask).await;
-        told.map(|text| read(member, &text, *joined, version - 1)).map_err(|why| (member.clone(), why))
-    }));
-    let (mut nodes, mut silent) = (Vec::new(), Vec::new());
-    for answer in answers.await {
-        match answer {
-            Ok(mut told) => {
-                told.sort_by(|one, other| one.name.cmp(&other.name));
-                nodes.extend(told.into_iter().map(Arc::new));
-            }
-            Err(why) => silent.push(why),
-        }
-    }
-    Found { nodes, silent, version }
-}
-
-async fn ask_one(api: &Api, member: &MemberName, ask: NodesRequest) -> Result<Vec<u8>, String> {
-    let told = tokio::time::timeout(PATIENCE, whole_answer(api, member, ask)).await;
-    told.unwrap_or_else(|_| Err(format!("no answer within {PATIENCE:?}")))
-}
-
-async fn whole_answer(api: &Api, member: &MemberName, ask: NodesRequest) -> Result<Vec<u8>, String> {
-    let asked = api.streams.nodes(&api.sessions, member, ask).await;
-    let mut stream: AnswerStream = asked.map_err(|error| error.to_string())?;
-    let mut text = Vec::new();
-    while let Some(chunk) = stream.next().await {
-        text.extend_from_slice(&chunk.map_err(|cut| cut.to_string())?);
-        if text.len() > ANSWER_MAX_BYTES {
-            return Err(format!("it has more than {} MiB of Nodes", ANSWER_MAX_BYTES >> 20));
-        }
-    }
-    Ok(text)
-}
-
-/// Parses the Nodes in a response, skipping invalid lines.
-fn read(member: &MemberName, text: &[u8], joined: TimeMs, version: u64) -> Vec<MirroredNode> {
-    let since = exact_time(joined);
-    let lines = text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
-    let nodes = lines.filter_map(|line| {
-        let node = node_of(member.as_str(), serde_json::from_slice(line).ok()?, &since, version)?;
-        let name = node["metadata"]["name"].as_str()?.to_owned();
-        let mut digest = DefaultHasher::new();
-        line.hash(&mut digest);
-        let digest = digest.finish();
-        Some(MirroredNode { name, member: member.clone(), json: node.to_string(), version, digest })
-    });
-    nodes.collect()
 }
 
 #[cfg(test)]

@@ -3,8 +3,8 @@
 use muster_model::{Kind, kinds};
 
 use super::world::World;
+use crate::hub::hub_principal;
 use crate::terraform::StateStore;
-use crate::upkeep::reseal::hub_principal;
 
 /// Large enough for two sealed pieces.
 const LARGE_BYTES: usize = 3 << 20;

@@ -20,7 +20,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::world::World;
-use crate::hub::now;
+use crate::clock::now;
 use crate::identity::peer::MemberCertificate;
 use crate::leading::Opened;
 use crate::members::{Arrivals, SessionOutbox};

@@ -7,7 +7,7 @@ use muster_proto::log::{self, FEATURE_LEVEL, pb};
 use prost::Message;
 
 use super::world::{PATIENCE, World};
-use crate::hub::now;
+use crate::clock::now;
 use crate::upkeep::upgrade::{raise, read_again};
 
 const JOBS: usize = 300;

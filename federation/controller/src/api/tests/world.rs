@@ -18,17 +18,17 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 
 use crate::api::http::denials::Denials;
-use crate::api::http::gate::Limits;
-use crate::api::router::ApiState;
+use crate::api::http::state::ApiState;
+use crate::api::http::user::CheckedUser;
 use crate::api::router_within;
-use crate::config::{ControllerConfig, ReplicaConfig};
+use crate::clock::now;
+use crate::config::{ControllerConfig, Limits, ReplicaConfig};
 use crate::history::History;
-use crate::hub::{Archive, Hub, HubMachine, HubParts, Peers, now};
+use crate::hub::{Archive, Hub, HubMachine, HubParts, Peers};
 use crate::identity::authorities::AuthoritySet;
 use crate::identity::certificates::{Certificates, names};
 use crate::leading::{self, LeaderParts};
 use crate::members::{Execs, Mirrors, Sessions, Streams};
-use crate::replica::CheckedUser;
 use crate::secrets::{Vault, add_key};
 use crate::upkeep::rotation::{Rotation, RotationParts};
 
@@ -111,7 +111,7 @@ impl World {
             (Arc::<Mirrors>::default(), Sessions::default(), Streams::default());
         let leader = LeaderParts {
             hub: hub.clone(),
-            happened: published.happened,
+            batches: published.batches,
             sessions: sessions.clone(),
             mirrors: Arc::clone(&mirrors),
             config: muster_leader::Config::default(),

@@ -10,107 +10,26 @@
 //! that received only part of a poll relists.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
-use std::time::Duration;
+use std::sync::Arc;
 
-use muster_model::MemberName;
 use tokio::sync::watch;
-use tokio::time::Instant;
 
-use super::source::{Found as Seen, Moved};
-use crate::api::http::leadership::Standing;
+use super::change::{Moved, NextChanges};
+use crate::api::http::leadership::Leadership;
+use crate::api::http::state::Api;
 use crate::api::items::item::Item;
-use crate::api::pods::nodes::{Found, MirroredNode, ask_all};
-use crate::api::router::Api;
-
-/// Minimum interval between polls.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
-/// The pause between polls as a multiple of a poll's duration.
-const REST_FACTOR: u32 = 20;
-/// Number of past polls from which a watch can resume.
-const KEPT_MAX: usize = 16;
-
-/// Member and name.
-type NodeKey = (MemberName, String);
-/// The Node digests from one poll.
-type Digests = BTreeMap<NodeKey, u64>;
-
-/// Polls of the Nodes of all members.
-#[derive(Default)]
-pub struct NodeLooks {
-    kept: Mutex<Kept>,
-    shared: tokio::sync::Mutex<Shared>,
-}
-
-#[derive(Default)]
-struct Kept {
-    last: u64,
-    looks: VecDeque<(u64, Arc<Digests>)>,
-}
-
-/// The latest shared poll, kept while a watch holds it.
-#[derive(Default)]
-struct Shared {
-    found: Weak<Found>,
-    next: Option<Instant>,
-}
-
-impl NodeLooks {
-    /// Allocates the version of a new poll, above the mirror version `mirrors`. The poll's Nodes get that version minus
-    /// one.
-    pub fn version(&self, mirrors: u64) -> u64 {
-        let mut kept = self.lock();
-        kept.last = kept.last.max(mirrors) + 2;
-        kept.last
-    }
-
-    /// Stores the digests from a poll of all Nodes.
-    pub fn keep(&self, found: &Found) {
-        let key = |node: &Arc<MirroredNode>| ((node.member.clone(), node.name.clone()), node.digest);
-        let digests = Arc::new(found.nodes.iter().map(key).collect());
-        let mut kept = self.lock();
-        kept.looks.push_back((found.version, digests));
-        if kept.looks.len() > KEPT_MAX {
-            kept.looks.pop_front();
-        }
-    }
-
-    fn at(&self, version: u64) -> Option<Arc<Digests>> {
-        let kept = self.lock();
-        kept.looks.iter().find(|(at, _)| *at == version).map(|(_, digests)| Arc::clone(digests))
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, Kept> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Returns the next shared poll. The first watch to ask runs it for all.
-    async fn next(&self, api: &Api, after: u64) -> Arc<Found> {
-        let mut shared = self.shared.lock().await;
-        if let Some(found) = shared.found.upgrade().filter(|found| found.version > after) {
-            return found;
-        }
-        if let Some(next) = shared.next {
-            tokio::time::sleep_until(next).await;
-        }
-        let began = Instant::now();
-        let found = Arc::new(ask_all(api, None).await);
-        self.keep(&found);
-        shared.next = Some(Instant::now() + LOOK_EVERY.max(began.elapsed() * REST_FACTOR));
-        shared.found = Arc::downgrade(&found);
-        found
-    }
-}
+use crate::api::items::node_polls::{Digests, MirroredNode, NodeKey, NodePoll};
+use crate::api::objects::node_requests::ask_all;
 
 /// The state and pending events of one Node watch.
 pub struct Feed {
     api: Arc<Api>,
-    standing: watch::Receiver<Standing>,
+    leadership: watch::Receiver<Leadership>,
     term: u64,
     /// The version at which the watch started.
     start: u64,
     /// The latest poll compared.
-    look: Option<Arc<Found>>,
+    look: Option<Arc<NodePoll>>,
     client: Client,
     events: VecDeque<Moved>,
 }
@@ -128,41 +47,44 @@ enum Client {
 impl Feed {
     /// Resumes from a list or an earlier watch. Returns `None` if this replica does not lead.
     pub fn after(api: &Arc<Api>, version: u64) -> Option<Feed> {
-        let client = api.node_looks.at(version).map_or(Client::Lost, Client::Listed);
+        let client = api.node_polls.at(version).map_or(Client::Lost, Client::Listed);
         Feed::new(api, client, version)
     }
 
     /// Starts from a fresh poll. Returns `None` if this replica does not lead.
-    pub fn from(api: &Arc<Api>, found: &Found) -> Option<Feed> {
+    pub fn from(api: &Arc<Api>, found: &NodePoll) -> Option<Feed> {
         Feed::new(api, Client::Has(by_key(&found.nodes)), found.version)
     }
 
     fn new(api: &Arc<Api>, client: Client, start: u64) -> Option<Feed> {
-        let (standing, term) = (api.standing.clone(), api.hub.leads()?);
+        let (leadership, term) = (api.leadership.clone(), api.hub.leads()?);
         let events = VecDeque::new();
-        Some(Feed { api: Arc::clone(api), standing, term, start, look: None, client, events })
+        Some(Feed { api: Arc::clone(api), leadership, term, start, look: None, client, events })
     }
 
     /// Returns one event at a time, since the events of a poll share a version.
-    pub fn next(&mut self) -> Seen {
+    pub fn next(&mut self) -> NextChanges {
         if self.api.hub.leads() != Some(self.term) || matches!(self.client, Client::Lost) {
-            return Seen::Gone;
+            return NextChanges::Gone;
         }
         let event = self.events.pop_front();
-        event.map_or_else(|| Seen::NothingUpTo(self.version()), |event| Seen::Changes(vec![event]))
+        event.map_or_else(
+            || NextChanges::NothingUpTo(self.version()),
+            |event| NextChanges::Changes(vec![event]),
+        )
     }
 
     /// Polls again. Returns false when the replica is shutting down.
     pub async fn moved(&mut self) -> bool {
         let (term, after) = (self.term, self.version());
-        let over = |standing: &Standing| !standing.running || standing.leads != Some(term);
+        let over = |leadership: &Leadership| !leadership.running || leadership.leads != Some(term);
         tokio::select! {
-            found = self.api.node_looks.next(&self.api, after) => {
+            found = self.api.node_polls.next(after, ask_all(&self.api, None)) => {
                 self.events = self.client.take(&found);
                 self.look = Some(found);
                 true
             }
-            standing = self.standing.wait_for(over) => standing.is_ok_and(|standing| standing.running),
+            leadership = self.leadership.wait_for(over) => leadership.is_ok_and(|leadership| leadership.running),
         }
     }
 
@@ -173,7 +95,7 @@ impl Feed {
 
 impl Client {
     /// Returns the events that bring the client up to date with `found`.
-    fn take(&mut self, found: &Found) -> VecDeque<Moved> {
+    fn take(&mut self, found: &NodePoll) -> VecDeque<Moved> {
         let is_silent = |key: &NodeKey| found.silent.iter().any(|(member, _)| *member == key.0);
         let event = |old: Option<&Arc<MirroredNode>>, new: Option<&Arc<MirroredNode>>| Moved {
             old: old.cloned().map(Item::Node),
@@ -221,19 +143,22 @@ fn by_key(nodes: &[Arc<MirroredNode>]) -> BTreeMap<NodeKey, Arc<MirroredNode>> {
 
 #[cfg(test)]
 mod tests {
+    use muster_model::MemberName;
+
     use super::*;
+    use crate::api::items::node_polls::NodePolls;
 
     /// Builds a poll result from (member, name, digest) triples and silent members.
-    fn found(nodes: &[(&str, &str, u64)], silent: &[&str]) -> Found {
+    fn found(nodes: &[(&str, &str, u64)], silent: &[&str]) -> NodePoll {
         let node = |(member, name, digest): &(&str, &str, u64)| {
             let (name, member) = ((*name).to_owned(), MemberName::new(*member));
             Arc::new(MirroredNode { name, member, json: "{}".to_owned(), version: 7, digest: *digest })
         };
         let silent = silent.iter().map(|member| (MemberName::new(*member), "no answer".to_owned())).collect();
-        Found { nodes: nodes.iter().map(node).collect(), silent, version: 8 }
+        NodePoll { nodes: nodes.iter().map(node).collect(), silent, version: 8 }
     }
 
-    fn told(client: &mut Client, found: &Found) -> Vec<String> {
+    fn told(client: &mut Client, found: &NodePoll) -> Vec<String> {
         let name = |item: &Option<Item>| item.as_ref().map_or("-", |item| item.name()).to_owned();
         client.take(found).iter().map(|event| format!("{} {}", name(&event.old), name(&event.new))).collect()
     }
@@ -251,7 +176,7 @@ mod tests {
 
     #[test]
     fn a_watch_goes_on_from_a_list_of_which_digests_are_left() {
-        let looks = NodeLooks::default();
+        let looks = NodePolls::default();
         assert_eq!((looks.version(6), looks.version(6), looks.version(100)), (8, 10, 102));
         looks.keep(&found(&[("a", "a1", 1), ("a", "a2", 1)], &[]));
         assert!(looks.at(7).is_none(), "half of a look");

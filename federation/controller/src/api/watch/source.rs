@@ -7,12 +7,12 @@ use muster_kubeapi::status::Status;
 use muster_model::{Kind, Object, Revision};
 use tokio::sync::watch;
 
+use super::change::{Moved, NextChanges};
 use super::node_feed::Feed;
-use crate::api::http::leadership::Standing;
-use crate::api::items::item::Item;
-use crate::api::items::templates::Templates;
+use crate::api::http::leadership::Leadership;
+use crate::api::http::state::Api;
+use crate::api::items::item::{Item, Templates};
 use crate::api::objects::lookup;
-use crate::api::router::Api;
 use crate::hub::Hub;
 use crate::members::Mirrors;
 use crate::secrets::Vault;
@@ -20,32 +20,11 @@ use crate::secrets::Vault;
 /// Maximum changes read at once.
 const BATCH: usize = 256;
 
-/// One change of one object.
-pub struct Moved {
-    /// The object before the change.
-    pub old: Option<Item>,
-    /// The object after the change.
-    pub new: Option<Item>,
-    pub revision: u64,
-}
-
-/// The result of reading a source.
-pub enum Found {
-    /// Changes, oldest first; perhaps more follow.
-    Changes(Vec<Moved>),
-    /// Nothing up to this revision.
-    NothingUpTo(u64),
-    /// A change cannot be shown.
-    Failed(Status),
-    /// The revision is too old or belongs to another term.
-    Gone,
-}
-
 /// The source of one watch's changes.
 pub struct Source {
     hub: Hub,
     vault: Vault,
-    standing: watch::Receiver<Standing>,
+    leadership: watch::Receiver<Leadership>,
     of: Of,
 }
 
@@ -67,7 +46,7 @@ impl Source {
         Source {
             hub: api.hub.clone(),
             vault: api.vault.clone(),
-            standing: api.standing.clone(),
+            leadership: api.leadership.clone(),
             of: Of::Stored(kind, model_kind, moved),
         }
     }
@@ -76,26 +55,31 @@ impl Source {
     pub fn pods(api: &Api) -> Option<Source> {
         let term = api.hub.leads()?;
         let of = Of::Pods(Arc::clone(&api.mirrors), term, api.mirrors.version());
-        Some(Source { hub: api.hub.clone(), vault: api.vault.clone(), standing: api.standing.clone(), of })
+        Some(Source {
+            hub: api.hub.clone(),
+            vault: api.vault.clone(),
+            leadership: api.leadership.clone(),
+            of,
+        })
     }
 
     /// The changes of Nodes.
     pub fn nodes(api: &Api, feed: Feed) -> Source {
         let of = Of::Nodes(Box::new(feed));
-        Source { hub: api.hub.clone(), vault: api.vault.clone(), standing: api.standing.clone(), of }
+        Source { hub: api.hub.clone(), vault: api.vault.clone(), leadership: api.leadership.clone(), of }
     }
 
     /// Changes after a revision.
-    pub fn look(&mut self, after: u64, templates: &mut Templates) -> Found {
+    pub fn look(&mut self, after: u64, templates: &mut Templates) -> NextChanges {
         match &mut self.of {
             Of::Stored(kind, model_kind, moved) => {
                 moved.borrow_and_update();
-                look_at_ring((&self.hub, &self.vault), (*kind, &*model_kind), after)
+                look_at_ring(&self.hub, &self.vault, kind, model_kind, after)
             }
             Of::Pods(mirrors, term, version) => {
                 version.borrow_and_update();
                 if self.hub.leads() != Some(*term) {
-                    return Found::Gone;
+                    return NextChanges::Gone;
                 }
                 look_at_mirrors(mirrors, after, templates)
             }
@@ -113,12 +97,12 @@ impl Source {
                     }
                     true
                 }
-                _ = self.standing.wait_for(|standing| !standing.running) => false,
+                _ = self.leadership.wait_for(|leadership| !leadership.running) => false,
             },
             Of::Pods(_, term, version) => tokio::select! {
                 changed = version.changed() => changed.is_ok(),
-                standing = self.standing.wait_for(|standing| !standing.running || standing.leads != Some(*term)) => {
-                    standing.is_ok_and(|standing| standing.running)
+                leadership = self.leadership.wait_for(|leadership| !leadership.running || leadership.leads != Some(*term)) => {
+                    leadership.is_ok_and(|leadership| leadership.running)
                 }
             },
             Of::Nodes(feed) => feed.moved().await,
@@ -127,10 +111,12 @@ impl Source {
 }
 
 fn look_at_ring(
-    (hub, vault): (&Hub, &Vault),
-    (kind, model_kind): (&'static StoredKind, &Kind),
+    hub: &Hub,
+    vault: &Vault,
+    kind: &'static StoredKind,
+    model_kind: &Kind,
     after: u64,
-) -> Found {
+) -> NextChanges {
     // Read the revision first: all changes up to it are then already in the ring.
     let seen = hub.view().borrow().state.revision().0;
     let item = |object: &Option<Arc<Object>>| {
@@ -138,28 +124,28 @@ fn look_at_ring(
         Ok::<_, Status>(opened.map(|object| Item::stored(kind, object)))
     };
     match hub.changes(model_kind, Revision(after), BATCH) {
-        Err(_) => Found::Gone,
-        Ok(changes) if changes.is_empty() => Found::NothingUpTo(seen.max(after)),
+        Err(_) => NextChanges::Gone,
+        Ok(changes) if changes.is_empty() => NextChanges::NothingUpTo(seen.max(after)),
         Ok(changes) => {
             let moved = changes.iter().map(|change| {
                 Ok(Moved { old: item(&change.old)?, new: item(&change.new)?, revision: change.revision.0 })
             });
-            moved.collect::<Result<_, Status>>().map_or_else(Found::Failed, Found::Changes)
+            moved.collect::<Result<_, Status>>().map_or_else(NextChanges::Failed, NextChanges::Changes)
         }
     }
 }
 
-fn look_at_mirrors(mirrors: &Mirrors, after: u64, templates: &mut Templates) -> Found {
+fn look_at_mirrors(mirrors: &Mirrors, after: u64, templates: &mut Templates) -> NextChanges {
     match mirrors.changes(after, BATCH) {
-        Err(_) => Found::Gone,
-        Ok(changes) if changes.is_empty() => Found::NothingUpTo(after),
+        Err(_) => NextChanges::Gone,
+        Ok(changes) if changes.is_empty() => NextChanges::NothingUpTo(after),
         Ok(changes) => {
             let moved = changes.into_iter().map(|change| Moved {
                 old: change.old.map(|pod| templates.item(pod)),
                 new: change.new.map(|pod| templates.item(pod)),
                 revision: change.version,
             });
-            Found::Changes(moved.collect())
+            NextChanges::Changes(moved.collect())
         }
     }
 }

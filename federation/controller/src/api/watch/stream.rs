@@ -24,15 +24,15 @@ use muster_kubeapi::watch::{self, EventType};
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::source::{Found, Moved, Source};
-use crate::agents::random_id;
+use super::change::{Moved, NextChanges};
+use super::source::Source;
 use crate::api::http::call::Call;
 use crate::api::http::gate::Ticket;
 use crate::api::http::respond::{self, Answered, Wanted};
-use crate::api::items::item::{Filter, Item};
-use crate::api::items::templates::Templates;
+use crate::api::items::item::{Filter, Item, Templates};
 use crate::api::objects::lookup::kind_of;
 use crate::api::objects::read;
+use crate::random::random_id;
 
 /// Interval between bookmarks, as in kube-apiserver.
 const BOOKMARK_EVERY: Duration = Duration::from_secs(60);
@@ -60,7 +60,7 @@ pub async fn stored(call: &Call, request: &Request) -> Answered {
         Start::Everything | Start::Now => read::state_for(call, &request.options).await?,
     };
     let items = match start {
-        Start::Everything => read::select(call, &state, request, (None, usize::MAX))?,
+        Start::Everything => read::select(call, &state, request, None, usize::MAX)?,
         Start::Now | Start::After(_) => Vec::new(),
     };
     let after = match start {
@@ -169,24 +169,24 @@ impl Watch {
         }
         while !self.over {
             match self.source.look(self.after, &mut self.templates) {
-                Found::Failed(status) => {
+                NextChanges::Failed(status) => {
                     self.over = true;
                     return Some(watch::error(&status));
                 }
-                Found::Gone => {
+                NextChanges::Gone => {
                     self.over = true;
                     return Some(watch::error(&Status::expired(format!(
                         "too old resource version: {}",
                         self.after
                     ))));
                 }
-                Found::Changes(changes) => {
+                NextChanges::Changes(changes) => {
                     let events = self.events(&changes);
                     if !events.is_empty() {
                         return Some(events);
                     }
                 }
-                Found::NothingUpTo(revision) => {
+                NextChanges::NothingUpTo(revision) => {
                     self.after = revision;
                     if self.bookmark_is_due() {
                         return Some(self.frames.bookmark(revision, false));

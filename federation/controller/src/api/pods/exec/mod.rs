@@ -26,13 +26,13 @@ use muster_proto::federation::{ExecRequest, ExecStreams, PodPhase};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::serve;
+use super::lookup;
 use crate::api::access::authn;
 use crate::api::http::call::Call;
 use crate::api::http::respond::{self, Answered};
 use crate::api::http::{proxy_out, refusal};
 use crate::api::objects::lost;
-use crate::members::{self, AnswerUnavailable, CONTACT, ExecPipe, MirroredPod, NotTaken};
+use crate::members::{AnswerUnavailable, CONTACT, ExecPipe, MirroredPod, NotTaken, exec_relay};
 use upgrade::{Asked, Upgrade};
 
 const NO_SPDY: &str = "this hub speaks WebSocket for exec and attach (v5.channel.k8s.io or v4.channel.k8s.io), not SPDY: use \
@@ -123,7 +123,7 @@ async fn open(
         }
         let uri = call.parts.uri.path_and_query().map_or("/", |path| path.as_str()).to_owned();
         let ask = proxy_out::as_passed_on(call, uri, &Bytes::new());
-        match members::ask(call.api.hub.peers(), leader, ask).await {
+        match exec_relay::ask(call.api.hub.peers(), leader, ask).await {
             Ok(pipe) => return Ok(Ok(pipe)),
             Err(NotTaken::Refused { status, body }) => {
                 let code = StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_GATEWAY);
@@ -161,10 +161,10 @@ async fn open_here(call: &Call, request: &Request, options: &ExecOptions) -> Res
 
 /// Returns the pod, waiting briefly for its member, which may be reconnecting after a certificate renewal.
 async fn in_contact(call: &Call, request: &Request) -> Result<Arc<MirroredPod>, Status> {
-    serve::settled(call).await;
+    lookup::settled(call).await;
     let deadline = Instant::now() + CONTACT;
     loop {
-        let pod = serve::find(call, request)?;
+        let pod = lookup::find(call, request)?;
         lost::check_contact(call, &pod)?;
         if pod.pod.phase != PodPhase::Unknown || Instant::now() >= deadline {
             return Ok(pod);
@@ -180,7 +180,7 @@ async fn record(call: &Call, pod: &MirroredPod, options: &ExecOptions) -> Result
         true => (AuditVerb::Attach, container.clone()),
         false => (AuditVerb::Exec, format!("{container}: {}", redact::shown(&options.command))),
     };
-    call.record(verb, (&pod.pod.job.namespace, &pod.pod.name), &detail).await
+    call.record(verb, &pod.pod.job.namespace, &pod.pod.name, &detail).await
 }
 
 /// Checks that the pod is running. The member validates the container.
@@ -189,7 +189,7 @@ fn check(pod: &MirroredPod) -> Result<(), Status> {
     let why = match pod.pod.phase {
         PodPhase::Running => return Ok(()),
         PodPhase::Pending => "it has not started; wait for it to run",
-        PodPhase::Succeeded | PodPhase::Failed => "it has ended; `kubectl logs` still shows what it wrote",
+        PodPhase::Succeeded | PodPhase::Failed => "it has ended; `kubectl logs` still shows its output",
         PodPhase::Unknown => {
             let why = format!(
                 "pod {name} cannot be entered: its member {} is out of contact; try again when it is back",

@@ -1,0 +1,31 @@
+//! Builds the writes of opaque objects that the hub makes in its own name.
+
+use muster_model::{Key, Object, Precondition, Principal, Put, PutMode, Spec};
+
+/// The typed version stored with these documents.
+const TYPED_VERSION: u16 = 1;
+
+/// The hub's own name in the audit log.
+pub(crate) fn hub_principal() -> Principal {
+    Principal::new("system:hub")
+}
+
+/// A change of an object whose typed part stays.
+pub(crate) fn put(key: Key, mode: PutMode, document: muster_model::Document, by: Principal) -> Put {
+    Put {
+        key,
+        mode,
+        spec: Spec::Opaque,
+        typed_version: TYPED_VERSION,
+        document,
+        finalizers: Vec::new(),
+        owners: Vec::new(),
+        principal: by,
+        idempotency: None,
+    }
+}
+
+/// Returns a precondition that the object is unchanged.
+pub(crate) fn precondition(object: &Object) -> Precondition {
+    Precondition { revision: Some(object.meta.revision), uid: Some(object.meta.uid) }
+}
