@@ -1,5 +1,7 @@
 //! `muster get`: lists and objects, in the columns that the hub gives.
 
+mod watch;
+
 use clap::Args;
 use http::Method;
 use serde_json::Value;
@@ -12,7 +14,7 @@ use super::pick::Pick;
 use super::screen::{self, Paint};
 use super::server_table::{ACCEPT, ServerTable, Show};
 use super::url::{escape, with_query};
-use super::{warnings, watch};
+use super::warnings;
 use crate::client::Api;
 use crate::exit::{Exit, Failure};
 

@@ -1,12 +1,14 @@
 //! `muster logs`: the log of a job or of a pod.
 
+mod follow;
+
 use std::time::Duration;
 
 use clap::Args;
 use http::Method;
 use serde_json::Value;
 
-use super::follow::{Follower, copy};
+use self::follow::{Follower, copy};
 use super::hub::HubArgs;
 use super::pick::{WORK, WorkKind};
 use super::url::{escape, with_query};

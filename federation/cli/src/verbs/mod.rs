@@ -27,7 +27,6 @@ mod documents;
 mod emptied;
 mod events;
 mod exec;
-mod follow;
 mod gameday;
 mod gameday_text;
 mod get;
@@ -62,7 +61,6 @@ mod upgrade;
 mod url;
 mod verb;
 mod warnings;
-mod watch;
 mod why;
 
 pub use documents::{collection_path, documents, typed_yaml, yaml_error};

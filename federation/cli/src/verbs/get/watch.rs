@@ -3,14 +3,14 @@
 use http::{Method, StatusCode};
 use serde_json::Value;
 
-use super::get::{Listing, nothing, paint_status};
-use super::grid::Widths;
-use super::output::{self, Format};
-use super::screen;
-use super::server_table::ServerTable;
-use super::stream::{self, Lines};
+use super::{Listing, nothing, paint_status};
 use crate::client::Api;
 use crate::exit::{Exit, Failure};
+use crate::verbs::grid::Widths;
+use crate::verbs::output::{self, Format};
+use crate::verbs::screen;
+use crate::verbs::server_table::ServerTable;
+use crate::verbs::stream::{self, Lines};
 
 /// Prints a list and then each change. Only an error ends it.
 pub async fn run(api: &Api, listing: &Listing) -> anyhow::Result<Exit> {

@@ -8,11 +8,11 @@ use http_body_util::BodyExt;
 use serde_json::Value;
 use tokio::task::JoinSet;
 
-use super::logs::{LogPart, Prefix, pods};
-use super::pick::{WORK, WorkKind};
-use super::{screen, stream};
+use super::{LogPart, Prefix, pods};
 use crate::client::Api;
 use crate::exit::{Exit, Failure};
+use crate::verbs::pick::{WORK, WorkKind};
+use crate::verbs::{screen, stream};
 
 /// Poll interval for a job's pods.
 const LOOK: Duration = Duration::from_millis(300);
