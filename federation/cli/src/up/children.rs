@@ -17,8 +17,9 @@ use tokio::process::{Child, Command};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::files::write_by_rename;
 use super::layout::{Layout, controller_name};
-use super::state_file::{ProcessEntry, Role, StateFile, write_by_rename};
+use super::state_file::{ProcessEntry, Role, StateFile};
 use crate::verbs::screen::warn;
 
 /// Initial delay between repeated restarts.
@@ -54,7 +55,7 @@ struct Table {
     path: PathBuf,
     file: Mutex<StateFile>,
     /// Last error per subject, so that a repeated error is printed only once.
-    troubles: Mutex<BTreeMap<String, String>>,
+    errors: Mutex<BTreeMap<String, String>>,
 }
 
 /// How to start one child.
@@ -84,7 +85,7 @@ impl Children {
             }
         }
         let table =
-            Table { path: layout.dir.join("up.json"), file: Mutex::new(file), troubles: Mutex::default() };
+            Table { path: layout.dir.join("up.json"), file: Mutex::new(file), errors: Mutex::default() };
         let stops = [Role::Controller, Role::Agent].map(|role| (role, cancel.child_token()));
         let plans = controllers(layout).chain(agents(layout)).collect();
         let exe = std::env::current_exe().context("this executable's own path")?;
@@ -117,13 +118,13 @@ impl Children {
                 plan.environment.push(("MUSTER_JOIN_TOKEN".to_owned(), token.clone()));
             }
             self.table.file.lock().processes.push(plan.entry.clone());
-            let keeper = Keeper {
+            let supervisor = Supervisor {
                 plan,
                 exe: self.exe.clone(),
                 table: Arc::clone(&self.table),
                 stop: self.stops[&role].clone(),
             };
-            self.tasks.push((role, tokio::spawn(keeper.keep())));
+            self.tasks.push((role, tokio::spawn(supervisor.run())));
         }
         Ok(())
     }
@@ -182,41 +183,41 @@ impl Table {
             return;
         }
         match self.write() {
-            Ok(()) => self.is_well(UP_JSON),
-            Err(error) => self.trouble(UP_JSON, format!("{error:#}")),
+            Ok(()) => self.clear_error(UP_JSON),
+            Err(error) => self.report_error(UP_JSON, format!("{error:#}")),
         }
     }
 
-    fn trouble(&self, name: &str, what: String) {
-        let mut troubles = self.troubles.lock();
-        if troubles.get(name) != Some(&what) {
+    fn report_error(&self, name: &str, what: String) {
+        let mut errors = self.errors.lock();
+        if errors.get(name) != Some(&what) {
             warn(&format!("muster: {name}: {what}"));
-            troubles.insert(name.to_owned(), what);
+            errors.insert(name.to_owned(), what);
         }
     }
 
-    fn is_well(&self, name: &str) {
-        self.troubles.lock().remove(name);
+    fn clear_error(&self, name: &str) {
+        self.errors.lock().remove(name);
     }
 }
 
 /// Keeps one child alive.
-struct Keeper {
+struct Supervisor {
     plan: Plan,
     exe: PathBuf,
     table: Arc<Table>,
     stop: CancellationToken,
 }
 
-impl Keeper {
-    async fn keep(self) {
+impl Supervisor {
+    async fn run(self) {
         let mut is_clean = true;
         let mut deaths = 0_u32;
         while !self.stop.is_cancelled() {
             let born = Instant::now();
             match self.spawn(&[]) {
                 Ok(mut child) => is_clean = self.live(&mut child).await,
-                Err(error) => self.table.trouble(&self.plan.entry.name, format!("{error:#}")),
+                Err(error) => self.table.report_error(&self.plan.entry.name, format!("{error:#}")),
             }
             if self.stop.is_cancelled() {
                 break;
@@ -235,12 +236,12 @@ impl Keeper {
             deaths += 1;
         }
         if self.plan.entry.role == Role::Agent && !is_clean {
-            self.stop_what_is_left().await;
+            self.stop_orphaned_pods().await;
         }
     }
 
     /// Stops the pods left running by an agent that died before it could stop them.
-    async fn stop_what_is_left(&self) {
+    async fn stop_orphaned_pods(&self) {
         match self.spawn(&["--farewell"]) {
             Ok(mut child) => {
                 let pid = child.id().unwrap_or_default();
@@ -303,11 +304,11 @@ impl Keeper {
         match ended {
             Ok(status) if !self.stop.is_cancelled() && status.signal().is_none() => {
                 let ProcessEntry { name, log, .. } = &self.plan.entry;
-                let why = where_it_says_why(log, &format!("{name} ended: {status}\n"));
+                let why = log_exit(log, &format!("{name} ended: {status}\n"));
                 if lived >= HEALTHY_AFTER {
-                    self.table.is_well(name);
+                    self.table.clear_error(name);
                 }
-                self.table.trouble(name, format!("ended: {status}; starting it again; {why}"));
+                self.table.report_error(name, format!("ended: {status}; starting it again; {why}"));
             }
             _ => {}
         }
@@ -317,7 +318,7 @@ impl Keeper {
 
 /// Appends a child's exit status to its log and returns a hint to read it. If the write fails, returns that error: on a
 /// full disk the child could not log the cause either.
-fn where_it_says_why(log: &Path, end: &str) -> String {
+fn log_exit(log: &Path, end: &str) -> String {
     let written =
         fs::OpenOptions::new().append(true).open(log).and_then(|mut log| log.write_all(end.as_bytes()));
     match written {
@@ -414,13 +415,13 @@ mod tests {
 
     #[test]
     fn a_full_disk_is_named_where_the_log_cannot_name_it() {
-        let said = where_it_says_why(Path::new("/dev/full"), "controller-1 ended\n");
+        let said = log_exit(Path::new("/dev/full"), "controller-1 ended\n");
         assert!(said.starts_with("/dev/full cannot be written: No space left on device"), "{said}");
         assert!(said.ends_with("free some, and it goes on"), "{said}");
         let folder = tempfile::tempdir().unwrap();
         let log = folder.path().join("log");
         fs::write(&log, "its last words\n").unwrap();
-        assert_eq!(where_it_says_why(&log, "it ended\n"), format!("see {}", log.display()));
+        assert_eq!(log_exit(&log, "it ended\n"), format!("see {}", log.display()));
         assert_eq!(fs::read_to_string(&log).unwrap(), "its last words\nit ended\n");
     }
 }

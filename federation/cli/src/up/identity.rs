@@ -18,8 +18,7 @@ use muster_controller::secrets::{Vault, add_key};
 use muster_model::TimeMs;
 use parking_lot::Mutex;
 
-use super::layout::private_dir;
-use super::state_file::write_by_rename;
+use super::files::{private_dir, write_by_rename};
 use crate::exit::Failure;
 
 const COPY: &str = "authority.sealed";

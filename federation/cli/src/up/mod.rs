@@ -14,6 +14,7 @@ mod burst;
 mod children;
 mod contexts;
 mod defaults;
+mod files;
 mod front;
 mod identity;
 mod layout;
@@ -34,11 +35,10 @@ use tokio_util::sync::CancellationToken;
 use crate::exit::{Exit, Failure};
 use crate::verbs::screen::{say, warn};
 
+pub use files::{keep, lock, private_dir, write_by_rename};
 pub use identity::Identity;
-pub use layout::{keep, lock, private_dir};
 pub use members::MemberEntry;
 pub use restore::restore;
-pub use state_file::write_by_rename;
 
 /// Grace period for running attempts when the federation is stopped.
 const MEMBERS_GOODBYE: Duration = Duration::from_secs(8);

@@ -196,7 +196,7 @@ fn print_objects(mut objects: Vec<Value>, output: Option<Output>) -> anyhow::Res
     let format = match output {
         Some(Output::Json) => DataFormat::Json,
         Some(Output::Yaml) => DataFormat::Yaml,
-        _ => return Ok(()),
+        Some(Output::Name) | None => return Ok(()),
     };
     let object = if objects.len() == 1 { objects.remove(0) } else { output::list_of(objects) };
     Ok(screen::print(&format.render(&object)?)?)

@@ -161,7 +161,7 @@ pub async fn run(args: LogsArgs) -> anyhow::Result<Exit> {
                 (false, true) => Prefix::Pod,
                 (false, false) => Prefix::Nothing,
             };
-            job(&api, &part, (kind, name), prefix).await
+            job(&api, &part, kind, name, prefix).await
         }
         Some((kind, name)) => {
             let hint = format!("{kind:?} has no log; write job/{name} or the name of a pod");
@@ -176,12 +176,7 @@ async fn pod(api: &Api, part: &LogPart, name: &str, prefix: bool) -> anyhow::Res
     Ok(Exit::Done)
 }
 
-async fn job(
-    api: &Api,
-    part: &LogPart,
-    (kind, name): (WorkKind, &str),
-    prefix: Prefix,
-) -> anyhow::Result<Exit> {
+async fn job(api: &Api, part: &LogPart, kind: WorkKind, name: &str, prefix: Prefix) -> anyhow::Result<Exit> {
     let reply = api.request(Method::GET, &part.job_path(kind, name), None).await?;
     let job = reply.json()?;
     if let Some(silence) = super::warnings::joined(&reply) {
