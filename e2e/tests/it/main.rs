@@ -27,5 +27,6 @@ mod random_kills;
 mod restores;
 mod sealed;
 mod security;
+mod simulate;
 mod stopping;
 mod transfers;

@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 use super::files::write_by_rename;
 use super::layout::{Layout, controller_name};
 use super::state_file::{ProcessEntry, Role, StateFile};
+use crate::parent::token_variable;
 use crate::verbs::screen::warn;
 
 /// Initial delay between repeated restarts.
@@ -28,6 +29,9 @@ const BACKOFF_FIRST: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 /// Uptime after which a child's restart backoff is reset.
 const HEALTHY_AFTER: Duration = Duration::from_secs(5);
+
+/// Name of the process of `--simulate`. It is not a valid member name, so it is unique.
+const SIMULATED: &str = "simulated_members";
 
 const UP_JSON: &str = "up.json";
 
@@ -64,6 +68,8 @@ struct Plan {
     entry: ProcessEntry,
     args: Vec<String>,
     environment: Vec<(String, String)>,
+    /// The members of an agent process, each with the environment variable for its join token.
+    members: BTreeMap<String, String>,
 }
 
 impl Children {
@@ -87,7 +93,7 @@ impl Children {
         let table =
             Table { path: layout.dir.join("up.json"), file: Mutex::new(file), errors: Mutex::default() };
         let stops = [Role::Controller, Role::Agent].map(|role| (role, cancel.child_token()));
-        let plans = controllers(layout).chain(agents(layout)).collect();
+        let plans = controllers(layout).chain(agents(layout)).chain(simulated_agents(layout)).collect();
         let exe = std::env::current_exe().context("this executable's own path")?;
         Ok(Children { table: Arc::new(table), exe, plans, tasks: Vec::new(), stops: stops.into() })
     }
@@ -103,19 +109,19 @@ impl Children {
         names: &[String],
         tokens: &BTreeMap<String, String>,
     ) -> anyhow::Result<()> {
-        self.start(Role::Agent, |name| names.contains(name), tokens)
+        self.start(Role::Agent, |plan| plan.members.keys().any(|name| names.contains(name)), tokens)
     }
 
     fn start(
         &mut self,
         role: Role,
-        is_due: impl Fn(&String) -> bool,
+        is_due: impl Fn(&Plan) -> bool,
         tokens: &BTreeMap<String, String>,
     ) -> anyhow::Result<()> {
-        for plan in self.plans.iter().filter(|plan| plan.entry.role == role && is_due(&plan.entry.name)) {
+        for plan in self.plans.iter().filter(|plan| plan.entry.role == role && is_due(plan)) {
             let mut plan = plan.clone();
-            if let Some(token) = tokens.get(&plan.entry.name) {
-                plan.environment.push(("MUSTER_JOIN_TOKEN".to_owned(), token.clone()));
+            for (member, variable) in &plan.members {
+                plan.environment.extend(tokens.get(member).map(|token| (variable.clone(), token.clone())));
             }
             self.table.file.lock().processes.push(plan.entry.clone());
             let supervisor = Supervisor {
@@ -360,42 +366,58 @@ fn controllers(layout: &Layout) -> impl Iterator<Item = Plan> + '_ {
             ),
             args: vec!["controller".to_owned(), "--with-parent".to_owned(), "--config".to_owned(), config],
             environment: Vec::new(),
+            members: BTreeMap::new(),
         }
     })
 }
 
 fn agents(layout: &Layout) -> impl Iterator<Item = Plan> + '_ {
-    let hubs: Vec<String> = layout.ports.replicas.iter().map(|ports| ports.agents.to_string()).collect();
-    let hubs = hubs.join(",");
-    let pin = layout.ca_pin();
-    // The allocator takes 2 MiB pages before `main` begins. Only agents of clusters get this variable; the pods of
-    // other agents would inherit it.
-    let small_pages = vec![("MIMALLOC_ALLOW_THP".to_owned(), "0".to_owned())];
-    layout.members.iter().map(move |member| {
-        let dir = layout.member_dir(&member.name);
-        let is_cluster = member.backend == "kubernetes";
-        let args = [
-            "agent",
-            "--with-parent",
-            "--name",
-            &member.name,
-            "--state",
-            &dir.display().to_string(),
-            "--members-entry",
-            &layout.member_entry(&member.name).display().to_string(),
-            "--hub",
-            &hubs,
-            "--join",
-            &format!("https://{}", layout.ports.replicas[0].agents),
-            "--ca-pin",
-            &pin,
-        ];
-        Plan {
-            args: args.map(str::to_owned).into(),
-            entry: entry(layout, Role::Agent, &member.name, dir, BTreeMap::new()),
-            environment: if is_cluster { small_pages.clone() } else { Vec::new() },
+    layout.members.iter().filter(|member| !member.is_generated).map(|member| {
+        let mut plan = agent(layout, &member.name, layout.member_dir(&member.name));
+        plan.args
+            .extend(["--members-entry".to_owned(), layout.member_entry(&member.name).display().to_string()]);
+        plan.members.insert(member.name.clone(), "MUSTER_JOIN_TOKEN".to_owned());
+        // The allocator takes 2 MiB pages before `main` begins. Only agents of clusters get this variable; the pods of
+        // other agents would inherit it.
+        if member.backend == "kubernetes" {
+            plan.environment.push(("MIMALLOC_ALLOW_THP".to_owned(), "0".to_owned()));
         }
+        plan
     })
+}
+
+/// Plans one process for all members of `--simulate`, if there are any.
+fn simulated_agents(layout: &Layout) -> Option<Plan> {
+    let generated = layout.members.iter().filter(|member| member.is_generated);
+    let names: Vec<&str> = generated.map(|member| member.name.as_str()).collect();
+    let mut plan = agent(layout, SIMULATED, layout.member_dir(""));
+    plan.args.extend(["--group".to_owned(), names.join(",")]);
+    plan.members.extend(names.iter().map(|name| ((*name).to_owned(), token_variable(name))));
+    (!names.is_empty()).then_some(plan)
+}
+
+fn agent(layout: &Layout, name: &str, dir: PathBuf) -> Plan {
+    let hubs: Vec<String> = layout.ports.replicas.iter().map(|ports| ports.agents.to_string()).collect();
+    let args = [
+        "agent",
+        "--with-parent",
+        "--name",
+        name,
+        "--state",
+        &dir.display().to_string(),
+        "--hub",
+        &hubs.join(","),
+        "--join",
+        &format!("https://{}", hubs[0]),
+        "--ca-pin",
+        &layout.ca_pin(),
+    ];
+    Plan {
+        args: args.map(str::to_owned).into(),
+        entry: entry(layout, Role::Agent, name, dir, BTreeMap::new()),
+        environment: Vec::new(),
+        members: BTreeMap::new(),
+    }
 }
 
 fn entry(

@@ -58,6 +58,9 @@ pub struct MemberEntry {
     pub taints: Vec<TaintEntry>,
     #[serde(default)]
     pub nodes: Vec<NodeEntry>,
+    /// Whether the member comes from `--simulate`. The agents of such members share one process.
+    #[serde(skip)]
+    pub is_generated: bool,
 }
 
 /// Location of a member.
@@ -182,6 +185,7 @@ impl MemberEntry {
             labels: BTreeMap::new(),
             taints: Vec::new(),
             nodes: Vec::new(),
+            is_generated: false,
         }
     }
 
@@ -230,12 +234,25 @@ fn process() -> String {
     "process".to_owned()
 }
 
-/// Loads the members from a file and from contexts, or the default members if neither is given.
-pub fn load(path: Option<&Path>, contexts: &[String]) -> Result<Vec<MemberEntry>, Failure> {
-    let mut members = if path.is_none() && !contexts.is_empty() { Vec::new() } else { from_file(path)? };
+/// Loads the members of `--members`, `--kube` and `--simulate`, or the default members if none is given.
+pub fn load(path: Option<&Path>, contexts: &[String], simulate: u16) -> Result<Vec<MemberEntry>, Failure> {
+    let has_others = !contexts.is_empty() || simulate > 0;
+    let mut members = if path.is_none() && has_others { Vec::new() } else { from_file(path)? };
     members.extend(contexts.iter().map(|context| MemberEntry::of_context(context)));
-    check(&members).map_err(|reason| Failure::input(format!("--members and --kube: {reason}")))?;
+    members.extend(simulated(simulate));
+    check(&members)
+        .map_err(|reason| Failure::input(format!("--members, --kube and --simulate: {reason}")))?;
     Ok(members)
+}
+
+/// Generates `sim-001`, `sim-002`, ... from the built-in patterns in turn.
+fn simulated(count: u16) -> impl Iterator<Item = MemberEntry> {
+    let patterns: MembersFile = typed_yaml(defaults::SIMULATED).expect("the built-in file is valid");
+    (1..=count).zip(patterns.members.into_iter().cycle()).map(|(number, pattern)| MemberEntry {
+        name: format!("{}-{number:03}", pattern.name),
+        is_generated: true,
+        ..pattern
+    })
 }
 
 fn from_file(path: Option<&Path>) -> Result<Vec<MemberEntry>, Failure> {
@@ -328,7 +345,7 @@ mod tests {
 
     #[test]
     fn the_default_members_are_well_formed() {
-        let members = load(None, &[]).expect("they are our own");
+        let members = load(None, &[], 0).expect("they are our own");
         assert_eq!(members.len(), 4);
         assert_eq!(members.iter().filter(|member| member.price_class.as_deref() == Some("spot")).count(), 2);
     }
@@ -392,10 +409,10 @@ mod tests {
     #[test]
     fn contexts_are_members_by_themselves() {
         let contexts = ["gke_Proj_eu-west4_gpu".to_owned(), "arn:aws:eks:eu-1:1:cluster/b".to_owned()];
-        let members = load(None, &contexts).expect("two clusters");
+        let members = load(None, &contexts, 0).expect("two clusters");
         let names: Vec<&str> = members.iter().map(|member| &*member.name).collect();
         assert_eq!(names, ["gke-proj-eu-west4-gpu", "arn-aws-eks-eu-1-1-cluster-b"]);
         assert_eq!(members[0].to_agent().expect("sound").spec.backend, Backend::Kubernetes);
-        assert!(load(None, &["a".to_owned(), "A".to_owned()]).is_err(), "the same name twice");
+        assert!(load(None, &["a".to_owned(), "A".to_owned()], 0).is_err(), "the same name twice");
     }
 }
