@@ -16,7 +16,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use muster_member_machine::{Absent, Action, Clock, Input, Machine, Observation, Phase, PodId};
 use muster_model::{DataReport, HeldCopy, MemberName, ToHub};
-use muster_proto::federation::{AttemptDocuments, MemberMessage, PodRef, PodUpdates};
+use muster_proto::federation::{MemberMessage, PodRef, PodUpdates};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -28,11 +28,12 @@ use crate::backend::{Backend, ObservedPod, Opened, Opening, PodState, open_backe
 use crate::cluster_watch::watch_cluster;
 use crate::config::{AgentConfig, BadFlag, OnShutdown, UnusableFolder};
 use crate::data::{DataFolder, Datasets};
-use crate::events::{Events, Heard, Inbox, News};
+use crate::events::{Event, Events, Heard, Inbox, News};
 use crate::evictions::evict;
-use crate::execs::{ExecCall, Execs};
+use crate::execs::Execs;
 use crate::faults::{self, ControlLink};
 use crate::gpu_watch::GpuWatch;
+use crate::hub_calls::{EvictCall, NodesCall, Outbox};
 use crate::identity::identity;
 use crate::inventory::default_spec;
 use crate::join::{Renewal, declare};
@@ -40,7 +41,7 @@ use crate::journal::Journal;
 use crate::mirror::PodDetail;
 use crate::nodes::{own_nodes, send_nodes};
 use crate::pods::{Pods, backend_id, observation, watch as watch_pods};
-use crate::session::{EvictCall, GiveUp, LogCall, NodesCall, Outbox, Sessions};
+use crate::session::{GiveUp, Sessions};
 use crate::shim::clock::{Clock as _, SystemClock};
 use crate::state_folder::StateFolder;
 use crate::tls::Credentials;
@@ -53,18 +54,6 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 const SHUTDOWN_KILL: Duration = Duration::from_secs(2);
 /// Time for the hub to take the last reports.
 const SHUTDOWN_REPORT: Duration = Duration::from_secs(2);
-/// An event from a session to the agent's loop.
-pub(crate) enum Event {
-    Input(Input),
-    Opened(Outbox),
-    Documents(Vec<AttemptDocuments>),
-    Log(Box<LogCall>),
-    Nodes(Box<NodesCall>),
-    Evict(Box<EvictCall>),
-    More { session: u64, request: u64, chunks: u32 },
-    Cancel { session: u64, request: u64 },
-    Exec(Box<ExecCall>),
-}
 
 /// Runs the agent until `shutdown` is cancelled, then stops running attempts with at most 5 s of grace. One of several
 /// replicas first waits to win the leader election. Dropping the future instead leaves attempts running under their

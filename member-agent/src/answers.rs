@@ -13,7 +13,7 @@ use tokio::sync::Semaphore;
 use tokio::task::AbortHandle;
 
 use crate::backend::{Backend, BackendError, LogOptions, PodId};
-use crate::session::{LogCall, Outbox};
+use crate::hub_calls::{LogCall, Outbox};
 
 /// Maximum number of concurrent responses.
 const MAX_OPEN: usize = 64;

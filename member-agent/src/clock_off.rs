@@ -6,13 +6,13 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use muster_model::TimeMs;
 use muster_proto::federation::pb;
 use rustls::{CertificateError, ClientConfig};
 use rustls_pki_types::UnixTime;
 use tonic::metadata::MetadataMap;
 
 use crate::dial::dial;
-use crate::join::wall_clock;
 
 /// Timeout for querying the hub's time.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -98,6 +98,11 @@ fn span(seconds: u64) -> String {
     });
     let parts = parts.filter(|(count, _)| *count > 0).map(|(count, name)| format!("{count} {name}"));
     parts.collect::<Vec<_>>().join(" ")
+}
+
+pub(crate) fn wall_clock() -> TimeMs {
+    use crate::shim::clock::{Clock, SystemClock};
+    TimeMs(SystemClock.now().real_ms)
 }
 
 #[cfg(test)]

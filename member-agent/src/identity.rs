@@ -7,8 +7,9 @@ use muster_model::{ClusterSpec, MemberName, TimeMs};
 use muster_proto::federation::{Identity, RENEWAL_GRACE};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-use crate::config::BadFlag;
-use crate::join::{JoinInfo, join, wall_clock};
+use crate::clock_off::wall_clock;
+use crate::config::{BadFlag, JoinInfo};
+use crate::join::join;
 use crate::state_folder::StateFolder;
 use crate::tls::has_pin;
 

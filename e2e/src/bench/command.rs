@@ -6,8 +6,9 @@ use std::process::ExitCode;
 use anyhow::Context as _;
 use clap::{Parser, ValueEnum};
 
-use super::context::{Context, PeerMissing};
+use super::context::{Case, Context};
 use super::openb::{Order, Seeds, Trace};
+use super::peer::PeerMissing;
 use super::report::{Report, Sample, Summary, Target};
 use super::{
     create, disk, echo, failover, finished, idle_agent, kube, ledger, list, machine, memory, openb,
@@ -36,7 +37,7 @@ struct Arguments {
     data: Option<PathBuf>,
     /// Only this case (`kube` only)
     #[arg(long)]
-    case: Option<kube::Case>,
+    case: Option<Case>,
     /// Folder with kube-apiserver, etcd and hey [default: one in the user's cache, built by e2e/kube/build with Go]
     #[arg(long, value_name = "DIR")]
     kube_root: Option<PathBuf>,

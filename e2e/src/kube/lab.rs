@@ -5,7 +5,8 @@ use std::path::Path;
 use anyhow::Context;
 
 use super::cgroups;
-use super::cluster::{Cluster, Plan};
+use super::cluster::Cluster;
+use super::plan::Plan;
 use super::{spare, state};
 use crate::local::Lab;
 

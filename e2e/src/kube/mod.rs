@@ -26,6 +26,7 @@ pub mod leader_worker_set;
 mod namespaces;
 mod node;
 mod part;
+mod plan;
 mod program;
 pub mod ray;
 mod spare;

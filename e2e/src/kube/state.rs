@@ -10,7 +10,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::{Value, json};
 
-use super::spare;
+use super::plan::spare_name;
 use crate::bench::Endpoint;
 use crate::local::{Cable, Cut, Lab};
 
@@ -57,7 +57,7 @@ impl Handle {
 
     /// The name of its second Node, which the last cluster of the suite has.
     pub fn spare(&self) -> String {
-        spare::name(&self.name)
+        spare_name(&self.name)
     }
 
     /// Returns the path of a file in the cluster's folder.

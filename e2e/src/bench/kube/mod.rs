@@ -17,11 +17,10 @@ mod multikueue;
 mod one;
 mod witness;
 
-use clap::ValueEnum;
 use serde_json::{Value, json};
 
 use self::multikueue::MultiKueue;
-use super::context::Context;
+use super::context::{Case, Context};
 use super::endpoint::Endpoint;
 use super::report::{Bound, Role, Sample, Summary, Target};
 use super::subject::front_of;
@@ -32,19 +31,6 @@ use crate::local::{Federation, Options};
 const IMAGE: &str = "docker.io/local/busybox:1";
 /// Number of clusters that run Jobs. One more is MultiKueue's manager cluster.
 const WORKERS: usize = 2;
-
-/// A case that can be run separately.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Case {
-    /// One Job at a time
-    One,
-    /// A cluster that is cut off
-    Cut,
-    /// Hundreds of Jobs at once
-    Many,
-    /// A cluster of thousands of Nodes
-    Large,
-}
 
 /// The system that dispatches Jobs to the clusters: Muster or MultiKueue.
 struct Giver {

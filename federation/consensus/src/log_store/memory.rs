@@ -12,10 +12,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 
-use super::{LogStore, StoreError};
+use super::LogStore;
 use crate::entry::{Batch, HardState, LogEntry, LogPosition, Restored, SnapshotWrite};
 use crate::ids::Identity;
 use crate::snapshot::{MemorySnapshots, SnapshotMeta};
+use crate::store_error::StoreError;
 
 /// A simulated disk of one replica. Clones are the same disk; it outlives the stores opened on it.
 #[derive(Debug, Clone)]

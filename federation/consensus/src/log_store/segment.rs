@@ -1,12 +1,13 @@
 //! One segment file of the log: naming, creation and reading.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs;
+use std::fs::{File, OpenOptions};
 use std::path::{Path, PathBuf};
 
 use super::disk::Disk;
-use super::format::{self, Found, Header, Place, Record};
-use super::{StoreError, format::Damage};
+use super::format::{self, Damage, Found, Header, Place, Record};
 use crate::ids::Identity;
+use crate::store_error::StoreError;
 
 /// Names of segments: `log.` and the sequence of the first record.
 const PREFIX: &str = "log.";

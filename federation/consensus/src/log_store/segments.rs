@@ -13,19 +13,21 @@
 //! batch may be followed by one torn batch, but nothing newer. A log that fails a check is refused.
 
 use std::collections::VecDeque;
-use std::fs::{self, File};
+use std::fs;
+use std::fs::File;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use super::LogStore;
 use super::disk::{Disk, RealDisk};
 use super::format::{self, HEADER, Header, Place, Record, State};
 use super::mark::CommitMark;
 use super::segment::{Content, Segment};
-use super::{LogStore, StoreError};
 use crate::entry::{Batch, LogEntry, LogPosition, Restored, SnapshotWrite};
 use crate::ids::Identity;
 use crate::snapshot::{SnapshotFiles, SnapshotMeta};
+use crate::store_error::StoreError;
 
 /// The file with the number of the last durable batch.
 const MARK: &str = "log.mark";

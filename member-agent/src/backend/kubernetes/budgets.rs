@@ -12,8 +12,8 @@ use kube::ResourceExt;
 use kube::core::{Selector, SelectorExt};
 use muster_model::mutant;
 
-use super::backend::{Inner, target};
 use super::calls::CallError;
+use super::inner::{Inner, target};
 use crate::backend::{BackendError, PodId, PodIdentity};
 
 /// The reason reported for a blocked eviction.

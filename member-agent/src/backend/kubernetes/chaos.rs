@@ -12,8 +12,8 @@ use muster_model::FaultKind;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::backend::{Inner, target};
 use super::calls::{CallError, NO_GRACE_SECONDS};
+use super::inner::{Inner, target};
 use super::status::Seen;
 use crate::backend::PodState;
 

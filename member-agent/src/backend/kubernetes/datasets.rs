@@ -3,7 +3,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::manifest::array;
+use super::template_fields::array;
 use crate::backend::{BackendError, PodData, PodSpec};
 
 const VOLUME: &str = "muster-datasets";

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use super::backend::Inner;
 use super::fencing::{Fencing, key_document, terms};
+use super::inner::Inner;
 use super::manifest::Fence;
 use super::marks::Marks;
 use super::status::Seen;

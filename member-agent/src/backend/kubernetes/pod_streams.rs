@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use super::backend::{Inner, target};
+use super::exec;
+use super::inner::{Inner, target};
+use super::logs;
 use super::status::Seen;
-use super::{exec, logs};
 use crate::backend::{BackendError, Exec, ExecOptions, LogOptions, LogStream, PodId, PodState};
 
 /// Poll interval while a followed log waits for its container to start.

@@ -6,12 +6,12 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use serde_json::Value;
 
-use super::backend::{Inner, target};
 use super::calls::{CallError, NO_GRACE_SECONDS, Target};
 use super::documents::names;
 use super::fenced::forbidden;
 use super::fencing::kept;
 use super::gang::give_service;
+use super::inner::{Inner, target};
 use super::labels::POD;
 use super::manifest::{intact, late_labels, manifest};
 use super::marks::Mark;

@@ -9,8 +9,8 @@ use k8s_openapi::api::batch::v1::Job;
 use kube::ResourceExt;
 use muster_model::mutant;
 
-use super::backend::Inner;
 use super::calls::CallError;
+use super::inner::Inner;
 use super::marks::Mark;
 use super::orphans::MARGIN;
 use super::status::{DEFAULT_GRACE_SECONDS, millis};
