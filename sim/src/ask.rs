@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use muster_model::{Command, DocumentHash, JobSpec, Key, Revision, Uid};
 
-use super::leader_task::CommandText;
 use super::price_feed::PublishedPrices;
+use crate::commands::CommandText;
 
 /// An operation that a client requests.
 #[derive(Clone, Debug)]

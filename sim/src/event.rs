@@ -6,32 +6,11 @@ use std::collections::binary_heap::PeekMut;
 
 use bytes::Bytes;
 use muster_member_machine::{Observation, PodId};
-use muster_model::{Epoch, TimeMs, Uid};
+use muster_model::{Epoch, IntentId, TimeMs, Uid};
 
 use super::chaos::{FaultAnswer, FaultQuestion};
 use super::client::{Request, Response};
-use super::pools::PoolEvent;
-
-/// Replicas of the hub.
-pub const REPLICAS: usize = 3;
-/// Number of permanent members.
-pub const MEMBERS: usize = 2;
-/// Hosts: replicas first, then members.
-pub const HOSTS: usize = REPLICAS + MEMBERS;
-/// One more member, for a clone of one of the others.
-pub const SPARE: usize = MEMBERS;
-/// Member slots for burst pools, after the spare. Their occupancy changes during a run.
-pub const POOL_SLOTS: [usize; 3] = [SPARE + 1, SPARE + 2, SPARE + 3];
-/// Number of hosts, including the spare member and the burst pool slots.
-pub const ALL_HOSTS: usize = HOSTS + 1 + POOL_SLOTS.len();
-
-/// The host of a member.
-pub fn member_host(member: usize) -> usize {
-    REPLICAS + member
-}
-
-/// The process incarnation that an event is for. Events for a dead process are dropped.
-pub type Life = u64;
+use crate::topology::Life;
 
 /// A scheduled event.
 #[derive(Debug)]
@@ -118,6 +97,21 @@ pub enum Event {
     FaultTimeout { host: usize, life: Life, number: u64 },
     /// A burst pool event.
     Pool(PoolEvent),
+}
+
+/// A scheduled burst pool event.
+#[derive(Clone, Copy, Debug)]
+pub enum PoolEvent {
+    /// A replica does the next part of a run: it starts a process, or asks the hub.
+    Begin { replica: usize, run: u64 },
+    /// A process of a run is done.
+    Done { replica: usize, run: u64 },
+    /// The cloud creates a machine for a run that was killed.
+    MadeLate { run: u64 },
+    /// The agent of a new machine asks to join.
+    Join { slot: usize, tag: IntentId, tries: u32 },
+    /// An operator checks whether jobs are waiting for a machine that is gone.
+    LookAfter { tag: IntentId },
 }
 
 /// The part of a host that an event belongs to, which determines the pauses that delay it.

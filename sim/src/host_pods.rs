@@ -2,13 +2,14 @@
 
 use muster_member_machine::{EndReason, Input as AgentInput, Observation, PodId, PodStart};
 
-use super::event::{Event, member_host};
-use super::member::MEMBER_NAMES;
-use super::pod::{Nature, Pod, PodLife};
+use super::event::Event;
+use super::pod::{Nature, Pod};
 use super::pod_object::{Disruption, PodObject};
 use super::scenario::Sign;
 use super::world::World;
 use crate::invariants::LivePod;
+use crate::pod_life::PodLife;
+use crate::topology::{MEMBER_NAMES, member_host};
 
 /// Maximum scheduling delay of a shim; the kill budget covers it.
 const SHIM_LATE_MS: u64 = 400;

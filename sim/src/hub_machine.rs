@@ -1,18 +1,18 @@
 //! The state machine behind a simulated log: the real state, and a record of the applied entries.
 
 use std::cell::RefCell;
-use std::io::{self, Read, Write};
+use std::io::Read;
 use std::rc::Rc;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
-use muster_consensus::{FrozenState, MachineError, StateMachine};
+use muster_consensus::{MachineError, StateMachine};
 use muster_controller::watch_cache::WatchCache;
 use muster_core::State;
-use muster_model::{Answer, Event, Object, kinds};
-use muster_proto::log;
+use muster_model::{Answer, Event, kinds};
 
 use super::once::{Made, Once, Origin};
+use crate::snapshot::{Frozen, empty_state};
 
 /// One entry as it was applied.
 #[derive(Debug)]
@@ -63,7 +63,7 @@ pub struct HubMachine {
     origin: Origin,
     /// The last entry in the snapshot that the state came from.
     read: u64,
-    state: Arc<State>,
+    pub(super) state: Arc<State>,
     events: Vec<Event>,
     applied: u64,
     /// Whether the latest batch included the entry that opens a restored hub.
@@ -144,46 +144,4 @@ impl StateMachine for HubMachine {
         outlet.happened.push(AppliedBatch { applied: index, state, events: None });
         Ok(())
     }
-}
-
-/// A state that is written out later.
-pub struct Frozen {
-    state: Arc<State>,
-    written: Arc<Mutex<Written>>,
-}
-
-/// The snapshot that was written last, and the digest of its state: replicas take theirs after the same entries.
-#[derive(Default)]
-pub struct Written {
-    digest: u128,
-    bytes: Vec<u8>,
-}
-
-impl FrozenState for Frozen {
-    fn write_to(self, out: &mut dyn Write) -> io::Result<()> {
-        let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
-        let digest = self.state.digest();
-        if written.digest != digest || written.bytes.is_empty() {
-            *written = Written { digest, bytes: Vec::with_capacity(written.bytes.len()) };
-            write_state(&self.state, &mut written.bytes)?;
-        }
-        out.write_all(&written.bytes)
-    }
-}
-
-/// The state before the first entry: of generation 1.
-pub fn empty_state() -> State {
-    State::new(1)
-}
-
-/// Writes a snapshot.
-pub fn write_state(state: &State, out: &mut dyn Write) -> io::Result<()> {
-    let objects = state.objects().map(|object| -> &Object { object });
-    log::write_snapshot(out, &state.header(), objects)
-}
-
-/// Reads a snapshot.
-pub fn read_state(reader: &mut dyn Read) -> Result<State, MachineError> {
-    let (header, objects) = log::read_snapshot(reader)?;
-    Ok(State::restore(&header, objects.into_iter())?)
 }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::event::ALL_HOSTS;
 use super::random::Random;
+use crate::topology::ALL_HOSTS;
 
 /// Network degradation caused by a fault.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

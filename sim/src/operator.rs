@@ -12,27 +12,17 @@ use muster_consensus::{DriverError, Status};
 use muster_model::{ClusterStatus, Key, TimeMs};
 
 use super::client::FOUNDER;
-use super::event::{Event, Life, MEMBERS, REPLICAS};
-use super::member::{Certificate, MEMBER_NAMES};
-use super::replica::REPLICA_NAMES;
+use super::event::Event;
+use super::member::Certificate;
 use super::workload::{PROVIDER, drain, joining};
 use super::world::World;
+use crate::replica::Care;
+use crate::topology::{Life, MEMBER_NAMES, MEMBERS, REPLICA_NAMES, REPLICAS};
 
 /// Interval between checks of the replicas.
 const LOOKS_EVERY_MS: u64 = 300;
 /// Interval between checks of the members.
 const LOOKS_AT_MEMBERS_MS: u64 = 5_000;
-
-/// The repair that a replica's folder needs before the replica restarts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Care {
-    /// The folder is corrupt and must be moved away.
-    Damaged,
-    /// The folder is to be moved away for another reason.
-    Wipe,
-    /// The folder is to be replaced with an older copy.
-    Older,
-}
 
 impl World {
     /// Lifts the drains of members without a termination notice, and rejoins members that are locked out.

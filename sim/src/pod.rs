@@ -15,6 +15,7 @@ use muster_model::TimeMs;
 
 use super::clock::HostClock;
 use super::pod_object::PodObject;
+use crate::pod_life::PodLife;
 
 /// A pod with its shim.
 #[derive(Debug)]
@@ -41,17 +42,6 @@ pub struct Pod {
     pub(super) next_look: u64,
     /// The pod's API object, if it runs on a cluster.
     pub(super) object: Option<Box<PodObject>>,
-}
-
-/// The lifecycle state of a simulated pod.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum PodLife {
-    /// Recorded but not yet executed.
-    Launching,
-    /// The pod's processes are running.
-    Running { since: u64 },
-    /// No process of the pod is left.
-    Ended(PodEnd),
 }
 
 #[derive(Clone, Copy, Debug)]

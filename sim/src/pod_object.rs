@@ -11,7 +11,7 @@ use muster_member_machine::Observation;
 use serde_json::{Value, json};
 
 use super::clock::HostClock;
-use super::pod::PodLife;
+use crate::pod_life::PodLife;
 
 /// The object of one pod.
 #[derive(Clone, Debug)]

@@ -7,31 +7,26 @@
 //! Import and admission are the product's own code. The correct values are kept beside the files for the checks.
 
 use std::collections::BTreeMap;
-use std::fmt::{self, Display, Formatter};
-use std::sync::Arc;
+use std::fmt;
+use std::fmt::{Display, Formatter};
 
 use muster_kubeapi::kinds::{StoredKind, admit, render};
 use muster_kubeapi::prices::{ImportOptions, PriceFile, import};
 use muster_model::{
-    Command, DocumentHash, DurationMs, GpuModel, JobSpec, Key, Location, MicroUsd, Object, Precondition,
-    Principal, PutMode, Status, TimeMs, Uid, kinds,
+    Command, DocumentHash, DurationMs, GpuModel, Key, Location, MicroUsd, Object, Precondition, Principal,
+    PutMode, TimeMs, Uid, kinds,
 };
-use muster_placement::{Basis, View, explain};
 use serde_json::{Value, json};
 
-use super::ask::Ask;
-use super::clock::EPOCH_MS;
 use super::random::Random;
-use super::workload::job_spec;
-use super::world::World;
-use crate::invariants::{OfferedPrice, OfferedPrices, check_said};
+use crate::invariants::{OfferedPrice, OfferedPrices};
 
 /// Figures older than this are stale.
 const MAX_AGE_MS: u64 = 60_000;
 /// GPUs of a machine in the cloud's list.
 const MACHINE_GPUS: i64 = 8;
 /// The location and initial hourly price of the members' own GPUs.
-const OWN: Slot = ("onprem", "berlin", "A100", 1_400_000);
+pub(super) const OWN: Slot = ("onprem", "berlin", "A100", 1_400_000);
 /// Locations and initial prices for a cloud that lists prices per machine.
 const MACHINES: [(&str, Slot); 2] = [
     ("p4d.24xlarge", ("aws", "us-east-1", "NVIDIA-A100-SXM4-40GB", 4_096_000)),
@@ -66,9 +61,9 @@ pub enum Trouble {
 }
 
 pub struct PriceFeed {
-    random: Random,
+    pub(super) random: Random,
     /// Hourly GPU prices by slot: `OWN`, `MACHINES`, then `OTHER`.
-    prices: Vec<i64>,
+    pub(super) prices: Vec<i64>,
     troubles: BTreeMap<usize, Trouble>,
 }
 
@@ -122,7 +117,11 @@ impl PriceFeed {
 
     /// Returns the published files and their correct values; `None` if there is no file. Only the latest active fault
     /// applies.
-    fn publish(&mut self, at: TimeMs, submit: DocumentHash) -> Option<(PublishedPrices, OfferedPrices)> {
+    pub(super) fn publish(
+        &mut self,
+        at: TimeMs,
+        submit: DocumentHash,
+    ) -> Option<(PublishedPrices, OfferedPrices)> {
         let trouble = self.troubles.values().next_back().copied();
         if trouble == Some(Trouble::Silent) {
             return None;
@@ -210,67 +209,11 @@ fn header(columns: &str, currency: &str) -> String {
 }
 
 /// Times in files have whole seconds.
-fn whole_seconds(ms: u64) -> TimeMs {
+pub(super) fn whole_seconds(ms: u64) -> TimeMs {
     TimeMs(ms / 1_000 * 1_000)
 }
 
-impl World {
-    /// Returns the time `ms_ago` by the publisher's clock.
-    pub(super) fn feed_time(&self, ms_ago: u64) -> TimeMs {
-        whole_seconds((EPOCH_MS + self.now).saturating_sub(ms_ago))
-    }
-
-    /// Returns the next import, after checking that plans report the quality of the current prices.
-    pub(super) fn next_import(&mut self) -> Option<Ask> {
-        self.look_at_prices();
-        self.next_serial += 1;
-        let (at, submit) = (TimeMs(EPOCH_MS + self.now), DocumentHash(u128::from(self.next_serial)));
-        let (published, offered) = self.feed.publish(at, submit)?;
-        self.checks.prices.offered(submit, offered);
-        Some(Ask::Prices(Arc::new(published)))
-    }
-
-    /// Builds the command that imports these prices into the current book.
-    pub(super) fn import(&mut self, prices: &PublishedPrices, book: Option<&Object>) -> Option<Command> {
-        let made = import_command(prices, book, || {
-            Uid(u128::from(self.random.bits()) << 64 | u128::from(self.random.bits()))
-        });
-        match made {
-            Ok(command) => Some(command),
-            Err(why) => {
-                self.checks.fail("S22", format!("an import came to nothing: {why}"));
-                None
-            }
-        }
-    }
-
-    /// Plans a job and compares the reported price with the book.
-    fn look_at_prices(&mut self) {
-        let Some(state) = self.newest_state() else { return };
-        let Some(Status::PriceBook(book)) = state.get(&book_key()).map(|book| &book.status) else { return };
-        let known = state.list(&book_key().kind, None, None);
-        let known = known.chain(state.list(&Key::cluster("").kind, None, None));
-        let view = View::new(known, state.revision());
-        let now = TimeMs(EPOCH_MS + self.now);
-        let mut random = Random::new(self.seed, 21);
-        let spec: Arc<JobSpec> = Arc::new(job_spec(&mut random, self.scenario));
-        let report = explain(&view, &Key::job("default", "asked"), &spec, now);
-        let own = Location::region(OWN.0, OWN.1);
-        let quotes = report.clusters.iter().filter_map(|cluster| cluster.quote.as_ref());
-        let said = quotes.flat_map(|quote| &quote.lines).filter_map(|line| match &line.basis {
-            Basis::Compute { price, place, .. } if *place == own => Some((*price, line.basis.text(now))),
-            _ => None,
-        });
-        let said: Vec<(MicroUsd, String)> = said.collect();
-        let figure = book.compute.iter().find(|price| price.place == own).cloned();
-        let max_age = book.max_age();
-        if let Some(figure) = figure {
-            check_said(&figure, max_age, &said, now, &mut self.checks.found);
-        }
-    }
-}
-
-fn import_command(
+pub(super) fn import_command(
     prices: &PublishedPrices,
     book: Option<&Object>,
     uid: impl FnOnce() -> Uid,
@@ -305,6 +248,7 @@ fn import_command(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::clock::EPOCH_MS;
 
     #[test]
     fn each_trouble_shows_in_what_is_published() {

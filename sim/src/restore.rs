@@ -7,10 +7,10 @@ use muster_core::State;
 use muster_model::Object;
 use muster_model::snapshot::Header;
 
-use super::event::REPLICAS;
-use super::hub_machine::write_state;
 use super::replica::{Replica, replica_id};
 use super::world::World;
+use crate::snapshot::write_state;
+use crate::topology::REPLICAS;
 
 /// Downtime after which no messages of the lost hub remain. A restored hub is another raft group and would ignore them.
 const FORGOTTEN_MS: u64 = 20_000;

@@ -9,8 +9,7 @@ use muster_proto::log;
 
 use super::client::{FIRST_MS, FOUNDER, IMPORTER};
 use super::counts::Counts;
-use super::event::{Event, MEMBERS, REPLICAS};
-use super::hub_machine::{empty_state, read_state, write_state};
+use super::event::Event;
 use super::pools::pool;
 use super::schedule::{Fault, SAFETY_MS, Scenario, WHOLE_MS};
 use super::trace::Show;
@@ -20,6 +19,9 @@ use crate::invariants::{
     CHAOS_MS, LEADER_MS, LEVEL_MS, MAX_TERMS_AFTER_HEALING, Replay, SERVICE_MS, Violation, check_replay,
     unfinished_jobs, unready_members,
 };
+use crate::scenario::{Script, stages_of};
+use crate::snapshot::{empty_state, read_state, write_state};
+use crate::topology::{MEMBERS, REPLICAS};
 
 /// Between the last stage of a story and the liveness phase.
 const AFTER_STORY_MS: u64 = 3_000;
@@ -65,6 +67,8 @@ pub struct RunReport {
 pub fn run(spec: &RunSpec) -> RunReport {
     let plan = spec.plan.clone().unwrap_or_else(|| spec.scenario.plan(spec.seed));
     let mut world = World::new(spec.seed, spec.scenario, plan, spec.show);
+    world.script =
+        spec.scenario.story().map(|story| Box::new(Script::new(story, stages_of(story), spec.seed)));
     let ended = catch_unwind(AssertUnwindSafe(|| world.play(spec.until)));
     let panic = ended.err().map(|panic| {
         let seen = panic_text(&*panic);

@@ -2,7 +2,6 @@
 //! faults.
 
 pub use super::fault::{FaultKind, Theme};
-use super::plan_file::FOLDERS_APART_MS;
 use super::random::Random;
 use super::scenario::Story;
 
@@ -14,6 +13,10 @@ pub const WHOLE_MS: u64 = 600_000;
 const FIRST_MS: u64 = 6_000;
 /// Minimum time between the last fault's start and the end of the safety phase.
 const LAST_MS: u64 = 3_000;
+
+/// Minimum gap between two faults that take a replica's folder. The first replica has recovered by then, if the others
+/// run.
+pub(super) const FOLDERS_APART_MS: u64 = 10_000;
 
 /// One `mixed` seed in this many has a burst pool.
 const MIXED_WITH_POOLS: u64 = 7;

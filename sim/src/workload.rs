@@ -12,10 +12,9 @@ use muster_proto::log::FEATURE_LEVEL;
 
 use super::clock::EPOCH_MS;
 use super::commands::put;
-use super::event::MEMBERS;
-use super::member::MEMBER_NAMES;
 use super::random::Random;
 use super::schedule::Scenario;
+use crate::topology::{MEMBER_NAMES, MEMBERS};
 
 /// The sites of the members, in order.
 pub const SITES: [&str; MEMBERS] = ["berlin", "oslo"];

@@ -18,27 +18,25 @@ use super::chaos::Chaos;
 use super::client::{CHAOS, Client, Request, TryId};
 use super::clock::{DRIFT_PPM, HostClock};
 use super::counts::Counts;
-use super::event::{ALL_HOSTS, Event, Life, POOL_SLOTS, Part, Queue, REPLICAS, SPARE, member_host};
+use super::event::{Event, Part, Queue};
 use super::fault::Undo;
 use super::hub_machine::Step;
-use super::leader_task::CommandText;
 use super::member::Member;
 use super::network::Network;
 use super::once::{Made, Once};
-use super::pools::{PoolEvent, Pools};
+use super::pools::Pools;
 use super::price_feed::PriceFeed;
 use super::random::Random;
-use super::replica::{REPLICA_NAMES, Replica};
+use super::replica::Replica;
 use super::scenario::{Script, Sign};
 use super::schedule::{Fault, Scenario};
 use super::stream::Stream;
 use super::trace::{Show, Trace};
 use super::watcher::{WATCHED, Watcher};
+use crate::commands::CommandText;
+use crate::event::PoolEvent;
 use crate::invariants::{AppliedEntry, Checks, job_change, moves_attempts};
-
-/// Host names for the trace.
-pub const HOST_NAMES: [&str; ALL_HOSTS] =
-    ["hub-1", "hub-2", "hub-3", "member-a", "member-b", "clone", "burst-a", "burst-b", "burst-c"];
+use crate::topology::{Life, POOL_SLOTS, REPLICA_NAMES, REPLICAS, SPARE, member_host};
 
 /// The complete state of one simulation.
 pub struct World {
@@ -160,7 +158,7 @@ impl World {
             trace: Trace::new(show),
             checks: Checks::default(),
             counts: Counts::default(),
-            script: scenario.story().map(|story| Box::new(Script::new(story, seed))),
+            script: None,
             random,
         }
     }

@@ -5,9 +5,11 @@ use std::sync::Arc;
 use muster_chaos_inject::{Action, FaultRecord, HostMachine, Input, is_held};
 use muster_model::{FaultKind, FaultOrder};
 
-use super::{Guard, target_of};
-use crate::event::{Event, HOSTS, REPLICAS};
-use crate::world::{HOST_NAMES, World};
+use super::Guard;
+use super::target_of;
+use crate::event::Event;
+use crate::topology::{HOST_NAMES, HOSTS, REPLICAS};
+use crate::world::World;
 
 /// Interval between a fault host's clock checks, as in the product.
 pub(super) const LOOK_MS: u64 = 50;

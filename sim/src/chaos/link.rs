@@ -10,50 +10,17 @@ use muster_chaos_inject::{Input, LinkError, ReportReply};
 use muster_consensus::{Input as RaftInput, Outcome};
 use muster_model::{Answer, Command, FaultNews, FaultOrder, Key, ReportFault, Uid};
 
+use super::message::{FaultAnswer, FaultQuestion};
 use super::target_of;
-use crate::event::{Event, Life, REPLICAS};
-use crate::member::MEMBER_NAMES;
+use crate::event::Event;
 use crate::replica::Waiter;
+use crate::topology::{MEMBER_NAMES, REPLICAS};
 use crate::world::World;
 
 /// How long an answer to a report may take.
 const PATIENCE_MS: u64 = 4_000;
 /// Maximum number of times a report is forwarded to the presumed leader.
 const HOPS: u32 = 3;
-
-/// A fault host's request in flight.
-#[derive(Clone, Debug)]
-pub struct FaultQuestion {
-    host: usize,
-    life: Life,
-    number: u64,
-    report: Option<ReportFault>,
-    by_guard: bool,
-    hops: u32,
-}
-
-/// A response to a fault host in flight.
-#[derive(Clone, Debug)]
-pub struct FaultAnswer {
-    host: usize,
-    life: Life,
-    number: u64,
-    by_guard: bool,
-    reply: Result<Option<ReportReply>, LinkError>,
-    orders: Vec<FaultOrder>,
-}
-
-impl FaultAnswer {
-    /// Returns the receiving host.
-    pub fn host(&self) -> usize {
-        self.host
-    }
-
-    /// Whether the answer is for a guard, which receives messages while its target process is paused.
-    pub fn is_for_guard(&self) -> bool {
-        self.by_guard
-    }
-}
 
 impl World {
     pub(super) fn report_fault(&mut self, host: usize, id: Arc<str>, uid: Uid, news: FaultNews) {

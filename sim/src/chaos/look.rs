@@ -8,8 +8,9 @@ use muster_chaos_inject::{FaultRecord, Input, is_due};
 use super::host::LOOK_MS;
 use super::{FaultHost, Guard};
 use crate::clock::EPOCH_MS;
-use crate::event::{Event, REPLICAS};
+use crate::event::Event;
 use crate::invariants::Overdue;
+use crate::topology::REPLICAS;
 use crate::world::World;
 
 /// Interval between the clock checks of a process that is held down at startup.

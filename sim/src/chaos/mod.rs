@@ -12,6 +12,7 @@
 mod host;
 mod link;
 mod look;
+mod message;
 mod operator;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,12 +21,10 @@ use std::sync::Arc;
 use muster_chaos_inject::{FaultRecord, HostMachine, Moment};
 use muster_model::{FaultNews, FaultTarget, MemberName, TimeMs};
 
-use super::event::{ALL_HOSTS, HOSTS, Life, REPLICAS};
-use super::member::MEMBER_NAMES;
-use super::replica::REPLICA_NAMES;
 use super::world::World;
+use crate::topology::{ALL_HOSTS, HOSTS, Life, MEMBER_NAMES, REPLICA_NAMES, REPLICAS};
 
-pub use link::{FaultAnswer, FaultQuestion};
+pub use self::message::{FaultAnswer, FaultQuestion};
 pub use operator::{abort, game_day, random_day, start_fault};
 
 /// The simulated state of the chaos feature.

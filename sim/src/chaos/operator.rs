@@ -17,10 +17,10 @@ use super::replica_names;
 use crate::ask::Ask;
 use crate::client::{CHAOS, TryId};
 use crate::commands::put;
-use crate::event::HOSTS;
 use crate::random::Random;
 use crate::replica::Waiter;
 use crate::stream::Down;
+use crate::topology::HOSTS;
 use crate::world::World;
 
 /// Probes that the leader evaluates itself.

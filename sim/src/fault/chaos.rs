@@ -6,8 +6,8 @@ use super::Undo;
 use super::target::Target;
 use crate::ask::Ask;
 use crate::chaos::{game_day, random_day, start_fault, target_of};
-use crate::event::{HOSTS, REPLICAS, member_host};
 use crate::schedule::{Fault, FaultKind};
+use crate::topology::{HOSTS, REPLICAS, member_host};
 use crate::workload::SITES;
 use crate::world::World;
 

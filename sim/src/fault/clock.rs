@@ -3,8 +3,8 @@
 use super::Undo;
 use super::target::Target;
 use crate::clock::DRIFT_PPM;
-use crate::event::{HOSTS, REPLICAS, member_host};
 use crate::schedule::{Fault, FaultKind};
+use crate::topology::{HOSTS, REPLICAS, member_host};
 use crate::world::World;
 
 impl World {

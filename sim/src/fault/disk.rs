@@ -4,8 +4,7 @@ use muster_consensus::log_store::{DiskFault, MemoryDisk};
 
 use super::Undo;
 use super::target::Target;
-use crate::operator::Care;
-use crate::replica::Replica;
+use crate::replica::{Care, Replica};
 use crate::schedule::{Fault, FaultKind};
 use crate::world::World;
 

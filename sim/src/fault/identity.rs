@@ -2,9 +2,10 @@
 
 use super::Undo;
 use super::target::Target;
-use crate::event::{Event, SPARE, member_host};
+use crate::event::Event;
 use crate::member::Member;
 use crate::schedule::{Fault, FaultKind};
+use crate::topology::{SPARE, member_host};
 use crate::workload::revoke;
 use crate::world::World;
 

@@ -6,8 +6,9 @@ use super::Undo;
 use super::network::around;
 use super::target::Target;
 use crate::client::FOUNDER;
-use crate::event::{Event, Life, member_host};
+use crate::event::Event;
 use crate::schedule::{Fault, FaultKind};
+use crate::topology::{Life, member_host};
 use crate::workload::declare_lost;
 use crate::world::World;
 

@@ -3,9 +3,9 @@
 use super::Undo;
 use super::target::Target;
 use crate::event::Event;
-use crate::event::{ALL_HOSTS, HOSTS, REPLICAS, member_host};
 use crate::network::NetworkConditions;
 use crate::schedule::{Fault, FaultKind};
+use crate::topology::{ALL_HOSTS, HOSTS, REPLICAS, member_host};
 use crate::world::World;
 
 impl World {

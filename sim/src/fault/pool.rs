@@ -4,9 +4,9 @@
 use super::Undo;
 use super::network::around;
 use super::target::Target;
-use crate::event::member_host;
 use crate::price_feed::Trouble;
 use crate::schedule::{Fault, FaultKind};
+use crate::topology::member_host;
 use crate::world::World;
 
 impl World {

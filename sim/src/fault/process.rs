@@ -5,9 +5,10 @@ use muster_consensus::Input as RaftInput;
 use super::Undo;
 use super::network::both;
 use super::target::Target;
-use crate::event::{Event, REPLICAS, member_host};
+use crate::event::Event;
 use crate::schedule::{Fault, FaultKind};
-use crate::world::{HOST_NAMES, Pause, World};
+use crate::topology::{HOST_NAMES, REPLICAS, member_host};
+use crate::world::{Pause, World};
 
 impl World {
     pub(super) fn hurt_process(&mut self, fault: &Fault, mut target: Target) -> Option<Undo> {

@@ -1,8 +1,8 @@
 //! Fault targets. Each fault has its own random stream, so removing one from the plan does not change the others'
 //! targets.
 
-use crate::event::{MEMBERS, REPLICAS};
 use crate::random::Random;
+use crate::topology::{MEMBERS, REPLICAS};
 use crate::world::World;
 
 /// The candidate targets of a fault.

@@ -4,7 +4,8 @@ use muster_consensus::Input as RaftInput;
 use muster_member_machine::PodId;
 
 use super::network::around;
-use crate::event::{Event, MEMBERS, REPLICAS};
+use crate::event::Event;
+use crate::topology::{MEMBERS, REPLICAS};
 use crate::workload::drain;
 use crate::world::World;
 

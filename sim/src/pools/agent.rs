@@ -2,10 +2,11 @@
 
 use muster_model::{Answer, Command, Document, IntentId, Join, Key, MemberName, Readiness, TimeMs, Uid};
 
-use super::{Caller, PoolEvent};
-use crate::event::{Event, member_host};
+use super::Caller;
+use crate::event::{Event, PoolEvent};
 use crate::fault::FaultKind;
-use crate::member::{Certificate, MEMBER_NAMES};
+use crate::member::Certificate;
+use crate::topology::{MEMBER_NAMES, member_host};
 use crate::world::World;
 
 /// Interval between join attempts; `TRIES` limits their number.

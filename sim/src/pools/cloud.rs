@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use muster_model::{BurstPoolSpec, DocumentHash, IntentId, Key, MemberName};
 
+use super::Pools;
 use super::run::Part;
-use super::{PoolEvent, Pools};
-use crate::event::{Event, POOL_SLOTS, member_host};
+use crate::event::{Event, PoolEvent};
 use crate::fault::FaultKind;
 use crate::invariants::{PoolMachine, check_machine_made, check_machine_removed};
-use crate::member::{MEMBER_NAMES, Member};
+use crate::member::Member;
+use crate::topology::{MEMBER_NAMES, POOL_SLOTS, member_host};
 use crate::world::World;
 
 /// How long a machine takes until its agent runs.

@@ -22,14 +22,14 @@ mod state;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use muster_model::{DocumentHash, IntentId};
-
-use super::event::{Life, REPLICAS};
-use super::fault::FaultKind;
-use super::random::Random;
 use cloud::Machine;
 use edge::Edge;
+use muster_model::{DocumentHash, IntentId};
 use run::Run;
+
+use super::fault::FaultKind;
+use super::random::Random;
+use crate::topology::{Life, REPLICAS};
 
 pub(crate) use founding::{for_the_pool, pool, pool_key};
 pub(crate) use run::Part as RunPart;
@@ -63,21 +63,6 @@ enum Caller {
     Edge(usize),
     Run(u64),
     Machine(IntentId),
-}
-
-/// A scheduled burst pool event.
-#[derive(Clone, Copy, Debug)]
-pub enum PoolEvent {
-    /// A replica does the next part of a run: it starts a process, or asks the hub.
-    Begin { replica: usize, run: u64 },
-    /// A process of a run is done.
-    Done { replica: usize, run: u64 },
-    /// The cloud creates a machine for a run that was killed.
-    MadeLate { run: u64 },
-    /// The agent of a new machine asks to join.
-    Join { slot: usize, tag: IntentId, tries: u32 },
-    /// An operator checks whether jobs are waiting for a machine that is gone.
-    LookAfter { tag: IntentId },
 }
 
 impl Pools {

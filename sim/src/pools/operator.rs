@@ -3,7 +3,7 @@
 use muster_core::State;
 use muster_model::{BurstCommand, Command, Event, IntentId, Principal};
 
-use super::PoolEvent;
+use crate::event::PoolEvent;
 use crate::fault::FaultKind;
 use crate::invariants::{check_no_strays, check_pool_books};
 use crate::random::Random;

@@ -10,11 +10,11 @@ use muster_model::{
 };
 
 use super::edge::delete;
-use super::{Caller, PoolEvent, Reign};
+use super::{Caller, Reign};
 use crate::commands::put;
-use crate::event::Event;
+use crate::event::{Event, PoolEvent};
 use crate::fault::FaultKind;
-use crate::replica::REPLICA_NAMES;
+use crate::topology::REPLICA_NAMES;
 use crate::world::World;
 
 /// How long a join token is good beyond the time in which a member has to join.

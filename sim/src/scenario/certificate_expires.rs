@@ -7,7 +7,7 @@ use super::script::{Memory, Stage};
 use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
 use super::thaw_before_timer::runs;
-use crate::event::REPLICAS;
+use crate::topology::REPLICAS;
 use crate::world::World;
 
 const FENCE_AFTER_MS: u64 = 14_000;

@@ -8,7 +8,7 @@ use super::script::{Memory, Stage};
 use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
 use super::thaw_before_timer::runs;
-use crate::event::SPARE;
+use crate::topology::SPARE;
 use crate::world::World;
 
 pub(super) const STAGES: &[Stage] = &[

@@ -7,7 +7,7 @@ use super::script::{Memory, Stage};
 use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
 use super::thaw_before_timer::runs;
-use crate::event::member_host;
+use crate::topology::member_host;
 use crate::world::World;
 
 pub(super) const STAGES: &[Stage] = &[

@@ -7,8 +7,8 @@ use super::script::{Memory, Stage};
 use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
 use super::thaw_before_timer::{freeze, over, thaw};
-use crate::event::member_host;
 use crate::pod::Nature;
+use crate::topology::member_host;
 use crate::world::World;
 
 pub(super) const STAGES: &[Stage] = &[

@@ -6,9 +6,9 @@ use muster_model::PartitionPolicy;
 use super::script::{Memory, Stage};
 use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
-use crate::event::POOL_SLOTS;
 use crate::fault::around;
 use crate::pools::{RunPart, for_the_pool};
+use crate::topology::POOL_SLOTS;
 use crate::world::World;
 
 pub(super) const STAGES: &[Stage] = &[

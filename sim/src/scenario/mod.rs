@@ -24,6 +24,7 @@ mod revoked_member;
 mod script;
 mod sign;
 mod stage_actions;
+mod stages;
 mod story;
 mod thaw_before_timer;
 mod thousand_changes;
@@ -32,4 +33,5 @@ mod wiped_folder;
 
 pub(super) use script::Script;
 pub(super) use sign::Sign;
+pub(super) use stages::stages_of;
 pub use story::Story;

@@ -5,10 +5,10 @@ use muster_model::{Epoch, Key};
 
 use super::sign::Sign;
 use super::story::Story;
-use crate::event::MEMBERS;
 use crate::pod::Nature;
 use crate::random::Random;
 use crate::restore::Backup;
+use crate::topology::MEMBERS;
 use crate::world::World;
 
 /// One stage of a history: a condition with a time limit.
@@ -47,6 +47,7 @@ pub struct Memory {
 /// The script of one run.
 pub struct Script {
     story: Story,
+    stages: &'static [Stage],
     stage: usize,
     since: u64,
     memory: Option<Memory>,
@@ -61,7 +62,7 @@ pub struct Script {
 
 impl Script {
     /// The story of this seed.
-    pub(crate) fn new(story: Story, seed: u64) -> Script {
+    pub(crate) fn new(story: Story, stages: &'static [Stage], seed: u64) -> Script {
         let mut random = Random::new(seed, 40);
         let memory = Memory {
             variant: random.below(4),
@@ -80,6 +81,7 @@ impl Script {
         };
         Script {
             story,
+            stages,
             stage: 0,
             since: 0,
             memory: Some(memory),
@@ -92,7 +94,7 @@ impl Script {
 
     /// Whether all stages were passed.
     pub(crate) fn is_over(&self) -> bool {
-        self.stage >= self.story.stages().len()
+        self.stage >= self.stages.len()
     }
 
     /// Returns the scripted behaviour for the pod's job name; `None` leaves it random.
@@ -149,7 +151,7 @@ impl World {
 
     fn take_sign(&mut self, sign: &Sign) {
         let Some(script) = &mut self.script else { return };
-        let Some(stage) = script.story.stages().get(script.stage) else { return };
+        let Some(stage) = script.stages.get(script.stage) else { return };
         let (story, number, since) = (script.story, script.stage, script.since);
         // Stages may record signs and set pod behaviour, so only the memory is taken out of the script.
         let Some(mut memory) = script.memory.take() else { return };
@@ -162,7 +164,7 @@ impl World {
             script.since = now;
             let text = format_args!("{} stage {}: {}", story.name(), number + 1, stage.name);
             self.trace.line(now, "story", "reaches", text);
-            if number + 1 == story.stages().len() {
+            if script.is_over() {
                 *self.counts.stories.entry(story.name()).or_default() += 1;
             }
         } else if now > since + stage.within_ms {

@@ -11,10 +11,11 @@ use muster_model::{
 
 use crate::client::FOUNDER;
 use crate::commands::put;
-use crate::event::{Event, MEMBERS, REPLICAS, member_host};
+use crate::event::Event;
 use crate::fault::around;
 use crate::invariants::unready_members;
 use crate::pod::Nature;
+use crate::topology::{MEMBERS, REPLICAS, member_host};
 use crate::world::World;
 
 /// A pod that runs for `runs_ms` and ignores SIGTERM.

@@ -6,7 +6,7 @@ use muster_model::PartitionPolicy;
 use super::script::{Memory, Stage};
 use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
-use crate::event::member_host;
+use crate::topology::member_host;
 use crate::world::World;
 
 const FENCE_AFTER_MS: u64 = 14_000;

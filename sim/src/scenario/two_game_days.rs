@@ -14,9 +14,7 @@ use super::sign::Sign;
 use crate::ask::Ask;
 use crate::chaos::{abort, game_day};
 use crate::client::CHAOS;
-use crate::event::member_host;
-use crate::member::MEMBER_NAMES;
-use crate::replica::REPLICA_NAMES;
+use crate::topology::{MEMBER_NAMES, REPLICA_NAMES, member_host};
 use crate::world::World;
 
 const FIRST: &str = "first";
