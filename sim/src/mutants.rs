@@ -3,8 +3,9 @@
 //! A bug that is not caught, or is caught by another check than the one that names it, fails `cargo xtask sim --mutants`: then
 //! either the check or the scenario is too weak.
 
-use super::scenario::Story;
-use super::schedule::Scenario;
+use Scenario::{BufferedStart, BurstPools, LeaderChurn, Mixed, ThawedAgent};
+
+use crate::plan::{Scenario, Story};
 
 /// Number of seeds within which each mutant must be caught.
 pub const MUTANT_SEEDS: u64 = 500;
@@ -27,8 +28,6 @@ const fn mutant(name: &'static str, scenario: Scenario, promise: &'static str) -
 const fn story(name: &'static str, story: Story, promise: &'static str) -> Mutant {
     mutant(name, Scenario::Story(story), promise)
 }
-
-use Scenario::{BufferedStart, BurstPools, LeaderChurn, Mixed, ThawedAgent};
 
 /// All mutants that the simulator must catch.
 pub const MUTANTS: &[Mutant] = &[

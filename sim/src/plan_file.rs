@@ -5,10 +5,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::run::RunSpec;
-use super::schedule::{Fault, FaultKind, SAFETY_MS, Scenario};
-use super::trace::Show;
-use crate::schedule::FOLDERS_APART_MS;
+use crate::base::Show;
+use crate::plan::{FOLDERS_APART_MS, Fault, FaultKind, SAFETY_MS, Scenario};
+use crate::run::RunSpec;
 
 /// Version of the format and the simulator. Raise it when older plans would change their meaning.
 pub const PLAN_VERSION: u32 = 6;

@@ -7,21 +7,18 @@ use muster_core::State;
 use muster_leader::Config;
 use muster_proto::log;
 
-use super::client::{FIRST_MS, FOUNDER, IMPORTER};
-use super::counts::Counts;
-use super::event::Event;
-use super::pools::pool;
-use super::schedule::{Fault, SAFETY_MS, Scenario, WHOLE_MS};
-use super::trace::Show;
-use super::workload::{declare_lost, founding, probe};
-use super::world::World;
+use crate::base::{MEMBERS, REPLICAS, Show};
+use crate::clients::{FIRST_MS, FOUNDER, IMPORTER, declare_lost, founding, probe};
 use crate::invariants::{
     CHAOS_MS, LEADER_MS, LEVEL_MS, MAX_TERMS_AFTER_HEALING, Replay, SERVICE_MS, Violation, check_replay,
     unfinished_jobs, unready_members,
 };
-use crate::scenario::{Script, stages_of};
-use crate::snapshot::{empty_state, read_state, write_state};
-use crate::topology::{MEMBERS, REPLICAS};
+use crate::plan::{Fault, SAFETY_MS, Scenario, WHOLE_MS};
+use crate::replicas::{empty_state, read_state, write_state};
+use crate::report::Counts;
+use crate::scenario::stages_of;
+use crate::world::pools::pool;
+use crate::world::{Event, Script, World};
 
 /// Between the last stage of a story and the liveness phase.
 const AFTER_STORY_MS: u64 = 3_000;

@@ -1,6 +1,6 @@
 //! The only source of randomness: xoshiro256**, seeded by SplitMix64 (Blackman and Vigna, public domain).
 
-use crate::splitmix::SplitMix64;
+use super::splitmix::SplitMix64;
 
 /// A stream of numbers that a seed decides.
 #[derive(Clone, Debug)]

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use muster_model::{Command, DocumentHash, JobSpec, Key, Revision, Uid};
 
+use super::commands::CommandText;
 use super::price_feed::PublishedPrices;
-use crate::commands::CommandText;
 
 /// An operation that a client requests.
 #[derive(Clone, Debug)]
@@ -28,7 +28,7 @@ pub enum Ask {
 
 impl Ask {
     /// Returns the job that the operation targets.
-    pub(super) fn key(&self) -> Option<&Key> {
+    pub(crate) fn key(&self) -> Option<&Key> {
         match self {
             Ask::Create { key, .. } | Ask::Suspend { key, .. } | Ask::Delete { key, .. } => Some(key),
             Ask::Read { key, .. } => Some(key),

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use muster_model::{Command, Key, Object, Rejection, Revision, Uid};
 
 use super::ask::Ask;
-use super::random::Random;
+use crate::base::Random;
 
 /// Clients that work on jobs.
 pub const CLIENTS: usize = 6;
@@ -31,28 +31,28 @@ pub const FIRST_MS: u64 = 4_000;
 /// One try of one op.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TryId {
-    pub(super) client: usize,
-    pub(super) op: u64,
-    pub(super) number: u32,
+    pub(crate) client: usize,
+    pub(crate) op: u64,
+    pub(crate) number: u32,
 }
 
 /// A request on its way.
 #[derive(Clone, Debug)]
 pub struct Request {
-    pub(super) id: TryId,
-    pub(super) ask: Ask,
+    pub(crate) id: TryId,
+    pub(crate) ask: Ask,
 }
 
 /// An answer on its way.
 #[derive(Clone, Debug)]
 pub struct Response {
-    pub(super) id: TryId,
-    pub(super) reply: Reply,
+    pub(crate) id: TryId,
+    pub(crate) reply: Reply,
 }
 
 /// The result that a client receives.
 #[derive(Clone, Debug)]
-pub(super) enum Reply {
+pub(crate) enum Reply {
     Stored(Arc<Object>),
     /// No object of that name exists.
     Gone,
@@ -67,44 +67,44 @@ pub(super) enum Reply {
 }
 
 pub struct Client {
-    pub(super) random: Random,
-    pub(super) turn: u64,
-    pub(super) op: Option<Op>,
-    pub(super) next_op: u64,
+    pub(crate) random: Random,
+    pub(crate) turn: u64,
+    pub(crate) op: Option<Op>,
+    pub(crate) next_op: u64,
     /// When the next op is due. Demand continues while the hub is down, so overdue ops follow in quick succession.
-    pub(super) next_at: u64,
-    pub(super) jobs: BTreeMap<Key, OwnJob>,
-    pub(super) known: Revision,
-    pub(super) leader: usize,
+    pub(crate) next_at: u64,
+    pub(crate) jobs: BTreeMap<Key, OwnJob>,
+    pub(crate) known: Revision,
+    pub(crate) leader: usize,
     /// Whether the next try goes to `leader`. After an unanswered try it goes to a random replica.
-    pub(super) knows_whom: bool,
-    pub(super) founding: Vec<Command>,
+    pub(crate) knows_whom: bool,
+    pub(crate) founding: Vec<Command>,
     /// Queued chaos requests.
-    pub(super) asks: VecDeque<Ask>,
+    pub(crate) asks: VecDeque<Ask>,
 }
 
 /// An op under way.
 #[derive(Debug)]
-pub(super) struct Op {
-    pub(super) number: u64,
-    pub(super) ask: Ask,
-    pub(super) tries: u32,
-    pub(super) resolved: u32,
+pub(crate) struct Op {
+    pub(crate) number: u64,
+    pub(crate) ask: Ask,
+    pub(crate) tries: u32,
+    pub(crate) resolved: u32,
     /// For each try, the oldest revision of the object that it may observe.
-    pub(super) floors: Vec<Revision>,
+    pub(crate) floors: Vec<Revision>,
 }
 
 /// A job as its client knows it.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct OwnJob {
-    pub(super) uid: Option<Uid>,
-    pub(super) suspended: bool,
+pub(crate) struct OwnJob {
+    pub(crate) uid: Option<Uid>,
+    pub(crate) suspended: bool,
     /// An unanswered try may still change the job.
-    pub(super) haunted: bool,
+    pub(crate) haunted: bool,
 }
 
 impl Client {
-    pub(super) fn new(random: Random) -> Client {
+    pub(crate) fn new(random: Random) -> Client {
         Client {
             random,
             turn: 0,
@@ -121,7 +121,7 @@ impl Client {
     }
 
     /// Whether the client has no current or queued op.
-    pub(super) fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.op.is_none() && self.founding.is_empty() && self.asks.is_empty()
     }
 }

@@ -8,7 +8,7 @@ use muster_model::{
 };
 
 /// A command that stores an object.
-pub(super) fn put(key: &Key, mode: PutMode, spec: Spec, submit: Option<DocumentHash>) -> Command {
+pub(crate) fn put(key: &Key, mode: PutMode, spec: Spec, submit: Option<DocumentHash>) -> Command {
     Command::Put(Box::new(Put {
         key: key.clone(),
         mode,
@@ -23,7 +23,7 @@ pub(super) fn put(key: &Key, mode: PutMode, spec: Spec, submit: Option<DocumentH
 }
 
 /// A command that deletes the object with this uid.
-pub(super) fn delete(key: &Key, uid: Uid) -> Command {
+pub(crate) fn delete(key: &Key, uid: Uid) -> Command {
     Command::Delete(Delete {
         key: key.clone(),
         precondition: Precondition { revision: None, uid: Some(uid) },
@@ -34,7 +34,7 @@ pub(super) fn delete(key: &Key, uid: Uid) -> Command {
 }
 
 /// A command that suspends or resumes a job, unless it is finished or being deleted.
-pub(super) fn suspension(object: &Object, suspend: bool) -> Option<Command> {
+pub(crate) fn suspension(object: &Object, suspend: bool) -> Option<Command> {
     let job = object.job()?;
     if object.meta.deletion.is_some() || job.is_finished() {
         return None;

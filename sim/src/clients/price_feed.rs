@@ -18,7 +18,7 @@ use muster_model::{
 };
 use serde_json::{Value, json};
 
-use super::random::Random;
+use crate::base::Random;
 use crate::invariants::{OfferedPrice, OfferedPrices};
 
 /// Figures older than this are stale.
@@ -26,7 +26,7 @@ const MAX_AGE_MS: u64 = 60_000;
 /// GPUs of a machine in the cloud's list.
 const MACHINE_GPUS: i64 = 8;
 /// The location and initial hourly price of the members' own GPUs.
-pub(super) const OWN: Slot = ("onprem", "berlin", "A100", 1_400_000);
+pub(crate) const OWN: Slot = ("onprem", "berlin", "A100", 1_400_000);
 /// Locations and initial prices for a cloud that lists prices per machine.
 const MACHINES: [(&str, Slot); 2] = [
     ("p4d.24xlarge", ("aws", "us-east-1", "NVIDIA-A100-SXM4-40GB", 4_096_000)),
@@ -61,9 +61,9 @@ pub enum Trouble {
 }
 
 pub struct PriceFeed {
-    pub(super) random: Random,
+    pub(crate) random: Random,
     /// Hourly GPU prices by slot: `OWN`, `MACHINES`, then `OTHER`.
-    pub(super) prices: Vec<i64>,
+    pub(crate) prices: Vec<i64>,
     troubles: BTreeMap<usize, Trouble>,
 }
 
@@ -117,7 +117,7 @@ impl PriceFeed {
 
     /// Returns the published files and their correct values; `None` if there is no file. Only the latest active fault
     /// applies.
-    pub(super) fn publish(
+    pub(crate) fn publish(
         &mut self,
         at: TimeMs,
         submit: DocumentHash,
@@ -209,11 +209,11 @@ fn header(columns: &str, currency: &str) -> String {
 }
 
 /// Times in files have whole seconds.
-pub(super) fn whole_seconds(ms: u64) -> TimeMs {
+pub(crate) fn whole_seconds(ms: u64) -> TimeMs {
     TimeMs(ms / 1_000 * 1_000)
 }
 
-pub(super) fn import_command(
+pub(crate) fn import_command(
     prices: &PublishedPrices,
     book: Option<&Object>,
     uid: impl FnOnce() -> Uid,
@@ -248,7 +248,7 @@ pub(super) fn import_command(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock::EPOCH_MS;
+    use crate::base::EPOCH_MS;
 
     #[test]
     fn each_trouble_shows_in_what_is_published() {

@@ -3,22 +3,22 @@
 
 use muster_model::{Kind, Revision, kinds};
 
-use super::random::Random;
+use crate::base::Random;
 use crate::invariants::Cursor;
 
 /// The kind that each watcher watches.
 pub const WATCHED: [&str; 3] = [kinds::JOB, kinds::RUN, "configmaps"];
 
 pub struct Watcher {
-    pub(super) kind: Kind,
-    pub(super) random: Random,
-    pub(super) replica: usize,
+    pub(crate) kind: Kind,
+    pub(crate) random: Random,
+    pub(crate) replica: usize,
     /// The watcher's position; `None` if it must list first.
-    pub(super) at: Option<(Revision, Cursor)>,
+    pub(crate) at: Option<(Revision, Cursor)>,
 }
 
 impl Watcher {
-    pub(super) fn new(number: usize, random: Random) -> Watcher {
+    pub(crate) fn new(number: usize, random: Random) -> Watcher {
         Watcher { kind: Kind::new(WATCHED[number]), random, replica: 0, at: None }
     }
 }

@@ -10,11 +10,9 @@ use muster_model::{
 };
 use muster_proto::log::FEATURE_LEVEL;
 
-use super::clock::EPOCH_MS;
 use super::commands::put;
-use super::random::Random;
-use super::schedule::Scenario;
-use crate::topology::{MEMBER_NAMES, MEMBERS};
+use crate::base::{EPOCH_MS, MEMBER_NAMES, MEMBERS, Random};
+use crate::plan::Scenario;
 
 /// The sites of the members, in order.
 pub const SITES: [&str; MEMBERS] = ["berlin", "oslo"];

@@ -22,7 +22,7 @@ pub struct Hardware {
 
 impl Hardware {
     /// Breaks a GPU. Returns false if the limit of broken GPUs is reached.
-    pub(super) fn break_gpu(&mut self, fault: usize, node: u32, gpu: u32) -> bool {
+    pub(crate) fn break_gpu(&mut self, fault: usize, node: u32, gpu: u32) -> bool {
         let may = self.gpus.len() < MOST_GPUS;
         if may {
             self.gpus.insert(fault, (node, gpu));
@@ -31,7 +31,7 @@ impl Hardware {
     }
 
     /// Removes a Node. Returns false if one is already lost.
-    pub(super) fn lose_node(&mut self, fault: usize, node: u32) -> bool {
+    pub(crate) fn lose_node(&mut self, fault: usize, node: u32) -> bool {
         let may = self.nodes.is_empty();
         if may {
             self.nodes.insert(fault, node);
@@ -40,18 +40,18 @@ impl Hardware {
     }
 
     /// Repairs the hardware that this fault broke.
-    pub(super) fn repair(&mut self, fault: usize) {
+    pub(crate) fn repair(&mut self, fault: usize) {
         self.gpus.remove(&fault);
         self.nodes.remove(&fault);
     }
 
     /// Broken GPUs by Node and number.
-    pub(super) fn failed_gpus(&self) -> BTreeSet<(u32, u32)> {
+    pub(crate) fn failed_gpus(&self) -> BTreeSet<(u32, u32)> {
         self.gpus.values().copied().collect()
     }
 
     /// Returns the Node shapes, with all GPUs of the remaining Nodes.
-    pub(super) fn shapes(&self) -> Vec<NodeShape> {
+    pub(crate) fn shapes(&self) -> Vec<NodeShape> {
         let Some(gone) = self.nodes.values().next() else { return vec![shape(NODES)] };
         (0..NODES).map(|node| if node == *gone { nothing() } else { shape(1) }).collect()
     }

@@ -13,35 +13,35 @@ use muster_member_agent::shim::deadline::{Deadline, Due, FenceGrant};
 use muster_member_machine::{Clock, EndReason, KILL_BUDGET_MS, Observation, PodEnd, PodStart, PodStop};
 use muster_model::TimeMs;
 
-use super::clock::HostClock;
+use super::pod_life::PodLife;
 use super::pod_object::PodObject;
-use crate::pod_life::PodLife;
+use crate::base::HostClock;
 
 /// A pod with its shim.
 #[derive(Debug)]
 pub struct Pod {
-    pub(super) start: PodStart,
-    pub(super) life: PodLife,
+    pub(crate) start: PodStart,
+    pub(crate) life: PodLife,
     /// When its command is executed.
-    pub(super) launch_at: u64,
+    pub(crate) launch_at: u64,
     /// How long it runs if nothing ends it.
-    pub(super) runs_ms: u64,
-    pub(super) fails: bool,
+    pub(crate) runs_ms: u64,
+    pub(crate) fails: bool,
     /// Time to exit after SIGTERM; `None` if the pod ignores it.
-    pub(super) follows_term_ms: Option<u64>,
+    pub(crate) follows_term_ms: Option<u64>,
     /// The fence deadline as tracked by the shim.
     deadline: Option<Deadline>,
     demand: Option<Demand>,
     /// When the fence sent SIGTERM. Final.
     fenced_at: Option<u64>,
     /// The host was suspended, and the shim has not checked the clock since.
-    pub(super) is_unchecked: bool,
+    pub(crate) is_unchecked: bool,
     /// The folder in which an agent would find it is gone.
-    pub(super) is_hidden: bool,
+    pub(crate) is_hidden: bool,
     /// The time of the shim's next check.
-    pub(super) next_look: u64,
+    pub(crate) next_look: u64,
     /// The pod's API object, if it runs on a cluster.
-    pub(super) object: Option<Box<PodObject>>,
+    pub(crate) object: Option<Box<PodObject>>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -66,7 +66,7 @@ pub struct Nature {
 
 impl Pod {
     /// Creates a pod that is recorded but not yet launched.
-    pub(super) fn new(start: PodStart, now: u64, nature: Nature) -> Pod {
+    pub(crate) fn new(start: PodStart, now: u64, nature: Nature) -> Pod {
         Pod {
             life: PodLife::Launching,
             launch_at: now + nature.launch_ms,
@@ -87,17 +87,17 @@ impl Pod {
     }
 
     /// Whether its processes run.
-    pub(super) fn runs(&self) -> bool {
+    pub(crate) fn runs(&self) -> bool {
         matches!(self.life, PodLife::Running { .. })
     }
 
     /// Whether it takes GPUs of this Node.
-    pub(super) fn is_on(&self, node: u32) -> bool {
+    pub(crate) fn is_on(&self, node: u32) -> bool {
         self.start.node == node
     }
 
     /// Returns the pod's state as the backend reports it.
-    pub(super) fn observation(&self, clock: &HostClock) -> Observation {
+    pub(crate) fn observation(&self, clock: &HostClock) -> Observation {
         if let Some(object) = &self.object {
             return object.observation(clock);
         }
@@ -109,7 +109,7 @@ impl Pod {
     }
 
     /// Handles a stop request. A later request can only shorten the grace.
-    pub(super) fn stop(&mut self, now: u64, grace_ms: u64, reason: PodStop) {
+    pub(crate) fn stop(&mut self, now: u64, grace_ms: u64, reason: PodStop) {
         let reason = match reason {
             PodStop::Stopped | PodStop::Moved => EndReason::Stopped,
             PodStop::DeadlineExceeded => EndReason::DeadlineExceeded,
@@ -121,7 +121,7 @@ impl Pod {
     }
 
     /// Renews the deadline, unless fencing has begun or the renewal is older than the current one.
-    pub(super) fn renew(&mut self, base: Clock, now: u64, clock: &HostClock) {
+    pub(crate) fn renew(&mut self, base: Clock, now: u64, clock: &HostClock) {
         let fence_after_ms = fence_after_of(&self.start);
         if let Some(deadline) = self.deadline.as_mut().filter(|_| self.fenced_at.is_none()) {
             // A late renewal is refused.
@@ -130,14 +130,14 @@ impl Pod {
     }
 
     /// Whether it would be launched after its deadline.
-    pub(super) fn is_too_late(&self, now: Clock) -> bool {
+    pub(crate) fn is_too_late(&self, now: Clock) -> bool {
         // A check calls this, so use the promise's definition rather than the shim's.
         let fence_after_ms = fence_after_of(&self.start);
         self.start.fence_base.is_some_and(|base| now.since(base) + KILL_BUDGET_MS >= fence_after_ms)
     }
 
     /// Runs the shim's clock check and returns whether the pod's state changed.
-    pub(super) fn look(&mut self, now: u64, clock: &HostClock) -> bool {
+    pub(crate) fn look(&mut self, now: u64, clock: &HostClock) -> bool {
         self.is_unchecked = false;
         let due =
             self.deadline.as_mut().map_or(Due::Nothing, |deadline| deadline.check(reading(clock.read(now))));
@@ -180,7 +180,7 @@ impl Pod {
     }
 
     /// Ends the pod for `reason`.
-    pub(super) fn end(&mut self, reason: EndReason, since: Option<u64>, now: u64, clock: &HostClock) {
+    pub(crate) fn end(&mut self, reason: EndReason, since: Option<u64>, now: u64, clock: &HostClock) {
         let exit_code = match reason {
             EndReason::Completed => Some(0),
             EndReason::Error => Some(1),
@@ -199,7 +199,7 @@ impl Pod {
     }
 
     /// Ends the pod because its machine lost power.
-    pub(super) fn power_lost(&mut self, now: u64, clock: &HostClock) {
+    pub(crate) fn power_lost(&mut self, now: u64, clock: &HostClock) {
         match self.life {
             PodLife::Launching => self.end(EndReason::NotStarted, None, now, clock),
             PodLife::Running { since } => self.end(EndReason::Lost, Some(since), now, clock),
@@ -208,7 +208,7 @@ impl Pod {
     }
 
     /// When the shim has something to do next, if ever.
-    pub(super) fn next_due(&self, now: u64, clock: &HostClock) -> Option<u64> {
+    pub(crate) fn next_due(&self, now: u64, clock: &HostClock) -> Option<u64> {
         let by_life = match self.life {
             PodLife::Launching => self.launch_at,
             PodLife::Running { since } => since + self.runs_ms,

@@ -10,8 +10,8 @@ use muster_member_agent::backend::kubernetes::observation;
 use muster_member_machine::Observation;
 use serde_json::{Value, json};
 
-use super::clock::HostClock;
-use crate::pod_life::PodLife;
+use super::pod_life::PodLife;
+use crate::base::HostClock;
 
 /// The object of one pod.
 #[derive(Clone, Debug)]
@@ -44,28 +44,28 @@ impl Disruption {
 
 impl PodObject {
     /// Creates the object of a newly bound pod.
-    pub(super) fn new() -> PodObject {
+    pub(crate) fn new() -> PodObject {
         PodObject { told: PodLife::Launching, is_cut: false, deletion: None }
     }
 
     /// Cuts or restores the Node's link to the API server.
-    pub(super) fn cut(&mut self, is_cut: bool) {
+    pub(crate) fn cut(&mut self, is_cut: bool) {
         self.is_cut = is_cut;
     }
 
     /// Marks the pod for deletion on behalf of a controller.
-    pub(super) fn give_up(&mut self, who: Disruption, now: u64) {
+    pub(crate) fn give_up(&mut self, who: Disruption, now: u64) {
         let at = self.deletion.map_or(now, |(_, at)| at);
         self.deletion = Some((who, at));
     }
 
     /// Whether it is to be deleted.
-    pub(super) fn is_deleted(&self) -> bool {
+    pub(crate) fn is_deleted(&self) -> bool {
         self.deletion.is_some()
     }
 
     /// Applies the kubelet's status update. Returns false if the Node is cut off.
-    pub(super) fn tell(&mut self, life: &PodLife) -> bool {
+    pub(crate) fn tell(&mut self, life: &PodLife) -> bool {
         if !self.is_cut {
             self.told = life.clone();
         }
@@ -73,7 +73,7 @@ impl PodObject {
     }
 
     /// Returns the agent's interpretation of the object.
-    pub(super) fn observation(&self, clock: &HostClock) -> Observation {
+    pub(crate) fn observation(&self, clock: &HostClock) -> Observation {
         observation(&self.document(clock)).unwrap_or(Observation::Unknown)
     }
 

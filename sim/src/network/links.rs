@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::random::Random;
-use crate::topology::ALL_HOSTS;
+use crate::base::{ALL_HOSTS, Random};
 
 /// Network degradation caused by a fault.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -10,27 +10,27 @@ use std::collections::VecDeque;
 
 use muster_model::{FaultOrder, TimeMs, ToHub, ToMember};
 
-use super::member::Certificate;
-use crate::topology::Life;
+use crate::base::Life;
+use crate::members::Certificate;
 
 /// A connection between a member and a replica.
 #[derive(Debug)]
 pub struct Stream {
-    pub(super) member: usize,
-    pub(super) replica: usize,
+    pub(crate) member: usize,
+    pub(crate) replica: usize,
     /// The certificate that the member presented.
-    pub(super) certificate: Certificate,
-    pub(super) agent_life: Life,
-    pub(super) hub_life: Life,
-    pub(super) agent: End,
-    pub(super) hub: End,
-    pub(super) up: Pipe<Up>,
-    pub(super) down: Pipe<Down>,
+    pub(crate) certificate: Certificate,
+    pub(crate) agent_life: Life,
+    pub(crate) hub_life: Life,
+    pub(crate) agent: End,
+    pub(crate) hub: End,
+    pub(crate) up: Pipe<Up>,
+    pub(crate) down: Pipe<Down>,
 }
 
 /// One end of a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum End {
+pub(crate) enum End {
     Dialling,
     Open,
     Closed,
@@ -38,8 +38,8 @@ pub(super) enum End {
 
 /// The data in flight in one direction.
 #[derive(Debug)]
-pub(super) struct Pipe<T> {
-    pub(super) queue: VecDeque<(u64, T)>,
+pub(crate) struct Pipe<T> {
+    pub(crate) queue: VecDeque<(u64, T)>,
     is_scheduled: bool,
 }
 
@@ -73,25 +73,25 @@ pub enum Down {
 
 impl Stream {
     /// The certificate that was shown.
-    pub(super) fn certificate(&self) -> Certificate {
+    pub(crate) fn certificate(&self) -> Certificate {
         self.certificate
     }
 }
 
 impl<T> Pipe<T> {
-    pub(super) fn new() -> Pipe<T> {
+    pub(crate) fn new() -> Pipe<T> {
         Pipe { queue: VecDeque::new(), is_scheduled: false }
     }
 
     /// Queues an item. Returns the time for a read, unless one is already scheduled.
-    pub(super) fn write(&mut self, now: u64, delay: u64, item: T) -> Option<u64> {
+    pub(crate) fn write(&mut self, now: u64, delay: u64, item: T) -> Option<u64> {
         let at = self.queue.back().map_or(now + delay, |(last, _)| (*last).max(now + delay));
         self.queue.push_back((at, item));
         (!std::mem::replace(&mut self.is_scheduled, true)).then_some(at)
     }
 
     /// Returns the next item and the time of the next read.
-    pub(super) fn read(&mut self, now: u64) -> (Option<T>, Option<u64>) {
+    pub(crate) fn read(&mut self, now: u64) -> (Option<T>, Option<u64>) {
         let item = self.queue.pop_front().map(|(_, item)| item);
         let next = self.queue.front().map(|(at, _)| (*at).max(now));
         self.is_scheduled = next.is_some();

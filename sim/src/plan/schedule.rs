@@ -1,9 +1,9 @@
 //! The fault schedule. It is generated from the seed before the run, so that a failing run can be retried with fewer
 //! faults.
 
-pub use super::fault::{FaultKind, Theme};
-use super::random::Random;
-use super::scenario::Story;
+use super::fault_kind::FaultKind;
+use super::story::Story;
+use crate::base::Random;
 
 /// The safety phase: faults strike in it, and clients work.
 pub const SAFETY_MS: u64 = 480_000;
@@ -16,7 +16,7 @@ const LAST_MS: u64 = 3_000;
 
 /// Minimum gap between two faults that take a replica's folder. The first replica has recovered by then, if the others
 /// run.
-pub(super) const FOLDERS_APART_MS: u64 = 10_000;
+pub(crate) const FOLDERS_APART_MS: u64 = 10_000;
 
 /// One `mixed` seed in this many has a burst pool.
 const MIXED_WITH_POOLS: u64 = 7;

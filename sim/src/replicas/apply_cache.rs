@@ -23,7 +23,7 @@ use muster_model::Entry;
 use muster_proto::log;
 use siphasher::sip128::{Hasher128, SipHasher13};
 
-use crate::snapshot::{Written, read_state};
+use super::snapshot::{Written, read_state};
 
 /// Number of decoded entries to cache; logs keep fewer after a snapshot.
 const ENTRIES_KEPT: usize = 400;

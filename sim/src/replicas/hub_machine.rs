@@ -11,8 +11,8 @@ use muster_controller::watch_cache::WatchCache;
 use muster_core::State;
 use muster_model::{Answer, Event, kinds};
 
-use super::once::{Made, Once, Origin};
-use crate::snapshot::{Frozen, empty_state};
+use super::apply_cache::{Made, Once, Origin};
+use super::snapshot::{Frozen, empty_state};
 
 /// One entry as it was applied.
 #[derive(Debug)]
@@ -63,7 +63,7 @@ pub struct HubMachine {
     origin: Origin,
     /// The last entry in the snapshot that the state came from.
     read: u64,
-    pub(super) state: Arc<State>,
+    pub(crate) state: Arc<State>,
     events: Vec<Event>,
     applied: u64,
     /// Whether the latest batch included the entry that opens a restored hub.

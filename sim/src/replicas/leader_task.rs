@@ -10,22 +10,22 @@ use super::hub_machine::AppliedBatch;
 /// The task of one process.
 #[derive(Default)]
 pub struct LeaderTask {
-    pub(super) inbox: VecDeque<TaskInput>,
-    pub(super) is_due: bool,
-    pub(super) reign: Option<Reign>,
+    pub(crate) inbox: VecDeque<TaskInput>,
+    pub(crate) is_due: bool,
+    pub(crate) reign: Option<Reign>,
     /// The leader's accepted streams, by session id.
-    pub(super) held: BTreeMap<SessionId, u64>,
-    pub(super) next_session: u64,
-    pub(super) ticks: u64,
+    pub(crate) held: BTreeMap<SessionId, u64>,
+    pub(crate) next_session: u64,
+    pub(crate) ticks: u64,
 }
 
 /// The state of one term of leadership.
-pub(super) struct Reign {
-    pub(super) leader: Box<Leader>,
-    pub(super) term: u64,
-    pub(super) told: u64,
+pub(crate) struct Reign {
+    pub(crate) leader: Box<Leader>,
+    pub(crate) term: u64,
+    pub(crate) told: u64,
     /// Epochs whose lapse it proposed.
-    pub(super) lapsed: BTreeSet<Epoch>,
+    pub(crate) lapsed: BTreeSet<Epoch>,
 }
 
 /// An input to the leader task.
@@ -71,18 +71,18 @@ pub enum Ended {
 
 impl LeaderTask {
     /// A game day's plan as the leader has it now, if it may run.
-    pub(super) fn day_plan(&self, day: &str) -> Option<DayPlan> {
+    pub(crate) fn day_plan(&self, day: &str) -> Option<DayPlan> {
         let planned = self.reign.as_ref()?.leader.day_plan(day)?.ok()?;
         planned.verdict.is_ok().then_some(planned)
     }
 
     /// Whether the leader has a session with a member.
-    pub(super) fn is_in_contact(&self, member: &MemberName) -> bool {
+    pub(crate) fn is_in_contact(&self, member: &MemberName) -> bool {
         self.reign.as_ref().is_some_and(|reign| reign.leader.session_of(member).is_some())
     }
 
     /// Returns the leader's accepted streams.
-    pub(super) fn held_streams(&self) -> impl Iterator<Item = u64> {
+    pub(crate) fn held_streams(&self) -> impl Iterator<Item = u64> {
         self.held.values().copied()
     }
 }

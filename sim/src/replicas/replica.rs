@@ -20,48 +20,48 @@ use muster_consensus::{
 use muster_leader::{ProposalId, RoundId};
 use muster_model::TimeMs;
 
-use super::client::TryId;
 use super::hub_machine::{HubMachine, Outlet};
 use super::leader_task::LeaderTask;
-use crate::snapshot::Frozen;
-use crate::topology::Life;
+use super::snapshot::Frozen;
+use crate::base::Life;
+use crate::clients::TryId;
 
 /// One replica's host: its disk, and its process if it runs.
 pub struct Replica {
-    pub(super) disk: MemoryDisk,
-    pub(super) life: Life,
-    pub(super) process: Option<Process>,
+    pub(crate) disk: MemoryDisk,
+    pub(crate) life: Life,
+    pub(crate) process: Option<Process>,
     /// Maximum extra disk latency.
-    pub(super) slow_ms: u64,
+    pub(crate) slow_ms: u64,
     /// The repair that an operator must make to the folder.
-    pub(super) care: Option<Care>,
+    pub(crate) care: Option<Care>,
     /// A copy of its folder from earlier.
-    pub(super) older: Option<MemoryDisk>,
+    pub(crate) older: Option<MemoryDisk>,
 }
 
 /// One process incarnation of a replica.
 pub struct Process {
-    pub(super) driver: Driver<MemoryLogStore, HubMachine>,
-    pub(super) outlet: Rc<RefCell<Outlet>>,
-    pub(super) inbox: Vec<Input>,
-    pub(super) turn_is_due: bool,
-    pub(super) job: Option<SnapshotJob<MemorySnapshots, Frozen>>,
-    pub(super) waiting: BTreeMap<Token, Waiter>,
-    pub(super) next_token: u64,
-    pub(super) position: (Role, u64),
+    pub(crate) driver: Driver<MemoryLogStore, HubMachine>,
+    pub(crate) outlet: Rc<RefCell<Outlet>>,
+    pub(crate) inbox: Vec<Input>,
+    pub(crate) turn_is_due: bool,
+    pub(crate) job: Option<SnapshotJob<MemorySnapshots, Frozen>>,
+    pub(crate) waiting: BTreeMap<Token, Waiter>,
+    pub(crate) next_token: u64,
+    pub(crate) position: (Role, u64),
     /// The extent of the log at the last check.
-    pub(super) looked_at: Option<LogExtent>,
+    pub(crate) looked_at: Option<LogExtent>,
     /// Wall-clock time minus boot time at process start.
-    pub(super) clock_offset: u64,
+    pub(crate) clock_offset: u64,
     /// The process dies in the middle of its next turn.
-    pub(super) dies_in_turn: Option<u64>,
+    pub(crate) dies_in_turn: Option<u64>,
     /// The process dies at its next write; if `true`, power and unsynced data are lost too.
-    pub(super) dies_at_write: Option<bool>,
+    pub(crate) dies_at_write: Option<bool>,
     /// The fault that waits for its next snapshot.
-    pub(super) dies_in_snapshot: Option<usize>,
+    pub(crate) dies_in_snapshot: Option<usize>,
     /// The consensus thread is blocked on the disk until this time.
-    pub(super) busy_until: u64,
-    pub(super) task: LeaderTask,
+    pub(crate) busy_until: u64,
+    pub(crate) task: LeaderTask,
 }
 
 /// The recipient of a request's result.
@@ -93,7 +93,7 @@ pub enum Care {
 }
 
 impl Replica {
-    pub(super) fn new(index: usize) -> Replica {
+    pub(crate) fn new(index: usize) -> Replica {
         let identity = Identity { cluster: ClusterId(7), replica: replica_id(index) };
         Replica {
             disk: MemoryDisk::new(identity),
@@ -110,21 +110,21 @@ impl Replica {
         self.process.as_ref().map(|process| process.driver.status())
     }
 
-    pub(super) fn leads(&self) -> bool {
+    pub(crate) fn leads(&self) -> bool {
         self.process.as_ref().is_some_and(|process| process.position.0 == Role::Leader)
     }
 }
 
 impl Process {
-    pub(super) fn clock(&self, boot_ms: u64) -> TimeMs {
+    pub(crate) fn clock(&self, boot_ms: u64) -> TimeMs {
         TimeMs(self.clock_offset + boot_ms)
     }
 }
 
-pub(super) fn replica_id(index: usize) -> ReplicaId {
+pub(crate) fn replica_id(index: usize) -> ReplicaId {
     ReplicaId::new(index as u64 + 1).expect("it is not zero")
 }
 
-pub(super) fn index_of(id: ReplicaId) -> usize {
+pub(crate) fn index_of(id: ReplicaId) -> usize {
     id.get() as usize - 1
 }

@@ -11,8 +11,8 @@ use muster_proto::log;
 
 /// A state that is written out later.
 pub struct Frozen {
-    pub(super) state: Arc<State>,
-    pub(super) written: Arc<Mutex<Written>>,
+    pub(crate) state: Arc<State>,
+    pub(crate) written: Arc<Mutex<Written>>,
 }
 
 impl FrozenState for Frozen {
@@ -30,7 +30,7 @@ impl FrozenState for Frozen {
 /// The snapshot that was written last, and the digest of its state: replicas take theirs after the same entries.
 #[derive(Default)]
 pub struct Written {
-    pub(super) digest: u128,
+    pub(crate) digest: u128,
     bytes: Vec<u8>,
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::coverage::Coverage;
-use super::schedule::FaultKind;
+use crate::plan::FaultKind;
 
 /// Statistics of one or more runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -4,12 +4,13 @@
 //! page.
 
 use std::collections::BTreeSet;
-use std::fmt::{self, Display, Formatter};
+use std::fmt;
+use std::fmt::{Display, Formatter};
 use std::path::{Path, PathBuf};
 
 use super::counts::Counts;
 use super::coverage::{GRIDS, Grid};
-use super::fault::FaultKind;
+use crate::plan::FaultKind;
 
 /// Maximum number of never-overlapping fault pairs to list.
 const NAMED_PAIRS: usize = 40;

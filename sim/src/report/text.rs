@@ -1,10 +1,11 @@
 //! Run statistics as readable tables, including coverage gaps, without which a clean run proves little.
 
-use std::fmt::{self, Display, Formatter};
+use std::fmt;
+use std::fmt::{Display, Formatter};
 
 use super::counts::Counts;
 use super::coverage::{GRIDS, Grid};
-use super::fault::FaultKind;
+use crate::plan::FaultKind;
 
 /// The report of many seeds.
 #[derive(Clone, Copy, Debug)]

@@ -3,12 +3,10 @@
 
 use muster_model::PartitionPolicy;
 
-use super::script::{Memory, Stage};
-use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
 use super::thaw_before_timer::runs;
-use crate::topology::member_host;
-use crate::world::World;
+use crate::base::member_host;
+use crate::world::{Memory, Sign, Stage, World};
 
 pub(super) const STAGES: &[Stage] = &[
     Stage { name: "a fenced job is submitted", within_ms: 20_000, step: submit },

@@ -5,11 +5,9 @@ use std::sync::Arc;
 
 use muster_model::{Assignment, Command, Eviction, Job, JobPhase, PartitionPolicy, Plan, PodClaim};
 
-use super::script::{Memory, Stage};
-use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
 use super::thaw_before_timer::runs;
-use crate::world::World;
+use crate::world::{Memory, Sign, Stage, World};
 
 /// Number of whole-Node jobs that fill both members.
 const NODES: usize = 6;

@@ -3,12 +3,10 @@
 
 use muster_model::{AttemptState, PartitionPolicy};
 
-use super::script::{Memory, Stage};
-use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
 use super::thaw_before_timer::thaw;
-use crate::topology::member_host;
-use crate::world::World;
+use crate::base::member_host;
+use crate::world::{Memory, Sign, Stage, World};
 
 pub(super) const STAGES: &[Stage] = &[
     Stage { name: "the agents are in contact; a fenced job is submitted", within_ms: 30_000, step: submit },

@@ -6,16 +6,13 @@ use PartitionPolicy::{DuplicateOk, Fence, Keep};
 use muster_member_machine::PodEnd;
 use muster_model::{Job, JobPhase, Key, PartitionPolicy};
 
-use super::script::{Memory, Stage};
-use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
+use crate::base::{MEMBERS, REPLICAS};
 use crate::invariants::{
     EndedAlone, FencedAlone, RanAlone, check_ended_alone, check_fenced_alone, check_ran_once,
 };
-use crate::pod::Pod;
-use crate::pod_life::PodLife;
-use crate::topology::{MEMBERS, REPLICAS};
-use crate::world::World;
+use crate::members::{Pod, PodLife};
+use crate::world::{Memory, Sign, Stage, World};
 
 const DAY_MS: u64 = 86_400_000;
 const HOUR_MS: u64 = 3_600_000;

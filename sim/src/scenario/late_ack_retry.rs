@@ -3,13 +3,11 @@
 
 use muster_model::PartitionPolicy;
 
-use super::script::{Memory, Stage};
-use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
 use super::thaw_before_timer::{freeze, over, thaw};
-use crate::pod::Nature;
-use crate::topology::member_host;
-use crate::world::World;
+use crate::base::member_host;
+use crate::members::Nature;
+use crate::world::{Memory, Sign, Stage, World};
 
 pub(super) const STAGES: &[Stage] = &[
     Stage { name: "a fenced job is submitted whose pod fails", within_ms: 20_000, step: submit },

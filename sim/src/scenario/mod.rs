@@ -21,17 +21,11 @@ mod lost_member;
 mod node_cut_off;
 mod older_backup;
 mod revoked_member;
-mod script;
-mod sign;
 mod stage_actions;
 mod stages;
-mod story;
 mod thaw_before_timer;
 mod thousand_changes;
 mod two_game_days;
 mod wiped_folder;
 
-pub(super) use script::Script;
-pub(super) use sign::Sign;
-pub(super) use stages::stages_of;
-pub use story::Story;
+pub use stages::stages_of;

@@ -5,12 +5,10 @@
 
 use muster_model::{JobSpec, PartitionPolicy};
 
-use super::script::{Memory, Stage};
-use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
 use super::thaw_before_timer::runs;
-use crate::pod_object::Disruption;
-use crate::world::World;
+use crate::members::Disruption;
+use crate::world::{Memory, Sign, Stage, World};
 
 pub(super) const STAGES: &[Stage] = &[
     Stage { name: "a kept job is submitted", within_ms: 20_000, step: submit },

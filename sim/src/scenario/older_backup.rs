@@ -6,11 +6,9 @@ use std::sync::Arc;
 
 use muster_model::{Assignment, Command, Eviction, Key, PartitionPolicy, Plan, PodClaim};
 
-use super::script::{Memory, Stage};
-use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
 use super::thaw_before_timer::runs;
-use crate::world::World;
+use crate::world::{Memory, Sign, Stage, World};
 
 /// Jobs that use up revisions between the backup and the move.
 const OTHERS: u64 = 12;

@@ -3,13 +3,10 @@
 
 use muster_model::PartitionPolicy;
 
-use super::script::{Memory, Stage};
-use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
 use super::thaw_before_timer::runs;
-use crate::event::Event;
-use crate::workload::revoke;
-use crate::world::World;
+use crate::clients::revoke;
+use crate::world::{Event, Memory, Sign, Stage, World};
 
 /// How long the member stays locked out.
 const OUT_MS: u64 = 20_000;

@@ -9,14 +9,12 @@ use muster_model::{
     PutMode, Resources, Selector, Spec, Uid,
 };
 
-use crate::client::FOUNDER;
-use crate::commands::put;
-use crate::event::Event;
-use crate::fault::around;
+use crate::base::{MEMBERS, REPLICAS, member_host};
+use crate::clients::{FOUNDER, put};
 use crate::invariants::unready_members;
-use crate::pod::Nature;
-use crate::topology::{MEMBERS, REPLICAS, member_host};
-use crate::world::World;
+use crate::members::Nature;
+use crate::world::fault::around;
+use crate::world::{Event, World};
 
 /// A pod that runs for `runs_ms` and ignores SIGTERM.
 pub fn stubborn(runs_ms: u64) -> Nature {

@@ -1,12 +1,12 @@
 //! The stages of each history.
 
-use super::script::Stage;
-use super::story::Story;
 use super::{
     certificate_expires, cloned_member, delete_and_recreate, deposed_leader_side, evict_and_assign,
     frozen_start, hub_gone_a_day, late_ack_retry, leader_dies_mid_apply, lost_member, node_cut_off,
     older_backup, revoked_member, thaw_before_timer, thousand_changes, two_game_days, wiped_folder,
 };
+use crate::plan::Story;
+use crate::world::Stage;
 
 pub fn stages_of(story: Story) -> &'static [Stage] {
     match story {

@@ -3,12 +3,9 @@
 
 use muster_model::{Key, Kind, NamespaceSpec, PutMode, Spec, Uid};
 
-use super::script::{Memory, Stage};
-use super::sign::Sign;
-use crate::commands::put;
-use crate::random::Random;
-use crate::watcher::WATCHED;
-use crate::world::World;
+use crate::base::Random;
+use crate::clients::{WATCHED, put};
+use crate::world::{Memory, Sign, Stage, World};
 
 const OBJECTS: u64 = 1_000;
 const CROWD: &str = "crowd";

@@ -9,13 +9,10 @@ use muster_model::{
     Ruling, Selector, TargetChoice, Verdict,
 };
 
-use super::script::{Memory, Stage};
-use super::sign::Sign;
-use crate::ask::Ask;
-use crate::chaos::{abort, game_day};
-use crate::client::CHAOS;
-use crate::topology::{MEMBER_NAMES, REPLICA_NAMES, member_host};
-use crate::world::World;
+use crate::base::{MEMBER_NAMES, REPLICA_NAMES, member_host};
+use crate::clients::{Ask, CHAOS};
+use crate::world::chaos::{abort, game_day};
+use crate::world::{Memory, Sign, Stage, World};
 
 const FIRST: &str = "first";
 const SECOND: &str = "second";

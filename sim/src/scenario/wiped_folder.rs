@@ -4,12 +4,10 @@
 
 use muster_model::PartitionPolicy;
 
-use super::script::{Memory, Stage};
-use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
 use super::thaw_before_timer::runs;
-use crate::workload::declare_lost;
-use crate::world::World;
+use crate::clients::declare_lost;
+use crate::world::{Memory, Sign, Stage, World};
 
 pub(super) const STAGES: &[Stage] = &[
     Stage { name: "a kept job is submitted", within_ms: 20_000, step: submit },

@@ -5,24 +5,23 @@ use std::sync::Arc;
 use muster_consensus::{Input as RaftInput, Outcome, ReadOutcome};
 use muster_model::{Answer, Command, DocumentHash, JobSpec, Key, PutMode, Rejection, Revision, Spec, Uid};
 
-use crate::ask::Ask;
-use crate::client::{CHAOS, Client, FOUNDER, IMPORTER, Op, OwnJob, Reply, Request, Response, TryId};
-use crate::commands::{delete, put, suspension};
-use crate::event::Event;
+use super::World;
+use super::event::Event;
+use super::pools::for_the_pool;
+use crate::base::{REPLICA_NAMES, REPLICAS};
+use crate::clients::{
+    Ask, CHAOS, Client, FOUNDER, IMPORTER, Op, OwnJob, Reply, Request, Response, TryId, book_key, delete,
+    job_spec, put, suspension,
+};
 use crate::invariants::check_read;
-use crate::pools::for_the_pool;
-use crate::price_feed::book_key;
-use crate::replica::Waiter;
-use crate::topology::{REPLICA_NAMES, REPLICAS};
-use crate::workload::job_spec;
-use crate::world::World;
+use crate::replicas::Waiter;
 
 /// Share of jobs restricted to the burst pool, if there is one.
 const POOL_JOBS_PERMILLE: u64 = 100;
 
 impl World {
     /// Starts a client's next op, or retries the unanswered one.
-    pub(super) fn client_turn(&mut self, client: usize, turn: u64) {
+    pub(crate) fn client_turn(&mut self, client: usize, turn: u64) {
         if self.clients[client].turn != turn {
             return;
         }
@@ -133,19 +132,19 @@ impl World {
         self.wake_client(client, patience);
     }
 
-    pub(super) fn wake_client(&mut self, client: usize, ms: u64) {
+    pub(crate) fn wake_client(&mut self, client: usize, ms: u64) {
         self.clients[client].turn += 1;
         let turn = self.clients[client].turn;
         self.queue.push(self.now + ms, Event::Client { client, turn });
     }
 
     /// Queues commands for the founder and wakes it.
-    pub(super) fn found(&mut self, commands: Vec<Command>) {
+    pub(crate) fn found(&mut self, commands: Vec<Command>) {
         self.clients[FOUNDER].founding.extend(commands);
         self.wake_client(FOUNDER, 1);
     }
 
-    pub(super) fn request_arrived(&mut self, replica: usize, request: Request) {
+    pub(crate) fn request_arrived(&mut self, replica: usize, request: Request) {
         let Some(process) = &self.replicas[replica].process else { return };
         let leader = process.driver.position().2.map(|id| id.get() as usize - 1);
         let any = matches!(request.ask, Ask::Read { .. });
@@ -186,7 +185,7 @@ impl World {
     }
 
     /// Handles a finished read: answers from the state, or continues the op with the value read.
-    pub(super) fn read_ended(&mut self, replica: usize, id: TryId, outcome: ReadOutcome) {
+    pub(crate) fn read_ended(&mut self, replica: usize, id: TryId, outcome: ReadOutcome) {
         let life = self.replicas[replica].life;
         let Some(request) = self.requests.remove(&(replica, life, id)) else { return };
         let ReadOutcome::Ready { .. } = outcome else { return self.respond(id, Reply::Elsewhere(None)) };
@@ -217,7 +216,7 @@ impl World {
         }
     }
 
-    pub(super) fn write_ended(&mut self, _replica: usize, id: TryId, outcome: Outcome<Answer>) {
+    pub(crate) fn write_ended(&mut self, _replica: usize, id: TryId, outcome: Outcome<Answer>) {
         let reply = match outcome {
             Outcome::Committed { answer, .. } => match answer {
                 Answer::Stored(object) => Reply::Stored(object),
@@ -238,7 +237,7 @@ impl World {
         }
     }
 
-    pub(super) fn response_arrived(&mut self, response: Response) {
+    pub(crate) fn response_arrived(&mut self, response: Response) {
         let Response { id: TryId { client, op, number }, reply } = response;
         let here = &mut self.clients[client];
         let Some(current) = here.op.as_mut().filter(|current| current.number == op) else { return };
@@ -340,7 +339,7 @@ impl World {
     }
 
     /// Whether all clients are done. A run stays open until they are.
-    pub(super) fn clients_are_idle(&self) -> bool {
+    pub(crate) fn clients_are_idle(&self) -> bool {
         self.clients.iter().all(Client::is_idle)
     }
 }

@@ -9,8 +9,8 @@ use muster_member_machine::{Observation, PodId};
 use muster_model::{Epoch, IntentId, TimeMs, Uid};
 
 use super::chaos::{FaultAnswer, FaultQuestion};
-use super::client::{Request, Response};
-use crate::topology::Life;
+use crate::base::Life;
+use crate::clients::{Request, Response};
 
 /// A scheduled event.
 #[derive(Debug)]

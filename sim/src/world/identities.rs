@@ -4,12 +4,12 @@ use bytes::Bytes;
 use muster_leader::SessionId;
 use muster_model::{Command, MemberName};
 
-use super::world::World;
+use super::World;
 use crate::invariants::Speaker;
 
 impl World {
     /// A leader acknowledged a heartbeat.
-    pub(super) fn check_acknowledged(&mut self, replica: usize, session: SessionId) {
+    pub(crate) fn check_acknowledged(&mut self, replica: usize, session: SessionId) {
         let Some(stream) = self.stream_of(replica, session) else { return };
         let Some(open) = self.streams.get(&stream) else { return };
         let member = &self.members[open.member].name;
@@ -18,7 +18,7 @@ impl World {
     }
 
     /// Records an entry that a leader proposed for a member, assuming the member's newest certificate.
-    pub(super) fn check_proposed(&mut self, member: &MemberName, entry: &Bytes) {
+    pub(crate) fn check_proposed(&mut self, member: &MemberName, entry: &Bytes) {
         let Some(here) = self.members.iter().find(|here| here.name == *member) else { return };
         let speaker = Speaker { member, issued: here.certificate.from, at: self.now };
         self.checks.revoked.proposed(speaker, entry);
@@ -26,7 +26,7 @@ impl World {
 }
 
 /// Returns the member on whose behalf a leader proposes this command, if any.
-pub(super) fn in_the_name_of(command: &Command) -> Option<&MemberName> {
+pub(crate) fn in_the_name_of(command: &Command) -> Option<&MemberName> {
     match command {
         Command::ReportAttempts { member, .. } | Command::SetReady { member, ready: true, .. } => {
             Some(member)

@@ -8,18 +8,16 @@ use muster_leader::{Action, Config, Input, Leader, SessionId};
 use muster_model::{Command, DurationMs, Entry, FenceReason, MemberName, TimeMs, ToHub, ToMember};
 use muster_proto::log;
 
-use crate::commands::CommandText;
-use crate::coverage::leader_input_name;
-use crate::event::Event;
-use crate::hub_machine::AppliedBatch;
-use crate::identities::in_the_name_of;
+use super::World;
+use super::event::Event;
+use super::identities::in_the_name_of;
+use super::sign::Sign;
+use crate::base::{Life, REPLICA_NAMES};
+use crate::clients::CommandText;
 use crate::invariants::FenceBeforeGrant;
-use crate::leader_task::{Ended, Reign, TaskInput};
-use crate::replica::Waiter;
-use crate::scenario::Sign;
-use crate::stream::Down;
-use crate::topology::{Life, REPLICA_NAMES};
-use crate::world::World;
+use crate::network::Down;
+use crate::replicas::{AppliedBatch, Ended, Reign, TaskInput, Waiter};
+use crate::report::leader_input_name;
 
 /// Interval between leader ticks.
 const TICK_MS: u64 = 400;
@@ -27,7 +25,7 @@ const TICK_MS: u64 = 400;
 const FACTS_TICKS: u64 = 3;
 
 impl World {
-    pub(super) fn task_tick(&mut self, replica: usize, life: Life) {
+    pub(crate) fn task_tick(&mut self, replica: usize, life: Life) {
         let next = self.hosts[replica].clock.true_ms_of(TICK_MS).max(1);
         self.queue.push(self.now + next, Event::TaskTick { replica, life });
         if let Some(process) = &mut self.replicas[replica].process
@@ -39,7 +37,7 @@ impl World {
     }
 
     /// Queues an input for the task.
-    pub(super) fn tell_task(&mut self, replica: usize, input: TaskInput) {
+    pub(crate) fn tell_task(&mut self, replica: usize, input: TaskInput) {
         if let Some(process) = &mut self.replicas[replica].process {
             process.task.inbox.push_back(input);
         }
@@ -47,7 +45,7 @@ impl World {
     }
 
     /// Schedules a turn if the task's inbox is not empty.
-    pub(super) fn wake_task(&mut self, replica: usize) {
+    pub(crate) fn wake_task(&mut self, replica: usize) {
         let life = self.replicas[replica].life;
         let delay = self.random.below(3);
         let Some(process) = &mut self.replicas[replica].process else { return };
@@ -56,7 +54,7 @@ impl World {
         }
     }
 
-    pub(super) fn task_turn(&mut self, replica: usize) {
+    pub(crate) fn task_turn(&mut self, replica: usize) {
         let Some(process) = &mut self.replicas[replica].process else { return };
         process.task.is_due = false;
         let inputs = std::mem::take(&mut process.task.inbox);
@@ -189,11 +187,11 @@ impl World {
         self.lead(replica, Input::SessionOpened { member, session, certificate_from });
     }
 
-    pub(super) fn stream_of(&self, replica: usize, session: SessionId) -> Option<u64> {
+    pub(crate) fn stream_of(&self, replica: usize, session: SessionId) -> Option<u64> {
         self.replicas[replica].process.as_ref()?.task.held.get(&session).copied()
     }
 
-    pub(super) fn session_of(&self, replica: usize, stream: u64) -> Option<SessionId> {
+    pub(crate) fn session_of(&self, replica: usize, stream: u64) -> Option<SessionId> {
         let held = &self.replicas[replica].process.as_ref()?.task.held;
         held.iter().find(|(_, held)| **held == stream).map(|(session, _)| *session)
     }
@@ -209,7 +207,7 @@ impl World {
         self.replicas[replica].process.as_ref().map_or(TimeMs(0), |process| process.clock(boot_ms))
     }
 
-    pub(super) fn lead(&mut self, replica: usize, input: Input) {
+    pub(crate) fn lead(&mut self, replica: usize, input: Input) {
         let now = self.leader_clock(replica);
         let Some(process) = &mut self.replicas[replica].process else { return };
         let Some(reign) = &mut process.task.reign else { return };
@@ -278,7 +276,7 @@ impl World {
     }
 
     /// An entry with this replica's time of day.
-    pub(super) fn entry(&self, replica: usize, command: Command) -> Bytes {
+    pub(crate) fn entry(&self, replica: usize, command: Command) -> Bytes {
         let time = TimeMs(self.hosts[replica].clock.real(self.now));
         Bytes::from(log::encode_entry(&Entry { time, command }))
     }

@@ -6,18 +6,18 @@ use std::sync::Arc;
 use muster_member_machine::{Absent, Action, Input as AgentInput, Machine};
 use muster_model::{DesiredAttempt, Incarnation, MemberName, PartitionPolicy, Revision, ToHub, ToMember};
 
-use crate::coverage::agent_input_name;
-use crate::event::Event;
-use crate::member::Member;
-use crate::scenario::Sign;
-use crate::topology::{Life, MEMBER_NAMES, MEMBERS, SPARE, member_host};
-use crate::world::World;
+use super::World;
+use super::event::Event;
+use super::sign::Sign;
+use crate::base::{Life, MEMBER_NAMES, MEMBERS, SPARE, member_host};
+use crate::members::Member;
+use crate::report::agent_input_name;
 
 /// Interval between agent ticks.
 const TICK_MS: u64 = 600;
 
 impl World {
-    pub(super) fn start_agent(&mut self, member: usize) {
+    pub(crate) fn start_agent(&mut self, member: usize) {
         if self.is_held_down(member_host(member)) {
             return;
         }
@@ -43,7 +43,7 @@ impl World {
     }
 
     /// Kills the agent. Its pods keep running under their shims.
-    pub(super) fn stop_agent(&mut self, member: usize) {
+    pub(crate) fn stop_agent(&mut self, member: usize) {
         self.members[member].life += 1;
         self.fault_host_dies(member_host(member));
         if self.members[member].agent.take().is_none() {
@@ -55,13 +55,13 @@ impl World {
         }
     }
 
-    pub(super) fn restart_agent_in(&mut self, member: usize, ms: u64) {
+    pub(crate) fn restart_agent_in(&mut self, member: usize, ms: u64) {
         let life = self.members[member].life;
         self.queue.push(self.now + ms, Event::StartAgent { member, life });
     }
 
     /// The machine goes down with everything on it.
-    pub(super) fn power_lost(&mut self, member: usize) {
+    pub(crate) fn power_lost(&mut self, member: usize) {
         self.stop_agent(member);
         let clock = &self.hosts[member_host(member)].clock;
         for pod in self.members[member].pods.values_mut() {
@@ -72,21 +72,21 @@ impl World {
         self.hosts[member_host(member)].clock.reboot(now);
     }
 
-    pub(super) fn redial(&mut self, member: usize) {
+    pub(crate) fn redial(&mut self, member: usize) {
         let life = self.members[member].life;
         let wait = self.random.between(50, 600) * self.pace();
         self.queue.push(self.now + wait, Event::Redial { member, life });
     }
 
     /// Runs the agent's initial scan of its backend.
-    pub(super) fn adopt(&mut self, member: usize) {
+    pub(crate) fn adopt(&mut self, member: usize) {
         let clock = &self.hosts[member_host(member)].clock;
         let found = self.members[member].pods.iter().filter(|(_, pod)| !pod.is_hidden);
         let pods = found.map(|(id, pod)| (*id, pod.observation(clock))).collect();
         self.agent_step(member, AgentInput::Adopted { pods, absent: Absent::NeverStarted });
     }
 
-    pub(super) fn agent_tick(&mut self, member: usize, life: Life) {
+    pub(crate) fn agent_tick(&mut self, member: usize, life: Life) {
         let tick_ms = TICK_MS * self.pace();
         let next = self.hosts[member_host(member)].clock.true_ms_of(tick_ms).max(1);
         self.queue.push(self.now + next, Event::AgentTick { member, life });
@@ -102,14 +102,14 @@ impl World {
     }
 
     /// Gives the agent its current hardware inventory.
-    pub(super) fn read_inventory(&mut self, member: usize) {
+    pub(crate) fn read_inventory(&mut self, member: usize) {
         let (gpus, capacity) = (self.members[member].hardware.failed_gpus(), self.members[member].capacity());
         self.agent_step(member, AgentInput::GpusFailed { gpus });
         self.agent_step(member, AgentInput::CapacityChanged(capacity));
     }
 
     /// The machine takes an input; its actions are done in order, up to the one at which the agent dies.
-    pub(super) fn agent_step(&mut self, member: usize, input: AgentInput) {
+    pub(crate) fn agent_step(&mut self, member: usize, input: AgentInput) {
         let now = self.hosts[member_host(member)].clock.read(self.now);
         let here = &mut self.members[member];
         let Some(agent) = &mut here.agent else { return };
@@ -212,7 +212,7 @@ impl World {
     }
 
     /// The spare member becomes a clone of this one's machine: the same folder, another boot, no pods.
-    pub(super) fn make_clone(&mut self, member: usize, with_journal: bool) {
+    pub(crate) fn make_clone(&mut self, member: usize, with_journal: bool) {
         let original = &self.members[member];
         let mut clone = Member::copy_of(original, self.members[SPARE].life, 1_000);
         if !with_journal {
@@ -222,7 +222,7 @@ impl World {
     }
 
     /// An agent dies and its data folder is gone; its pods run on, found by the next agent or not.
-    pub(super) fn wipe_folder(&mut self, member: usize, finds_pods: bool) {
+    pub(crate) fn wipe_folder(&mut self, member: usize, finds_pods: bool) {
         self.stop_agent(member);
         let here = &mut self.members[member];
         let folder = here.folder + 100;
@@ -232,13 +232,13 @@ impl World {
     }
 
     /// Returns the current incarnation of each member.
-    pub(super) fn incarnations(&self) -> BTreeMap<MemberName, Incarnation> {
+    pub(crate) fn incarnations(&self) -> BTreeMap<MemberName, Incarnation> {
         let named = |member: &Member| (member.name.clone(), member.incarnation());
         self.members[..MEMBERS].iter().map(named).collect()
     }
 
     /// Records the orders that a member received.
-    pub(super) fn note_orders(&mut self, member: usize, message: &ToMember) {
+    pub(crate) fn note_orders(&mut self, member: usize, message: &ToMember) {
         let orders = match message {
             ToMember::Full { attempts, .. } => attempts,
             ToMember::Delta { changed, .. } => changed,
@@ -248,7 +248,7 @@ impl World {
     }
 
     /// Replays an order for an attempt that is over, as a hub that lost its state would.
-    pub(super) fn repeat_old_order(&mut self, member: usize, pick: u64) -> bool {
+    pub(crate) fn repeat_old_order(&mut self, member: usize, pick: u64) -> bool {
         let Some(session) = self.members[member].stream else { return false };
         let is_old = |order: &&Arc<DesiredAttempt>| {
             self.checks.fences.is_over(order.epoch) && order.policy.partition != PartitionPolicy::DuplicateOk

@@ -7,6 +7,24 @@
 //!            replica | leader task | member | shim | client --> new events, trace lines, checks
 //! ```
 
+pub mod chaos;
+mod clients;
+mod event;
+pub mod fault;
+mod identities;
+mod leader;
+mod members;
+mod operator;
+mod pods;
+pub mod pools;
+mod prices;
+mod replicas;
+mod restore;
+mod script;
+mod sign;
+mod streams;
+mod watchers;
+
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
@@ -14,87 +32,82 @@ use muster_core::{Applied, State};
 use muster_member_machine::Input as AgentInput;
 use muster_model::{Answer, Command, FenceReason, Uid};
 
-use super::chaos::Chaos;
-use super::client::{CHAOS, Client, Request, TryId};
-use super::clock::{DRIFT_PPM, HostClock};
-use super::counts::Counts;
-use super::event::{Event, Part, Queue};
-use super::fault::Undo;
-use super::hub_machine::Step;
-use super::member::Member;
-use super::network::Network;
-use super::once::{Made, Once};
-use super::pools::Pools;
-use super::price_feed::PriceFeed;
-use super::random::Random;
-use super::replica::Replica;
-use super::scenario::{Script, Sign};
-use super::schedule::{Fault, Scenario};
-use super::stream::Stream;
-use super::trace::{Show, Trace};
-use super::watcher::{WATCHED, Watcher};
-use crate::commands::CommandText;
-use crate::event::PoolEvent;
+use self::chaos::Chaos;
+use self::event::{Part, PoolEvent, Queue};
+use self::fault::Undo;
+use self::pools::Pools;
+use crate::base::{
+    DRIFT_PPM, HostClock, Life, POOL_SLOTS, REPLICA_NAMES, REPLICAS, Random, SPARE, Show, Trace, member_host,
+};
+use crate::clients::{CHAOS, Client, CommandText, PriceFeed, Request, TryId, WATCHED, Watcher};
 use crate::invariants::{AppliedEntry, Checks, job_change, moves_attempts};
-use crate::topology::{Life, POOL_SLOTS, REPLICA_NAMES, REPLICAS, SPARE, member_host};
+use crate::members::Member;
+use crate::network::{Network, Stream};
+use crate::plan::{Fault, Scenario};
+use crate::replicas::{Made, Once, Replica, Step};
+use crate::report::Counts;
+
+pub use event::Event;
+pub use script::{Memory, Script, Stage};
+pub use sign::Sign;
 
 /// The complete state of one simulation.
 pub struct World {
-    pub(super) seed: u64,
-    pub(super) scenario: Scenario,
-    pub(super) now: u64,
-    pub(super) queue: Queue,
-    pub(super) random: Random,
-    pub(super) network: Network,
-    pub(super) hosts: Vec<Host>,
-    pub(super) replicas: Vec<Replica>,
+    pub(crate) seed: u64,
+    pub(crate) scenario: Scenario,
+    pub(crate) now: u64,
+    pub(crate) queue: Queue,
+    pub(crate) random: Random,
+    pub(crate) network: Network,
+    pub(crate) hosts: Vec<Host>,
+    pub(crate) replicas: Vec<Replica>,
     /// The backup that the hub began with, if it was restored from one.
-    pub(super) restored: Option<State>,
+    pub(crate) restored: Option<State>,
     /// The replicas' shared cache of decoded and applied entries.
-    pub(super) once: Rc<Once>,
-    pub(super) members: Vec<Member>,
-    pub(super) streams: BTreeMap<u64, Stream>,
-    pub(super) next_stream: u64,
-    pub(super) clients: Vec<Client>,
+    pub(crate) once: Rc<Once>,
+    pub(crate) members: Vec<Member>,
+    pub(crate) streams: BTreeMap<u64, Stream>,
+    pub(crate) next_stream: u64,
+    pub(crate) clients: Vec<Client>,
     /// The product's own chaos.
-    pub(super) chaos: Chaos,
+    pub(crate) chaos: Chaos,
     /// Burst pools, if this seed has any.
-    pub(super) pools: Option<Box<Pools>>,
-    pub(super) feed: PriceFeed,
+    pub(crate) pools: Option<Box<Pools>>,
+    pub(crate) feed: PriceFeed,
     /// Counter for the ids of new member folders.
-    pub(super) next_folder: u128,
+    pub(crate) next_folder: u128,
     /// Counter for new join tokens.
-    pub(super) next_token: u128,
-    pub(super) watchers: Vec<Watcher>,
+    pub(crate) next_token: u128,
+    pub(crate) watchers: Vec<Watcher>,
     /// Requests that wait for a read at a replica.
-    pub(super) requests: BTreeMap<(usize, Life, TryId), Request>,
-    pub(super) next_serial: u64,
+    pub(crate) requests: BTreeMap<(usize, Life, TryId), Request>,
+    pub(crate) next_serial: u64,
     /// Whether clients begin new ops.
-    pub(super) clients_work: bool,
-    pub(super) plan: Vec<Fault>,
-    pub(super) active: BTreeMap<usize, Undo>,
-    pub(super) trace: Trace,
-    pub(super) checks: Checks,
-    pub(super) counts: Counts,
+    pub(crate) clients_work: bool,
+    pub(crate) plan: Vec<Fault>,
+    pub(crate) active: BTreeMap<usize, Undo>,
+    pub(crate) trace: Trace,
+    pub(crate) checks: Checks,
+    pub(crate) counts: Counts,
     /// The history that is played, if it is a named one.
-    pub(super) script: Option<Box<Script>>,
+    pub(crate) script: Option<Box<Script>>,
 }
 
 /// The clocks and pause state of one host.
 pub struct Host {
-    pub(super) clock: HostClock,
-    pub(super) pause: Option<Pause>,
+    pub(crate) clock: HostClock,
+    pub(crate) pause: Option<Pause>,
     /// Events queued until the pause ends.
-    pub(super) waiting: Vec<Event>,
+    pub(crate) waiting: Vec<Event>,
 }
 
 /// An active pause of a host.
 #[derive(Clone, Copy, Debug)]
 pub struct Pause {
     /// The whole machine, not only its processes.
-    pub(super) whole: bool,
+    pub(crate) whole: bool,
     /// Selects the order in which queued events are delivered.
-    pub(super) order: u64,
+    pub(crate) order: u64,
 }
 
 impl Pause {
@@ -113,7 +126,7 @@ impl Host {
     }
 
     /// Whether the whole machine is paused.
-    pub(super) fn is_suspended(&self) -> bool {
+    pub(crate) fn is_suspended(&self) -> bool {
         self.pause.is_some_and(|pause| pause.whole)
     }
 }
@@ -164,7 +177,7 @@ impl World {
     }
 
     /// Processes events up to `until`. Stops early when a promise is broken or `enough` holds.
-    pub(super) fn run_until(&mut self, until: u64, mut enough: impl FnMut(&World) -> bool) {
+    pub(crate) fn run_until(&mut self, until: u64, mut enough: impl FnMut(&World) -> bool) {
         while self.checks.found.is_empty() && !enough(self) {
             let Some((at, event)) = self.queue.pop(until) else {
                 self.now = until;
@@ -177,7 +190,7 @@ impl World {
     }
 
     /// The replica that leads in the greatest term, as it believes.
-    pub(super) fn leader(&self) -> Option<usize> {
+    pub(crate) fn leader(&self) -> Option<usize> {
         let led = |replica: &usize| {
             let process = self.replicas[*replica].process.as_ref()?;
             self.replicas[*replica].leads().then(|| (process.driver.position().1, *replica))
@@ -361,7 +374,7 @@ impl World {
     }
 
     /// Checks an entry that a replica applied. Once-per-entry checks run on the first replica to apply it.
-    pub(super) fn check_step(&mut self, replica: usize, step: &Step) {
+    pub(crate) fn check_step(&mut self, replica: usize, step: &Step) {
         let checks = &mut self.checks;
         checks.same_bytes.applied(replica, step.index, step.digest, &mut checks.found);
         let is_new = checks.raft.applied(step.index, &step.bytes, &mut checks.found);

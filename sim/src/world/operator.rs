@@ -11,13 +11,12 @@
 use muster_consensus::{DriverError, Status};
 use muster_model::{ClusterStatus, Key, TimeMs};
 
-use super::client::FOUNDER;
+use super::World;
 use super::event::Event;
-use super::member::Certificate;
-use super::workload::{PROVIDER, drain, joining};
-use super::world::World;
-use crate::replica::Care;
-use crate::topology::{Life, MEMBER_NAMES, MEMBERS, REPLICA_NAMES, REPLICAS};
+use crate::base::{Life, MEMBER_NAMES, MEMBERS, REPLICA_NAMES, REPLICAS};
+use crate::clients::{FOUNDER, PROVIDER, drain, joining};
+use crate::members::Certificate;
+use crate::replicas::Care;
 
 /// Interval between checks of the replicas.
 const LOOKS_EVERY_MS: u64 = 300;
@@ -26,7 +25,7 @@ const LOOKS_AT_MEMBERS_MS: u64 = 5_000;
 
 impl World {
     /// Lifts the drains of members without a termination notice, and rejoins members that are locked out.
-    pub(super) fn look_after_members(&mut self) {
+    pub(crate) fn look_after_members(&mut self) {
         self.queue.push(self.now + LOOKS_AT_MEMBERS_MS, Event::LookAfterMembers);
         // A request in flight may already be the fix.
         let Some(leader) = self.leader().filter(|_| self.clients[FOUNDER].is_idle()) else { return };
@@ -47,7 +46,7 @@ impl World {
     }
 
     /// A member gets a new token and joins again.
-    pub(super) fn rejoin(&mut self, member: usize) {
+    pub(crate) fn rejoin(&mut self, member: usize) {
         let Some(from) = self.issue_certificate(member) else {
             return self.queue.push(self.now + 500, Event::Rejoin { member });
         };
@@ -70,7 +69,7 @@ impl World {
     }
 
     /// Restarts the member with its new certificate if that is still current; otherwise joins again.
-    pub(super) fn rejoined(&mut self, member: usize, from: TimeMs) {
+    pub(crate) fn rejoined(&mut self, member: usize, from: TimeMs) {
         let status = self.leader().and_then(|leader| self.status_at(leader, member));
         let is_newest = status.map(|status| status.certificates_from == from);
         if !self.clients[FOUNDER].is_idle() || is_newest.is_none() {
@@ -86,7 +85,7 @@ impl World {
     }
 
     /// Handles a replica that refuses to start, which is allowed only if its folder was damaged.
-    pub(super) fn replica_refuses(&mut self, replica: usize, error: &DriverError) {
+    pub(crate) fn replica_refuses(&mut self, replica: usize, error: &DriverError) {
         if self.replicas[replica].care != Some(Care::Damaged) {
             return self.checks.fail("S16", format!("replica {replica} cannot start: {error}"));
         }
@@ -95,12 +94,12 @@ impl World {
     }
 
     /// Schedules the operator's repair of a replica that is down.
-    pub(super) fn call_operator(&mut self, replica: usize) {
+    pub(crate) fn call_operator(&mut self, replica: usize) {
         let life = self.replicas[replica].life;
         self.queue.push(self.now + LOOKS_EVERY_MS, Event::CareForReplica { replica, life });
     }
 
-    pub(super) fn care_for_replica(&mut self, replica: usize, _life: Life) {
+    pub(crate) fn care_for_replica(&mut self, replica: usize, _life: Life) {
         let node = &self.replicas[replica];
         let (Some(care), None) = (node.care, &node.process) else { return };
         if !self.others_agree(replica) {

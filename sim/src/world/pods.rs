@@ -2,20 +2,18 @@
 
 use muster_member_machine::{EndReason, Input as AgentInput, Observation, PodId, PodStart};
 
+use super::World;
 use super::event::Event;
-use super::pod::{Nature, Pod};
-use super::pod_object::{Disruption, PodObject};
-use super::scenario::Sign;
-use super::world::World;
+use super::sign::Sign;
+use crate::base::{MEMBER_NAMES, member_host};
 use crate::invariants::LivePod;
-use crate::pod_life::PodLife;
-use crate::topology::{MEMBER_NAMES, member_host};
+use crate::members::{Disruption, Nature, Pod, PodLife, PodObject};
 
 /// Maximum scheduling delay of a shim; the kill budget covers it.
 const SHIM_LATE_MS: u64 = 400;
 
 impl World {
-    pub(super) fn start_pod(&mut self, member: usize, start: PodStart) {
+    pub(crate) fn start_pod(&mut self, member: usize, start: PodStart) {
         let (id, name) = (start.id, start.name.clone());
         let serial = u64::from(id.serial);
         let late_ms = self.members[member].start_late_ms;
@@ -59,7 +57,7 @@ impl World {
         Nature { launch_ms: self.random.between(5, 60), runs_ms, fails, follows_term_ms }
     }
 
-    pub(super) fn remove_pod(&mut self, member: usize, id: PodId) {
+    pub(crate) fn remove_pod(&mut self, member: usize, id: PodId) {
         let removed = self.members[member].pods.remove(&id);
         if removed.is_some_and(|pod| pod.runs()) {
             let seen =
@@ -69,7 +67,7 @@ impl World {
     }
 
     /// Schedules the shim's next clock check.
-    pub(super) fn schedule_shim(&mut self, member: usize, id: PodId) {
+    pub(crate) fn schedule_shim(&mut self, member: usize, id: PodId) {
         let now = self.now;
         let (boot, clock) = (self.members[member].boot, &self.hosts[member_host(member)].clock);
         let Some(pod) = self.members[member].pods.get_mut(&id) else { return };
@@ -83,7 +81,7 @@ impl World {
     }
 
     /// Wakes all shims soon, after a clock jump or a resume.
-    pub(super) fn wake_shims(&mut self, member: usize, within_ms: u64) {
+    pub(crate) fn wake_shims(&mut self, member: usize, within_ms: u64) {
         let boot = self.members[member].boot;
         let live: Vec<PodId> = self.members[member]
             .pods
@@ -97,7 +95,7 @@ impl World {
         }
     }
 
-    pub(super) fn shim_looks(&mut self, member: usize, id: PodId) {
+    pub(crate) fn shim_looks(&mut self, member: usize, id: PodId) {
         let (now, clock) = (self.now, &self.hosts[member_host(member)].clock);
         let Some(pod) = self.members[member].pods.get_mut(&id) else { return };
         if matches!(pod.life, PodLife::Ended(_)) {
@@ -135,7 +133,7 @@ impl World {
     }
 
     /// Kills a running pod from outside.
-    pub(super) fn crash_pod(&mut self, member: usize, id: PodId, reason: EndReason) {
+    pub(crate) fn crash_pod(&mut self, member: usize, id: PodId, reason: EndReason) {
         let (now, clock) = (self.now, &self.hosts[member_host(member)].clock);
         let Some(pod) = self.members[member].pods.get_mut(&id) else { return };
         let PodLife::Running { since } = pod.life else { return };
@@ -144,7 +142,7 @@ impl World {
     }
 
     /// Makes a pod's state known to the backend again.
-    pub(super) fn show_pod(&mut self, member: usize, id: PodId) {
+    pub(crate) fn show_pod(&mut self, member: usize, id: PodId) {
         if self.members[member].pods.contains_key(&id) {
             self.pod_changed(member, id);
         }
@@ -152,7 +150,7 @@ impl World {
 
     /// Cuts or restores the link from a pod's Node to its API server. Once restored, the kubelet reports the pod and
     /// stops it if it was deleted.
-    pub(super) fn cut_node(&mut self, member: usize, id: PodId, is_cut: bool) {
+    pub(crate) fn cut_node(&mut self, member: usize, id: PodId, is_cut: bool) {
         let (now, clock) = (self.now, &self.hosts[member_host(member)].clock);
         let Some(pod) = self.members[member].pods.get_mut(&id) else { return };
         let Some(object) = &mut pod.object else { return };
@@ -166,7 +164,7 @@ impl World {
     }
 
     /// Lets a cluster controller give up on a pod whose Node is unreachable; the agent observes the update.
-    pub(super) fn cluster_gives_up(&mut self, member: usize, id: PodId, who: Disruption) {
+    pub(crate) fn cluster_gives_up(&mut self, member: usize, id: PodId, who: Disruption) {
         let (now, clock) = (self.now, &self.hosts[member_host(member)].clock);
         let Some(pod) = self.members[member].pods.get_mut(&id) else { return };
         let Some(object) = &mut pod.object else { return };
@@ -183,7 +181,7 @@ impl World {
         self.checks.runs(pod, &live, is_new);
     }
 
-    pub(super) fn observed(&mut self, member: usize, pod: PodId, seen: Observation) {
+    pub(crate) fn observed(&mut self, member: usize, pod: PodId, seen: Observation) {
         if matches!(seen, Observation::Ended(_)) {
             self.sign(|| Sign::SeenEnded { member, pod });
         }
@@ -192,7 +190,7 @@ impl World {
 
     /// Returns the pods that run in true time. Excludes pods on a suspended host, and pods whose shim has not checked
     /// the clock since the host resumed.
-    pub(super) fn live_pods(&self) -> Vec<LivePod> {
+    pub(crate) fn live_pods(&self) -> Vec<LivePod> {
         let mut live = Vec::new();
         for (index, member) in self.members.iter().enumerate() {
             if self.hosts[member_host(index)].is_suspended() {

@@ -5,22 +5,19 @@ use std::sync::Arc;
 use muster_model::{Command, DocumentHash, JobSpec, Key, Location, MicroUsd, Object, Status, TimeMs, Uid};
 use muster_placement::{Basis, View, explain};
 
-use crate::ask::Ask;
-use crate::clock::EPOCH_MS;
+use super::World;
+use crate::base::{EPOCH_MS, Random};
+use crate::clients::{Ask, OWN, PublishedPrices, book_key, import_command, job_spec, whole_seconds};
 use crate::invariants::check_said;
-use crate::price_feed::{OWN, PublishedPrices, book_key, import_command, whole_seconds};
-use crate::random::Random;
-use crate::workload::job_spec;
-use crate::world::World;
 
 impl World {
     /// Returns the time `ms_ago` by the publisher's clock.
-    pub(super) fn feed_time(&self, ms_ago: u64) -> TimeMs {
+    pub(crate) fn feed_time(&self, ms_ago: u64) -> TimeMs {
         whole_seconds((EPOCH_MS + self.now).saturating_sub(ms_ago))
     }
 
     /// Returns the next import, after checking that plans report the quality of the current prices.
-    pub(super) fn next_import(&mut self) -> Option<Ask> {
+    pub(crate) fn next_import(&mut self) -> Option<Ask> {
         self.look_at_prices();
         self.next_serial += 1;
         let (at, submit) = (TimeMs(EPOCH_MS + self.now), DocumentHash(u128::from(self.next_serial)));
@@ -30,7 +27,7 @@ impl World {
     }
 
     /// Builds the command that imports these prices into the current book.
-    pub(super) fn import(&mut self, prices: &PublishedPrices, book: Option<&Object>) -> Option<Command> {
+    pub(crate) fn import(&mut self, prices: &PublishedPrices, book: Option<&Object>) -> Option<Command> {
         let made = import_command(prices, book, || {
             Uid(u128::from(self.random.bits()) << 64 | u128::from(self.random.bits()))
         });

@@ -10,13 +10,14 @@ use muster_consensus::{
     Outcome, ReadOutcome, ReplicaConfig, Role, Token,
 };
 
-use crate::event::Event;
-use crate::hub_machine::{AppliedBatch, HubMachine, Outlet};
+use super::World;
+use super::event::Event;
+use crate::base::{Life, REPLICA_NAMES, REPLICAS};
 use crate::invariants::{RestoredSnapshot, Standing, check_restored};
-use crate::leader_task::{Ended, LeaderTask, TaskInput};
-use crate::replica::{Care, Process, Waiter, index_of, replica_id};
-use crate::topology::{Life, REPLICA_NAMES, REPLICAS};
-use crate::world::World;
+use crate::replicas::{
+    AppliedBatch, Care, Ended, HubMachine, LeaderTask, Outlet, Process, TaskInput, Waiter, index_of,
+    replica_id,
+};
 
 /// Interval between raft ticks, raft's only notion of time. Twice the product's, to halve the heartbeats.
 const TICK_MS: u64 = 100;
@@ -60,7 +61,7 @@ fn config(seed: u64) -> DriverConfig {
 
 impl World {
     /// Starts a replica's process from its disk.
-    pub(super) fn start_replica(&mut self, replica: usize) {
+    pub(crate) fn start_replica(&mut self, replica: usize) {
         if self.is_held_down(replica) {
             return;
         }
@@ -106,7 +107,7 @@ impl World {
     }
 
     /// Kills a replica's process. With `power_lost`, unsynced writes are lost too.
-    pub(super) fn stop_replica(&mut self, replica: usize, power_lost: bool) {
+    pub(crate) fn stop_replica(&mut self, replica: usize, power_lost: bool) {
         let node = &mut self.replicas[replica];
         node.life += 1;
         let process = node.process.take();
@@ -127,12 +128,12 @@ impl World {
         self.streams_of_replica_end(replica);
     }
 
-    pub(super) fn restart_replica_in(&mut self, replica: usize, ms: u64) {
+    pub(crate) fn restart_replica_in(&mut self, replica: usize, ms: u64) {
         let life = self.replicas[replica].life;
         self.queue.push(self.now + ms, Event::StartReplica { replica, life });
     }
 
-    pub(super) fn replica_tick(&mut self, replica: usize, life: Life) {
+    pub(crate) fn replica_tick(&mut self, replica: usize, life: Life) {
         let next = self.hosts[replica].clock.true_ms_of(TICK_MS).max(1);
         self.queue.push(self.now + next, Event::ReplicaTick { replica, life });
         let Some(process) = &mut self.replicas[replica].process else { return };
@@ -143,7 +144,7 @@ impl World {
     }
 
     /// Puts something into the inbox of the consensus thread.
-    pub(super) fn give(&mut self, replica: usize, input: Input) {
+    pub(crate) fn give(&mut self, replica: usize, input: Input) {
         let life = self.replicas[replica].life;
         let delay = self.random.below(2);
         let Some(process) = &mut self.replicas[replica].process else { return };
@@ -155,7 +156,7 @@ impl World {
     }
 
     /// Sends consensus a request whose result goes to `waiter`.
-    pub(super) fn ask(&mut self, replica: usize, waiter: Waiter, input: impl FnOnce(Token) -> Input) {
+    pub(crate) fn ask(&mut self, replica: usize, waiter: Waiter, input: impl FnOnce(Token) -> Input) {
         let Some(process) = &mut self.replicas[replica].process else { return };
         process.next_token += 1;
         let token = Token(process.next_token);
@@ -163,11 +164,11 @@ impl World {
         self.give(replica, input(token));
     }
 
-    pub(super) fn peer_arrived(&mut self, from: usize, to: usize, bytes: bytes::Bytes) {
+    pub(crate) fn peer_arrived(&mut self, from: usize, to: usize, bytes: bytes::Bytes) {
         self.give(to, Input::Peer { from: replica_id(from), bytes });
     }
 
-    pub(super) fn turn(&mut self, replica: usize) {
+    pub(crate) fn turn(&mut self, replica: usize) {
         let node = &mut self.replicas[replica];
         let Some(process) = &mut node.process else { return };
         process.turn_is_due = false;
@@ -242,7 +243,7 @@ impl World {
         }
     }
 
-    pub(super) fn snapshot_written(&mut self, replica: usize) {
+    pub(crate) fn snapshot_written(&mut self, replica: usize) {
         if self.dies_in_snapshot(replica) {
             return;
         }

@@ -7,10 +7,9 @@ use muster_core::State;
 use muster_model::Object;
 use muster_model::snapshot::Header;
 
-use super::replica::{Replica, replica_id};
-use super::world::World;
-use crate::snapshot::write_state;
-use crate::topology::REPLICAS;
+use super::World;
+use crate::base::REPLICAS;
+use crate::replicas::{Replica, replica_id, write_state};
 
 /// Downtime after which no messages of the lost hub remain. A restored hub is another raft group and would ignore them.
 const FORGOTTEN_MS: u64 = 20_000;
@@ -23,7 +22,7 @@ pub struct Backup {
 
 impl World {
     /// Takes a backup from the replica with the highest applied index.
-    pub(super) fn back_up(&self) -> Option<Backup> {
+    pub(crate) fn back_up(&self) -> Option<Backup> {
         let views = self.replicas.iter().filter_map(|replica| replica.process.as_ref());
         let views = views.map(|process| process.driver.machine().view());
         let (state, index) = views.max_by_key(|(_, applied)| *applied)?;
@@ -34,7 +33,7 @@ impl World {
     }
 
     /// All replicas and their disks are gone; new ones begin with the backup a while later.
-    pub(super) fn restore_hub(&mut self, backup: &Backup) {
+    pub(crate) fn restore_hub(&mut self, backup: &Backup) {
         (0..REPLICAS).for_each(|replica| self.stop_replica(replica, true));
         self.once = Default::default();
         self.checks.restored(&backup.state, backup.index);

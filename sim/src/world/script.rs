@@ -3,45 +3,44 @@
 use muster_member_machine::{PodId, PodStart};
 use muster_model::{Epoch, Key};
 
+use super::World;
+use super::restore::Backup;
 use super::sign::Sign;
-use super::story::Story;
-use crate::pod::Nature;
-use crate::random::Random;
-use crate::restore::Backup;
-use crate::topology::MEMBERS;
-use crate::world::World;
+use crate::base::{MEMBERS, Random};
+use crate::members::Nature;
+use crate::plan::Story;
 
 /// One stage of a history: a condition with a time limit.
 pub struct Stage {
     /// Printed when the stage passes or times out.
-    pub(super) name: &'static str,
+    pub(crate) name: &'static str,
     /// Time limit, counted from the end of the previous stage.
-    pub(super) within_ms: u64,
+    pub(crate) within_ms: u64,
     /// Called for each sign; acts and returns true when the stage is passed.
-    pub(super) step: fn(&mut World, &mut Memory, &Sign) -> bool,
+    pub(crate) step: fn(&mut World, &mut Memory, &Sign) -> bool,
 }
 
 /// Variables that the stages share.
 pub struct Memory {
-    pub(super) random: Random,
-    pub(super) job: Key,
-    pub(super) other: Key,
-    pub(super) member: usize,
-    pub(super) replica: usize,
-    pub(super) pod: Option<PodId>,
-    pub(super) epoch: Epoch,
+    pub(crate) random: Random,
+    pub(crate) job: Key,
+    pub(crate) other: Key,
+    pub(crate) member: usize,
+    pub(crate) replica: usize,
+    pub(crate) pod: Option<PodId>,
+    pub(crate) epoch: Epoch,
     /// A story-specific time, in true milliseconds.
-    pub(super) at: u64,
+    pub(crate) at: u64,
     /// A second story-specific time.
-    pub(super) until: u64,
+    pub(crate) until: u64,
     /// Story-specific times, one per member.
-    pub(super) marks: [u64; MEMBERS],
+    pub(crate) marks: [u64; MEMBERS],
     /// The pods that the story tracks.
-    pub(super) pods: Vec<(usize, PodId)>,
+    pub(crate) pods: Vec<(usize, PodId)>,
     /// A backup of the hub taken by the story.
-    pub(super) backup: Option<Backup>,
+    pub(crate) backup: Option<Backup>,
     /// Which of the story's variants the seed chose.
-    pub(super) variant: u64,
+    pub(crate) variant: u64,
 }
 
 /// The script of one run.
@@ -113,7 +112,7 @@ impl World {
     }
 
     /// Sets the behaviour of future pods whose job name contains `part`.
-    pub(super) fn pods_behave(&mut self, part: &'static str, nature: Nature) {
+    pub(crate) fn pods_behave(&mut self, part: &'static str, nature: Nature) {
         if let Some(script) = &mut self.script {
             script.natures.retain(|(other, _)| *other != part);
             script.natures.push((part, nature));
@@ -121,7 +120,7 @@ impl World {
     }
 
     /// From now on agents see their pods through API servers.
-    pub(super) fn run_on_clusters(&mut self) {
+    pub(crate) fn run_on_clusters(&mut self) {
         if let Some(script) = &mut self.script {
             script.on_clusters = true;
         }
@@ -133,7 +132,7 @@ impl World {
     }
 
     /// Sets the slowdown factor for agent ticks and dials.
-    pub(super) fn set_pace(&mut self, pace: u64) {
+    pub(crate) fn set_pace(&mut self, pace: u64) {
         if let Some(script) = &mut self.script {
             script.pace = pace;
         }

@@ -3,20 +3,20 @@
 use muster_member_machine::Input as AgentInput;
 use muster_model::{Key, MemberName, TimeMs, ToHub, ToMember};
 
-use crate::event::Event;
-use crate::leader_task::TaskInput;
-use crate::member::Certificate;
-use crate::scenario::Sign;
-use crate::stream::{Down, End, Pipe, Stream, Up};
-use crate::topology::{MEMBER_NAMES, REPLICA_NAMES, member_host};
-use crate::world::World;
+use super::World;
+use super::event::Event;
+use super::sign::Sign;
+use crate::base::{MEMBER_NAMES, REPLICA_NAMES, member_host};
+use crate::members::Certificate;
+use crate::network::{Down, End, Pipe, Stream, Up};
+use crate::replicas::TaskInput;
 
 /// Timeout for a member's connection attempt.
 const DIAL_TIMEOUT_MS: u64 = 3_000;
 
 impl World {
     /// A member without a stream opens one, to the replica that is said to lead or to the next in turn.
-    pub(super) fn dial(&mut self, member: usize) {
+    pub(crate) fn dial(&mut self, member: usize) {
         let is_shut = self.is_gate_closed(member_host(member));
         if self.members[member].stream.is_some() || self.members[member].agent.is_none() || is_shut {
             return;
@@ -42,7 +42,7 @@ impl World {
         self.queue.push(self.now + DIAL_TIMEOUT_MS, Event::DialTimeout { stream });
     }
 
-    pub(super) fn dial_arrived(&mut self, stream: u64) {
+    pub(crate) fn dial_arrived(&mut self, stream: u64) {
         let Some(open) = self.streams.get_mut(&stream) else { return };
         let (member, replica) = (open.member, open.replica);
         if self.replicas[replica].process.is_none() {
@@ -79,7 +79,7 @@ impl World {
         )
     }
 
-    pub(super) fn dial_timed_out(&mut self, stream: u64) {
+    pub(crate) fn dial_timed_out(&mut self, stream: u64) {
         let Some(open) = self.streams.get(&stream) else { return };
         if open.agent == End::Dialling {
             let member = open.member;
@@ -89,7 +89,7 @@ impl World {
     }
 
     /// A replica writes.
-    pub(super) fn send_down(&mut self, stream: u64, item: Down) {
+    pub(crate) fn send_down(&mut self, stream: u64, item: Down) {
         let delay = self.network.stream_delay();
         let now = self.now;
         let Some(open) = self.streams.get_mut(&stream) else { return };
@@ -99,7 +99,7 @@ impl World {
     }
 
     /// A member writes.
-    pub(super) fn send_up(&mut self, stream: u64, message: ToHub) {
+    pub(crate) fn send_up(&mut self, stream: u64, message: ToHub) {
         let is_open = self.streams.get(&stream).is_some_and(|open| open.agent == End::Open);
         if is_open {
             self.write_up(stream, Up::Message(Box::new(message)));
@@ -115,7 +115,7 @@ impl World {
         }
     }
 
-    pub(super) fn stream_up(&mut self, stream: u64) {
+    pub(crate) fn stream_up(&mut self, stream: u64) {
         let Some(open) = self.streams.get_mut(&stream) else { return };
         let replica = open.replica;
         let (item, next) = open.up.read(self.now);
@@ -138,7 +138,7 @@ impl World {
         self.forget_if_over(stream);
     }
 
-    pub(super) fn stream_down(&mut self, stream: u64) {
+    pub(crate) fn stream_down(&mut self, stream: u64) {
         let Some(open) = self.streams.get_mut(&stream) else { return };
         let member = open.member;
         let (item, next) = open.down.read(self.now);
@@ -204,7 +204,7 @@ impl World {
     }
 
     /// The member's end closes.
-    pub(super) fn close_at_agent(&mut self, stream: u64) {
+    pub(crate) fn close_at_agent(&mut self, stream: u64) {
         let Some(open) = self.streams.get_mut(&stream) else { return };
         if std::mem::replace(&mut open.agent, End::Closed) == End::Closed {
             return;
@@ -217,7 +217,7 @@ impl World {
     }
 
     /// The replica's end closes.
-    pub(super) fn close_at_hub(&mut self, stream: u64) {
+    pub(crate) fn close_at_hub(&mut self, stream: u64) {
         let Some(open) = self.streams.get_mut(&stream) else { return };
         if std::mem::replace(&mut open.hub, End::Closed) != End::Closed {
             self.send_down(stream, Down::Fin);
@@ -225,7 +225,7 @@ impl World {
     }
 
     /// Closes the streams of a dead replica, as its kernel would.
-    pub(super) fn streams_of_replica_end(&mut self, replica: usize) {
+    pub(crate) fn streams_of_replica_end(&mut self, replica: usize) {
         let theirs = |open: &Stream| open.replica == replica && open.hub != End::Closed;
         let ends: Vec<u64> =
             self.streams.iter().filter(|(_, open)| theirs(open)).map(|(id, _)| *id).collect();
@@ -233,7 +233,7 @@ impl World {
     }
 
     /// Resets a member's stream. Returns false if it has none.
-    pub(super) fn reset_streams(&mut self, member: usize) -> bool {
+    pub(crate) fn reset_streams(&mut self, member: usize) -> bool {
         let Some(stream) = self.members[member].stream else { return false };
         let Some(open) = self.streams.get(&stream) else { return false };
         let replica = open.replica;

@@ -1,18 +1,17 @@
 //! Serves watchers from the replicas' watch caches.
 
-use crate::event::Event;
+use super::World;
+use super::event::Event;
+use super::sign::Sign;
+use crate::base::{REPLICAS, Random};
 use crate::invariants::Delivered;
-use crate::random::Random;
-use crate::scenario::Sign;
-use crate::topology::REPLICAS;
-use crate::world::World;
 
 /// Maximum number of changes per batch.
 const PIECE_MAX: u64 = 60;
 
 impl World {
     /// Reads a watcher's next batch.
-    pub(super) fn watcher_turn(&mut self, watcher: usize) {
+    pub(crate) fn watcher_turn(&mut self, watcher: usize) {
         let here = &mut self.watchers[watcher];
         let limit = here.random.between(1, PIECE_MAX) as usize;
         let is_cut = here.random.chance(150);
@@ -60,20 +59,20 @@ impl World {
     }
 
     /// Cuts a watcher off; it goes on at another replica.
-    pub(super) fn move_watcher(&mut self, watcher: usize, random: &mut Random) {
+    pub(crate) fn move_watcher(&mut self, watcher: usize, random: &mut Random) {
         let here = &mut self.watchers[watcher];
         here.replica = (here.replica + 1 + random.index(REPLICAS - 1)) % REPLICAS;
         self.counts.watches_cut += 1;
     }
 
     /// How many changes a watcher has not been given yet; none if it has to list first.
-    pub(super) fn missing_of_watcher(&self, watcher: usize) -> Option<usize> {
+    pub(crate) fn missing_of_watcher(&self, watcher: usize) -> Option<usize> {
         let (_, cursor) = self.watchers[watcher].at.as_ref()?;
         Some(self.checks.histories.watches.missing(cursor))
     }
 
     /// Drains each watch at the end of the run and checks that no change was missed.
-    pub(super) fn finish_watches(&mut self) {
+    pub(crate) fn finish_watches(&mut self) {
         let Some(leader) = self.leader() else { return };
         for watcher in 0..self.watchers.len() {
             self.watchers[watcher].replica = leader;

@@ -5,11 +5,10 @@ use std::sync::Arc;
 use muster_chaos_inject::{Action, FaultRecord, HostMachine, Input, is_held};
 use muster_model::{FaultKind, FaultOrder};
 
-use super::Guard;
-use super::target_of;
-use crate::event::Event;
-use crate::topology::{HOST_NAMES, HOSTS, REPLICAS};
+use super::{Guard, target_of};
+use crate::base::{HOST_NAMES, HOSTS, REPLICAS};
 use crate::world::World;
+use crate::world::event::Event;
 
 /// Interval between a fault host's clock checks, as in the product.
 pub(super) const LOOK_MS: u64 = 50;

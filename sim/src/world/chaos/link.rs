@@ -12,10 +12,10 @@ use muster_model::{Answer, Command, FaultNews, FaultOrder, Key, ReportFault, Uid
 
 use super::message::{FaultAnswer, FaultQuestion};
 use super::target_of;
-use crate::event::Event;
-use crate::replica::Waiter;
-use crate::topology::{MEMBER_NAMES, REPLICAS};
+use crate::base::{MEMBER_NAMES, REPLICAS};
+use crate::replicas::Waiter;
 use crate::world::World;
+use crate::world::event::Event;
 
 /// How long an answer to a report may take.
 const PATIENCE_MS: u64 = 4_000;

@@ -7,11 +7,10 @@ use muster_chaos_inject::{FaultRecord, Input, is_due};
 
 use super::host::LOOK_MS;
 use super::{FaultHost, Guard};
-use crate::clock::EPOCH_MS;
-use crate::event::Event;
+use crate::base::{EPOCH_MS, REPLICAS};
 use crate::invariants::Overdue;
-use crate::topology::REPLICAS;
 use crate::world::World;
+use crate::world::event::Event;
 
 /// Interval between the clock checks of a process that is held down at startup.
 const HELD_LOOK_MS: u64 = 100;

@@ -3,7 +3,7 @@
 use muster_chaos_inject::{LinkError, ReportReply};
 use muster_model::{FaultOrder, ReportFault};
 
-use crate::topology::Life;
+use crate::base::Life;
 
 /// A fault host's request in flight.
 #[derive(Clone, Debug)]

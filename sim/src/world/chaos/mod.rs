@@ -21,10 +21,10 @@ use std::sync::Arc;
 use muster_chaos_inject::{FaultRecord, HostMachine, Moment};
 use muster_model::{FaultNews, FaultTarget, MemberName, TimeMs};
 
-use super::world::World;
-use crate::topology::{ALL_HOSTS, HOSTS, Life, MEMBER_NAMES, REPLICA_NAMES, REPLICAS};
+use super::World;
+use crate::base::{ALL_HOSTS, HOSTS, Life, MEMBER_NAMES, REPLICA_NAMES, REPLICAS};
 
-pub use self::message::{FaultAnswer, FaultQuestion};
+pub use message::{FaultAnswer, FaultQuestion};
 pub use operator::{abort, game_day, random_day, start_fault};
 
 /// The simulated state of the chaos feature.

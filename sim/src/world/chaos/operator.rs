@@ -14,13 +14,10 @@ use muster_model::{
 };
 
 use super::replica_names;
-use crate::ask::Ask;
-use crate::client::{CHAOS, TryId};
-use crate::commands::put;
-use crate::random::Random;
-use crate::replica::Waiter;
-use crate::stream::Down;
-use crate::topology::HOSTS;
+use crate::base::{HOSTS, Random};
+use crate::clients::{Ask, CHAOS, TryId, put};
+use crate::network::Down;
+use crate::replicas::Waiter;
 use crate::world::World;
 
 /// Probes that the leader evaluates itself.

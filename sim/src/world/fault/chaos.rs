@@ -2,14 +2,13 @@
 
 use muster_model::{Command, FaultKind as Chaos, FaultTarget, Requirement, Selector};
 
-use super::Undo;
 use super::target::Target;
-use crate::ask::Ask;
-use crate::chaos::{game_day, random_day, start_fault, target_of};
-use crate::schedule::{Fault, FaultKind};
-use crate::topology::{HOSTS, REPLICAS, member_host};
-use crate::workload::SITES;
+use super::undo::Undo;
+use crate::base::{HOSTS, REPLICAS, member_host};
+use crate::clients::{Ask, SITES};
+use crate::plan::{Fault, FaultKind};
 use crate::world::World;
+use crate::world::chaos::{game_day, random_day, start_fault, target_of};
 
 impl World {
     pub(super) fn hurt_by_chaos(&mut self, fault: &Fault, mut target: Target) -> Option<Undo> {

@@ -1,10 +1,9 @@
 //! Faults of clocks.
 
-use super::Undo;
 use super::target::Target;
-use crate::clock::DRIFT_PPM;
-use crate::schedule::{Fault, FaultKind};
-use crate::topology::{HOSTS, REPLICAS, member_host};
+use super::undo::Undo;
+use crate::base::{DRIFT_PPM, HOSTS, REPLICAS, member_host};
+use crate::plan::{Fault, FaultKind};
 use crate::world::World;
 
 impl World {

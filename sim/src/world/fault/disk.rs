@@ -2,10 +2,10 @@
 
 use muster_consensus::log_store::{DiskFault, MemoryDisk};
 
-use super::Undo;
 use super::target::Target;
-use crate::replica::{Care, Replica};
-use crate::schedule::{Fault, FaultKind};
+use super::undo::Undo;
+use crate::plan::{Fault, FaultKind};
+use crate::replicas::{Care, Replica};
 use crate::world::World;
 
 impl World {

@@ -1,9 +1,9 @@
 //! Faults of the feed that prices come from.
 
-use super::Undo;
 use super::target::Target;
-use crate::price_feed::Trouble;
-use crate::schedule::{Fault, FaultKind};
+use super::undo::Undo;
+use crate::clients::Trouble;
+use crate::plan::{Fault, FaultKind};
 use crate::world::World;
 
 impl World {

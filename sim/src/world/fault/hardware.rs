@@ -2,13 +2,13 @@
 
 use muster_member_machine::{EndReason, PodId};
 
-use super::Undo;
 use super::target::Target;
-use crate::event::Event;
-use crate::hardware::{GPUS, NODES};
-use crate::schedule::{Fault, FaultKind};
-use crate::workload::drain;
+use super::undo::Undo;
+use crate::clients::drain;
+use crate::members::{GPUS, NODES};
+use crate::plan::{Fault, FaultKind};
 use crate::world::World;
+use crate::world::event::Event;
 
 impl World {
     pub(super) fn hurt_hardware(&mut self, fault: &Fault, mut target: Target) -> Option<Undo> {

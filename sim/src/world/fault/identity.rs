@@ -1,13 +1,13 @@
 //! Faults of member identity: certificates, data folders and their copies.
 
-use super::Undo;
 use super::target::Target;
-use crate::event::Event;
-use crate::member::Member;
-use crate::schedule::{Fault, FaultKind};
-use crate::topology::{SPARE, member_host};
-use crate::workload::revoke;
+use super::undo::Undo;
+use crate::base::{SPARE, member_host};
+use crate::clients::revoke;
+use crate::members::Member;
+use crate::plan::{Fault, FaultKind};
 use crate::world::World;
+use crate::world::event::Event;
 
 impl World {
     pub(super) fn hurt_identity(&mut self, fault: &Fault, target: &Target) -> Option<Undo> {

@@ -2,15 +2,14 @@
 
 use muster_member_machine::Input as AgentInput;
 
-use super::Undo;
-use super::network::around;
+use super::links::around;
 use super::target::Target;
-use crate::client::FOUNDER;
-use crate::event::Event;
-use crate::schedule::{Fault, FaultKind};
-use crate::topology::{Life, member_host};
-use crate::workload::declare_lost;
+use super::undo::Undo;
+use crate::base::{Life, member_host};
+use crate::clients::{FOUNDER, declare_lost};
+use crate::plan::{Fault, FaultKind};
 use crate::world::World;
+use crate::world::event::Event;
 
 /// Delay from a machine's loss until it is declared lost, and from then until it restarts.
 const OPERATOR_WAITS_MS: u64 = 15_000;

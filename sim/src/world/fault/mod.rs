@@ -13,7 +13,7 @@ mod disk;
 mod feed;
 mod hardware;
 mod identity;
-mod kind;
+mod links;
 mod member;
 mod network;
 mod pool;
@@ -22,6 +22,5 @@ mod strike;
 mod target;
 mod undo;
 
-pub use kind::{FaultKind, Theme};
-pub(crate) use network::around;
-pub(crate) use undo::Undo;
+pub(crate) use self::links::around;
+pub use undo::Undo;

@@ -1,12 +1,13 @@
 //! Network faults: one-way and two-way partitions, and degraded links.
 
-use super::Undo;
+use super::links::{around, both, to_others};
 use super::target::Target;
-use crate::event::Event;
+use super::undo::Undo;
+use crate::base::{HOSTS, REPLICAS, member_host};
 use crate::network::NetworkConditions;
-use crate::schedule::{Fault, FaultKind};
-use crate::topology::{ALL_HOSTS, HOSTS, REPLICAS, member_host};
+use crate::plan::{Fault, FaultKind};
 use crate::world::World;
+use crate::world::event::Event;
 
 impl World {
     pub(super) fn hurt_network(&mut self, fault: &Fault, mut target: Target) -> Option<Undo> {
@@ -125,19 +126,4 @@ fn links_cut_by(kind: FaultKind, target: &mut Target) -> Option<Vec<(usize, usiz
         }
         _ => return None,
     })
-}
-
-/// Returns the links from a replica to each other replica.
-fn to_others(replica: usize) -> impl Iterator<Item = (usize, usize)> {
-    (0..REPLICAS).filter(move |other| *other != replica).map(move |other| (replica, other))
-}
-
-pub(super) fn both(a: usize, b: usize) -> Vec<(usize, usize)> {
-    vec![(a, b), (b, a)]
-}
-
-/// All links between these hosts and the others.
-pub(crate) fn around(inside: &[usize]) -> Vec<(usize, usize)> {
-    let outside = || (0..ALL_HOSTS).filter(|host| !inside.contains(host));
-    inside.iter().flat_map(|host| outside().flat_map(|other| both(*host, other))).collect()
 }

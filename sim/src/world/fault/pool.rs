@@ -1,12 +1,12 @@
 //! Faults of burst pools: Terraform, the cloud and provisioned members. Most are armed first and counted when they
 //! fire.
 
-use super::Undo;
-use super::network::around;
+use super::links::around;
 use super::target::Target;
-use crate::price_feed::Trouble;
-use crate::schedule::{Fault, FaultKind};
-use crate::topology::member_host;
+use super::undo::Undo;
+use crate::base::member_host;
+use crate::clients::Trouble;
+use crate::plan::{Fault, FaultKind};
 use crate::world::World;
 
 impl World {

@@ -2,12 +2,12 @@
 
 use muster_consensus::Input as RaftInput;
 
-use super::Undo;
-use super::network::both;
+use super::links::both;
 use super::target::Target;
-use crate::event::Event;
-use crate::schedule::{Fault, FaultKind};
-use crate::topology::{HOST_NAMES, REPLICAS, member_host};
+use super::undo::Undo;
+use crate::base::{HOST_NAMES, REPLICAS, member_host};
+use crate::plan::{Fault, FaultKind};
+use crate::world::event::Event;
 use crate::world::{Pause, World};
 
 impl World {

@@ -1,10 +1,10 @@
 //! How a planned fault begins.
 
-use super::Undo;
 use super::target::Target;
-use crate::event::Event;
-use crate::schedule::{Fault, Theme};
+use super::undo::Undo;
+use crate::plan::{Fault, Theme};
 use crate::world::World;
+use crate::world::event::Event;
 
 impl World {
     /// A planned fault begins, if it can.

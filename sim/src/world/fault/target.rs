@@ -1,8 +1,7 @@
 //! Fault targets. Each fault has its own random stream, so removing one from the plan does not change the others'
 //! targets.
 
-use crate::random::Random;
-use crate::topology::{MEMBERS, REPLICAS};
+use crate::base::{MEMBERS, REPLICAS, Random};
 use crate::world::World;
 
 /// The candidate targets of a fault.

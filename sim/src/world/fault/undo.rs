@@ -3,11 +3,11 @@
 use muster_consensus::Input as RaftInput;
 use muster_member_machine::PodId;
 
-use super::network::around;
-use crate::event::Event;
-use crate::topology::{MEMBERS, REPLICAS};
-use crate::workload::drain;
+use super::links::around;
+use crate::base::{MEMBERS, REPLICAS};
+use crate::clients::drain;
 use crate::world::World;
+use crate::world::event::Event;
 
 /// The action to take when a fault ends.
 #[derive(Clone, Debug)]

@@ -3,11 +3,12 @@
 use muster_model::{Answer, Command, Document, IntentId, Join, Key, MemberName, Readiness, TimeMs, Uid};
 
 use super::Caller;
-use crate::event::{Event, PoolEvent};
-use crate::fault::FaultKind;
-use crate::member::Certificate;
-use crate::topology::{MEMBER_NAMES, member_host};
+use super::founding::pool_key;
+use crate::base::{MEMBER_NAMES, member_host};
+use crate::members::Certificate;
+use crate::plan::FaultKind;
 use crate::world::World;
+use crate::world::event::{Event, PoolEvent};
 
 /// Interval between join attempts; `TRIES` limits their number.
 const TRY_MS: u64 = 1_000;
@@ -80,7 +81,7 @@ impl World {
     pub(super) fn look_after(&mut self, tag: IntentId) {
         // A replica that has just started has stale state, so keep checking until the intent is over.
         let Some(state) = self.newest_state() else { return self.look_after_later(tag) };
-        let pool = state.get(&super::pool_key()).and_then(|object| object.burst_pool());
+        let pool = state.get(&pool_key()).and_then(|object| object.burst_pool());
         let Some(intent) = pool.and_then(|pool| pool.intent(tag)) else { return self.look_after_later(tag) };
         if intent.phase.is_over() {
             return;

@@ -7,12 +7,12 @@ use muster_model::{BurstPoolSpec, DocumentHash, IntentId, Key, MemberName};
 
 use super::Pools;
 use super::run::Part;
-use crate::event::{Event, PoolEvent};
-use crate::fault::FaultKind;
+use crate::base::{MEMBER_NAMES, POOL_SLOTS, member_host};
 use crate::invariants::{PoolMachine, check_machine_made, check_machine_removed};
-use crate::member::Member;
-use crate::topology::{MEMBER_NAMES, POOL_SLOTS, member_host};
+use crate::members::Member;
+use crate::plan::FaultKind;
 use crate::world::World;
+use crate::world::event::{Event, PoolEvent};
 
 /// How long a machine takes until its agent runs.
 const BOOT_MS: (u64, u64) = (800, 6_000);

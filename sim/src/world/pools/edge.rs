@@ -7,7 +7,7 @@ use muster_leader::{RunAction, RunInput, RunTracker};
 use muster_model::{Answer, Command, Delete, Key, Precondition, Principal, Propagation, TimeMs};
 
 use super::{Caller, Reign};
-use crate::replica::Waiter;
+use crate::replicas::Waiter;
 use crate::world::World;
 
 /// The Terraform driver for one term of leadership.

@@ -7,8 +7,8 @@ use muster_model::{
     PlacementChoice, PlacementSpec, PriceClass, PutMode, Requirement, Selector, Spec, Uid, kinds,
 };
 
-use crate::commands::put;
-use crate::hardware::Hardware;
+use crate::clients::put;
+use crate::members::Hardware;
 
 /// The label `site` of members of the pool.
 const POOL_SITE: &str = "cloud";

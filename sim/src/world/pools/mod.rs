@@ -22,17 +22,16 @@ mod state;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cloud::Machine;
-use edge::Edge;
 use muster_model::{DocumentHash, IntentId};
-use run::Run;
 
-use super::fault::FaultKind;
-use super::random::Random;
-use crate::topology::{Life, REPLICAS};
+use self::cloud::Machine;
+use self::edge::Edge;
+use self::run::Run;
+use crate::base::{Life, REPLICAS, Random};
+use crate::plan::FaultKind;
 
-pub(crate) use founding::{for_the_pool, pool, pool_key};
-pub(crate) use run::Part as RunPart;
+pub use founding::{for_the_pool, pool};
+pub use run::Part as RunPart;
 
 /// The simulated state of burst pools.
 pub struct Pools {

@@ -3,11 +3,12 @@
 use muster_core::State;
 use muster_model::{BurstCommand, Command, Event, IntentId, Principal};
 
-use crate::event::PoolEvent;
-use crate::fault::FaultKind;
+use super::founding::pool_key;
+use crate::base::Random;
 use crate::invariants::{check_no_strays, check_pool_books};
-use crate::random::Random;
+use crate::plan::FaultKind;
 use crate::world::World;
+use crate::world::event::PoolEvent;
 
 impl World {
     pub(crate) fn pool_event(&mut self, event: PoolEvent) {
@@ -56,7 +57,7 @@ impl World {
     /// Requests the removal of all pool members.
     pub(crate) fn ask_for_no_members(&mut self) -> Option<()> {
         self.pools.as_ref().filter(|pools| !pools.machines.is_empty())?;
-        let (pool, principal) = (super::pool_key(), Principal::new("petra"));
+        let (pool, principal) = (pool_key(), Principal::new("petra"));
         let command = BurstCommand::Destroy { pool, member: None, principal };
         self.found(vec![Command::Burst(Box::new(command))]);
         Some(())
@@ -88,7 +89,7 @@ impl World {
     /// Whether no pool has a member, nor is any on its way.
     pub(crate) fn pools_rest(&self) -> bool {
         let Some(state) = self.newest_state() else { return false };
-        let mut pools = state.list(&super::pool_key().kind, None, None);
+        let mut pools = state.list(&pool_key().kind, None, None);
         self.pools.is_none()
             || pools.all(|object| object.burst_pool().is_none_or(|pool| pool.active().next().is_none()))
     }

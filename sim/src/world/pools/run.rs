@@ -11,11 +11,11 @@ use muster_model::{
 
 use super::edge::delete;
 use super::{Caller, Reign};
-use crate::commands::put;
-use crate::event::{Event, PoolEvent};
-use crate::fault::FaultKind;
-use crate::topology::REPLICA_NAMES;
+use crate::base::REPLICA_NAMES;
+use crate::clients::put;
+use crate::plan::FaultKind;
 use crate::world::World;
+use crate::world::event::{Event, PoolEvent};
 
 /// How long a join token is good beyond the time in which a member has to join.
 const TOKEN_SLACK_MS: u64 = 1_800_000;

@@ -6,7 +6,7 @@ use muster_model::{Command, IntentId, Key, Precondition, PutMode, Spec, kinds};
 
 use super::edge::delete;
 use super::run::Part;
-use crate::commands::put;
+use crate::clients::put;
 use crate::world::World;
 
 impl World {
