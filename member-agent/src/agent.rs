@@ -107,7 +107,7 @@ async fn work(config: AgentConfig, shutdown: CancellationToken) -> anyhow::Resul
     let (give_up, given_up) = watch::channel(GiveUp::default());
     let (look, renew) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
     let data_folder = DataFolder::of_state(folder.path()).with_context(unusable)?;
-    let (keeper, datasets) = Datasets::new(data_folder.clone(), events.clone());
+    let (dataset_task, datasets) = Datasets::new(data_folder.clone(), events.clone());
     let parts = (backend.clone(), data_folder.clone());
     let pods = Pods::new(parts, member.clone(), gpus.names(), events.clone(), look.clone());
     let mut gpus = GpuWatch::new(capacity.clone(), gpus, folder.path());
@@ -116,7 +116,7 @@ async fn work(config: AgentConfig, shutdown: CancellationToken) -> anyhow::Resul
     agent.begin(&mut gpus).await?;
     let mut tasks = JoinSet::new();
     tasks.spawn(watch_pods(backend, look, events.clone()));
-    tasks.spawn(keeper.run());
+    tasks.spawn(dataset_task.run());
     tasks.spawn(gpus.run(events.clone()));
     if let Opened::Cluster(cluster) = &opened {
         tasks.spawn(watch_cluster(cluster.clone(), capacity, events.clone()));

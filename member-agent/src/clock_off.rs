@@ -111,10 +111,10 @@ mod tests {
 
     #[test]
     fn differences_are_told_in_the_two_largest_units() {
-        let told = |hub_ahead_s, is_least| ClockOff { hub_ahead_s, is_least }.to_string();
-        assert_eq!(told(863_999, false), "this machine's clock is 9 d 23 h behind the hub's");
-        assert_eq!(told(-7_200, false), "this machine's clock is 2 h ahead of the hub's");
-        assert_eq!(told(150, true), "this machine's clock is at least 2 min 30 s behind the hub's");
-        assert_eq!(told(86_460, false), "this machine's clock is 1 d behind the hub's");
+        let text = |hub_ahead_s, is_least| ClockOff { hub_ahead_s, is_least }.to_string();
+        assert_eq!(text(863_999, false), "this machine's clock is 9 d 23 h behind the hub's");
+        assert_eq!(text(-7_200, false), "this machine's clock is 2 h ahead of the hub's");
+        assert_eq!(text(150, true), "this machine's clock is at least 2 min 30 s behind the hub's");
+        assert_eq!(text(86_460, false), "this machine's clock is 1 d behind the hub's");
     }
 }

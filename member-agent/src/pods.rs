@@ -182,7 +182,7 @@ impl Pods {
 
 /// Observes the backend whenever pods may have changed, and reports the changes. Runs until dropped.
 pub(crate) async fn watch(backend: Arc<dyn Backend>, look: Arc<Notify>, events: Events) {
-    let mut told = BTreeMap::<PodId, Observation>::new();
+    let mut reported = BTreeMap::<PodId, Observation>::new();
     let mut details = BTreeMap::<PodId, PodDetail>::new();
     let mut unknown = BTreeMap::<PodId, u32>::new();
     loop {
@@ -191,7 +191,7 @@ pub(crate) async fn watch(backend: Arc<dyn Backend>, look: Arc<Notify>, events: 
             Ok(pods) => {
                 // Send details first, so that the mirror for a state change includes the containers.
                 tell_details(&pods, &mut details, &events);
-                tell_changes(&pods, &mut told, &mut unknown, &events);
+                tell_changes(&pods, &mut reported, &mut unknown, &events);
             }
             Err(error) => tracing::warn!(%error, "pods cannot be looked at"),
         }
@@ -204,7 +204,7 @@ pub(crate) async fn watch(backend: Arc<dyn Backend>, look: Arc<Notify>, events: 
     }
 }
 
-fn tell_details(pods: &[ObservedPod], told: &mut BTreeMap<PodId, PodDetail>, events: &Events) {
+fn tell_details(pods: &[ObservedPod], reported: &mut BTreeMap<PodId, PodDetail>, events: &Events) {
     let mut seen_now = BTreeMap::new();
     for pod in pods {
         let Some(id) = machine_id(&pod.id) else { continue };
@@ -215,17 +215,17 @@ fn tell_details(pods: &[ObservedPod], told: &mut BTreeMap<PodId, PodDetail>, eve
         };
         let (node, created) = (pod.node.clone(), pod.created_ms.map(TimeMs));
         let detail = PodDetail { containers, restarts, waits_for, node, created, held_back: None };
-        if told.get(&id) != Some(&detail) {
+        if reported.get(&id) != Some(&detail) {
             events.tell(News::PodDetail { pod: id, detail: detail.clone() });
         }
         seen_now.insert(id, detail);
     }
-    *told = seen_now;
+    *reported = seen_now;
 }
 
 fn tell_changes(
     pods: &[ObservedPod],
-    told: &mut BTreeMap<PodId, Observation>,
+    reported: &mut BTreeMap<PodId, Observation>,
     unknown: &mut BTreeMap<PodId, u32>,
     events: &Events,
 ) {
@@ -237,18 +237,18 @@ fn tell_changes(
             let looks = unknown.entry(id).or_default();
             *looks += 1;
             if *looks < UNKNOWN_LOOKS {
-                seen_now.extend(told.remove_entry(&id));
+                seen_now.extend(reported.remove_entry(&id));
                 continue;
             }
         } else {
             unknown.remove(&id);
         }
-        if told.get(&id) != Some(&seen) {
+        if reported.get(&id) != Some(&seen) {
             tell(events, id, seen.clone());
         }
         seen_now.insert(id, seen);
     }
-    *told = seen_now;
+    *reported = seen_now;
 }
 
 /// Converts a backend's pod state to the machine's observation.

@@ -83,7 +83,7 @@ pub fn run(spec: &RunSpec) -> RunReport {
     }
     let violation = panic.or_else(|| world.checks.found.first().cloned());
     let mut counts = world.counts.clone();
-    counts.messages_hurt = world.network.hurt;
+    counts.messages_disturbed = world.network.hurt;
     counts.jobs = world.checks.acknowledged.count() as u64;
     counts.entries = world.checks.raft.entries() as u64;
     counts.terms = world.checks.raft.terms() as u64;

@@ -8,22 +8,22 @@ use super::cgroups;
 use super::cluster::Cluster;
 use super::plan::Plan;
 use super::{spare, state};
-use crate::local::Lab;
+use crate::local::TestNetwork;
 
 /// Prefix of all names that are visible outside a cluster's namespaces.
 const PREFIX: &str = "muster-kube-";
 
 /// Clusters and the network namespace beside them.
-pub struct KubeLab {
+pub struct KubeFleet {
     /// The network of hub, agents and tests.
-    pub lab: Lab,
+    pub network: TestNetwork,
     pub clusters: Vec<Cluster>,
     folder: tempfile::TempDir,
 }
 
-impl KubeLab {
+impl KubeFleet {
     /// Starts `count` clusters concurrently. With `has_spare`, the last one gets a second Node.
-    pub async fn start(lab: Lab, count: u8, has_spare: bool) -> anyhow::Result<KubeLab> {
+    pub async fn start(network: TestNetwork, count: u8, has_spare: bool) -> anyhow::Result<KubeFleet> {
         cgroups::sweep(PREFIX);
         let folder =
             tempfile::Builder::new().prefix(PREFIX).tempdir().context("a folder for the clusters")?;
@@ -35,20 +35,20 @@ impl KubeLab {
                 name,
                 number,
             };
-            let network = lab.lay_with_loopback(number);
+            let cable = network.lay_with_loopback(number);
             // The cluster's pods call agents in this namespace.
-            lab.lead(&format!("10.88.{number}.0/24"), number);
+            network.lead(&format!("10.88.{number}.0/24"), number);
             let spare = (has_spare && number == count).then(|| {
-                lab.pass_on();
+                network.pass_on();
                 let number = spare::number(number);
-                let network = lab.lay_with_loopback(number);
-                lab.lead(&format!("10.88.{number}.0/24"), number);
-                network
+                let cable = network.lay_with_loopback(number);
+                network.lead(&format!("10.88.{number}.0/24"), number);
+                cable
             });
             async move {
                 std::fs::create_dir_all(&plan.folder)?;
                 let name = plan.name.clone();
-                Cluster::start(plan, network, spare).await.with_context(|| format!("cluster {name}"))
+                Cluster::start(plan, cable, spare).await.with_context(|| format!("cluster {name}"))
             }
         });
         let clusters = futures::future::try_join_all(starts).await?;
@@ -56,7 +56,7 @@ impl KubeLab {
             clusters.iter().map(|cluster| Ok((cluster.plan.name.clone(), cluster.api.url(), cluster.ca()?)));
         let contexts = contexts.collect::<anyhow::Result<Vec<_>>>()?;
         state::write_kubeconfig(&folder.path().join("kubeconfig"), &contexts, clusters[0].token())?;
-        Ok(KubeLab { lab, clusters, folder })
+        Ok(KubeFleet { network, clusters, folder })
     }
 
     /// Returns the state folder: the agents' `kubeconfig`, and a folder per cluster with the administrator's.

@@ -66,7 +66,7 @@ impl Namespace {
 }
 
 /// The hub's namespace.
-pub struct Lab {
+pub struct TestNetwork {
     /// The namespace of the hub, its clients and the test.
     pub hub: Namespace,
 }
@@ -95,19 +95,19 @@ impl Cable {
     }
 }
 
-impl Lab {
-    /// Returns the lab that the calling thread is in.
-    pub fn here() -> Lab {
+impl TestNetwork {
+    /// Returns the test network that the calling thread is in.
+    pub fn here() -> TestNetwork {
         let hub = File::open("/proc/thread-self/ns/net").expect("every thread is in one");
-        Lab { hub: Namespace(hub) }
+        TestNetwork { hub: Namespace(hub) }
     }
 
-    /// Creates an empty lab. Returns `None`, with the reason on stderr, if that is not permitted.
-    pub fn new() -> Option<Lab> {
+    /// Creates an empty test network. Returns `None`, with the reason on stderr, if that is not permitted.
+    pub fn new() -> Option<TestNetwork> {
         let made = Namespace::new().and_then(|hub| {
             hub.ip("link set lo up")?;
             hub.inside(|| fs::write(ROUTE_LOCALNET, "1")).map_err(|error| error.to_string())?;
-            Ok(Lab { hub })
+            Ok(TestNetwork { hub })
         });
         made.map_err(|reason| eprintln!("skipped, because network namespaces cannot be made here: {reason}"))
             .ok()
@@ -116,7 +116,7 @@ impl Lab {
     /// Creates a member namespace and connects it to the hub's.
     pub fn lay(&self, number: u8) -> Cable {
         let member = Namespace::new().expect("the hub's could be made");
-        let Lab { hub } = self;
+        let TestNetwork { hub } = self;
         let there = member.path();
         hub.ip(&format!("link add c{number} type veth peer name hub netns {there}")).expect("a cable");
         for (side, name, own) in [(hub, format!("c{number}"), 1), (&member, "hub".to_owned(), 2)] {

@@ -27,19 +27,19 @@ pub struct Terms {
 }
 
 /// Answers sidecars. It reads no clock itself.
-pub struct Desk {
+pub struct Deadlines {
     key: MemberKey,
     known: Mutex<Known>,
 }
 
 #[derive(Default)]
 struct Known {
-    pods: BTreeMap<PodId, Held>,
+    pods: BTreeMap<PodId, FencedPod>,
     /// The send time of the last call that the cluster answered.
     contact: Option<ClockReading>,
 }
 
-struct Held {
+struct FencedPod {
     terms: Terms,
     /// The deadline granted by the hub. `None` for an adopted Pod until the first renewal.
     deadline: Option<Deadline>,
@@ -56,9 +56,9 @@ struct Given {
     left_ms: u64,
 }
 
-impl Desk {
-    pub fn new(key: MemberKey) -> Desk {
-        Desk { key, known: Mutex::default() }
+impl Deadlines {
+    pub fn new(key: MemberKey) -> Deadlines {
+        Deadlines { key, known: Mutex::default() }
     }
 
     pub fn key(&self, pod: &PodId) -> PodKey {
@@ -72,7 +72,7 @@ impl Desk {
         if known.pods.get(pod).is_none_or(|held| held.given.is_none()) {
             let deadline = Some(Deadline::new(grant, terms.grace_ms));
             let kill_budget_ms = grant.kill_budget_ms;
-            let held = Held { terms, deadline, kill_budget_ms, is_let_go: false, given: None };
+            let held = FencedPod { terms, deadline, kill_budget_ms, is_let_go: false, given: None };
             known.pods.insert(pod.clone(), held);
         }
     }
@@ -80,7 +80,7 @@ impl Desk {
     /// Adopts a Pod of an earlier agent, assuming that it was just given its full time.
     pub fn adopt(&self, pod: &PodId, terms: Terms, now: ClockReading) {
         let given = Some(Given { at: now, left_ms: terms.after_ms });
-        let held = Held { terms, deadline: None, kill_budget_ms: 0, is_let_go: false, given };
+        let held = FencedPod { terms, deadline: None, kill_budget_ms: 0, is_let_go: false, given };
         self.lock().pods.entry(pod.clone()).or_insert(held);
     }
 
@@ -142,7 +142,7 @@ impl Desk {
     }
 }
 
-impl Held {
+impl FencedPod {
     /// Returns the remaining time, limited by both the hub's grant and the last contact with the cluster.
     fn left_ms(&mut self, contact: ClockReading, now: ClockReading) -> Option<u64> {
         let deadline = self.deadline.as_mut().filter(|_| !self.is_let_go)?;
@@ -163,5 +163,5 @@ impl Held {
 }
 
 #[cfg(test)]
-#[path = "desk_tests.rs"]
+#[path = "deadlines_tests.rs"]
 mod tests;

@@ -23,7 +23,7 @@ pub enum Ask {
     /// Run a game day with its current plan.
     RunDay { day: Arc<str> },
     /// Propose an administrative command.
-    Found { command: Command },
+    Admin { command: Command },
 }
 
 impl Ask {
@@ -32,7 +32,7 @@ impl Ask {
         match self {
             Ask::Create { key, .. } | Ask::Suspend { key, .. } | Ask::Delete { key, .. } => Some(key),
             Ask::Read { key, .. } => Some(key),
-            Ask::Prices(_) | Ask::RunDay { .. } | Ask::Found { .. } => None,
+            Ask::Prices(_) | Ask::RunDay { .. } | Ask::Admin { .. } => None,
         }
     }
 }
@@ -47,7 +47,7 @@ impl std::fmt::Display for Ask {
             Ask::Read { .. } => write!(f, "read {name}"),
             Ask::Prices(prices) => write!(f, "import {prices}"),
             Ask::RunDay { day } => write!(f, "run {day}"),
-            Ask::Found { command } => write!(f, "found {}", CommandText(command)),
+            Ask::Admin { command } => write!(f, "found {}", CommandText(command)),
         }
     }
 }

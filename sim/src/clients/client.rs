@@ -77,7 +77,7 @@ pub struct Client {
     pub(crate) known: Revision,
     pub(crate) leader: usize,
     /// Whether the next try goes to `leader`. After an unanswered try it goes to a random replica.
-    pub(crate) knows_whom: bool,
+    pub(crate) knows_leader: bool,
     pub(crate) founding: Vec<Command>,
     /// Queued chaos requests.
     pub(crate) asks: VecDeque<Ask>,
@@ -100,7 +100,7 @@ pub(crate) struct OwnJob {
     pub(crate) uid: Option<Uid>,
     pub(crate) suspended: bool,
     /// An unanswered try may still change the job.
-    pub(crate) haunted: bool,
+    pub(crate) uncertain: bool,
 }
 
 impl Client {
@@ -114,7 +114,7 @@ impl Client {
             jobs: BTreeMap::new(),
             known: Revision::default(),
             leader: 0,
-            knows_whom: false,
+            knows_leader: false,
             founding: Vec::new(),
             asks: VecDeque::new(),
         }

@@ -65,7 +65,7 @@ pub use s06_stale_epochs::StaleEpochs;
 pub use s07_gpus_conserved::{GpusConserved, check_own_gpus};
 pub use s08_whole_gangs::WholeGangs;
 pub use s13_same_bytes::SameBytes;
-pub use s14_raft::{Raft, Standing};
+pub use s14_raft::{Raft, RaftPosition};
 pub use s15_snapshots::{Replay, RestoredSnapshot, check_replay, check_restored};
 pub use s17_audit_chain::AuditChain;
 pub use s19_own_word::OwnWord;

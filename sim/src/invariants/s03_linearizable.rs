@@ -66,7 +66,7 @@ impl Linearizable {
     }
 
     /// Checks the version returned to an op that began at `floor`.
-    pub fn told(&mut self, floor: Revision, object: &Object, found: &mut Vec<Violation>) {
+    pub fn answered(&mut self, floor: Revision, object: &Object, found: &mut Vec<Violation>) {
         let (key, revision) = (&object.key, object.meta.revision);
         if revision < floor {
             let seen = format!(
@@ -85,7 +85,7 @@ impl Linearizable {
     }
 
     /// Checks a not-found result returned to an op that began at `floor`.
-    pub fn told_absent(&mut self, key: &Key, floor: Revision, found: &mut Vec<Violation>) {
+    pub fn answered_absent(&mut self, key: &Key, floor: Revision, found: &mut Vec<Violation>) {
         let Some(history) = self.objects.get_mut(key) else { return };
         match history.absent_since(floor) {
             Some(since) => history.floor = history.floor.max(since),
@@ -165,14 +165,14 @@ mod tests {
         };
         let (older, newer) = (version(&checks, 0), version(&checks, 1));
         let mut found = Vec::new();
-        checks.told(Revision(0), &newer, &mut found);
-        checks.told(Revision(0), &older, &mut found);
+        checks.answered(Revision(0), &newer, &mut found);
+        checks.answered(Revision(0), &older, &mut found);
         assert!(found.is_empty(), "an op that began before may be told the older one: {found:?}");
-        checks.told(checks.floor(&older.key), &older, &mut found);
+        checks.answered(checks.floor(&older.key), &older, &mut found);
         assert_eq!(found.len(), 1, "{found:?}");
         let mut forged = Object::clone(&newer);
         forged.meta.generation += 1;
-        checks.told(Revision(0), &forged, &mut found);
+        checks.answered(Revision(0), &forged, &mut found);
         assert_eq!(found.len(), 2, "a version that the log never had: {found:?}");
     }
 }

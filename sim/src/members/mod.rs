@@ -8,6 +8,6 @@ mod pod_object;
 
 pub use hardware::{GPUS, Hardware, NODES};
 pub use member::{Certificate, Member};
-pub use pod::{Nature, Pod};
+pub use pod::{Behaviour, Pod};
 pub use pod_life::PodLife;
 pub use pod_object::{Disruption, PodObject};

@@ -53,7 +53,7 @@ struct Demand {
 
 /// The randomly chosen behaviour of a pod.
 #[derive(Clone, Copy, Debug)]
-pub struct Nature {
+pub struct Behaviour {
     /// Delay before the command is executed.
     pub launch_ms: u64,
     /// How long it runs.
@@ -66,13 +66,13 @@ pub struct Nature {
 
 impl Pod {
     /// Creates a pod that is recorded but not yet launched.
-    pub(crate) fn new(start: PodStart, now: u64, nature: Nature) -> Pod {
+    pub(crate) fn new(start: PodStart, now: u64, behaviour: Behaviour) -> Pod {
         Pod {
             life: PodLife::Launching,
-            launch_at: now + nature.launch_ms,
-            runs_ms: nature.runs_ms,
-            fails: nature.fails,
-            follows_term_ms: nature.follows_term_ms,
+            launch_at: now + behaviour.launch_ms,
+            runs_ms: behaviour.runs_ms,
+            fails: behaviour.fails,
+            follows_term_ms: behaviour.follows_term_ms,
             deadline: start.fence_base.map(|base| {
                 Deadline::new(grant_from(base, fence_after_of(&start)), start.attempt.spec.grace.0)
             }),

@@ -17,7 +17,7 @@ use crate::base::HostClock;
 #[derive(Clone, Debug)]
 pub struct PodObject {
     /// The kubelet's last reported state.
-    told: PodLife,
+    reported: PodLife,
     /// The Node does not reach the API server.
     is_cut: bool,
     /// The cause and time of the deletion request.
@@ -45,7 +45,7 @@ impl Disruption {
 impl PodObject {
     /// Creates the object of a newly bound pod.
     pub(crate) fn new() -> PodObject {
-        PodObject { told: PodLife::Launching, is_cut: false, deletion: None }
+        PodObject { reported: PodLife::Launching, is_cut: false, deletion: None }
     }
 
     /// Cuts or restores the Node's link to the API server.
@@ -67,7 +67,7 @@ impl PodObject {
     /// Applies the kubelet's status update. Returns false if the Node is cut off.
     pub(crate) fn tell(&mut self, life: &PodLife) -> bool {
         if !self.is_cut {
-            self.told = life.clone();
+            self.reported = life.clone();
         }
         !self.is_cut
     }
@@ -82,7 +82,7 @@ impl PodObject {
             let time = muster_model::TimeMs(clock.real(now));
             time.to_string()
         };
-        let (state, mut phase, since) = match &self.told {
+        let (state, mut phase, since) = match &self.reported {
             PodLife::Launching => (json!({"waiting": {"reason": "ContainerCreating"}}), "Pending", None),
             PodLife::Running { since } => {
                 (json!({"running": {"startedAt": at(*since)}}), "Running", Some(at(*since)))

@@ -56,12 +56,12 @@ impl Network {
     }
 
     /// Adds a fault's network degradation.
-    pub fn set_weather(&mut self, fault: usize, conditions: NetworkConditions) {
+    pub fn set_conditions(&mut self, fault: usize, conditions: NetworkConditions) {
         self.conditions.insert(fault, conditions);
     }
 
     /// Removes a fault's network degradation.
-    pub fn clear_weather(&mut self, fault: usize) {
+    pub fn clear_conditions(&mut self, fault: usize) {
         self.conditions.remove(&fault);
     }
 

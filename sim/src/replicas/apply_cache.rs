@@ -39,7 +39,7 @@ pub type Origin = u64;
 
 /// The result of applying an entry.
 #[derive(Debug)]
-pub struct Made {
+pub struct ApplyResult {
     pub entry: Rc<Entry>,
     /// The state after the entry.
     pub after: Arc<State>,
@@ -59,12 +59,12 @@ struct ReadState {
 
 /// The cache that all replicas share.
 #[derive(Default)]
-pub struct Once {
+pub struct ApplyCache {
     /// The last entry that any replica applied.
     newest: Cell<u64>,
     /// Entries, by index.
     entries: RefCell<BTreeMap<u64, (Bytes, Rc<Entry>)>>,
-    steps: RefCell<BTreeMap<(Origin, u64), Rc<Made>>>,
+    steps: RefCell<BTreeMap<(Origin, u64), Rc<ApplyResult>>>,
     /// Decoded snapshots, newest last.
     states: RefCell<VecDeque<ReadState>>,
     origins: Cell<Origin>,
@@ -72,7 +72,7 @@ pub struct Once {
     pub written: Arc<Mutex<Written>>,
 }
 
-impl Once {
+impl ApplyCache {
     /// Whether nobody applied this entry before.
     pub fn is_first(&self, index: u64) -> bool {
         let is_first = index > self.newest.get();
@@ -88,7 +88,7 @@ impl Once {
         (origin, before): (Origin, &State),
         index: u64,
         bytes: &Bytes,
-    ) -> Result<Rc<Made>, MachineError> {
+    ) -> Result<Rc<ApplyResult>, MachineError> {
         let mut steps = self.steps.borrow_mut();
         if let Some(made) = steps.get(&(origin, index)).filter(|made| made.bytes == bytes) {
             return Ok(Rc::clone(made));
@@ -97,7 +97,8 @@ impl Once {
         let mut after = before.clone();
         let applied = after.apply(&entry);
         let digest = after.digest();
-        let made = Rc::new(Made { entry, after: Arc::new(after), digest, applied, bytes: bytes.clone() });
+        let made =
+            Rc::new(ApplyResult { entry, after: Arc::new(after), digest, applied, bytes: bytes.clone() });
         steps.insert((origin, index), Rc::clone(&made));
         if steps.len() > STEPS_KEPT {
             // Evict from the oldest snapshot: replicas start from newer ones by now.
@@ -113,7 +114,7 @@ impl Once {
         origin: Origin,
         read: u64,
         (index, digest): (u64, u128),
-    ) -> Option<(Origin, Rc<Made>)> {
+    ) -> Option<(Origin, Rc<ApplyResult>)> {
         let is_due = origin > 0 && index > read && (index - read).is_multiple_of(ALONE);
         let steps = self.steps.borrow();
         let equal = |origin: Origin| {

@@ -11,7 +11,7 @@ use muster_controller::watch_cache::WatchCache;
 use muster_core::State;
 use muster_model::{Answer, Event, kinds};
 
-use super::apply_cache::{Made, Once, Origin};
+use super::apply_cache::{ApplyCache, ApplyResult, Origin};
 use super::snapshot::{Frozen, empty_state};
 
 /// One entry as it was applied.
@@ -22,7 +22,7 @@ pub struct Step {
     /// The state's digest after the entry.
     pub digest: u128,
     /// The result to check, if this replica is the first to apply the entry.
-    pub first: Option<Rc<Made>>,
+    pub first: Option<Rc<ApplyResult>>,
 }
 
 /// A batch of applied entries, for the leader task.
@@ -70,12 +70,12 @@ pub struct HubMachine {
     reopened: bool,
     watch_cache: WatchCache,
     outlet: Rc<RefCell<Outlet>>,
-    once: Rc<Once>,
+    apply_cache: Rc<ApplyCache>,
 }
 
 impl HubMachine {
     /// An empty state of generation 1.
-    pub fn new(outlet: Rc<RefCell<Outlet>>, once: Rc<Once>) -> HubMachine {
+    pub fn new(outlet: Rc<RefCell<Outlet>>, apply_cache: Rc<ApplyCache>) -> HubMachine {
         HubMachine {
             origin: 0,
             read: 0,
@@ -85,7 +85,7 @@ impl HubMachine {
             reopened: false,
             watch_cache: WatchCache::default(),
             outlet,
-            once,
+            apply_cache,
         }
     }
 
@@ -105,13 +105,13 @@ impl StateMachine for HubMachine {
 
     fn apply(&mut self, index: u64, _term: u64, bytes: &Bytes) -> Result<Answer, MachineError> {
         self.reopened |= self.state.is_just_restored();
-        let made = self.once.apply((self.origin, &self.state), index, bytes)?;
+        let made = self.apply_cache.apply((self.origin, &self.state), index, bytes)?;
         self.state = Arc::clone(&made.after);
-        if let Some((origin, made)) = self.once.goes_on(self.origin, self.read, (index, made.digest)) {
+        if let Some((origin, made)) = self.apply_cache.goes_on(self.origin, self.read, (index, made.digest)) {
             (self.origin, self.state) = (origin, Arc::clone(&made.after));
         }
         self.applied = index;
-        let first = self.once.is_first(index).then(|| Rc::clone(&made));
+        let first = self.apply_cache.is_first(index).then(|| Rc::clone(&made));
         self.events.extend_from_slice(&made.applied.events);
         let (bytes, digest) = (bytes.clone(), made.digest);
         self.outlet.borrow_mut().steps.push(Step { index, bytes, digest, first });
@@ -130,11 +130,11 @@ impl StateMachine for HubMachine {
     }
 
     fn freeze(&mut self) -> Frozen {
-        Frozen { state: Arc::clone(&self.state), written: Arc::clone(&self.once.written) }
+        Frozen { state: Arc::clone(&self.state), written: Arc::clone(&self.apply_cache.written) }
     }
 
     fn restore(&mut self, index: u64, reader: &mut dyn Read) -> Result<(), MachineError> {
-        (self.origin, self.state) = self.once.state(reader)?;
+        (self.origin, self.state) = self.apply_cache.state(reader)?;
         (self.read, self.applied) = (index, index);
         self.events.clear();
         self.watch_cache.reset(self.state.revision());

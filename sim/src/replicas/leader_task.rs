@@ -12,7 +12,7 @@ use super::hub_machine::AppliedBatch;
 pub struct LeaderTask {
     pub(crate) inbox: VecDeque<TaskInput>,
     pub(crate) is_due: bool,
-    pub(crate) reign: Option<Reign>,
+    pub(crate) reign: Option<Leadership>,
     /// The leader's accepted streams, by session id.
     pub(crate) held: BTreeMap<SessionId, u64>,
     pub(crate) next_session: u64,
@@ -20,10 +20,10 @@ pub struct LeaderTask {
 }
 
 /// The state of one term of leadership.
-pub(crate) struct Reign {
+pub(crate) struct Leadership {
     pub(crate) leader: Box<Leader>,
     pub(crate) term: u64,
-    pub(crate) told: u64,
+    pub(crate) delivered: u64,
     /// Epochs whose lapse it proposed.
     pub(crate) lapsed: BTreeSet<Epoch>,
 }

@@ -34,7 +34,7 @@ pub struct Replica {
     /// Maximum extra disk latency.
     pub(crate) slow_ms: u64,
     /// The repair that an operator must make to the folder.
-    pub(crate) care: Option<Care>,
+    pub(crate) care: Option<Repair>,
     /// A copy of its folder from earlier.
     pub(crate) older: Option<MemoryDisk>,
 }
@@ -83,7 +83,7 @@ pub enum Waiter {
 
 /// The repair that a replica's folder needs before the replica restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Care {
+pub enum Repair {
     /// The folder is corrupt and must be moved away.
     Damaged,
     /// The folder is to be moved away for another reason.

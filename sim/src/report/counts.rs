@@ -17,7 +17,7 @@ pub struct Counts {
     /// Branches that were taken.
     pub coverage: Coverage,
     /// Datagrams lost, doubled or held by the network.
-    pub messages_hurt: u64,
+    pub messages_disturbed: u64,
     /// Ops that clients began.
     pub operations: u64,
     /// Ops that came to an end.
@@ -80,7 +80,7 @@ impl Counts {
         other.faults.iter().for_each(|(kind, times)| *self.faults.entry(*kind).or_default() += times);
         other.pairs.iter().for_each(|(pair, times)| *self.pairs.entry(*pair).or_default() += times);
         self.coverage.add(&other.coverage);
-        self.messages_hurt += other.messages_hurt;
+        self.messages_disturbed += other.messages_disturbed;
         self.operations += other.operations;
         self.answered += other.answered;
         self.jobs += other.jobs;

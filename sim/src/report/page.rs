@@ -74,7 +74,7 @@ impl ReportPage<'_> {
             f,
             "| Faults | {}, {per_minute} a minute; besides, {} messages lost, doubled or held |",
             counts.faults(),
-            counts.messages_hurt
+            counts.messages_disturbed
         )?;
         writeln!(
             f,

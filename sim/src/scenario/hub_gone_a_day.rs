@@ -53,7 +53,7 @@ pub(super) const STAGES: &[Stage] = &[
     Stage {
         name: "what ended meanwhile is known, what was fenced runs again",
         within_ms: 90_000,
-        step: told,
+        step: reported,
     },
 ];
 
@@ -137,9 +137,9 @@ fn policy_of(pod: &Pod) -> PartitionPolicy {
 }
 
 /// Checks the hub's state of each job after it has returned.
-fn told(world: &mut World, _memory: &mut Memory, _sign: &Sign) -> bool {
+fn reported(world: &mut World, _memory: &mut Memory, _sign: &Sign) -> bool {
     let job = |name: &str| world.object(&Key::job("default", name)).and_then(|object| object.job());
-    let is_told = |(name, policy, runs_ms): &(&str, PartitionPolicy, u64)| {
+    let is_reported = |(name, policy, runs_ms): &(&str, PartitionPolicy, u64)| {
         let Some(job) = job(name) else { return false };
         match policy {
             Fence => job.attempts == 2 && job.pods.active > 0,
@@ -147,7 +147,7 @@ fn told(world: &mut World, _memory: &mut Memory, _sign: &Sign) -> bool {
             Keep | DuplicateOk => job.attempts == 1 && job.pods.active > 0,
         }
     };
-    if !JOBS.iter().all(is_told) {
+    if !JOBS.iter().all(is_reported) {
         return false;
     }
     let was_kept = |job: &Job| job.attempts == 1 && job.pods.failed == 0;

@@ -6,7 +6,7 @@ use muster_model::PartitionPolicy;
 use super::stage_actions::{job, stubborn};
 use super::thaw_before_timer::{freeze, over, thaw};
 use crate::base::member_host;
-use crate::members::Nature;
+use crate::members::Behaviour;
 use crate::world::{Memory, Sign, Stage, World};
 
 pub(super) const STAGES: &[Stage] = &[
@@ -24,7 +24,7 @@ fn submit(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
         return false;
     }
     let runs_ms = memory.random.between(500, 3_000);
-    world.pods_behave("story", Nature { launch_ms: 10, runs_ms, fails: true, follows_term_ms: None });
+    world.pods_behave("story", Behaviour { launch_ms: 10, runs_ms, fails: true, follows_term_ms: None });
     world.submit(&memory.job, job(PartitionPolicy::Fence, 14_000, 1));
     true
 }

@@ -20,7 +20,7 @@ pub(super) const STAGES: &[Stage] = &[
     Stage { name: "the job is moved to the other member", within_ms: 30_000, step: move_away },
     Stage { name: "it runs there", within_ms: 30_000, step: newer_runs },
     Stage { name: "the hub is lost, and restored out of that member's reach", within_ms: 10_000, step: lose },
-    Stage { name: "the hub hears from the first member only", within_ms: 90_000, step: first_told },
+    Stage { name: "the hub hears from the first member only", within_ms: 90_000, step: first_reported },
     Stage {
         name: "it gives the job to nobody, and the other member is back",
         within_ms: 30_000,
@@ -91,15 +91,15 @@ fn lose(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
     true
 }
 
-fn first_told(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
+fn first_reported(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
     let (there, away) = (Key::cluster(world.members[1 - memory.member].name.as_str()), memory.member);
     let away = Key::cluster(world.members[away].name.as_str());
     let awaited = |key: &Key| world.object(key).and_then(|object| object.cluster()?.status.awaited.0);
-    let told = world.leader().is_some() && awaited(&away).is_some() && awaited(&there).is_none();
-    if told {
+    let reported = world.leader().is_some() && awaited(&away).is_some() && awaited(&there).is_none();
+    if reported {
         memory.until = world.now + memory.random.between(5_000, 20_000);
     }
-    told
+    reported
 }
 
 /// Waits while the job's pod runs unseen by the hub; the checks catch anything the hub starts meanwhile.

@@ -50,7 +50,7 @@ fn begin(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
     ];
     let second = vec![fault(FaultKind::Pause, 0, 30, member(1))];
     let days = [game_day(FIRST, 71, first, limits), game_day(SECOND, 72, second, limits)];
-    world.ask_chaos(days.map(|command| Ask::Found { command }));
+    world.ask_chaos(days.map(|command| Ask::Admin { command }));
     world.ask_chaos([Ask::RunDay { day: FIRST.into() }]);
     true
 }
@@ -90,7 +90,7 @@ fn first_ends(world: &mut World, _memory: &mut Memory, _sign: &Sign) -> bool {
 fn second_runs(world: &mut World, _memory: &mut Memory, _sign: &Sign) -> bool {
     let is_held = world.has_guard(member_host(1));
     if is_held {
-        world.ask_chaos([Ask::Found { command: abort(None, false) }]);
+        world.ask_chaos([Ask::Admin { command: abort(None, false) }]);
     }
     is_held
 }

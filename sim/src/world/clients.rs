@@ -32,7 +32,7 @@ impl World {
             }
         } else {
             let here = &mut self.clients[client];
-            if !std::mem::take(&mut here.knows_whom) {
+            if !std::mem::take(&mut here.knows_leader) {
                 // No answer came: perhaps another replica leads by now.
                 here.leader = here.random.index(REPLICAS);
             }
@@ -44,7 +44,7 @@ impl World {
         if client == FOUNDER {
             let commands = &mut self.clients[client].founding;
             let next = (!commands.is_empty()).then(|| commands.remove(0));
-            return next.map(|command| Ask::Found { command });
+            return next.map(|command| Ask::Admin { command });
         }
         if client == CHAOS {
             return self.clients[client].asks.pop_front();
@@ -72,7 +72,7 @@ impl World {
         Some(match roll {
             36..49 => Ask::Suspend { key, suspend: true },
             49..67 => Ask::Suspend { key, suspend: false },
-            67..77 if !job.haunted => Ask::Delete { key, uid: job.uid? },
+            67..77 if !job.uncertain => Ask::Delete { key, uid: job.uid? },
             _ => Ask::Read { key, known: here.known },
         })
     }
@@ -160,7 +160,7 @@ impl World {
                 let command = delete(key, *uid);
                 self.propose_for_client(replica, request.id, command);
             }
-            Ask::Found { command } => self.propose_for_client(replica, request.id, command.clone()),
+            Ask::Admin { command } => self.propose_for_client(replica, request.id, command.clone()),
             Ask::RunDay { day } => {
                 if !self.run_day(replica, request.id, day) {
                     self.respond(request.id, Reply::TooLate);
@@ -212,7 +212,7 @@ impl World {
                     self.propose_for_client(replica, id, command);
                 }
             }
-            Ask::Create { .. } | Ask::Delete { .. } | Ask::Found { .. } | Ask::RunDay { .. } => {}
+            Ask::Create { .. } | Ask::Delete { .. } | Ask::Admin { .. } | Ask::RunDay { .. } => {}
         }
     }
 
@@ -271,32 +271,32 @@ impl World {
         let Some(key) = ask.key() else { return };
         let checks = &mut self.checks;
         match reply {
-            Reply::Stored(object) => checks.histories.told(floor, object, &mut checks.found),
-            Reply::Gone => checks.histories.told_absent(key, floor, &mut checks.found),
+            Reply::Stored(object) => checks.histories.answered(floor, object, &mut checks.found),
+            Reply::Gone => checks.histories.answered_absent(key, floor, &mut checks.found),
             _ => {}
         }
         let Reply::Stored(object) = reply else { return };
-        let told = match ask {
+        let is_as_asked = match ask {
             Ask::Create { submit, .. } => object.meta.idempotency == Some(*submit),
             Ask::Suspend { suspend, .. } => object.job().is_some_and(|job| job.spec.suspend == *suspend),
             _ => true,
         };
-        if !told {
+        if !is_as_asked {
             checks.fail("S3", format!("`{ask}` was answered with {key} as somebody else wants it"));
         }
     }
 
     /// Schedules a retry at the presumed leader.
     fn wake_try(&mut self, client: usize, ms: u64) {
-        self.clients[client].knows_whom = true;
+        self.clients[client].knows_leader = true;
         self.wake_client(client, ms);
     }
 
     fn end_op(&mut self, client: usize, ask: &Ask, reply: &Reply) {
         let here = &mut self.clients[client];
         let Some(op) = here.op.take() else { return };
-        let haunted = op.resolved < op.tries;
-        self.learn(client, ask, reply, haunted);
+        let uncertain = op.resolved < op.tries;
+        self.learn(client, ask, reply, uncertain);
         if client != FOUNDER {
             self.counts.answered += 1;
         }
@@ -312,11 +312,11 @@ impl World {
         self.wake_client(client, think);
     }
 
-    fn learn(&mut self, client: usize, ask: &Ask, reply: &Reply, haunted: bool) {
+    fn learn(&mut self, client: usize, ask: &Ask, reply: &Reply, uncertain: bool) {
         let Some(key) = ask.key() else { return };
         let here = &mut self.clients[client];
         let job = here.jobs.entry(key.clone()).or_default();
-        job.haunted |= haunted && !matches!(ask, Ask::Read { .. });
+        job.uncertain |= uncertain && !matches!(ask, Ask::Read { .. });
         if let Reply::Stored(object) = reply {
             here.known = here.known.max(object.meta.revision);
         }
@@ -330,8 +330,8 @@ impl World {
             }
             (Ask::Suspend { suspend, .. }, Reply::Stored(_)) => {
                 job.suspended = *suspend;
-                let told = (!job.haunted).then_some(*suspend);
-                self.checks.acknowledged.suspended(key, told);
+                let acknowledged = (!job.uncertain).then_some(*suspend);
+                self.checks.acknowledged.suspended(key, acknowledged);
             }
             (Ask::Delete { .. }, _) | (_, Reply::Gone | Reply::TooLate) => drop(here.jobs.remove(key)),
             _ => {}

@@ -16,7 +16,7 @@ use crate::base::{Life, REPLICA_NAMES};
 use crate::clients::CommandText;
 use crate::invariants::FenceBeforeGrant;
 use crate::network::Down;
-use crate::replicas::{AppliedBatch, Ended, Reign, TaskInput, Waiter};
+use crate::replicas::{AppliedBatch, Ended, Leadership, TaskInput, Waiter};
 use crate::report::leader_input_name;
 
 /// Interval between leader ticks.
@@ -120,7 +120,7 @@ impl World {
         let (Some(term), Some(process)) = (term, &mut self.replicas[replica].process) else { return };
         let (state, applied) = process.driver.machine().view();
         let leader = Box::new(Leader::new(term, state, now, config()));
-        process.task.reign = Some(Reign { leader, term, told: applied, lapsed: BTreeSet::new() });
+        process.task.reign = Some(Leadership { leader, term, delivered: applied, lapsed: BTreeSet::new() });
         self.trace.line(
             self.now,
             REPLICA_NAMES[replica],
@@ -145,10 +145,10 @@ impl World {
     fn tell_leader(&mut self, replica: usize, happened: AppliedBatch) {
         let Some(process) = &mut self.replicas[replica].process else { return };
         let Some(reign) = &mut process.task.reign else { return };
-        if happened.applied <= reign.told {
+        if happened.applied <= reign.delivered {
             return;
         }
-        reign.told = happened.applied;
+        reign.delivered = happened.applied;
         match happened.events {
             Some(events) if events.is_empty() => {}
             Some(events) => {
@@ -164,7 +164,7 @@ impl World {
         let Some(reign) = &process.task.reign else { return };
         match ended {
             Ended::Read { term, round, index } if term == reign.term => {
-                assert!(reign.told >= index, "the leader is told up to the read index");
+                assert!(reign.delivered >= index, "the leader is told up to the read index");
                 self.lead(replica, Input::ReadDone { round });
             }
             Ended::Proposal { term, id, outcome } if term == reign.term => {

@@ -44,7 +44,7 @@ use crate::invariants::{AppliedEntry, Checks, job_change, moves_attempts};
 use crate::members::Member;
 use crate::network::{Network, Stream};
 use crate::plan::{Fault, Scenario};
-use crate::replicas::{Made, Once, Replica, Step};
+use crate::replicas::{ApplyCache, ApplyResult, Replica, Step};
 use crate::report::Counts;
 
 pub use event::Event;
@@ -64,7 +64,7 @@ pub struct World {
     /// The backup that the hub began with, if it was restored from one.
     pub(crate) restored: Option<State>,
     /// The replicas' shared cache of decoded and applied entries.
-    pub(crate) once: Rc<Once>,
+    pub(crate) apply_cache: Rc<ApplyCache>,
     pub(crate) members: Vec<Member>,
     pub(crate) streams: BTreeMap<u64, Stream>,
     pub(crate) next_stream: u64,
@@ -152,7 +152,7 @@ impl World {
             hosts,
             replicas: (0..REPLICAS).map(Replica::new).collect(),
             restored: None,
-            once: Rc::default(),
+            apply_cache: Rc::default(),
             members,
             streams: BTreeMap::new(),
             next_stream: 0,
@@ -216,7 +216,7 @@ impl World {
             let event = if link.is_some() { Event::Arrived { event: Box::new(event) } } else { event };
             return self.hosts[host].waiting.push(event);
         }
-        if self.is_of_the_living(&event) {
+        if self.is_for_live_process(&event) {
             self.happen(event);
         }
     }
@@ -296,7 +296,7 @@ impl World {
         Some((host, Part::Process))
     }
 
-    fn is_of_the_living(&self, event: &Event) -> bool {
+    fn is_for_live_process(&self, event: &Event) -> bool {
         match event {
             Event::ReplicaTick { replica, life }
             | Event::Turn { replica, life }
@@ -386,7 +386,7 @@ impl World {
         }
     }
 
-    fn check_first(&mut self, replica: usize, index: u64, first: &Made) {
+    fn check_first(&mut self, replica: usize, index: u64, first: &ApplyResult) {
         let (command, after) = (&first.entry.command, &first.after);
         let Applied { answer, events } = &first.applied;
         self.counts.coverage.applied(command, answer);

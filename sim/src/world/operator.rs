@@ -16,7 +16,7 @@ use super::event::Event;
 use crate::base::{Life, MEMBER_NAMES, MEMBERS, REPLICA_NAMES, REPLICAS};
 use crate::clients::{FOUNDER, PROVIDER, drain, joining};
 use crate::members::Certificate;
-use crate::replicas::Care;
+use crate::replicas::Repair;
 
 /// Interval between checks of the replicas.
 const LOOKS_EVERY_MS: u64 = 300;
@@ -86,7 +86,7 @@ impl World {
 
     /// Handles a replica that refuses to start, which is allowed only if its folder was damaged.
     pub(crate) fn replica_refuses(&mut self, replica: usize, error: &DriverError) {
-        if self.replicas[replica].care != Some(Care::Damaged) {
+        if self.replicas[replica].care != Some(Repair::Damaged) {
             return self.checks.fail("S16", format!("replica {replica} cannot start: {error}"));
         }
         self.trace.line(self.now, REPLICA_NAMES[replica], "refuses", format_args!("{error}"));
@@ -107,7 +107,7 @@ impl World {
         }
         let node = &mut self.replicas[replica];
         match (care, node.older.take()) {
-            (Care::Older, Some(older)) => node.disk.restore(&older),
+            (Repair::Older, Some(older)) => node.disk.restore(&older),
             _ => node.disk.wipe(),
         }
         node.care = None;

@@ -7,7 +7,7 @@ use super::event::Event;
 use super::sign::Sign;
 use crate::base::{MEMBER_NAMES, member_host};
 use crate::invariants::LivePod;
-use crate::members::{Disruption, Nature, Pod, PodLife, PodObject};
+use crate::members::{Behaviour, Disruption, Pod, PodLife, PodObject};
 
 /// Maximum scheduling delay of a shim; the kill budget covers it.
 const SHIM_LATE_MS: u64 = 400;
@@ -17,10 +17,10 @@ impl World {
         let (id, name) = (start.id, start.name.clone());
         let serial = u64::from(id.serial);
         let late_ms = self.members[member].start_late_ms;
-        let told = self.script.as_ref().and_then(|script| script.nature(&start));
-        let mut nature = told.unwrap_or_else(|| self.nature(serial < 2));
-        nature.launch_ms += self.random.below(late_ms + 1);
-        let mut pod = Pod::new(start, self.now, nature);
+        let scripted = self.script.as_ref().and_then(|script| script.behaviour(&start));
+        let mut behaviour = scripted.unwrap_or_else(|| self.behaviour(serial < 2));
+        behaviour.launch_ms += self.random.below(late_ms + 1);
+        let mut pod = Pod::new(start, self.now, behaviour);
         if self.script.as_ref().is_some_and(|script| script.on_clusters) {
             pod.object = Some(Box::new(PodObject::new()));
         }
@@ -28,7 +28,7 @@ impl World {
             self.now,
             MEMBER_NAMES[member],
             "starts pod",
-            format_args!("{name} {:x}/{serial} for {} ms", id.epoch.0, nature.runs_ms),
+            format_args!("{name} {:x}/{serial} for {} ms", id.epoch.0, behaviour.runs_ms),
         );
         let checks = &mut self.checks;
         checks.fences.asked_for(member, id.epoch, &mut checks.found);
@@ -45,7 +45,7 @@ impl World {
     }
 
     /// Picks a new pod's behaviour. Failing pods fail early, and retries do not fail forever.
-    fn nature(&mut self, may_fail: bool) -> Nature {
+    fn behaviour(&mut self, may_fail: bool) -> Behaviour {
         let fails_permille = if self.scenario.is_about_fences() { 400 } else { 100 };
         let fails = may_fail && self.random.chance(fails_permille);
         let runs_ms = match self.random.below(100) {
@@ -54,7 +54,7 @@ impl World {
             _ => self.random.between(2_000, 25_000),
         };
         let follows_term_ms = self.random.chance(700).then(|| self.random.between(10, 900));
-        Nature { launch_ms: self.random.between(5, 60), runs_ms, fails, follows_term_ms }
+        Behaviour { launch_ms: self.random.between(5, 60), runs_ms, fails, follows_term_ms }
     }
 
     pub(crate) fn remove_pod(&mut self, member: usize, id: PodId) {

@@ -13,9 +13,9 @@ use muster_consensus::{
 use super::World;
 use super::event::Event;
 use crate::base::{Life, REPLICA_NAMES, REPLICAS};
-use crate::invariants::{RestoredSnapshot, Standing, check_restored};
+use crate::invariants::{RaftPosition, RestoredSnapshot, check_restored};
 use crate::replicas::{
-    AppliedBatch, Care, Ended, HubMachine, LeaderTask, Outlet, Process, TaskInput, Waiter, index_of,
+    AppliedBatch, Ended, HubMachine, LeaderTask, Outlet, Process, Repair, TaskInput, Waiter, index_of,
     replica_id,
 };
 
@@ -69,12 +69,12 @@ impl World {
         let clock = self.hosts[replica].clock.read(now);
         let outlet = Rc::<RefCell<Outlet>>::default();
         let node = &mut self.replicas[replica];
-        let machine = HubMachine::new(Rc::clone(&outlet), Rc::clone(&self.once));
+        let machine = HubMachine::new(Rc::clone(&outlet), Rc::clone(&self.apply_cache));
         let driver = match Driver::open(&config(self.seed), node.disk.open(), machine) {
             Ok(driver) => driver,
             Err(error) => return self.replica_refuses(replica, &error),
         };
-        if node.care == Some(Care::Damaged) {
+        if node.care == Some(Repair::Damaged) {
             return self.checks.fail("S16", format!("replica {replica} starts from what was damaged"));
         }
         node.life += 1;
@@ -192,8 +192,8 @@ impl World {
         if dies.is_some() || result.is_err() {
             self.trace.line(self.now, REPLICA_NAMES[replica], "ends", format_args!("in a turn"));
             let (chance, down) = (self.random.chance(700), self.random.between(20, 3_000));
-            let told = self.replicas[replica].process.as_ref().and_then(|process| process.dies_at_write);
-            let power_lost = told.unwrap_or(chance);
+            let planned = self.replicas[replica].process.as_ref().and_then(|process| process.dies_at_write);
+            let power_lost = planned.unwrap_or(chance);
             self.stop_replica(replica, power_lost);
             return self.restart_replica_in(replica, down);
         }
@@ -267,7 +267,7 @@ impl World {
         self.trace.line(self.now, REPLICA_NAMES[replica], "role", format_args!("{role:?} in term {term}"));
         if role == Role::Leader {
             let extent = process.driver.replica().log_extent();
-            self.checks.raft.leads(term, standing(replica, extent), &mut self.checks.found);
+            self.checks.raft.leads(term, raft_position(replica, extent), &mut self.checks.found);
         }
     }
 
@@ -310,7 +310,7 @@ impl World {
             return;
         }
         let newest_first = process.driver.replica().log_entries().rev();
-        self.checks.raft.looked_at(standing(replica, extent), newest_first, &mut self.checks.found);
+        self.checks.raft.looked_at(raft_position(replica, extent), newest_first, &mut self.checks.found);
     }
 
     fn answer(&mut self, replica: usize, answer: Answer<muster_model::Answer>) {
@@ -356,7 +356,7 @@ impl World {
     }
 }
 
-fn standing(replica: usize, extent: LogExtent) -> Standing {
+fn raft_position(replica: usize, extent: LogExtent) -> RaftPosition {
     let LogExtent { term, committed, snapshot_index, .. } = extent;
-    Standing { replica, term, committed, snapshot_index }
+    RaftPosition { replica, term, committed, snapshot_index }
 }

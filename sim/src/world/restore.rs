@@ -35,7 +35,7 @@ impl World {
     /// All replicas and their disks are gone; new ones begin with the backup a while later.
     pub(crate) fn restore_hub(&mut self, backup: &Backup) {
         (0..REPLICAS).for_each(|replica| self.stop_replica(replica, true));
-        self.once = Default::default();
+        self.apply_cache = Default::default();
         self.checks.restored(&backup.state, backup.index);
         self.restored = Some(backup.state.clone());
         for replica in 0..REPLICAS {

@@ -7,7 +7,7 @@ use super::World;
 use super::restore::Backup;
 use super::sign::Sign;
 use crate::base::{MEMBERS, Random};
-use crate::members::Nature;
+use crate::members::Behaviour;
 use crate::plan::Story;
 
 /// One stage of a history: a condition with a time limit.
@@ -52,7 +52,7 @@ pub struct Script {
     memory: Option<Memory>,
     signs: Vec<Sign>,
     /// Pod behaviours by substring of the job name; the first match applies.
-    natures: Vec<(&'static str, Nature)>,
+    behaviours: Vec<(&'static str, Behaviour)>,
     /// How much slower than usual agents tick and dial: for long silences.
     pub(crate) pace: u64,
     /// Whether members are clusters, whose pods are observed through an API server.
@@ -85,7 +85,7 @@ impl Script {
             since: 0,
             memory: Some(memory),
             signs: Vec::new(),
-            natures: Vec::new(),
+            behaviours: Vec::new(),
             pace: 1,
             on_clusters: false,
         }
@@ -97,9 +97,9 @@ impl Script {
     }
 
     /// Returns the scripted behaviour for the pod's job name; `None` leaves it random.
-    pub(crate) fn nature(&self, start: &PodStart) -> Option<Nature> {
-        let fits = |(part, _): &&(&str, Nature)| start.attempt.job.name.contains(part);
-        self.natures.iter().find(fits).map(|(_, nature)| *nature)
+    pub(crate) fn behaviour(&self, start: &PodStart) -> Option<Behaviour> {
+        let fits = |(part, _): &&(&str, Behaviour)| start.attempt.job.name.contains(part);
+        self.behaviours.iter().find(fits).map(|(_, behaviour)| *behaviour)
     }
 }
 
@@ -112,10 +112,10 @@ impl World {
     }
 
     /// Sets the behaviour of future pods whose job name contains `part`.
-    pub(crate) fn pods_behave(&mut self, part: &'static str, nature: Nature) {
+    pub(crate) fn pods_behave(&mut self, part: &'static str, behaviour: Behaviour) {
         if let Some(script) = &mut self.script {
-            script.natures.retain(|(other, _)| *other != part);
-            script.natures.push((part, nature));
+            script.behaviours.retain(|(other, _)| *other != part);
+            script.behaviours.push((part, behaviour));
         }
     }
 

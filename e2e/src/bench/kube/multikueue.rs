@@ -5,7 +5,7 @@ use serde_json::json;
 use super::super::endpoint::Endpoint;
 use super::super::process::{Folder, Server};
 use super::super::report::Role;
-use super::Giver;
+use super::Dispatcher;
 use crate::kube::{Handle, kueue};
 
 /// Name of the Kueue objects, including the queue that Jobs refer to.
@@ -34,8 +34,8 @@ impl MultiKueue {
     }
 
     /// Returns MultiKueue as a Job dispatcher.
-    pub fn giver(&self) -> Giver {
-        Giver {
+    pub fn dispatcher(&self) -> Dispatcher {
+        Dispatcher {
             role: Role::Peer,
             api: self.api.clone(),
             processes: self.servers.iter().map(Server::pid).collect(),

@@ -17,7 +17,7 @@ use super::chaos::carry_out;
 use super::connect::{Access, ConnectError};
 use super::device_watch::follow_devices;
 use super::documents::ClusterDocuments;
-use super::fenced::open_desk;
+use super::fenced::open_deadlines;
 use super::fencing::{FenceConfig, Fencing, serve};
 use super::inner::Inner;
 use super::inventory::Inventory;
@@ -89,14 +89,14 @@ impl KubernetesBackend {
         let trial = (calls.clone(), owner.to_owned(), namespaces.first().cloned());
         let inventory = Inventory::open(view.clone(), state, namespaces);
         let documents = ClusterDocuments::open(calls.clone(), owner, state).map_err(ConnectError::State)?;
-        let desk = open_desk(state, &marks).map_err(ConnectError::State)?;
+        let deadlines = open_deadlines(state, &marks).map_err(ConnectError::State)?;
         let (said, fencing) = watch::channel(Fencing::Untried);
         let (contact, answers) = watch::channel(true);
-        tasks.spawn(contact::keep(calls.clone(), desk.clone(), view.clone(), contact));
-        tasks.spawn(serve(fence, desk.clone(), trial, answers, said));
+        tasks.spawn(contact::keep(calls.clone(), deadlines.clone(), view.clone(), contact));
+        tasks.spawn(serve(fence, deadlines.clone(), trial, answers, said));
         let inner = Arc::new(Inner {
             documents,
-            desk,
+            deadlines,
             fencing,
             dataset_volume,
             calls,

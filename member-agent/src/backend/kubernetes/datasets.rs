@@ -53,8 +53,8 @@ mod tests {
         assert_eq!(made["spec"]["volumes"][0]["nfs"], volume["nfs"]);
         let container = &made["spec"]["containers"][0];
         expect![[r#"[{"mountPath":"/muster/datasets/corpus.en","name":"muster-datasets","readOnly":true,"subPath":"team/corpus.en/v1"}]"#]].assert_eq(&container["volumeMounts"].to_string());
-        let told = json!({"name": "MUSTER_DATASET_CORPUS_EN", "value": "/muster/datasets/corpus.en"});
-        assert!(container["env"].as_array().unwrap().contains(&told), "{container}");
+        let variable = json!({"name": "MUSTER_DATASET_CORPUS_EN", "value": "/muster/datasets/corpus.en"});
+        assert!(container["env"].as_array().unwrap().contains(&variable), "{container}");
         let refused = manifest::manifest(&pod, ("a", &[]), None, None).unwrap_err().to_string();
         expect!["muster.sh/placement: datasets: this cluster has no `datasetVolume` in its member's entry"]
             .assert_eq(&refused);

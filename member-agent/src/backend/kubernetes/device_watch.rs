@@ -31,12 +31,12 @@ pub(super) async fn follow_devices(calls: Calls, view: Arc<View>, seed: u128) {
         tokio::time::sleep(ASK_AGAIN).await;
     }
     learn(&calls, &view).await;
-    let told = || watch::Sender::new(false);
+    let listed = || watch::Sender::new(false);
     tokio::join!(
         keep_learning(&calls, &view),
-        follow(classes(), Classes(view.clone()), told(), seed),
-        follow(Api::all(calls.client.clone()), Slices(view.clone()), told(), seed << 1),
-        follow(Api::all(calls.client.clone()), Claims(view.clone()), told(), seed << 2),
+        follow(classes(), Classes(view.clone()), listed(), seed),
+        follow(Api::all(calls.client.clone()), Slices(view.clone()), listed(), seed << 1),
+        follow(Api::all(calls.client.clone()), Claims(view.clone()), listed(), seed << 2),
     );
 }
 
@@ -73,7 +73,7 @@ struct Classes(Arc<View>);
 
 impl Follower for Classes {
     type Kind = DeviceClass;
-    type Kept = (String, Option<Class>);
+    type Cached = (String, Option<Class>);
 
     fn keep(&self, class: &DeviceClass) -> (String, Option<Class>) {
         let name = class.name_any();
@@ -87,7 +87,7 @@ impl Follower for Classes {
         (name, selectors.map(|selectors| Class { resource, selectors }))
     }
 
-    fn replace(&self, all: Vec<Self::Kept>, _: u64) {
+    fn replace(&self, all: Vec<Self::Cached>, _: u64) {
         let known = all.into_iter().filter_map(|(name, class)| Some((name, class?)));
         self.0.change_devices(|devices| {
             devices.classes = known.collect();
@@ -116,13 +116,13 @@ struct Slices(Arc<View>);
 
 impl Follower for Slices {
     type Kind = ResourceSlice;
-    type Kept = (String, ResourceSlice);
+    type Cached = (String, ResourceSlice);
 
     fn keep(&self, slice: &ResourceSlice) -> (String, ResourceSlice) {
         (slice.name_any(), slice.clone())
     }
 
-    fn replace(&self, all: Vec<Self::Kept>, _: u64) {
+    fn replace(&self, all: Vec<Self::Cached>, _: u64) {
         self.0.change_devices(|devices| {
             devices.slices = all.into_iter().collect();
             devices.count()
@@ -148,7 +148,7 @@ struct Claims(Arc<View>);
 
 impl Follower for Claims {
     type Kind = ResourceClaim;
-    type Kept = (String, Vec<DeviceId>);
+    type Cached = (String, Vec<DeviceId>);
 
     fn keep(&self, claim: &ResourceClaim) -> (String, Vec<DeviceId>) {
         let key = format!("{}/{}", claim.namespace().unwrap_or_default(), claim.name_any());
@@ -160,7 +160,7 @@ impl Follower for Claims {
         (key, holds.map(|one| (one.driver.clone(), one.pool.clone(), one.device.clone())).collect())
     }
 
-    fn replace(&self, all: Vec<Self::Kept>, _: u64) {
+    fn replace(&self, all: Vec<Self::Cached>, _: u64) {
         self.0.change_devices(|devices| {
             devices.claimed = all.into_iter().collect();
             devices.count()

@@ -20,7 +20,7 @@ use super::status::{Seen, StopMark};
 use super::timers::Timers;
 use super::view::View;
 use crate::backend::{BackendError, Documents, ObservedPod, PodId, PodState, Stop};
-use crate::fence::Desk;
+use crate::fence::Deadlines;
 use crate::shim::clock::{Clock as _, SystemClock};
 
 pub(super) struct Inner {
@@ -33,7 +33,7 @@ pub(super) struct Inner {
     pub(super) inventory: Inventory,
     pub(super) documents: ClusterDocuments,
     /// The fence deadlines of Pods.
-    pub(super) desk: Arc<Desk>,
+    pub(super) deadlines: Arc<Deadlines>,
     pub(super) fencing: watch::Receiver<Fencing>,
     /// The Pod volume for the dataset folder.
     pub(super) dataset_volume: Option<Value>,
@@ -60,7 +60,7 @@ impl Inner {
         // Stop renewing, so that the sidecar ends the pod if nothing else can. A moved pod may have to keep running for
         // a while.
         if !stop.is_move {
-            self.desk.let_go(id);
+            self.deadlines.let_go(id);
         }
         let Some(seen) = self.pod(id) else {
             // If a create is in flight, its Pod stays gated and the sweeper deletes it.
@@ -87,7 +87,7 @@ impl Inner {
         if stop.is_move {
             let gone = |error: CallError| if error.is_gone() { Ok(()) } else { Err(not_done(id, &error)) };
             self.calls.evict(target, Some(grace_seconds)).await.or_else(gone)?;
-            self.desk.let_go(id);
+            self.deadlines.let_go(id);
             return Ok(());
         }
         let deleted = self.calls.delete(target, grace_seconds).await.map_err(|error| not_done(id, &error))?;
@@ -124,7 +124,7 @@ impl Inner {
         self.owner_requested.stop(id);
         self.lock_begun().remove(id);
         self.kept_logs.forget(id);
-        self.desk.forget(id);
+        self.deadlines.forget(id);
         self.documents.pod_went();
         self.view.to_sweep.notify_one();
         self.marks.remove(id).await
@@ -137,17 +137,17 @@ impl Inner {
     }
 
     pub(super) fn observe_changed(&self) -> Vec<ObservedPod> {
-        let untold = &self.view.untold;
+        let unreported = &self.view.unreported;
         let observe = |id: PodId| {
             // Close first, so that a concurrent update reopens the pod.
-            untold.close(&id);
+            unreported.close(&id);
             let pod = self.observe_one(id)?;
             if !matches!(pod.state, PodState::Ended(_)) {
-                untold.add(&pod.id);
+                unreported.add(&pod.id);
             }
             Some(pod)
         };
-        untold.list().into_iter().filter_map(observe).collect()
+        unreported.list().into_iter().filter_map(observe).collect()
     }
 
     fn observe_one(&self, id: PodId) -> Option<ObservedPod> {

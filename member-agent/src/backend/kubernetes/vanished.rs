@@ -43,7 +43,7 @@ impl Inner {
                 return Ok(Swept::Again);
             };
             self.marks.end(id, end).await?;
-            self.desk.let_go(id);
+            self.deadlines.let_go(id);
             self.view.pods_changed.notify_one();
         }
         self.calls.delete_owner(mark.target()).await.map_err(CallError::of_start)?;

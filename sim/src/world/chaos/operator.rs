@@ -97,7 +97,7 @@ impl World {
         self.chaos.is_lifted = true;
         (0..HOSTS).for_each(|host| self.end_guard(host));
         self.clients[CHAOS].asks = VecDeque::new();
-        self.ask_chaos([Ask::Found { command: abort(None, true) }]);
+        self.ask_chaos([Ask::Admin { command: abort(None, true) }]);
     }
 
     /// Aborts one fault, all faults or the game day, or sets and releases the emergency stop, at random.
@@ -116,7 +116,7 @@ impl World {
             _ => abort(None, false),
         };
         let resume = Command::ResumeChaos(ResumeChaos { principal: operator() });
-        self.ask_chaos([command, resume].map(|command| Ask::Found { command }));
+        self.ask_chaos([command, resume].map(|command| Ask::Admin { command }));
     }
 
     /// Runs a game day with the leader's current plan for it.

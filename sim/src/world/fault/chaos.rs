@@ -25,7 +25,7 @@ impl World {
                 let (faults, limits) = random_day(&mut target.random, &self.members_of_game_days());
                 let name = format!("day-{}", target.number);
                 let command = game_day(&name, uid(&target), faults, limits);
-                self.ask_chaos([Ask::Found { command }, Ask::RunDay { day: name.as_str().into() }]);
+                self.ask_chaos([Ask::Admin { command }, Ask::RunDay { day: name.as_str().into() }]);
                 None
             }
             FaultKind::ChaosAbort => {
@@ -51,7 +51,7 @@ impl World {
     fn ask_fault(&mut self, fault: &Fault, target: &Target, kind: Chaos, whom: FaultTarget) -> Option<Undo> {
         let ttl_ms = fault.lasts.max(1_000);
         let command = start_fault(&format!("chaos-{}", target.number), uid(target), kind, (whom, ttl_ms));
-        self.ask_chaos([Ask::Found { command }]);
+        self.ask_chaos([Ask::Admin { command }]);
         None
     }
 

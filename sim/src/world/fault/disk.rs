@@ -5,7 +5,7 @@ use muster_consensus::log_store::{DiskFault, MemoryDisk};
 use super::target::Target;
 use super::undo::Undo;
 use crate::plan::{Fault, FaultKind};
-use crate::replicas::{Care, Replica};
+use crate::replicas::{Repair, Replica};
 use crate::world::World;
 
 impl World {
@@ -24,8 +24,8 @@ impl World {
             }
             FaultKind::LogDamaged => self.damage(target.replica, fault, MemoryDisk::flip_log),
             FaultKind::SnapshotDamaged => self.damage(target.replica, fault, MemoryDisk::flip_snapshot),
-            FaultKind::ReplicaWiped => self.take_folder(target.replica, Care::Wipe),
-            FaultKind::ReplicaOlderFolder => self.take_folder(target.replica, Care::Older),
+            FaultKind::ReplicaWiped => self.take_folder(target.replica, Repair::Wipe),
+            FaultKind::ReplicaOlderFolder => self.take_folder(target.replica, Repair::Older),
             _ => None,
         }
     }
@@ -43,13 +43,13 @@ impl World {
         if !flip(&self.replicas[replica].disk, fault.pick) {
             return None;
         }
-        self.replicas[replica].care = Some(Care::Damaged);
+        self.replicas[replica].care = Some(Repair::Damaged);
         self.kill_replica(replica, true, fault.lasts.min(5_000))
     }
 
-    fn take_folder(&mut self, replica: usize, care: Care) -> Option<Undo> {
+    fn take_folder(&mut self, replica: usize, care: Repair) -> Option<Undo> {
         self.may_lose_folder(replica)?;
-        if care == Care::Older && self.replicas[replica].older.is_none() {
+        if care == Repair::Older && self.replicas[replica].older.is_none() {
             // A copy is made now; a later fault of this kind brings it back.
             self.replicas[replica].older = Some(self.replicas[replica].disk.copy());
             return None;

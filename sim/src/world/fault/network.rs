@@ -15,7 +15,7 @@ impl World {
         let host = member_host(target.member);
         match fault.kind {
             Loss | Delay | Doubling | Reordering | StreamsStalled | AnswersLost => {
-                Some(self.bring_weather(fault.kind, &mut target))
+                Some(self.degrade_network(fault.kind, &mut target))
             }
             StreamReset => self.reset_streams(target.member).then_some(Undo::Nothing),
             LeaderPausedMemberHeld => {
@@ -24,7 +24,7 @@ impl World {
             CutToDeadline => {
                 let links = around(&[host]);
                 self.cut_links(&links);
-                self.network.set_weather(
+                self.network.set_conditions(
                     target.number,
                     NetworkConditions { late_ms: 1_200, ..NetworkConditions::default() },
                 );
@@ -68,7 +68,7 @@ impl World {
         }
     }
 
-    fn bring_weather(&mut self, kind: FaultKind, target: &mut Target) -> Undo {
+    fn degrade_network(&mut self, kind: FaultKind, target: &mut Target) -> Undo {
         let random = &mut target.random;
         let conditions = match kind {
             FaultKind::Loss => {
@@ -94,7 +94,7 @@ impl World {
                 ..NetworkConditions::default()
             },
         };
-        self.network.set_weather(target.number, conditions);
+        self.network.set_conditions(target.number, conditions);
         Undo::Clear
     }
 }

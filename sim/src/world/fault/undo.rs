@@ -61,7 +61,7 @@ impl World {
         match undo {
             Undo::Nothing => {}
             Undo::Join(links) => self.join_links(&links),
-            Undo::Clear => self.network.clear_weather(number),
+            Undo::Clear => self.network.clear_conditions(number),
             Undo::Resume(host) => self.resume(host),
             Undo::Release(replica) => self.give(replica, RaftInput::HoldBack { held: false }),
             // The host resumes before or after the network recovers; the former exercises it in isolation.

@@ -6,13 +6,13 @@ use muster_consensus::{Input as RaftInput, Role};
 use muster_leader::{RunAction, RunInput, RunTracker};
 use muster_model::{Answer, Command, Delete, Key, Precondition, Principal, Propagation, TimeMs};
 
-use super::{Caller, Reign};
+use super::{Caller, Leadership};
 use crate::replicas::Waiter;
 use crate::world::World;
 
 /// The Terraform driver for one term of leadership.
 pub(super) struct Edge {
-    reign: Reign,
+    reign: Leadership,
     desk: RunTracker,
     began: u64,
     inputs: VecDeque<RunInput>,
@@ -23,10 +23,10 @@ pub(super) struct Edge {
 
 impl World {
     /// Returns the replica's incarnation and term if it believes that it leads.
-    pub(super) fn reign_of(&self, replica: usize) -> Option<Reign> {
+    pub(super) fn reign_of(&self, replica: usize) -> Option<Leadership> {
         let node = &self.replicas[replica];
         let (role, term, _) = node.process.as_ref()?.driver.position();
-        (role == Role::Leader).then_some(Reign { life: node.life, term })
+        (role == Role::Leader).then_some(Leadership { life: node.life, term })
     }
 
     /// Polls the driver; called once a second on the leader.

@@ -100,7 +100,7 @@ impl Pools {
 
 /// A replica's process incarnation and the term in which it led.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Reign {
+struct Leadership {
     life: Life,
     term: u64,
 }

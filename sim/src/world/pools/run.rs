@@ -10,7 +10,7 @@ use muster_model::{
 };
 
 use super::edge::delete;
-use super::{Caller, Reign};
+use super::{Caller, Leadership};
 use crate::base::REPLICA_NAMES;
 use crate::clients::put;
 use crate::plan::FaultKind;
@@ -23,7 +23,7 @@ const TOKEN_SLACK_MS: u64 = 1_800_000;
 /// A Terraform run or sweep in progress.
 pub(super) struct Run {
     replica: usize,
-    reign: Reign,
+    reign: Leadership,
     pub(super) order: Box<RunOrder>,
     /// Parts that are still to come, the next one last.
     parts: Vec<Part>,
