@@ -108,11 +108,11 @@ async fn work(config: AgentConfig, shutdown: CancellationToken) -> anyhow::Resul
     let (look, renew) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
     let data_folder = DataFolder::of_state(folder.path()).with_context(unusable)?;
     let (dataset_task, datasets) = Datasets::new(data_folder.clone(), events.clone());
-    let parts = (backend.clone(), data_folder.clone());
-    let pods = Pods::new(parts, member.clone(), gpus.names(), events.clone(), look.clone());
+    let pods =
+        Pods::new(backend.clone(), data_folder, member.clone(), gpus.names(), events.clone(), look.clone());
     let mut gpus = GpuWatch::new(capacity.clone(), gpus, folder.path());
     let machine = Machine::recover(capacity.clone(), records);
-    let mut agent = Agent::new((machine, journal), (pods, backend.clone()), folder.clone(), &member, give_up);
+    let mut agent = Agent::new(machine, journal, pods, backend.clone(), folder.clone(), &member, give_up);
     agent.begin(&mut gpus).await?;
     let mut tasks = JoinSet::new();
     tasks.spawn(watch_pods(backend, look, events.clone()));
@@ -183,8 +183,10 @@ fn now() -> Clock {
 impl Agent {
     /// Creates an agent without a session.
     fn new(
-        (machine, journal): (Machine, Journal),
-        (pods, backend): (Pods, Arc<dyn Backend>),
+        machine: Machine,
+        journal: Journal,
+        pods: Pods,
+        backend: Arc<dyn Backend>,
         folder: StateFolder,
         member: &MemberName,
         give_up: watch::Sender<GiveUp>,

@@ -55,7 +55,8 @@ pub(crate) struct Pods {
 
 impl Pods {
     pub(crate) fn new(
-        (backend, data): (Arc<dyn Backend>, DataFolder),
+        backend: Arc<dyn Backend>,
+        data: DataFolder,
         member: MemberName,
         gpus: GpuNames,
         events: Events,
@@ -82,7 +83,7 @@ impl Pods {
         self.ids.insert(start.id, id.clone());
         let documents = self.documents.get(&start.id.epoch).cloned().unwrap_or_default();
         let node = self.backend.node_name(start.node).unwrap_or_else(|| node_name(&self.member, start.node));
-        match spec(start, id, documents, &self.gpus, (node, &self.data)) {
+        match spec(start, id, documents, &self.gpus, node, &self.data) {
             Ok(spec) => self.call(start.id, Call::Start(Box::new(spec))),
             Err(message) => {
                 let refused = Observation::Refused { reason: "InvalidTemplate".into(), message };
@@ -171,7 +172,7 @@ impl Pods {
         let queue = self.queues.entry(pod).or_insert_with(|| {
             let (sender, receiver) = mpsc::unbounded_channel();
             let worker =
-                PodWorker::new(self.backend.clone(), (pod, id), self.events.clone(), self.look.clone());
+                PodWorker::new(self.backend.clone(), pod, id, self.events.clone(), self.look.clone());
             tokio::spawn(worker.run(receiver));
             sender
         });
@@ -320,7 +321,8 @@ fn spec(
     id: backend::PodId,
     documents: Documents,
     gpus: &GpuNames,
-    (node, folder): (String, &DataFolder),
+    node: String,
+    folder: &DataFolder,
 ) -> Result<PodSpec, Arc<str>> {
     let child = ChildPod::of(&start.attempt, start.index, start.generation);
     let mut template = template(&start.attempt, start.index)

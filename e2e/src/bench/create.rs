@@ -86,7 +86,7 @@ impl Client<'_> {
         if let Some(binaries) = self.hey {
             let body = self.folder.path().join("job.json");
             std::fs::write(&body, bodies::gpu_job().to_string())?;
-            return hey::post(binaries.path(Tool::Hey), &self.endpoint, JOBS, (clients, duration), &body);
+            return hey::post(binaries.path(Tool::Hey), &self.endpoint, JOBS, clients, duration, &body);
         }
         let load = Load { clients, until: Until::Elapsed(duration) };
         let hidden = ProgressBar::hidden();

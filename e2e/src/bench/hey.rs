@@ -28,7 +28,8 @@ pub fn post(
     hey: &Path,
     endpoint: &Endpoint,
     path: &str,
-    (clients, duration): (usize, Duration),
+    clients: usize,
+    duration: Duration,
     body: &Path,
 ) -> anyhow::Result<LoadResult> {
     let output = Command::new(hey)

@@ -90,7 +90,7 @@ impl FaultyProxy {
         let address = listener.local_addr().expect("it is bound");
         let (deeds, _) = watch::channel(Deed::default());
         let seen = Arc::<Seen>::default();
-        let task = tokio::spawn(accept(listener, server, conditions, seed, (deeds.clone(), seen.clone())));
+        let task = tokio::spawn(accept(listener, server, conditions, seed, deeds.clone(), seen.clone()));
         FaultyProxy { address, deeds, seen, task }
     }
 
@@ -164,14 +164,13 @@ impl Drop for Open {
     }
 }
 
-type Shared = (watch::Sender<Deed>, Arc<Seen>);
-
 async fn accept(
     listener: TcpListener,
     server: SocketAddr,
     conditions: NetworkConditions,
     seed: u64,
-    (deeds, seen): Shared,
+    deeds: watch::Sender<Deed>,
+    seen: Arc<Seen>,
 ) {
     let mut seeds = SplitMix64(seed);
     loop {

@@ -43,7 +43,7 @@ impl Trace {
 
     /// Records a raft message. Most events are these, so the numbers are hashed directly and text is formatted only for
     /// display.
-    pub fn message(&mut self, now_ms: u64, (from, to): (&str, &str), bytes: &[u8]) {
+    pub fn message(&mut self, now_ms: u64, from: &str, to: &str, bytes: &[u8]) {
         let sum = crc32c::crc32c(bytes);
         self.hasher.write_u64(now_ms);
         self.hasher.write(from.as_bytes());

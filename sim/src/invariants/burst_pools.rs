@@ -63,14 +63,15 @@ pub fn check_pool_books(
     for event in events {
         let Event::Changed { key, old: Some(old), new: Some(new), .. } = event else { continue };
         if let (Some(old), Some(new)) = (old.burst_pool(), Object::burst_pool(new)) {
-            check_over(key, (old, new), now, &machines, found);
+            check_over(key, old, new, now, &machines, found);
         }
     }
 }
 
 fn check_over(
     key: &Key,
-    (old, new): (&BurstPool, &BurstPool),
+    old: &BurstPool,
+    new: &BurstPool,
     now: TimeMs,
     machines: &impl Fn() -> Vec<PoolMachine>,
     found: &mut Vec<Violation>,

@@ -58,7 +58,8 @@ impl FaultsEnd {
     pub fn committed(
         &mut self,
         command: &Command,
-        (answer, events): (&Answer, &[Event]),
+        answer: &Answer,
+        events: &[Event],
         now: u64,
         found: &mut Vec<Violation>,
     ) -> bool {

@@ -70,6 +70,11 @@ impl FaultKind {
         matches!(self, LogDamaged | SnapshotDamaged | ReplicaWiped | ReplicaOlderFolder)
     }
 
+    /// Fails the run for a kind that its theme's file has forgotten.
+    pub(crate) fn unhandled(self) -> ! {
+        panic!("fault {} has no effect: add it to sim/src/world/fault, theme {:?}", self.name(), self.theme())
+    }
+
     /// Returns the kinds that need no burst pool.
     pub fn without_pools() -> &'static [FaultKind] {
         let first = FaultKind::ALL.iter().position(|kind| kind.theme() == Theme::Pool);

@@ -85,7 +85,8 @@ impl ApplyCache {
     /// Applies an entry to the state that a replica of this origin has before it.
     pub fn apply(
         &self,
-        (origin, before): (Origin, &State),
+        origin: Origin,
+        before: &State,
         index: u64,
         bytes: &Bytes,
     ) -> Result<Rc<ApplyResult>, MachineError> {
@@ -113,7 +114,8 @@ impl ApplyCache {
         &self,
         origin: Origin,
         read: u64,
-        (index, digest): (u64, u128),
+        index: u64,
+        digest: u128,
     ) -> Option<(Origin, Rc<ApplyResult>)> {
         let is_due = origin > 0 && index > read && (index - read).is_multiple_of(ALONE);
         let steps = self.steps.borrow();

@@ -105,9 +105,9 @@ impl StateMachine for HubMachine {
 
     fn apply(&mut self, index: u64, _term: u64, bytes: &Bytes) -> Result<Answer, MachineError> {
         self.reopened |= self.state.is_just_restored();
-        let made = self.apply_cache.apply((self.origin, &self.state), index, bytes)?;
+        let made = self.apply_cache.apply(self.origin, &self.state, index, bytes)?;
         self.state = Arc::clone(&made.after);
-        if let Some((origin, made)) = self.apply_cache.goes_on(self.origin, self.read, (index, made.digest)) {
+        if let Some((origin, made)) = self.apply_cache.goes_on(self.origin, self.read, index, made.digest) {
             (self.origin, self.state) = (origin, Arc::clone(&made.after));
         }
         self.applied = index;

@@ -279,7 +279,11 @@ impl World {
         let is_as_asked = match ask {
             Ask::Create { submit, .. } => object.meta.idempotency == Some(*submit),
             Ask::Suspend { suspend, .. } => object.job().is_some_and(|job| job.spec.suspend == *suspend),
-            _ => true,
+            Ask::Delete { .. }
+            | Ask::Read { .. }
+            | Ask::Prices(..)
+            | Ask::RunDay { .. }
+            | Ask::Admin { .. } => true,
         };
         if !is_as_asked {
             checks.fail("S3", format!("`{ask}` was answered with {key} as somebody else wants it"));

@@ -318,7 +318,27 @@ impl World {
             Event::FaultLook { host, life }
             | Event::HeldLook { host, life }
             | Event::FaultTimeout { host, life, .. } => self.life_of(*host) == *life,
-            _ => true,
+            Event::Peer { .. }
+            | Event::Arrived { .. }
+            | Event::Request { .. }
+            | Event::Response { .. }
+            | Event::Client { .. }
+            | Event::Dial { .. }
+            | Event::StreamUp { .. }
+            | Event::StreamDown { .. }
+            | Event::DialTimeout { .. }
+            | Event::LookAfterMembers
+            | Event::Inventory { .. }
+            | Event::Vanish { .. }
+            | Event::Rejoin { .. }
+            | Event::Rejoined { .. }
+            | Event::Fault { .. }
+            | Event::Mend { .. }
+            | Event::Watch { .. }
+            | Event::GuardLook { .. }
+            | Event::FaultQuestion { .. }
+            | Event::FaultAnswer { .. }
+            | Event::Pool(..) => true,
         }
     }
 
@@ -400,8 +420,7 @@ impl World {
         let live = if moves { self.live_pods() } else { Vec::new() };
         self.checks.applied(&AppliedEntry { index, command, events, after, live: &live });
         self.checks.revoked.changed(events, self.now);
-        let told = (answer, events.as_slice());
-        if self.checks.faults_end.committed(command, told, self.now, &mut self.checks.found) {
+        if self.checks.faults_end.committed(command, answer, events, self.now, &mut self.checks.found) {
             self.note_hub_clocks();
         }
         if matches!(answer, Answer::Stored(_)) {

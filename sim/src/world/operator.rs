@@ -108,7 +108,7 @@ impl World {
         let node = &mut self.replicas[replica];
         match (care, node.older.take()) {
             (Repair::Older, Some(older)) => node.disk.restore(&older),
-            _ => node.disk.wipe(),
+            (Repair::Older, None) | (Repair::Wipe | Repair::Damaged, _) => node.disk.wipe(),
         }
         node.care = None;
         self.fault_folder_goes(replica);

@@ -209,8 +209,7 @@ impl World {
         for (after_sync, message) in messages {
             let to = index_of(message.to);
             let begin = self.now + if after_sync { sync } else { 0 };
-            let names = (REPLICA_NAMES[replica], REPLICA_NAMES[to]);
-            self.trace.message(self.now, names, &message.bytes);
+            self.trace.message(self.now, REPLICA_NAMES[replica], REPLICA_NAMES[to], &message.bytes);
             for delay in self.network.datagram().into_iter().flatten() {
                 let bytes = message.bytes.clone();
                 self.queue.push(begin + delay, Event::Peer { from: replica, to, bytes });
@@ -321,7 +320,9 @@ impl World {
                 Some(Waiter::Proposal { term, id }) => {
                     let outcome = match outcome {
                         Outcome::Committed { answer, .. } => muster_leader::Outcome::Answered(answer),
-                        _ => muster_leader::Outcome::Unknown,
+                        Outcome::Refused(..) | Outcome::Superseded | Outcome::Unknown => {
+                            muster_leader::Outcome::Unknown
+                        }
                     };
                     process.task.inbox.push_back(TaskInput::Ended(Ended::Proposal { term, id, outcome }));
                 }
@@ -330,11 +331,11 @@ impl World {
                 Some(Waiter::Pools(call)) => {
                     let answer = match outcome {
                         Outcome::Committed { answer, .. } => Some(answer),
-                        _ => None,
+                        Outcome::Refused(..) | Outcome::Superseded | Outcome::Unknown => None,
                     };
                     self.pools_hear(call, answer);
                 }
-                _ => {}
+                Some(Waiter::Round { .. } | Waiter::Read(..)) | None => {}
             },
             Answer::Read { token, outcome } => match process.waiting.remove(&token) {
                 Some(Waiter::Round { term, round }) => {
@@ -349,7 +350,7 @@ impl World {
                 Some(Waiter::Pools(call)) => {
                     self.pools_read(replica, call, matches!(outcome, ReadOutcome::Ready { .. }));
                 }
-                _ => {}
+                Some(Waiter::Proposal { .. } | Waiter::Write(..) | Waiter::Fault(..)) | None => {}
             },
             Answer::Membership { .. } => {}
         }

@@ -62,14 +62,14 @@ async fn queue(api: &Endpoint, workers: Option<&[Handle]>) -> anyhow::Result<()>
         for worker in workers {
             let kubeconfig = json!({"locationType": "Path", "location": worker.file("kubeconfig")});
             let source = json!({"clusterSource": {"kubeConfig": kubeconfig}});
-            kueue::make(api, ("MultiKueueCluster", "multikueueclusters"), &worker.name, source).await?;
+            kueue::make(api, "MultiKueueCluster", None, &worker.name, source).await?;
         }
         let names: Vec<&str> = workers.iter().map(|worker| &*worker.name).collect();
         let clusters = json!({"clusters": names});
-        kueue::make(api, ("MultiKueueConfig", "multikueueconfigs"), NAME, clusters).await?;
+        kueue::make(api, "MultiKueueConfig", None, NAME, clusters).await?;
         let parameters = json!({"apiGroup": "kueue.x-k8s.io", "kind": "MultiKueueConfig", "name": NAME});
         let check = json!({"controllerName": "kueue.x-k8s.io/multikueue", "parameters": parameters});
-        kueue::make(api, ("AdmissionCheck", "admissionchecks"), NAME, check).await?;
+        kueue::make(api, "AdmissionCheck", None, NAME, check).await?;
         spec["admissionChecksStrategy"] = json!({"admissionChecks": [{"name": NAME}]});
     }
     kueue::queue(api, NAME, "default", spec).await

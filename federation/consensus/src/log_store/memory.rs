@@ -212,7 +212,7 @@ impl LogStore for MemoryLogStore {
                 Err(StoreError::io(file, "fsync", std::io::Error::other("injected fault")))
             }
             Some(DiskFault::LyingSync) => Ok(()),
-            _ => {
+            Some(DiskFault::Full) | None => {
                 state.sync();
                 Ok(())
             }

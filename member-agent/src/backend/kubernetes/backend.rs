@@ -64,14 +64,15 @@ impl KubernetesBackend {
     ) -> Result<KubernetesBackend, ConnectError> {
         let (outage, is_out) = watch::channel(false);
         let calls = Calls { client: renewal::client(access, is_out).await? };
-        KubernetesBackend::over(calls, outage, (owner, state), extras)
+        KubernetesBackend::over(calls, outage, owner, state, extras)
     }
 
     /// Opens the backend with a given client, whose calls fail while `outage` is true.
     pub(super) fn over(
         calls: Calls,
         outage: watch::Sender<bool>,
-        (owner, state): (&str, &Path),
+        owner: &str,
+        state: &Path,
         PodExtras { fence, dataset_volume, namespaces }: PodExtras,
     ) -> Result<KubernetesBackend, ConnectError> {
         let (faults, wanted) = watch::channel(ClusterFaults::default());
@@ -86,14 +87,22 @@ impl KubernetesBackend {
         tasks.spawn(follow(Api::all(client()), Pods(view.clone()), pods, seed));
         tasks.spawn(follow(Api::all(client()), Nodes(view.clone()), nodes, seed << 1));
         tasks.spawn(follow_devices(calls.clone(), view.clone(), seed << 2));
-        let trial = (calls.clone(), owner.to_owned(), namespaces.first().cloned());
+        let namespace = namespaces.first().cloned();
         let inventory = Inventory::open(view.clone(), state, namespaces);
         let documents = ClusterDocuments::open(calls.clone(), owner, state).map_err(ConnectError::State)?;
         let deadlines = open_deadlines(state, &marks).map_err(ConnectError::State)?;
         let (said, fencing) = watch::channel(Fencing::Untried);
         let (contact, answers) = watch::channel(true);
         tasks.spawn(contact::keep(calls.clone(), deadlines.clone(), view.clone(), contact));
-        tasks.spawn(serve(fence, deadlines.clone(), trial, answers, said));
+        tasks.spawn(serve(
+            fence,
+            deadlines.clone(),
+            calls.clone(),
+            owner.to_owned(),
+            namespace,
+            answers,
+            said,
+        ));
         let inner = Arc::new(Inner {
             documents,
             deadlines,

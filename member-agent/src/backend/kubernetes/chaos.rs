@@ -82,7 +82,12 @@ impl UnderWay {
                     }
                     kill(inner, chosen.into_iter().collect()).await;
                 }
-                _ => {}
+                FaultKind::PodKill
+                | FaultKind::Outage
+                | FaultKind::Drain
+                | FaultKind::Partition
+                | FaultKind::Kill
+                | FaultKind::Pause => {}
             }
         }
     }

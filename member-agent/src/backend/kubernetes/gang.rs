@@ -45,7 +45,7 @@ mod tests {
         let hosts = (0..size).map(|rank| format!("job-{rank}")).collect();
         pod.gang = Some(Gang { rank: 1, size, hosts, ports: Vec::new() });
         give_service(&mut pod);
-        manifest::manifest(&pod, ("a", &[]), None, None).unwrap()
+        manifest::manifest(&pod, "a", &[], None, None).unwrap()
     }
 
     fn addresses(pod: &Value) -> String {

@@ -31,7 +31,8 @@ pub(super) struct Fence {
 /// Builds the Pod manifest, with tolerations for the `tainted` devices and datasets mounted from `dataset_volume`.
 pub(super) fn manifest(
     pod: &PodSpec,
-    (owner, tainted): (&str, &[Arc<str>]),
+    owner: &str,
+    tainted: &[Arc<str>],
     fence: Option<&Fence>,
     dataset_volume: Option<&Value>,
 ) -> Result<Value, BackendError> {

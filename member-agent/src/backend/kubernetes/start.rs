@@ -29,7 +29,7 @@ impl Inner {
         let fence = self.fence(&mut pod)?;
         // A Node with a device taint is assigned to jobs that need the device, so all of their pods must tolerate it.
         let tainted = self.view.tainted_devices(&pod.node);
-        let manifest = manifest(&pod, (&self.owner, &tainted), fence.as_ref(), self.dataset_volume.as_ref())?;
+        let manifest = manifest(&pod, &self.owner, &tainted, fence.as_ref(), self.dataset_volume.as_ref())?;
         let object = match mark {
             Some(mark) => self.marked(&pod, &mark).await?,
             None => {

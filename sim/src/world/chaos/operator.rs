@@ -29,7 +29,7 @@ pub fn operator() -> Principal {
 }
 
 /// Builds the command that starts a fault.
-pub fn start_fault(id: &str, uid: u128, kind: FaultKind, (target, ttl_ms): (FaultTarget, u64)) -> Command {
+pub fn start_fault(id: &str, uid: u128, kind: FaultKind, target: FaultTarget, ttl_ms: u64) -> Command {
     Command::StartFault(Box::new(StartFault {
         id: id.into(),
         uid: Uid(uid),

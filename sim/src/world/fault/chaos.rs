@@ -38,7 +38,7 @@ impl World {
                 self.end_guard(host);
                 Some(Undo::Nothing)
             }
-            _ => None,
+            other => other.unhandled(),
         }
     }
 
@@ -50,7 +50,7 @@ impl World {
 
     fn ask_fault(&mut self, fault: &Fault, target: &Target, kind: Chaos, whom: FaultTarget) -> Option<Undo> {
         let ttl_ms = fault.lasts.max(1_000);
-        let command = start_fault(&format!("chaos-{}", target.number), uid(target), kind, (whom, ttl_ms));
+        let command = start_fault(&format!("chaos-{}", target.number), uid(target), kind, whom, ttl_ms);
         self.ask_chaos([Ask::Admin { command }]);
         None
     }

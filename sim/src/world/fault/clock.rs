@@ -29,7 +29,7 @@ impl World {
                 self.hosts[host].clock.drift(now, ppm as i64 - DRIFT_PPM as i64);
                 Some(Undo::Nothing)
             }
-            _ => None,
+            other => other.unhandled(),
         }
     }
 

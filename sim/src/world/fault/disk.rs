@@ -26,7 +26,7 @@ impl World {
             FaultKind::SnapshotDamaged => self.damage(target.replica, fault, MemoryDisk::flip_snapshot),
             FaultKind::ReplicaWiped => self.take_folder(target.replica, Repair::Wipe),
             FaultKind::ReplicaOlderFolder => self.take_folder(target.replica, Repair::Older),
-            _ => None,
+            other => other.unhandled(),
         }
     }
 

@@ -14,7 +14,7 @@ impl World {
             FaultKind::FeedMad => Trouble::Mad,
             FaultKind::FeedForeign => Trouble::Foreign,
             FaultKind::FeedAhead => Trouble::Ahead { days: target.random.between(2, 400) },
-            _ => return None,
+            other => other.unhandled(),
         };
         self.feed.hurt(target.number, trouble);
         Some(Undo::Sober)

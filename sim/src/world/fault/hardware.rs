@@ -31,7 +31,7 @@ impl World {
                 self.members[member].start_late_ms = target.random.between(1_000, 20_000);
                 Some(Undo::StartInTime(member))
             }
-            _ => None,
+            other => other.unhandled(),
         }
     }
 

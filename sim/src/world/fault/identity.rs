@@ -29,7 +29,7 @@ impl World {
             }
             FaultKind::MemberWiped => self.wipe_member(member, fault.lasts),
             FaultKind::MemberCloned => self.clone_member(member, target.number),
-            _ => None,
+            other => other.unhandled(),
         }
     }
 

@@ -47,7 +47,7 @@ impl World {
             }
             AgentShutDown => self.shut_agent_down(member, fault.lasts),
             OldOrder => self.repeat_old_order(member, target.random.bits()).then_some(Undo::Nothing),
-            _ => None,
+            other => other.unhandled(),
         }
     }
 

@@ -89,10 +89,11 @@ impl World {
                 answers_lost_permille: random.between(300, 1_000),
                 ..NetworkConditions::default()
             },
-            _ => NetworkConditions {
+            FaultKind::Doubling => NetworkConditions {
                 doubled_permille: random.between(100, 900),
                 ..NetworkConditions::default()
             },
+            other => other.unhandled(),
         };
         self.network.set_conditions(target.number, conditions);
         Undo::Clear
@@ -124,6 +125,6 @@ fn links_cut_by(kind: FaultKind, target: &mut Target) -> Option<Vec<(usize, usiz
             let unreached = hub.filter(|replica| *replica != target.replica);
             unreached.flat_map(|replica| both(replica, host)).collect()
         }
-        _ => return None,
+        other => other.unhandled(),
     })
 }

@@ -44,7 +44,7 @@ impl World {
                 self.replicas[replica].process.as_mut()?.dies_in_snapshot = Some(target.number);
                 None
             }
-            _ => None,
+            other => other.unhandled(),
         }
     }
 

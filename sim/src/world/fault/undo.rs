@@ -130,7 +130,21 @@ impl World {
                     self.hosts[host].clock.stood_still(self.now - since);
                     self.fault_host_stood_still(host, self.now - since);
                 }
-                _ => {}
+                // The steps below lift these for all hosts.
+                Undo::Nothing
+                | Undo::Join(..)
+                | Undo::Clear
+                | Undo::Resume(..)
+                | Undo::JoinAndResume(..)
+                | Undo::CutOff(..)
+                | Undo::ResumeThenJoin(..)
+                | Undo::JoinThenClear(..)
+                | Undo::Flap(..)
+                | Undo::Roll(..)
+                | Undo::Quicken(..)
+                | Undo::SeeInTime(..)
+                | Undo::StartInTime(..)
+                | Undo::MakeRoom => {}
             }
         }
         self.network.mend();

@@ -76,7 +76,15 @@ impl World {
                 strays.into_iter().for_each(|tag| self.remove_machine(tag));
                 Ok(())
             }
-            _ => Ok(()),
+            Part::Credential
+            | Part::Token
+            | Part::Plan
+            | Part::Lock
+            | Part::Write
+            | Part::Unlock
+            | Part::DropState
+            | Part::ReadIntents
+            | Part::DropCredential => Ok(()),
         }
     }
 

@@ -90,7 +90,14 @@ impl Part {
             Part::Create | Part::Destroy => Some((300, 4_000)),
             Part::RemoveTagged | Part::List => Some((20, 300)),
             Part::Sweep => Some((20, 1_500)),
-            _ => None,
+            Part::Credential
+            | Part::Token
+            | Part::Lock
+            | Part::Write
+            | Part::Unlock
+            | Part::DropState
+            | Part::ReadIntents
+            | Part::DropCredential => None,
         }
     }
 }

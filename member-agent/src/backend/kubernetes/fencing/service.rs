@@ -49,7 +49,9 @@ impl Fencing {
 pub(in super::super) async fn serve(
     config: Option<FenceConfig>,
     deadlines: Arc<Deadlines>,
-    (calls, owner, namespace): (Calls, String, Option<String>),
+    calls: Calls,
+    owner: String,
+    namespace: Option<String>,
     answers: watch::Receiver<bool>,
     fencing: watch::Sender<Fencing>,
 ) {
