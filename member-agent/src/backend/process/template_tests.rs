@@ -463,7 +463,7 @@ fn containers_come_in_order_and_their_limits_add_up() {
 /// The hub keeps jobs off this backend by the same cases: a new refusal needs a rule there too.
 #[test]
 fn the_agent_refuses_what_the_hub_predicts() {
-    let cases = include_str!("../../../../federation/kubeapi/src/kinds/template/process_cases.json");
+    let cases = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/embedded/process_cases.json"));
     for case in serde_json::from_str::<Vec<Value>>(cases).unwrap() {
         let runs = match (read_on(&case["spec"], true), read_on(&case["spec"], false)) {
             (Err(_), _) => "never",
