@@ -110,7 +110,8 @@ impl Supervisor {
     /// Starts the first containers.
     pub(crate) fn begin(&mut self, now: ClockReading) -> Result<(), TooLate> {
         self.started_at_ms = now.real_ms;
-        self.overdue_at_boot_ms = self.spec.active_deadline_ms.map(|ms| now.boot_ms.saturating_add(ms));
+        // Clock readings are rounded down, so count from the next millisecond.
+        self.overdue_at_boot_ms = self.spec.active_deadline_ms.map(|ms| ms.saturating_add(now.boot_ms + 1));
         self.start_due(now)?;
         self.tell_containers();
         // Rearm before the start is reported, because the timers are still set to the time of this start.
