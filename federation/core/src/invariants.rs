@@ -7,11 +7,11 @@ use muster_model::{
     StopReason,
 };
 
-use crate::apply::claimed;
-use crate::archive::Stored;
+use crate::apply::plan::claimed;
 use crate::digest::hash128;
 use crate::index::Indexes;
 use crate::state::State;
+use crate::state::archive::Stored;
 
 /// A promise that does not hold.
 #[derive(Clone, Debug, PartialEq, Eq)]

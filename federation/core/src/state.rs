@@ -1,5 +1,7 @@
 //! The state: objects by key, a few scalars, and derived indexes.
 
+pub(crate) mod archive;
+
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -10,7 +12,7 @@ use muster_model::{
     Status, TimeMs, TransferOrder, Uid, kinds, level,
 };
 
-use crate::archive::Archived;
+use self::archive::Archived;
 use crate::audit::ChainHead;
 use crate::by_key::ByKey;
 use crate::digest::hash128;

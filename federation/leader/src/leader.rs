@@ -1,5 +1,8 @@
 //! The leader's state and its handling of each input.
 
+mod hello;
+mod liveness;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

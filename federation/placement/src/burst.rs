@@ -7,12 +7,12 @@ use muster_model::{
     BurstPoolSpec, Cluster, ClusterStatus, Key, MicroUsd, Nodes, PriceClass, Readiness, TimeMs,
 };
 
-use crate::demand::Demand;
-use crate::feasible::{Offer, could_ever_fit, offers};
-use crate::fit::fit;
-use crate::order::Class;
-use crate::rejected::Rejected;
-use crate::view::{Member, View};
+use crate::known::view::{Member, View};
+use crate::offer::feasible::{Offer, could_ever_fit, offers};
+use crate::packing::fit::fit;
+use crate::queue::order::{Class, Position};
+use crate::reason::rejected::Rejected;
+use crate::request::demand::Demand;
 
 /// Maximum number of job classes examined. Beyond it the result is a lower bound.
 const MAX_CLASSES: usize = 256;
@@ -81,7 +81,7 @@ struct Packing<'a> {
     candidate: Member,
     room: Vec<Nodes>,
     demand: PoolDemand,
-    first: Option<crate::order::Position>,
+    first: Option<Position>,
 }
 
 impl Packing<'_> {

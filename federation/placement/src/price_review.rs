@@ -5,11 +5,11 @@ use std::fmt;
 
 use muster_model::{Key, MemberName, MicroUsd, Object, PlacementChoice, TimeMs};
 
-use crate::basis::price_text;
-use crate::plan::explain;
-use crate::rejected::Rejected;
+use crate::cycle::explain;
+use crate::known::view::View;
+use crate::reason::basis::price_text;
+use crate::reason::rejected::Rejected;
 use crate::report::PlacementReport;
-use crate::view::View;
 
 /// A waiting job whose best member changes with the prices.
 #[derive(Clone, Debug, PartialEq, Eq)]

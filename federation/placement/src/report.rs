@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use muster_model::{GpuModel, GrantPolicy, Key, MemberName, Revision, TimeMs};
 
-use crate::cost::Quote;
-use crate::hold::Hold;
-use crate::rejected::Rejected;
-use crate::text::count;
+use crate::offer::cost::Quote;
+use crate::queue::hold::Hold;
+use crate::reason::rejected::Rejected;
+use crate::reason::text::count;
 
 /// Whether a job can be placed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

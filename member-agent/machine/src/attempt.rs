@@ -1,5 +1,9 @@
 //! An attempt as the member knows it.
 
+pub(crate) mod children;
+pub(crate) mod completion;
+mod tally;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -8,8 +12,8 @@ use muster_model::{
     PodCounts, ReportedState, TimeMs, Waiting, mutant,
 };
 
+use self::children::ChildFailure;
 use crate::KILL_BUDGET_MS;
-use crate::children::ChildFailure;
 use crate::clock::Clock;
 use crate::index_tally::IndexTally;
 use crate::pod::{EndReason, Pod, PodState, PodStop};

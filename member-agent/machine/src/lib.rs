@@ -16,28 +16,18 @@
 
 mod action;
 mod attempt;
-mod children;
 mod clock;
-mod completion;
-mod desired;
 mod fetch;
 mod gpus;
 mod index_tally;
 mod input;
-mod leftovers;
 mod machine;
-mod places;
 mod pod;
-mod reconcile;
 mod record;
-mod recover;
-mod reports;
-mod session;
-mod tally;
 
 pub use action::{Action, Note, PodStart};
+pub use attempt::children::ChildFailure;
 pub use attempt::{Ended, Ending, Phase};
-pub use children::ChildFailure;
 pub use clock::Clock;
 pub use fetch::{CHUNK_TRIES, Chunk, Fetch, FetchAction, FetchEnd, FetchInput};
 pub use gpus::capacity_without;

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use muster_model::{DesiredAttempt, Epoch, Incarnation, Uid};
 
+use crate::attempt::children::ChildFailure;
 use crate::attempt::{Ended, Ending};
-use crate::children::ChildFailure;
 use crate::clock::Clock;
 use crate::pod::PodEnd;
 

@@ -1,0 +1,75 @@
+//! Moves jobs to another member when their current one cannot start them.
+
+use muster_model::{
+    Assignment, Attempt, DurationMs, Eviction, GrantPolicy, Key, MemberName, Object, PartitionPolicy,
+};
+
+use super::{Cycle, Stand};
+use crate::queue::order::{Lane, Position};
+use crate::queue::turns::Scope;
+
+/// Maximum number of stuck jobs examined per cycle.
+const MAX_JOBS: usize = 100;
+
+impl Cycle<'_> {
+    /// Moves stuck jobs. Runs before the queue, since these jobs have already waited their turn.
+    pub(super) fn move_stuck(&mut self) {
+        let due: Vec<Key> = self.view.stuck().due(self.now).take(MAX_JOBS).cloned().collect();
+        for key in due {
+            let left = self.move_on(&key);
+            self.out.stuck.push((key, left));
+        }
+    }
+
+    /// Moves a job to a member that has room now and was not tried recently. Returns the member it leaves, if it moves.
+    fn move_on(&mut self, key: &Key) -> Option<MemberName> {
+        let view = self.view;
+        let object = view.running().object(key)?;
+        let job = object.job()?;
+        let attempt = job.attempt.as_deref()?;
+        let from = &attempt.assignment.member;
+        let mut priced = self.price(&key.namespace, &job.spec, Scope::Everywhere).ok()?;
+        let is_new = |member: &MemberName| member != from && !view.stuck().was_in_vain(key, member, self.now);
+        priced.places.retain(|place| is_new(&place.member));
+        let position = Position { queued_at: job.queued_at, job: key.clone() };
+        let stand = Stand { position: &position, lane: &Lane::of(&job.spec) };
+        let Some((index, claims)) = self.choose(&priced, &stand) else {
+            self.stay_unfenced(object, attempt);
+            return None;
+        };
+        let assignment = self.assign(&priced, index, claims);
+        let why = attempt.waiting.as_ref().map_or("", |waiting| &*waiting.message);
+        let message = format!("{from} does not get it to run, {} may: {why}", assignment.member);
+        self.out.plan.evictions.push(Eviction {
+            job: key.clone(),
+            epoch: attempt.epoch,
+            message: message.into(),
+        });
+        self.out.plan.assignments.push((key.clone(), object.meta.uid, assignment));
+        Some(from.clone())
+    }
+
+    /// Regrants a job in place under `Keep` if its member forbids the fence and no other member has room.
+    fn stay_unfenced(&mut self, object: &Object, attempt: &Attempt) {
+        let Some(waiting) = attempt.waiting.as_ref().filter(|waiting| &*waiting.reason == "FenceForbidden")
+        else {
+            return;
+        };
+        let place = &attempt.assignment;
+        let message =
+            format!("{} forbids its fence, and no other cluster has room: {}", place.member, waiting.message);
+        let assignment = Assignment {
+            policy: GrantPolicy { partition: PartitionPolicy::Keep, fence_after: DurationMs(0) },
+            because: format!(
+                "{}; under partitionPolicy Keep, since its fence is forbidden there",
+                place.because
+            )
+            .into(),
+            one_off: Vec::new(),
+            ..place.clone()
+        };
+        let eviction = Eviction { job: object.key.clone(), epoch: attempt.epoch, message: message.into() };
+        self.out.plan.evictions.push(eviction);
+        self.out.plan.assignments.push((object.key.clone(), object.meta.uid, assignment));
+    }
+}

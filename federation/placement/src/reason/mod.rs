@@ -1,0 +1,5 @@
+//! The reasons for prices and rejections, and their wording.
+
+pub mod basis;
+pub mod rejected;
+pub mod text;
