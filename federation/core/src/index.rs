@@ -166,7 +166,11 @@ fn archivable_since(object: &Object) -> Option<TimeMs> {
         Status::Run(run) => run.end,
         Status::Job(job) => match &job.phase {
             JobPhase::Finished(finish) if owners.is_empty() => Some(finish.at),
-            _ => None,
+            JobPhase::Suspended
+            | JobPhase::Queued
+            | JobPhase::Reserved(_)
+            | JobPhase::Active
+            | JobPhase::Finished(_) => None,
         },
         _ => None,
     }
@@ -188,7 +192,7 @@ fn members_of(object: &Object) -> impl Iterator<Item = &MemberName> {
     let attempt = job.and_then(|job| job.attempt.as_ref()).map(|attempt| &attempt.assignment.member);
     let reserved = job.and_then(|job| match &job.phase {
         JobPhase::Reserved(reservation) => Some(&reservation.assignment.member),
-        _ => None,
+        JobPhase::Suspended | JobPhase::Queued | JobPhase::Active | JobPhase::Finished(_) => None,
     });
     attempt.into_iter().chain(reserved)
 }
@@ -216,7 +220,7 @@ pub fn expires_at(object: &Object) -> Option<TimeMs> {
         Status::Job(job) if !is_deleting(object.meta.deletion) => match &job.phase {
             JobPhase::Finished(finish) => job.spec.ttl_after_finished.map(|ttl| finish.at.plus(ttl)),
             JobPhase::Reserved(reservation) => Some(reservation.expires),
-            _ => None,
+            JobPhase::Suspended | JobPhase::Queued | JobPhase::Active => None,
         },
         _ => None,
     }

@@ -7,7 +7,7 @@ use muster_model::{
     StopReason,
 };
 
-use crate::apply::plan::claimed;
+use crate::apply::claimed;
 use crate::digest::hash128;
 use crate::index::Indexes;
 use crate::state::State;
@@ -107,7 +107,11 @@ fn check_gpus(state: &State, fail: &mut impl FnMut(&'static str, String)) {
 fn holding(job: &Job) -> impl Iterator<Item = &muster_model::Assignment> {
     let reserved = match &job.phase {
         JobPhase::Reserved(reservation) if reservation.held => Some(&reservation.assignment),
-        _ => None,
+        JobPhase::Suspended
+        | JobPhase::Queued
+        | JobPhase::Reserved(_)
+        | JobPhase::Active
+        | JobPhase::Finished(_) => None,
     };
     job.attempt.iter().map(|attempt| &attempt.assignment).chain(reserved)
 }

@@ -10,11 +10,11 @@ use muster_model::{
 
 /// The attempts already sent to a session.
 #[derive(Clone, Debug, Default)]
-pub struct Told(BTreeMap<Epoch, ToldAttempt>);
+pub struct SentAttempts(BTreeMap<Epoch, SentAttempt>);
 
 /// The mutable fields of an attempt, as last sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct ToldAttempt {
+struct SentAttempt {
     spec: Arc<JobSpec>,
     body: Arc<str>,
     claims: Vec<PodClaim>,
@@ -23,13 +23,13 @@ struct ToldAttempt {
     grace: DurationMs,
 }
 
-impl Told {
+impl SentAttempts {
     /// Returns the desired attempt if it is new or changed. `is_overdue`: the drain deadline has passed, so evictions
     /// may not be delayed.
     pub fn tell(&mut self, object: &Object, is_overdue: bool, now: TimeMs) -> Option<Arc<DesiredAttempt>> {
         let job = object.job()?;
         let attempt = job.attempt.as_deref()?;
-        let new = ToldAttempt {
+        let new = SentAttempt {
             spec: Arc::clone(&job.spec),
             body: Arc::clone(&object.document.body),
             claims: attempt.assignment.claims.clone(),

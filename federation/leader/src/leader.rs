@@ -1,7 +1,9 @@
 //! The leader's state and its handling of each input.
 
+mod drift_alarms;
 mod hello;
 mod liveness;
+mod transfers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -378,8 +380,7 @@ impl Leader {
             Purpose::Adopt(id) => self.adoption_done(id, outcome),
             Purpose::Drift(member) => self.drifts.told(&member),
             Purpose::GameDay(asked) => {
-                let seen = (&*self.state, self.now);
-                self.days.done(&asked, outcome, seen, &mut self.out);
+                self.days.done(&asked, outcome, &self.state, self.now, &mut self.out);
             }
         }
     }
@@ -429,7 +430,7 @@ impl Leader {
         }
         if self.progress == Progress::CaughtUp {
             self.planner.run(self.now, &mut self.out);
-            self.burst.run(&self.state, &self.planner, (self.now, &self.config), &mut self.out);
+            self.burst.run(&self.state, &self.planner, self.now, &self.config, &mut self.out);
             self.housekeeping.run(&self.state, self.now, &self.config, &mut self.out);
             self.drains.run(&self.state, self.now, &mut self.out);
             for member in self.drains.newly_overdue(self.now) {

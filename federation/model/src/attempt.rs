@@ -3,9 +3,7 @@
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use crate::{
-    Assignment, ChildProgress, Epoch, FinishReason, Incarnation, Key, PodClaim, Silence, TimeMs, Uid,
-};
+use crate::{Assignment, ChildProgress, Epoch, Incarnation, Key, PodClaim, Silence, TimeMs, Uid};
 
 /// An attempt that may be alive.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -210,4 +208,13 @@ pub enum AttemptOutcome {
     Fenced,
     /// The member never had it or lost it without knowing how it ended, and knows that nothing of it is alive.
     Lost,
+}
+
+/// Why a job failed, with Kubernetes' reason and a message.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct FinishReason {
+    /// `BackoffLimitExceeded`, `DeadlineExceeded`, `InvalidTemplate`, ...
+    pub reason: Arc<str>,
+    /// A one-sentence message.
+    pub message: Arc<str>,
 }

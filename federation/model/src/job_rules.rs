@@ -216,7 +216,7 @@ fn condition(patterns: &[ConditionPattern], failure: &PodFailure<'_>) -> Option<
 impl RuleMatch {
     /// The sentence that the real job controller writes for a job that a rule failed.
     pub fn message(&self, pod: &str) -> String {
-        let (action, rule) = (self.action.name(), self.rule);
+        let (action, rule) = (self.action.word(), self.rule);
         match &self.matched {
             Matched::Exit { container, code } => format!(
                 "Container {container} for pod {pod} failed with exit code {code} matching {action} rule at index {rule}"
@@ -228,15 +228,21 @@ impl RuleMatch {
     }
 }
 
-impl FailureAction {
-    /// Returns the name used in the API.
-    pub fn name(self) -> &'static str {
-        match self {
-            FailureAction::Count => "Count",
-            FailureAction::FailIndex => "FailIndex",
-            FailureAction::FailJob => "FailJob",
-            FailureAction::Ignore => "Ignore",
-        }
+/// When a job is complete, by the rules of `batch/v1 Job`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Completion {
+    /// Pods at a time.
+    pub parallelism: u32,
+    /// Successes needed; absent: any success completes the job (a work queue).
+    pub completions: Option<u32>,
+    /// Whether each completion has an index of its own.
+    pub indexed: bool,
+}
+
+impl Completion {
+    /// How many pods run together as a gang, each with a rank of its own: those of an Indexed job that starts all at once.
+    pub fn gang(&self) -> Option<u32> {
+        self.completions.filter(|all| self.indexed && *all == self.parallelism && *all > 0)
     }
 }
 

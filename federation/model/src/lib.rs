@@ -11,12 +11,14 @@
 #![deny(clippy::float_arithmetic)]
 #![warn(missing_docs)]
 
+mod assignment;
 mod attempt;
 mod burst;
 mod child_jobs;
 mod cluster;
 mod command;
 mod constraints;
+mod content_digest;
 mod data;
 mod device;
 mod document;
@@ -27,6 +29,7 @@ mod ids;
 mod index_set;
 mod job;
 mod job_rules;
+mod job_spec;
 mod key;
 mod layer;
 pub mod level;
@@ -48,9 +51,10 @@ mod time;
 mod transfer;
 mod words;
 
+pub use assignment::{Assignment, CostKind, CostLine, GrantPolicy};
 pub use attempt::{
-    Attempt, AttemptOutcome, AttemptReport, AttemptState, HeldAttempt, IndexFailures, PodCounts,
-    ReportedState, StopReason, Waiting,
+    Attempt, AttemptOutcome, AttemptReport, AttemptState, FinishReason, HeldAttempt, IndexFailures,
+    PodCounts, ReportedState, StopReason, Waiting,
 };
 pub use burst::{
     BurstCommand, BurstPool, BurstPoolSpec, BurstPoolStatus, Intent, IntentId, IntentPhase, IntentStep,
@@ -65,10 +69,11 @@ pub use cluster::{
     DrainDeadlines, GpuSource, Incarnation, PriceClass, Readiness, ToldTrouble, Trouble,
 };
 pub use command::{
-    Adopt, Assignment, CapacityChange, Command, Connect, CostKind, CostLine, DeclareJobLost, Delete, Entry,
-    Eviction, Exchange, FenceReason, Join, NodesChange, Plan, Precondition, Propagation, Put, PutMode,
+    Adopt, CapacityChange, Command, Connect, DeclareJobLost, Delete, Entry, Eviction, Exchange, FenceReason,
+    Join, NodesChange, Plan, Precondition, Propagation, Put, PutMode,
 };
 pub use constraints::{Constraints, NodeAffinity, node_keys};
+pub use content_digest::{ContentDigest, ParseDigestError};
 pub use data::{
     DatasetSpec, EgressPrice, FeedResult, GpuPrice, HeldPrice, PartialReplica, PriceBookSpec, PriceDetails,
     PriceFeed, ZoneId,
@@ -88,11 +93,12 @@ pub use game_day::{
 };
 pub use ids::{DocumentHash, Epoch, MemberName, Principal, Revision, Uid};
 pub use index_set::IndexSet;
-pub use job::{Completion, Finish, FinishReason, GrantPolicy, Job, JobPhase, JobSpec, PodSet, Reservation};
+pub use job::{Finish, Job, JobPhase, Reservation};
 pub use job_rules::{
-    ConditionPattern, ContainerExit, DISRUPTION, ExitCodes, FailureAction, FailurePattern, FailureRule,
-    JobRules, Matched, PodFailure, RuleMatch, SuccessRule,
+    Completion, ConditionPattern, ContainerExit, DISRUPTION, ExitCodes, FailureAction, FailurePattern,
+    FailureRule, JobRules, Matched, PodFailure, RuleMatch, SuccessRule,
 };
+pub use job_spec::{JobSpec, PodSet};
 pub use key::{Key, Kind, kinds};
 pub use layer::{GPU_FAILED, Layer, PodFailed};
 pub use locality::Location;
@@ -118,6 +124,6 @@ pub use silence::{Silence, SilenceCause};
 pub use taint::{Taint, TaintEffect, Toleration};
 pub use time::{DurationMs, TimeMs};
 pub use transfer::{
-    ContentDigest, DataCopy, DataFetch, DataNeed, DataReport, DataUse, Dataset, HeldCopy, ParseDigestError,
-    ReportData, Transfer, TransferNews, TransferOrder, TransferPhase, TransferProgress,
+    DataCopy, DataFetch, DataNeed, DataReport, DataUse, Dataset, HeldCopy, ReportData, Transfer,
+    TransferNews, TransferOrder, TransferPhase, TransferProgress,
 };

@@ -11,11 +11,10 @@
 
 use std::sync::Arc;
 
-use crate::job::GrantPolicy;
 use crate::{
     AttemptReport, CapacityChange, ChildProgress, DataReport, DataUse, DurationMs, Epoch, GpuModel,
-    HeldAttempt, Incarnation, IndexFailures, JobSpec, Key, PodClaim, PodCounts, Resources, Revision,
-    StopReason, TransferOrder, Uid,
+    GrantPolicy, HeldAttempt, Incarnation, IndexFailures, JobSpec, Key, PodClaim, PodCounts, Resources,
+    Revision, StopReason, TransferOrder, Uid,
 };
 
 /// Member to hub.

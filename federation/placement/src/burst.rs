@@ -7,8 +7,9 @@ use muster_model::{
     BurstPoolSpec, Cluster, ClusterStatus, Key, MicroUsd, Nodes, PriceClass, Readiness, TimeMs,
 };
 
-use crate::known::view::{Member, View};
-use crate::offer::feasible::{Offer, could_ever_fit, offers};
+use crate::known::member::Member;
+use crate::known::view::View;
+use crate::offer::feasible::{Offer, could_ever_fit, offers, resolve};
 use crate::packing::fit::fit;
 use crate::queue::order::{Class, Position};
 use crate::reason::rejected::Rejected;
@@ -86,7 +87,7 @@ struct Packing<'a> {
 
 impl Packing<'_> {
     fn add(&mut self, class: &Class) {
-        let Ok(demand) = Demand::new(self.view, &class.namespace, &class.spec) else { return };
+        let Ok(demand) = resolve(self.view, &class.namespace, &class.spec) else { return };
         let offers = offers(self.view.prices(), &demand, &self.candidate, self.now).unwrap_or_default();
         let Some(offer) = offers.into_iter().min_by_key(|offer| (offer.gpus.rank, offer.quote.total)) else {
             return;

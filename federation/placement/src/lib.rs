@@ -1,15 +1,15 @@
 //! Which cluster runs which job: feasibility, cost in money, score, and a report that explains it.
 //!
 //! ```text
-//!  Event -> View (members, queue, placements, datasets, prices)
+//!  Event -> known (members, prices, datasets, running jobs)
 //!             |
-//!  order -> demand -> feasible -> cost -> score -> fit -> Plan { assignments }
-//!             \___________________________________________-> jobs that found no place
+//!  cycle:   queue -> request -> offer -> packing -> Plan { assignments }
+//!                       \__________\_________\____-> reason -> report
 //! ```
 //!
 //! [`Packer`] picks a job's Nodes within a member, minimizing the value lost to typical jobs ([`Mix`], [`Typical`]).
 //!
-//! Each stage has one file. [`plan`] places waiting jobs; [`explain`] reports where one job, stored or not, could run,
+//! Each stage has one folder. [`plan`] places waiting jobs; [`explain`] reports where one job, stored or not, could run,
 //! at what price, and why not elsewhere. Both use the same stages, so explanations match decisions.
 //!
 //! Pure values: no clock, no I/O, no randomness, no hash maps, no floats; the same view gives the same plan.
@@ -27,15 +27,17 @@ mod report;
 mod request;
 
 pub use burst::{PoolDemand, pool_demand, pool_price};
-pub use cycle::{PlacementPlan, explain, plan};
+pub use cycle::explain::explain;
+pub use cycle::plan;
+pub use known::outcome::PlacementPlan;
 pub use known::reservations::{MAX_RESERVATIONS, RESERVE_AFTER};
 pub use known::view::View;
 pub use offer::cost::{PricedLine, Quote};
 pub use packing::fit::fit;
-pub use packing::mix::{Ask, Mix};
+pub use packing::mix::Mix;
 pub use packing::packer::{Packer, Share};
 pub use packing::room::Room;
-pub use packing::typical::Typical;
+pub use packing::typical::{Ask, Typical};
 pub use price_review::{MovedJob, OverCap, moved_jobs, over_cap, unpriced};
 pub use queue::hold::Hold;
 pub use reason::basis::{Basis, DurationSource};

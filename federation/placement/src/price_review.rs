@@ -5,7 +5,7 @@ use std::fmt;
 
 use muster_model::{Key, MemberName, MicroUsd, Object, PlacementChoice, TimeMs};
 
-use crate::cycle::explain;
+use crate::cycle::explain::explain;
 use crate::known::view::View;
 use crate::reason::basis::price_text;
 use crate::reason::rejected::Rejected;

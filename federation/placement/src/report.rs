@@ -18,7 +18,7 @@ pub enum Verdict {
     Now,
     /// Some cluster could hold it, later.
     Wait,
-    /// No cluster ever could, as things stand.
+    /// No cluster ever could, as things precedence.
     Never,
 }
 

@@ -20,8 +20,8 @@ use self::session::Session;
 use crate::action::{Action, Note, Out};
 use crate::attempt::{Attempt, Ending, Phase};
 use crate::clock::Clock;
-use crate::input::{Absent, Input, Observation};
-use crate::pod::{EndReason, Pod, PodEnd, PodId, PodState, PodStop, name_in};
+use crate::input::{Absent, Input};
+use crate::pod::{EndReason, Observation, Pod, PodEnd, PodId, PodState, PodStop, name_in};
 use crate::record::Record;
 
 /// The state machine that makes all of a member's decisions. See the crate docs for its invariants.

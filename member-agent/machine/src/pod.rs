@@ -5,8 +5,6 @@ use std::sync::Arc;
 use muster_model::{ContainerExit, DesiredAttempt, Epoch, Layer, TimeMs, Uid, Waiting};
 
 use crate::clock::Clock;
-use crate::input::Observation;
-use crate::record::PodRecord;
 
 /// A permanent pod id: epochs are unique across jobs, serials within an attempt, and neither is reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -153,6 +151,51 @@ pub(crate) struct StopDemand {
     /// The full grace period, counted from `first`.
     pub(crate) grace_ms: u64,
     pub(crate) reason: PodStop,
+}
+
+/// A pod's state as observed by the backend.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Observation {
+    /// The pod is running and ready.
+    Running { since: TimeMs },
+    /// The pod is running but not ready: containers have yet to start, or a readiness probe fails.
+    Unready {
+        /// When the pod started running.
+        since: TimeMs,
+    },
+    /// No process of the pod is left.
+    Ended(PodEnd),
+    /// The backend will never run this template: the job fails.
+    Refused {
+        /// One word: `InvalidTemplate`, ...
+        reason: Arc<str>,
+        /// One sentence, with the field.
+        message: Arc<str>,
+    },
+    /// The pod may or may not be running.
+    Unknown,
+    /// The pod exists but is not running yet; for example, it waits for a scheduler or an image.
+    Pending,
+    /// The pod is pending, and the scheduler found no Node for it.
+    Unplaced,
+}
+
+/// A pod about to be started.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PodRecord {
+    pub epoch: Epoch,
+    /// Number within the attempt.
+    pub serial: u32,
+    /// Completion index, of Indexed jobs.
+    pub index: Option<u32>,
+    /// Number of gang restarts before this pod.
+    pub generation: u32,
+    /// Position of its Node.
+    pub node: u32,
+    /// Positions of its GPUs on the Node.
+    pub gpus: Vec<u32>,
+    /// When the machine decided to start the pod.
+    pub created: Clock,
 }
 
 impl Pod {

@@ -11,14 +11,7 @@ use muster_model::{
 
 use super::Step;
 use super::exchange::held;
-use super::runs::RunEnd;
-
-/// The outcome, exit code and end time of an attempt.
-pub(super) struct Ending {
-    pub outcome: AttemptOutcome,
-    pub exit_code: Option<i32>,
-    pub at: TimeMs,
-}
+use super::runs::{Ending, RunEnd};
 
 impl Step<'_> {
     /// Applies a member's attempt reports.
@@ -40,7 +33,7 @@ impl Step<'_> {
             return;
         }
         let Some(attempt) = object.job().and_then(|job| job.attempt.as_deref()) else { return };
-        if !is_heard(attempt, member, incarnation, report) {
+        if !is_current(attempt, member, incarnation, report) {
             return;
         }
         match &report.state {
@@ -50,7 +43,7 @@ impl Step<'_> {
                 // A very short attempt has no separate start report, although it ran.
                 let ran = *outcome == AttemptOutcome::Succeeded || exit_code.is_some();
                 if ran && attempt.state.is_to_begin() {
-                    self.tell_start(&object);
+                    self.note_start(&object);
                 }
                 let object = self.change_job(&object, |job| take_counts(job, report));
                 self.end(&object, &Ending { outcome: outcome.clone(), exit_code: *exit_code, at: *at });
@@ -91,11 +84,11 @@ impl Step<'_> {
         });
         if is_new {
             self.mark_run_running(&object);
-            self.tell_start(&object);
+            self.note_start(&object);
         }
     }
 
-    fn tell_start(&mut self, object: &Object) {
+    fn note_start(&mut self, object: &Object) {
         if let Some(attempt) = object.job().and_then(|job| job.attempt.as_ref()) {
             let message = format!("Running on {}", attempt.assignment.member);
             self.note(object, "Started", &message, EventSeverity::Normal);
@@ -112,8 +105,8 @@ impl Step<'_> {
         let now = self.time;
         let object = self.change_job(object, |job| settle(job, &attempt, ending, now));
         self.give_claims(&attempt.assignment);
-        self.tell_end(&object, &attempt, ending);
-        self.tell_disruption(&object, ending);
+        self.note_end(&object, &attempt, ending);
+        self.note_disruption(&object, ending);
         self.grant_reserved();
         if object.meta.deletion.is_some() {
             self.remove_if_free(&object.key);
@@ -121,7 +114,7 @@ impl Step<'_> {
     }
 
     /// Records an Event if the job's own rules failed it because its attempt was fenced or lost.
-    fn tell_disruption(&mut self, object: &Object, ending: &Ending) {
+    fn note_disruption(&mut self, object: &Object, ending: &Ending) {
         let by_rule = matches!(ending.outcome, AttemptOutcome::Fenced | AttemptOutcome::Lost);
         let Some(JobPhase::Finished(Finish { failure: Some(why), .. })) =
             object.job().filter(|_| by_rule).map(|job| &job.phase)
@@ -132,7 +125,7 @@ impl Step<'_> {
         self.note(object, "Failed", &message, EventSeverity::Warning);
     }
 
-    fn tell_end(&mut self, object: &Arc<Object>, attempt: &Attempt, ending: &Ending) {
+    fn note_end(&mut self, object: &Arc<Object>, attempt: &Attempt, ending: &Ending) {
         let member = &attempt.assignment.member;
         let waits = object.job().is_some_and(|job| !job.is_finished());
         let next = if waits { " and the job waits again" } else { "" };
@@ -171,7 +164,7 @@ pub(super) fn accept(job: &mut Job) {
     }
 }
 
-fn is_heard(
+fn is_current(
     attempt: &Attempt,
     member: &MemberName,
     incarnation: &Incarnation,

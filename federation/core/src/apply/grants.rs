@@ -7,7 +7,7 @@ use muster_model::{
 };
 
 use super::Step;
-use super::attempts::Ending;
+use super::runs::Ending;
 
 impl Step<'_> {
     /// Ends attempts for which the leader has waited long enough, or whose policy needs no wait.
@@ -24,7 +24,7 @@ impl Step<'_> {
         };
         let is_over = |epoch, attempt: &Attempt| epoch == attempt.epoch && is_right(reason, attempt);
         for (key, epoch) in attempts {
-            self.end_without_word(member, key, |attempt| is_over(*epoch, attempt), &outcome);
+            self.end_unreported(member, key, |attempt| is_over(*epoch, attempt), &outcome);
         }
         Answer::Done
     }
@@ -52,7 +52,7 @@ impl Step<'_> {
             if let Some(object) = self.state.load(&job) {
                 self.release_reservation(&object);
             }
-            self.end_without_word(member, &job, |_| true, &AttemptOutcome::Lost);
+            self.end_unreported(member, &job, |_| true, &AttemptOutcome::Lost);
         }
         // Attempts from before a restore are lost too, so stop waiting for the member's report.
         let told = self.change_member(member, |cluster| cluster.status.awaited = Awaited::default());
@@ -77,7 +77,7 @@ impl Step<'_> {
         of_member.is_some_and(|attempt| attempt.incarnation.as_ref() != Some(present))
     }
 
-    fn end_without_word(
+    fn end_unreported(
         &mut self,
         member: &MemberName,
         key: &Key,

@@ -50,7 +50,9 @@ impl Step<'_> {
         match job.phase {
             JobPhase::Suspended => self.note_created(object, "Suspended", held_because(job)),
             JobPhase::Finished(_) => self.tell_empty(object),
-            _ => self.note_created(object, "Queued", "Waiting for a place in the federation"),
+            JobPhase::Queued | JobPhase::Reserved(_) | JobPhase::Active => {
+                self.note_created(object, "Queued", "Waiting for a place in the federation")
+            }
         }
     }
 

@@ -288,7 +288,11 @@ fn held_assignments<'a>(job: &'a Job, member: &'a MemberName) -> impl Iterator<I
     let attempt = job.attempt.as_ref().map(|attempt| &attempt.assignment);
     let reserved = match &job.phase {
         JobPhase::Reserved(reservation) if reservation.held => Some(&reservation.assignment),
-        _ => None,
+        JobPhase::Suspended
+        | JobPhase::Queued
+        | JobPhase::Reserved(_)
+        | JobPhase::Active
+        | JobPhase::Finished(_) => None,
     };
     attempt.into_iter().chain(reserved).filter(move |assignment| assignment.member == *member)
 }

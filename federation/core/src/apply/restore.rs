@@ -15,10 +15,10 @@ use muster_model::{
 };
 
 use super::Step;
-use super::attempts::{Ending, accept};
+use super::attempts::accept;
 use super::members::name_of;
 use super::plan::recount;
-use super::runs::RunEnd;
+use super::runs::{Ending, RunEnd};
 
 /// Revisions that a hub may use up each millisecond, over its whole life, before a restored one could give out the same.
 const REVISIONS_A_MS: u64 = 16;
@@ -78,7 +78,7 @@ impl Step<'_> {
         }
         self.change_capacity(capacity)?;
         let adopted = held.iter().filter(|held| self.take_over(capacity, held)).count();
-        self.end_what_is_not_held(capacity, held);
+        self.end_unheld(capacity, held);
         let claimed = self.held_on(&capacity.member);
         let object = self.change_member(&capacity.member, |cluster| {
             recount(&mut cluster.status, &claimed);
@@ -92,7 +92,7 @@ impl Step<'_> {
 
     /// Ends the backup's attempts that their agent does not hold: they have ended or never started. The outcome is
     /// unknown, so the job's completion and failure rules do not apply.
-    fn end_what_is_not_held(&mut self, capacity: &CapacityChange, held: &[HeldAttempt]) {
+    fn end_unheld(&mut self, capacity: &CapacityChange, held: &[HeldAttempt]) {
         let CapacityChange { member, incarnation, .. } = capacity;
         let jobs: Vec<Key> = self.state.jobs_on(member).cloned().collect();
         for job in jobs {

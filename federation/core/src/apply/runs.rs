@@ -8,12 +8,18 @@ use muster_model::{
 };
 
 use super::Step;
-use super::attempts::Ending;
 use crate::digest::hash128;
 use crate::ledger::{self, Bill};
 
 /// Runs kept per job, the newest.
 const RUNS_MAX: usize = 32;
+
+/// The outcome, exit code and end time of an attempt.
+pub(super) struct Ending {
+    pub outcome: AttemptOutcome,
+    pub exit_code: Option<i32>,
+    pub at: TimeMs,
+}
 
 /// How a run ended.
 pub(super) struct RunEnd {
@@ -109,8 +115,8 @@ impl Step<'_> {
         if cut && muster_model::mutant!(cut_attempts_not_booked) {
             return;
         }
-        let at = (self.time, self.state.revision);
-        let booking = ledger::book(&mut self.state.ledger, run, bill.gpu_ms, at);
+
+        let booking = ledger::book(&mut self.state.ledger, run, bill.gpu_ms, self.time, self.state.revision);
         self.events.push(Event::Booked(Box::new(booking)));
     }
 

@@ -10,7 +10,7 @@ use muster_model::{
 use super::Leader;
 use crate::capacity::{CapacityTracker, forget_pod_room};
 use crate::data::DataTracker;
-use crate::desired::Told;
+use crate::desired::SentAttempts;
 use crate::drifts::Acks;
 use crate::input::{Outcome, SessionId};
 use crate::lease::Lease;
@@ -194,7 +194,7 @@ impl Leader {
 
     /// Marks the session live and sends the member its full desired set.
     fn go_live(&mut self, id: SessionId, member: &MemberName, incarnation: &Incarnation, known: &[Epoch]) {
-        let mut told = Told::default();
+        let mut told = SentAttempts::default();
         let attempts = self.full_set(member, incarnation, &mut told);
         if let Some(greeted) = self.sessions.get_mut(id).and_then(Session::greeted) {
             greeted.progress = Progress::Live(told);
@@ -216,7 +216,7 @@ impl Leader {
         &self,
         member: &MemberName,
         incarnation: &Incarnation,
-        told: &mut Told,
+        told: &mut SentAttempts,
     ) -> Vec<Arc<DesiredAttempt>> {
         let theirs = self.grants.of(member).filter(|(_, grant)| grant.is_wanted_of(incarnation));
         let is_overdue = self.drains.is_overdue(member, self.now);
@@ -235,7 +235,7 @@ impl Leader {
         let committed = self.state.get(&key).and_then(|object| object.cluster());
         let level = self.state.feature_level();
         let capacity =
-            committed.and_then(|c| greeted.capacity.next((&c.status, level), self.now, &self.config));
+            committed.and_then(|c| greeted.capacity.next(&c.status, level, self.now, &self.config));
         let reports = greeted.reports.next(&self.state, self.now);
         let incarnation = greeted.incarnation.clone();
         if let Some(change) = capacity {

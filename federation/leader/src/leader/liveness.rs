@@ -148,7 +148,7 @@ impl Leader {
         let grant = epochs.iter().find_map(|epoch| self.grants.get(member, *epoch));
         match grant.map(|grant| grant.policy.partition) {
             Some(PartitionPolicy::DuplicateOk) => FenceReason::DuplicateOk,
-            _ => FenceReason::DeadlinePassed,
+            Some(PartitionPolicy::Fence | PartitionPolicy::Keep) | None => FenceReason::DeadlinePassed,
         }
     }
 

@@ -4,11 +4,10 @@ use std::sync::Arc;
 
 use muster_model::{Attempt, Exchange, Job, JobSpec, Key, PodClaim, Requirement};
 
-use super::{Cycle, MAX_JOBS, Stand};
-use crate::known::view::Member;
-use crate::offer::feasible::{gang, offers, takes_jobs, usage};
-use crate::queue::order::{Lane, Position};
-use crate::request::demand::Demand;
+use super::{Cycle, MAX_JOBS, Precedence};
+use crate::known::member::{Member, takes_jobs};
+use crate::offer::feasible::{gang, offers, resolve, usage};
+use crate::queue::order::{Bucket, Position};
 
 impl Cycle<'_> {
     /// Replaces claims on closed Nodes. Runs before the queue, so that an attempt does not wait twice for its capacity.
@@ -28,13 +27,13 @@ impl Cycle<'_> {
         let member = self.view.member(&attempt.assignment.member)?;
         takes_jobs(member).ok()?;
         let position = Position { queued_at: job.queued_at, job: key.clone() };
-        let mut missing = what_is_missing(job, attempt, member);
+        let mut missing = displaced_pods(job, attempt, member);
         // These pods need not start together: place some now, and the rest in a later cycle.
         while missing.pod_sets.iter().any(|set| set.count > 0) {
-            let lane = Lane::of(&missing);
+            let bucket = Bucket::of(&missing);
             let spec = Arc::new(missing);
-            let stand = Stand { position: &position, lane: &lane };
-            if let Some(claims) = self.fit_missing(&spec, attempt, &stand) {
+            let precedence = Precedence { position: &position, bucket: &bucket };
+            if let Some(claims) = self.fit_missing(&spec, attempt, &precedence) {
                 self.take(&attempt.assignment.member, &claims, &attempt.assignment.requests);
                 return Some(Exchange { job: key.clone(), epoch: attempt.epoch, claims });
             }
@@ -49,12 +48,12 @@ impl Cycle<'_> {
         &mut self,
         spec: &Arc<JobSpec>,
         attempt: &Attempt,
-        stand: &Stand<'_>,
+        precedence: &Precedence<'_>,
     ) -> Option<Vec<PodClaim>> {
         let assignment = &attempt.assignment;
         let view = self.view;
         let member = view.member(&assignment.member)?;
-        let mut demand = Demand::new(view, &stand.position.job.namespace, spec).ok()?;
+        let mut demand = resolve(view, &precedence.position.job.namespace, spec).ok()?;
         // Bounds of the whole job, which were met when it was placed.
         let options = Arc::make_mut(&mut demand.options);
         (options.deadline, options.max_hourly_cost) = (None, None);
@@ -63,10 +62,15 @@ impl Cycle<'_> {
             offer.gpus.model == assignment.gpu_model && offer.gpus.requests == assignment.requests
         });
         let usage = usage(&demand, alike.clone().next()?);
-        let mut closed = self.kept.closed(&assignment.member, stand.position, stand.lane, usage);
-        closed.extend(attempt.closed.iter().map(|claim| claim.node));
+        let mut blocked = self.reservations.blocked_nodes(
+            &assignment.member,
+            precedence.position,
+            precedence.bucket,
+            usage,
+        );
+        blocked.extend(attempt.closed.iter().map(|claim| claim.node));
         let packer = self.packer(&assignment.member)?;
-        let fits = alike.filter_map(|offer| Some((offer.apart, packer.fit(gang(&demand, offer), &closed)?)));
+        let fits = alike.filter_map(|offer| Some((offer.apart, packer.fit(gang(&demand, offer), &blocked)?)));
         let best = fits.min_by_key(|(apart, fit)| (*apart, fit.lost, fit.left_in_pieces));
         best.map(|(_, fit)| fit.claims)
     }
@@ -74,7 +78,7 @@ impl Cycle<'_> {
 
 /// Builds a job spec for the displaced pods. If all pods must share a label value, it is pinned to that of the
 /// remaining pods.
-fn what_is_missing(job: &Job, attempt: &Attempt, member: &Member) -> JobSpec {
+fn displaced_pods(job: &Job, attempt: &Attempt, member: &Member) -> JobSpec {
     let mut spec = JobSpec::clone(&job.spec);
     for (number, set) in (0..).zip(&mut spec.pod_sets) {
         let of_set = attempt.closed.iter().filter(|claim| claim.pod_set == number);

@@ -4,8 +4,8 @@ use muster_model::{
     Assignment, Attempt, DurationMs, Eviction, GrantPolicy, Key, MemberName, Object, PartitionPolicy,
 };
 
-use super::{Cycle, Stand};
-use crate::queue::order::{Lane, Position};
+use super::{Cycle, Precedence};
+use crate::queue::order::{Bucket, Position};
 use crate::queue::turns::Scope;
 
 /// Maximum number of stuck jobs examined per cycle.
@@ -29,11 +29,12 @@ impl Cycle<'_> {
         let attempt = job.attempt.as_deref()?;
         let from = &attempt.assignment.member;
         let mut priced = self.price(&key.namespace, &job.spec, Scope::Everywhere).ok()?;
-        let is_new = |member: &MemberName| member != from && !view.stuck().was_in_vain(key, member, self.now);
+        let is_new =
+            |member: &MemberName| member != from && !view.stuck().failed_recently(key, member, self.now);
         priced.places.retain(|place| is_new(&place.member));
         let position = Position { queued_at: job.queued_at, job: key.clone() };
-        let stand = Stand { position: &position, lane: &Lane::of(&job.spec) };
-        let Some((index, claims)) = self.choose(&priced, &stand) else {
+        let precedence = Precedence { position: &position, bucket: &Bucket::of(&job.spec) };
+        let Some((index, claims)) = self.choose(&priced, &precedence) else {
             self.stay_unfenced(object, attempt);
             return None;
         };

@@ -13,15 +13,17 @@ use std::sync::Arc;
 
 use muster_model::{DurationMs, MemberName, Nodes, Object, PodClaim, Resources, TimeMs};
 
+use crate::known::member::takes_jobs;
+use crate::known::outcome::ReservationChanges;
 use crate::known::reservations::{MAX_RESERVATIONS, NodeReservation, RESERVE_AFTER, taken};
 use crate::known::running::{attempt, ends_at};
 use crate::known::view::View;
-use crate::offer::feasible::{Offer, gang, offers, takes_jobs};
+use crate::offer::feasible::{Offer, gang, offers, resolve};
 use crate::packing::fit::{Gang, emptied};
 use crate::packing::packer::Packer;
 use crate::packing::typical::Typical;
 use crate::packing::usage::{NodeUsage, Usage, takes_gpus};
-use crate::queue::order::{Lane, Position};
+use crate::queue::order::{Bucket, Position};
 use crate::queue::turns::{Head, Scope};
 use crate::request::demand::Demand;
 
@@ -64,23 +66,23 @@ impl<'a> ActiveReservations<'a> {
     }
 
     /// The Nodes of a member that a job at this position may not use. `usage` is the sum of its pods.
-    pub fn closed(
+    pub fn blocked_nodes(
         &self,
         member: &MemberName,
         position: &Position,
-        lane: &Lane,
+        bucket: &Bucket,
         usage: Usage,
     ) -> BTreeSet<u32> {
         if muster_model::mutant!(reservation_ignored) {
             return BTreeSet::new();
         }
-        let mut closed = BTreeSet::new();
-        for reservation in self.against(member, position, lane) {
-            closed.extend(
+        let mut blocked = BTreeSet::new();
+        for reservation in self.against(member, position, bucket) {
+            blocked.extend(
                 reservation.nodes.iter().filter(|node| !self.fits_beside(member, reservation, **node, usage)),
             );
         }
-        closed
+        blocked
     }
 
     /// Counts pods that this cycle placed.
@@ -132,10 +134,10 @@ impl<'a> ActiveReservations<'a> {
         &'k self,
         member: &MemberName,
         position: &'k Position,
-        lane: &'k Lane,
+        bucket: &'k Bucket,
     ) -> impl Iterator<Item = &'k Arc<NodeReservation>> {
         let there = self.by_member.get(member).into_iter().flatten();
-        there.filter(move |reservation| !reservation.admits(position, lane, self.now))
+        there.filter(move |reservation| !reservation.admits(position, bucket, self.now))
     }
 
     /// Whether an unplaced job may reserve Nodes. Never in a cycle that released a reservation, whose job has priority
@@ -162,7 +164,8 @@ impl<'a> ActiveReservations<'a> {
         head: &Head,
         member: &MemberName,
         has: &Nodes,
-        (demand, offer): (&Demand, &Offer),
+        demand: &Demand,
+        offer: &Offer,
     ) -> bool {
         let Some((nodes, needs)) = emptiest(has, gang(demand, offer)) else { return false };
         let reservation = Arc::new(self.with_end(
@@ -186,13 +189,13 @@ impl<'a> ActiveReservations<'a> {
     }
 
     /// Returns the changes, and the last position considered by a cycle that stopped at `resume`.
-    pub fn outcome(self, resume: Option<&Position>) -> Outcome {
+    pub fn outcome(self, resume: Option<&Position>) -> ReservationChanges {
         let firsts = self.view.queue().firsts().take(MAX_RESERVATIONS).map(|(position, _)| position);
         let considered = firsts.filter(|position| {
             self.now.since(position.queued_at) >= RESERVE_AFTER
                 && resume.is_none_or(|resume| *position < resume)
         });
-        Outcome { considered: considered.last().cloned(), changes: self.changes }
+        ReservationChanges { considered: considered.last().cloned(), changes: self.changes }
     }
 
     /// Renews a reservation, on the same Nodes if they still suit. Returns `None` if the member can no longer hold the
@@ -202,7 +205,7 @@ impl<'a> ActiveReservations<'a> {
         class.jobs.get(&old.position)?;
         let there = self.view.member(member)?;
         takes_jobs(there).ok()?;
-        let demand = Demand::new(self.view, &class.namespace, &class.spec).ok()?;
+        let demand = resolve(self.view, &class.namespace, &class.spec).ok()?;
         let offers = offers(self.view.prices(), &demand, there, self.now).ok()?;
         let is_same = |offer: &&Offer| {
             let is_within = offer.nodes.as_ref().is_none_or(|only| old.nodes.is_subset(only));
@@ -242,15 +245,6 @@ impl<'a> ActiveReservations<'a> {
         let ends = ends.reduce(|one, other| Some(one?.max(other?))).flatten();
         NodeReservation { ends, ..reservation }
     }
-}
-
-/// A cycle's changes to reservations.
-#[derive(Clone, Debug, Default)]
-pub struct Outcome {
-    /// All long-waiting jobs up to this position were considered.
-    pub considered: Option<Position>,
-    /// The new reservation of each affected member; `None` releases it.
-    pub changes: Vec<(MemberName, Option<Arc<NodeReservation>>)>,
 }
 
 /// Finds Nodes that could hold a gang once empty, minimizing the load of the busiest. O(Nodes x log Nodes)

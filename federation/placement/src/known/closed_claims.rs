@@ -8,13 +8,13 @@ use super::running::attempt;
 
 /// Attempts with claims on closed Nodes.
 #[derive(Clone, Debug, Default)]
-pub struct ClosedPlaces {
+pub struct ClosedClaims {
     jobs: BTreeMap<Key, (MemberName, Vec<PodClaim>)>,
     /// Jobs to replan, because their closed claims changed or their member gained room.
     open: BTreeSet<Key>,
 }
 
-impl ClosedPlaces {
+impl ClosedClaims {
     /// Records a job's change or deletion.
     pub fn set(&mut self, key: &Key, object: Option<&Object>) {
         let goes_on = object.filter(|object| object.meta.deletion.is_none()).and_then(attempt);

@@ -2,8 +2,7 @@
 
 use muster_model::{Cluster, Readiness, Resources};
 
-use super::view::Member;
-use crate::offer::feasible::takes_jobs;
+use super::member::{Member, takes_jobs};
 
 /// Returns the per-resource maximum of free room over the Nodes that gained room, or `None` if none did. New claims are
 /// no gain. If the member changed as a whole, all its Nodes count.

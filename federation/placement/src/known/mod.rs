@@ -1,7 +1,9 @@
 //! The planner's knowledge of the fleet, kept current by events.
 
 pub mod closed_claims;
+pub mod member;
 pub mod member_changes;
+pub mod outcome;
 pub mod prices;
 pub mod reservations;
 pub mod running;

@@ -8,7 +8,7 @@ use muster_model::{
     TimeMs,
 };
 
-use crate::reason::basis::Provenance;
+use crate::reason::basis::{Estimate, Provenance};
 
 /// The estimate per GPU and hour for a model that no book has a price for.
 const FLAT_RATE: MicroUsd = MicroUsd(5_000_000);
@@ -16,15 +16,6 @@ const FLAT_RATE: MicroUsd = MicroUsd(5_000_000);
 const BUILT_IN: &str = "built-in estimate";
 /// The label by which AWS's Nodes report the id of their zone.
 const ZONE_ID: &str = "topology.k8s.aws/zone-id";
-
-/// The assumed price of a GPU at a place without a price.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Estimate {
-    /// Per GPU and hour; never zero.
-    pub price: MicroUsd,
-    /// The rule that gave the price, for reports.
-    pub rule: &'static str,
-}
 
 /// The on-demand or the spot price of a GPU for one hour.
 #[derive(Clone, Debug)]

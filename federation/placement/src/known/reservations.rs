@@ -5,9 +5,8 @@ use std::sync::Arc;
 
 use muster_model::{DurationMs, Key, MemberName, NodeShape, Resources, TimeMs};
 
-use crate::packing::usage::NodeUsage;
-use crate::queue::order::{ClassId, Lane, Position};
-use crate::request::demand::GpuUse;
+use crate::packing::usage::{GpuUse, NodeUsage};
+use crate::queue::order::{Bucket, ClassId, Position};
 
 /// A job has waited this long before Nodes are reserved for it.
 pub const RESERVE_AFTER: DurationMs = DurationMs::from_secs(300);
@@ -52,8 +51,8 @@ impl NodeReservation {
     }
 
     /// Whether a job at this position may use these Nodes.
-    pub fn admits(&self, position: &Position, lane: &Lane, now: TimeMs) -> bool {
-        let over = now.plus(lane.ends_within).plus(MARGIN);
+    pub fn admits(&self, position: &Position, bucket: &Bucket, now: TimeMs) -> bool {
+        let over = now.plus(bucket.ends_within).plus(MARGIN);
         *position <= self.position || self.ends.is_some_and(|ends| over <= ends)
     }
 

@@ -9,7 +9,7 @@ const PATIENCE: DurationMs = DurationMs::from_secs(60);
 /// The interval between searches for another member.
 const LOOK_AGAIN: DurationMs = DurationMs::from_secs(10);
 /// How long a stuck job is not moved back to a member that failed to start it.
-const IN_VAIN_FOR: DurationMs = DurationMs::from_secs(600);
+const AVOID_FOR: DurationMs = DurationMs::from_secs(600);
 
 /// Jobs whose pods wait for something that another member may have.
 #[derive(Clone, Debug, Default)]
@@ -25,7 +25,7 @@ struct Case {
     /// The stuck attempt and the time of the next search.
     waits: Option<(Epoch, TimeMs)>,
     /// Members that failed to start the job, and when it left them.
-    in_vain: BTreeMap<MemberName, TimeMs>,
+    failed_on: BTreeMap<MemberName, TimeMs>,
 }
 
 impl Stuck {
@@ -58,16 +58,16 @@ impl Stuck {
     }
 
     /// Whether this member recently failed to start the job.
-    pub fn was_in_vain(&self, key: &Key, member: &MemberName, now: TimeMs) -> bool {
-        let left = self.jobs.get(key).and_then(|case| case.in_vain.get(member));
-        left.is_some_and(|left| now.since(*left) < IN_VAIN_FOR)
+    pub fn failed_recently(&self, key: &Key, member: &MemberName, now: TimeMs) -> bool {
+        let left = self.jobs.get(key).and_then(|case| case.failed_on.get(member));
+        left.is_some_and(|left| now.since(*left) < AVOID_FOR)
     }
 
     /// Records a search and schedules the next. `leaves` is the member that the job leaves, if another was found.
     pub fn looked(&mut self, key: &Key, leaves: Option<&MemberName>, now: TimeMs) {
         let Some(case) = self.jobs.get_mut(key) else { return };
         if let Some(member) = leaves {
-            case.in_vain.insert(member.clone(), now);
+            case.failed_on.insert(member.clone(), now);
         }
         let next = case.waits.map(|(epoch, _)| (epoch, now.plus(LOOK_AGAIN)));
         self.look(key, next);
@@ -80,7 +80,7 @@ impl Stuck {
         }
         if let Some((_, at)) = next {
             self.looks.insert((at, key.clone()));
-        } else if case.in_vain.is_empty() {
+        } else if case.failed_on.is_empty() {
             self.jobs.remove(key);
         }
     }

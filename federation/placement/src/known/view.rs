@@ -4,17 +4,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use muster_model::{
-    Cluster, Dataset, Document, Event, JobPhase, Key, MemberName, Meta, MicroUsd, Object, PartitionPolicy,
-    PlacementChoice, PlacementSpec, Readiness, Revision, Status, TimeMs, Transfer, TypedVersion, Uid, kinds,
+    Dataset, Event, JobPhase, Key, MemberName, MicroUsd, Object, PartitionPolicy, PlacementChoice,
+    PlacementSpec, Revision, Status, TimeMs, Transfer, kinds,
 };
 
-use super::closed_claims::ClosedPlaces;
+use super::closed_claims::ClosedClaims;
+use super::member::Member;
 use super::member_changes::{changed_as_a_whole, each_most, gained_room, has_as_before, holds_as_before};
+use super::outcome::PlacementPlan;
 use super::prices::Prices;
 use super::reservations::{MAX_RESERVATIONS, NodeReservation, RESERVE_AFTER, Reservations};
 use super::running::{Running, attempt, touches};
 use super::stuck::Stuck;
-use crate::cycle::PlacementPlan;
 use crate::packing::mix::Mix;
 use crate::queue::order::{Class, ClassId, Position, Queue};
 
@@ -33,52 +34,11 @@ pub struct View {
     queue: Queue,
     running: Running,
     reservations: Reservations,
-    closed: ClosedPlaces,
+    closed: ClosedClaims,
     stuck: Stuck,
     /// Members that have not reported their attempts since a restore, with the latest creation time of jobs that may
     /// run there.
     awaited: BTreeMap<MemberName, TimeMs>,
-}
-
-/// A member as the hub committed it.
-#[derive(Clone, Debug)]
-pub struct Member(Arc<Object>);
-
-impl Member {
-    /// Creates a hypothetical member.
-    pub(crate) fn imagined(cluster: Cluster) -> Member {
-        let meta = Meta {
-            uid: Uid(0),
-            created: TimeMs(0),
-            generation: 1,
-            revision: Revision::default(),
-            deletion: None,
-            finalizers: Vec::new(),
-            owners: Vec::new(),
-            idempotency: None,
-            typed_version: TypedVersion::FIRST,
-        };
-        let (key, document) = (Key::cluster("imagined"), Document::default());
-        Member(Arc::new(Object { key, meta, document, status: Status::Cluster(Box::new(cluster)) }))
-    }
-
-    /// Spec and status.
-    pub fn cluster(&self) -> &Cluster {
-        self.0.cluster().expect("only clusters are taken in")
-    }
-
-    pub fn name(&self) -> MemberName {
-        MemberName(Arc::clone(&self.0.key.name))
-    }
-
-    pub fn is_in_contact(&self) -> bool {
-        matches!(self.cluster().status.ready, Readiness::Ready { .. })
-    }
-
-    /// Whether the member's deletion was requested.
-    pub fn is_being_deleted(&self) -> bool {
-        self.0.meta.deletion.is_some()
-    }
 }
 
 impl View {
@@ -109,7 +69,7 @@ impl View {
         }
         self.queue.cycle_done(plan.resume.clone());
         for id in &plan.unplaceable {
-            self.queue.give_up_hope(*id);
+            self.queue.mark_unplaceable(*id);
         }
         self.reservations.consider(plan.reserved.considered.clone());
         self.closed.settle(&plan.exchanged);
@@ -211,7 +171,7 @@ impl View {
         &self.running
     }
 
-    pub(crate) fn closed(&self) -> &ClosedPlaces {
+    pub(crate) fn closed(&self) -> &ClosedClaims {
         &self.closed
     }
 
@@ -414,7 +374,7 @@ impl View {
         let fences_otherwise =
             (fences(new) || old.is_some_and(fences)) && old.is_none_or(|old| !has_as_before(old, new));
         if old.is_none_or(|old| changed_as_a_whole(old.cluster(), new.cluster())) {
-            self.queue.hope();
+            self.queue.clear_unplaceable();
             self.reservations.reconsider();
         }
         if old.is_none_or(|old| !holds_as_before(old, new)) {

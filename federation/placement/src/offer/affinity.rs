@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use muster_model::node_keys::{GPU_PRODUCT, GPU_SOURCE, HOSTNAME, MEMBER, NAME, OS};
 use muster_model::{Cluster, GpuModel, GpuSource, NodeAffinity, Requirement, Selector, mutant};
 
-use crate::known::view::Member;
+use crate::known::member::Member;
 use crate::reason::rejected::Rejected;
 
 /// Positions of Nodes in a member; `None` stands for all of them.

@@ -8,10 +8,11 @@ use muster_model::{
 };
 
 use crate::known::prices::{Prices, Route};
+use crate::packing::usage::GpuUse;
 use crate::reason::basis::Basis;
 use crate::reason::rejected::Rejected;
 use crate::request::datasets::{Carriage, NeededData};
-use crate::request::demand::{Demand, GpuUse};
+use crate::request::demand::Demand;
 
 /// The assumed restart time after an interruption, including reading the last checkpoint.
 pub const RESTART: DurationMs = DurationMs::from_secs(180);
@@ -43,7 +44,8 @@ impl Quote {
     pub fn new(
         prices: &Prices,
         demand: &Demand,
-        (member, cluster): (&MemberName, &Cluster),
+        member: &MemberName,
+        cluster: &Cluster,
         gpus: &GpuUse,
     ) -> Result<Quote, Rejected> {
         let (mut quote, spec) = (Quote::default(), &cluster.spec);
@@ -54,7 +56,7 @@ impl Quote {
         for needed in &demand.datasets {
             match needed.carried() {
                 Some(data) => {
-                    quote.add_carriage(needed.carriage(data, prices, (member, spec))?, demand, needed)
+                    quote.add_carriage(needed.carriage(data, prices, member, spec)?, demand, needed)
                 }
                 None => quote.add_data(prices, demand, needed, &spec.location)?,
             }

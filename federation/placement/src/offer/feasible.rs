@@ -5,20 +5,21 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use muster_model::{
-    Backend, GpuModel, GpuSource, GrantPolicy, Location, NodeFree, NodeShape, Nodes, PartitionPolicy,
-    PriceClass, Readiness, Resources, SpotUse, Taint, TaintEffect, TimeMs,
+    Backend, GpuModel, GpuSource, GrantPolicy, JobSpec, Location, NodeFree, NodeShape, Nodes,
+    PartitionPolicy, PriceClass, Readiness, Resources, SpotUse, Taint, TaintEffect, TimeMs,
 };
 
 use super::cost::Quote;
-use super::node_subsets::{NodeSubset, grounds, one_value, taint_on_gpus};
+use super::node_subsets::{NodeSubset, one_value, subsets, taint_on_gpus};
+use crate::known::member::Member;
 use crate::known::prices::Prices;
-use crate::known::view::Member;
+use crate::known::view::View;
 use crate::packing::fit::{Fit, Gang, emptied};
 use crate::packing::packer::Packer;
 use crate::packing::typical::Typical;
-use crate::packing::usage::Usage;
+use crate::packing::usage::{GpuUse, Usage};
 use crate::reason::rejected::Rejected;
-use crate::request::demand::{Demand, GpuUse};
+use crate::request::demand::{Demand, pods};
 
 /// One way to run a job at a member, priced.
 #[derive(Clone, Debug)]
@@ -52,6 +53,18 @@ const FILTERS: [Filter; 10] = [
     can_fence,
 ];
 
+/// Resolves a job's requirements. `Fence` falls back to `Keep` if members are suitable but none of them can fence, since
+/// the job would otherwise wait forever.
+pub fn resolve(view: &View, namespace: &str, spec: &Arc<JobSpec>) -> Result<Demand, Rejected> {
+    let demand = Demand::new(view, namespace, spec)?;
+    let has_home = |demand: &Demand| view.members().any(|(_, member)| is_suitable(demand, member));
+    if demand.options.partition_policy != Some(PartitionPolicy::Fence) || has_home(&demand) {
+        return Ok(demand);
+    }
+    let unfenced = Demand { unfenced: true, ..demand.clone() };
+    Ok(if has_home(&unfenced) { unfenced } else { demand })
+}
+
 /// The ways to run a job at a member, whether it has room now or not.
 pub fn offers(
     prices: &Prices,
@@ -59,13 +72,13 @@ pub fn offers(
     member: &Member,
     now: TimeMs,
 ) -> Result<Vec<Offer>, Rejected> {
-    let (uses, grounds) = ways(demand, member)?;
+    let (uses, subsets) = ways(demand, member)?;
     let nodes = &member.cluster().status.nodes;
-    let ways = uses.iter().flat_map(|gpus| grounds.iter().map(move |ground| (gpus, ground)));
-    let priced = ways.map(|(gpus, ground)| {
-        fits_a_node(gpus, nodes, ground)?;
+    let ways = uses.iter().flat_map(|gpus| subsets.iter().map(move |subset| (gpus, subset)));
+    let priced = ways.map(|(gpus, subset)| {
+        fits_a_node(gpus, nodes, subset)?;
         let offer = offer(prices, demand, member, gpus.clone(), now)?;
-        Ok(Offer { nodes: ground.nodes.clone(), by_set: ground.by_set.clone(), apart: ground.apart, ..offer })
+        Ok(Offer { nodes: subset.nodes.clone(), by_set: subset.by_set.clone(), apart: subset.apart, ..offer })
     });
     let (mut offers, mut refusals) = (Vec::new(), Vec::new());
     for result in priced {
@@ -81,14 +94,14 @@ pub fn offers(
 }
 
 /// Whether a member meets a job's requirements, ignoring cost and current usage.
-pub fn has_what_it_takes(demand: &Demand, member: &Member) -> bool {
-    let Ok((uses, grounds)) = ways(demand, member) else { return false };
+fn is_suitable(demand: &Demand, member: &Member) -> bool {
+    let Ok((uses, subsets)) = ways(demand, member) else { return false };
     let nodes = &member.cluster().status.nodes;
-    let fits = |gpus, ground| match fits_a_node(gpus, nodes, ground) {
+    let fits = |gpus, subset| match fits_a_node(gpus, nodes, subset) {
         Ok(()) => true,
         Err(refusal) => refusal.is_temporary(),
     };
-    uses.iter().any(|gpus| grounds.iter().any(|ground| fits(gpus, ground)))
+    uses.iter().any(|gpus| subsets.iter().any(|subset| fits(gpus, subset)))
 }
 
 /// Returns the GPU options and Node subsets that a job may use on a member.
@@ -96,8 +109,8 @@ fn ways(demand: &Demand, member: &Member) -> Result<(Vec<GpuUse>, Vec<NodeSubset
     for filter in FILTERS {
         filter(demand, member)?;
     }
-    let grounds = grounds(demand, member)?;
-    let has = models(&member.cluster().status.nodes, &grounds);
+    let subsets = subsets(demand, member)?;
+    let has = models(&member.cluster().status.nodes, &subsets);
     let uses = demand.gpu_uses(&has, member.cluster().spec.backend);
     if uses.is_empty() {
         if let Some(taint) = taint_on_gpus(demand, member) {
@@ -105,32 +118,18 @@ fn ways(demand: &Demand, member: &Member) -> Result<(Vec<GpuUse>, Vec<NodeSubset
         }
         return Err(Rejected::GpuModel { wanted: demand.models(), has });
     }
-    Ok((uses, grounds))
+    Ok((uses, subsets))
 }
 
-/// Whether the member takes jobs now.
-pub fn takes_jobs(member: &Member) -> Result<(), Rejected> {
-    let cluster = member.cluster();
-    match cluster.status.ready {
-        _ if cluster.is_draining() => {
-            Err(Rejected::Drained { member: member.name(), owners: cluster.status.drains.clone() })
-        }
-        _ if cluster.is_cordoned() => Err(Rejected::Cordoned),
-        Readiness::Ready { .. } => Ok(()),
-        Readiness::Unknown => Err(Rejected::NotReady(None)),
-        Readiness::Lapsed { since } => Err(Rejected::NotReady(Some(since))),
-    }
-}
-
-/// Fits all pods into the free capacity outside `closed` Nodes, or reports the shortfall.
+/// Fits all pods into the free capacity outside `blocked` Nodes, or reports the shortfall.
 pub fn room(
     demand: &Demand,
     offer: &Offer,
     nodes: &Nodes,
     typical: &Typical,
-    closed: &BTreeSet<u32>,
+    blocked: &BTreeSet<u32>,
 ) -> Result<Fit, Rejected> {
-    let fit = Packer::new(nodes, typical).fit(gang(demand, offer), closed);
+    let fit = Packer::new(nodes, typical).fit(gang(demand, offer), blocked);
     fit.ok_or_else(|| busy(demand, offer, nodes))
 }
 
@@ -168,7 +167,7 @@ fn offer(
     now: TimeMs,
 ) -> Result<Offer, Rejected> {
     let cluster = member.cluster();
-    let quote = Quote::new(prices, demand, (&member.name(), cluster), &gpus)?;
+    let quote = Quote::new(prices, demand, &member.name(), cluster, &gpus)?;
     if let Some(max) = demand.options.max_hourly_cost.filter(|max| quote.hourly > *max) {
         return Err(Rejected::TooExpensive { hourly: quote.hourly, max });
     }
@@ -293,9 +292,9 @@ fn can_fence(demand: &Demand, member: &Member) -> Result<(), Rejected> {
 }
 
 /// Whether each pod set's pod fits an empty Node: eight GPUs on eight Nodes are not one Node with eight.
-fn fits_a_node(gpus: &GpuUse, nodes: &Nodes, ground: &NodeSubset) -> Result<(), Rejected> {
+fn fits_a_node(gpus: &GpuUse, nodes: &Nodes, subset: &NodeSubset) -> Result<(), Rejected> {
     for (set, request) in gpus.requests.iter().enumerate() {
-        let shapes = ground.shapes(Some(set), nodes);
+        let shapes = subset.shapes(Some(set), nodes);
         let model = gpus.model.as_ref().filter(|_| request.gpu_milli > 0);
         let suitable = |s: &&NodeShape| model.is_none() || s.gpu_model.as_ref() == model;
         let mut open = shapes
@@ -354,11 +353,6 @@ fn suitable<'a>(nodes: &'a Nodes, offer: &'a Offer) -> impl Iterator<Item = &'a 
     .map(|(_, node)| node)
 }
 
-/// Returns the number of concurrent pods.
-pub fn pods(demand: &Demand) -> u32 {
-    demand.spec.pod_sets.iter().fold(0, |sum: u32, set| sum.saturating_add(set.count))
-}
-
 /// The sum of all pods that run at a time.
 pub fn usage(demand: &Demand, offer: &Offer) -> Usage {
     Usage { resources: total_request(demand, &offer.gpus), pods: pods(demand) }
@@ -378,8 +372,8 @@ fn each_max(a: &Resources, b: &Resources) -> Resources {
 }
 
 /// The GPU models of the Nodes that a job may use, each once, in order.
-fn models(nodes: &Nodes, grounds: &[NodeSubset]) -> Vec<GpuModel> {
-    let shapes = grounds.iter().flat_map(|ground| ground.shapes(None, nodes));
+fn models(nodes: &Nodes, subsets: &[NodeSubset]) -> Vec<GpuModel> {
+    let shapes = subsets.iter().flat_map(|subset| subset.shapes(None, nodes));
     let models: BTreeSet<_> = shapes.filter_map(|shape| shape.gpu_model.clone()).collect();
     models.into_iter().collect()
 }

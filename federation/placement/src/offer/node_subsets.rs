@@ -7,10 +7,9 @@ use std::sync::Arc;
 use muster_model::{Cluster, ClusterStatus, NodeLabels, NodeShape, Nodes, Requirement, Taint, mutant};
 
 use super::affinity::{NodeSet, allowed, selected};
-use super::feasible::pods;
-use crate::known::view::Member;
+use crate::known::member::Member;
 use crate::reason::rejected::Rejected;
-use crate::request::demand::Demand;
+use crate::request::demand::{Demand, pods};
 
 /// A subset of Nodes that must hold all pods of a job.
 #[derive(Clone, Debug, Default)]
@@ -24,21 +23,21 @@ pub struct NodeSubset {
 }
 
 /// Returns the Node subsets of a member that a job may use.
-pub fn grounds(demand: &Demand, member: &Member) -> Result<Vec<NodeSubset>, Rejected> {
+pub fn subsets(demand: &Demand, member: &Member) -> Result<Vec<NodeSubset>, Rejected> {
     let ClusterStatus { nodes, node_labels, .. } = &member.cluster().status;
     let whole = allowed_nodes(demand, member)?;
     let Some((label, is_must)) = one_value(demand).filter(|_| node_labels.are_told()) else {
         return Ok(vec![whole]);
     };
     let alike = node_labels.alike(label, nodes.free.len() as u32);
-    let mut grounds: Vec<NodeSubset> = alike.filter_map(|alike| whole.within(&alike)).collect();
+    let mut subsets: Vec<NodeSubset> = alike.filter_map(|alike| whole.within(&alike)).collect();
     if !is_must {
-        grounds.push(NodeSubset { apart: true, ..whole });
+        subsets.push(NodeSubset { apart: true, ..whole });
     }
-    if grounds.is_empty() {
+    if subsets.is_empty() {
         return Err(Rejected::NodeLabels(Requirement::Same(Arc::clone(label))));
     }
-    Ok(grounds)
+    Ok(subsets)
 }
 
 /// The Nodes that the job's selector, its tolerations and the affinity of each pod set allow.

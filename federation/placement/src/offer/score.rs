@@ -23,7 +23,7 @@ pub struct Rank {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Score {
     /// The part of the rank that is independent of Nodes.
-    pub standing: Rank,
+    pub rank: Rank,
     /// The value that the chosen Nodes lose for typical jobs.
     pub lost: u64,
     /// Thousandths of GPUs, then of CPU, that stay free on the chosen Nodes.

@@ -10,10 +10,9 @@ use std::sync::Arc;
 
 use muster_model::{GpuModel, JobSpec, Nodes, PodClaim, Resources};
 
-use super::mix::Ask;
 use super::packer::{Packer, Share};
 use super::room::Room;
-use super::typical::Typical;
+use super::typical::{Ask, Typical};
 
 /// A gang's requirements at one member.
 #[derive(Clone, Copy, Debug)]
@@ -74,11 +73,11 @@ impl Fit {
 }
 
 impl Packer {
-    /// Finds Nodes outside `closed` for all pods of a gang, without claiming them.
-    pub fn fit(&mut self, gang: Gang<'_>, closed: &BTreeSet<u32>) -> Option<Fit> {
+    /// Finds Nodes outside `blocked` for all pods of a gang, without claiming them.
+    pub fn fit(&mut self, gang: Gang<'_>, blocked: &BTreeSet<u32>) -> Option<Fit> {
         let taken = self.taken(gang.requests.iter().any(|request| request.gpu_milli > 0));
         if let ([_], [request]) = (gang.spec.pod_sets.as_slice(), gang.requests) {
-            let placed = self.fit_set(gang, 0, closed)?;
+            let placed = self.fit_set(gang, 0, blocked)?;
             let left = |(claim, _): &(PodClaim, u64)| {
                 let room = self.room(claim.node)?.free();
                 room.minus(&request.times(u64::from(claim.pods)))
@@ -87,7 +86,7 @@ impl Packer {
             return Some(Fit::of(placed, left.into_iter(), taken));
         }
         let mut before = BTreeMap::new();
-        let placed = self.fit_sets(gang, closed, &mut before);
+        let placed = self.fit_sets(gang, blocked, &mut before);
         let left: Vec<Resources> = before.keys().filter_map(|node| Some(self.room(*node)?.free())).collect();
         before.into_iter().for_each(|(node, room)| self.restore(node, room));
         placed.map(|placed| Fit::of(placed, left.into_iter(), taken))
@@ -98,7 +97,7 @@ impl Packer {
     fn fit_sets(
         &mut self,
         gang: Gang<'_>,
-        closed: &BTreeSet<u32>,
+        blocked: &BTreeSet<u32>,
         before: &mut BTreeMap<u32, Room>,
     ) -> Option<Vec<(PodClaim, u64)>> {
         let mut order: Vec<usize> = (0..gang.spec.pod_sets.len()).collect();
@@ -111,7 +110,7 @@ impl Packer {
         });
         let mut all = Vec::new();
         for set in order {
-            let placed = self.fit_set(gang, set, closed)?;
+            let placed = self.fit_set(gang, set, blocked)?;
             for (claim, _) in &placed {
                 let room = self.room(claim.node)?.clone();
                 before.entry(claim.node).or_insert(room);
@@ -130,7 +129,7 @@ impl Packer {
         &mut self,
         gang: Gang<'_>,
         set: usize,
-        closed: &BTreeSet<u32>,
+        blocked: &BTreeSet<u32>,
     ) -> Option<Vec<(PodClaim, u64)>> {
         let request = gang.requests.get(set)?;
         let count = gang.spec.pod_sets[set].count;
@@ -139,12 +138,12 @@ impl Packer {
         let only = gang.by_set.get(set).map(|nodes| &**nodes).or(gang.only);
         let claim = |node, pods| PodClaim { pod_set: set as u16, node, pods };
         if count == 1 {
-            let node = self.best_among(&ask, only, closed)?;
+            let node = self.best_among(&ask, only, blocked)?;
             return Some(vec![(claim(node, 1), self.cost(node, Share { request, pods: 1 })?)]);
         }
         let mut left = count;
         let mut claims = Vec::new();
-        let mut candidates = self.candidates((&ask, count), only, closed);
+        let mut candidates = self.candidates(&ask, count, only, blocked);
         while left > 0 {
             let Some(Reverse((_, _, node))) = candidates.pop() else {
                 let keeps_part = muster_model::mutant!(partial_gang_kept) && !claims.is_empty();
@@ -160,9 +159,10 @@ impl Packer {
     /// Returns the Nodes with room for a pod, ordered by value lost per pod when filled, then fullest first.
     fn candidates(
         &mut self,
-        (ask, count): (&Ask, u32),
+        ask: &Ask,
+        count: u32,
         only: Option<&BTreeSet<u32>>,
-        closed: &BTreeSet<u32>,
+        blocked: &BTreeSet<u32>,
     ) -> BinaryHeap<Reverse<(u64, Resources, u32)>> {
         let nodes: Box<dyn Iterator<Item = u32>> = match only {
             None => Box::new(0..self.len() as u32),
@@ -171,7 +171,7 @@ impl Packer {
         let mut found = BinaryHeap::new();
         let mut last: Option<(u32, u64)> = None;
         let request = &ask.request;
-        for node in nodes.filter(|node| !closed.contains(node)) {
+        for node in nodes.filter(|node| !blocked.contains(node)) {
             if !self.suits(node, ask) {
                 continue;
             }

@@ -3,30 +3,14 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use muster_model::{GpuChoices, GpuModel, JobSpec, PlacementChoice, Resources};
+use muster_model::{GpuChoices, GpuModel, JobSpec, PlacementChoice};
 
-use super::typical::Typical;
+use super::typical::{Ask, Typical};
 
 /// Requests that [`Typical`] keeps at most.
 const MAX_KINDS: usize = 96;
 /// The percentage of pods that the kept, most frequent requests should cover.
 const COVERED_PERCENT: u64 = 98;
-
-/// One pod's requirements on its Node.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Ask {
-    pub request: Resources,
-    /// The acceptable GPU models, sorted by name; empty accepts any.
-    pub models: Vec<GpuModel>,
-}
-
-impl Ask {
-    /// Whether a Node with this GPU model is acceptable.
-    pub fn takes(&self, model: Option<&GpuModel>) -> bool {
-        self.request.gpu_milli == 0
-            || model.is_some_and(|model| self.models.is_empty() || self.models.contains(model))
-    }
-}
 
 /// Pod counts by request. Only GPU requests count, because the waste to avoid is stranded GPUs.
 #[derive(Clone, Debug, Default)]

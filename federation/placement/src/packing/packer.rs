@@ -7,10 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use muster_model::{GpuModel, NodeShape, Nodes, Resources};
 
-use super::mix::Ask;
 use super::room::{Fraction, Room};
-use super::typical::{Kinds, Typical};
-use crate::queue::order::Lane;
+use super::typical::{Ask, Kinds, Typical};
+use crate::queue::order::Bucket;
 
 /// The cost of a Node on which the pod does not fit.
 const NO_ROOM: u64 = u64::MAX;
@@ -101,9 +100,9 @@ impl Packer {
         self.rooms.get(node as usize)
     }
 
-    /// Returns the cheapest Node for one pod outside `closed`. Ties go to the fullest Node, then the first.
-    pub fn best(&mut self, ask: &Ask, closed: &BTreeSet<u32>) -> Option<u32> {
-        self.best_among(ask, None, closed)
+    /// Returns the cheapest Node for one pod outside `blocked`. Ties go to the fullest Node, then the first.
+    pub fn best(&mut self, ask: &Ask, blocked: &BTreeSet<u32>) -> Option<u32> {
+        self.best_among(ask, None, blocked)
     }
 
     /// Like `best`, but limited to the Nodes in `only`, if given.
@@ -111,21 +110,21 @@ impl Packer {
         &mut self,
         ask: &Ask,
         only: Option<&BTreeSet<u32>>,
-        closed: &BTreeSet<u32>,
+        blocked: &BTreeSet<u32>,
     ) -> Option<u32> {
         let costs = self.costs_of(ask);
         let costs = &self.costs[costs].by_node;
         let all = costs.iter().copied().enumerate();
-        let Some(only) = only else { return self.cheapest(all, closed) };
+        let Some(only) = only else { return self.cheapest(all, blocked) };
         let some = only.iter().filter_map(|node| Some((*node as usize, *costs.get(*node as usize)?)));
-        self.cheapest(some, closed)
+        self.cheapest(some, blocked)
     }
 
-    fn cheapest(&self, costs: impl Iterator<Item = (usize, u64)>, closed: &BTreeSet<u32>) -> Option<u32> {
+    fn cheapest(&self, costs: impl Iterator<Item = (usize, u64)>, blocked: &BTreeSet<u32>) -> Option<u32> {
         let left = |node: usize| (self.rooms[node].cpu_milli, self.rooms[node].memory_bytes);
         let (mut least, mut best) = (NO_ROOM, None);
         for (node, cost) in costs {
-            if cost > least || cost == NO_ROOM || (!closed.is_empty() && closed.contains(&(node as u32))) {
+            if cost > least || cost == NO_ROOM || (!blocked.is_empty() && blocked.contains(&(node as u32))) {
                 continue;
             }
             if cost < least || best.is_some_and(|best| left(node) < left(best)) {
@@ -213,14 +212,14 @@ impl Packer {
         shape.is_some_and(|shape| shape.is_open && ask.takes(shape.model.as_ref()))
     }
 
-    /// Whether some Node outside `closed` has room for a lane's smallest request.
-    pub fn holds_anywhere(&self, lane: &Lane, closed: &BTreeSet<u32>) -> bool {
+    /// Whether some Node outside `blocked` has room for a bucket's smallest request.
+    pub fn holds_anywhere(&self, bucket: &Bucket, blocked: &BTreeSet<u32>) -> bool {
         let is_of_model = |node: u32| {
             let shape = self.shapes.get(usize::from(self.shape_of[node as usize]));
-            lane.model.is_none() || shape.is_some_and(|shape| shape.model == lane.model)
+            bucket.model.is_none() || shape.is_some_and(|shape| shape.model == bucket.model)
         };
         let mut rooms = (0_u32..).zip(&self.rooms);
-        rooms.any(|(node, room)| room.holds(&lane.least) && is_of_model(node) && !closed.contains(&node))
+        rooms.any(|(node, room)| room.holds(&bucket.least) && is_of_model(node) && !blocked.contains(&node))
     }
 
     /// Whether two Nodes are alike now.

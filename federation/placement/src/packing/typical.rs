@@ -11,13 +11,28 @@
 
 use muster_model::{GpuModel, Resources};
 
-use super::mix::Ask;
 use super::room::Room;
 
 /// Ratios are kept in units of 2^-20.
 const UNIT_BITS: u32 = 20;
 /// All weights together.
 const TOTAL_WEIGHT: u128 = 1 << 20;
+
+/// One pod's requirements on its Node.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Ask {
+    pub request: Resources,
+    /// The acceptable GPU models, sorted by name; empty accepts any.
+    pub models: Vec<GpuModel>,
+}
+
+impl Ask {
+    /// Whether a Node with this GPU model is acceptable.
+    pub fn takes(&self, model: Option<&GpuModel>) -> bool {
+        self.request.gpu_milli == 0
+            || model.is_some_and(|model| self.models.is_empty() || self.models.contains(model))
+    }
+}
 
 /// Kinds of pods that are typical.
 #[derive(Clone, Debug, Default)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use muster_model::{NodeShape, PodClaim, Resources};
+use muster_model::{GpuModel, JobSpec, NodeShape, PodClaim, Resources};
 
 /// The sum of some pods on one Node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -60,4 +60,25 @@ fn by_claim(claims: &[PodClaim], requests: &[Resources]) -> impl Iterator<Item =
     claims.iter().filter_map(|claim| {
         Some((claim.node, Usage::of(requests.get(usize::from(claim.pod_set))?, claim.pods)))
     })
+}
+
+/// One way to give a job its GPUs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GpuUse {
+    /// Position among the job's ordered choices; 0 where any of them is as good.
+    pub rank: u16,
+    /// The model; `None` if no pod asks for GPUs.
+    pub model: Option<GpuModel>,
+    /// The per-pod request of each pod set.
+    pub requests: Vec<Resources>,
+}
+
+impl GpuUse {
+    /// Thousandths of GPUs that all pods take together.
+    pub fn gpu_milli(&self, spec: &JobSpec) -> u64 {
+        let per_set = spec.pod_sets.iter().zip(&self.requests);
+        per_set.fold(0, |sum: u64, (set, request)| {
+            sum.saturating_add(request.gpu_milli.saturating_mul(u64::from(set.count)))
+        })
+    }
 }

@@ -2,8 +2,8 @@
 //!
 //! Jobs with the same namespace and spec form a *class*: if one cannot be placed, none can until something is gained.
 //! So a cycle tries one job per class, however many wait. A class is *open* until tried, and is then retried only after
-//! a gain. Classes are bucketed into *lanes* by their smallest pod request, and room gained at a member retries only
-//! lanes whose pod fits a Node there. The cost of a change is thus independent of queue length. Priority and fair share
+//! a gain. Classes are bucketed into *buckets* by their smallest pod request, and room gained at a member retries only
+//! buckets whose pod fits a Node there. The cost of a change is thus independent of queue length. Priority and fair share
 //! will go into [`Position`].
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,18 +40,18 @@ pub struct Class {
     pub spec: Arc<JobSpec>,
     pub jobs: BTreeMap<Position, Uid>,
     /// The bucket shared with classes of similar requirements.
-    pub lane: Lane,
+    pub bucket: Bucket,
     is_open: bool,
 }
 
 /// A coarse summary of a job, used to rule out room without a full fit.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Lane {
+pub struct Bucket {
     /// The minimum of each resource over the job's pods.
     pub least: Resources,
     /// The GPU model that all pods require.
     pub model: Option<GpuModel>,
-    /// An upper bound on the run time, rounded up to keep lanes few. The maximum value if unbounded.
+    /// An upper bound on the run time, rounded up to keep buckets few. The maximum value if unbounded.
     pub ends_within: DurationMs,
 }
 
@@ -79,8 +79,8 @@ pub struct Queue {
     classes: BTreeMap<ClassId, Class>,
     /// The first job of each class that still has to be tried.
     open: BTreeMap<Position, ClassId>,
-    /// The first job of each class, by lane.
-    lanes: BTreeMap<Lane, BTreeMap<Position, ClassId>>,
+    /// The first job of each class, by bucket.
+    buckets: BTreeMap<Bucket, BTreeMap<Position, ClassId>>,
     /// The first job of each class that is not known to be unplaceable.
     firsts: BTreeMap<Position, ClassId>,
     /// Unplaceable classes, which would not fit any member even if it were empty.
@@ -117,7 +117,7 @@ impl Queue {
                 namespace: Arc::clone(namespace),
                 spec: Arc::clone(spec),
                 jobs: BTreeMap::new(),
-                lane: Lane::of(spec),
+                bucket: Bucket::of(spec),
                 is_open: true,
             });
             class.jobs.insert(position.clone(), uid);
@@ -145,10 +145,10 @@ impl Queue {
         if let Some((class, first)) = old.as_ref().and_then(|class| Some((class, class.first()?.clone()))) {
             self.open.remove(&first);
             self.firsts.remove(&first);
-            if let Some(lane) = self.lanes.get_mut(&class.lane) {
-                lane.remove(&first);
-                if lane.is_empty() {
-                    self.lanes.remove(&class.lane);
+            if let Some(bucket) = self.buckets.get_mut(&class.bucket) {
+                bucket.remove(&first);
+                if bucket.is_empty() {
+                    self.buckets.remove(&class.bucket);
                 }
             }
         }
@@ -165,14 +165,14 @@ impl Queue {
             if class.is_open {
                 self.open.insert(first.clone(), id);
             }
-            self.lanes.entry(class.lane.clone()).or_default().insert(first, id);
+            self.buckets.entry(class.bucket.clone()).or_default().insert(first, id);
         }
         self.classes.insert(id, class);
     }
 
     /// Reopens all classes after a change that may help any job: prices, options or data. O(classes)
     pub fn gain(&mut self) {
-        self.hope();
+        self.clear_unplaceable();
         for (id, class) in &mut self.classes {
             class.is_open = true;
             if let Some(first) = class.first() {
@@ -197,7 +197,7 @@ impl Queue {
     }
 
     /// Marks a class as unplaceable: it would not fit any member even if that were empty.
-    pub fn give_up_hope(&mut self, id: ClassId) {
+    pub fn mark_unplaceable(&mut self, id: ClassId) {
         if let Some(first) = self.classes.get(&id).and_then(Class::first) {
             self.firsts.remove(first);
             self.unplaceable.insert(id);
@@ -205,7 +205,7 @@ impl Queue {
     }
 
     /// Clears all unplaceable marks, since members may now hold other jobs. O(unplaceable classes)
-    pub fn hope(&mut self) {
+    pub fn clear_unplaceable(&mut self) {
         for id in std::mem::take(&mut self.unplaceable) {
             if let Some(first) = self.classes.get(&id).and_then(Class::first) {
                 self.firsts.insert(first.clone(), id);
@@ -274,24 +274,24 @@ impl Queue {
         &self.gains
     }
 
-    /// Returns the lanes whose smallest pod may fit the gained room. O(lanes with no more GPUs than were gained)
-    pub fn gained_lanes(&self) -> impl Iterator<Item = Lane> {
+    /// Returns the buckets whose smallest pod may fit the gained room. O(buckets with no more GPUs than were gained)
+    pub fn gained_buckets(&self) -> impl Iterator<Item = Bucket> {
         let most = self.gains.values().map(|room| room.gpu_milli).max().unwrap_or_default();
         let least = Resources { gpu_milli: most, cpu_milli: u64::MAX, memory_bytes: u64::MAX };
-        let beyond = Lane { least, model: None, ends_within: NEVER };
-        let lanes = self.lanes.range(..beyond).map(|(lane, _)| lane.clone());
-        lanes.filter(|lane| self.gains.values().any(|room| room.holds(&lane.least)))
+        let beyond = Bucket { least, model: None, ends_within: NEVER };
+        let buckets = self.buckets.range(..beyond).map(|(bucket, _)| bucket.clone());
+        buckets.filter(|bucket| self.gains.values().any(|room| room.holds(&bucket.least)))
     }
 
-    /// The first class of a lane after this position; without one, where the last cycle stopped.
-    pub fn next_in_lane(&self, lane: &Lane, after: Option<&Position>) -> Option<(Position, ClassId)> {
+    /// The first class of a bucket after this position; without one, where the last cycle stopped.
+    pub fn next_in_bucket(&self, bucket: &Bucket, after: Option<&Position>) -> Option<(Position, ClassId)> {
         use std::ops::Bound::{Excluded, Included, Unbounded};
         let from = match (after, &self.resume) {
             (Some(after), _) => Excluded(after),
             (None, Some(resume)) => Included(resume),
             (None, None) => Unbounded,
         };
-        let (position, id) = self.lanes.get(lane)?.range((from, Unbounded)).next()?;
+        let (position, id) = self.buckets.get(bucket)?.range((from, Unbounded)).next()?;
         Some((position.clone(), *id))
     }
 
@@ -316,10 +316,10 @@ impl Queue {
     }
 }
 
-impl Lane {
-    /// Returns the lane of a spec. The time bound is active deadline plus grace, rounded up to 1 or 1.5 times a power
+impl Bucket {
+    /// Returns the bucket of a spec. The time bound is active deadline plus grace, rounded up to 1 or 1.5 times a power
     /// of two seconds.
-    pub fn of(spec: &JobSpec) -> Lane {
+    pub fn of(spec: &JobSpec) -> Bucket {
         let rounded = |seconds: u64| {
             let power = seconds.max(2).next_power_of_two();
             DurationMs::from_secs(if seconds <= power / 4 * 3 { power / 4 * 3 } else { power })
@@ -330,7 +330,7 @@ impl Lane {
         let least = least_request(spec);
         // A vendor's resource, such as `amd.com/gpu`, matches any product on a member without Kubernetes.
         let model = spec.gpu_model.clone().filter(|model| least.gpu_milli > 0 && !model.is_of_vendor());
-        Lane { least, model, ends_within }
+        Bucket { least, model, ends_within }
     }
 }
 

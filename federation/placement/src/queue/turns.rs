@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::order::{ClassId, Lane, Position, Queue};
+use super::order::{Bucket, ClassId, Position, Queue};
 
 /// A job whose turn it is.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,8 +32,8 @@ pub struct Turns {
     heads: BTreeSet<Head>,
     /// The position of the last open class added to `heads`.
     open_until: Option<Position>,
-    /// Lanes by their next class. Lanes without remaining room are dropped.
-    lanes: BTreeMap<(Position, ClassId), Lane>,
+    /// Buckets by their next class. Buckets without remaining room are dropped.
+    buckets: BTreeMap<(Position, ClassId), Bucket>,
     /// Long-waiting classes that may reserve Nodes.
     long: VecDeque<(Position, ClassId)>,
     /// Classes that had a turn.
@@ -43,19 +43,19 @@ pub struct Turns {
 impl Turns {
     /// Creates the order for a queue. `long` lists its long-waiting classes, oldest first.
     pub fn new(queue: &Queue, long: impl Iterator<Item = (Position, ClassId)>) -> Turns {
-        let first = |lane: Lane| Some((queue.next_in_lane(&lane, None)?, lane));
-        let lanes = queue.gained_lanes().filter_map(first).collect();
+        let first = |bucket: Bucket| Some((queue.next_in_bucket(&bucket, None)?, bucket));
+        let buckets = queue.gained_buckets().filter_map(first).collect();
         let (heads, seen) = (BTreeSet::new(), BTreeSet::new());
-        let mut turns = Turns { heads, open_until: None, lanes, long: long.collect(), seen };
+        let mut turns = Turns { heads, open_until: None, buckets, long: long.collect(), seen };
         turns.next_open(queue);
         turns
     }
 
-    /// Returns the next job. Drops a lane once no room is left for its jobs from the current position on.
+    /// Returns the next job. Drops a bucket once no room is left for its jobs from the current position on.
     pub fn next(
         &mut self,
         queue: &Queue,
-        mut may_hold: impl FnMut(&Lane, &Position) -> bool,
+        mut may_hold: impl FnMut(&Bucket, &Position) -> bool,
     ) -> Option<Head> {
         loop {
             let found = self.next_found();
@@ -68,8 +68,8 @@ impl Turns {
             let head = if from_long {
                 let (position, class) = self.long.pop_front()?;
                 Some(Head { position, class, scope: Scope::Nowhere })
-            } else if self.is_from_lane() {
-                self.next_of_lane(queue, &mut may_hold)
+            } else if self.is_from_bucket() {
+                self.next_of_bucket(queue, &mut may_hold)
             } else {
                 return self.next_head(queue);
             };
@@ -81,15 +81,15 @@ impl Turns {
 
     /// Returns the position of the next job that may be placed.
     fn next_found(&self) -> Option<Position> {
-        let lane = self.lanes.keys().next().map(|(position, _)| position);
+        let bucket = self.buckets.keys().next().map(|(position, _)| position);
         let head = self.heads.first().map(|head| &head.position);
-        lane.into_iter().chain(head).min().cloned()
+        bucket.into_iter().chain(head).min().cloned()
     }
 
-    fn is_from_lane(&self) -> bool {
-        match (self.lanes.keys().next(), self.heads.first()) {
+    fn is_from_bucket(&self) -> bool {
+        match (self.buckets.keys().next(), self.heads.first()) {
             (Some((position, _)), Some(head)) => *position < head.position,
-            (lane, _) => lane.is_some(),
+            (bucket, _) => bucket.is_some(),
         }
     }
 
@@ -114,17 +114,17 @@ impl Turns {
         self.heads.insert(Head { position, class, scope: Scope::Everywhere });
     }
 
-    fn next_of_lane(
+    fn next_of_bucket(
         &mut self,
         queue: &Queue,
-        may_hold: &mut impl FnMut(&Lane, &Position) -> bool,
+        may_hold: &mut impl FnMut(&Bucket, &Position) -> bool,
     ) -> Option<Head> {
-        let ((position, class), lane) = self.lanes.pop_first()?;
-        if !may_hold(&lane, &position) || muster_model::mutant!(lane_given_up_at_once) {
+        let ((position, class), bucket) = self.buckets.pop_first()?;
+        if !may_hold(&bucket, &position) || muster_model::mutant!(lane_given_up_at_once) {
             return None;
         }
-        if let Some(next) = queue.next_in_lane(&lane, Some(&position)) {
-            self.lanes.insert(next, lane);
+        if let Some(next) = queue.next_in_bucket(&bucket, Some(&position)) {
+            self.buckets.insert(next, bucket);
         }
         Some(Head { position, class, scope: Scope::Gained })
     }

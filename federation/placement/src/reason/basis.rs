@@ -6,7 +6,6 @@ use std::sync::Arc;
 use muster_model::{DurationMs, GpuModel, HeldPrice, Location, MemberName, MicroUsd, PriceClass, TimeMs};
 
 use super::text::{Bytes, Day, Human, Milli, Speed};
-use crate::known::prices::Estimate;
 
 /// The source of a job's expected duration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,6 +26,15 @@ impl fmt::Display for DurationSource {
             DurationSource::Default => "expected duration by default",
         })
     }
+}
+
+/// The assumed price of a GPU at a place without a price.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Estimate {
+    /// Per GPU and hour; never zero.
+    pub price: MicroUsd,
+    /// The rule that gave the price, for reports.
+    pub rule: &'static str,
 }
 
 /// The source and freshness of a price.

@@ -103,7 +103,8 @@ impl NeededData {
         &self,
         data: DataUse,
         prices: &Prices,
-        (member, spec): (&MemberName, &ClusterSpec),
+        member: &MemberName,
+        spec: &ClusterSpec,
     ) -> Result<Carriage, Rejected> {
         let (name, version) = (Arc::clone(&self.name), Arc::clone(&data.version));
         if self.dataset.whole_at(member).is_some() {
@@ -120,7 +121,7 @@ impl NeededData {
                 again: at.plus(Transfer::FAILED_TTL),
             }),
             Some((transfer, TransferPhase::Open)) => Ok(self.in_flight(data, transfer, prices, spec)),
-            Some((_, TransferPhase::Complete { .. })) | None => self.fetch(data, prices, (member, spec)),
+            Some((_, TransferPhase::Complete { .. })) | None => self.fetch(data, prices, member, spec),
         }
     }
 
@@ -143,7 +144,8 @@ impl NeededData {
         &self,
         data: DataUse,
         prices: &Prices,
-        (member, spec): (&MemberName, &ClusterSpec),
+        member: &MemberName,
+        spec: &ClusterSpec,
     ) -> Result<Carriage, Rejected> {
         let name = || Arc::clone(&self.name);
         let first = self

@@ -10,7 +10,7 @@ use muster_model::{
 
 use super::datasets::NeededData;
 use crate::known::view::View;
-use crate::offer::feasible::has_what_it_takes;
+use crate::packing::usage::GpuUse;
 use crate::reason::basis::DurationSource;
 use crate::reason::rejected::Rejected;
 
@@ -35,17 +35,6 @@ pub struct Demand {
     pub unfenced: bool,
 }
 
-/// One way to give a job its GPUs.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GpuUse {
-    /// Position among the job's ordered choices; 0 where any of them is as good.
-    pub rank: u16,
-    /// The model; `None` if no pod asks for GPUs.
-    pub model: Option<GpuModel>,
-    /// The per-pod request of each pod set.
-    pub requests: Vec<Resources>,
-}
-
 impl Demand {
     /// Resolves the objects that a job references in its namespace.
     pub fn new(view: &View, namespace: &str, spec: &Arc<JobSpec>) -> Result<Demand, Rejected> {
@@ -61,7 +50,7 @@ impl Demand {
         let datasets = options.datasets.iter().map(dataset).collect::<Result<_, Rejected>>()?;
         let (duration, duration_source) = expected_duration(spec, &options);
         let wait_cost_per_hour = view.wait_cost_per_hour(namespace);
-        let demand = Demand {
+        Ok(Demand {
             namespace: namespace.into(),
             spec: Arc::clone(spec),
             options,
@@ -70,19 +59,7 @@ impl Demand {
             duration_source,
             wait_cost_per_hour,
             unfenced: false,
-        };
-        Ok(demand.fenced_if_possible(view))
-    }
-
-    /// Falls back to `Keep` if members are suitable but none of them can fence, since the job would otherwise wait
-    /// forever.
-    fn fenced_if_possible(self, view: &View) -> Demand {
-        let has_home = |demand: &Demand| view.members().any(|(_, member)| has_what_it_takes(demand, member));
-        if self.options.partition_policy != Some(PartitionPolicy::Fence) || has_home(&self) {
-            return self;
-        }
-        let unfenced = Demand { unfenced: true, ..self.clone() };
-        if has_home(&unfenced) { unfenced } else { self }
+        })
     }
 
     /// The policy that its grant on this member is made under. A reclaimed spot machine cannot report the end of its jobs, so
@@ -173,16 +150,6 @@ impl Demand {
     }
 }
 
-impl GpuUse {
-    /// Thousandths of GPUs that all pods take together.
-    pub fn gpu_milli(&self, spec: &JobSpec) -> u64 {
-        let per_set = spec.pod_sets.iter().zip(&self.requests);
-        per_set.fold(0, |sum: u64, (set, request)| {
-            sum.saturating_add(request.gpu_milli.saturating_mul(u64::from(set.count)))
-        })
-    }
-}
-
 fn expected_duration(spec: &JobSpec, options: &PlacementSpec) -> (DurationMs, DurationSource) {
     match options.expected_duration {
         Some(duration) => (duration, DurationSource::Placement),
@@ -206,4 +173,9 @@ fn check_fence(spec: &JobSpec, options: &PlacementSpec) -> Result<(), Rejected> 
         Some(after) if after <= needed => Err(Rejected::FenceTooShort { after, needed }),
         _ => Ok(()),
     }
+}
+
+/// Returns the number of concurrent pods.
+pub fn pods(demand: &Demand) -> u32 {
+    demand.spec.pod_sets.iter().fold(0, |sum: u32, set| sum.saturating_add(set.count))
 }

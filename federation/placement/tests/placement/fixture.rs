@@ -209,7 +209,9 @@ fn cluster(words: &[&str]) -> Status {
         nodes: nodes(words.iter().filter(|word| word.contains('*')), pod_room(words)),
         can_fence: !words.contains(&"nofence"),
         data_refusal: DataRefusal(if words.contains(&"nodata") { "no volume".into() } else { "".into() }),
-        node_labels: NodeLabels(Arc::new(pairs(words, "nodes:").into_iter().map(node_label).collect())),
+        node_labels: NodeLabels(Arc::new(
+            pairs(words, "nodes:").into_iter().map(|(key, value)| node_label(key, &value)).collect(),
+        )),
         drains: option(words, "drained=").map(list).unwrap_or_default(),
         ..ClusterStatus::default()
     };
@@ -217,7 +219,7 @@ fn cluster(words: &[&str]) -> Status {
 }
 
 /// Parses a Node label. Fixtures must list them sorted by key and value.
-fn node_label((key, value): (Arc<str>, Arc<str>)) -> NodeLabel {
+fn node_label(key: Arc<str>, value: &str) -> NodeLabel {
     let (value, nodes) = value.rsplit_once(':').expect("K=V:POSITIONS");
     NodeLabel { key, value: value.into(), nodes: nodes.into() }
 }
@@ -287,13 +289,13 @@ fn dataset(words: &[&str]) -> Status {
         size_bytes: words[2].parse::<u64>().expect("GiB") << 30,
         replicas: list(replicas).iter().map(|text| place(text)).collect(),
         allowed_regions: option(words, "allowed=").map(list).unwrap_or_default(),
-        partial: pairs(words, "part:").iter().map(part).collect(),
+        partial: pairs(words, "part:").iter().map(|(region, gib)| part(region, gib)).collect(),
         digest: words.contains(&"carried").then_some(ContentDigest([1; 32])),
     }))))
 }
 
 /// Parses a partial replica: `part:PROVIDER/REGION=GIB`.
-fn part((region, gib): &(Arc<str>, Arc<str>)) -> PartialReplica {
+fn part(region: &str, gib: &str) -> PartialReplica {
     PartialReplica { place: place(region), held_bytes: gib.parse::<u64>().expect("GiB") << 30 }
 }
 

@@ -90,7 +90,14 @@ impl Attempt {
         match end.reason {
             EndReason::Lost | EndReason::Fenced => true,
             EndReason::Stopped => self.outlived_boot || self.desired.stop == Some(StopReason::Evicted),
-            _ => false,
+            EndReason::Completed
+            | EndReason::Error
+            | EndReason::StartError
+            | EndReason::Refused
+            | EndReason::DeadlineExceeded
+            | EndReason::NotStarted
+            | EndReason::Evicted
+            | EndReason::PodDeadlineExceeded => false,
         }
     }
 

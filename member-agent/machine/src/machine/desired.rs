@@ -8,7 +8,7 @@ use muster_model::{AttemptOutcome, DesiredAttempt, Epoch, PartitionPolicy, Uid, 
 use super::Machine;
 use crate::action::{Action, Out};
 use crate::attempt::completion::stop_for;
-use crate::attempt::{Attempt, Ended, Ending, Fence, Phase, Standing};
+use crate::attempt::{Attempt, Confirmation, Ended, Ending, Fence, Phase};
 use crate::clock::Clock;
 use crate::pod::{PodId, PodStop};
 use crate::record::{AttemptRecord, Record};
@@ -73,7 +73,7 @@ impl Machine {
     /// Ends an attempt that the hub considers over; the hub does not wait for its outcome.
     pub(crate) fn gone(&mut self, epoch: Epoch, now: Clock, out: &mut Out) {
         let Some(attempt) = self.attempts.get_mut(&epoch) else { return };
-        attempt.standing = Standing::Gone;
+        attempt.confirmation = Confirmation::Gone;
         if let Phase::Ending(ending) = &mut attempt.phase {
             ending.insist(PodStop::Stopped);
         }
@@ -106,7 +106,8 @@ impl Machine {
             received: now,
             fence_base,
         }));
-        let attempt = Attempt { standing: Standing::Wanted, ..Attempt::new(desired, now, fence_base) };
+        let attempt =
+            Attempt { confirmation: Confirmation::Wanted, ..Attempt::new(desired, now, fence_base) };
         self.attempts.insert(epoch, attempt);
         self.open.insert(epoch);
         self.remember(uid, epoch);
@@ -140,7 +141,7 @@ impl Machine {
     /// Applies a repeated or changed desired state to a known attempt.
     fn change(&mut self, desired: &DesiredAttempt, now: Clock, out: &mut Out) {
         let Some(attempt) = self.attempts.get_mut(&desired.epoch) else { return };
-        attempt.standing = Standing::Wanted;
+        attempt.confirmation = Confirmation::Wanted;
         if mutant!(fenced_epoch_revived) && attempt.phase != Phase::Active {
             attempt.phase = Phase::Active;
             attempt.fence = Fence::From(now);

@@ -7,7 +7,7 @@ use muster_model::{Epoch, Layer, Waiting, mutant};
 
 use super::Machine;
 use crate::action::Out;
-use crate::attempt::{Attempt, Standing};
+use crate::attempt::{Attempt, Confirmation};
 use crate::clock::Clock;
 use crate::pod::{Pod, PodId, PodState, name_in};
 
@@ -62,7 +62,7 @@ impl Machine {
             is_claimed && !pod.gpus.is_empty() && pod.holds_gpus() && self.wants_pod(attempt, now).is_some()
         };
         let is_late = |pod: &&Pod| pod.stop.is_some_and(|stop| now.since(stop.first) >= REPORT_AFTER_MS);
-        self.attempts.values().filter(|other| other.standing == Standing::Gone).find_map(|other| {
+        self.attempts.values().filter(|other| other.confirmation == Confirmation::Gone).find_map(|other| {
             let is_same_job = other.desired.uid == attempt.desired.uid;
             let mut late = other.live_pods().filter(is_late);
             let pod = late.find(|pod| (is_same_job && !pod.is_abandoned) || is_in_the_way(pod))?;

@@ -4,10 +4,10 @@ use muster_model::{AttemptOutcome, DurationMs, Epoch, mutant};
 
 use super::{Life, Machine};
 use crate::action::{Action, Out, PodStart};
-use crate::attempt::{Attempt, Ended, Ending, Fence, Phase, Standing};
+use crate::attempt::{Attempt, Confirmation, Ended, Ending, Fence, Phase};
 use crate::clock::Clock;
-use crate::pod::{Pod, PodId, PodState, PodStop, StopDemand, name_in};
-use crate::record::{PodRecord, Record};
+use crate::pod::{Pod, PodId, PodRecord, PodState, PodStop, StopDemand, name_in};
+use crate::record::Record;
 
 /// Interval at which a stop request is repeated until the pod is known dead.
 const STOP_AGAIN_MS: u64 = 5_000;
@@ -105,7 +105,8 @@ impl Machine {
 
     /// Asks whether pods can start, which a new attempt needs in order to be accepted.
     fn ask_to_accept(&mut self, epoch: Epoch, now: Clock, out: &mut Out) {
-        let is_new = |attempt: &&mut Attempt| !attempt.has_word() && attempt.standing == Standing::Wanted;
+        let is_new =
+            |attempt: &&mut Attempt| !attempt.has_report() && attempt.confirmation == Confirmation::Wanted;
         let Some(attempt) = self.attempts.get_mut(&epoch).filter(is_new) else { return };
         if attempt.asked_to_accept.is_none_or(|last| now.since(last) >= ASK_TO_ACCEPT_AGAIN_MS) {
             attempt.asked_to_accept = Some(now);
@@ -176,7 +177,7 @@ impl Machine {
         self.life == Life::Running
             && self.authority.is_some()
             && attempt.is_accepted()
-            && attempt.standing == Standing::Wanted
+            && attempt.confirmation == Confirmation::Wanted
             && !attempt.outlived_boot
             && before_deadline
             && alone()
@@ -220,7 +221,7 @@ impl Machine {
             if is_surplus || pod.stop.is_some() || unknown_too_long(pod, now) {
                 demand_stop(epoch, pod, reason, grace_ms, now, out);
             }
-            if attempt.standing == Standing::Gone {
+            if attempt.confirmation == Confirmation::Gone {
                 pod.abandon_if_overdue(now);
             }
         }
@@ -246,11 +247,13 @@ impl Machine {
     fn clean_up(&mut self, epoch: Epoch, out: &mut Out) {
         let Some(attempt) = self.attempts.get(&epoch) else { return };
         let over = attempt.ended().is_some() && (attempt.forget || attempt.end_taken());
-        if over && (attempt.forget || (attempt.pods.is_empty() && attempt.standing == Standing::Gone)) {
+        if over && (attempt.forget || (attempt.pods.is_empty() && attempt.confirmation == Confirmation::Gone))
+        {
             return self.forget(epoch, out);
         }
         if over && self.attempts.len() > MAX_KEPT_ATTEMPTS {
-            let oldest = self.attempts.iter().find(|(_, a)| a.end_taken() && a.standing != Standing::Wanted);
+            let oldest =
+                self.attempts.iter().find(|(_, a)| a.end_taken() && a.confirmation != Confirmation::Wanted);
             if let Some(oldest) = oldest.map(|(epoch, _)| *epoch) {
                 self.forget(oldest, out);
             }

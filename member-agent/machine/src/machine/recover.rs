@@ -4,8 +4,8 @@ use muster_model::{CapacityChange, Incarnation};
 
 use super::Machine;
 use crate::attempt::{Attempt, Fence, Phase};
-use crate::pod::{Pod, PodState};
-use crate::record::{AttemptRecord, PodRecord, Record};
+use crate::pod::{Pod, PodRecord, PodState};
+use crate::record::{AttemptRecord, Record};
 
 impl Machine {
     /// Rebuilds the machine from its records, without a session or permission to start pods. The first input must be

@@ -35,7 +35,7 @@ impl Machine {
     /// Rebuilds the report of an attempt.
     pub(crate) fn update_report(&mut self, epoch: Epoch) {
         let Some(attempt) = self.attempts.get_mut(&epoch) else { return };
-        attempt.report = attempt.has_word().then(|| attempt.make_report());
+        attempt.report = attempt.has_report().then(|| attempt.make_report());
         // The acceptance must be committed before anything starts. After that, a start that is only decided is not
         // worth a commit: the hello reports it.
         let waiting = |report: &Option<AttemptReport>| report.as_ref()?.waiting.clone();

@@ -8,7 +8,7 @@ use muster_model::{
 
 use super::{Life, Machine};
 use crate::action::{Action, Out};
-use crate::attempt::{Attempt, Ending, Fence, Phase, Standing};
+use crate::attempt::{Attempt, Confirmation, Ending, Fence, Phase};
 use crate::clock::Clock;
 use crate::pod::PodId;
 use crate::{HEARTBEAT_MS, LEASE_MS, SESSION_TIMEOUT_MS};
@@ -153,8 +153,8 @@ impl Machine {
             let epochs: Vec<Epoch> = self.attempts.keys().copied().collect();
             epochs.into_iter().for_each(|epoch| self.end(epoch, Ending::stopped(), now, out));
         }
-        for attempt in self.attempts.values_mut().filter(|a| a.standing == Standing::Wanted) {
-            attempt.standing = Standing::Unconfirmed;
+        for attempt in self.attempts.values_mut().filter(|a| a.confirmation == Confirmation::Wanted) {
+            attempt.confirmation = Confirmation::Unconfirmed;
         }
         if let Some(session) = self.session.take_if(|session| session.full) {
             out.act(Action::Reconnect { session: session.id });

@@ -40,13 +40,7 @@ pub(super) fn read(root: &At<'_>, completion: &Completion, errors: &mut Vec<Fiel
 }
 
 fn failure_rule(rule: &At<'_>) -> Option<FailureRule> {
-    let action = match rule.field("action").text() {
-        "Count" => FailureAction::Count,
-        "FailIndex" => FailureAction::FailIndex,
-        "FailJob" => FailureAction::FailJob,
-        "Ignore" => FailureAction::Ignore,
-        _ => return None,
-    };
+    let action = FailureAction::of_word(rule.field("action").text())?;
     let codes = rule.field("onExitCodes");
     let pattern = if codes.is_set() {
         let code = |item: At<'_>| item.int().and_then(|code| i32::try_from(code).ok());

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use muster_model::{Completion, DurationMs, JobSpec, PlacementChoice, PodSet, Spec};
 use serde_json::Value;
 
+use super::fields::is_indexed;
 use super::policies;
-use super::validate::is_indexed;
 use crate::field::FieldError;
 use crate::kinds::at::{At, Path};
 use crate::kinds::kind::Reading;
