@@ -25,6 +25,7 @@ mod power_loss;
 mod price_feed;
 mod random_kills;
 mod restores;
+mod run;
 mod sealed;
 mod security;
 mod simulate;

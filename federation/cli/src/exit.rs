@@ -16,7 +16,7 @@ pub enum Exit {
     No,
     /// A job can never start (`plan`).
     Never,
-    /// Exit code of the remote command (`exec`).
+    /// Exit code of the remote command (`exec`, `run`).
     Code(u8),
 }
 

@@ -8,6 +8,7 @@ use clap::Args;
 use http::Method;
 use serde_json::Value;
 
+pub use self::follow::Prefixed;
 use self::follow::{Follower, copy};
 use super::hub::HubArgs;
 use super::pick::{WORK, WorkKind};
@@ -104,11 +105,16 @@ pub struct LogPart {
     /// Whether to stream until the pod ends.
     pub follow: bool,
     tail_lines: Option<u64>,
-    since: Option<Duration>,
+    pub since: Option<Duration>,
     timestamps: bool,
 }
 
 impl LogPart {
+    /// Selects whole logs, streamed until their pods end.
+    pub fn followed(namespace: &str) -> LogPart {
+        LogPart { namespace: namespace.to_owned(), follow: true, ..LogPart::default() }
+    }
+
     /// The path of a pod's log.
     pub fn path(&self, pod: &str) -> String {
         let path = format!("/api/v1/namespaces/{}/pods/{}/log", escape(&self.namespace), escape(pod));
@@ -234,7 +240,7 @@ async fn ranks(api: &Api, part: &LogPart, pods: &[JobPod]) -> anyhow::Result<Exi
 pub struct JobPod {
     pub name: String,
     /// Completion index, in an Indexed job.
-    rank: Option<u32>,
+    pub rank: Option<u32>,
     /// Whether the pod is past `Pending` and so may have a log.
     pub has_started: bool,
     /// Sort key (creation time, name), which puts retries after the pods they replace.
@@ -247,7 +253,8 @@ pub async fn pods(api: &Api, part: &LogPart, job_uid: &str) -> Result<Vec<JobPod
     Ok(read_pods(&list))
 }
 
-fn read_pods(list: &Value) -> Vec<JobPod> {
+/// Reads a list of pods, the oldest first.
+pub fn read_pods(list: &Value) -> Vec<JobPod> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     // Pods that the hub gave up on a silent member have no Node, and their logs cannot be read.
     let is_given_up = |item: &&Value| {

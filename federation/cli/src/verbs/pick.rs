@@ -115,6 +115,15 @@ impl JobName {
         JobName { kind: kind.unwrap_or(WORK[0]), namespace: namespace.to_owned(), name: name.to_owned() }
     }
 
+    /// The path of the job's kind in its namespace.
+    pub fn collection_path(&self) -> String {
+        format!("{}/namespaces/{}/{}", self.kind.api, escape(&self.namespace), self.kind.plural)
+    }
+
+    pub fn object_path(&self) -> String {
+        format!("{}/{}", self.collection_path(), escape(&self.name))
+    }
+
     /// The path of one of the hub's own verbs for this job.
     pub fn path(&self, verb: &str) -> String {
         format!("/muster/v1/namespaces/{}/jobs/{}/{verb}", escape(&self.namespace), escape(&self.name))

@@ -5,7 +5,7 @@ use clap::Subcommand;
 use super::{
     apply, audit, backup, burst, ca, cancel, chaos, cluster, completion, cost, dataset, delete, describe,
     events, exec, gameday, get, inspect, kubeconfig, logs, lost, plan, prices, queue, replicas, restore,
-    secrets, status, top, upgrade, why,
+    secrets, status, top, upgrade, wait, why,
 };
 use crate::exit::Exit;
 
@@ -14,6 +14,10 @@ use crate::exit::Exit;
 pub enum Verb {
     /// Create or update objects to match a file
     Apply(apply::ApplyArgs),
+    /// Run a command as a job, print its output and return its exit code
+    Run(super::run::RunArgs),
+    /// Show a job's progress until it ends
+    Wait(wait::WaitArgs),
     /// List objects, or show some by name
     Get(get::GetArgs),
     /// Show an object's spec, status and events
@@ -84,6 +88,8 @@ pub enum Verb {
 pub async fn run(verb: Verb) -> anyhow::Result<Exit> {
     match verb {
         Verb::Apply(args) => apply::run(args).await,
+        Verb::Run(args) => super::run::run(args).await,
+        Verb::Wait(args) => wait::run(args).await,
         Verb::Get(args) => get::run(args).await,
         Verb::Describe(args) => describe::run(args).await,
         Verb::Logs(args) => logs::run(args).await,

@@ -134,18 +134,18 @@ fn write(bytes: &[u8]) -> Result<(), Failure> {
 }
 
 /// Puts a prefix before each line. Without one, bytes pass as they are.
-struct Prefixed<'a> {
+pub struct Prefixed<'a> {
     prefix: Option<&'a str>,
     partial: Vec<u8>,
 }
 
 impl<'a> Prefixed<'a> {
-    fn new(prefix: Option<&'a str>) -> Prefixed<'a> {
+    pub fn new(prefix: Option<&'a str>) -> Prefixed<'a> {
         Prefixed { prefix, partial: Vec::new() }
     }
 
     /// The lines that these bytes complete.
-    fn take(&mut self, bytes: &[u8]) -> Vec<u8> {
+    pub fn take(&mut self, bytes: &[u8]) -> Vec<u8> {
         let Some(prefix) = self.prefix else { return bytes.to_vec() };
         self.partial.extend_from_slice(bytes);
         let Some(end) = self.partial.iter().rposition(|byte| *byte == b'\n') else { return Vec::new() };
@@ -158,7 +158,7 @@ impl<'a> Prefixed<'a> {
     }
 
     /// Flushes a last line that has no newline.
-    fn finish(&mut self) -> Vec<u8> {
+    pub fn finish(&mut self) -> Vec<u8> {
         if self.partial.is_empty() { Vec::new() } else { self.take(b"\n") }
     }
 }
