@@ -142,7 +142,7 @@ fn simulator_for_many(workspace: &Workspace) -> Command {
 }
 
 /// Refuses an environment that would put the mutants' cfg into a release build.
-fn refuse_mutants(variables: impl Iterator<Item = (String, String)>) -> anyhow::Result<()> {
+pub fn refuse_mutants(variables: impl Iterator<Item = (String, String)>) -> anyhow::Result<()> {
     for (name, value) in variables {
         if name.contains("RUSTFLAGS") && value.contains("mutants") {
             bail!(
