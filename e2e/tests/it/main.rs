@@ -18,6 +18,7 @@ mod kube;
 mod kubectl;
 mod leader_worker_sets;
 mod lines;
+mod manual;
 mod members;
 mod package;
 mod partitions;
