@@ -39,7 +39,7 @@ pub const STAGES: [Stage; 10] = [
         when: When::Always,
         command: &["cargo", "test", "--workspace", "--locked", "--no-fail-fast"],
     },
-    // Real API servers and kubelets; skipped, with the reason, where they cannot be had.
+    // Real API servers and kubelets; skipped, with the reason, where they are unavailable.
     Stage { name: "kube", when: When::Full, command: &["kube"] },
     Stage { name: "sim", when: When::Full, command: &["sim", "--seeds", "200"] },
     // The named histories, three times each, and the mixes.

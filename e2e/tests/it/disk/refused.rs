@@ -49,7 +49,7 @@ fn an_error_that_cannot_be_written_keeps_its_code() {
 async fn an_address_at_which_nobody_reaches_the_hub() {
     let root = tempfile::tempdir().expect("a folder");
     let state = root.path().join("state").display().to_string();
-    for (address, reason) in [("0.0.0.0", "no address to be reached at"), ("203.0.113.9", "does not have")] {
+    for (address, reason) in [("0.0.0.0", "not a reachable address"), ("203.0.113.9", "does not have")] {
         refused(&["up", "--state", &state, "--listen", address], 64, &["--listen", reason]).await;
     }
 }

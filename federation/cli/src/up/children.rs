@@ -256,7 +256,7 @@ impl Supervisor {
                 self.forget(pid);
             }
             Err(error) => {
-                warn(&format!("muster: {}: its pods may run on: {error:#}", self.plan.entry.name));
+                warn(&format!("muster: {}: its pods may still be running: {error:#}", self.plan.entry.name));
             }
         }
     }
@@ -335,7 +335,7 @@ fn log_exit(log: &Path, end: &str) -> String {
 
 /// Returns a hint for fixing an I/O error, or an empty string.
 fn advice(error: &std::io::Error) -> &'static str {
-    if error.kind() == ErrorKind::StorageFull { "; free some, and it goes on" } else { "" }
+    if error.kind() == ErrorKind::StorageFull { "; free some space to continue" } else { "" }
 }
 
 fn signal_child(pid: u32, signal: Signal) {
@@ -439,7 +439,7 @@ mod tests {
     fn a_full_disk_is_named_where_the_log_cannot_name_it() {
         let said = log_exit(Path::new("/dev/full"), "controller-1 ended\n");
         assert!(said.starts_with("/dev/full cannot be written: No space left on device"), "{said}");
-        assert!(said.ends_with("free some, and it goes on"), "{said}");
+        assert!(said.ends_with("free some space to continue"), "{said}");
         let folder = tempfile::tempdir().unwrap();
         let log = folder.path().join("log");
         fs::write(&log, "its last words\n").unwrap();

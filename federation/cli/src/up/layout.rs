@@ -59,7 +59,7 @@ pub fn reset(dir: &Path, yes: bool) -> Result<(), Failure> {
     // Hold the lock during the deletion, so that a running federation's folder is never removed.
     let _lock = lock(dir)?;
     if !yes && !agreed(dir) {
-        return Err(Failure::usage("--reset: not without your yes; give --yes to skip the question"));
+        return Err(Failure::usage("--reset: not confirmed; give --yes to skip the question"));
     }
     fs::remove_dir_all(dir).map_err(|error| Failure::state(format!("{}: {error}", dir.display())))
 }
@@ -68,7 +68,7 @@ fn agreed(dir: &Path) -> bool {
     if !std::io::stdin().is_terminal() {
         return false;
     }
-    print!("Throw away the federation in {}, its jobs and logs included? [y/N] ", dir.display());
+    print!("Delete the federation in {}, including its jobs and logs? [y/N] ", dir.display());
     let mut answer = String::new();
     std::io::stdout().flush().is_ok()
         && std::io::stdin().read_line(&mut answer).is_ok()

@@ -209,8 +209,12 @@ impl MemberEntry {
 
 impl TaintEntry {
     fn taint(&self) -> Result<Taint, Failure> {
-        let effect = TaintEffect::parse(&self.effect)
-            .ok_or_else(|| Failure::input(format!("taints: effect {:?} is not one", self.effect)))?;
+        let effect = TaintEffect::parse(&self.effect).ok_or_else(|| {
+            Failure::input(format!(
+                "taints: effect {:?} must be NoSchedule, PreferNoSchedule or NoExecute",
+                self.effect
+            ))
+        })?;
         Ok(Taint { key: self.key.as_str().into(), value: self.value.as_str().into(), effect })
     }
 }
@@ -260,7 +264,7 @@ fn from_file(path: Option<&Path>) -> Result<Vec<MemberEntry>, Failure> {
         None => ("the default members".to_owned(), defaults::MEMBERS.to_owned()),
         Some(path) => {
             let text = std::fs::read_to_string(path).map_err(|error| {
-                let help = "name a file of members, or leave the flag out for those of the example";
+                let help = "name a file of members, or omit the flag to use the default members";
                 Failure::input(format!("--members {}: {error}; {help}", path.display()))
             })?;
             (format!("--members {}", path.display()), text)
@@ -287,7 +291,7 @@ fn check(members: &[MemberEntry]) -> Result<(), String> {
             return Err(format!("{}: must be 1 to 63 lower case letters, digits and '-'", field("name")));
         }
         if members[..i].iter().any(|other| other.name == member.name) {
-            return Err(format!("{}: {:?} is there twice", field("name"), member.name));
+            return Err(format!("{}: {:?} appears twice", field("name"), member.name));
         }
         let is_cluster = member.backend == "kubernetes";
         match &member.price_class {
@@ -323,7 +327,7 @@ fn check(members: &[MemberEntry]) -> Result<(), String> {
         if let Some(volume) = &member.dataset_volume
             && volume.as_object().is_none_or(|sources| sources.len() != 1)
         {
-            let shape = "one volume as a Pod has it, without a name, such as {nfs: {server: 10.0.0.9, path: /datasets}}";
+            let shape = "one volume in Pod syntax, without a name, such as {nfs: {server: 10.0.0.9, path: /datasets}}";
             return Err(format!("{}: must be {shape}", field("datasetVolume")));
         }
         if let Some(FenceEntry { address, .. }) = &member.fence
@@ -394,7 +398,7 @@ mod tests {
             ),
             (
                 "backend: kubernetes, datasetVolume: /data".to_owned(),
-                "members[0].datasetVolume: must be one volume as a Pod has it, without a name, such as {nfs: {server: 10.0.0.9, path: /datasets}}",
+                "members[0].datasetVolume: must be one volume in Pod syntax, without a name, such as {nfs: {server: 10.0.0.9, path: /datasets}}",
             ),
         ] {
             assert_eq!(check(&entry(&rest)), Err(message.to_owned()));

@@ -35,11 +35,11 @@ impl Ports {
     /// block.
     pub fn choose(listen: IpAddr, base: u16, controllers: usize) -> Result<(Ports, TcpListener), Failure> {
         if listen.is_unspecified() {
-            let help = "is no address to be reached at: give the one by which members reach this machine";
+            let help = "is not a reachable address: give the address that members use for this machine";
             return Err(Failure::usage(format!("--listen: {listen} {help}")));
         }
         if base > 65_000 {
-            return Err(Failure::usage("--port-base: at most 65000; 40 ports from it on are used"));
+            return Err(Failure::usage("--port-base: at most 65000; the hub uses 40 consecutive ports"));
         }
         if base > 0 {
             return Ports::take(listen, base, controllers);
@@ -85,7 +85,7 @@ fn bind(address: SocketAddr) -> Result<TcpListener, Failure> {
             let own = format!("--listen: this machine does not have the address {}", address.ip());
             return Failure::usage(own);
         }
-        let hint = "stop what uses it, or give --port-base another number (0 takes free ports)";
+        let hint = "stop the program that uses it, or give --port-base another number (0 takes free ports)";
         Failure::port(format!("port {}: {error}; {hint}", address.port()))
     })
 }

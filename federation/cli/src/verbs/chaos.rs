@@ -109,7 +109,7 @@ pub async fn run(args: ChaosArgs) -> anyhow::Result<Exit> {
         }
         ChaosVerb::Resume(args) => {
             post(&args.hub.api()?, "/muster/v1/chaos/resume", &json!({})).await?;
-            screen::print("faults are taken again\n")?;
+            screen::print("new faults are accepted again\n")?;
             Ok(Exit::Done)
         }
     }

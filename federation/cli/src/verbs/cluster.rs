@@ -155,7 +155,7 @@ enum DrainChange {
 async fn drain(args: &DrainArgs, change: DrainChange) -> anyhow::Result<Exit> {
     let (verb, deadline, word) = match change {
         DrainChange::Start { deadline } => ("drain", deadline, "is being drained"),
-        DrainChange::End => ("undrain", None, "is let go"),
+        DrainChange::End => ("undrain", None, "undrained"),
     };
     let deadline = deadline.map(|deadline| format!("{}ms", deadline.as_millis()));
     let api = args.members.hub.api()?;
@@ -192,7 +192,7 @@ async fn revoke(members: &Members) -> anyhow::Result<Exit> {
     let api = members.hub.api()?;
     for name in &members.names {
         order(&api, name, "revoke").await?;
-        say(name, &format!("revoked; `muster cluster join {name}` lets it in again"))?;
+        say(name, &format!("revoked; `muster cluster join {name}` lets it join again"))?;
     }
     Ok(Exit::Done)
 }
@@ -202,7 +202,7 @@ pub async fn declare_lost(api: &Api, name: &str, yes: bool) -> anyhow::Result<Ex
     let found = api.request(Method::GET, &format!("{CLUSTERS}/{}", escape(name)), None).await?;
     known(&found, name)?;
     let question = format!(
-        "Declare {name} lost? Its jobs will start elsewhere; where a process of theirs still runs on {name}, two will run at once."
+        "Declare {name} lost? Its jobs will start elsewhere; any that still run on {name} will run twice."
     );
     ask::sure(&question, yes)?;
     let answer = order(api, name, "declare-lost").await?;

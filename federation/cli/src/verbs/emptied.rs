@@ -42,7 +42,7 @@ pub async fn wait(api: &Api, member: &str, timeout: Option<Duration>) -> Result<
         if timeout.is_some_and(|timeout| begun.elapsed() >= timeout) {
             line.finish_and_clear();
             let seconds = begun.elapsed().as_secs();
-            let hint = format!("the drain goes on; `muster cluster undrain {member}` ends it");
+            let hint = format!("the drain continues; `muster cluster undrain {member}` ends it");
             return Err(Failure::negative(format!(
                 "{member} is not empty after {seconds} s: {left}; {hint}"
             )));

@@ -76,7 +76,7 @@ impl Prefix {
 
 /// Parses a duration such as `90s`, `10m`, `1h30m` or `2d`.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("{text:?} is no duration; write it as 90s, 10m or 1h");
+    let wrong = || format!("{text:?} is not a duration; write it as 90s, 10m or 1h");
     let mut seconds = 0_u64;
     let mut rest = text;
     while !rest.is_empty() {

@@ -20,7 +20,7 @@ impl Pick {
         }
         let Some((kind_words, names)) = words.split_first() else {
             return Err(Failure::usage(
-                "say what: KIND, KIND NAME or KIND/NAME, such as `jobs` or `job/train`",
+                "name the objects: KIND, KIND NAME or KIND/NAME, such as `jobs` or `job/train`",
             ));
         };
         let of_kind = |kind: &ServedKind| -> Vec<Pick> {
@@ -135,7 +135,7 @@ fn pair(kinds: &Kinds, word: &str) -> Result<Pick, Failure> {
         Some((kind, name)) if !kind.is_empty() && !name.is_empty() => {
             Ok(Pick { kind: kinds.named(kind)?.clone(), name: Some(name.to_owned()) })
         }
-        _ => Err(Failure::usage(format!("{word:?}: where one argument is KIND/NAME, all must be"))),
+        _ => Err(Failure::usage(format!("{word:?}: if one argument is KIND/NAME, all must be"))),
     }
 }
 
@@ -175,7 +175,7 @@ mod tests {
         check(&["jobs,po"], &[("jobs", None), ("pods", None)]);
         let kinds = crate::verbs::kinds::tests::sample();
         let mixed = Pick::parse(&kinds, &["job/a".to_owned(), "b".to_owned()]).unwrap_err();
-        assert_eq!(mixed.to_string(), "\"b\": where one argument is KIND/NAME, all must be");
+        assert_eq!(mixed.to_string(), "\"b\": if one argument is KIND/NAME, all must be");
         assert!(Pick::parse(&kinds, &[]).is_err());
     }
 }

@@ -87,7 +87,7 @@ fn hub(replicas: &Value, paint: Paint) -> String {
 
 fn members(clusters: &[Value], paint: Paint) -> String {
     if clusters.is_empty() {
-        return "Members: none; `muster cluster join NAME` prints the line that makes one\n".to_owned();
+        return "Members: none; `muster cluster join NAME` prints the command that adds one\n".to_owned();
     }
     let ready = clusters.iter().filter(|cluster| readiness(cluster) == "Ready").count();
     let rows: Vec<_> = clusters.iter().map(|cluster| member(cluster, paint)).collect();
@@ -175,7 +175,7 @@ mod tests {
 
     #[test]
     fn an_empty_federation_says_what_to_do() {
-        let want = "Members: none; `muster cluster join NAME` prints the line that makes one\n";
+        let want = "Members: none; `muster cluster join NAME` prints the command that adds one\n";
         assert_eq!(members(&[], Paint::default()), want);
         assert_eq!(queue(&BTreeMap::new()), "Jobs: none\n");
     }

@@ -97,7 +97,7 @@ impl Printer<'_> {
     fn print_list(&mut self, list: &mut Value) -> anyhow::Result<()> {
         if self.listing.is_table() {
             if list["rows"].as_array().is_none_or(Vec::is_empty) {
-                eprintln!("{}; waiting for some", nothing(self.listing));
+                eprintln!("{}; watching for new ones", nothing(self.listing));
             }
             return self.print(list);
         }

@@ -55,7 +55,7 @@ impl<'a> Follower<'a> {
             self.start_new().await?;
             if self.seen.is_empty() && !ended && !told {
                 eprintln!(
-                    "job {} has not started; waiting (`muster why {}` says for what)",
+                    "job {} has not started; waiting (`muster why {}` gives the reason)",
                     self.job, self.job
                 );
                 told = true;
@@ -120,8 +120,8 @@ pub async fn copy(api: &Api, path: &str, prefix: Option<&str>) -> Result<(), Fai
     let mut body = stream::open(api, path, "*/*").await?.map_err(|refusal| refusal.failure())?;
     let mut lines = Prefixed::new(prefix);
     while let Some(frame) = body.frame().await {
-        let frame =
-            frame.map_err(|error| Failure::unreachable(format!("the log broke off: {error}; ask again")))?;
+        let frame = frame
+            .map_err(|error| Failure::unreachable(format!("the log was interrupted: {error}; try again")))?;
         if let Ok(bytes) = frame.into_data() {
             write(&lines.take(&bytes))?;
         }
