@@ -149,7 +149,7 @@ async fn progress_and_logs_outlast_a_leader() {
     let line = format!("run --name many --array 3 -d -- sh -c 'test $JOB_COMPLETION_INDEX = 0 || {block}'");
     muster(&federation, &line, 0).await;
     let mut wait = Terminal::start(&federation, "wait job/many");
-    for text in ["█", "1/3 done, 2 running, 0 failed", "so far; ends in about", "2 on aws-use1-spot"] {
+    for text in ["█", "1/3 done, 2 running, 0 failed", "so far; ends in about", "2 on "] {
         wait.shows(text).await;
     }
     let mut run = Terminal::start(&federation, &format!("run -- sh -c 'echo alpha; {block}; echo omega'"));

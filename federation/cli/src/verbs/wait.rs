@@ -71,7 +71,7 @@ pub async fn show_progress(job: &mut TrackedJob) -> Result<Outcome, Failure> {
         }
         let (headline, details) = (progress.headline(jiff::Timestamp::now()), progress.details());
         if bar.is_hidden() && Instant::now() >= next_line && printed != Some(progress.pods) {
-            warn(&format!("{headline}; {details}"));
+            warn(format!("{headline}; {details}").trim_end_matches("; "));
             (printed, next_line) = (Some(progress.pods), Instant::now() + LINE_INTERVAL);
         }
         bar.set_length(progress.total.unwrap_or(progress.finished + progress.pods.running).max(1));

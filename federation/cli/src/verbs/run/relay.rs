@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use http::StatusCode;
 use http_body_util::BodyExt;
+use serde_json::Value;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
@@ -21,6 +22,8 @@ use crate::verbs::tracked_job::{OUTAGE_MAX, Outcome, POLL, TrackedJob, is_transi
 const STREAMS_MAX: usize = 32;
 /// A longer log may have lost its start to rotation, so it is resumed by time instead of by position.
 const REREAD_BYTES_MAX: usize = 1 << 20;
+/// Longest wait for the pods' final states, which members report separately from the job's end.
+const SETTLE_MAX: Duration = Duration::from_secs(10);
 /// Time without a started pod after which the reason is printed.
 const EXPLAIN_AFTER: Duration = Duration::from_secs(2);
 
@@ -30,10 +33,11 @@ pub async fn print_logs(job: &mut TrackedJob) -> Result<Outcome, Failure> {
     let slots = Arc::new(Semaphore::new(STREAMS_MAX));
     let (mut seen, mut streams) = (BTreeSet::new(), JoinSet::new());
     let mut explain_at = Some(Instant::now() + EXPLAIN_AFTER);
+    let mut ended_at = None;
     loop {
-        // The job is read first, so that the list of pods is final if it has ended.
         let outcome = job.refresh().await?;
-        let pods = read_pods(&job.get(&part.pods_path(job.uid())).await?.json()?);
+        let list = job.get(&part.pods_path(job.uid())).await?.json()?;
+        let pods = read_pods(&list);
         for pod in pods.into_iter().filter(|pod| pod.has_started && seen.insert(pod.name.clone())) {
             let log = PodLog {
                 api: job.api.clone(),
@@ -44,11 +48,15 @@ pub async fn print_logs(job: &mut TrackedJob) -> Result<Outcome, Failure> {
             };
             streams.spawn(log.print(slots.clone()));
         }
-        if let Some(outcome) = outcome {
-            // The logs of a deleted job disappear, so retries would only delay the exit.
-            if outcome != Outcome::Deleted {
-                streams.join_all().await;
-            }
+        // The logs of a deleted job disappear, so retries would only delay the exit.
+        if outcome == Some(Outcome::Deleted) {
+            return Ok(Outcome::Deleted);
+        }
+        if let Some(outcome) = outcome
+            && (is_final(&list, &job.object["status"])
+                || ended_at.get_or_insert_with(Instant::now).elapsed() > SETTLE_MAX)
+        {
+            streams.join_all().await;
             return Ok(outcome);
         }
         if seen.is_empty()
@@ -59,6 +67,15 @@ pub async fn print_logs(job: &mut TrackedJob) -> Result<Outcome, Failure> {
         }
         tokio::time::sleep(POLL).await;
     }
+}
+
+/// Whether the list shows the end of every pod that the job's status counts.
+fn is_final(list: &Value, status: &Value) -> bool {
+    let pods = list["items"].as_array().map(Vec::as_slice).unwrap_or_default();
+    [("Succeeded", "succeeded"), ("Failed", "failed")].iter().all(|(phase, field)| {
+        let listed = pods.iter().filter(|pod| pod["status"]["phase"] == *phase).count();
+        listed as u64 >= status[field].as_u64().unwrap_or(0)
+    })
 }
 
 struct PodLog {
