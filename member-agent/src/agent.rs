@@ -100,7 +100,7 @@ async fn work(config: AgentConfig, shutdown: CancellationToken) -> anyhow::Resul
         biased;
         found = found(&opened, &folder, &member, &config) => found.with_context(unusable)?,
         // If the member is still unreachable after the grace period, exit without touching it.
-        () = after(&shutdown, SHUTDOWN_GRACE) => return Err(anyhow!("stopped before the member was heard of")),
+        () = after(&shutdown, SHUTDOWN_GRACE) => return Err(anyhow!("stopped before the member's cluster answered")),
     };
     let (journal, records) = Journal::open(folder.path()).with_context(unusable)?;
     let (events, inbox) = Events::new();

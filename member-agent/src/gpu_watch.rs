@@ -72,7 +72,7 @@ impl GpuWatch {
             tracing::warn!("{reason}");
         }
         if found.failed != self.known.failed {
-            tracing::warn!(now = ?found.failed, before = ?self.known.failed, "GPUs that do not work changed");
+            tracing::warn!(now = ?found.failed, before = ?self.known.failed, "the set of failed GPUs changed");
         }
         self.known = found;
         let Faults { failed, reasons, .. } = &self.known;

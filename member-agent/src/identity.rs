@@ -55,7 +55,10 @@ pub(crate) async fn identity(
             // Either this member missed a CA rotation, or the join command predates one.
             let once = JoinInfo { patience: Duration::ZERO, ..info.clone() };
             join(folder, &once, member, spec).await.or_else(|error| {
-                tracing::warn!(error = format!("{error:#}"), "not joined anew; going on with what is there");
+                tracing::warn!(
+                    error = format!("{error:#}"),
+                    "cannot join again; using the existing identity"
+                );
                 Ok(own)
             })
         }

@@ -81,7 +81,7 @@ impl PodWorker {
             };
             // The machine retries, and the watch reports the outcome.
             if let Err(error) = result {
-                tracing::debug!(pod = %self.id, %error, "call on a pod not carried out");
+                tracing::debug!(pod = %self.id, %error, "backend call for a pod failed");
             }
             self.look.notify_one();
         }

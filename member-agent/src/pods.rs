@@ -194,7 +194,7 @@ pub(crate) async fn watch(backend: Arc<dyn Backend>, look: Arc<Notify>, events: 
                 tell_details(&pods, &mut details, &events);
                 tell_changes(&pods, &mut reported, &mut unknown, &events);
             }
-            Err(error) => tracing::warn!(%error, "pods cannot be looked at"),
+            Err(error) => tracing::warn!(%error, "cannot observe pods"),
         }
         rest_after(began.elapsed()).await;
         tokio::select! {

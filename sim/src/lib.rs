@@ -38,6 +38,6 @@ pub use base::{Show, splitmix};
 pub use mutants::{MUTANT_SEEDS, MUTANTS, Mutant, mutant_table, story_table};
 pub use plan::{Fault, FaultKind, Scenario, Story};
 pub use plan_file::{PlanError, PlanFile, read_plan};
-pub use report::{Counts, Coverage, GRIDS, Grid, PageFacts, Report, ReportPage, static_parts};
+pub use report::{Counts, Coverage, GRIDS, Grid, PageFacts, Report, ReportPage};
 pub use run::{RunReport, RunSpec, run};
 pub use shrink::{LONGEST as LONGEST_SHRINK, MOST_TRIES, Progress, shrink};

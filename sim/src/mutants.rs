@@ -5,6 +5,7 @@
 
 use Scenario::{BufferedStart, BurstPools, LeaderChurn, Mixed, ThawedAgent};
 
+use crate::invariants::PROMISES;
 use crate::plan::{Scenario, Story};
 
 /// Number of seeds within which each mutant must be caught.
@@ -92,11 +93,16 @@ pub const MUTANTS: &[Mutant] = &[
 
 /// The table in `docs/reference/guarantees.md`.
 pub fn mutant_table() -> String {
-    let row = |mutant: &Mutant| {
-        format!("| `{}` | {} | {} |\n", mutant.name, mutant.scenario.name(), mutant.promise)
-    };
-    "| Deliberate bug | Scenario | Caught by |\n|---|---|---|\n".to_owned()
-        + &MUTANTS.iter().map(row).collect::<String>()
+    let mut names: Vec<(&str, String)> = Vec::new();
+    for Mutant { name, promise, .. } in MUTANTS {
+        match names.iter_mut().find(|(known, _)| known == promise) {
+            Some((_, list)) => *list += &format!(", `{name}`"),
+            None => names.push((promise, format!("`{name}`"))),
+        }
+    }
+    names.sort_by_key(|(number, _)| PROMISES.iter().take_while(|promise| promise.number != *number).count());
+    let rows: String = names.iter().map(|(promise, list)| format!("| {promise} | {list} |\n")).collect();
+    "| Promise | Bugs that its check catches |\n|---|---|\n".to_owned() + &rows
 }
 
 /// The table of named histories.
@@ -117,7 +123,6 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::invariants::PROMISES;
 
     #[test]
     fn there_are_enough_and_each_history_has_one() {

@@ -196,8 +196,10 @@ impl World {
         });
         if self.checks.found.is_empty() && !holds(self) {
             let lacks = self.lacks();
-            self.checks
-                .fail(promise, format!("after healing, not in time: {what}; still missing: {lacks:?}"));
+            self.checks.fail(
+                promise,
+                format!("timed out after healing, waiting for {what}; still missing: {lacks:?}"),
+            );
         }
     }
 

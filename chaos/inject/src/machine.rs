@@ -241,7 +241,7 @@ impl HostMachine {
                 held.report = Report::None;
                 self.out.push(Action::Remove { id: Arc::clone(id) });
             }
-            (Err(error), _) => tracing::debug!(fault = %id, %error, "the hub was not told"),
+            (Err(error), _) => tracing::debug!(fault = %id, %error, "cannot report the fault to the hub"),
             (Ok(_), _) => {}
         }
     }

@@ -29,7 +29,7 @@ pub fn judge(spec: &GameDaySpec, run: &GameDayRun) -> Ruling {
         return failed(format!("{} failed {} of {} times", probe.kind.word(), probe.failures, probe.samples));
     }
     if let Some(kind) = spec.probes.iter().find(|kind| run.probes.iter().all(|probe| probe.kind != **kind)) {
-        return failed(format!("{} never said anything", kind.word()));
+        return failed(format!("{} never reported", kind.word()));
     }
     for (step, state) in run.plan.steps.iter().zip(&run.steps) {
         let name = state.fault.as_deref().unwrap_or("a fault");

@@ -91,14 +91,14 @@ async fn submit(endpoint: &Endpoint, watched: &Watched, folder: &Path, name: &st
     });
     let milestones = milestones.await;
     let (placed, running) = (
-        milestones.placed.context("it was never told as placed")?,
+        milestones.placed.context("the watch never showed the job as placed")?,
         milestones.running.or(milestones.complete),
     );
     Ok(Steps {
         acknowledged: acknowledged.ms_since(start),
         placed: placed.ms_since(start),
         process: process.ms_since(start),
-        running: running.context("it was never told as running")?.ms_since(start),
+        running: running.context("the watch never showed the job as running")?.ms_since(start),
     })
 }
 

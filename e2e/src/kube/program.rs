@@ -180,7 +180,7 @@ async fn in_test_network(options: &Options, network: TestNetwork) -> anyhow::Res
     tokio::select! {
         done = work => done,
         _ = interrupt.recv() => anyhow::bail!("interrupted; everything was removed"),
-        _ = terminate.recv() => anyhow::bail!("told to end; everything was removed"),
+        _ = terminate.recv() => anyhow::bail!("terminated; everything was removed"),
     }
 }
 

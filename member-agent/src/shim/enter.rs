@@ -88,7 +88,7 @@ pub fn enter(dir: &Path) -> ExitCode {
 fn run(dir: &Path, control: &UnixStream) -> Result<Option<EnterEnd>, ShimError> {
     let mut line = String::new();
     let mut reader = BufReader::new(control);
-    if reader.read_line(&mut line).map_err(ShimError::system("read what to run"))? == 0 {
+    if reader.read_line(&mut line).map_err(ShimError::system("read the command"))? == 0 {
         return Ok(None);
     }
     let ask: EnterSpec = serde_json::from_str(&line)

@@ -48,7 +48,7 @@ pub const PROMISES: &[Promise] = &[
     },
     Promise {
         number: "S2",
-        title: "No phantom, no double submit",
+        title: "Every job comes from exactly one submission",
         checks: &[
             Simulator("s02_no_double_submit"),
             Test("e2e/tests/it/random_kills.rs", "random_kills_lose_and_repeat_nothing"),
@@ -85,7 +85,7 @@ pub const PROMISES: &[Promise] = &[
     },
     Promise {
         number: "S6",
-        title: "Whatever an old attempt still does is refused",
+        title: "Reports and starts of an old attempt are refused",
         checks: &[Simulator("s06_stale_epochs"), State],
         missing: Some("the checkpoint gate: `muster checkpoint` is not built"),
     },
@@ -93,7 +93,7 @@ pub const PROMISES: &[Promise] = &[
         number: "S7",
         title: "GPUs are conserved, none counted twice",
         checks: &[Simulator("s07_gpus_conserved"), State],
-        missing: Some("GPUs of what runs on after its member's folder was wiped: nobody knows of it"),
+        missing: Some("GPUs of pods that keep running after their member's folder was wiped"),
     },
     Promise {
         number: "S8",
@@ -115,31 +115,31 @@ pub const PROMISES: &[Promise] = &[
     },
     Promise {
         number: "S11",
-        title: "A drain ends only when nothing owned remains; drains compose",
+        title: "A drain ends only when its jobs have left; drains may overlap",
         checks: &[Test(CHAOS_FAULTS, "drains_compose_and_move_what_runs"), State],
         missing: None,
     },
     Promise {
         number: "S12",
-        title: "Only legal transitions; terminal is final; retries are bounded",
+        title: "Jobs make only legal transitions, stay finished, and have bounded retries",
         checks: &[Simulator("s12_legal_transitions"), State],
         missing: None,
     },
     Promise {
         number: "S13",
-        title: "Same log, same bytes",
+        title: "The same log gives the same state on every replica",
         checks: &[Simulator("s13_same_bytes"), State],
-        missing: Some("replicas of neighbouring versions: there is one version"),
+        missing: Some("mixed versions are not simulated; `cargo xtask upgrade` runs them"),
     },
     Promise {
         number: "S14",
-        title: "Raft's own properties",
+        title: "Raft's safety properties hold",
         checks: &[Simulator("s14_raft")],
         missing: None,
     },
     Promise {
         number: "S15",
-        title: "Snapshot and tail are the whole log; restore is the state at that index",
+        title: "A snapshot or backup equals the log up to its index",
         checks: &[
             Simulator("s15_snapshots"),
             Test("e2e/tests/it/restores.rs", "a_lost_hub_comes_back_and_its_members_run_on"),
@@ -169,7 +169,7 @@ pub const PROMISES: &[Promise] = &[
     },
     Promise {
         number: "S19",
-        title: "A member reports only on itself and acts only on what it was given",
+        title: "A member reports and runs only its own attempts",
         checks: &[
             Simulator("s19_own_word"),
             Test(
@@ -202,9 +202,7 @@ pub const PROMISES: &[Promise] = &[
             Simulator("s22_sound_prices"),
             Test("e2e/tests/it/price_feed.rs", "a_feed_changes_plans_and_bad_lines_do_not"),
         ],
-        missing: Some(
-            "a cap on the spend rate: not built; in the simulator no feed of what moving bytes costs",
-        ),
+        missing: Some("a cap on the spend rate is not built; egress prices are not simulated"),
     },
     Promise {
         number: "S23",
@@ -245,7 +243,7 @@ pub const PROMISES: &[Promise] = &[
         number: "L3",
         title: "Every feasible job starts and ends; an infeasible one says why",
         checks: &[Simulator("l03_jobs_end")],
-        missing: Some("that an infeasible job says why: by tests of placement only"),
+        missing: Some("only placement's tests check the explanation"),
     },
     Promise {
         number: "L4",
@@ -293,7 +291,7 @@ pub const PROMISES: &[Promise] = &[
             STORMS,
             "a_fleet_that_comes_at_once_does_not_delay_the_leases_of_those_that_are_there",
         )],
-        missing: Some("it connects 1,000 unless told otherwise, at the session layer, without TLS"),
+        missing: Some("by default the test connects 1,000, at the session layer, without TLS"),
     },
 ];
 

@@ -70,7 +70,7 @@ impl Linearizable {
         let (key, revision) = (&object.key, object.meta.revision);
         if revision < floor {
             let seen = format!(
-                "{key} was told as of revision {}, but {} had been told before that op began",
+                "{key} was returned at revision {}, but a client saw {} before that op began",
                 revision.0, floor.0
             );
             note(found, "S3", seen);
@@ -79,7 +79,11 @@ impl Linearizable {
         let at = history.versions.binary_search_by_key(&revision, |(at, _)| *at);
         let logged = at.ok().and_then(|at| history.versions[at].1.as_deref());
         if logged != Some(object) {
-            note(found, "S3", format!("{key} at revision {} was told as the log never had it", revision.0));
+            note(
+                found,
+                "S3",
+                format!("the answer for {key} at revision {} differs from the log", revision.0),
+            );
         }
         history.floor = history.floor.max(revision);
     }
@@ -90,8 +94,10 @@ impl Linearizable {
         match history.absent_since(floor) {
             Some(since) => history.floor = history.floor.max(since),
             None => {
-                let seen =
-                    format!("{key} was told as gone, but it is there since before revision {}", floor.0);
+                let seen = format!(
+                    "{key} was reported missing, but it has existed since before revision {}",
+                    floor.0
+                );
                 note(found, "S3", seen);
             }
         }

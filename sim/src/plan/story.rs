@@ -23,27 +23,27 @@ macro_rules! stories {
 }
 
 stories! {
-    /// A thawed agent hears the answer to a heartbeat from before its freeze before its own timer runs.
+    /// An agent thaws and handles an old heartbeat acknowledgement before its timer fires.
     ThawBeforeTimer = "thaw-before-timer",
-    /// The word that a pod may start waits in the kernel of a frozen agent until its time has passed.
+    /// A frozen agent receives the permission to start a pod only after the fence deadline.
     FrozenStart = "frozen-start",
     /// An acknowledgement comes after the fence deadline, while a local retry is pending.
     LateAckRetry = "late-ack-retry",
-    /// A clone of a member's machine says hello with an empty observation while the original runs, cut off.
+    /// A clone of a member's machine connects and reports no pods, while the original is cut off and keeps running.
     ClonedMember = "cloned-member",
     /// A member's data folder is gone while its pods run.
     WipedFolder = "wiped-folder",
     /// A deposed leader sits on the member's side of a partition and takes its heartbeats.
     DeposedLeaderSide = "deposed-leader-side",
-    /// One plan evicts an attempt and assigns its place, or its job, anew.
+    /// One plan evicts an attempt and reassigns its Nodes or its job.
     EvictAndAssign = "evict-and-assign",
-    /// A job is deleted and made again under its name while its attempt runs out of reach.
+    /// A job is deleted and recreated while its attempt runs on an unreachable member.
     DeleteAndRecreate = "delete-and-recreate",
     /// One entry changes a thousand watched objects, and a watcher is cut off in the middle of it.
     ThousandChanges = "thousand-changes",
     /// All replicas are down for a day.
     HubGoneADay = "hub-gone-a-day",
-    /// A member falls silent for good while the hub and the other member are well.
+    /// A member stays silent while the hub and the other member are healthy.
     LostMember = "lost-member",
     /// A member's certificate is revoked while its agent is in session and a job runs there.
     RevokedMember = "revoked-member",
@@ -53,7 +53,7 @@ stories! {
     TwoGameDays = "two-game-days",
     /// A Node is cut off from its API server, and the cluster says that the pod on it is being deleted, or has failed.
     NodeCutOff = "node-cut-off",
-    /// The leader is gone while its Terraform makes a member of a burst pool; the next one finishes, with one machine only.
+    /// The leader dies while Terraform creates a burst member; the next leader finishes without a second machine.
     LeaderDiesMidApply = "leader-dies-mid-apply",
     /// The hub is restored from a backup that is older than an attempt that runs.
     OlderBackup = "older-backup",

@@ -7,5 +7,5 @@ mod text;
 
 pub use counts::Counts;
 pub use coverage::{Coverage, GRIDS, Grid, agent_input_name, leader_input_name};
-pub use page::{PageFacts, ReportPage, static_parts};
+pub use page::{PageFacts, ReportPage};
 pub use text::Report;

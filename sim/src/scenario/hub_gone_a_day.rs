@@ -48,10 +48,10 @@ const JOBS: [(&str, PartitionPolicy, u64); 20] = [
 pub(super) const STAGES: &[Stage] = &[
     Stage { name: "jobs of all policies are submitted", within_ms: 20_000, step: submit },
     Stage { name: "all run; all replicas go down", within_ms: 20_000, step: go_down },
-    Stage { name: "what is fenced is over at its deadline", within_ms: FENCE_AFTER_MS + 5_000, step: fenced },
+    Stage { name: "fenced attempts end at their deadline", within_ms: FENCE_AFTER_MS + 5_000, step: fenced },
     Stage { name: "a day has passed; the replicas start", within_ms: DAY_MS + 60_000, step: day_passed },
     Stage {
-        name: "what ended meanwhile is known, what was fenced runs again",
+        name: "finished attempts are reported, and fenced jobs run again",
         within_ms: 90_000,
         step: reported,
     },
@@ -164,7 +164,7 @@ fn reported(world: &mut World, _memory: &mut Memory, _sign: &Sign) -> bool {
     outage.completions += count(|policy| *policy != Fence, true);
     outage.fenced += count(|policy| *policy == Fence, false);
     if !doubled.is_empty() {
-        world.checks.fail("L2", format!("not kept as they were: {}", doubled.join(", ")));
+        world.checks.fail("L2", format!("jobs changed during the outage: {}", doubled.join(", ")));
     }
     true
 }

@@ -18,15 +18,15 @@ const FIRST: &str = "first";
 const SECOND: &str = "second";
 
 pub(super) const STAGES: &[Stage] = &[
-    Stage { name: "two game days are there, and the first is begun", within_ms: 20_000, step: begin },
+    Stage { name: "two game days exist, and the first starts", within_ms: 20_000, step: begin },
     Stage { name: "it runs; the second is asked for", within_ms: 20_000, step: first_runs },
     Stage {
-        name: "the leader that ran it is down by its hand, and another one leads",
+        name: "the game day kills its leader, and another replica leads",
         within_ms: 20_000,
         step: leader_falls,
     },
     Stage { name: "the next leader ends it as it was planned", within_ms: 60_000, step: first_ends },
-    Stage { name: "the second one runs, and holds an agent still", within_ms: 60_000, step: second_runs },
+    Stage { name: "the second game day pauses an agent", within_ms: 60_000, step: second_runs },
     Stage { name: "it is aborted, and nothing is left of it", within_ms: 8_000, step: nothing_left },
 ];
 

@@ -286,7 +286,7 @@ impl World {
             | Ask::Admin { .. } => true,
         };
         if !is_as_asked {
-            checks.fail("S3", format!("`{ask}` was answered with {key} as somebody else wants it"));
+            checks.fail("S3", format!("`{ask}` was answered with another client's version of {key}"));
         }
     }
 

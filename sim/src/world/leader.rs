@@ -164,7 +164,7 @@ impl World {
         let Some(reign) = &process.task.reign else { return };
         match ended {
             Ended::Read { term, round, index } if term == reign.term => {
-                assert!(reign.delivered >= index, "the leader is told up to the read index");
+                assert!(reign.delivered >= index, "the leader has all events up to the read index");
                 self.lead(replica, Input::ReadDone { round });
             }
             Ended::Proposal { term, id, outcome } if term == reign.term => {

@@ -34,7 +34,7 @@ impl World {
         match made {
             Ok(command) => Some(command),
             Err(why) => {
-                self.checks.fail("S22", format!("an import came to nothing: {why}"));
+                self.checks.fail("S22", format!("an import failed: {why}"));
                 None
             }
         }

@@ -75,7 +75,7 @@ impl World {
             Err(error) => return self.replica_refuses(replica, &error),
         };
         if node.care == Some(Repair::Damaged) {
-            return self.checks.fail("S16", format!("replica {replica} starts from what was damaged"));
+            return self.checks.fail("S16", format!("replica {replica} starts from a damaged folder"));
         }
         node.life += 1;
         let life = node.life;

@@ -167,8 +167,12 @@ impl World {
                 *self.counts.stories.entry(story.name()).or_default() += 1;
             }
         } else if now > since + stage.within_ms {
-            let seen =
-                format!("{} did not come about: {}, within {} ms", story.name(), stage.name, stage.within_ms);
+            let seen = format!(
+                "{} did not reach the stage `{}` within {} ms",
+                story.name(),
+                stage.name,
+                stage.within_ms
+            );
             self.checks.fail("scenario", seen);
         }
     }

@@ -92,7 +92,7 @@ impl Segment {
         }
         if (bytes.len() as u64) < header.size {
             let place = format!("offset {}", bytes.len());
-            return Err(StoreError::corrupt(file, place, "the file ends before what it should hold"));
+            return Err(StoreError::corrupt(file, place, "the file is truncated"));
         }
         Ok(Segment { path, header })
     }

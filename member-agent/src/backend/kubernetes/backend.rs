@@ -147,7 +147,9 @@ impl KubernetesBackend {
         let nodes = self.inner.calls.some_nodes().await;
         place(
             &nodes
-                .inspect_err(|error| tracing::warn!(%error, "its Nodes cannot be asked where they are"))
+                .inspect_err(
+                    |error| tracing::warn!(%error, "cannot read the cluster's location from its Nodes"),
+                )
                 .ok()?,
         )
     }

@@ -61,7 +61,7 @@ impl UnderWay {
         for fault in wanted.iter().filter(|(_, kind)| strikes_node(kind)).map(|(fault, _)| fault) {
             if let Some(node) = (!self.nodes.contains_key(fault)).then(|| self.choose(inner, fault)).flatten()
             {
-                tracing::warn!(%fault, node, "Node struck on purpose");
+                tracing::warn!(%fault, node, "fault injected into Node");
                 self.nodes.insert(fault.clone(), node);
             }
         }

@@ -81,7 +81,7 @@ impl Follower for Classes {
         let selectors = spec.selectors.iter().flatten().filter_map(|one| one.cel.as_ref());
         let selectors = Selectors::compile(selectors.map(|cel| cel.expression.as_str()));
         let selectors = selectors
-            .inspect_err(|error| tracing::warn!(class = name, error, "its devices are not counted"))
+            .inspect_err(|error| tracing::warn!(class = name, error, "cannot count the cluster's devices"))
             .ok();
         let resource = spec.extended_resource_name;
         (name, selectors.map(|selectors| Class { resource, selectors }))

@@ -99,7 +99,7 @@ impl Inner {
             code: None,
             signal: None,
             reason: ExitReason::Fenced,
-            message: "its fence deadline passed while nobody was heard of it".to_owned(),
+            message: "its fence deadline passed while its Node was unreachable".to_owned(),
             dropped_log_bytes: 0,
             containers: Vec::new(),
         }))

@@ -79,7 +79,7 @@ impl Inner {
             self.view.apply_pod(&marked);
             // The annotation is lost when the object is deleted. A full disk must not keep the pod from ending.
             if let Err(error) = self.marks.update(id, |kept| kept.stop = Some(mark.reason)).await {
-                tracing::warn!(pod = %id, %error, "the reason for its end is not on disk");
+                tracing::warn!(pod = %id, %error, "cannot save the pod's stop reason");
             }
         }
         // Whole seconds, and never 0: that would take the object away before the kubelet has ended the pod.

@@ -104,9 +104,10 @@ pub(super) fn intact(pod: &Pod) -> Result<(), String> {
     let lost: Vec<String> = lost.map(|(kind, name, _)| format!("{kind} {name}")).collect();
     match lost.is_empty() {
         true => Ok(()),
-        false => {
-            Err(format!("a webhook of the cluster takes off what Muster's Pods need: {}", lost.join(", ")))
-        }
+        false => Err(format!(
+            "a webhook of the cluster removes required fields from Muster's Pods: {}",
+            lost.join(", ")
+        )),
     }
 }
 
@@ -208,7 +209,7 @@ fn drop_hub_selectors(spec: &mut Map<String, Value>, member: &str) {
 
 /// Pins the Pod to the Node that the hub assigned. The cluster's scheduler still decides whether it fits.
 fn pin(spec: &mut Map<String, Value>, node: &str) -> Result<(), BackendError> {
-    let bad = || malformed("spec.template.spec.affinity", "must be as the Kubernetes API has it");
+    let bad = || malformed("spec.template.spec.affinity", "must match the Kubernetes API schema");
     let on_node = json!({"key": "metadata.name", "operator": "In", "values": [node]});
     let affinity = spec.entry("affinity").or_insert_with(|| json!({}));
     let affinity = affinity.as_object_mut().ok_or_else(bad)?;

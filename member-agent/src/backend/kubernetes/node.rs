@@ -35,7 +35,7 @@ const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
 
 /// Reasons for a closed Node whose kubelet may not carry out deletions. They take precedence over other reasons.
 const NOT_READY: &str = "it is not ready";
-const NO_KUBELET: &str = "its kubelet is not heard of";
+const NO_KUBELET: &str = "its kubelet does not report";
 
 /// The current state of a Node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -290,8 +290,8 @@ mod tests {
         assert_eq!(why(|n| n["spec"]["unschedulable"] = json!(true)).unwrap(), "it is cordoned");
         let ready = |n: &mut Value, status: &str| n["status"]["conditions"][0]["status"] = json!(status);
         assert_eq!(node(|n| ready(n, "False")).closed.unwrap(), "it is not ready");
-        assert_eq!(node(|n| ready(n, "Unknown")).closed.unwrap(), "its kubelet is not heard of");
-        assert_eq!(why(|n| n["status"]["conditions"] = json!([])).unwrap(), "its kubelet is not heard of");
+        assert_eq!(node(|n| ready(n, "Unknown")).closed.unwrap(), "its kubelet does not report");
+        assert_eq!(why(|n| n["status"]["conditions"] = json!([])).unwrap(), "its kubelet does not report");
         let short = |n: &mut Value| {
             let pressure = json!({"type": "MemoryPressure", "status": "True"});
             n["status"]["conditions"].as_array_mut().unwrap().push(pressure);

@@ -47,7 +47,7 @@ impl Inner {
         match self.kept_logs.read(&seen.id, container, options) {
             Some(kept) => Ok(kept),
             None if matches!(gone, BackendError::NotFound(_)) => Err(BackendError::NoLog(format!(
-                "the log of container {container} went with it on the cluster, and no last lines were kept"
+                "the cluster deleted the log of container {container}, and no last lines were kept"
             ))),
             None => Err(gone),
         }

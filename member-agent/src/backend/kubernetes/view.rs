@@ -351,7 +351,7 @@ impl View {
         }
         for name in &known.struck {
             if let Some(node) = nodes.get_mut(name) {
-                node.closed = Some("a fault on purpose keeps pods from it".to_owned());
+                node.closed = Some("an injected fault makes it unschedulable".to_owned());
             }
         }
         for taken in known.others.values() {

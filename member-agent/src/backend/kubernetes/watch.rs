@@ -124,7 +124,7 @@ pub(super) async fn follow<F: Follower>(
         match step {
             Ok(reached) => {
                 if failures > 0 {
-                    tracing::info!(failures, "the cluster is heard of again");
+                    tracing::info!(failures, "the cluster is reachable again");
                 }
                 (version, failures) = (Some(reached), 0);
                 backoff.reset();
@@ -133,7 +133,7 @@ pub(super) async fn follow<F: Follower>(
             Err(Broken::Expired) => version = None,
             Err(Broken::Failed(reason)) => {
                 if failures % TELL_EVERY == 0 {
-                    tracing::warn!(reason, failures, "the cluster is not heard of");
+                    tracing::warn!(reason, failures, "the cluster is unreachable");
                 }
                 failures += 1;
             }
@@ -147,7 +147,7 @@ async fn list<F: Follower>(api: &Api<F::Kind>, follower: &F) -> Result<String, B
     let mut params = ListParams::default().limit(PAGE);
     loop {
         let page = tokio::time::timeout(PAGE_PATIENCE, api.list(&params)).await;
-        let page = page.map_err(|_| Broken::Failed("no answer to a list in time".to_owned()))?;
+        let page = page.map_err(|_| Broken::Failed("the list request timed out".to_owned()))?;
         let page = page.map_err(broken)?;
         all.extend(page.items.iter().map(|object| follower.keep(object)));
         match page.metadata.continue_.filter(|token| !token.is_empty()) {
@@ -164,7 +164,7 @@ async fn list<F: Follower>(api: &Api<F::Kind>, follower: &F) -> Result<String, B
 async fn news<F: Follower>(api: &Api<F::Kind>, follower: &F, from: &str) -> Result<String, Broken> {
     let params = WatchParams::default().timeout(NEWS_SECONDS);
     let began = tokio::time::Instant::now();
-    let dead = |_| Broken::Failed("no word of it in time".to_owned());
+    let dead = |_| Broken::Failed("the watch timed out".to_owned());
     let opened = tokio::time::timeout_at(began + DEAD_AFTER, api.watch(&params, from)).await.map_err(dead)?;
     let mut events = opened.map_err(broken)?.boxed();
     let mut version = from.to_owned();

@@ -173,9 +173,9 @@ async fn attend(mut control: UnixStream, mut line: Vec<u8>) -> ExecOutput {
     match said.map(|()| serde_json::from_str(&answer)) {
         Ok(Ok(EnterEnd::Exited(code))) => ExecOutput::Exited(code),
         Ok(Ok(EnterEnd::Failed(reason))) => ExecOutput::Failed(reason),
-        Ok(Err(_)) | Err(_) => {
-            ExecOutput::Failed("the command's helper ended without a word; the command was killed".to_owned())
-        }
+        Ok(Err(_)) | Err(_) => ExecOutput::Failed(
+            "the command's helper exited without a status; the command was killed".to_owned(),
+        ),
     }
 }
 

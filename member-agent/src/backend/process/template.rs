@@ -147,7 +147,7 @@ fn containers<'a>(spec: &Fields<'a>) -> Result<Vec<(ContainerRole, Fields<'a>)>,
         if !is_label || name.len() > 63 || name.starts_with('-') || !names.insert(name) {
             return Err(malformed(
                 &format!("{}.name", container.path()),
-                "a DNS label that no other container has is wanted",
+                "must be a DNS label that no other container has",
             ));
         }
     }

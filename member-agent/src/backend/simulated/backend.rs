@@ -228,7 +228,7 @@ impl Backend for SimulatedBackend {
     }
 
     fn exec(&self, pod: PodId, _: ExecOptions) -> BoxFuture<'_, Result<Exec, BackendError>> {
-        let why = "this member is simulated: no process runs that a command could be put beside";
+        let why = "this member is simulated: its pods cannot run commands";
         let known = self.alone(|| self.play(&pod).map(|_| ()));
         ready(known.and(Err(BackendError::NoExec(why.to_owned())))).boxed()
     }

@@ -97,7 +97,7 @@ impl World {
                 let orders = self.orders_at(replica, question.host);
                 Ok(Some(ReportReply::taken(&report.id, &orders)))
             }
-            _ => Err(LinkError("it is not known what became of it".to_owned())),
+            _ => Err(LinkError("the outcome is unknown".to_owned())),
         };
         self.answer_question(replica, &question, reply);
     }

@@ -38,7 +38,7 @@ impl Fencing {
     /// Returns why deadlines are not enforced, or `None` if they are.
     pub fn refusal(&self) -> Option<String> {
         match self {
-            Fencing::Untried => Some("whether the cluster allows it is not known yet".to_owned()),
+            Fencing::Untried => Some("the cluster's support for fencing is not known yet".to_owned()),
             Fencing::Enforced(_) => None,
             Fencing::Refused(reason) => Some(reason.clone()),
         }
