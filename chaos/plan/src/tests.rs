@@ -210,7 +210,7 @@ fn verdicts() {
 fn a_probe_that_says_nothing_is_missing() {
     let spec = day(vec![of_members(FaultKind::Kill, 1, Some("us"))]);
     let run = run(&spec);
-    let at = |since, now| missing_probe(&spec, &run, (TimeMs(since), TimeMs(now)), DurationMs(5_000));
+    let at = |since, now| missing_probe(&spec, &run, TimeMs(since)..TimeMs(now), DurationMs(5_000));
     assert_eq!(at(1_000, 17_000), None);
     assert_eq!(at(1_000, 17_001), Some(MissingProbe(ProbeKind::NoLostJob)));
     // A new leader restarts the probe's timeout.

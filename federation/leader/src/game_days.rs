@@ -230,7 +230,7 @@ impl GameDays {
         if let Some(probe) = run.probes.iter().find(|probe| !probe.holds) {
             return failed(format!("{} does not hold", probe.kind.word()));
         }
-        let times = (self.since.max(run.started), now);
+        let times = self.since.max(run.started)..now;
         if let Some(missing) = missing_probe(&day.spec, run, times, PROBE_PATIENCE) {
             return failed(format!("{} says nothing, which counts as failing", missing.0.word()));
         }

@@ -87,7 +87,7 @@ pub const PROMISES: &[Promise] = &[
         number: "S6",
         title: "Reports and starts of an old attempt are refused",
         checks: &[Simulator("s06_stale_epochs"), State],
-        missing: Some("the checkpoint gate: `muster checkpoint` is not built"),
+        missing: Some("the checkpoint gate is not built"),
     },
     Promise {
         number: "S7",
