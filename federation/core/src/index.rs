@@ -61,7 +61,7 @@ impl Indexes {
         let key = &object.key;
         *self.counts.entry(key.kind.clone()).or_default() += 1;
         if let Some(job) = object.job() {
-            if !job.is_finished() {
+            if !job.is_finished() && !object.is_share() {
                 self.live_jobs.insert(ByKey(Arc::clone(object)));
             }
             if matches!(job.phase, JobPhase::Reserved(_)) {
@@ -206,7 +206,7 @@ fn holders(object: &Object) -> impl Iterator<Item = &MemberName> {
     object.dataset().into_iter().flat_map(|dataset| dataset.copies.keys())
 }
 
-/// Returns when an object, or a job's reservation, expires.
+/// Returns when an object, a job's reservation, or a timer of a spread job expires.
 pub fn expires_at(object: &Object) -> Option<TimeMs> {
     match &object.status {
         Status::Event(event) => Some(event.last.plus(EVENT_TTL)),
@@ -220,7 +220,10 @@ pub fn expires_at(object: &Object) -> Option<TimeMs> {
         Status::Job(job) if !is_deleting(object.meta.deletion) => match &job.phase {
             JobPhase::Finished(finish) => job.spec.ttl_after_finished.map(|ttl| finish.at.plus(ttl)),
             JobPhase::Reserved(reservation) => Some(reservation.expires),
-            JobPhase::Suspended | JobPhase::Queued | JobPhase::Active => None,
+            JobPhase::Suspended | JobPhase::Queued | JobPhase::Active => {
+                let spread = job.spread.as_ref().filter(|spread| spread.result.is_none())?;
+                spread.next_backoff_end().into_iter().chain(job.deadline()).min()
+            }
         },
         _ => None,
     }

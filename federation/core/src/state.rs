@@ -1,6 +1,7 @@
 //! The state: objects by key, a few scalars, and derived indexes.
 
 pub(crate) mod archive;
+mod attempts;
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -126,7 +127,7 @@ impl State {
         self.indexes.live_jobs.iter().map(|job| &job.0.key)
     }
 
-    /// Jobs that hold something on this member: a live attempt, or a reservation.
+    /// Jobs and shares that hold something on this member: a live attempt, or a reservation.
     pub fn jobs_on(&self, member: &MemberName) -> impl Iterator<Item = &Key> {
         let member = member.clone();
         let start = (member.clone(), Key::new("", "", ""));

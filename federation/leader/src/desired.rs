@@ -54,17 +54,17 @@ impl SentAttempts {
 /// Builds the attempt to send to the member. Counts from earlier attempts are exact until the member's first report;
 /// after that it uses its own.
 fn desired(object: &Object, job: &Job, attempt: &Attempt, now: TimeMs) -> DesiredAttempt {
-    let uid = object.meta.uid;
+    let key = object.job_key();
     let left = |deadline: DurationMs| {
         let active = job.start_time.map_or(DurationMs(0), |start| now.since(start));
         DurationMs(deadline.0.saturating_sub(active.0))
     };
     DesiredAttempt {
-        job: object.key.clone(),
-        uid,
+        job: key.clone(),
+        uid: object.meta.uid,
         epoch: attempt.epoch,
         spec: Arc::clone(&job.spec),
-        body: object.document.body_text(&object.key.name, &uid.to_string()).into(),
+        body: object.document.body_text(&key.name, &object.job_uid().to_string()).into(),
         claims: attempt.assignment.claims.clone(),
         gpu_model: attempt.assignment.gpu_model.clone(),
         requests: attempt.assignment.requests.clone(),

@@ -218,7 +218,7 @@ impl Leader {
         if object.burst_pool().is_some() {
             self.burst.pool_changed(&object.key, true);
         }
-        if let Some(attempt) = object.job().and_then(|job| job.attempt.as_deref()) {
+        if let Some(attempt) = object.attempt() {
             let not_reset = muster_model::mutant!(timers_not_reset_on_election);
             let seen = if not_reset { attempt.granted_at } else { self.now };
             self.grants.set(&object.key, Some(attempt), seen, &self.config);
@@ -268,9 +268,9 @@ impl Leader {
         touched: &mut BTreeSet<(MemberName, Epoch)>,
     ) {
         match &*key.kind.0 {
-            kind if kinds::is_work(kind) => {
+            kind if kinds::is_work(kind) || kind == kinds::SHARE => {
                 self.drains.job_changed();
-                let attempt = new.and_then(|object| object.job()?.attempt.as_deref());
+                let attempt = new.and_then(|object| object.attempt());
                 if let Some(attempt) = attempt {
                     self.burst.job_placed(&attempt.assignment.member);
                 }

@@ -3,7 +3,9 @@
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use crate::{Assignment, ChildProgress, Epoch, Incarnation, Key, PodClaim, Silence, TimeMs, Uid};
+use crate::{
+    Assignment, ChildProgress, Epoch, FinishReason, Incarnation, Key, PodClaim, Silence, TimeMs, Uid,
+};
 
 /// An attempt that may be alive.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,6 +27,13 @@ pub struct Attempt {
     pub closed: Vec<PodClaim>,
     /// Set while the hub does not know its state. Apply copies it from the member, so that watches of the job see it.
     pub silence: Option<Silence>,
+}
+
+impl Attempt {
+    /// Whether the hub has asked the member to end the attempt.
+    pub fn is_stopping(&self) -> bool {
+        matches!(self.state, AttemptState::Stopping { .. })
+    }
 }
 
 /// Skips unset fields, so that state digests of older versions stay valid.
@@ -208,13 +217,4 @@ pub enum AttemptOutcome {
     Fenced,
     /// The member never had it or lost it without knowing how it ended, and knows that nothing of it is alive.
     Lost,
-}
-
-/// Why a job failed, with Kubernetes' reason and a message.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct FinishReason {
-    /// `BackoffLimitExceeded`, `DeadlineExceeded`, `InvalidTemplate`, ...
-    pub reason: Arc<str>,
-    /// A one-sentence message.
-    pub message: Arc<str>,
 }

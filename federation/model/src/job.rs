@@ -7,14 +7,16 @@
 //!      +----------------+------ stopped, fenced, lost
 //! ```
 
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use crate::{
-    Assignment, Attempt, ChildProgress, FinishReason, IndexFailures, JobSpec, MemberName, PodCounts, TimeMs,
+    Assignment, Attempt, ChildProgress, Finish, IndexFailures, IndexSet, JobSpec, MemberName, PodCounts,
+    Spread, TimeMs,
 };
 
 /// A job: spec and status.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Job {
     /// The job's spec, shared by jobs of one template.
     pub spec: Arc<JobSpec>,
@@ -38,6 +40,33 @@ pub struct Job {
     pub queued_at: TimeMs,
     /// When `spec.suspend` last changed; `None` if it never was set.
     pub suspension_changed: Option<TimeMs>,
+    /// The shares of a job with independent pods, from its first grant on.
+    pub spread: Option<Box<Spread>>,
+}
+
+/// Skips an absent `spread`, so that state digests of older versions stay valid.
+impl Hash for Job {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let Job {
+            spec,
+            phase,
+            attempt,
+            start_time,
+            pods,
+            completed_indexes,
+            index_failures,
+            children,
+            attempts,
+            queued_at,
+            suspension_changed,
+            spread,
+        } = self;
+        (spec, phase, attempt, start_time, pods, completed_indexes, index_failures, children).hash(state);
+        (attempts, queued_at, suspension_changed).hash(state);
+        if let Some(spread) = spread {
+            spread.hash(state);
+        }
+    }
 }
 
 impl Job {
@@ -56,6 +85,7 @@ impl Job {
             attempts: 0,
             queued_at: now,
             suspension_changed: spec.suspend.then_some(now),
+            spread: None,
         };
         job.complete_if_empty(now);
         job
@@ -78,7 +108,37 @@ impl Job {
 
     /// Whether a member may be running pods of it.
     pub fn is_live(&self) -> bool {
-        self.attempt.is_some()
+        self.attempt.is_some() || self.spread.as_ref().is_some_and(|spread| spread.shares > 0)
+    }
+
+    /// Returns the indexes that have neither completed nor failed for good. For a job without indexes only their number
+    /// matters.
+    pub fn unfinished(&self) -> IndexSet {
+        let all = self.spec.completion.completions.unwrap_or(0);
+        if !self.spec.completion.indexed {
+            return IndexSet::all(all.saturating_sub(self.pods.succeeded));
+        }
+        let open = IndexSet::all(all).without(&IndexSet::parse(&self.completed_indexes, all));
+        open.without(&IndexSet::parse(&self.index_failures.failed, all))
+    }
+
+    /// Returns how many more pods a job with independent pods could start now.
+    pub fn wanted_shares(&self) -> u32 {
+        let parallelism = self.spec.completion.parallelism;
+        match &self.spread {
+            _ if !matches!(self.phase, JobPhase::Queued | JobPhase::Active) => 0,
+            // A job that was stopped with no work left needs one more plan to finish.
+            None => parallelism.min(self.unfinished().len().max(1)),
+            Some(spread) if spread.result.is_some() || spread.adopted > 0 => 0,
+            Some(spread) => {
+                parallelism.saturating_sub(spread.shares).min(spread.fresh() + spread.due().count() as u32)
+            }
+        }
+    }
+
+    /// Returns the time at which `activeDeadlineSeconds` passes.
+    pub fn deadline(&self) -> Option<TimeMs> {
+        Some(self.start_time?.plus(self.spec.active_deadline?))
     }
 
     /// Whether it has ended for good.
@@ -96,7 +156,7 @@ pub enum JobPhase {
     Queued,
     /// Has a place that it gets once the attempts in the way have ended.
     Reserved(Box<Reservation>),
-    /// Has a grant; see [`Job::attempt`].
+    /// Has a grant, or shares; see [`Job::attempt`] and [`Job::spread`].
     Active,
     /// Completed or failed; terminal.
     Finished(Finish),
@@ -111,19 +171,4 @@ pub struct Reservation {
     pub expires: TimeMs,
     /// Whether its claims are already taken from the member's Nodes; if not, they are taken when it is granted.
     pub held: bool,
-}
-
-/// How a job ended.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Finish {
-    /// The finish time.
-    pub at: TimeMs,
-    /// The failure reason; `None` if the job completed.
-    pub failure: Option<FinishReason>,
-    /// The member of the last attempt; empty if there was none.
-    pub member: MemberName,
-    /// A one-sentence explanation of the last placement.
-    pub because: Arc<str>,
-    /// When that attempt was granted.
-    pub granted_at: TimeMs,
 }

@@ -62,6 +62,13 @@ impl JobSpec {
             || (self.completion.parallelism == 0 && self.completion.completions != Some(0))
     }
 
+    /// Returns the spec with `count` pods in each pod set.
+    pub fn with_pods(&self, count: u32) -> JobSpec {
+        let mut spec = self.clone();
+        spec.pod_sets.iter_mut().for_each(|set| set.count = count);
+        spec
+    }
+
     /// Whether the pods tolerate this taint. Jobs that request devices implicitly tolerate taints named after a device.
     pub fn tolerates(&self, taint: &Taint) -> bool {
         let needs_devices = || self.pod_sets.iter().any(|set| set.request.gpu_milli > 0);

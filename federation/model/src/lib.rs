@@ -24,6 +24,7 @@ mod device;
 mod document;
 mod event;
 mod fault;
+mod finish;
 mod game_day;
 mod ids;
 mod index_set;
@@ -46,6 +47,7 @@ mod selector;
 mod session;
 mod silence;
 pub mod snapshot;
+mod spread;
 mod taint;
 mod time;
 mod transfer;
@@ -53,8 +55,8 @@ mod words;
 
 pub use assignment::{Assignment, CostKind, CostLine, GrantPolicy};
 pub use attempt::{
-    Attempt, AttemptOutcome, AttemptReport, AttemptState, FinishReason, HeldAttempt, IndexFailures,
-    PodCounts, ReportedState, StopReason, Waiting,
+    Attempt, AttemptOutcome, AttemptReport, AttemptState, HeldAttempt, IndexFailures, PodCounts,
+    ReportedState, StopReason, Waiting,
 };
 pub use burst::{
     BurstCommand, BurstPool, BurstPoolSpec, BurstPoolStatus, Intent, IntentId, IntentPhase, IntentStep,
@@ -85,6 +87,7 @@ pub use fault::{
     AbortFaults, Drain, Fault, FaultEnd, FaultEndCause, FaultKind, FaultNews, FaultOrder, FaultOwner,
     FaultPhase, FaultSpec, FaultTarget, ReportFault, ResumeChaos, StartFault,
 };
+pub use finish::{Finish, FinishReason};
 pub use game_day::{
     Approval, ApproveGameDay, FaultPlan, FaultStep, GameDay, GameDayFault, GameDayLimits, GameDayPhase,
     GameDayRun, GameDaySchedule, GameDaySpec, GameDayStatus, ProbeGameDay, ProbeKind, ProbeSample,
@@ -93,10 +96,10 @@ pub use game_day::{
 };
 pub use ids::{DocumentHash, Epoch, MemberName, Principal, Revision, Uid};
 pub use index_set::IndexSet;
-pub use job::{Finish, Job, JobPhase, Reservation};
+pub use job::{Job, JobPhase, Reservation};
 pub use job_rules::{
     Completion, ConditionPattern, ContainerExit, DISRUPTION, ExitCodes, FailureAction, FailurePattern,
-    FailureRule, JobRules, Matched, PodFailure, RuleMatch, SuccessRule,
+    FailureRule, JobRules, Matched, PodFailure, RuleMatch, SuccessRule, backoff,
 };
 pub use job_spec::{JobSpec, PodSet};
 pub use key::{Key, Kind, kinds};
@@ -114,13 +117,14 @@ pub use object::{
     Spec, Status,
 };
 pub use placement_spec::{
-    Checkpoint, GpuChoice, GpuChoices, PartitionPolicy, PlacementChoice, PlacementSpec, SpotUse,
+    Checkpoint, GpuChoice, GpuChoices, PartitionPolicy, PlacementChoice, PlacementSpec, SpotUse, SpreadOver,
 };
 pub use rejection::Rejection;
 pub use resources::{GpuModel, Resources};
 pub use selector::{Requirement, Selector, resource_label};
 pub use session::{AckHeard, BeatClock, DesiredAttempt, Hello, ToHub, ToMember};
 pub use silence::{Silence, SilenceCause};
+pub use spread::{MemberShares, Retry, Spread};
 pub use taint::{Taint, TaintEffect, Toleration};
 pub use time::{DurationMs, TimeMs};
 pub use transfer::{

@@ -123,7 +123,7 @@ pub enum ToMember {
 pub struct DesiredAttempt {
     /// The job's key.
     pub job: Key,
-    /// The job's uid.
+    /// The uid of the job, or of its share. A member runs one attempt per uid at a time.
     pub uid: Uid,
     /// The attempt's epoch.
     pub epoch: Epoch,
@@ -157,4 +157,11 @@ pub struct DesiredAttempt {
     pub active_deadline_left: Option<DurationMs>,
     /// Datasets that the pods read. No pod starts until full copies are present.
     pub data: Vec<DataUse>,
+}
+
+impl DesiredAttempt {
+    /// Returns the uid of the job, also for a share.
+    pub fn job_uid(&self) -> Uid {
+        self.spec.rules.share_of.unwrap_or(self.uid)
+    }
 }

@@ -2,7 +2,7 @@
 
 use crate::{
     Backend, CostKind, FailureAction, FaultKind, GpuSource, PartitionPolicy, PriceClass, ProbeKind, RunPhase,
-    SpotUse, Verdict,
+    SpotUse, SpreadOver, Verdict,
 };
 
 /// Implements `ALL`, `word` and `of_word`. A variant without a word does not compile.
@@ -54,5 +54,6 @@ words! {
         Fenced: "Fenced", Lost: "Lost",
     }
     SpotUse { Never: "never", Prefer: "prefer", Require: "require" }
+    SpreadOver { Clusters: "Clusters", Cluster: "Cluster" }
     Verdict { Passed: "Passed", Failed: "Failed", Aborted: "Aborted" }
 }

@@ -4,7 +4,8 @@
 //! next cycle would place on it.
 
 use muster_model::{
-    BurstPoolSpec, Cluster, ClusterStatus, Key, MicroUsd, Nodes, PriceClass, Readiness, TimeMs,
+    BurstPoolSpec, Cluster, ClusterStatus, Job, Key, MicroUsd, Nodes, PriceClass, Readiness, SpreadOver,
+    TimeMs,
 };
 
 use crate::known::member::Member;
@@ -19,6 +20,9 @@ use crate::request::demand::Demand;
 const MAX_CLASSES: usize = 256;
 /// Maximum number of jobs counted; more would add no information.
 const MAX_JOBS: u64 = 1_000;
+
+/// Maximum number of independent pods counted per job.
+const MAX_PODS: u32 = 1_000;
 
 /// The queue's demand for one more member of a pool.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -94,7 +98,12 @@ impl Packing<'_> {
         };
         let homeless = !self.has_home(&demand);
         for position in class.jobs.keys() {
-            match self.put(&demand, &offer) {
+            let spread = self.view.spread_job(&position.job).and_then(|object| object.job());
+            if spread.is_some_and(Job::is_live) && demand.options.spread == Some(SpreadOver::Cluster) {
+                return;
+            }
+            let pods = spread.map_or(1, Job::wanted_shares).min(MAX_PODS);
+            match (0..pods).map_while(|_| self.put(&demand, &offer)).min() {
                 Some(0) if self.demand.jobs < MAX_JOBS => {
                     self.demand.jobs += 1;
                     self.demand.homeless += u64::from(homeless);

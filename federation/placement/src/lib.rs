@@ -42,4 +42,5 @@ pub use price_review::{MovedJob, OverCap, moved_jobs, over_cap, unpriced};
 pub use queue::hold::Hold;
 pub use reason::basis::{Basis, DurationSource};
 pub use reason::rejected::Rejected;
+pub use reason::split::{Limit, Part, Split};
 pub use report::{ClusterReport, PlacementReport, Reserved, Verdict};

@@ -320,6 +320,12 @@ const MAX_NAME_BYTES: usize = 63;
 /// within that child job.
 pub(crate) fn name_in(attempt: &DesiredAttempt, id: PodId, index: Option<u32>) -> String {
     let job = &attempt.job.name;
+    if let Some(number) =
+        attempt.spec.rules.share_of.and_then(|job| attempt.uid.number_in(job)).filter(|_| index.is_none())
+    {
+        // Five letters would collide among thousands of shares, so the share's number follows them.
+        return with_ending(job, &format!("-{}{number:x}", suffix(attempt.uid, id)));
+    }
     let Some((child, set)) = attempt.spec.child_of(index) else {
         return pod_name(job, attempt.uid, id, index);
     };
@@ -330,9 +336,13 @@ pub(crate) fn name_in(attempt: &DesiredAttempt, id: PodId, index: Option<u32>) -
 /// Returns the user-visible name `JOB[-INDEX]-xxxxx`, which is deterministic and unique within an attempt.
 pub fn pod_name(job: &str, uid: Uid, id: PodId, index: Option<u32>) -> String {
     let index = index.map(|index| format!("-{index}")).unwrap_or_default();
-    let room = MAX_NAME_BYTES - 6 - index.len();
+    with_ending(job, &format!("{index}-{}", suffix(uid, id)))
+}
+
+fn with_ending(job: &str, ending: &str) -> String {
+    let room = MAX_NAME_BYTES - ending.len();
     let job = job.get(..room).unwrap_or(job).trim_end_matches(['-', '.']);
-    format!("{job}{index}-{}", suffix(uid, id))
+    format!("{job}{ending}")
 }
 
 /// Maps the serial to a suffix. The factor is coprime to 27^5, so serials do not collide.

@@ -93,6 +93,8 @@ fn level_of_fault(kind: FaultKind) -> u32 {
 
 fn level_of_spec(spec: &Spec) -> u32 {
     match spec {
+        Spec::Job(spec) if spec.inline_placement().is_some_and(|it| it.spread.is_some()) => level::SHARES,
+        Spec::Placement(spec) if spec.spread.is_some() => level::SHARES,
         Spec::Job(spec) if !spec.constraints.is_empty() => level::CONSTRAINTS,
         Spec::Job(spec) if spec.inline_placement().is_some_and(|it| it.partition_policy.is_none()) => {
             level::CONSTRAINTS

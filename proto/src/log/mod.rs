@@ -31,6 +31,7 @@ mod objects;
 mod rules;
 mod sharing;
 mod snapshot;
+mod spread;
 mod transfers;
 mod words;
 

@@ -1,8 +1,9 @@
 //! The price table of `muster plan`: clusters in the hub's order, the chosen one marked, each amount with its basis.
 
 use comfy_table::{Attribute, Cell, CellAlignment, Color, ContentArrangement, Table};
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use super::grid::grid;
 use super::money::dollars;
 use super::screen::{Paint, Tone, harmless};
 
@@ -32,16 +33,41 @@ pub fn render(jobs: &[Value], page: Page) -> String {
 fn one(job: &Value, page: Page) -> String {
     let clusters = job["clusters"].as_array().map(Vec::as_slice).unwrap_or_default();
     let mut out = format!("{}\n", headline(job, clusters, page.paint));
+    out.push_str(&split(&job["split"]).unwrap_or_default());
     if !clusters.is_empty() {
         out.push_str(&table(clusters, job["chosen"].as_str(), page));
     }
     out
 }
 
+/// Shows the division of independent pods, unless all of them fit on one cluster.
+fn split(split: &Value) -> Option<String> {
+    let parts = split["parts"].as_array().filter(|parts| parts.len() > usize::from(split["waiting"] == 0))?;
+    let row = |name: String, part: &Value| {
+        vec![
+            name,
+            part["pods"].to_string(),
+            part["completions"].to_string(),
+            dollars(&text(&part["total"])),
+            text(&part["duration"]),
+        ]
+    };
+    let mut rows: Vec<_> = parts.iter().map(|part| row(text(&part["cluster"]), part)).collect();
+    let sum = |field: &str| parts.iter().filter_map(|part| part[field].as_u64()).sum::<u64>();
+    let all = json!({"pods": sum("pods"), "completions": sum("completions"), "total": split["total"]});
+    rows.push(row("total".to_owned(), &all));
+    let single = &split["singleCluster"];
+    rows.push(row(format!("or only {}", text(&single["cluster"])), single));
+    let table = grid(&["SPLIT", "PODS", "COMPLETIONS", "COST", "TAKES"], &rows);
+    Some(format!("\n{table}\nThe whole job on each cluster:\n"))
+}
+
 fn headline(job: &Value, clusters: &[Value], paint: Paint) -> String {
     let name = paint.tone(Tone::Strong, &text(&job["job"]));
     let verdict = text(&job["verdict"]);
-    if let (Some(chosen), "now") = (job["chosen"].as_str(), verdict.as_str()) {
+    if let (Some(chosen), "now") =
+        (job["chosen"].as_str().filter(|_| job["split"].is_null()), verdict.as_str())
+    {
         let total = clusters
             .iter()
             .find(|cluster| cluster["name"] == chosen)
@@ -148,7 +174,6 @@ fn text(value: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use expect_test::{Expect, expect};
-    use serde_json::json;
 
     use super::*;
 

@@ -4,12 +4,14 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use muster_model::{Event, Key, Kind, Object, Revision};
+use muster_model::{Event, Key, Kind, Object, Revision, kinds};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
 /// Changes kept of each kind. A change holds two objects, most of whose text is shared.
 const RING_MAX: usize = 8_192;
+/// Bytes of job progress kept in a ring. Each version of a large job has its own list of completed indexes.
+const PROGRESS_MAX_BYTES: usize = 4 << 20;
 
 /// One change of one object.
 #[derive(Clone, Debug)]
@@ -29,6 +31,7 @@ pub struct Gone;
 
 struct Ring {
     changes: VecDeque<Arc<Change>>,
+    progress_bytes: usize,
     /// Every change after this revision is in the ring.
     complete_after: Revision,
     /// The latest change's revision. Watches of this kind wait on it, so other kinds do not wake them.
@@ -37,8 +40,20 @@ struct Ring {
 
 impl Ring {
     fn new(complete_after: Revision) -> Ring {
-        Ring { changes: VecDeque::new(), complete_after, moved: watch::channel(complete_after).0 }
+        Ring {
+            changes: VecDeque::new(),
+            progress_bytes: 0,
+            complete_after,
+            moved: watch::channel(complete_after).0,
+        }
     }
+}
+
+fn progress_bytes(change: &Change) -> usize {
+    let Some((job, spread)) = change.new.as_ref().and_then(|new| new.job().zip(new.spread())) else {
+        return 0;
+    };
+    job.completed_indexes.len() + size_of_val(&spread.members[..]) + size_of_val(&spread.retries[..])
 }
 
 /// The rings of all kinds.
@@ -57,12 +72,17 @@ impl WatchCache {
         let mut last: BTreeMap<&Kind, Revision> = BTreeMap::new();
         for event in events {
             let Event::Changed { key, old, new, revision } = event else { continue };
+            if key.is(kinds::SHARE) {
+                continue;
+            }
             let change = Change { key: key.clone(), old: old.clone(), new: new.clone(), revision: *revision };
             let ring = rings.entry(key.kind.clone()).or_insert_with(|| Ring::new(start));
+            ring.progress_bytes += progress_bytes(&change);
             ring.changes.push_back(Arc::new(change));
-            if ring.changes.len() > RING_MAX {
+            while ring.changes.len() > RING_MAX || ring.progress_bytes > PROGRESS_MAX_BYTES {
                 let dropped = ring.changes.pop_front().expect("it is not empty");
                 ring.complete_after = dropped.revision;
+                ring.progress_bytes -= progress_bytes(&dropped);
             }
             last.insert(&key.kind, *revision);
         }

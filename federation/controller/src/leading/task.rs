@@ -230,9 +230,9 @@ impl Task {
             if key.work().is_none() {
                 continue;
             }
-            for member in self.parts.mirrors.forget_job(old.meta.uid) {
+            for (member, uids) in self.parts.mirrors.forget_job(old.meta.uid) {
                 if let Some(outbox) = self.parts.sessions.outbox(&member) {
-                    outbox.try_send(HubMessage::ForgetJobs { uids: vec![old.meta.uid] });
+                    outbox.try_send(HubMessage::ForgetJobs { uids });
                 }
             }
         }

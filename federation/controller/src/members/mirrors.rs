@@ -3,16 +3,19 @@
 //! A mirror's resource version is `term << 40 | sequence`, so all versions change with the leader, and a watch that
 //! resumes from an older term gets 410.
 
+mod job_pods;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use muster_core::State;
 use muster_model::{Event, MemberName, Uid, mutant};
-use muster_proto::federation::{PodMirror, PodPhase, PodUpdates};
+use muster_proto::federation::{PodMirror, PodPhase, PodRef, PodUpdates};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use self::job_pods::JobPods;
 use super::sessions::CONTACT;
 use super::silent_pods;
 use crate::hub::Gone;
@@ -30,6 +33,8 @@ pub struct MirroredPod {
     /// The member that reports the pod.
     pub member: MemberName,
     pub pod: PodMirror,
+    /// The uid under which the member knows the pod's job: the job's own, or that of a share.
+    pub holder: Uid,
     /// The pod's resource version.
     pub version: u64,
 }
@@ -59,7 +64,7 @@ struct Inner {
     state: Arc<State>,
     ring: VecDeque<MirrorChange>,
     /// The members that reported pods of each job.
-    members: BTreeMap<Uid, BTreeSet<MemberName>>,
+    jobs: BTreeMap<Uid, JobPods>,
     /// Pods evicted through this hub, by job. They are hidden once they have ended.
     evicted: BTreeMap<Uid, BTreeSet<String>>,
     complete_after: u64,
@@ -111,28 +116,32 @@ impl Mirrors {
         }
     }
 
-    /// Applies a member's pod updates.
-    pub fn update(&self, member: &MemberName, updates: PodUpdates) {
+    /// Applies a member's pod updates, and returns the old shares that it should forget.
+    pub fn update(&self, member: &MemberName, updates: PodUpdates) -> Vec<Uid> {
         let mut inner = self.inner.write();
         if updates.resync {
             inner.shown.insert(member.clone());
-            let shown: Vec<PodKey> = updates.pods.iter().map(key_of).collect();
+            let shown: BTreeSet<PodKey> = updates.pods.iter().map(key_of).collect();
             let mine = inner.pods.iter().filter(|(_, pod)| pod.member == *member).map(|(key, _)| key.clone());
             let gone: Vec<PodKey> = mine.filter(|key| !shown.contains(key)).collect();
             gone.iter().for_each(|key| inner.remove(key));
         }
         for removed in &updates.removed {
-            let is_it =
-                |pod: &MirroredPod| pod.pod.job_uid == removed.job_uid && pod.pod.name == removed.name;
-            let found = inner.pods.iter().find(|(_, pod)| pod.member == *member && is_it(pod));
-            if let Some(key) = found.map(|(key, _)| key.clone()) {
+            if let Some(key) = inner.find(member, removed) {
                 inner.remove(&key);
             }
         }
+        let touched: BTreeSet<Uid> = updates.pods.iter().map(|pod| inner.job_uid(pod)).collect();
         for pod in updates.pods {
             inner.put(member, pod);
         }
         self.version.send_replace(inner.version());
+        let Inner { jobs, state, .. } = &mut *inner;
+        touched
+            .iter()
+            .filter_map(|job| Some(jobs.get_mut(job)?.take_surplus(member, state)))
+            .flatten()
+            .collect()
     }
 
     /// Takes in a new state of the hub, and corrects the pods of members that fell silent or came back.
@@ -146,16 +155,16 @@ impl Mirrors {
         let pods: Vec<_> = inner.pods.values().filter(|pod| members.contains(&pod.member)).cloned().collect();
         for shown in pods {
             let reported = inner.reported.get(&key_of(&shown.pod)).unwrap_or(&shown.pod).clone();
-            inner.put(&shown.member, reported);
+            inner.put(&shown.member, PodMirror { job_uid: shown.holder, ..reported });
         }
         self.version.send_replace(inner.version());
     }
 
-    /// Forgets a deleted job and returns the members that reported its pods, so that each is notified once.
-    pub fn forget_job(&self, job: Uid) -> BTreeSet<MemberName> {
+    /// Forgets a deleted job, and returns the uids under which each member knows it.
+    pub fn forget_job(&self, job: Uid) -> BTreeMap<MemberName, Vec<Uid>> {
         let mut inner = self.inner.write();
         inner.evicted.remove(&job);
-        inner.members.remove(&job).unwrap_or_default()
+        inner.jobs.remove(&job).map(JobPods::into_uids).unwrap_or_default()
     }
 
     /// Marks a pod as evicted. As on a cluster, it is removed as soon as it has ended.
@@ -211,8 +220,28 @@ impl Inner {
         has_ended && self.evicted.get(&pod.job_uid).is_some_and(|names| names.contains(&pod.name))
     }
 
+    /// Returns the uid of a reported pod's job, even if the member knows only that of a share.
+    fn job_uid(&self, pod: &PodMirror) -> Uid {
+        let stored = self.state.load(&pod.job).map(|job| job.meta.uid);
+        let known = || self.pods.get(&key_of(pod)).map(|old| old.pod.job_uid);
+        stored.or_else(known).filter(|job| pod.job_uid.number_in(*job).is_some()).unwrap_or(pod.job_uid)
+    }
+
+    /// Finds a member's pod without knowing its namespace. O(namespaces x log pods)
+    fn find(&self, member: &MemberName, pod: &PodRef) -> Option<PodKey> {
+        let next = |last: &&PodKey| {
+            self.pods.range((format!("{}\0", last.0).into(), String::new())..).next().map(|(key, _)| key)
+        };
+        let firsts = std::iter::successors(self.pods.keys().next(), next);
+        let mut keys = firsts.map(|(namespace, _)| (Arc::clone(namespace), pod.name.clone()));
+        keys.find(|key| self.pods.get(key).is_some_and(|it| it.member == *member && it.holder == pod.job_uid))
+    }
+
     fn put(&mut self, member: &MemberName, mut pod: PodMirror) {
-        let key = key_of(&pod);
+        let (key, holder) = (key_of(&pod), pod.job_uid);
+        let corrected = silent_pods::corrected(&self.state, member, &pod);
+        let job_uid = self.job_uid(&pod);
+        pod.job_uid = job_uid;
         if self.is_over(&pod) && !mutant!(evicted_pods_stay) {
             return self.remove(&key);
         }
@@ -221,17 +250,20 @@ impl Inner {
             tracing::warn!(%member, limit = PODS_MAX, "too many pods to mirror");
             return;
         }
-        match silent_pods::corrected(&self.state, member, &pod) {
-            Some(shown) => self.reported.insert(key.clone(), std::mem::replace(&mut pod, shown)),
+        match corrected {
+            Some(shown) => {
+                self.reported.insert(key.clone(), std::mem::replace(&mut pod, PodMirror { job_uid, ..shown }))
+            }
             None => self.reported.remove(&key),
         };
         if old.as_ref().is_some_and(|old| old.pod == pod && old.member == *member) {
             return;
         }
-        self.members.entry(pod.job_uid).or_default().insert(member.clone());
+        let job = self.jobs.entry(job_uid).or_insert_with(|| JobPods::new(pod.job.clone(), job_uid));
+        job.count(member, holder, old.is_none(), pod.phase == PodPhase::Failed);
         self.sequence += 1;
         let version = self.version();
-        let new = Arc::new(MirroredPod { member: member.clone(), pod, version });
+        let new = Arc::new(MirroredPod { member: member.clone(), pod, holder, version });
         self.pods.insert(key, Arc::clone(&new));
         self.tell(MirrorChange { old, new: Some(new), version });
     }

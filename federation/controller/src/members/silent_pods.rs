@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use muster_core::State;
-use muster_model::{Attempt, Event, Key, MemberName, Object, RunPhase, Status};
+use muster_model::{Event, Key, MemberName, RunPhase, Status};
 use muster_proto::federation::{PodMirror, PodPhase};
 
 /// The pod as it is shown in place of its last report; `None` if the report holds.
@@ -13,7 +13,10 @@ pub(super) fn corrected(state: &State, member: &MemberName, pod: &PodMirror) -> 
     }
     let silence = state.silence(member)?;
     let mut pod = PodMirror { ready: Some(false), ..pod.clone() };
-    let live = state.get(&pod.job).and_then(|job| attempt(job)).filter(|attempt| attempt.epoch == pod.epoch);
+    let live = state
+        .holder(&pod.job, pod.job_uid)
+        .and_then(|job| job.attempt())
+        .filter(|attempt| attempt.epoch == pod.epoch);
     if let Some(attempt) = live {
         pod.containers.iter_mut().for_each(|container| container.ready = Some(false));
         return Some(PodMirror {
@@ -44,12 +47,8 @@ pub(super) fn affected(state: &State, events: &[Event]) -> BTreeSet<MemberName> 
             let has_changed = new.as_ref()?.cluster()?.status.silence() != cluster.status.silence();
             return has_changed.then(|| MemberName::new(&*key.name));
         }
-        let member = &attempt(old)?.assignment.member;
+        let member = &old.attempt()?.assignment.member;
         state.silence(member).map(|_| member.clone())
     };
     events.iter().filter_map(member).collect()
-}
-
-fn attempt(job: &Object) -> Option<&Attempt> {
-    job.job()?.attempt.as_deref()
 }

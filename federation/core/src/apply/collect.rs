@@ -24,6 +24,7 @@ impl Step<'_> {
     fn expire_one(&mut self, key: &Key) {
         let Some(object) = self.state.load(key) else { return };
         match &object.status {
+            Status::Job(job) if !job.is_finished() && job.spread.is_some() => self.wake_spread(key),
             Status::Job(job) if !job.is_finished() => self.release_reservation(&object),
             Status::Job(_) => {
                 self.start_deletion(&object, Propagation::Background, None);

@@ -18,6 +18,7 @@ mod objects;
 mod plan;
 mod restore;
 mod runs;
+mod shares;
 mod silence;
 mod transfers;
 
@@ -54,6 +55,7 @@ impl State {
         }
         step.end_due_faults();
         let answer = step.dispatch(&entry.command).unwrap_or_else(Answer::Rejected);
+        step.follow_shares();
         Applied { answer, events: step.events }
     }
 }

@@ -48,6 +48,9 @@ impl Step<'_> {
         severity: EventSeverity,
         source: &str,
     ) {
+        // Shares are hidden, so their Events go to their job.
+        let job = object.is_share().then(|| self.state.load(&object.job_key())).flatten();
+        let object = job.as_deref().unwrap_or(object);
         let again = self.earlier_event(object, reason, message, source);
         let event = match again.as_ref().map(|object| &object.status) {
             Some(Status::Event(event)) => event.clone(),

@@ -13,6 +13,7 @@ mod policies;
 mod restores;
 mod retention;
 mod rules;
+mod shares;
 mod silence;
 mod transfers;
 mod world;

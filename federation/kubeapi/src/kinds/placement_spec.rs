@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use muster_model::{
     Checkpoint, DurationMs, GpuChoice, GpuChoices, GpuModel, PartitionPolicy, PlacementSpec, SpotUse,
+    SpreadOver,
 };
 use serde_json::Value;
 
@@ -35,6 +36,7 @@ pub(super) fn read(at: &At<'_>, grace: DurationMs) -> Result<PlacementSpec, Vec<
             &mut errors,
         ),
         fence_after: scalar::positive_duration(&at.field("fenceAfter"), &mut errors),
+        spread: variant(&at.field("spread"), &SpreadOver::ALL, SpreadOver::word, &mut errors),
     };
     check_fence(at, &spec, grace, &mut errors);
     if errors.is_empty() { Ok(spec) } else { Err(errors) }

@@ -61,7 +61,7 @@ impl Leader {
                 shape.is_none_or(|shape| !shape.takes_pods())
             };
             self.withdraw_unaccepted(&member, |job| {
-                let attempt = state.get(job).and_then(|object| object.job()?.attempt.as_deref());
+                let attempt = state.get(job).and_then(|object| object.attempt());
                 attempt.is_some_and(|attempt| attempt.assignment.claims.iter().any(takes_nothing))
             });
         }

@@ -3,25 +3,63 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use muster_model::{JobSpec, Key, MemberName, TimeMs};
+use muster_model::{Job, JobSpec, Key, MemberName, TimeMs, Uid};
 
+use super::spread::Spreading;
 use super::{Cycle, Precedence, rank_of, score};
 use crate::known::member::{Member, takes_jobs};
+use crate::known::spread_jobs::queued_spec;
 use crate::known::view::View;
+use crate::offer::cost::Quote;
 use crate::offer::feasible::{Offer, could_ever_fit, offers, resolve, room, usage};
 use crate::offer::score::{Rank, Score};
 use crate::queue::hold::Hold;
 use crate::queue::order::{Bucket, Position};
+use crate::queue::turns::Scope;
 use crate::reason::rejected::Rejected;
 use crate::report::{ClusterReport, PlacementReport, Reserved, Verdict};
 use crate::request::demand::Demand;
 
 /// Says where a job could run, at what price, and why not elsewhere, as if it were next. The job need not be stored.
 pub fn explain(view: &View, job: &Key, spec: &Arc<JobSpec>, now: TimeMs) -> PlacementReport {
-    Cycle::new(view, now).explain(job, spec)
+    let mut cycle = Cycle::new(view, now);
+    if spec.constraints.independent { cycle.explain_spread(job, spec) } else { cycle.explain(job, spec) }
 }
 
 impl Cycle<'_> {
+    /// Explains the next pod of a job with independent pods, and adds the split of all that could start now.
+    fn explain_spread(&mut self, key: &Key, spec: &Arc<JobSpec>) -> PlacementReport {
+        let stored = self.view.spread_job(key).and_then(|object| object.job());
+        let new = Job::new(spec, self.now);
+        let job = stored.filter(|job| Arc::ptr_eq(&job.spec, spec)).unwrap_or(&new);
+        let spec = queued_spec(job, Uid::default());
+        let mut report = self.explain(key, &spec);
+        let may_start = report.hold.is_none() && report.obstacle.is_none();
+        let Some(priced) = self.price(&key.namespace, &spec, Scope::Everywhere).ok().filter(|_| may_start)
+        else {
+            return report;
+        };
+        let position = Position { queued_at: job.queued_at, job: key.clone() };
+        let precedence = Precedence { position: &position, bucket: &Bucket::of(&spec) };
+        let split = Spreading::new(self, &priced, &precedence, job).explain();
+        let order = |name: &MemberName| {
+            split.parts.iter().position(|part| part.member == *name).unwrap_or(usize::MAX)
+        };
+        report.clusters.sort_by_cached_key(|cluster| order(&cluster.name));
+        report.chosen = split.parts.first().map(|part| part.member.clone());
+        if report.chosen.is_none() {
+            report.verdict = report.verdict.max(Verdict::Wait);
+        }
+        PlacementReport { split: Some(split), ..report }
+    }
+
+    /// Prices all completions of a job with independent pods on one member.
+    fn whole_quote(&self, demand: &Demand, member: &Member, offer: &Offer) -> Option<Quote> {
+        let all = demand.spec.completion.completions.filter(|_| demand.spec.constraints.independent)?;
+        let demand = Demand { spec: Arc::new(demand.spec.with_pods(all)), ..demand.clone() };
+        Quote::new(self.view.prices(), &demand, &member.name(), member.cluster(), &offer.gpus).ok()
+    }
+
     fn explain(&self, job: &Key, spec: &Arc<JobSpec>) -> PlacementReport {
         let held_by = self.view.queue().held_by(job);
         let demand = match held_by {
@@ -68,6 +106,7 @@ impl Cycle<'_> {
             hold,
             unfenced,
             reserved,
+            split: None,
             clusters,
         }
     }
@@ -103,10 +142,11 @@ impl Cycle<'_> {
         else {
             return refused(name, Rejected::GpuModel { wanted: demand.models(), has: Vec::new() });
         };
+        let quote = self.whole_quote(demand, member, &offer).unwrap_or(offer.quote);
         let report = ClusterReport {
             name: name.clone(),
             gpu_model: offer.gpus.model,
-            quote: Some(offer.quote),
+            quote: Some(quote),
             policy: Some(offer.policy),
             rejected,
         };

@@ -4,15 +4,17 @@ mod exchange;
 pub mod explain;
 mod relocate;
 mod reserve;
+mod spread;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use muster_model::{
-    Assignment, JobSpec, MemberName, Nodes, Plan, PodClaim, PriceClass, Resources, TimeMs, Uid,
+    Assignment, JobPhase, JobSpec, MemberName, Nodes, Plan, PodClaim, PriceClass, Resources, TimeMs, Uid,
 };
 
 use self::reserve::ActiveReservations;
+use self::spread::Spreading;
 use crate::known::member::{Member, takes_jobs};
 use crate::known::outcome::PlacementPlan;
 use crate::known::view::View;
@@ -132,6 +134,15 @@ impl<'a> Cycle<'a> {
         }
         let uid: Uid = *class.jobs.get(&head.position)?;
         let priced = self.priced(head, Scope::Everywhere)?;
+        if let Some(job) = self.view.spread_job(&head.position.job).and_then(|object| object.job()) {
+            let parts = Spreading::new(self, &priced, &precedence, job).assign();
+            let claims = parts.iter().map(|part| part.claims.len()).reduce(|sum, more| sum + more);
+            self.out
+                .plan
+                .assignments
+                .extend(parts.into_iter().map(|part| (head.position.job.clone(), uid, part)));
+            return claims;
+        }
         let (index, claims) = self.choose(&priced, &precedence)?;
         let count = claims.len();
         let assignment = self.assign(&priced, index, claims);
@@ -181,6 +192,15 @@ impl<'a> Cycle<'a> {
 
     /// Reserves Nodes of the cheapest member that could hold the job and has no reservation. `false` if no member could.
     fn reserve(&mut self, head: &Head) -> bool {
+        // A spread job that runs or backs off is not starving.
+        if self
+            .view
+            .spread_job(&head.position.job)
+            .and_then(|it| it.job())
+            .is_some_and(|job| job.phase == JobPhase::Active)
+        {
+            return false;
+        }
         let Some(priced) = self.priced(head, Scope::Everywhere) else { return false };
         let mut is_behind = false;
         for place in &priced.places {

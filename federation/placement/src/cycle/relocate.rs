@@ -1,10 +1,12 @@
 //! Moves jobs to another member when their current one cannot start them.
 
 use muster_model::{
-    Assignment, Attempt, DurationMs, Eviction, GrantPolicy, Key, MemberName, Object, PartitionPolicy,
+    Assignment, Attempt, DurationMs, Eviction, GrantPolicy, Key, MemberName, MemberShares, Object,
+    PartitionPolicy,
 };
 
 use super::{Cycle, Precedence};
+use crate::known::spread_jobs::queued_spec;
 use crate::queue::order::{Bucket, Position};
 use crate::queue::turns::Scope;
 
@@ -28,6 +30,9 @@ impl Cycle<'_> {
         let job = object.job()?;
         let attempt = job.attempt.as_deref()?;
         let from = &attempt.assignment.member;
+        if object.is_share() {
+            return self.release_share(object, attempt);
+        }
         let mut priced = self.price(&key.namespace, &job.spec, Scope::Everywhere).ok()?;
         let is_new =
             |member: &MemberName| member != from && !view.stuck().failed_recently(key, member, self.now);
@@ -47,6 +52,36 @@ impl Cycle<'_> {
             message: message.into(),
         });
         self.out.plan.assignments.push((key.clone(), object.meta.uid, assignment));
+        Some(from.clone())
+    }
+
+    /// Evicts a share if another member has room for its pod, or runs pods of its job. Apply then pauses its member.
+    fn release_share(&mut self, share: &Object, attempt: &Attempt) -> Option<MemberName> {
+        let (key, from) = (share.job_key(), &attempt.assignment.member);
+        let job = self.view.spread_job(&key)?.job()?;
+        let spread = job.spread.as_deref()?;
+        let mut priced =
+            self.price(&key.namespace, &queued_spec(job, share.job_uid()), Scope::Everywhere).ok()?;
+        let works =
+            |one: &MemberShares| one.paused_until.is_none() && (one.blocked == 0 || one.blocked < one.shares);
+        priced.places.retain(|place| place.member != *from && spread.on(&place.member).is_none_or(works));
+        let runs_elsewhere =
+            priced.places.iter().any(|place| spread.on(&place.member).is_some_and(|one| one.shares > 0));
+        let position = Position { queued_at: job.queued_at, job: key };
+        let precedence = Precedence { position: &position, bucket: &Bucket::of(&job.spec) };
+        if !runs_elsewhere && self.choose(&priced, &precedence).is_none() {
+            self.stay_unfenced(share, attempt);
+            return None;
+        }
+        let message = format!(
+            "{from} cannot start a pod, so other clusters take over: {}",
+            attempt.waiting.as_ref()?.message
+        );
+        self.out.plan.evictions.push(Eviction {
+            job: share.key.clone(),
+            epoch: attempt.epoch,
+            message: message.into(),
+        });
         Some(from.clone())
     }
 

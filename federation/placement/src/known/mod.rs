@@ -7,5 +7,6 @@ pub mod outcome;
 pub mod prices;
 pub mod reservations;
 pub mod running;
+pub mod spread_jobs;
 pub mod stuck;
 pub mod view;

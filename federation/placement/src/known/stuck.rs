@@ -98,7 +98,7 @@ fn is_stuck(job: &Job, attempt: &Attempt) -> bool {
     let lies_there = |reason: &str| Layer::of_wait(reason).is_some_and(Layer::is_of_one_cluster);
     let is_of_no_use = match attempt.state {
         AttemptState::Granted | AttemptState::Accepted => true,
-        AttemptState::Running { .. } => job.spec.rules.gang_restart,
+        AttemptState::Running { .. } => job.spec.rules.gang_restart || job.spec.rules.share_of.is_some(),
         AttemptState::Stopping { .. } => false,
     };
     is_of_no_use && attempt.waiting.as_ref().is_some_and(|waiting| lies_there(&waiting.reason))

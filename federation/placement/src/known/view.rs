@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use muster_model::{
-    Dataset, Event, JobPhase, Key, MemberName, MicroUsd, Object, PartitionPolicy, PlacementChoice,
+    Dataset, Event, Job, JobPhase, Key, MemberName, MicroUsd, Object, PartitionPolicy, PlacementChoice,
     PlacementSpec, Revision, Status, TimeMs, Transfer, kinds,
 };
 
@@ -15,6 +15,7 @@ use super::outcome::PlacementPlan;
 use super::prices::Prices;
 use super::reservations::{MAX_RESERVATIONS, NodeReservation, RESERVE_AFTER, Reservations};
 use super::running::{Running, attempt, touches};
+use super::spread_jobs::{SpreadJobs, queued_spec};
 use super::stuck::Stuck;
 use crate::packing::mix::Mix;
 use crate::queue::order::{Class, ClassId, Position, Queue};
@@ -36,6 +37,7 @@ pub struct View {
     reservations: Reservations,
     closed: ClosedClaims,
     stuck: Stuck,
+    spread: SpreadJobs,
     /// Members that have not reported their attempts since a restore, with the latest creation time of jobs that may
     /// run there.
     awaited: BTreeMap<MemberName, TimeMs>,
@@ -175,6 +177,11 @@ impl View {
         &self.closed
     }
 
+    /// Returns an unfinished job with independent pods.
+    pub(crate) fn spread_job(&self, key: &Key) -> Option<&Arc<Object>> {
+        self.spread.get(key)
+    }
+
     pub(crate) fn stuck(&self) -> &Stuck {
         &self.stuck
     }
@@ -232,7 +239,7 @@ impl View {
     fn set(&mut self, key: &Key, object: Option<&Arc<Object>>) {
         let status = object.map(|object| &object.status);
         match &*key.kind.0 {
-            kind if kinds::is_work(kind) => self.set_job(key, object),
+            kind if kinds::is_work(kind) || kind == kinds::SHARE => self.set_job(key, object),
             kinds::CLUSTER => self.set_member(key, object),
             kinds::PLACEMENT => {
                 let spec =
@@ -286,7 +293,9 @@ impl View {
 
     /// Updates the workload mix. Running and finished jobs count too, since they predict future requests.
     fn count(&mut self, old: Option<&Object>, new: Option<&Object>) {
-        let spec = |object: Option<&Object>| object.and_then(Object::job).map(|job| Arc::clone(&job.spec));
+        let spec = |object: Option<&Object>| {
+            object.filter(|it| !it.is_share()).and_then(Object::job).map(|job| Arc::clone(&job.spec))
+        };
         let (old, new) = (spec(old), spec(new));
         if old == new {
             return;
@@ -308,13 +317,25 @@ impl View {
 
     /// Records a job's change. A job that is being deleted leaves the queue.
     fn set_job(&mut self, key: &Key, object: Option<&Arc<Object>>) {
-        let wanted = object.filter(|object| object.meta.deletion.is_none());
+        let wanted = object.filter(|object| object.meta.deletion.is_none() && !object.is_share());
+        if self.spread.set(key, wanted) {
+            return;
+        }
+        let waits = |job: &Job| {
+            if job.spread.is_some() { job.wanted_shares() > 0 } else { job.phase == JobPhase::Queued }
+        };
         match wanted.and_then(|object| Some((object, object.job()?))) {
-            Some((object, job)) if job.phase == JobPhase::Queued => {
+            Some((object, job)) if waits(job) => {
                 let live = job.attempt.as_ref().filter(|_| !muster_model::mutant!(grant_while_live));
                 let live_at = live.map(|attempt| &attempt.assignment.member);
                 let held_by = live_at.or_else(|| self.awaited_for(object)).cloned();
-                self.queue.insert(key, object.meta.uid, job.queued_at, &job.spec, held_by.as_ref());
+                self.queue.insert(
+                    key,
+                    object.meta.uid,
+                    job.queued_at,
+                    &queued_spec(job, object.meta.uid),
+                    held_by.as_ref(),
+                );
             }
             _ => self.queue.remove(key),
         }

@@ -70,6 +70,15 @@ impl Quote {
             && !muster_model::mutant!(estimate_counts_as_price)
     }
 
+    /// Returns the cost of bringing the data to the member, which a job pays once however many pods run there.
+    pub fn data_cost(&self) -> MicroUsd {
+        let is_data = |line: &&PricedLine| match line.kind {
+            CostKind::Egress | CostKind::TransferWait => true,
+            CostKind::Compute | CostKind::Waste | CostKind::QueueWait => false,
+        };
+        self.lines.iter().filter(is_data).map(|line| line.amount).sum()
+    }
+
     /// Returns the costs booked once when the job starts at this member.
     pub fn one_off(&self) -> Vec<CostLine> {
         let egress =

@@ -61,6 +61,17 @@ pub fn emptied(nodes: &Nodes) -> Nodes {
     Nodes::new(nodes.shapes.clone())
 }
 
+impl<'a> Gang<'a> {
+    /// Returns the requirements of a pod set's pods, and their allowed Nodes.
+    fn of_set(self, set: usize) -> Option<(Ask, Option<&'a BTreeSet<u32>>)> {
+        let request = self.requests.get(set)?;
+        let models = self.model.filter(|_| request.gpu_milli > 0);
+        let ask = Ask { request: *request, models: models.into_iter().cloned().collect() };
+        let only = self.by_set.get(set).map(|nodes| &**nodes).or(self.only);
+        Some((ask, only))
+    }
+}
+
 impl Fit {
     fn of(placed: Vec<(PodClaim, u64)>, left: impl Iterator<Item = Resources>, taken: u32) -> Fit {
         let lost = placed.iter().map(|(_, cost)| Packer::loss(*cost)).sum();
@@ -90,6 +101,16 @@ impl Packer {
         let left: Vec<Resources> = before.keys().filter_map(|node| Some(self.room(*node)?.free())).collect();
         before.into_iter().for_each(|(node, room)| self.restore(node, room));
         placed.map(|placed| Fit::of(placed, left.into_iter(), taken))
+    }
+
+    /// Returns how many pods of the first pod set fit outside `blocked`, up to `limit`.
+    pub fn most_pods(&self, gang: Gang<'_>, blocked: &BTreeSet<u32>, limit: u32) -> u32 {
+        let Some((ask, only)) = gang.of_set(0) else { return 0 };
+        let is_allowed = |node: &u32| only.is_none_or(|only| only.contains(node)) && !blocked.contains(node);
+        let nodes = (0..self.len() as u32).filter(is_allowed).filter(|node| self.suits(*node, &ask));
+        nodes.fold(0, |pods, node| {
+            pods + self.pods_on(node, Share { request: &ask.request, pods: limit - pods })
+        })
     }
 
     /// Claims room for each pod set, ordered by fewest allowed Nodes, then largest request. Saves the rooms to restore
@@ -133,9 +154,7 @@ impl Packer {
     ) -> Option<Vec<(PodClaim, u64)>> {
         let request = gang.requests.get(set)?;
         let count = gang.spec.pod_sets[set].count;
-        let models = gang.model.filter(|_| request.gpu_milli > 0);
-        let ask = Ask { request: *request, models: models.into_iter().cloned().collect() };
-        let only = gang.by_set.get(set).map(|nodes| &**nodes).or(gang.only);
+        let (ask, only) = gang.of_set(set)?;
         let claim = |node, pods| PodClaim { pod_set: set as u16, node, pods };
         if count == 1 {
             let node = self.best_among(&ask, only, blocked)?;

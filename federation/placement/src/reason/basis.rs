@@ -16,6 +16,8 @@ pub enum DurationSource {
     ActiveDeadline,
     /// Neither: one hour.
     Default,
+    /// One pod's part of the job's expected duration.
+    OnePod,
 }
 
 impl fmt::Display for DurationSource {
@@ -24,6 +26,7 @@ impl fmt::Display for DurationSource {
             DurationSource::Placement => "expectedDuration",
             DurationSource::ActiveDeadline => "activeDeadlineSeconds",
             DurationSource::Default => "expected duration by default",
+            DurationSource::OnePod => "one pod's part of the expected duration",
         })
     }
 }

@@ -2,4 +2,5 @@
 
 pub mod basis;
 pub mod rejected;
+pub mod split;
 pub mod text;

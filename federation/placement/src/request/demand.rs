@@ -5,7 +5,7 @@ use std::sync::Arc;
 use muster_model::node_keys::GPU_PRODUCT;
 use muster_model::{
     Backend, Cluster, DurationMs, GpuChoice, GpuChoices, GpuModel, GrantPolicy, JobSpec, MicroUsd,
-    PartitionPolicy, PlacementChoice, PlacementSpec, PriceClass, Requirement, Resources,
+    PartitionPolicy, PlacementChoice, PlacementSpec, PriceClass, Requirement, Resources, TimeMs,
 };
 
 use super::datasets::NeededData;
@@ -50,7 +50,7 @@ impl Demand {
         let datasets = options.datasets.iter().map(dataset).collect::<Result<_, Rejected>>()?;
         let (duration, duration_source) = expected_duration(spec, &options);
         let wait_cost_per_hour = view.wait_cost_per_hour(namespace);
-        Ok(Demand {
+        let demand = Demand {
             namespace: namespace.into(),
             spec: Arc::clone(spec),
             options,
@@ -59,7 +59,25 @@ impl Demand {
             duration_source,
             wait_cost_per_hour,
             unfenced: false,
-        })
+        };
+        Ok(if spec.constraints.independent { demand.of_one_pod() } else { demand })
+    }
+
+    /// Narrows a job with independent pods to one of them. The expected duration is that of the job at full parallelism.
+    fn of_one_pod(mut self) -> Demand {
+        let (at_once, all) = (pods(&self).max(1), self.spec.completion.completions.unwrap_or(1));
+        let whole = self.duration;
+        if at_once < all {
+            self.duration = DurationMs(whole.0.saturating_mul(at_once.into()).div_ceil(all.into()));
+            self.duration_source = DurationSource::OnePod;
+        }
+        if let Some(deadline) = self.options.deadline {
+            // The deadline keeps a job from starting too late, but not from finishing.
+            let first_pod = TimeMs(deadline.0.saturating_sub(whole.0 - self.duration.0));
+            Arc::make_mut(&mut self.options).deadline =
+                self.spec.rules.share_of.is_none().then_some(first_pod);
+        }
+        Demand { spec: Arc::new(self.spec.with_pods(1)), ..self }
     }
 
     /// The policy that its grant on this member is made under. A reclaimed spot machine cannot report the end of its jobs, so

@@ -11,6 +11,7 @@
 //!  placement NAME OPTIONS..
 //!  job NAME PODSxGPUS [PODSxGPUS] [cpu=CORES] [model=M] [node:K=V] [above:K=N] [same:K] [near:K] [tol=KEY] [active=S] [place=NAME] OPTIONS..
 //!           [on=TERM|TERM].. [kubernetes mounts old suspend] [grace=MINUTES]    TERM = K=V,V&K!=V; one `on=` for each pod set
+//!           [of=COMPLETIONS] [spread=Cluster|Clusters]    independent pods
 //!  OPTIONS = spot=U max=USD for=MINUTES deadline=MINUTES ckpt=MINUTES policy=P fence=S data=NAME,.. sel:K=V gpus=any|ordered:M[:N],..
 //! ```
 
@@ -333,6 +334,7 @@ fn constraints(words: &[&str]) -> Constraints {
         needs_kubernetes: words.contains(&"kubernetes").then(|| "volumes[0] is a volume of type nfs".into()),
         needs_mounts: words.contains(&"mounts").then(|| "volumeMounts[0]".into()),
         fenced_on_spot: !words.contains(&"old"),
+        independent: option(words, "of=").is_some(),
     }
 }
 
@@ -346,6 +348,7 @@ fn options(words: &[&str]) -> PlacementSpec {
             Some("require") => SpotUse::Require,
             _ => SpotUse::Prefer,
         },
+        spread: option(words, "spread=").and_then(SpreadOver::of_word),
         max_hourly_cost: option(words, "max=").map(usd),
         expected_duration: option(words, "for=").map(minutes),
         deadline: option(words, "deadline=").map(|text| NOW.plus(minutes(text))),
@@ -389,9 +392,16 @@ fn job(words: &[&str], revision: u64) -> Status {
         None => PlacementChoice::Inline(Arc::new(options(words))),
     };
     let toleration = |key: &str| Toleration { key: Some(key.into()), value: None, effect: None };
+    let pod_sets: Vec<PodSet> = pod_sets.collect();
+    let completion = match option(words, "of=") {
+        Some(all) => {
+            Completion { parallelism: pod_sets[0].count, completions: all.parse().ok(), indexed: true }
+        }
+        None => Completion { parallelism: 1, completions: Some(1), indexed: false },
+    };
     let spec = JobSpec {
-        pod_sets: pod_sets.collect(),
-        completion: Completion { parallelism: 1, completions: Some(1), indexed: false },
+        pod_sets,
+        completion,
         backoff_limit: 6,
         active_deadline: option(words, "active=")
             .map(|text| DurationMs::from_secs(text.parse().expect("seconds"))),

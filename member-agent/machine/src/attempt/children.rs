@@ -70,7 +70,7 @@ impl Attempt {
             FailureAction::Count | FailureAction::FailIndex => {
                 self.indexes.count(child.number, limit);
                 if self.indexes.is_failed(child.number) {
-                    self.fail_child(&child, &backoff_limit());
+                    self.fail_child(&child, &FinishReason::backoff_limit());
                 }
             }
         }
@@ -111,7 +111,7 @@ impl Attempt {
         let restarts =
             pods().filter(|pod| pod.is_live()).map(|pod| pod.restarts).fold(0, u32::saturating_add);
         if restarts > 0 && restarts >= set.backoff_limit {
-            return Some(backoff_limit());
+            return Some(FinishReason::backoff_limit());
         }
         let began = pods().map(|pod| pod.created).min_by_key(|created| created.boot_ms)?;
         let is_late = set.active_deadline.is_some_and(|deadline| now.lasted(began) >= deadline.0);
@@ -231,10 +231,6 @@ impl Attempt {
             active: active.to_string().into(),
         }
     }
-}
-
-fn backoff_limit() -> FinishReason {
-    failed(BACKOFF_LIMIT, "Job has reached the specified backoff limit")
 }
 
 fn failed(reason: &str, message: &str) -> FinishReason {

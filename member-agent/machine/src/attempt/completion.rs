@@ -5,16 +5,14 @@
 
 use std::collections::BTreeSet;
 
-use muster_model::{AttemptOutcome, Completion, FinishReason, Layer, PodFailed, StopReason, mutant};
+use muster_model::{
+    AttemptOutcome, Completion, FinishReason, IndexSet, Layer, PodFailed, StopReason, backoff, mutant,
+};
 
 use super::{Attempt, Ending, Phase};
 use crate::clock::Clock;
 use crate::pod::{EndReason, PodEnd, PodStop};
 
-/// The first delay after a failure.
-const BACKOFF_FIRST_MS: u64 = 10_000;
-/// The longest delay after a failure.
-const BACKOFF_MAX_MS: u64 = 360_000;
 /// Maximum length of the evidence in a failure reason.
 const EVIDENCE_MAX: usize = 400;
 
@@ -57,7 +55,7 @@ impl Attempt {
             return Some(self.ending(AttemptOutcome::Failed(why), self.last_exit_code(), PodStop::Stopped));
         }
         if self.active_deadline_passed(now) {
-            let why = failed("DeadlineExceeded", "Job was active longer than specified deadline");
+            let why = FinishReason::deadline();
             return Some(self.ending(AttemptOutcome::Failed(why), None, PodStop::DeadlineExceeded));
         }
         None
@@ -74,13 +72,7 @@ impl Attempt {
         if self.counts().failed > spec.backoff_limit || (restarts > 0 && restarts >= spec.backoff_limit) {
             return Some(self.over_limit());
         }
-        let (all, failed_indexes) = (spec.completion.completions?, self.failed_indexes());
-        if spec.rules.max_failed_indexes.is_some_and(|limit| failed_indexes > limit) {
-            let message = "Job has exceeded the specified maximal number of failed indexes";
-            return Some(failed("MaxFailedIndexesExceeded", message));
-        }
-        let over = failed_indexes.saturating_add(self.completed_indexes().len());
-        (failed_indexes > 0 && over >= all).then(|| failed("FailedIndexes", "Job has failed indexes"))
+        FinishReason::of_indexes(spec, self.failed_indexes(), self.completed_indexes().len())
     }
 
     /// Returns the Kubernetes job controller's message, followed by the cause of the last pod failure.
@@ -94,8 +86,8 @@ impl Attempt {
             let evidence: String = evidence.chars().take(EVIDENCE_MAX).collect();
             format!("; the last pod failed by {}: {evidence}", layer.word())
         });
-        let message = format!("Job has reached the specified backoff limit{}", told.unwrap_or_default());
-        failed("BackoffLimitExceeded", &message)
+        let why = FinishReason::backoff_limit();
+        FinishReason { message: format!("{}{}", why.message, told.unwrap_or_default()).into(), ..why }
     }
 
     /// Returns the number of permanently failed indexes.
@@ -153,9 +145,8 @@ impl Attempt {
         let needed = completions.filter(|_| indexed)?;
         let worked_on: BTreeSet<u32> = self.live_pods().filter_map(|pod| pod.index).collect();
         let has_limits = self.desired.spec.rules.backoff_limit_per_index.is_some();
-        (0..needed).find(|index| {
-            !self.completed.contains(*index)
-                && !self.indexes.is_failed(*index)
+        IndexSet::all(needed).without(&self.completed).iter().find(|index| {
+            !self.indexes.is_failed(*index)
                 && !worked_on.contains(index)
                 && (!has_limits || self.retry_over(*index, now))
         })
@@ -165,12 +156,12 @@ impl Attempt {
     pub(crate) fn backoff_over(&self, now: Clock) -> bool {
         let job_wide = self.desired.spec.rules.backoff_limit_per_index.is_none();
         let last = self.last_failure.filter(|_| job_wide && self.failures_in_row > 0);
-        last.is_none_or(|last| now.since(last) >= backoff_ms(self.failures_in_row))
+        last.is_none_or(|last| now.since(last) >= backoff(self.failures_in_row).0)
     }
 
     /// Whether the back-off of an index, or of a child job, is over.
     pub(crate) fn retry_over(&self, index: u32, now: Clock) -> bool {
-        self.indexes.retry(index).is_none_or(|retry| now.since(retry.last) >= backoff_ms(retry.failures))
+        self.indexes.retry(index).is_none_or(|retry| now.since(retry.last) >= backoff(retry.failures).0)
     }
 }
 
@@ -181,14 +172,4 @@ pub(crate) fn stop_for(reason: StopReason, is_overdue: bool) -> PodStop {
         StopReason::Evicted if !is_overdue => PodStop::Moved,
         StopReason::Evicted | StopReason::Deleted | StopReason::Suspended => PodStop::Stopped,
     }
-}
-
-/// Returns the delay after `failures` consecutive failures.
-fn backoff_ms(failures: u32) -> u64 {
-    let doublings = failures.saturating_sub(1).min(6);
-    (BACKOFF_FIRST_MS << doublings).min(BACKOFF_MAX_MS)
-}
-
-fn failed(reason: &str, message: &str) -> FinishReason {
-    FinishReason { reason: reason.into(), message: message.into() }
 }

@@ -252,8 +252,12 @@ impl Machine {
             return self.forget(epoch, out);
         }
         if over && self.attempts.len() > MAX_KEPT_ATTEMPTS {
-            let oldest =
-                self.attempts.iter().find(|(_, a)| a.end_taken() && a.confirmation != Confirmation::Wanted);
+            // A job's many shares displace each other before they displace the logs of other jobs.
+            let mut done =
+                self.attempts.iter().filter(|(_, a)| a.end_taken() && a.confirmation != Confirmation::Wanted);
+            let job = attempt.desired.spec.rules.share_of;
+            let mut own = done.clone().filter(|(_, a)| job.is_some() && a.desired.spec.rules.share_of == job);
+            let oldest = own.next().filter(|_| own.count() > MAX_KEPT_ATTEMPTS / 2).or_else(|| done.next());
             if let Some(oldest) = oldest.map(|(epoch, _)| *epoch) {
                 self.forget(oldest, out);
             }
@@ -274,7 +278,9 @@ impl Machine {
 
     /// Forgets jobs that the hub no longer has. Their live pods are stopped first.
     pub(crate) fn forget_jobs(&mut self, uids: &[muster_model::Uid], now: Clock, out: &mut Out) {
-        let of_them = |attempt: &Attempt| uids.contains(&attempt.desired.uid);
+        let of_them = |attempt: &Attempt| {
+            [attempt.desired.uid, attempt.desired.job_uid()].iter().any(|uid| uids.contains(uid))
+        };
         let epochs: Vec<Epoch> =
             self.attempts.iter().filter(|(_, a)| of_them(a)).map(|(epoch, _)| *epoch).collect();
         for epoch in epochs {

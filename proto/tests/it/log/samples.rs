@@ -308,6 +308,7 @@ pub fn job(phase: JobPhase, state: Option<AttemptState>) -> Job {
         attempts: 2,
         queued_at: at(5),
         suspension_changed: None,
+        spread: None,
         index_failures: IndexFailures::default(),
         children: ChildProgress::default(),
     }
@@ -328,6 +329,7 @@ pub fn placement() -> PlacementSpec {
         datasets: vec!["imagenet".into()],
         spot: SpotUse::Require,
         max_hourly_cost: Some(MicroUsd(40_000_000)),
+        spread: None,
         expected_duration: Some(DurationMs::from_secs(5400)),
         deadline: Some(at(86_400)),
         checkpoint: Some(Checkpoint {

@@ -16,7 +16,7 @@ const WARNINGS_MAX: usize = 5;
 
 /// The message about a job whose state is unknown.
 pub fn about_job(state: &State, job: &Object) -> Option<String> {
-    let attempt = job.job()?.attempt.as_deref()?;
+    let attempt = state.main_attempt(job)?;
     Some(state.silence_of(attempt)?.of_job(&job.key, attempt, Some(now())))
 }
 
@@ -34,6 +34,9 @@ pub fn warnings(state: &State, items: &[Item]) -> Vec<String> {
     let mut members = BTreeMap::new();
     for item in items {
         let Item::Stored(_, object, _) = item else { continue };
+        let silent =
+            object.spread().into_iter().flat_map(|spread| &spread.members).filter(|one| one.silent > 0);
+        members.extend(silent.map(|one| (&one.member, one.silence)));
         let Some(attempt) = object.job().and_then(|job| job.attempt.as_deref()) else { continue };
         let member = &attempt.assignment.member;
         let silence = members.entry(member).or_insert_with(|| state.silence(member));
@@ -57,7 +60,11 @@ pub fn bounded(mut all: impl Iterator<Item = String>) -> Vec<String> {
 pub fn check_contact(call: &Call, pod: &MirroredPod) -> Result<(), Status> {
     let state = call.api.hub.stale();
     let Some(silence) = state.silence(&pod.member) else { return Ok(()) };
-    let message = match attempt_of(&state, &pod.pod.job).filter(|attempt| attempt.epoch == pod.pod.epoch) {
+    let message = match state
+        .holder(&pod.pod.job, pod.holder)
+        .and_then(|holder| holder.attempt())
+        .filter(|attempt| attempt.epoch == pod.pod.epoch)
+    {
         Some(attempt) => silence.of_job(&pod.pod.job, attempt, Some(now())),
         None => format!("{}; ask again when it is back", silence.fact(&pod.member, Some(now()))),
     };

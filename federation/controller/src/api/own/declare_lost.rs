@@ -34,7 +34,7 @@ pub async fn declare_member(call: &Call, member: MemberName) -> Answered {
 pub async fn declare_job(call: &Call, namespace: &str, name: &str) -> Answered {
     let state = call.newest().await?;
     let job = plans::named(call, &state, namespace, name);
-    let Some(attempt) = attempt_of(&state, &job) else {
+    let Some(attempt) = state.get(&job).and_then(|job| state.main_attempt(job)) else {
         return Err(match state.load(&job) {
             Some(_) => Status::new(
                 Reason::Conflict,
@@ -44,10 +44,13 @@ pub async fn declare_job(call: &Call, namespace: &str, name: &str) -> Answered {
         });
     };
     let epoch = Query::of(call).number("epoch")?.map_or(attempt.epoch, Epoch);
+    let (all, lost) = state
+        .get(&job)
+        .map_or((0, 0), |job| (state.attempts_of(job).count(), state.lost_with(job, epoch).len()));
     let command = Command::DeclareJobLost(DeclareJobLost { job, epoch, principal: call.user.principal() });
     check_level(level_of(&command), state.feature_level())?;
     commit(call, command).await?;
-    Ok(success(1, 0))
+    Ok(success(lost, all - lost))
 }
 
 async fn commit(call: &Call, command: Command) -> Result<(), Status> {

@@ -1,5 +1,7 @@
 //! Questions to the leader's planner: where would these jobs go (`muster plan`), and why does this one wait (`muster why`).
 
+mod progress;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -11,7 +13,9 @@ use muster_kubeapi::kinds::{StoredKind, downgrade, duration_text};
 use muster_kubeapi::status::Status;
 use muster_kubeapi::validate::{FieldValidation, decode, identity, names};
 use muster_kubeapi::{document, negotiate};
-use muster_model::{AttemptState, Job, JobPhase, JobSpec, Key, Kind, PartitionPolicy, PutMode, Spec, kinds};
+use muster_model::{
+    AttemptState, Job, JobPhase, JobSpec, Key, Kind, Object, PartitionPolicy, PutMode, Spec, kinds,
+};
 use muster_placement::{ClusterReport, Hold, PlacementReport, Verdict};
 use serde_json::{Map, Value, json};
 
@@ -68,22 +72,35 @@ pub async fn why(call: &Call, namespace: &str, name: &str) -> Answered {
     let Some((object, job)) = object.as_deref().and_then(|object| Some((object, object.job()?))) else {
         return Err(refusal::of_apply(&muster_model::Rejection::NotFound(key)));
     };
-    let attempt = job.attempt.as_deref().map(|attempt| {
+    let attempt = state.main_attempt(object).map(|attempt| {
         json!({"cluster": attempt.assignment.member.as_str(), "epoch": attempt.epoch.0.to_string()})
     });
     let mut value = json!({
         "job": format!("{namespace}/{name}"),
         "phase": phase(job),
-        "summary": data_on_its_way(&state, &key, job).unwrap_or_else(|| summary(job)),
+        "summary": data_on_its_way(&state, object).unwrap_or_else(|| summary(job)),
         "attempt": attempt,
         "reasons": [],
         "pods": pods_of(call, &key, job),
         "smallestFix": null,
         "position": null,
+        "cost": progress::cost(&state, object).to_string(),
+        "clusters": progress::clusters(job),
+        "limit": null,
         "warning": crate::pricing::cap_warning(&state, &key),
     });
+    let is_running =
+        job.spread.as_ref().is_some_and(|spread| spread.result.is_none()) && job.phase == JobPhase::Active;
+    if is_running {
+        let split = explained(call, JobQuery::Stored(key.clone())).await?.report.split;
+        value["limit"] = json!(split.and_then(|split| split.limit).map(|limit| limit.to_string()));
+    }
     if let Some(silence) = crate::api::objects::lost::about_job(&state, object) {
-        (value["phase"], value["summary"], value["pods"]) = (json!("Unknown"), json!(silence), json!([]));
+        if state.attempts_of(object).any(|(_, attempt)| state.silence_of(attempt).is_none()) {
+            value["warning"] = json!(silence);
+        } else {
+            (value["phase"], value["summary"], value["pods"]) = (json!("Unknown"), json!(silence), json!([]));
+        }
     } else if job.phase == JobPhase::Queued {
         add_wait(&mut value, &explained(call, JobQuery::Stored(key)).await?);
     }
@@ -188,19 +205,15 @@ fn read(call: &Call, namespace: &str, mut job: Value, index: usize) -> Result<(K
 
 /// One job of `muster plan -o json`.
 fn plan_of(report: &PlacementReport) -> Value {
-    let verdict = match report.verdict {
-        Verdict::Now => "now",
-        Verdict::Wait => "wait",
-        Verdict::Never => "never",
-    };
     let clusters: Vec<Value> = report.clusters.iter().map(cluster).collect();
     json!({
         "job": format!("{}/{}", report.job.namespace, report.job.name),
-        "verdict": verdict,
+        "verdict": report.verdict.as_str(),
         "summary": report.summary(),
         "chosen": report.chosen.as_ref().map(|name| name.as_str()),
         "revision": report.revision.0.to_string(),
         "clusters": clusters,
+        "split": report.split.as_ref().map(progress::split),
     })
 }
 
@@ -230,6 +243,7 @@ fn cluster(report: &ClusterReport) -> Value {
 
 fn phase(job: &Job) -> &'static str {
     match (&job.phase, job.attempt.as_ref().map(|attempt| attempt.state)) {
+        (JobPhase::Suspended, None) if job.is_live() => "Stopping",
         (JobPhase::Suspended, None) if job.spec.rules.managed_by.is_some() => "External",
         (JobPhase::Suspended, None) => "Suspended",
         (JobPhase::Queued, None) => "Queued",
@@ -239,16 +253,16 @@ fn phase(job: &Job) -> &'static str {
         (_, Some(AttemptState::Granted | AttemptState::Accepted)) => "Granted",
         (_, Some(AttemptState::Running { .. })) => "Running",
         (_, Some(AttemptState::Stopping { .. })) => "Stopping",
-        (JobPhase::Active, None) => "Active",
+        (JobPhase::Active, None) => "Running",
     }
 }
 
 /// Describes the first dataset transfer that a placed job is waiting for.
-fn data_on_its_way(state: &State, job: &Key, it: &Job) -> Option<String> {
-    let attempt = it.attempt.as_deref().filter(|attempt| attempt.state.is_to_begin())?;
+fn data_on_its_way(state: &State, job: &Object) -> Option<String> {
+    let attempt = state.main_attempt(job).filter(|attempt| attempt.state.is_to_begin())?;
     let member = &attempt.assignment.member;
     attempt.assignment.data.iter().find_map(|need| {
-        let key = Key::transfer(&job.namespace, &need.data.dataset, member.as_str());
+        let key = Key::transfer(&job.key.namespace, &need.data.dataset, member.as_str());
         let transfer = state.get(&key)?.transfer().filter(|one| one.is_open() && one.data == need.data)?;
         Some(format!(
             "starts on {member} when dataset {} {} is there: {} of {} still to come from {}",
@@ -291,6 +305,7 @@ fn summary(job: &Job) -> String {
             )
         }
         (JobPhase::Suspended, None) => Hold::of(&job.spec).map(|hold| hold.to_string()).unwrap_or_default(),
-        (JobPhase::Queued | JobPhase::Active, None) => "is about to be placed".to_owned(),
+        (JobPhase::Active, None) => progress::summary(job),
+        (JobPhase::Queued, None) => "is about to be placed".to_owned(),
     }
 }

@@ -70,7 +70,8 @@ fn effects(state: &State, book: Option<Arc<Object>>) -> Value {
     let moved = moved_jobs(&before, &after, JOBS_MAX, now()).into_iter();
     let moved = moved.map(|it| json!({"job": name(&it.job), "from": member(it.from), "to": member(it.to)}));
     let over = state.live_jobs().filter_map(|job| {
-        let over = over_cap(&after, state.get(job)?)?;
+        let object = state.get(job)?;
+let over = over_cap(&after, object, state.attempts_of(object))?;
         let (hourly, cap) = (over.hourly.to_string(), over.cap.to_string());
         Some(json!({"job": name(job), "cluster": over.member.as_str(), "hourly": hourly, "maxHourlyCost": cap}))
     });

@@ -341,3 +341,20 @@ fn a_policy_that_was_met_is_the_reason_of_the_end() {
         "type": "Complete""#]]
     .assert_eq(&end("completions: 0, ", None, ""));
 }
+
+#[test]
+fn pods_are_independent_unless_they_form_a_gang() {
+    for (spec, annotations, want) in [
+        ("completions: 5, parallelism: 5, ", "", "independent: true"),
+        ("completionMode: Indexed, completions: 5, parallelism: 2, ", "", "independent: true"),
+        (INDEXED, "", "independent: false"),
+        (INDEXED, "muster.sh/gang: 'false'", "independent: true"),
+        ("completions: 5, ", "muster.sh/gang: 'true'", "independent: false"),
+        ("parallelism: 5, ", "muster.sh/gang: 'false'", "independent: false"),
+        (INDEXED, "muster.sh/gang: maybe", r#"supported values: "false", "true""#),
+        (INDEXED, "muster.sh/gang: 'false', muster.sh/gang-restart: 'true'", "remove one of the two"),
+    ] {
+        let shown = reading(&KIND, &with(spec, annotations));
+        assert!(shown.contains(want), "{spec} {annotations}: {shown}");
+    }
+}
