@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::decision::Decision;
 use crate::{
     AbortFaults, ApproveGameDay, Assignment, AttemptReport, BurstCommand, Document, DocumentHash, Drain,
     DurationMs, Epoch, EventSeverity, GpuSource, HeldAttempt, Incarnation, Key, MemberName, NodeLabels,
@@ -139,11 +140,25 @@ pub enum Command {
     },
     /// Adopt a member's capacity and attempts after a restore from a backup.
     Adopt(Box<Adopt>),
+    /// Apply a user's command, unless its authorization is out of date.
+    Authorized {
+        /// The basis of the permission.
+        decision: Box<Decision>,
+        /// The permitted command, which is never `Authorized` itself.
+        command: Box<Command>,
+    },
     /// Enable the features of a level that all voting replicas support.
     RaiseFeatureLevel {
         /// The level; one that is not higher changes nothing.
         level: u32,
     },
+}
+
+impl Command {
+    /// Returns the command without its authorization.
+    pub fn bare(&self) -> &Command {
+        if let Command::Authorized { command, .. } = self { command } else { self }
+    }
 }
 
 /// An operation on a member's pod or Node through the hub, audited before it starts.

@@ -20,6 +20,7 @@ mod command;
 mod constraints;
 mod content_digest;
 mod data;
+mod decision;
 mod device;
 mod document;
 mod event;
@@ -80,6 +81,7 @@ pub use data::{
     DatasetSpec, EgressPrice, FeedResult, GpuPrice, HeldPrice, PartialReplica, PriceBookSpec, PriceDetails,
     PriceFeed, ZoneId,
 };
+pub use decision::Decision;
 pub use device::{DEVICE_CLASS, GPU_RESOURCES, is_device, is_extended, is_other_device};
 pub use document::{Document, NAME_MARK, UID_MARK};
 pub use event::{Answer, AuditRecord, AuditVerb, Booking, Denial, Event, PlanAnswer};

@@ -4,7 +4,7 @@ use muster_model::{Command, Entry, TimeMs};
 use prost::Message;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
 
-use super::durable::Durable;
+use super::durable::{Durable, value};
 use super::error::check_known;
 use super::levels::{FEATURE_LEVEL, FORMAT_VERSION, level_of};
 use super::{DecodeError, FieldError, pb};
@@ -19,6 +19,11 @@ pub fn encode_entry(entry: &Entry) -> Vec<u8> {
         time_ms: entry.time.form(),
         ignorable: false,
         feature_level: level_of(&entry.command),
+        decision: if let Command::Authorized { decision, .. } = &entry.command {
+            Some(decision.form())
+        } else {
+            None
+        },
         command: Some(entry.command.form()),
     };
     form.encode_to_vec()
@@ -51,7 +56,10 @@ fn command(form: pb::Entry, bytes: &[u8]) -> Result<Command, DecodeError> {
     }
     check_known(&form, bytes)?;
     let command = form.command.ok_or_else(|| FieldError::missing("command"))?;
-    let command = Command::read(command)?;
+    let mut command = Command::read(command)?;
+    if let Some(decision) = value("decision", form.decision)? {
+        command = Command::Authorized { decision, command: Box::new(command) };
+    }
     check_level(level_of(&command))?;
     Ok(command)
 }

@@ -12,6 +12,12 @@ pub const FEATURE_LEVEL: u32 = 12;
 pub fn level_of(command: &Command) -> u32 {
     match command {
         Command::RaiseFeatureLevel { level } => *level,
+        Command::Authorized { command, .. } => level_of(command).max(level::ACCESS),
+        Command::Deny { denials }
+            if denials.iter().any(|one| !one.namespace.is_empty() || !one.name.is_empty()) =>
+        {
+            level::ACCESS
+        }
         Command::Put(put) => level_of_spec(&put.spec),
         Command::ReportAttempts { reports, .. } => {
             let level = |report: &AttemptReport| match (&report.waiting, &report.state) {

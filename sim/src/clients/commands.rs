@@ -89,6 +89,9 @@ impl std::fmt::Display for CommandText<'_> {
                 write!(f, "adopt from {}", adopt.capacity.member)?;
                 adopt.held.iter().try_for_each(|held| write!(f, " {}@{:x}", held.job.name, held.epoch.0))
             }
+            Command::Authorized { decision, .. } => {
+                write!(f, "authorized at revision {}", decision.revision.0)
+            }
             Command::RaiseFeatureLevel { level } => write!(f, "feature level {level}"),
             Command::ReportFault(report) => write!(f, "report of fault {}", report.id),
             Command::AbortFaults(abort) => write!(f, "abort faults {:?}", abort.id),

@@ -117,7 +117,7 @@ names! {
     /// A command's name.
     command_name, COMMANDS, Command {
         Command::Tick => "tick",
-        Command::Put(_) => "put",
+        Command::Put(_) | Command::Authorized { .. } => "put",
         Command::Delete(_) => "delete",
         Command::CommitPlan(_) => "commit-plan",
         Command::ReportAttempts { .. } => "report-attempts",
@@ -163,7 +163,7 @@ names! {
         Answer::Planned(_) => "planned in part",
         Answer::Rejected(Rejection::NotFound(_)) => "not found",
         Answer::Rejected(Rejection::AlreadyExists(_)) => "already exists",
-        Answer::Rejected(Rejection::Conflict { .. }) => "conflict",
+        Answer::Rejected(Rejection::Conflict { .. } | Rejection::DecisionOutdated) => "conflict",
         Answer::Rejected(Rejection::UidChanged { .. }) => "uid changed",
         Answer::Rejected(Rejection::NamespaceMissing(_)) => "namespace missing",
         Answer::Rejected(Rejection::NamespaceTerminating(_)) => "namespace terminating",

@@ -175,6 +175,7 @@ async fn ask(hub: &Hub, peer: ReplicaId, uri: String, max_bytes: usize) -> Resul
         body: Vec::new(),
         user: "system:hub".to_owned(),
         groups: vec!["system:masters".to_owned()],
+        ..HttpRequest::default()
     };
     let answer = async {
         let mut chunks = hub.peers().http(peer, request).await.map_err(|status| status.to_string())?;

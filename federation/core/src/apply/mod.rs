@@ -2,6 +2,7 @@
 //! the event.
 
 mod attempts;
+mod authorized;
 mod burst;
 mod clock_drift;
 mod collect;
@@ -105,6 +106,7 @@ impl Step<'_> {
             Command::SkipGameDay(skip) => Ok(self.skip_game_day(skip)),
             Command::ReportData(report) => Ok(self.report_data(report)),
             Command::SetClockDrift { member, ppm } => self.set_clock_drift(member, *ppm),
+            Command::Authorized { decision, command } => self.authorized(decision, command),
             Command::Adopt(adopt) => self.adopt(adopt),
             Command::RaiseFeatureLevel { level } => {
                 self.state.feature_level = self.state.feature_level.max(*level);

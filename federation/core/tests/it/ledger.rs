@@ -161,6 +161,8 @@ fn denied_requests_are_linked_and_change_nothing_else() {
         principal: Principal::new("eve"),
         verb: AuditVerb::List,
         resource: Kind::new(resource),
+        namespace: "".into(),
+        name: "".into(),
         count,
     };
     let denials = vec![denial("jobs.batch", 3), denial("secrets", 1)];

@@ -3,6 +3,7 @@
 
 mod archive;
 mod burst;
+mod decisions;
 mod exchanges;
 mod faults;
 mod gangs;

@@ -88,6 +88,7 @@ pub fn entries() -> Vec<(String, Entry)> {
     all.push(("carried-report-waiting".to_owned(), waits()));
     all.extend(closed().map(|(name, command)| (name.to_owned(), command)));
     all.push(("report-data".to_owned(), Command::ReportData(Box::new(transfer_samples::report()))));
+    all.push(("authorized".to_owned(), super::samples_books::authorized()));
     all.push(("adopt".to_owned(), Command::Adopt(Box::new(adopt()))));
     all.push(("raise-feature-level".to_owned(), Command::RaiseFeatureLevel { level: 1 }));
     all.extend(drift_commands().map(|(name, command)| (name.to_owned(), command)));

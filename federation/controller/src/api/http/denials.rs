@@ -86,6 +86,8 @@ impl Denials {
                     principal: principal.clone(),
                     verb: *verb,
                     resource: resource.clone(),
+                    namespace: "".into(),
+                    name: "".into(),
                     count: *count,
                 };
                 let denials = part.iter().map(denial).collect();

@@ -101,6 +101,7 @@ pub fn as_passed_on(call: &Call, uri: String, body: &Bytes) -> HttpRequest {
         body: body.to_vec(),
         user: call.user.name.clone(),
         groups: call.user.groups.clone(),
+        impersonator: String::new(),
     }
 }
 

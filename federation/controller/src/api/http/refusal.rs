@@ -65,6 +65,7 @@ pub fn of_apply(rejection: &Rejection) -> Status {
             uid_changed(key, &expected.to_string(), &found.to_string())
         }
         Rejection::NamespaceMissing(name) => with_resource(&Key::namespace(name), Status::not_found),
+        Rejection::DecisionOutdated => unavailable(&format!("{rejection}; try again")),
         Rejection::NamespaceTerminating(name) => terminating(name),
         Rejection::Forbidden(key, why) => with_resource(key, |resource, name| forbidden(resource, name, why)),
         Rejection::Invalid { field, reason } => {
