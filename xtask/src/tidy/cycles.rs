@@ -92,7 +92,7 @@ mod tests {
         let pairs = names.iter().zip(names.iter().cycle().skip(1));
         pairs
             .map(|(name, next)| {
-                (format!("p/src/{name}.rs"), format!("use crate::{}::X;", next.replace('/', "::")))
+                (format!("p/src/{name}.rs"), format!("pub struct X(crate::{}::X);", next.replace('/', "::")))
             })
             .collect()
     }

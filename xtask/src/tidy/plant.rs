@@ -85,7 +85,7 @@ fn import_cycles(tree: &Tree) -> Vec<String> {
         for (name, next) in ring.iter().zip(ring.iter().cycle().skip(1)) {
             code.insert(
                 format!("xtask/src/{name}.rs"),
-                format!("use crate::{}::X;", next.replace('/', "::")),
+                format!("pub struct X(crate::{}::X);", next.replace('/', "::")),
             );
         }
         !cycles::problems(&code, cycles::MAX_FILES)
