@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use muster_member_machine::{Absent, Action, Clock, Input, Machine, Observation, Phase, PodId};
-use muster_model::{DataReport, HeldCopy, MemberName, ToHub};
+use muster_model::{DataReport, HeldCopy, MemberName, ToHub, Uid};
 use muster_proto::federation::{MemberMessage, PodRef, PodUpdates};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
@@ -173,6 +173,8 @@ struct Agent {
     data: DataReport,
     /// Why GPUs of this machine are not offered.
     gpu_faults: Vec<String>,
+    /// The spread job whose start warnings were sent last.
+    warned_job: Option<Uid>,
 }
 
 fn now() -> Clock {
@@ -206,6 +208,7 @@ impl Agent {
             changed: PodUpdates::default(),
             data: DataReport::default(),
             gpu_faults: Vec::new(),
+            warned_job: None,
         }
     }
 

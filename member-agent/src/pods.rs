@@ -336,7 +336,7 @@ fn spec(
         name: start.name.clone(),
         namespace: start.attempt.job.namespace.to_string(),
         job: start.attempt.job.name.to_string(),
-        job_uid: start.attempt.uid.to_string(),
+        job_uid: start.attempt.job_uid().to_string(),
         epoch: start.id.epoch.0.to_string(),
         index: child.as_ref().map_or(start.index, ChildPod::index),
         gpus: start.gpus.iter().map(|gpu| gpus.of(*gpu)).collect(),
