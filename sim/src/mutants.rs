@@ -3,7 +3,7 @@
 //! A bug that is not caught, or is caught by another check than the one that names it, fails `cargo xtask sim --mutants`: then
 //! either the check or the scenario is too weak.
 
-use Scenario::{BufferedStart, BurstPools, LeaderChurn, Mixed, ThawedAgent};
+use Scenario::{BufferedStart, BurstPools, LeaderChurn, Mixed, SpreadJobs, ThawedAgent};
 
 use crate::invariants::PROMISES;
 use crate::plan::{Scenario, Story};
@@ -48,6 +48,11 @@ pub const MUTANTS: &[Mutant] = &[
     mutant("gpu_counted_twice", Mixed, "S7"),
     mutant("partial_gang_kept", Mixed, "S8"),
     mutant("place_ignores_selector", Mixed, "S21"),
+    // Shares.
+    story("index_assigned_twice", Story::LeaderDiesAssigning, "S25"),
+    story("unfinished_indexes_dropped", Story::LostIndexes, "S25"),
+    story("completed_indexes_return", Story::RestoredShares, "S25"),
+    mutant("failures_counted_per_share", SpreadJobs, "S12"),
     // Prices.
     mutant("stale_price_taken", Mixed, "S22"),
     mutant("price_jump_taken", Mixed, "S22"),

@@ -14,6 +14,8 @@ pub enum Ask {
     Create { key: Key, submit: DocumentHash, spec: Arc<JobSpec> },
     /// Suspend or resume a job.
     Suspend { key: Key, suspend: bool },
+    /// Change the parallelism of a job with independent pods.
+    Resize { key: Key, parallelism: u32 },
     /// Delete a job.
     Delete { key: Key, uid: Uid },
     /// Read a job.
@@ -31,7 +33,7 @@ impl Ask {
     pub(crate) fn key(&self) -> Option<&Key> {
         match self {
             Ask::Create { key, .. } | Ask::Suspend { key, .. } | Ask::Delete { key, .. } => Some(key),
-            Ask::Read { key, .. } => Some(key),
+            Ask::Read { key, .. } | Ask::Resize { key, .. } => Some(key),
             Ask::Prices(_) | Ask::RunDay { .. } | Ask::Admin { .. } => None,
         }
     }
@@ -43,6 +45,7 @@ impl std::fmt::Display for Ask {
         match self {
             Ask::Create { .. } => write!(f, "create {name}"),
             Ask::Suspend { suspend, .. } => write!(f, "suspend {name} {suspend}"),
+            Ask::Resize { parallelism, .. } => write!(f, "resize {name} {parallelism}"),
             Ask::Delete { .. } => write!(f, "delete {name}"),
             Ask::Read { .. } => write!(f, "read {name}"),
             Ask::Prices(prices) => write!(f, "import {prices}"),

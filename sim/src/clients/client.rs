@@ -99,6 +99,7 @@ pub(crate) struct Op {
 pub(crate) struct OwnJob {
     pub(crate) uid: Option<Uid>,
     pub(crate) suspended: bool,
+    pub(crate) is_spread: bool,
     /// An unanswered try may still change the job.
     pub(crate) uncertain: bool,
 }

@@ -33,13 +33,13 @@ pub(crate) fn delete(key: &Key, uid: Uid) -> Command {
     })
 }
 
-/// A command that suspends or resumes a job, unless it is finished or being deleted.
-pub(crate) fn suspension(object: &Object, suspend: bool) -> Option<Command> {
+/// A command that changes a job's spec, unless it is finished or being deleted.
+pub(crate) fn edit_job(object: &Object, edit: impl FnOnce(JobSpec) -> JobSpec) -> Option<Command> {
     let job = object.job()?;
     if object.meta.deletion.is_some() || job.is_finished() {
         return None;
     }
-    let spec = JobSpec { suspend, ..JobSpec::clone(&job.spec) };
+    let spec = edit(JobSpec::clone(&job.spec));
     let precondition = Precondition { revision: Some(object.meta.revision), uid: Some(object.meta.uid) };
     Some(put(&object.key, PutMode::Replace(precondition), Spec::Job(Arc::new(spec)), object.meta.idempotency))
 }

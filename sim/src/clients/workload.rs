@@ -5,8 +5,8 @@ use std::sync::Arc;
 use muster_model::{
     Backend, ClusterSpec, Command, Completion, Constraints, Document, DocumentHash, DurationMs, JobSpec,
     Join, JoinTokenSpec, Key, Location, MemberName, NamespaceSpec, PartitionPolicy, PlacementChoice,
-    PlacementSpec, PodSet, PriceClass, Principal, PutMode, Requirement, Resources, Selector, Spec, TimeMs,
-    Uid, kinds,
+    PlacementSpec, PodSet, PriceClass, Principal, PutMode, Requirement, Resources, Selector, Spec,
+    SuccessRule, TimeMs, Uid, kinds,
 };
 use muster_proto::log::FEATURE_LEVEL;
 
@@ -56,6 +56,31 @@ pub fn job_spec(random: &mut Random, scenario: Scenario) -> JobSpec {
         gpu_model: None,
         rules: muster_model::JobRules::default(),
     }
+}
+
+/// Turns a job into one with independent pods, of a random size and with random limits and policies.
+pub fn random_spread(random: &mut Random, spec: JobSpec) -> JobSpec {
+    let (completions, indexed) = (random.between(2, 30) as u32, random.chance(600));
+    let parallelism = random.between(2, 8) as u32;
+    let mut spec = spread(spec, Completion { parallelism, completions: Some(completions), indexed });
+    spec.backoff_limit = *random.pick(&[1, 6, 6]);
+    spec.active_deadline = random.chance(100).then(|| DurationMs(random.between(5_000, 60_000)));
+    if indexed && random.chance(300) {
+        spec.backoff_limit = i32::MAX.unsigned_abs();
+        spec.rules.backoff_limit_per_index = Some(random.below(3) as u32);
+        spec.rules.max_failed_indexes = random.chance(500).then_some(1);
+    }
+    if indexed && random.chance(150) {
+        spec.rules.on_success = vec![SuccessRule { indexes: None, count: Some(completions / 2) }];
+    }
+    spec
+}
+
+/// Gives a job independent pods.
+pub fn spread(mut spec: JobSpec, completion: Completion) -> JobSpec {
+    spec.pod_sets[0].count = completion.parallelism.min(completion.completions.unwrap_or(u32::MAX));
+    spec.constraints.independent = true;
+    JobSpec { completion, ..spec }
 }
 
 /// A namespace and two members that have joined.

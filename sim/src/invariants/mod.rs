@@ -36,6 +36,7 @@ mod s21_allowed_places;
 mod s22_sound_prices;
 mod s23_faults_end;
 mod s24_chaos_limits;
+mod s25_indexes_complete_once;
 
 #[cfg(test)]
 mod registry_tests;
@@ -73,11 +74,13 @@ pub use s20_revoked_identities::{RevokedIdentities, Speaker};
 pub use s22_sound_prices::{OfferedPrice, OfferedPrices, SoundPrices, check_said};
 pub use s23_faults_end::{FaultsEnd, Overdue};
 pub use s24_chaos_limits::ChaosLimits;
+pub use s25_indexes_complete_once::IndexesCompleteOnce;
 
 use muster_core::State;
 use muster_member_machine::PodId;
 use muster_model::{Command, Event, Job, Key, Object, PartitionPolicy, Uid};
 
+use s08_whole_gangs::check_share;
 use s12_legal_transitions::check_transition;
 use s21_allowed_places::check_place;
 
@@ -95,8 +98,10 @@ pub struct Violation {
 pub struct LivePod {
     pub member: usize,
     pub id: PodId,
-    /// The uid of the pod's job.
+    /// The uid of the pod's job, or of its share.
     pub uid: Uid,
+    /// The job and the index, if the pod belongs to a share of an Indexed job.
+    pub work: Option<(Uid, u32)>,
     /// The policy under which the attempt was granted.
     pub policy: PartitionPolicy,
     /// Position of the pod's Node.
@@ -142,6 +147,8 @@ pub struct Checks {
     pub faults_end: FaultsEnd,
     /// S24: chaos stays within its limits.
     pub chaos_limits: ChaosLimits,
+    /// S25: each index completes once.
+    pub indexes: IndexesCompleteOnce,
     /// Every ended attempt is booked once.
     pub ledger: Ledger,
     /// Invariants of a single state.
@@ -170,14 +177,19 @@ impl Checks {
         // Check real effects before bookkeeping, because only the first violation is reported.
         for change in events.iter().filter_map(job_change) {
             self.fences.changed(change, live, found);
-            self.submits.changed(change, found);
-            self.acknowledged.changed(change, after.time(), found);
+            if change.is_share() {
+                check_share(change, after, found);
+            } else {
+                self.submits.changed(change, found);
+                self.acknowledged.changed(change, after.time(), found);
+            }
             self.epochs.changed(change, after, found);
             self.gangs.changed(change, found);
             self.own_word.changed(command, change, found);
             check_place(change, after, found);
             check_transition(change, found);
         }
+        self.indexes.after(command, events, after, found);
         self.gangs.after(command, after, found);
         self.histories.after(events, found);
         self.gpus.after(events, after, found);
@@ -195,6 +207,7 @@ impl Checks {
             check_own_gpus(pod, live, &mut self.found);
             self.fences.started(pod, &mut self.found);
             self.epochs.started(pod, &mut self.found);
+            self.indexes.started(pod, &mut self.found);
         }
     }
 
@@ -237,6 +250,10 @@ impl JobChange<'_> {
 
     pub(crate) fn new_job(&self) -> Option<&Job> {
         self.new.and_then(Object::job)
+    }
+
+    pub(crate) fn is_share(&self) -> bool {
+        self.new.or(self.old).is_some_and(Object::is_share)
     }
 
     /// Whether the job has a live attempt after the change.

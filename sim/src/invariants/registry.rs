@@ -6,7 +6,7 @@
 /// A promise and its checks.
 #[derive(Clone, Copy, Debug)]
 pub struct Promise {
-    /// `S1` to `S24`, `L1` to `L9`.
+    /// `S1` to `S25`, `L1` to `L9`.
     pub number: &'static str,
     /// The promise in words.
     pub title: &'static str,
@@ -63,7 +63,7 @@ pub const PROMISES: &[Promise] = &[
     },
     Promise {
         number: "S4",
-        title: "At most one live attempt of a job anywhere",
+        title: "At most one live attempt of a job or share anywhere",
         checks: &[
             Simulator("s04_one_live_attempt"),
             Test(FENCING, "a_silent_member_ends_its_fenced_attempts_before_the_hub_starts_the_next"),
@@ -97,7 +97,7 @@ pub const PROMISES: &[Promise] = &[
     },
     Promise {
         number: "S8",
-        title: "A gang is placed whole or not at all; reservations end in time",
+        title: "A gang is placed whole or not at all; shares stay within `parallelism`; reservations end in time",
         checks: &[Simulator("s08_whole_gangs"), State],
         missing: None,
     },
@@ -223,6 +223,12 @@ pub const PROMISES: &[Promise] = &[
             State,
         ],
         missing: None,
+    },
+    Promise {
+        number: "S25",
+        title: "Each index of a spread Job completes exactly once",
+        checks: &[Simulator("s25_indexes_complete_once")],
+        missing: Some("a pod runs again if its member is lost before it reports the success"),
     },
     Promise {
         number: "L1",

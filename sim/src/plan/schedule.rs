@@ -59,6 +59,8 @@ pub enum Scenario {
     LeaderChurn,
     /// Burst pool members are created and removed while all related parts fail.
     BurstPools,
+    /// The faults of `Mixed`, while many jobs have independent pods and run as shares.
+    SpreadJobs,
     /// A named history, without random faults.
     Story(Story),
 }
@@ -77,13 +79,14 @@ pub struct Fault {
 
 impl Scenario {
     /// The scenarios with random faults.
-    pub const ALL: [Scenario; 6] = [
+    pub const ALL: [Scenario; 7] = [
         Scenario::Mixed,
         Scenario::ThawedAgent,
         Scenario::DeposedLeader,
         Scenario::BufferedStart,
         Scenario::LeaderChurn,
         Scenario::BurstPools,
+        Scenario::SpreadJobs,
     ];
 
     /// Returns the name used on the command line.
@@ -95,6 +98,7 @@ impl Scenario {
             Scenario::BufferedStart => "buffered-start",
             Scenario::LeaderChurn => "leader-churn",
             Scenario::BurstPools => "burst-pools",
+            Scenario::SpreadJobs => "spread-jobs",
             Scenario::Story(story) => story.name(),
         }
     }
@@ -136,7 +140,9 @@ impl Scenario {
         use FaultKind::*;
         match self {
             Scenario::Mixed if self.has_pools(seed) => (FaultKind::ALL, 5_100),
-            Scenario::Mixed | Scenario::Story(_) => (FaultKind::without_pools(), 5_100),
+            Scenario::Mixed | Scenario::SpreadJobs | Scenario::Story(_) => {
+                (FaultKind::without_pools(), 5_100)
+            }
             Scenario::ThawedAgent => (
                 &[
                     AgentPaused,

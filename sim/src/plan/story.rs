@@ -57,4 +57,10 @@ stories! {
     LeaderDiesMidApply = "leader-dies-mid-apply",
     /// The hub is restored from a backup that is older than an attempt that runs.
     OlderBackup = "older-backup",
+    /// A member is lost with a tenth of a spread job's indexes, and the other member completes them.
+    LostIndexes = "lost-indexes",
+    /// Two leaders in a row die while they assign the shares of a spread job.
+    LeaderDiesAssigning = "leader-dies-assigning",
+    /// The hub is restored from a backup that is older than the running shares of a spread job.
+    RestoredShares = "restored-shares",
 }

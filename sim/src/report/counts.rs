@@ -26,6 +26,8 @@ pub struct Counts {
     pub jobs: u64,
     /// Number of attempts granted.
     pub grants: u64,
+    /// Pods that agents started.
+    pub pods: u64,
     /// Attempts ended by their deadline.
     pub fenced: u64,
     /// Number of entries committed.
@@ -84,6 +86,7 @@ impl Counts {
         self.operations += other.operations;
         self.answered += other.answered;
         self.jobs += other.jobs;
+        self.pods += other.pods;
         self.grants += other.grants;
         self.fenced += other.fenced;
         self.entries += other.entries;

@@ -37,6 +37,7 @@ impl Report<'_> {
         )?;
         writeln!(f, "jobs acknowledged {}", total.jobs)?;
         writeln!(f, "attempts granted  {}, {} of them fenced", total.grants, total.fenced)?;
+        writeln!(f, "pods started      {}", total.pods)?;
         writeln!(f, "entries committed {} in {} terms", total.entries, total.terms)?;
         writeln!(f, "messages hurt     {}", total.messages_disturbed)
     }

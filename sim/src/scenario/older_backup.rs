@@ -77,7 +77,7 @@ fn newer_runs(world: &mut World, memory: &mut Memory, sign: &Sign) -> bool {
     is_newer
 }
 
-fn lose(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
+pub(super) fn lose(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
     if world.now < memory.at || !world.founder_is_idle() {
         return false;
     }
@@ -87,7 +87,7 @@ fn lose(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
     true
 }
 
-fn first_reported(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
+pub(super) fn first_reported(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
     let (there, away) = (Key::cluster(world.members[1 - memory.member].name.as_str()), memory.member);
     let away = Key::cluster(world.members[away].name.as_str());
     let awaited = |key: &Key| world.object(key).and_then(|object| object.cluster()?.status.awaited.0);
@@ -99,7 +99,7 @@ fn first_reported(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool 
 }
 
 /// Waits while the job's pod runs unseen by the hub; the checks catch anything the hub starts meanwhile.
-fn waits(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
+pub(super) fn waits(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
     if world.now < memory.until {
         return false;
     }

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use muster_consensus::{Input as RaftInput, Outcome, ReadOutcome};
-use muster_model::{Answer, Command, DocumentHash, JobSpec, Key, PutMode, Rejection, Revision, Spec, Uid};
+use muster_model::{
+    Answer, Command, Completion, DocumentHash, JobSpec, Key, Object, PutMode, Rejection, Revision, Spec, Uid,
+};
 
 use super::World;
 use super::event::Event;
@@ -11,13 +13,16 @@ use super::pools::for_the_pool;
 use crate::base::{REPLICA_NAMES, REPLICAS};
 use crate::clients::{
     Ask, CHAOS, Client, FOUNDER, IMPORTER, Op, OwnJob, Reply, Request, Response, TryId, book_key, delete,
-    job_spec, put, suspension,
+    edit_job, job_spec, put, random_spread, spread,
 };
 use crate::invariants::check_read;
+use crate::plan::Scenario;
 use crate::replicas::Waiter;
 
 /// Share of jobs restricted to the burst pool, if there is one.
 const POOL_JOBS_PERMILLE: u64 = 100;
+/// Share of jobs with independent pods in the scenario `spread-jobs`.
+const SPREAD_JOBS_PERMILLE: u64 = 350;
 
 impl World {
     /// Starts a client's next op, or retries the unanswered one.
@@ -73,6 +78,7 @@ impl World {
             36..49 => Ask::Suspend { key, suspend: true },
             49..67 => Ask::Suspend { key, suspend: false },
             67..77 if !job.uncertain => Ask::Delete { key, uid: job.uid? },
+            77..95 if job.is_spread => Ask::Resize { key, parallelism: *here.random.pick(&[1, 2, 5, 60]) },
             _ => Ask::Read { key, known: here.known },
         })
     }
@@ -85,6 +91,9 @@ impl World {
         let mut spec = job_spec(&mut self.clients[client].random, self.scenario);
         if self.pools.is_some() && self.clients[client].random.chance(POOL_JOBS_PERMILLE) {
             spec = for_the_pool(spec);
+        }
+        if self.scenario == Scenario::SpreadJobs && self.clients[client].random.chance(SPREAD_JOBS_PERMILLE) {
+            spec = random_spread(&mut self.clients[client].random, spec);
         }
         self.checks.submits.submitted(submit);
         Ask::Create { key, submit, spec: Arc::new(spec) }
@@ -166,7 +175,7 @@ impl World {
                     self.respond(request.id, Reply::TooLate);
                 }
             }
-            Ask::Suspend { .. } | Ask::Read { .. } | Ask::Prices(_) => {
+            Ask::Resize { .. } | Ask::Suspend { .. } | Ask::Read { .. } | Ask::Prices(_) => {
                 let id = request.id;
                 self.requests.insert((replica, self.replicas[replica].life, id), request);
                 self.ask(replica, Waiter::Read(id), |token| RaftInput::Read { token });
@@ -197,15 +206,15 @@ impl World {
                 let reply = state.get(&key).map_or(Reply::Gone, |object| Reply::Stored(Arc::clone(object)));
                 self.respond(id, reply);
             }
-            Ask::Suspend { key, suspend } => match state.get(&key).cloned() {
-                None => self.respond(id, Reply::Gone),
-                Some(object) => {
-                    let Some(command) = suspension(&object, suspend) else {
-                        return self.respond(id, Reply::TooLate);
-                    };
-                    self.propose_for_client(replica, id, command);
-                }
-            },
+            Ask::Suspend { key, suspend } => {
+                self.propose_edit(replica, id, state.get(&key).cloned(), |spec| JobSpec { suspend, ..spec });
+            }
+            Ask::Resize { key, parallelism } => {
+                self.propose_edit(replica, id, state.get(&key).cloned(), |spec| {
+                    let completion = Completion { parallelism, ..spec.completion };
+                    spread(spec, completion)
+                })
+            }
             Ask::Prices(prices) => {
                 let book = state.get(&book_key()).cloned();
                 if let Some(command) = self.import(&prices, book.as_deref()) {
@@ -213,6 +222,20 @@ impl World {
                 }
             }
             Ask::Create { .. } | Ask::Delete { .. } | Ask::Admin { .. } | Ask::RunDay { .. } => {}
+        }
+    }
+
+    fn propose_edit(
+        &mut self,
+        replica: usize,
+        id: TryId,
+        job: Option<Arc<Object>>,
+        edit: impl FnOnce(JobSpec) -> JobSpec,
+    ) {
+        match job.map(|job| edit_job(&job, edit)) {
+            None => self.respond(id, Reply::Gone),
+            Some(None) => self.respond(id, Reply::TooLate),
+            Some(Some(command)) => self.propose_for_client(replica, id, command),
         }
     }
 
@@ -279,6 +302,9 @@ impl World {
         let is_as_asked = match ask {
             Ask::Create { submit, .. } => object.meta.idempotency == Some(*submit),
             Ask::Suspend { suspend, .. } => object.job().is_some_and(|job| job.spec.suspend == *suspend),
+            Ask::Resize { parallelism, .. } => {
+                object.job().is_some_and(|job| job.spec.completion.parallelism == *parallelism)
+            }
             Ask::Delete { .. }
             | Ask::Read { .. }
             | Ask::Prices(..)
@@ -325,7 +351,8 @@ impl World {
             here.known = here.known.max(object.meta.revision);
         }
         match (ask, reply) {
-            (Ask::Create { .. }, Reply::Stored(object)) => {
+            (Ask::Create { spec, .. }, Reply::Stored(object)) => {
+                job.is_spread = spec.constraints.independent;
                 job.uid = Some(object.meta.uid);
                 self.checks.acknowledged.created(key, object.meta.uid);
             }

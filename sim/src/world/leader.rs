@@ -244,6 +244,9 @@ impl World {
                     "proposes",
                     format_args!("{}", CommandText(&command)),
                 );
+                if matches!(&command, Command::CommitPlan(plan) if !plan.assignments.is_empty()) {
+                    self.sign(|| Sign::Assigns { replica });
+                }
                 let member = in_the_name_of(&command).cloned();
                 let bytes = self.entry(replica, command);
                 if let Some(member) = member {

@@ -1,6 +1,7 @@
 //! The pods on a member's host: started by the agent, supervised by shims and reported by the backend.
 
 use muster_member_machine::{EndReason, Input as AgentInput, Observation, PodId, PodStart};
+use muster_model::Uid;
 
 use super::World;
 use super::event::Event;
@@ -18,8 +19,12 @@ impl World {
         let serial = u64::from(id.serial);
         let late_ms = self.members[member].start_late_ms;
         let scripted = self.script.as_ref().and_then(|script| script.behaviour(&start));
-        let mut behaviour = scripted.unwrap_or_else(|| self.behaviour(serial < 2));
+        let mut behaviour = scripted.unwrap_or_else(|| match start.attempt.spec.rules.share_of {
+            Some(job) => self.share_behaviour(job),
+            None => self.behaviour(serial < 2),
+        });
         behaviour.launch_ms += self.random.below(late_ms + 1);
+        self.counts.pods += 1;
         let mut pod = Pod::new(start, self.now, behaviour);
         if self.script.as_ref().is_some_and(|script| script.on_clusters) {
             pod.object = Some(Box::new(PodObject::new()));
@@ -55,6 +60,12 @@ impl World {
         };
         let follows_term_ms = self.random.chance(700).then(|| self.random.between(10, 900));
         Behaviour { launch_ms: self.random.between(5, 60), runs_ms, fails, follows_term_ms }
+    }
+
+    /// Half of the spread jobs have pods that are short enough for batches. Any pod of a batch may fail.
+    fn share_behaviour(&mut self, job: Uid) -> Behaviour {
+        let longest_ms = if job.0.is_multiple_of(2) { 1_000 } else { 15_000 };
+        Behaviour { runs_ms: self.random.between(50, longest_ms), ..self.behaviour(true) }
     }
 
     pub(crate) fn remove_pod(&mut self, member: usize, id: PodId) {
@@ -105,6 +116,11 @@ impl World {
         let changed = pod.look(now, clock);
         let began = pod.runs() && (changed || was_unchecked);
         pod.next_look = 0;
+        if let (Some(EndReason::Completed), Some(job)) =
+            (ended_as(pod), pod.start.attempt.spec.rules.share_of)
+        {
+            self.checks.indexes.succeeded(job, id.epoch, pod.start.index);
+        }
         if changed {
             self.pod_changed(member, id);
         }
@@ -201,6 +217,7 @@ impl World {
                 member: index,
                 id: *id,
                 uid: pod.start.attempt.uid,
+                work: pod.start.attempt.spec.rules.share_of.zip(pod.start.index),
                 policy: pod.start.attempt.policy.partition,
                 node: pod.start.node,
                 gpus: pod.start.gpus.clone(),

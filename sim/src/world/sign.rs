@@ -22,6 +22,8 @@ pub enum Sign {
     SeenEnded { member: usize, pod: PodId },
     /// A replica that thinks it leads took a heartbeat.
     BeatAtHub { replica: usize, member: usize },
+    /// A leader proposed a plan with assignments.
+    Assigns { replica: usize },
     /// An entry changed `changed` objects.
     Applied { changed: usize },
     /// A watcher received a batch, and more changes remain.
