@@ -38,7 +38,7 @@ pub(super) struct Class {
 /// The kinds of resource names by which Pods can request devices on this cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Support {
-    /// Whether [`FEATURE`] is on; none if the API server does not say.
+    /// Whether `DRAExtendedResource` is on; none if the API server does not say.
     pub(super) is_on: Option<bool>,
     /// Whether the cluster supports the implicit resource names of classes.
     pub(super) names_of_classes: bool,
