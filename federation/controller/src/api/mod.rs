@@ -1,7 +1,7 @@
 //! The API port: the Kubernetes API over the hub.
 //!
 //! ```text
-//!  request --router--> access --> objects | watch | pods | own --> Hub: read a frozen State, or propose a Command
+//!  request --router--> access --> objects | watch | pods | users | own --> Hub: read a frozen State, or propose a Command
 //!                                 all use http (context, responses, forwarding to the leader) and items (rendering)
 //! ```
 //!
@@ -15,11 +15,12 @@ mod objects;
 mod own;
 mod pods;
 mod router;
+mod users;
 mod watch;
 
 pub use http::denials::Denials;
 pub use http::state::ApiState;
-pub use http::user::CheckedUser;
+pub use http::user::User;
 pub use pods::exec::Handoff;
 pub use router::router;
 #[cfg(test)]

@@ -129,7 +129,9 @@ impl Hub {
         let since = self.inner.view.borrow().state.revision();
         loop {
             let answer = self.propose_by(&command, deadline).await;
-            let (Err(HubError::Unknown), Command::Put(put)) = (&answer, &command) else { return answer };
+            let (Err(HubError::Unknown), Command::Put(put)) = (&answer, command.bare()) else {
+                return answer;
+            };
             tracing::info!(key = %put.key, "leader lost during a write; checking its outcome");
             // Once a new leader answers a read, the old one can commit nothing more.
             if self.linearizable_by(deadline).await.is_err() {
@@ -275,6 +277,11 @@ impl Hub {
     /// Returns this replica's local state, which may be stale.
     pub fn stale(&self) -> State {
         self.inner.view.borrow().state.clone()
+    }
+
+    /// The feature level of this replica's local state.
+    pub fn feature_level(&self) -> u32 {
+        self.inner.view.borrow().state.feature_level()
     }
 
     /// Subscribes to the published view.

@@ -7,6 +7,8 @@
 pub mod authorities;
 pub mod certificates;
 pub mod listen;
+pub mod oidc;
 pub mod peer;
 pub mod pki;
+pub mod recovery;
 pub mod tls;

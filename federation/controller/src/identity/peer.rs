@@ -3,14 +3,20 @@
 //! A certificate with one SPIFFE URI identifies a replica or member, never a user. One without a URI identifies a user
 //! by common name and organisations, as in Kubernetes.
 
+use muster_kubeapi::access::Identity;
 use muster_model::{MemberName, TimeMs};
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
 use x509_parser::extensions::{GeneralName, ParsedExtension};
-use x509_parser::prelude::{FromDer, X509Certificate};
+use x509_parser::prelude::{
+    AttributeTypeAndValue, FromDer, X509Certificate, X509CertificationRequest, X509Name,
+};
 
 /// The trust domain of every SPIFFE id.
 const DOMAIN: &str = "spiffe://muster/";
+
+/// Precedes the id of a certificate's record in its organisational unit.
+pub(super) const RECORD_PREFIX: &str = "muster-credential:";
 
 /// The identity in a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,12 +26,18 @@ pub enum Peer {
     /// A member's agent.
     Member(MemberCertificate),
     /// A person or program that uses the API.
-    User {
-        /// The subject's common name.
-        name: String,
-        /// The subject's organisations.
-        groups: Vec<String>,
-    },
+    User(UserCertificate),
+}
+
+/// A user's certificate.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UserCertificate {
+    /// The subject's common name and organisations.
+    pub identity: Identity,
+    /// The id of the record without which the certificate is refused. Certificates of older versions, and those issued from
+    /// the hub's folder, have none.
+    pub record: Option<String>,
+    pub not_after: TimeMs,
 }
 
 /// A member's certificate.
@@ -137,9 +149,23 @@ fn seconds(timestamp: i64) -> TimeMs {
 }
 
 fn user(certificate: &X509Certificate<'_>) -> Result<Peer, PeerError> {
-    let text =
-        |attribute: &x509_parser::x509::AttributeTypeAndValue<'_>| attribute.as_str().ok().map(str::to_owned);
-    let name = certificate.subject().iter_common_name().find_map(text).ok_or(PeerError::Nameless)?;
-    let groups = certificate.subject().iter_organization().filter_map(text).collect();
-    Ok(Peer::User { name, groups })
+    let mut units = certificate.subject().iter_organizational_unit();
+    Ok(Peer::User(UserCertificate {
+        identity: identity(certificate.subject()).ok_or(PeerError::Nameless)?,
+        record: units.find_map(|unit| unit.as_str().ok()?.strip_prefix(RECORD_PREFIX)).map(str::to_owned),
+        not_after: seconds(certificate.validity().not_after.timestamp()),
+    }))
+}
+
+/// The user that a signing request (DER) asks for; `None` unless it has a name and is signed by its own key.
+pub fn requested_user(request: &[u8]) -> Option<Identity> {
+    let (_, request) = X509CertificationRequest::from_der(request).ok()?;
+    request.verify_signature().ok()?;
+    identity(&request.certification_request_info.subject)
+}
+
+fn identity(subject: &X509Name<'_>) -> Option<Identity> {
+    let text = |attribute: &AttributeTypeAndValue<'_>| attribute.as_str().ok().map(str::to_owned);
+    let name = subject.iter_common_name().find_map(text)?;
+    Some(Identity { name, groups: subject.iter_organization().filter_map(text).collect() })
 }

@@ -10,12 +10,12 @@ use rustls_pki_types::{CertificateDer, CertificateSigningRequestDer};
 use serde::{Deserialize, Serialize};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-use super::peer::{member_uri, replica_uri};
+use super::peer::{RECORD_PREFIX, UserCertificate, member_uri, replica_uri};
 
 /// How long a member's or replica's certificate is good. Renewed at half-life.
 pub const CERTIFICATE_LIFETIME: DurationMs = DurationMs::from_secs(48 * 3600);
 /// How long a user's certificate is good.
-const USER_LIFETIME: DurationMs = DurationMs::from_secs(365 * 24 * 3600);
+pub const USER_LIFETIME: DurationMs = DurationMs::from_secs(365 * 24 * 3600);
 /// How long the authority is good.
 const CA_LIFETIME: DurationMs = DurationMs::from_secs(10 * 365 * 24 * 3600);
 /// Certificates are backdated to allow for clock skew.
@@ -123,18 +123,19 @@ impl Authority {
         self.issue(&params)
     }
 
-    /// Signs a user certificate (PEM) for the request's key. Names in the request are ignored.
-    pub fn sign_user(
-        &self,
-        request: &[u8],
-        user: &str,
-        groups: &[&str],
-        now: TimeMs,
-    ) -> Result<String, PkiError> {
+    /// Signs a user certificate (PEM) for the request's key. Names in the request are ignored. The subject holds only the last
+    /// group; the certificate's record holds all.
+    pub fn sign_user(&self, request: &[u8], user: &UserCertificate, now: TimeMs) -> Result<String, PkiError> {
         let request = CertificateSigningRequestParams::from_der(&CertificateSigningRequestDer::from(request))
             .map_err(PkiError::Request)?;
-        let mut params = params(now, USER_LIFETIME);
-        params.distinguished_name = name(user, groups);
+        let mut params = params(now, user.not_after.since(now));
+        params.distinguished_name =
+            name(&user.identity.name, user.identity.groups.last().map(String::as_str).as_slice());
+        if let Some(record) = &user.record {
+            params
+                .distinguished_name
+                .push(DnType::OrganizationalUnitName, format!("{RECORD_PREFIX}{record}"));
+        }
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         let certificate = params.signed_by(&request.public_key, &self.issuer).map_err(PkiError::Make)?;
         Ok(certificate.pem())
@@ -213,7 +214,12 @@ mod tests {
         assert_eq!(found.not_after, now.plus(CERTIFICATE_LIFETIME));
         let user = ca.issue_user("dana", &["system:masters"], now).expect("issued");
         let der = CertificateDer::from_pem_slice(user.certificate.as_bytes()).expect("PEM");
-        let expected = Peer::User { name: "dana".to_owned(), groups: vec!["system:masters".to_owned()] };
+        let identity = muster_kubeapi::access::Identity {
+            name: "dana".to_owned(),
+            groups: vec!["system:masters".to_owned()],
+        };
+        let not_after = TimeMs(now.plus(USER_LIFETIME).0 / 1000 * 1000);
+        let expected = Peer::User(UserCertificate { identity, record: None, not_after });
         assert_eq!(Peer::of(&der), Ok(expected));
     }
 

@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
+use muster_kubeapi::access::Visibility;
 use muster_leader::{LeaseTimes, PoolOutlook, SessionId};
 use muster_model::{JobSpec, Key, MemberName, ToHub};
 use muster_placement::PlacementReport;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
+use super::waiting::Waiting;
 use crate::chaos::DayAnswer;
 use crate::identity::peer::MemberCertificate;
 use crate::members::{HandshakeSlot, SessionOutbox};
@@ -43,24 +45,6 @@ pub struct Explained {
     pub position: Option<u64>,
 }
 
-/// The waiting jobs, in queue order.
-#[derive(Clone, Debug, Default)]
-pub struct Waiting {
-    /// How many jobs wait.
-    pub total: u64,
-    /// The jobs at the head of the queue.
-    pub first: Vec<WaitingJob>,
-}
-
-/// A job that waits.
-#[derive(Clone, Debug)]
-pub struct WaitingJob {
-    pub key: Key,
-    /// The 1-based queue position.
-    pub position: u64,
-    pub reason: String,
-}
-
 /// A message to the leader task.
 pub(super) enum Message {
     Open { opened: Opened, reply: oneshot::Sender<Option<Taken>> },
@@ -69,7 +53,7 @@ pub(super) enum Message {
     Explain { query: JobQuery, reply: oneshot::Sender<Option<Explained>> },
     Pool { pool: Key, reply: oneshot::Sender<Option<PoolOutlook>> },
     Lease { member: MemberName, reply: oneshot::Sender<Option<LeaseTimes>> },
-    Queue { limit: usize, reply: oneshot::Sender<Option<Waiting>> },
+    Queue { limit: usize, visible: Visibility, reply: oneshot::Sender<Option<Waiting>> },
     DayPlan { day: Arc<str>, reply: oneshot::Sender<Option<DayAnswer>> },
 }
 
@@ -103,10 +87,10 @@ impl LeaderInbox {
         lease.await.ok()?
     }
 
-    /// The first jobs that wait, with their reasons; `None` if this replica does not lead.
-    pub async fn queue(&self, limit: usize) -> Option<Waiting> {
+    /// The first visible jobs that wait, with their reasons; `None` if this replica does not lead.
+    pub async fn queue(&self, limit: usize, visible: Visibility) -> Option<Waiting> {
         let (reply, waiting) = oneshot::channel();
-        self.0.send(Message::Queue { limit, reply }).await.ok()?;
+        self.0.send(Message::Queue { limit, visible, reply }).await.ok()?;
         waiting.await.ok()?
     }
 

@@ -2,6 +2,7 @@
 
 mod inbox;
 mod task;
+mod waiting;
 
 pub use inbox::{Explained, JobQuery, LeaderInbox, Opened, Taken};
 pub use task::{LeaderParts, start};

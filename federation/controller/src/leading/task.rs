@@ -21,7 +21,8 @@ use muster_proto::log;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-use super::inbox::{Explained, JobQuery, LeaderInbox, Message, Opened, Taken, Waiting, WaitingJob};
+use super::inbox::{Explained, JobQuery, LeaderInbox, Message, Opened, Taken};
+use super::waiting::Waiting;
 use crate::chaos::{self, DayAnswer};
 use crate::clock::{monotonic, now};
 use crate::hub::{AppliedBatch, BatchReceiver, Hub, HubError};
@@ -298,8 +299,9 @@ impl Task {
                 let lease = self.leader.as_ref().and_then(|reign| reign.leader.lease(&member));
                 let _ = reply.send(lease);
             }
-            Message::Queue { limit, reply } => {
-                let _ = reply.send(self.leader.as_ref().map(|reign| waiting(&reign.leader, limit)));
+            Message::Queue { limit, visible, reply } => {
+                let _ =
+                    reply.send(self.leader.as_ref().map(|reign| Waiting::of(&reign.leader, limit, &visible)));
             }
             Message::DayPlan { day, reply } => {
                 let plan = self.leader.as_ref().and_then(|reign| DayAnswer::of(&reign.leader, &day));
@@ -452,15 +454,6 @@ fn explain(leader: &Leader, query: JobQuery) -> Option<Explained> {
             Some(Explained { report: leader.explain(&key, &spec, monotonic()), position: None })
         }
     }
-}
-
-fn waiting(leader: &Leader, limit: usize) -> Waiting {
-    let keys: Vec<Key> = leader.waiting_in_order().take(limit).cloned().collect();
-    let jobs = keys.into_iter().zip(1..).filter_map(|(key, position)| {
-        let reason = leader.explain_stored(&key, monotonic())?.summary();
-        Some(WaitingJob { key, position, reason })
-    });
-    Waiting { total: leader.waiting() as u64, first: jobs.collect() }
 }
 
 /// Creates the namespace `default` if it is missing.

@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use futures::{Stream, StreamExt};
+use muster_kubeapi::access::Identity;
 use muster_proto::hub::pb::http_chunk::Part;
 use muster_proto::hub::pb::{ExecRefused, HttpChunk, HttpHead, HttpRequest};
 use parking_lot::RwLock;
 use tonic::Status;
 use tower::ServiceExt;
 
-use crate::api::{CheckedUser, Handoff};
+use crate::api::{Handoff, User};
 use crate::members::{ExecPipe, exec_relay};
 
 /// Answers forwarded requests with the API router, once it is set.
@@ -86,7 +87,9 @@ fn to_http(request: HttpRequest) -> Result<http::Request<Body>, http::Error> {
             builder = builder.header(name, value);
         }
     }
-    let user = CheckedUser { name: request.user, groups: request.groups };
+    let identity = Identity { name: request.user, groups: request.groups };
+    let impersonator = Some(request.impersonator).filter(|name| !name.is_empty());
+    let user = User { identity, impersonator, passed_on: true };
     builder.extension(user).body(Body::from(request.body))
 }
 

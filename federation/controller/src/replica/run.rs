@@ -34,6 +34,7 @@ use crate::leading::{self, LeaderParts};
 use crate::members::{Arrivals, Execs, Mirrors, Sessions, Streams};
 use crate::secrets::Vault;
 use crate::terraform::{Runner, RunnerParts, StateStore};
+use crate::upkeep::access::maintain_access;
 use crate::upkeep::clocks::compare_clocks;
 use crate::upkeep::credential_refresh::CredentialRefresh;
 use crate::upkeep::groups::keep_groups;
@@ -90,6 +91,7 @@ pub async fn run(
     let others: Vec<ReplicaId> = config.names().into_keys().filter(|other| *other != id).collect();
     tokio::spawn(compare_clocks(hub.clone(), others.clone(), cancel.clone()));
     tokio::spawn(upgrade(hub.clone(), others.clone(), cancel.clone()));
+    tokio::spawn(cancel.clone().run_until_cancelled_owned(maintain_access(hub.clone())));
     tokio::spawn(keep_groups(hub.clone(), cancel.clone()));
     crate::pricing::start(&hub, &config, &cancel);
     let watched = history.clone();

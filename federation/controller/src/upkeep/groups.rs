@@ -10,15 +10,13 @@ use std::time::Duration;
 use muster_core::State;
 use muster_kubeapi::field::FieldError;
 use muster_kubeapi::kinds::{GroupStep, StoredKind, admit, downgrade, group_steps, render};
-use muster_model::{
-    Answer, Command, Delete, Job, Key, Kind, Object, Precondition, Propagation, Put, PutMode, kinds,
-};
+use muster_model::{Answer, Command, Job, Key, Kind, Object, Precondition, Put, PutMode, kinds};
 use muster_proto::log::level_of;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use crate::clock::now;
-use crate::hub::{Hub, HubError, hub_principal};
+use crate::hub::{Hub, HubError, delete, hub_principal};
 use crate::random::random_uid;
 
 /// Reconcile interval while nothing changes, because finished groups are recreated after a delay.
@@ -75,7 +73,7 @@ async fn look(hub: &Hub, sets: &Kind, job_sets: &Kind, all: bool) -> Result<bool
 async fn take(hub: &Hub, state: &State, set: &Arc<Object>, step: GroupStep) -> Result<bool, HubError> {
     let command = match step {
         GroupStep::Create(group) => created(&set.key.namespace, group),
-        GroupStep::Delete(group) => Ok(deleted(&group)),
+        GroupStep::Delete(group) => Ok(delete(&group, hub_principal())),
         GroupStep::Tell(changed) => told(set, changed),
     };
     let mut command = match command {
@@ -116,14 +114,4 @@ fn put(key: Key, object: Value, old: Option<&Object>, mode: PutMode) -> Result<C
     let old = old.map(|old| render::value(kind, old));
     let put: Put = admit(kind, object, old.as_ref())?.put(key, mode, hub_principal(), None);
     Ok(Command::Put(Box::new(put)))
-}
-
-fn deleted(group: &Object) -> Command {
-    Command::Delete(Delete {
-        key: group.key.clone(),
-        precondition: Precondition { revision: None, uid: Some(group.meta.uid) },
-        propagation: Propagation::Background,
-        grace_s: None,
-        principal: hub_principal(),
-    })
 }

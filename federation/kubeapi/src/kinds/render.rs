@@ -4,7 +4,7 @@
 //! {"apiVersion":..,"kind":..,"metadata":{ <from Meta>, <document.metadata> }, <document.body> <show: ,"status":{..}> }
 //! ```
 
-use muster_model::{Object, Owner, Revision, Status};
+use muster_model::{Document, Object, Owner, Revision, Status};
 use serde_json::Value;
 
 use super::json::{Fields, fragment, push_display, push_text, push_time};
@@ -38,6 +38,22 @@ pub fn metadata_into(out: &mut String, kind: &StoredKind, object: &Object) {
 pub fn value(kind: &StoredKind, object: &Object) -> Value {
     let text = self::object(kind, object, &Live::default());
     serde_json::from_str(&text).expect("rendered objects are JSON")
+}
+
+/// The fields of a stored object beside `metadata`, as a tree.
+pub fn body(object: &Object) -> Value {
+    tree(&object.document.body_text(&object.key.name, &object.meta.uid.to_string()))
+}
+
+/// A fragment of a document as a tree.
+pub fn tree(fragment: &str) -> Value {
+    serde_json::from_str(&format!("{{{fragment}}}")).unwrap_or_default()
+}
+
+/// The document whose [`body`] has the fields of a struct.
+pub fn document_of(fields: &impl serde::Serialize) -> Document {
+    let text = serde_json::json!(fields).to_string();
+    Document { metadata: "".into(), body: text[1..text.len() - 1].into() }
 }
 
 fn whole(out: &mut String, kind: &StoredKind, object: &Object, revision: Revision, live: &Live<'_>) {

@@ -26,7 +26,7 @@ pub fn labels(object: &Object) -> BTreeMap<String, String> {
 }
 
 /// An annotation of the object. Reads the metadata fragment only.
-pub(super) fn annotation(object: &Object, name: &str) -> Option<String> {
+pub fn annotation(object: &Object, name: &str) -> Option<String> {
     marked(object).annotations?.remove(name)
 }
 

@@ -1,52 +1,61 @@
-//! Authorization. Until RBAC exists, `system:masters` may do everything, and other users may only read discovery,
-//! OpenAPI and version.
+//! Asks the policy for a user's rights, and words refusals.
 
-use muster_kubeapi::path::{Request, Route};
-use muster_kubeapi::status::{Attempt, Status};
+use muster_core::State;
+use muster_kubeapi::access::{Action, Grants, Identity, MASTERS};
+use muster_kubeapi::status::Status;
+use muster_model::{Key, level};
 
-use crate::api::http::user::User;
+use crate::api::http::call::Call;
+use crate::api::http::state::Api;
 
-const ADVICE: &str = "only members of the group system:masters may do this until RBAC is served";
+/// Returns the objects that allow an action, or `None` if it is denied.
+pub fn basis(api: &Api, state: &State, identity: &Identity, action: &Action) -> Option<Vec<Key>> {
+    if identity.is_in(MASTERS) {
+        return Some(Vec::new());
+    }
+    Some(api.rights.with(state, |policy| policy.decide(identity, action))?.basis().collect())
+}
 
-/// Authorizes a request. `method` and `path` are used for non-resource paths.
+/// Tells a user how to get a missing right.
+pub fn advice(api: &Api, identity: &Identity, action: &Action) -> String {
+    let state = api.hub.stale();
+    if state.feature_level() < level::ACCESS {
+        return "only members of the group system:masters may do this until `muster upgrade finish` has been run".to_owned();
+    }
+    api.rights.with(&state, |policy| policy.advice(identity, action))
+}
+
+/// Names the missing right, and who can grant it.
+pub fn missing(api: &Api, identity: &Identity, action: &Action) -> String {
+    format!("User {:?} cannot {action}: {}", identity.name, advice(api, identity, action))
+}
+
+/// Whether the user has a further right. If so, the request's writes depend on it.
+pub fn has(call: &Call, action: &Action) -> bool {
+    basis(&call.api, &call.api.hub.stale(), &call.user.identity, action)
+        .map(|keys| call.rely_on(keys))
+        .is_some()
+}
+
+/// Demands a further right.
 ///
 /// # Errors
-/// 403, worded like kube-apiserver's.
-pub fn check(user: &User, route: &Route, method: &str, path: &str) -> Result<(), Status> {
-    if user.is_master() {
-        return Ok(());
-    }
-    match route {
-        Route::Discovery(_)
-        | Route::OpenApiV2
-        | Route::OpenApiIndex
-        | Route::OpenApiDocument(_)
-        | Route::Version => Ok(()),
-        Route::Resource(request) => Err(forbidden(user, request)),
-        Route::Other => Err(forbidden_path(user, method, path)),
+/// 403, which is audited.
+pub fn require(call: &Call, action: &Action) -> Result<(), Status> {
+    if has(call, action) {
+        Ok(())
+    } else {
+        Err(deny(call, action, &missing(&call.api, &call.user.identity, action)))
     }
 }
 
-/// Whether the user may use one of our own endpoints.
-///
-/// # Errors
-/// 403 unless the user is in `system:masters`.
-pub fn check_path(user: &User, method: &str, path: &str) -> Result<(), Status> {
-    if user.is_master() { Ok(()) } else { Err(forbidden_path(user, method, path)) }
+/// Audits a refusal and returns its 403.
+pub fn deny(call: &Call, action: &Action, reason: &str) -> Status {
+    call.api.denials.deny(&call.user.principal(), action);
+    action.forbidden(reason)
 }
 
-fn forbidden_path(user: &User, method: &str, path: &str) -> Status {
-    Status::forbidden_path(&user.name, &method.to_ascii_lowercase(), path)
-}
-
-fn forbidden(user: &User, request: &Request) -> Status {
-    let attempt = Attempt {
-        user: &user.name,
-        verb: request.verb.as_str(),
-        name: request.name.as_deref().unwrap_or_default(),
-        namespace: request.namespace.as_deref(),
-        subresource: request.subresource.map_or("", |sub| sub.name),
-        advice: ADVICE,
-    };
-    Status::forbidden(request.resource, &attempt)
+/// All rights of the request's user.
+pub fn grants(call: &Call) -> Grants {
+    call.api.rights.with(&call.api.hub.stale(), |policy| policy.grants(&call.user.identity))
 }

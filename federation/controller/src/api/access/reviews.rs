@@ -1,105 +1,108 @@
-//! `kubectl auth can-i`, with `--list` too, and `kubectl auth whoami`: reviews of the asking user itself.
+//! Answers the review kinds: `kubectl auth can-i` and `whoami`, and the same questions about other users and tokens.
 
-use bytes::Bytes;
 use http::StatusCode;
-use http::header::CONTENT_TYPE;
-use muster_kubeapi::schema::Schemas;
+use muster_core::State;
+use muster_kubeapi::access::{AUDIENCES, Action, Identity, Rule, texts};
+use muster_kubeapi::field::FieldError;
+use muster_kubeapi::kinds::Resource;
+use muster_kubeapi::path::Request;
 use muster_kubeapi::status::Status;
-use muster_kubeapi::{document, negotiate};
 use serde_json::{Value, json};
 
+use super::{authn, authz};
 use crate::api::http::call::Call;
 use crate::api::http::respond::{self, Answered};
 
-/// Returns the kind of review served at a path, if any.
-pub fn review_of(path: &str) -> Option<Review> {
-    match path {
-        "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews" => Some(Review::Access),
-        "/apis/authorization.k8s.io/v1/selfsubjectrulesreviews" => Some(Review::Rules),
-        "/apis/authentication.k8s.io/v1/selfsubjectreviews" => Some(Review::Subject),
-        _ => None,
-    }
-}
+/// Maximum audiences of a TokenReview.
+const AUDIENCES_MAX: usize = 16;
 
-/// The kind of self-review.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Review {
-    /// `kubectl auth can-i`.
-    Access,
-    /// `kubectl auth can-i --list`.
-    Rules,
-    /// `kubectl auth whoami`.
-    Subject,
-}
-
-impl Review {
-    /// Returns the schema name of the body, needed because kubectl sends protobuf.
-    fn definition(self) -> &'static str {
-        match self {
-            Review::Access => "io.k8s.api.authorization.v1.SelfSubjectAccessReview",
-            Review::Rules => "io.k8s.api.authorization.v1.SelfSubjectRulesReview",
-            Review::Subject => "io.k8s.api.authentication.v1.SelfSubjectReview",
-        }
-    }
+pub fn are_reviews(resource: &Resource) -> bool {
+    matches!(resource.group, "authorization.k8s.io" | "authentication.k8s.io")
 }
 
 /// Answers a review.
 ///
 /// # Errors
-/// 400 for a body that cannot be read.
-pub fn answer(call: &Call, review: Review, body: &Bytes) -> Answered {
-    let encoding = negotiate::content_type(call.header(&CONTENT_TYPE))?;
-    let schema = Some((Schemas::embedded(), review.definition()));
-    let parsed =
-        document::parse(body, encoding, schema).map_err(|error| Status::bad_request(error.to_string()))?;
-    let mut value = parsed.value;
-    if !value.is_object() {
-        return Err(Status::bad_request("the body must be a review object"));
-    }
-    value["status"] = match review {
-        Review::Access => access(call),
-        Review::Rules => rules(call),
-        Review::Subject => {
-            json!({"userInfo": {"username": call.user.name, "groups": groups(call)}})
+/// 400 for a body that cannot be read, 422 for an incomplete question.
+pub async fn answer(call: &Call, request: &Request, body: &[u8]) -> Answered {
+    let mut review = call.document(request.resource.schema, body)?;
+    let (spec, resource) = (&review["spec"], request.resource);
+    review["status"] = match resource.kind {
+        "SelfSubjectReview" => json!({"userInfo": user_info(&call.user.identity)}),
+        "SelfSubjectRulesReview" => rules(call, spec).await?,
+        "TokenReview" => token(call, &call.newest().await?, spec).await,
+        _ => {
+            let (identity, action) =
+                question(call, request, spec).map_err(|error| Status::invalid(resource, "", &[error]))?;
+            access(call, &call.newest().await?, &identity, &action)
         }
     };
-    Ok(respond::json(StatusCode::CREATED, &value))
+    (review["apiVersion"], review["kind"]) = (json!(resource.api_version()), json!(resource.kind));
+    Ok(respond::json(StatusCode::CREATED, &review))
 }
 
-fn access(call: &Call) -> Value {
-    if call.user.is_master() {
-        return json!({"allowed": true, "reason": "member of system:masters"});
+fn question(call: &Call, request: &Request, spec: &Value) -> Result<(Identity, Action), FieldError> {
+    let unclear =
+        || FieldError::required("spec.resourceAttributes", "give either this or nonResourceAttributes");
+    let action = Action::of_review(spec).ok_or_else(unclear)?;
+    if request.resource.kind == "SelfSubjectAccessReview" {
+        return Ok((call.user.identity.clone(), action));
     }
-    json!({"allowed": false, "reason": "only members of the group system:masters may do this until RBAC is served"})
-}
-
-/// Returns all of the user's permissions in RBAC form.
-fn rules(call: &Call) -> Value {
-    let (resources, paths) = match call.user.is_master() {
-        true => (
-            json!([{"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"]}]),
-            json!([{"verbs": ["*"], "nonResourceURLs": ["*"]}]),
-        ),
-        false => {
-            let open = [
-                "/api",
-                "/api/*",
-                "/apis",
-                "/apis/*",
-                "/openapi",
-                "/openapi/*",
-                "/version",
-                "/livez",
-                "/readyz",
-                "/healthz",
-            ];
-            (json!([]), json!([{"verbs": ["get"], "nonResourceURLs": open}]))
-        }
+    if request.namespace.as_ref().is_some_and(|namespace| *namespace != action.namespace) {
+        return Err(FieldError::invalid_text(
+            "spec.resourceAttributes.namespace",
+            &action.namespace,
+            "must match metadata.namespace",
+        ));
+    }
+    let identity = Identity {
+        name: spec["user"].as_str().unwrap_or_default().to_owned(),
+        groups: texts(&spec["groups"]),
     };
-    json!({"resourceRules": resources, "nonResourceRules": paths, "incomplete": false})
+    if identity == Identity::default() {
+        return Err(FieldError::required("spec.user", "give a user or a group"));
+    }
+    Ok((identity, action))
 }
 
-fn groups(call: &Call) -> Vec<&str> {
-    let own = call.user.groups.iter().map(String::as_str).filter(|group| *group != "system:authenticated");
-    own.chain(["system:authenticated"]).collect()
+fn access(call: &Call, state: &State, identity: &Identity, action: &Action) -> Value {
+    let Some(grant) = call.api.rights.with(state, |policy| policy.decide(identity, action)) else {
+        // kubectl prints a reason after its "no", and scripts compare that line. The advice has a field of its own.
+        return json!({"allowed": false, "advice": authz::advice(&call.api, identity, action)});
+    };
+    let source = grant.binding.map(|binding| format!("{binding} of {}", binding.role_text()));
+    json!({"allowed": true, "reason": format!("RBAC: allowed by {}", source.as_deref().unwrap_or("a built-in group"))})
+}
+
+async fn rules(call: &Call, spec: &Value) -> Result<Value, Status> {
+    call.newest().await?;
+    let grants = authz::grants(call);
+    let all =
+        grants.within(spec["namespace"].as_str().unwrap_or_default()).flat_map(|grant| grant.rules.iter());
+    let (resources, paths): (Vec<&Rule>, Vec<&Rule>) = all.partition(|rule| rule.paths.is_empty());
+    Ok(json!({"resourceRules": resources, "nonResourceRules": paths, "incomplete": false}))
+}
+
+async fn token(call: &Call, state: &State, spec: &Value) -> Value {
+    let given = texts(&spec["audiences"]);
+    let audiences = if given.is_empty() {
+        AUDIENCES.to_vec()
+    } else {
+        given.iter().map(String::as_str).take(AUDIENCES_MAX).collect()
+    };
+    let mut error = String::new();
+    for audience in audiences {
+        match authn::by_token(&call.api, state, spec["token"].as_str().unwrap_or_default(), &[audience]).await
+        {
+            Ok(login) => {
+                return json!({"authenticated": true, "user": user_info(&login.identity), "audiences": [audience]});
+            }
+            Err(refused) => error = refused.status().message,
+        }
+    }
+    json!({"authenticated": false, "error": error})
+}
+
+fn user_info(identity: &Identity) -> Value {
+    json!({"username": identity.name, "groups": identity.groups})
 }

@@ -9,10 +9,15 @@ use http::header::HeaderName;
 use http::request::Parts;
 use http_body_util::BodyExt;
 use muster_core::State;
+use muster_kubeapi::schema::Schemas;
 use muster_kubeapi::status::Status;
-use muster_model::{Answer, AuditVerb, Command, Connect, Entry, mutant};
+use muster_kubeapi::validate::{StructureError, structure};
+use muster_kubeapi::{document, negotiate};
+use muster_model::{Answer, AuditVerb, Command, Connect, Decision, Entry, Key, Rejection, level, mutant};
 use muster_proto::log::level_of;
+use parking_lot::Mutex;
 use serde::Deserialize;
+use serde_json::Value;
 
 use super::gate::Ticket;
 use super::refusal;
@@ -33,6 +38,8 @@ pub struct Call {
     pub parts: Arc<Parts>,
     /// The request's concurrency slot, also held by responses that outlive the call.
     pub ticket: Ticket,
+    /// The basis of all permissions that the request has needed so far.
+    pub decision: Arc<Mutex<Decision>>,
 }
 
 impl Call {
@@ -41,13 +48,37 @@ impl Call {
         header(&self.parts.headers, name)
     }
 
+    /// Parses a body that is not stored, in any encoding, and checks its types against a schema definition.
+    ///
+    /// # Errors
+    /// 400 or 415 for a body that cannot be read.
+    pub fn document(&self, definition: &str, body: &[u8]) -> Result<Value, Status> {
+        let (schemas, encoding) =
+            (Schemas::embedded(), negotiate::content_type(self.header(&http::header::CONTENT_TYPE))?);
+        let parsed = document::parse(body, encoding, Some((schemas, definition)));
+        let value = parsed.map_err(|error| Status::bad_request(error.to_string()))?.value;
+        for error in structure(schemas, definition, &value) {
+            if let StructureError::WrongType { decoding, .. } = error {
+                return Err(Status::bad_request(decoding));
+            }
+        }
+        if value.is_object() { Ok(value) } else { Err(Status::bad_request("the body must be an object")) }
+    }
+
     /// Commits a command, or with `dry_run` applies it to a copy of the state.
     ///
     /// # Errors
-    /// Hub errors only; a rejection is returned as an [`Answer`].
+    /// Hub errors and an outdated decision; any other rejection is returned as an [`Answer`].
     pub async fn propose(&self, command: Command, dry_run: bool) -> Result<Answer, Status> {
         if !dry_run {
-            return self.api.hub.propose(command).await.map_err(|error| refusal::of_hub(&error));
+            let answer = self
+                .api
+                .hub
+                .propose(self.authorized(command))
+                .await
+                .map_err(|error| refusal::of_hub(&error))?;
+            let is_outdated = matches!(answer, Answer::Rejected(Rejection::DecisionOutdated));
+            return if is_outdated { Err(refusal::outdated()) } else { Ok(answer) };
         }
         let mut state = self.newest().await?;
         Ok(state.apply(&Entry { time: now(), command }).answer)
@@ -98,9 +129,44 @@ impl Call {
     /// Returns a linearizable state, which includes every write acknowledged before this call.
     ///
     /// # Errors
-    /// 503 without a leader.
+    /// 503 without a leader, or if the user's rights have changed in that state.
     pub async fn newest(&self) -> Result<State, Status> {
-        self.api.hub.linearizable().await.map_err(|error| refusal::of_hub(&error))
+        let state = self.api.rights.confirm().await.map_err(|error| refusal::of_hub(&error))?;
+        if state.upholds(&self.decision.lock()) { Ok(state) } else { Err(refusal::outdated()) }
+    }
+
+    /// Commits a command.
+    ///
+    /// # Errors
+    /// Hub errors and rejections.
+    pub async fn commit(&self, command: Command) -> Result<Answer, Status> {
+        match self.propose(command, false).await? {
+            Answer::Rejected(rejection) => Err(refusal::of_apply(&rejection)),
+            answer => Ok(answer),
+        }
+    }
+
+    /// Makes the request's writes depend on these objects staying as they are.
+    pub fn rely_on(&self, keys: impl IntoIterator<Item = Key>) {
+        let present = &mut self.decision.lock().present;
+        present.extend(keys);
+        present.sort();
+        present.dedup();
+    }
+
+    /// Makes the request's writes depend on this object not being created.
+    pub fn rely_on_absence(&self, key: Key) {
+        let absent = &mut self.decision.lock().absent;
+        if !absent.contains(&key) {
+            absent.push(key);
+        }
+    }
+
+    fn authorized(&self, command: Command) -> Command {
+        if self.api.hub.feature_level() < level::ACCESS {
+            return command;
+        }
+        Command::Authorized { decision: Box::new(self.decision.lock().clone()), command: Box::new(command) }
     }
 }
 

@@ -1,14 +1,13 @@
-//! Counts denied requests by principal, verb and resource, and commits one audit record for each once a second.
-//! Unauthenticated requests are only counted, since they have no principal.
+//! Counts denied requests by principal, verb and object, and commits one audit record for each once a second.
+//! Requests with an unknown credential are only counted, since they have no principal.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use muster_kubeapi::path::Route;
-use muster_kubeapi::resource::Verb;
-use muster_model::{AuditVerb, Command, Denial, Kind, Principal};
+use muster_kubeapi::access::Action;
+use muster_model::{AuditVerb, Command, Denial, Key, Principal, level};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
@@ -21,9 +20,9 @@ const DISTINCT_MAX: usize = 1_024;
 /// Maximum records per log entry.
 const ENTRY_MAX: usize = 256;
 /// Characters of a path or a name that are kept.
-const TEXT_MAX: usize = 128;
+const TEXT_MAX: usize = 253;
 
-type What = (Principal, AuditVerb, Kind);
+type What = (Principal, AuditVerb, Key);
 
 /// Denials that are not committed yet, and counters.
 #[derive(Default)]
@@ -49,19 +48,16 @@ impl Denials {
         self.denied.load(Ordering::Relaxed)
     }
 
-    /// Counts a denied request. `route` is `None` for a non-resource path.
-    pub fn deny(&self, user: &str, route: Option<&Route>, path: &str) {
+    /// Counts a denied request.
+    pub fn deny(&self, principal: &Principal, action: &Action) {
         self.denied.fetch_add(1, Ordering::Relaxed);
-        let (verb, resource) = match route {
-            Some(Route::Resource(request)) => (verb_of(request.verb), request.resource.qualified()),
-            _ => (AuditVerb::Use, clipped(path)),
-        };
-        self.add((Principal::new(clipped(user)), verb, Kind::new(resource)), 1);
+        let key = Key::new(&clipped(&action.kind()), &clipped(&action.namespace), &clipped(&action.name));
+        self.add((principal.clone(), verb_of(action), key), 1);
     }
 
     fn add(&self, what: What, count: u32) {
         let mut open = self.open.lock();
-        let others = || (Principal::new("others"), AuditVerb::Use, Kind::new("others"));
+        let others = || (Principal::new("others"), AuditVerb::Use, Key::new("others", "", ""));
         let what = if open.len() < DISTINCT_MAX || open.contains_key(&what) { what } else { others() };
         let sum = open.entry(what).or_default();
         *sum = sum.saturating_add(count);
@@ -81,13 +77,15 @@ impl Denials {
                 _ = ticks.tick() => {}
             }
             let open: Vec<(What, u32)> = self.take().into_iter().collect();
+            let stores_names = hub.feature_level() >= level::ACCESS;
+            let if_stored = |text: &Arc<str>| if stores_names { Arc::clone(text) } else { "".into() };
             for part in open.chunks(ENTRY_MAX) {
-                let denial = |((principal, verb, resource), count): &(What, u32)| Denial {
+                let denial = |((principal, verb, key), count): &(What, u32)| Denial {
                     principal: principal.clone(),
                     verb: *verb,
-                    resource: resource.clone(),
-                    namespace: "".into(),
-                    name: "".into(),
+                    resource: key.kind.clone(),
+                    namespace: if_stored(&key.namespace),
+                    name: if_stored(&key.name),
                     count: *count,
                 };
                 let denials = part.iter().map(denial).collect();
@@ -101,17 +99,27 @@ impl Denials {
     }
 }
 
-fn verb_of(verb: Verb) -> AuditVerb {
-    match verb {
-        Verb::Get => AuditVerb::Get,
-        Verb::List => AuditVerb::List,
-        Verb::Watch => AuditVerb::Watch,
-        Verb::Create => AuditVerb::Create,
-        Verb::Update => AuditVerb::Update,
-        Verb::Patch => AuditVerb::Patch,
-        Verb::Delete => AuditVerb::Delete,
-        Verb::DeleteCollection => AuditVerb::DeleteCollection,
-    }
+/// Muster's own verbs and paths are recorded as `use`.
+fn verb_of(action: &Action) -> AuditVerb {
+    use AuditVerb as V;
+    let known = [
+        V::Exec,
+        V::Attach,
+        V::Get,
+        V::List,
+        V::Watch,
+        V::Create,
+        V::Update,
+        V::Patch,
+        V::Delete,
+        V::DeleteCollection,
+        V::Revoke,
+        V::DeclareLost,
+        V::Join,
+    ];
+    let named =
+        known.into_iter().find(|verb| verb.as_str() == action.subresource || verb.as_str() == action.verb);
+    named.filter(|_| action.path.is_none()).unwrap_or(V::Use)
 }
 
 fn clipped(text: &str) -> String {

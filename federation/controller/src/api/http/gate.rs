@@ -7,6 +7,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::config::Limits;
 
+/// Unauthenticated requests that may wait for the leader or the OIDC provider.
+const LOGINS_MAX: usize = 256;
+
 /// A concurrency slot, held until the last clone is dropped.
 pub type Ticket = Arc<OwnedSemaphorePermit>;
 
@@ -15,6 +18,7 @@ pub struct Gate {
     requests: Arc<Semaphore>,
     streams: Arc<Semaphore>,
     execs: Arc<Semaphore>,
+    logins: Arc<Semaphore>,
 }
 
 impl Gate {
@@ -25,6 +29,7 @@ impl Gate {
             requests: places(limits.requests_max),
             streams: places(limits.streams_max),
             execs: places(limits.execs_max),
+            logins: places(LOGINS_MAX),
         }
     }
 
@@ -42,6 +47,14 @@ impl Gate {
     /// 429 if no slot is free.
     pub fn stream(&self) -> Result<Ticket, Status> {
         enter(&self.streams)
+    }
+
+    /// Acquires a slot for a request whose credential is not known yet.
+    ///
+    /// # Errors
+    /// 429 if no slot is free.
+    pub fn login(&self) -> Result<Ticket, Status> {
+        enter(&self.logins)
     }
 
     /// Acquires a slot for an exec or attach.

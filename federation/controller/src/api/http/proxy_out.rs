@@ -99,9 +99,9 @@ pub fn as_passed_on(call: &Call, uri: String, body: &Bytes) -> HttpRequest {
         accept: text(ACCEPT),
         content_type: text(CONTENT_TYPE),
         body: body.to_vec(),
-        user: call.user.name.clone(),
-        groups: call.user.groups.clone(),
-        impersonator: String::new(),
+        user: call.user.identity.name.clone(),
+        groups: call.user.identity.groups.clone(),
+        impersonator: call.user.impersonator.clone().unwrap_or_default(),
     }
 }
 

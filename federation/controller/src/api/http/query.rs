@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use muster_kubeapi::kinds::parse_time;
 use muster_kubeapi::status::Status;
+use muster_model::TimeMs;
 
 use super::call::Call;
 
@@ -23,6 +25,17 @@ impl Query {
     /// A value, if it is there and not empty.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str).filter(|value| !value.is_empty())
+    }
+
+    /// An RFC 3339 time, if it is there.
+    ///
+    /// # Errors
+    /// 400 if the value is not a time.
+    pub fn time(&self, name: &str) -> Result<Option<TimeMs>, Status> {
+        self.get(name)
+            .map(parse_time)
+            .transpose()
+            .map_err(|rule| Status::bad_request(format!("{name}: {rule}")))
     }
 
     /// A number, if it is there.

@@ -29,6 +29,11 @@ pub fn of_seal(error: &SealError) -> Status {
     Status::internal(&error.to_string())
 }
 
+/// The status of a request whose authorization must be decided again.
+pub fn outdated() -> Status {
+    unavailable(&format!("{}; try again", Rejection::DecisionOutdated))
+}
+
 /// Returns 503 with `Retry-After`.
 pub fn unavailable(why: &str) -> Status {
     let details = Details { retry_after_seconds: RETRY_AFTER_S, ..Details::default() };
@@ -65,7 +70,7 @@ pub fn of_apply(rejection: &Rejection) -> Status {
             uid_changed(key, &expected.to_string(), &found.to_string())
         }
         Rejection::NamespaceMissing(name) => with_resource(&Key::namespace(name), Status::not_found),
-        Rejection::DecisionOutdated => unavailable(&format!("{rejection}; try again")),
+        Rejection::DecisionOutdated => outdated(),
         Rejection::NamespaceTerminating(name) => terminating(name),
         Rejection::Forbidden(key, why) => with_resource(key, |resource, name| forbidden(resource, name, why)),
         Rejection::Invalid { field, reason } => {
@@ -76,6 +81,11 @@ pub fn of_apply(rejection: &Rejection) -> Status {
             Status::new(Reason::Forbidden, rejection.to_string())
         }
     }
+}
+
+/// Returns 422 for one field.
+pub fn invalid(field: &'static str, reason: &str) -> Status {
+    of_apply(&Rejection::Invalid { field, reason: reason.into() })
 }
 
 /// 409: the client meant another object of this name.

@@ -16,8 +16,9 @@ use super::leadership::Leadership;
 use super::snapshots::Snapshots;
 use crate::api::items::node_polls::NodePolls;
 use crate::config::{ControllerConfig, Limits};
-use crate::hub::Hub;
+use crate::hub::{Hub, Rights};
 use crate::identity::certificates::Certificates;
+use crate::identity::oidc::ProviderKeys;
 use crate::leading::LeaderInbox;
 use crate::members::{Execs, Mirrors, Sessions, Streams};
 use crate::secrets::Vault;
@@ -94,6 +95,10 @@ pub struct Api {
     pub denials: Arc<Denials>,
     /// Enforces the concurrency limits.
     pub gate: Gate,
+    /// The index of roles and bindings.
+    pub rights: Rights,
+    /// The keys of the OIDC provider.
+    pub provider_keys: ProviderKeys,
 }
 
 impl Api {
@@ -115,6 +120,8 @@ impl Api {
         let registry = kinds::registry();
         Api {
             leadership: Leadership::follow(&hub),
+            rights: Rights::new(hub.clone()),
+            provider_keys: ProviderKeys::default(),
             hub,
             mirrors,
             sessions,

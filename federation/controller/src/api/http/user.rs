@@ -1,22 +1,15 @@
 //! The user of a request.
 
+use muster_kubeapi::access::{Identity, MASTERS, audit_name};
 use muster_model::Principal;
 
-/// A user whose identity was checked by the replica that took the request.
-#[derive(Clone, Debug)]
-pub struct CheckedUser {
-    pub name: String,
-    pub groups: Vec<String>,
-}
-
-/// The group whose members may do everything.
-pub const MASTERS: &str = "system:masters";
-
-/// An authenticated user.
+/// An authenticated user. A request that another replica forwarded carries one as an extension.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct User {
-    pub name: String,
-    pub groups: Vec<String>,
+    /// The user whose rights apply.
+    pub identity: Identity,
+    /// The authenticated user, if that is another one.
+    pub impersonator: Option<String>,
     /// Whether another replica forwarded the request, in which case it is not forwarded again.
     pub passed_on: bool,
 }
@@ -24,11 +17,11 @@ pub struct User {
 impl User {
     /// Returns the user's name for the audit log.
     pub fn principal(&self) -> Principal {
-        Principal::new(self.name.as_str())
+        Principal::new(audit_name(&self.identity.name, self.impersonator.as_deref()))
     }
 
-    /// Returns whether the user has all permissions.
+    /// Returns whether the user has all permissions without a binding.
     pub fn is_master(&self) -> bool {
-        self.groups.iter().any(|group| group == MASTERS)
+        self.identity.is_in(MASTERS)
     }
 }

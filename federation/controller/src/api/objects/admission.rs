@@ -66,6 +66,11 @@ pub fn admit_new(kind: &StoredKind, mut object: Value) -> Result<(Uid, Admitted)
 /// # Errors
 /// 422 with every field that is wrong.
 pub fn admit_changed(kind: &StoredKind, mut object: Value, old: &Value) -> Result<Admitted, Status> {
+    if let (true, Some(top), Some(status)) =
+        (kind.resource.stores_status(), object.as_object_mut(), old.get("status"))
+    {
+        top.entry("status").or_insert_with(|| status.clone());
+    }
     if kind.resource.kind == TRAIN_JOB {
         kinds::keep_runtime(&mut object, old);
     }

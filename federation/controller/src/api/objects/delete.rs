@@ -11,6 +11,7 @@ use muster_kubeapi::status::{self, Status};
 use muster_model::{Answer, Command, Delete, Key, Precondition, Propagation, Rejection, Revision, Uid};
 
 use super::{lookup, read};
+use crate::api::access::last_admin;
 use crate::api::http::call::Call;
 use crate::api::http::lists::{self, Page};
 use crate::api::http::refusal;
@@ -98,7 +99,7 @@ async fn propose(
     precondition: Precondition,
 ) -> Result<Result<Answer, Rejection>, Status> {
     let delete = Delete {
-        key,
+        key: key.clone(),
         precondition,
         propagation: match options.propagation {
             Some(Asked::Foreground) => Propagation::Foreground,
@@ -108,7 +109,9 @@ async fn propose(
         grace_s: options.grace_period_seconds,
         principal: call.user.principal(),
     };
-    Ok(match call.propose(Command::Delete(delete), options.dry_run).await? {
+    let command = Command::Delete(delete);
+    Box::pin(last_admin::check(call, "delete", &key, &command)).await?;
+    Ok(match call.propose(command, options.dry_run).await? {
         Answer::Rejected(rejection) => Err(rejection),
         answer => Ok(answer),
     })

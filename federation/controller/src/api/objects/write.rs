@@ -8,6 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::StatusCode;
 use http::header::{CONTENT_TYPE, HeaderName};
+use muster_kubeapi::access::{Action, POLICY_KINDS};
 use muster_kubeapi::kinds::{self, render};
 use muster_kubeapi::negotiate::{self, Endpoint};
 use muster_kubeapi::patch::{self, PatchKind};
@@ -20,6 +21,7 @@ use serde_json::{Value, json};
 
 use super::admission::{self, Given};
 use super::{lookup, price_checks};
+use crate::api::access::{escalation, last_admin, secret_use};
 use crate::api::http::call::{Call, check_level};
 use crate::api::http::refusal;
 use crate::api::http::respond::{self, Answered, Wanted};
@@ -33,15 +35,21 @@ const IDEMPOTENCY_KEY_MAX_BYTES: usize = 256;
 /// Tries at generating a name or recomputing a change before the client gets a conflict.
 const TRIES: u32 = 5;
 
-/// POST to a collection.
+/// POST to a collection. `complete` adds the fields that depend on the request.
 ///
 /// # Errors
 /// An invalid body, or a rejection by the hub.
-pub async fn create(call: &Call, request: &Request, body: &Bytes) -> Answered {
+pub async fn create(
+    call: &Call,
+    request: &Request,
+    body: &Bytes,
+    complete: impl FnOnce(&mut Value) -> Result<(), Status>,
+) -> Answered {
     let wanted = Wanted::of(call, Endpoint::Object, &request.query)?;
     let decoded = decoded(call, request, body)?;
     let mut object = decoded.object;
     identity(&mut object, request.namespace.as_deref(), None)?;
+    complete(&mut object)?;
     let given = admission::take_system_fields(&mut object);
     if !given.resource_version.is_empty() {
         return Err(Status::bad_request("resourceVersion should not be set on objects to be created"));
@@ -95,6 +103,7 @@ async fn create_once(
     let named = Key { kind: kind.model_kind(), namespace, name };
     let mut put = admitted.put(named, PutMode::Create { uid }, call.user.principal(), key);
     warnings.extend(kinds::downgrade(&mut put, call.api.hub.stale().feature_level()));
+    warnings.extend(check_rights(call, request, &put, uid).await?);
     seal(call, &mut put, uid)?;
     let object = propose(call, request, put).await?.map_err(|rejection| refusal::of_apply(&rejection))?;
     Ok(Written { object, warnings })
@@ -153,7 +162,7 @@ pub async fn patch(call: &Call, request: &Request, body: &Bytes) -> Answered {
 }
 
 /// Computes and writes a change from the stored and rendered object. Retries on conflict if `again` is set.
-pub(super) async fn retried(
+pub async fn retried(
     call: &Call,
     request: &Request,
     again: bool,
@@ -173,6 +182,10 @@ pub(super) async fn retried(
         let mut put =
             admitted.put(old.key.clone(), PutMode::Replace(precondition), call.user.principal(), None);
         warnings.extend(kinds::downgrade(&mut put, state.feature_level()));
+        // Labels decide on the aggregation of roles; for jobs, only the body matters.
+        if put.document.body != opened.document.body || POLICY_KINDS.contains(&put.key.kind.as_str()) {
+            warnings.extend(check_rights(call, request, &put, old.meta.uid).await?);
+        }
         if put.document == opened.document {
             // Resealing would produce new ciphertext and turn a no-op into a change.
             put.document = old.document.clone();
@@ -186,6 +199,20 @@ pub(super) async fn retried(
         }
     }
     Err(Status::conflict(request.resource, request.name.as_deref().unwrap_or_default()))
+}
+
+/// Checks the rights that depend on the content of a write. Returns a warning, if there is one.
+async fn check_rights(call: &Call, request: &Request, put: &Put, uid: Uid) -> Result<Option<String>, Status> {
+    let action = || Action::of_request(request).named(&put.key.name);
+    let body = || put.document.body_text(&put.key.name, &uid.to_string());
+    if POLICY_KINDS.contains(&put.key.kind.as_str()) {
+        return escalation::check(call, &action(), &put.key, &render::tree(&body())).await;
+    }
+    // A runtime's pods become part of other users' TrainJobs.
+    if put.key.work().is_some() || matches!(request.resource.kind, "LeaderWorkerSet" | "TrainingRuntime") {
+        secret_use::check(call, &action(), &body()).await?;
+    }
+    Ok(None)
 }
 
 /// Seals the document if its kind must not be stored as plaintext in the log.
@@ -220,7 +247,8 @@ async fn propose(call: &Call, request: &Request, put: Put) -> Result<Result<Arc<
     price_checks::check_price(call, &put.key.name, &put.spec).await?;
     let dry_run = request.options.dry_run;
     let put = crate::api::objects::price_checks::for_this_hub(call, put)?;
-    let command = Command::Put(Box::new(put));
+    let (key, command) = (put.key.clone(), Command::Put(Box::new(put)));
+    last_admin::check(call, request.verb.as_str(), &key, &command).await?;
     check_level(level_of(&command), call.api.hub.stale().feature_level())?;
     let object = match call.propose(command, dry_run).await? {
         Answer::Stored(object) | Answer::Removed(object) | Answer::Deleting(object) => object,
@@ -238,9 +266,9 @@ async fn propose(call: &Call, request: &Request, put: Put) -> Result<Result<Arc<
 }
 
 /// The result of a write.
-pub(super) struct Written {
+pub struct Written {
     /// The stored object.
-    pub(super) object: Arc<Object>,
+    pub object: Arc<Object>,
     /// Warnings from interpreting the object, one per `Warning` header.
     warnings: Vec<String>,
 }

@@ -284,7 +284,7 @@ async fn approve(call: &Call, name: &str, body: &[u8]) -> Answered {
     let approval = Approval { plan: request.hash()?, by: call.user.principal(), expires: now().plus(lasts) };
     let expires = exact_time(approval.expires);
     let approve = ApproveGameDay { day: name.into(), approval };
-    committed(call, Command::ApproveGameDay(approve)).await?;
+    call.commit(Command::ApproveGameDay(approve)).await?;
     let value = json!({"gameDay": name, "planHash": request.plan_hash, "expiresAt": expires});
     Ok(respond::json(StatusCode::OK, &value))
 }
@@ -293,21 +293,14 @@ fn refused(field: &'static str, why: impl Into<Arc<str>>) -> Status {
     refusal::of_apply(&Rejection::Invalid { field, reason: why.into() })
 }
 
-async fn committed(call: &Call, command: Command) -> Result<Answer, Status> {
-    match call.propose(command, false).await? {
-        Answer::Rejected(rejection) => Err(refusal::of_apply(&rejection)),
-        answer => Ok(answer),
-    }
-}
-
 async fn done(call: &Call, command: Command) -> Answered {
-    committed(call, command).await?;
+    call.commit(command).await?;
     Ok(respond::json(StatusCode::OK, &json!({"status": "Success"})))
 }
 
 /// Commits a command and responds with the affected fault.
 async fn faults_of(call: &Call, command: Command) -> Answered {
-    match committed(call, command).await? {
+    match call.commit(command).await? {
         Answer::Stored(object) => match object.fault() {
             Some(fault) => Ok(respond::json(StatusCode::OK, &fault_json(&object.key.name, fault))),
             None => Err(Status::internal("the command returned no fault")),

@@ -8,13 +8,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use http::StatusCode;
-use muster_kubeapi::kinds::{StoredKind, parse_time};
-use muster_kubeapi::status::Status;
-use muster_model::{EventSeverity, TimeMs};
+use muster_kubeapi::access::Visibility;
+use muster_kubeapi::kinds::StoredKind;
+use muster_model::{EventSeverity, Key, TimeMs, kinds};
 use muster_proto::history::{Told, decode_event};
 use serde_json::{Value, json};
 
 use super::history::{blocking, caught_up};
+use crate::api::access::authz;
 use crate::api::http::call::Call;
 use crate::api::http::query::Query;
 use crate::api::http::respond::{self, Answered};
@@ -29,13 +30,11 @@ const EVENTS_MAX: usize = 1_000;
 /// 400 for an invalid query, 503 without a leader or history.
 pub async fn events(call: &Call) -> Answered {
     let query = Query::of(call);
-    let since = match query.get("since") {
-        Some(text) => parse_time(text).map_err(|rule| Status::bad_request(format!("since: {rule}")))?,
-        None => TimeMs(0),
-    };
+    let since = query.time("since")?.unwrap_or_default();
     let limit = query.number("limit")?.and_then(|limit| usize::try_from(limit).ok());
     let limit = limit.unwrap_or(EVENTS_MAX).min(EVENTS_MAX);
     let wanted = Wanted {
+        visible: authz::grants(call).visibility("list"),
         namespace: query.get("namespace").map(str::to_owned),
         name: query.get("name").map(str::to_owned),
         since,
@@ -64,6 +63,7 @@ pub async fn events(call: &Call) -> Answered {
 
 /// The filter of an events query.
 struct Wanted {
+    visible: Visibility,
     namespace: Option<String>,
     name: Option<String>,
     since: TimeMs,
@@ -72,6 +72,7 @@ struct Wanted {
 impl Wanted {
     fn holds(&self, told: &Told) -> bool {
         told.event.last >= self.since
+            && self.visible.shows(&Key::new(kinds::EVENT, &told.namespace, &told.name))
             && self.namespace.as_deref().is_none_or(|namespace| *namespace == *told.namespace)
             && self.name.as_deref().is_none_or(|name| *name == *told.event.involved.name)
     }

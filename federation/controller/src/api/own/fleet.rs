@@ -1,14 +1,16 @@
 //! Fleet overviews: waiting jobs with reasons (`muster queue`), and running jobs with members and prices (`muster
 //! top`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use http::StatusCode;
 use muster_core::State;
+use muster_kubeapi::access::Visibility;
 use muster_model::{JobPhase, Key, Kind, MemberName, MicroUsd, Object, Readiness, kinds};
 use serde_json::{Value, json};
 
+use crate::api::access::authz;
 use crate::api::http::call::Call;
 use crate::api::http::query::Query;
 use crate::api::http::respond::{self, Answered};
@@ -31,9 +33,14 @@ pub async fn queue(call: &Call) -> Answered {
     let query = Query::of(call);
     let limit = query.number("limit")?.unwrap_or(EXPLAINED).min(EXPLAINED_MAX);
     let state = call.newest().await?;
+    let visible = authz::grants(call).visibility("list");
     let changed = || refusal::unavailable("the leader has just changed; try again");
-    let queue =
-        call.api.leader.queue(usize::try_from(limit).unwrap_or_default()).await.ok_or_else(changed)?;
+    let queue = call
+        .api
+        .leader
+        .queue(usize::try_from(limit).unwrap_or_default(), visible.clone())
+        .await
+        .ok_or_else(changed)?;
     let waiting = queue.first.iter().filter_map(|job| {
         let object = state.get(&job.key)?;
         Some(shown_job(
@@ -42,7 +49,7 @@ pub async fn queue(call: &Call) -> Answered {
             &lost::about_job(&state, object).unwrap_or_else(|| job.reason.clone()),
         ))
     });
-    let reserved: Vec<Value> = reserved(&state);
+    let reserved: Vec<Value> = reserved(&state, &visible);
     let value = json!({
         "waiting": queue.total,
         "jobs": waiting.collect::<Vec<_>>(),
@@ -52,8 +59,8 @@ pub async fn queue(call: &Call) -> Answered {
 }
 
 /// Jobs that have a place once the attempts in the way have ended.
-fn reserved(state: &State) -> Vec<Value> {
-    let jobs = state.live_jobs().filter_map(|key| {
+fn reserved(state: &State, visible: &Visibility) -> Vec<Value> {
+    let jobs = state.live_jobs().filter(|key| visible.shows(key)).filter_map(|key| {
         let object = state.get(key)?;
         let JobPhase::Reserved(reservation) = &object.job()?.phase else { return None };
         let reason = format!(
@@ -79,21 +86,24 @@ fn shown_job(object: &Object, position: Option<u64>, reason: &str) -> Value {
     })
 }
 
-/// Members with their GPUs by model, the jobs that run there, and what those cost per hour.
+/// Members with their GPUs by model, the jobs that run there, and their cost per hour, as far as the user may list them.
 ///
 /// # Errors
 /// 503 without a leader.
 pub async fn top(call: &Call) -> Answered {
     let state = call.newest().await?;
-    let mut members = Vec::new();
-    let (mut jobs, mut hourly) = (0, MicroUsd(0));
+    let (mut members, visible) = (Vec::new(), authz::grants(call).visibility("list"));
+    let (mut jobs, mut hourly) = (BTreeSet::new(), MicroUsd(0));
     let mut models: BTreeMap<String, (u64, u64)> = BTreeMap::new();
     for object in state.list(&Kind::new(kinds::CLUSTER), None, None) {
         let Some(cluster) = object.cluster() else { continue };
         let member = MemberName::new(std::sync::Arc::clone(&object.key.name));
-        let (running, price) = running_on(&state, &member);
-        jobs += running;
+        let (running, price) = running_on(&state, &member, &visible);
+        jobs.extend(running.iter().cloned());
         hourly += price;
+        if !visible.shows(&object.key) {
+            continue;
+        }
         let gpus = cluster.status.nodes.gpus().into_iter().map(|(model, total, free)| {
             let sums = models.entry(model.to_string()).or_default();
             *sums = (sums.0 + total, sums.1 + free);
@@ -107,14 +117,15 @@ pub async fn top(call: &Call) -> Answered {
             "location": cluster.spec.location.to_string(),
             "priceClass": cluster.spec.price_class.word(),
             "gpus": gpus.collect::<Vec<_>>(),
-            "jobs": running,
+            "jobs": running.len(),
             "hourly": price.to_string(),
         }));
     }
     let gpus: Vec<Value> =
         models.iter().map(|(model, (total, free))| shown_gpus(model, *total, *free)).collect();
-    let total = json!({"gpus": gpus, "jobs": jobs, "hourly": hourly.to_string()});
-    Ok(respond::json(StatusCode::OK, &json!({"members": members, "total": total})))
+    let all_members = visible.shows(&Key::cluster(""));
+    let total = json!({"gpus": gpus, "jobs": jobs.len(), "hourly": hourly.to_string()});
+    Ok(respond::json(StatusCode::OK, &json!({"members": members, "total": total, "allMembers": all_members})))
 }
 
 fn shown_gpus(model: &str, total_milli: u64, free_milli: u64) -> Value {
@@ -127,8 +138,15 @@ fn shown_gpus(model: &str, total_milli: u64, free_milli: u64) -> Value {
     })
 }
 
-/// Attempts on a member, and their price per hour.
-fn running_on(state: &State, member: &MemberName) -> (u64, MicroUsd) {
-    let attempts = lost::attempts_on(state, member).map(|(_, attempt)| attempt.assignment.hourly);
-    attempts.fold((0, MicroUsd(0)), |(count, sum), hourly| (count + 1, sum + hourly))
+/// The visible jobs on a member, and their price per hour there.
+fn running_on(state: &State, member: &MemberName, visible: &Visibility) -> (BTreeSet<Key>, MicroUsd) {
+    let (mut jobs, mut hourly) = (BTreeSet::new(), MicroUsd(0));
+    for (holder, attempt) in lost::attempts_on(state, member) {
+        let job = holder.whole();
+        if visible.shows(&job) {
+            jobs.insert(job);
+            hourly += attempt.assignment.hourly;
+        }
+    }
+    (jobs, hourly)
 }

@@ -1,8 +1,7 @@
-//! History endpoints: audit log, cost and integrity checks.
+//! History endpoints: cost and integrity checks.
 //!
 //! ```text
 //!  GET /muster/v1/cost?by=namespace|cluster|job|run|label[:KEY]&since=TIME   muster cost
-//!  GET /muster/v1/audit?after=SEQUENCE&limit=N | last=N                       muster audit tail
 //!  GET /muster/v1/audit/verify                                                muster audit verify, all replicas
 //!  GET /muster/v1/audit/check?audit=SEQUENCE&ledger=SEQUENCE                  the same of this replica
 //!  GET /muster/v1/history/STREAM?from=KEY&to=KEY                              segments by hash, for peers
@@ -18,23 +17,19 @@ use bytes::Bytes;
 use http::{Response, StatusCode};
 use muster_consensus::ReplicaId;
 use muster_core::{Bill, ChainHead, State};
-use muster_kubeapi::kinds::{labels, parse_time};
+use muster_kubeapi::kinds::labels;
 use muster_kubeapi::status::Status;
-use muster_model::{Attempt, AuditRecord, CostKind, MicroUsd, Object, TimeMs};
-use muster_proto::history::decode_audit;
+use muster_model::{Attempt, CostKind, Key, MicroUsd, Object, TimeMs};
 use serde_json::{Value, json};
 
+use crate::api::access::authz;
 use crate::api::http::call::{Call, read_body};
 use crate::api::http::query::Query;
 use crate::api::http::respond::{self, Answered};
 use crate::api::http::{proxy_out, refusal};
-use crate::history::{
-    By, CostQuery, CostRow, HistoryError, SegmentName, StreamName, Sums, Verdict, frame_records, hex,
-};
+use crate::history::{By, CostQuery, CostRow, HistoryError, SegmentName, StreamName, Sums, Verdict, hex};
 use crate::upkeep::history_fetch::{Offer, Offered, sha256};
 
-/// Maximum audit records per response.
-const AUDIT_MAX: usize = 1_000;
 /// How long another replica may take to read its history.
 const CHECK_PATIENCE: Duration = Duration::from_secs(50);
 
@@ -73,16 +68,16 @@ pub async fn caught_up(call: &Call) -> Result<State, Status> {
 pub async fn cost(call: &Call) -> Answered {
     let query = Query::of(call);
     let by = by(query.get("by").unwrap_or("namespace"))?;
-    let since = match query.get("since") {
-        Some(text) => parse_time(text).map_err(|rule| Status::bad_request(format!("since: {rule}")))?,
-        None => TimeMs(0),
-    };
+    let since = query.time("since")?.unwrap_or_default();
     let state = caught_up(call).await?;
     let (history, up_to) = (call.api.hub.history().clone(), state.ledger().sequence);
     let question = CostQuery { by: by.clone(), since, up_to };
-    let booked = blocking(move || history.cost(question)).await?;
+    let visible = authz::grants(call).visibility("cost");
+    let all = visible.shows(&Key::job("", ""));
+    let shows = move |namespace: &str| all || visible.shows(&Key::job(namespace, ""));
+    let (booked, shows) = blocking(move || Ok((history.cost_within(question, &shows)?, shows))).await?;
     let now = state.time().max(crate::clock::now());
-    let rows = with_open(booked, &state, &by, now);
+    let rows = with_open(booked, &state, &by, now, shows);
     let total: i128 = rows.values().map(|row| row.all().total()).sum();
     let missing = call.api.hub.history().gaps(StreamName::Ledger);
     let missing: Vec<Value> = missing.iter().map(|gap| json!({"from": gap.from, "to": gap.to})).collect();
@@ -161,17 +156,24 @@ impl Row {
 }
 
 /// Adds the cost that live attempts have accrued to the booked rows.
-fn with_open(booked: Vec<CostRow>, state: &State, by: &By, now: TimeMs) -> BTreeMap<Arc<str>, Row> {
+fn with_open(
+    booked: Vec<CostRow>,
+    state: &State,
+    by: &By,
+    now: TimeMs,
+    shows: impl Fn(&str) -> bool,
+) -> BTreeMap<Arc<str>, Row> {
     let mut rows: BTreeMap<Arc<str>, Row> =
         booked.into_iter().map(|row| (row.name, Row { booked: row.sums, ..Row::default() })).collect();
-    for key in state.live_jobs() {
+    for key in state.live_jobs().filter(|key| shows(&key.namespace)) {
         let Some(object) = state.get(key) else { continue };
-        let Some(attempt) = object.job().and_then(|job| job.attempt.as_deref()) else { continue };
-        let bill = Bill::of(attempt, now);
-        let mut sums = Sums { runs: 1, gpu_ms: bill.gpu_ms.into(), ..Sums::default() };
-        sums.add_lines(&bill.lines);
-        for name in open_names(object, attempt, by) {
-            rows.entry(name).or_default().open.plus(&sums);
+        for (_, attempt) in state.attempts_of(object) {
+            let bill = Bill::of(attempt, now);
+            let mut sums = Sums { runs: 1, gpu_ms: bill.gpu_ms.into(), ..Sums::default() };
+            sums.add_lines(&bill.lines);
+            for name in open_names(object, attempt, by) {
+                rows.entry(name).or_default().open.plus(&sums);
+            }
         }
     }
     rows
@@ -206,58 +208,6 @@ fn money(micro: i128) -> String {
 
 fn thousandths(amount: u128) -> String {
     format!("{}.{:03}", amount / 1000, amount % 1000)
-}
-
-/// Lists the audit records after a sequence number, or the latest ones.
-///
-/// # Errors
-/// 400 for an invalid number, 503 without history.
-pub async fn audit(call: &Call) -> Answered {
-    let query = Query::of(call);
-    let limit = query.number("limit")?.unwrap_or(100).min(AUDIT_MAX as u64);
-    let state = caught_up(call).await?;
-    let head = state.audit().sequence;
-    let after = match (query.number("after")?, query.number("last")?) {
-        (Some(after), _) => after,
-        (None, last) => head.saturating_sub(last.unwrap_or(20).min(AUDIT_MAX as u64)),
-    };
-    let history = call.api.hub.history().clone();
-    let records = blocking(move || {
-        let mut records = Vec::new();
-        let pages = history.pages(StreamName::Audit)?;
-        let start = pages.partition_point(|page| page.name.0 <= after).saturating_sub(1);
-        for page in &pages[start.min(pages.len())..] {
-            if records.len() as u64 >= limit {
-                break;
-            }
-            let bytes = page.read().map_err(|error| HistoryError::Failed(error.to_string()))?;
-            let wanted = frame_records(&bytes).filter(|record| record.key > after);
-            let left = usize::try_from(limit).unwrap_or(AUDIT_MAX) - records.len();
-            records.extend(wanted.filter_map(|record| decode_audit(record.payload).ok()).take(left));
-        }
-        Ok(records)
-    })
-    .await?;
-    let shown: Vec<Value> = records.iter().map(shown_record).collect();
-    Ok(respond::json(StatusCode::OK, &json!({"head": head, "records": shown})))
-}
-
-fn shown_record(record: &AuditRecord) -> Value {
-    json!({
-        "sequence": record.sequence,
-        "time": record.time.to_string(),
-        "principal": record.principal.as_str(),
-        "verb": record.verb.as_str(),
-        "resource": record.key.kind.as_str(),
-        "namespace": &*record.key.namespace,
-        "name": &*record.key.name,
-        "uid": record.uid.map(|uid| uid.to_string()),
-        "revision": record.revision.0.to_string(),
-        "refused": record.refused.as_deref(),
-        "denied": record.denied,
-        "detail": &*record.detail,
-        "chain": hex(&record.chain),
-    })
 }
 
 /// Verifies that every replica's history is intact and that all agree.

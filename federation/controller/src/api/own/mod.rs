@@ -1,5 +1,6 @@
 //! Muster's own endpoints beyond the Kubernetes API. `verbs` lists them.
 
+pub mod audit;
 pub mod backups;
 pub mod burst;
 pub mod chaos;
@@ -8,6 +9,8 @@ pub mod event_history;
 pub mod evidence;
 pub mod fleet;
 pub mod history;
+pub mod needs;
+pub mod other_teams;
 pub mod plans;
 pub mod prices;
 pub mod replicas;

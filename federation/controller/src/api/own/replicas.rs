@@ -1,18 +1,11 @@
 //! The status of this replica and of all replicas, for `muster replicas`.
 
-use std::time::Duration;
-
-use bytes::Bytes;
 use muster_consensus::{ReplicaId, Role};
 use serde_json::{Value, json};
 
-use crate::api::http::call::{Call, read_body};
-use crate::api::http::proxy_out;
+use crate::api::http::call::Call;
 use crate::clock::now;
 use crate::upkeep::clocks::REPLICA_PATH;
-
-/// Timeout for another replica's status.
-const REPLICA_PATIENCE: Duration = Duration::from_secs(2);
 
 pub(super) fn own_replica(call: &Call) -> Value {
     let status = call.api.hub.status().borrow().clone();
@@ -61,11 +54,12 @@ pub async fn replicas_json(call: &Call) -> Value {
 
 /// Returns another replica's status, or marks it unreachable if it does not answer in time.
 async fn other_replica(call: &Call, id: ReplicaId) -> Value {
-    let asked = async {
-        let response = proxy_out::ask(call, id, "GET", REPLICA_PATH.to_owned(), Bytes::new()).await.ok()?;
-        let bytes = read_body(response.into_body(), 1 << 20).await.ok()?;
-        serde_json::from_slice::<Value>(&bytes).ok().filter(|value| value.get("name").is_some())
-    };
     let silent = || json!({"name": call.api.name_of(id), "role": "unreachable", "applied": null, "committed": null, "digest": null, "clockOffMs": null});
-    tokio::time::timeout(REPLICA_PATIENCE, asked).await.ok().flatten().unwrap_or_else(silent)
+    call.api
+        .hub
+        .peers()
+        .get_json(id, REPLICA_PATH)
+        .await
+        .filter(|value| value.get("name").is_some())
+        .unwrap_or_else(silent)
 }

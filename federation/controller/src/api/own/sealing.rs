@@ -1,16 +1,13 @@
-//! Sealing keys, authorities and certificates of users, for `muster secrets`, `muster ca` and `muster kubeconfig`.
+//! Sealing keys and authorities, for `muster secrets` and `muster ca`.
 //!
 //! ```text
 //!  GET  /muster/v1/secrets                      keys, their usage, and the replicas that have them
 //!  POST /muster/v1/secrets/rotate {to}          switch to another key and reseal everything
 //!  GET  /muster/v1/authority                    authorities and rotation progress
 //!  POST /muster/v1/authority/rotate {leaveBehind}
-//!  POST /muster/v1/kubeconfig {request}         a certificate for the user who asks
 //!  GET  /muster/v1/replica/identity             this replica's keys, issuer and trusted authorities
 //! ```
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use http::StatusCode;
 use muster_kubeapi::status::Status;
@@ -21,7 +18,6 @@ use serde_json::{Value, json};
 use crate::api::http::call::Call;
 use crate::api::http::respond::{self, Answered};
 use crate::api::http::{proxy_out, refusal};
-use crate::clock::now;
 use crate::identity::pki::ca_pin;
 use crate::secrets::KeyId;
 use crate::upkeep::reseal::{Progress, choose};
@@ -38,8 +34,7 @@ pub enum Verb {
     Authority,
     /// Rotate the certificate authority.
     RotateAuthority,
-    /// A certificate for the user who asks.
-    Kubeconfig,
+
     /// Show this replica's keys, issuer and trusted authorities.
     Identity,
 }
@@ -59,7 +54,7 @@ pub async fn answer(call: &Call, verb: Verb, body: Bytes) -> Answered {
             Ok(respond::json(StatusCode::OK, &authority(call).await?))
         }
         Verb::RotateAuthority => rotate_authority(call, &body).await,
-        Verb::Kubeconfig => kubeconfig(call, &body),
+
         Verb::Identity => Ok(respond::json(StatusCode::OK, &own_identity(call))),
     }
 }
@@ -155,6 +150,8 @@ struct RotateAuthority {
 
 async fn rotate_authority(call: &Call, body: &[u8]) -> Answered {
     let RotateAuthority { leave_behind } = parsed(body)?;
+    // A rotation proposes its own entries, so the user's rights are confirmed first.
+    call.newest().await?;
     let by: Principal = call.user.principal();
     let rotation = &call.api.rotation;
     let set = if leave_behind { rotation.leave_behind(by).await } else { rotation.begin(by).await };
@@ -174,25 +171,6 @@ fn refused(error: &RotationError) -> Status {
     }
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct KubeconfigRequest {
-    /// A certificate signing request, DER in base64. The private key stays with the client.
-    request: String,
-}
-
-fn kubeconfig(call: &Call, body: &[u8]) -> Answered {
-    let KubeconfigRequest { request } = parsed(body)?;
-    let request = STANDARD.decode(request).map_err(|_| Status::bad_request("request: must be base64"))?;
-    let groups: Vec<&str> = call.user.groups.iter().map(String::as_str).collect();
-    let authority = call.api.certificates.authority();
-    let signed = authority.sign_user(&request, &call.user.name, &groups, now());
-    let certificate = signed.map_err(|error| Status::bad_request(format!("request: {error}")))?;
-    let trusted = call.api.certificates.set().bundle();
-    let value = json!({"user": call.user.name, "certificate": certificate, "certificateAuthority": trusted});
-    Ok(respond::json(StatusCode::CREATED, &value))
-}
-
 fn parsed<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Status> {
     let body = if body.is_empty() { b"{}" } else { body };
     serde_json::from_slice(body)
@@ -207,7 +185,7 @@ pub fn route(parts: &[&str]) -> Option<(Verb, http::Method)> {
         ["secrets", "rotate"] => (Verb::RotateSecrets, Method::POST),
         ["authority"] => (Verb::Authority, Method::GET),
         ["authority", "rotate"] => (Verb::RotateAuthority, Method::POST),
-        ["kubeconfig"] => (Verb::Kubeconfig, Method::POST),
+
         ["replica", "identity"] => (Verb::Identity, Method::GET),
         _ => return None,
     })

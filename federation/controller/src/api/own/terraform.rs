@@ -5,19 +5,20 @@
 //!  LOCK | UNLOCK                     the lock document; 423 with the holder's when it is locked
 //! ```
 //!
-//! HTTP Basic: any user name, a token as password. Members of `system:masters` may use every state, a run of the hub only
-//! that of its own member.
+//! HTTP Basic: any user name, a token as password. A user needs the verb `use` on `terraformstates`; a run of the hub may use
+//! the state of its own member.
 
 use axum::body::Body;
 use bytes::Bytes;
-use http::{Method, Response, StatusCode};
+use http::{Response, StatusCode};
+use muster_kubeapi::access::Action;
 use muster_kubeapi::status::{Reason, Status};
 use muster_leader::Holder;
 
+use crate::api::access::authz;
 use crate::api::http::call::Call;
 use crate::api::http::refusal;
 use crate::api::http::respond::{self, Answered};
-use crate::api::http::user::User;
 use crate::terraform::{Locked, PREFIX, StoreError};
 
 /// Maximum length of a state's name.
@@ -26,9 +27,8 @@ const NAME_MAX: usize = 63;
 /// Returns the state name in a path, or `None` if it is not a Terraform path.
 ///
 /// # Errors
-/// 400 for an invalid state address: Terraform treats 404 as "no state yet" and would create everything again. 403 if
-/// the user may not use the state.
-pub fn route(user: &User, method: &Method, path: &str) -> Option<Result<String, Status>> {
+/// 400 for an invalid state address: Terraform treats 404 as "no state yet" and would create everything again.
+pub fn route(path: &str) -> Option<Result<String, Status>> {
     if path.split('/').find(|part| !part.is_empty()) != Some("terraform") {
         return None;
     }
@@ -39,11 +39,12 @@ pub fn route(user: &User, method: &Method, path: &str) -> Option<Result<String, 
             "the address of a state is {PREFIX}NAME, with 1 to {NAME_MAX} lower case letters, digits and '-', such as prod-net"
         ))));
     }
-    let is_its_run = user.name.parse::<Holder>().is_ok_and(|holder| holder.member == name);
-    if !user.is_master() && !is_its_run {
-        return Some(Err(Status::forbidden_path(&user.name, &method.as_str().to_ascii_lowercase(), path)));
-    }
     Some(Ok(name.to_owned()))
+}
+
+/// The right to read and write a state, which may hold passwords.
+pub fn action(name: &str) -> Action {
+    Action::new("use", muster_model::kinds::TERRAFORM_STATE).named(name)
 }
 
 /// Handles a request from Terraform's `http` backend.
@@ -51,8 +52,13 @@ pub fn route(user: &User, method: &Method, path: &str) -> Option<Result<String, 
 /// # Errors
 /// The status codes that Terraform expects.
 pub async fn answer(call: &Call, name: &str, body: &Bytes) -> Answered {
+    // The store proposes its own entries, so the user's rights are confirmed first.
+    call.newest().await?;
+    if !call.user.identity.name.parse::<Holder>().is_ok_and(|holder| holder.member == name) {
+        authz::require(call, &action(name))?;
+    }
     let store = &call.api.states;
-    let (user, by) = (call.user.name.as_str(), call.user.principal());
+    let (user, by) = (call.user.identity.name.as_str(), call.user.principal());
     let done = match call.parts.method.as_str() {
         "GET" => {
             return match store.read(name).await {

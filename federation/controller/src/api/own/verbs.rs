@@ -1,4 +1,4 @@
-//! Muster's own endpoints beyond the object API. All require `system:masters`.
+//! Muster's own endpoints beyond the object API. `needs` has the right that each requires.
 //!
 //! ```text
 //!  POST /apis/muster.sh/v1alpha1/namespaces/NS/placementreviews   where would these jobs go    muster plan
@@ -9,42 +9,40 @@
 //!  .... /muster/v1/upgrade                                        see `upgrades`                   muster upgrade
 //!  GET  /muster/v1/backup                                         all of the state, as a file      muster backup
 //!  POST /muster/v1/jointokens {name, ttlSeconds}                  a token for a new member     muster cluster join
-//!  POST /muster/v1/credentials {user, groups}                     a bearer token for a user
+//!  .... /muster/v1/credentials, users, kubeconfig, oidc           see `users::endpoints`
 //!  GET  /muster/v1/queue | top                                    waiting | running jobs       muster queue, top
 //!  GET  /muster/v1/cost, events, audit..., history/... see `history` and `event_history`
 //!  GET  /muster/v1/burstpools/NAME/why | POST .../destroy         explain | destroy members    muster burst
-//!  .... /muster/v1/secrets, authority, kubeconfig                 see `sealing`
+//!  .... /muster/v1/secrets, authority                             see `sealing`
 //!  POST /muster/v1/clusters/NAME/revoke | declare-lost            its certificates | attempts are over
 //!  ...                                                            faults and game days: see `chaos`
 //! ```
-
-use std::sync::Arc;
 
 use http::{Method, StatusCode};
 use muster_kubeapi::status::Status;
 use muster_kubeapi::validate::names;
 use muster_model::{
-    Answer, Command, CredentialSpec, Document, DurationMs, JoinTokenSpec, Key, MemberName, Put, PutMode,
-    Spec, kinds,
+    Answer, Command, Document, DurationMs, JoinTokenSpec, Key, MemberName, Put, PutMode, Spec, kinds,
 };
 use serde::Deserialize;
 use serde_json::json;
 
 use super::chaos::{self, ChaosVerb};
+use super::other_teams::hide_others;
 use super::replicas::{own_replica, replicas_json};
-use super::{backups, burst, declare_lost, event_history, fleet, history, plans, sealing, upgrades};
-use crate::api::http::call::{Call, parsed, read_body};
+use super::{audit, backups, burst, declare_lost, event_history, fleet, history, plans, sealing, upgrades};
+use crate::api::http::call::{Call, parsed};
 use crate::api::http::refusal;
 use crate::api::http::respond::{self, Answered};
+use crate::api::users::endpoints::{self, UserVerb};
 use crate::clock::now;
+use crate::hub::put;
 use crate::identity::pki::ca_pin;
 use crate::random::{random_uid, secret, token_hash};
 
 /// Default and maximum lifetime of a join token.
 const TOKEN_TTL_S: u64 = 300;
 const TOKEN_TTL_MAX_S: u64 = 24 * 3600;
-/// The typed version stored with join tokens and credentials.
-const TYPED_VERSION: u16 = 1;
 
 /// One of our own endpoints.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,8 +63,8 @@ pub enum Verb {
     Backup,
     /// Make a join token.
     JoinToken,
-    /// Make a bearer token.
-    Credential,
+    /// Credentials and users.
+    Users(UserVerb),
     /// Explain a burst pool.
     BurstWhy(String),
     /// Remove members of a burst pool.
@@ -126,7 +124,6 @@ pub fn route(method: &Method, path: &str) -> Option<Result<Verb, Status>> {
         ["muster", "v1", "upgrade", "finish"] => (Verb::FinishUpgrade, Method::POST),
         ["muster", "v1", "backup"] => (Verb::Backup, Method::GET),
         ["muster", "v1", "jointokens"] => (Verb::JoinToken, Method::POST),
-        ["muster", "v1", "credentials"] => (Verb::Credential, Method::POST),
         ["muster", "v1", "burstpools", name, "why"] => (Verb::BurstWhy(own(name)), Method::GET),
         ["muster", "v1", "burstpools", name, "destroy"] => (Verb::BurstDestroy(own(name)), Method::POST),
         ["muster", "v1", "clusters", name, "revoke"] => (Verb::Revoke(own(name)), Method::POST),
@@ -146,6 +143,8 @@ pub fn route(method: &Method, path: &str) -> Option<Result<Verb, Status>> {
         ["muster", "v1", rest @ ..] => {
             if let Some((verb, wanted)) = sealing::route(rest) {
                 (Verb::Sealing(verb), wanted)
+            } else if let Some((verb, wanted)) = endpoints::route(method, rest) {
+                (Verb::Users(verb), wanted)
             } else {
                 let (verb, wanted) = chaos::route(method, rest)?;
                 (Verb::Chaos(verb), wanted)
@@ -160,12 +159,15 @@ pub fn route(method: &Method, path: &str) -> Option<Result<Verb, Status>> {
 ///
 /// # Errors
 /// Depends on the endpoint.
-pub async fn answer(call: &Call, verb: Verb, body: axum::body::Body) -> Answered {
-    let body = read_body(body, call.api.limits.body_max_bytes).await?;
+pub async fn answer(call: &Call, verb: Verb, body: bytes::Bytes) -> Answered {
     match verb {
-        Verb::Review(namespace) => plans::review(call, &namespace, &body).await,
-        Verb::Why(namespace, name) => plans::why(call, &namespace, &name).await,
-        Verb::BurstWhy(name) => burst::why(call, &name).await,
+        Verb::Review(namespace) => {
+            hide_others(call, &namespace, plans::review(call, &namespace, &body).await?).await
+        }
+        Verb::Why(namespace, name) => {
+            hide_others(call, &namespace, plans::why(call, &namespace, &name).await?).await
+        }
+        Verb::BurstWhy(name) => hide_others(call, "", burst::why(call, &name).await?).await,
         Verb::BurstDestroy(name) => burst::destroy(call, &name, &body).await,
         Verb::Chaos(verb) => Box::pin(chaos::answer(call, verb, &body)).await,
         Verb::Replicas => Ok(respond::json(StatusCode::OK, &replicas_json(call).await)),
@@ -174,7 +176,7 @@ pub async fn answer(call: &Call, verb: Verb, body: axum::body::Body) -> Answered
         Verb::FinishUpgrade => upgrades::finish(call).await,
         Verb::Backup => backups::answer(call).await,
         Verb::JoinToken => join_token(call, &body).await,
-        Verb::Credential => credential(call, &body).await,
+        Verb::Users(verb) => Box::pin(endpoints::answer(call, verb, &body)).await,
         Verb::Sealing(verb) => Box::pin(sealing::answer(call, verb, body)).await,
         Verb::Revoke(name) => {
             let (member, principal) = (MemberName::new(name), call.user.principal());
@@ -182,12 +184,12 @@ pub async fn answer(call: &Call, verb: Verb, body: axum::body::Body) -> Answered
         }
         Verb::DeclareLost(name) => declare_lost::declare_member(call, MemberName::new(name)).await,
         Verb::DeclareJobLost(namespace, name) => declare_lost::declare_job(call, &namespace, &name).await,
-        Verb::Queue => fleet::queue(call).await,
+        Verb::Queue => hide_others(call, "", fleet::queue(call).await?).await,
         Verb::Top => fleet::top(call).await,
-        Verb::PriceReview => crate::api::own::prices::review(call, &body).await,
+        Verb::PriceReview => hide_others(call, "", crate::api::own::prices::review(call, &body).await?).await,
         Verb::Cost => history::cost(call).await,
         Verb::Events => event_history::events(call).await,
-        Verb::Audit => history::audit(call).await,
+        Verb::Audit => audit::search(call).await,
         Verb::AuditVerify => history::verify(call).await,
         Verb::AuditCheck => history::check(call).await,
         Verb::Segments(stream) => history::segments(call, &stream).await,
@@ -217,7 +219,8 @@ async fn join_token(call: &Call, body: &[u8]) -> Answered {
     let expires = now().plus(DurationMs::from_secs(ttl_s));
     let spec = JoinTokenSpec { hash: token_hash(&secret), member: MemberName::new(request.name), expires };
     let key = Key::new(kinds::JOIN_TOKEN, "", &format!("{:032x}", spec.hash.0));
-    keep(call, key, Spec::JoinToken(spec)).await?;
+    let put = put(key, PutMode::Create { uid: random_uid() }, Document::default(), call.user.principal());
+    call.commit(Command::Put(Box::new(Put { spec: Spec::JoinToken(spec), ..put }))).await?;
     let value = json!({
         "token": secret,
         "caPin": ca_pin(call.api.certificates.authority().certificate()),
@@ -225,53 +228,6 @@ async fn join_token(call: &Call, body: &[u8]) -> Answered {
         "expiresAt": expires.to_string(),
     });
     Ok(respond::json(StatusCode::CREATED, &value))
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct CredentialRequest {
-    user: String,
-    #[serde(default)]
-    groups: Vec<String>,
-}
-
-async fn credential(call: &Call, body: &[u8]) -> Answered {
-    let request: CredentialRequest = parsed(body)?;
-    if request.user.is_empty()
-        || request.user.starts_with("system:member:")
-        || request.user.starts_with("system:burst:")
-        || request.user == "system:hub"
-    {
-        return Err(Status::bad_request(
-            "user: must be a user's name, and none that members or the hub go by",
-        ));
-    }
-    let secret = secret();
-    let groups: Vec<Arc<str>> = request.groups.iter().map(|group| group.as_str().into()).collect();
-    let spec = CredentialSpec { hash: token_hash(&secret), user: request.user.as_str().into(), groups };
-    let key = Key::new(kinds::CREDENTIAL, "", &format!("{:032x}", spec.hash.0));
-    keep(call, key, Spec::Credential(spec)).await?;
-    let value = json!({"token": secret, "user": request.user, "groups": request.groups});
-    Ok(respond::json(StatusCode::CREATED, &value))
-}
-
-/// Stores an object that is never served.
-async fn keep(call: &Call, key: Key, spec: Spec) -> Result<(), Status> {
-    let put = Put {
-        key,
-        mode: PutMode::Create { uid: random_uid() },
-        spec,
-        typed_version: TYPED_VERSION,
-        document: Document::default(),
-        finalizers: Vec::new(),
-        owners: Vec::new(),
-        principal: call.user.principal(),
-        idempotency: None,
-    };
-    match call.propose(Command::Put(Box::new(put)), false).await? {
-        Answer::Rejected(rejection) => Err(refusal::of_apply(&rejection)),
-        _ => Ok(()),
-    }
 }
 
 async fn changed(call: &Call, command: Command) -> Answered {

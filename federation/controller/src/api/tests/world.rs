@@ -19,7 +19,7 @@ use tower::ServiceExt;
 
 use crate::api::http::denials::Denials;
 use crate::api::http::state::ApiState;
-use crate::api::http::user::CheckedUser;
+use crate::api::http::user::User;
 use crate::api::router_within;
 use crate::clock::now;
 use crate::config::{ControllerConfig, Limits, ReplicaConfig};
@@ -230,7 +230,11 @@ impl Events {
 
 /// The head of an administrator's request.
 pub(super) fn admin(method: &str, uri: &str) -> http::request::Builder {
-    let user = CheckedUser { name: "admin".to_owned(), groups: vec!["system:masters".to_owned()] };
+    let identity = muster_kubeapi::access::Identity {
+        name: "admin".to_owned(),
+        groups: vec!["system:masters".to_owned()],
+    };
+    let user = User { identity, impersonator: None, passed_on: true };
     Request::builder().method(method).uri(uri).extension(user)
 }
 

@@ -44,8 +44,13 @@ const GREETING: Duration = Duration::from_millis(250);
 /// Timeout for the client's side of the closing handshake.
 const GOODBYE: Duration = Duration::from_secs(5);
 
-/// Serves an exec session until either side ends it. Dropping the pipe kills the command.
-pub async fn serve(connection: Upgraded, protocol: Protocol, pipe: ExecPipe, still_known: impl Fn() -> bool) {
+/// Serves an exec session until either side ends it or the right is `withdrawn`. Dropping the pipe kills the command.
+pub async fn serve(
+    connection: Upgraded,
+    protocol: Protocol,
+    pipe: ExecPipe,
+    withdrawn: impl Future<Output = ()>,
+) {
     let config =
         WebSocketConfig::default().max_message_size(Some(MESSAGE_MAX)).max_frame_size(Some(MESSAGE_MAX));
     let socket = WebSocketStream::from_raw_socket(TokioIo::new(connection), Role::Server, Some(config)).await;
@@ -55,8 +60,12 @@ pub async fn serve(connection: Upgraded, protocol: Protocol, pipe: ExecPipe, sti
     let said = tokio::select! {
         said = async {
             greet(&mut to_client, &heard).await?;
-            speak(&mut to_client, from_pod, still_known).await
+            speak(&mut to_client, from_pod).await
         } => said,
+        () = withdrawn => {
+            let Ok(said) = tokio::time::timeout(GOODBYE, dismiss(&mut to_client)).await else { return };
+            said
+        }
         wrong = listen(&mut from_client, protocol, to_pod, &heard) => match wrong {
             Some(reason) => close(&mut to_client, CloseCode::Protocol, reason).await,
             // The client is gone.
@@ -67,6 +76,15 @@ pub async fn serve(connection: Upgraded, protocol: Protocol, pipe: ExecPipe, sti
         let goodbye = async { while let Some(Ok(_)) = from_client.next().await {} };
         let _waited = tokio::time::timeout(GOODBYE, goodbye).await;
     }
+}
+
+async fn dismiss(client: &mut (impl Sink<Message, Error = Error> + Unpin)) -> Result<(), Error> {
+    let message =
+        "the credential or right for this connection is no longer valid; the command is killed".to_owned();
+    client
+        .send(message_of(&outcome::failed(&StreamError { code: StreamErrorCode::Internal, message })))
+        .await?;
+    close(client, CloseCode::Normal, "").await
 }
 
 /// Signals that the streams are open with an empty message, as Kubernetes does, once the client is reading.
@@ -88,19 +106,12 @@ async fn greet(
 async fn speak(
     client: &mut (impl Sink<Message, Error = Error> + Unpin),
     mut from_pod: mpsc::Receiver<ExecFrame>,
-    still_known: impl Fn() -> bool,
 ) -> Result<(), Error> {
     let mut ping = tokio::time::interval(PING);
     loop {
         let frame = tokio::select! {
             frame = from_pod.recv() => frame.unwrap_or_else(|| broken("the way to the command broke")),
             _ = ping.tick() => {
-                if !still_known() {
-                    let message = "the credential of this connection is no longer valid; the command is killed".to_owned();
-                    let revoked = StreamError { code: StreamErrorCode::Internal, message };
-                    client.send(message_of(&outcome::failed(&revoked))).await?;
-                    return close(client, CloseCode::Normal, "").await;
-                }
                 // The ping detects a dead client on an idle connection. The unsolicited pong keeps a client alive whose
                 // own pings are queued behind input that the command does not read.
                 client.feed(Message::Ping(Bytes::new())).await?;

@@ -18,6 +18,7 @@ use std::sync::Arc;
 use axum::body::Body;
 use bytes::Bytes;
 use http::{Response, StatusCode};
+use muster_kubeapi::access::Action;
 use muster_kubeapi::exec_options::ExecOptions;
 use muster_kubeapi::path::Request;
 use muster_kubeapi::status::{Reason, Status};
@@ -27,7 +28,8 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::lookup;
-use crate::api::access::authn;
+use crate::api::access::permit::{Need, withdrawn};
+use crate::api::access::secret_use;
 use crate::api::http::call::Call;
 use crate::api::http::respond::{self, Answered};
 use crate::api::http::{proxy_out, refusal};
@@ -72,7 +74,7 @@ pub async fn answer(call: &Call, request: &Request) -> Answered {
     let Asked::WebSocket(upgrade) = asked else { return without_websocket(call, request).await };
     let place = call.api.gate.exec()?;
     match Box::pin(open(call, request, &options)).await? {
-        Ok(pipe) => Ok(begin(call, upgrade, pipe, place)),
+        Ok(pipe) => Ok(begin(call, request, upgrade, pipe, place)),
         Err(refused) => Ok(refused),
     }
 }
@@ -85,6 +87,7 @@ async fn without_websocket(call: &Call, request: &Request) -> Answered {
     // kubectl falls back to SPDY after any refusal, and shows only this second answer.
     let pod = in_contact(call, request).await?;
     check(&pod)?;
+    check_secrets(call, request, &pod).await?;
     if call.api.sessions.outbox(&pod.member).is_none() {
         return Err(refusal::not_asked(&pod.member, AnswerUnavailable::OutOfContact));
     }
@@ -94,17 +97,17 @@ async fn without_websocket(call: &Call, request: &Request) -> Answered {
 /// Upgrades the connection to WebSocket and serves the exec session on it.
 fn begin(
     call: &Call,
+    request: &Request,
     upgrade: Upgrade,
     pipe: ExecPipe,
     place: crate::api::http::gate::Ticket,
 ) -> Response<Body> {
     let Upgrade { response, connection, protocol } = upgrade;
-    let call = call.clone();
+    let (call, need) = (call.clone(), Need::Right(Action::of_request(request)));
     tokio::spawn(async move {
         let _place = place;
         let Ok(connection) = connection.await else { return };
-        let still_known = || authn::authenticate(&call.parts, || call.api.hub.stale()).is_ok();
-        channels::serve(connection, protocol, pipe, still_known).await;
+        channels::serve(connection, protocol, pipe, withdrawn(&call, &need)).await;
     });
     response
 }
@@ -148,6 +151,7 @@ async fn open(
 async fn open_here(call: &Call, request: &Request, options: &ExecOptions) -> Result<ExecPipe, Status> {
     let pod = in_contact(call, request).await?;
     check(&pod)?;
+    check_secrets(call, request, &pod).await?;
     record(call, &pod, options).await?;
     let opened = call.api.execs.open(&call.api.sessions, &pod.member, ask(&pod, options)).await;
     opened.map_err(|error| {
@@ -171,6 +175,13 @@ async fn in_contact(call: &Call, request: &Request) -> Result<Arc<MirroredPod>, 
         }
         tokio::time::sleep(proxy_out::RETRY).await;
     }
+}
+
+/// A command can read the pod's Secrets, so its user must be allowed to use them.
+async fn check_secrets(call: &Call, request: &Request, pod: &MirroredPod) -> Result<(), Status> {
+    let job = call.api.hub.stale().load(&pod.pod.job);
+    let body = job.map(|job| job.document.body_text(&job.key.name, &job.meta.uid.to_string()));
+    secret_use::check(call, &Action::of_request(request), &body.unwrap_or_default()).await
 }
 
 /// Records the exec or attach in the audit chain. A command runs only after it is recorded.
