@@ -76,7 +76,7 @@ pub fn run(args: &InstallArgs) -> anyhow::Result<Exit> {
     let same = keep(&dir.join("replicas"), || Ok(args.replicas.clone()))?;
     if same != args.replicas {
         return Err(Failure::usage(format!(
-            "--replicas {replicas}: the hub of {} has {same}, and cannot be given others yet",
+            "--replicas {replicas}: the hub of {} has {same}, and this number cannot be changed",
             dir.display()
         ))
         .into());
@@ -111,7 +111,7 @@ pub fn run(args: &InstallArgs) -> anyhow::Result<Exit> {
     warn(&format!("kubeconfig of this hub: {}", kubeconfig.display()));
     if args.address.is_none() {
         warn(
-            "it is for `kubectl port-forward -n muster-system service/muster 7440`; --address says where else the hub is",
+            "it needs `kubectl port-forward -n muster-system service/muster 7440`; --address sets another address",
         );
     }
     Ok(Exit::Done)

@@ -32,7 +32,9 @@ pub fn restore(
     if let Ok(there) = fs::read_to_string(&id)
         && there.trim() != backup.label.cluster_id
     {
-        return Err(state(&"is of another federation than the backup; restore into another folder").into());
+        return Err(
+            state(&"belongs to a different federation than the backup; restore into another folder").into()
+        );
     }
     let key_file = secrets_key.unwrap_or(&own_key);
     backup.check_keys(key_file).map_err(|error| {

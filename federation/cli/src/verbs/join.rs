@@ -196,7 +196,7 @@ impl Way<'_> {
     fn read(made: &Value) -> Result<Way<'_>, Failure> {
         let field = |field: &str| {
             made[field].as_str().ok_or_else(|| {
-                Failure::negative(format!("the hub's answer has no {field}; is it of another version?"))
+                Failure::negative(format!("the hub's answer has no {field}; check the hub's version"))
             })
         };
         let pin = field("caPin")?;

@@ -14,7 +14,7 @@ use crate::up;
 /// Arguments of `muster restore`.
 #[derive(Args)]
 #[command(
-    after_help = "The lost hub must not run any more: its members follow whichever they reach. Members find the restored hub at the old addresses and go on with what they run."
+    after_help = "Make sure that the old hub is stopped, because members obey any hub that they reach. Members reconnect at the old addresses, and their jobs keep running."
 )]
 pub struct RestoreArgs {
     /// Backup file to restore
