@@ -119,7 +119,7 @@ pub struct PodNetwork {
 /// The additional status of a job with child jobs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChildProgress {
-    /// How often all child jobs were restarted.
+    /// How often all child jobs were restarted. For a spread job and its shares: the container restarts of live pods.
     pub restarts: u32,
     /// The restarts that count towards the limit.
     pub counted_restarts: u32,

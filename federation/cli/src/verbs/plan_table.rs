@@ -65,9 +65,23 @@ fn split(split: &Value) -> Option<String> {
 fn headline(job: &Value, clusters: &[Value], paint: Paint) -> String {
     let name = paint.tone(Tone::Strong, &text(&job["job"]));
     let verdict = text(&job["verdict"]);
-    if let (Some(chosen), "now") =
-        (job["chosen"].as_str().filter(|_| job["split"].is_null()), verdict.as_str())
-    {
+    let split = &job["split"];
+    if let Some(parts) = split["parts"].as_array().filter(|parts| !parts.is_empty()) {
+        let place = if let [only] = parts.as_slice() {
+            text(&only["cluster"])
+        } else {
+            format!("{} clusters", parts.len())
+        };
+        let waiting = split["waiting"].as_u64().filter(|pods| *pods > 0);
+        let rest = waiting.map(|pods| format!("; {pods} of its pods must wait: {}", text(&split["limit"])));
+        return format!(
+            "{name}: {}, on {place} for {}{}",
+            paint.word("now"),
+            dollars(&text(&split["total"])),
+            rest.unwrap_or_default()
+        );
+    }
+    if let (Some(chosen), "now") = (job["chosen"].as_str(), verdict.as_str()) {
         let total = clusters
             .iter()
             .find(|cluster| cluster["name"] == chosen)

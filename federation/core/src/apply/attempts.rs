@@ -204,6 +204,7 @@ fn take_share_counts(share: &mut Job, report: &AttemptReport) {
         grow(&mut share.index_failures.failed, &open, &report.index_failures.failed);
         share.index_failures.counts = Arc::clone(&report.index_failures.counts);
     }
+    share.children.restarts = report.children.restarts;
     let (old, new) = (share.pods, report.pods);
     share.pods =
         PodCounts { succeeded: old.succeeded.max(new.succeeded), failed: old.failed.max(new.failed), ..new };

@@ -66,11 +66,18 @@ impl<'a, 'v> Spreading<'a, 'v> {
         let single = alone.min_by_key(|part| (part.total, part.duration));
         self.place_all();
         let (mut pods_left, mut left) = (wanted - self.budget, all);
-        let mut parts = Vec::new();
+        let mut parts = Vec::<Part>::new();
         for &(at, pods) in &self.placed {
             let completions = fraction(left, pods, pods_left);
             (pods_left, left) = (pods_left - pods, left - completions);
-            parts.push(self.part(at, pods, completions));
+            let part = self.part(at, pods, completions);
+            // A member with several GPU models has several offers, and needs its copies once.
+            if let Some(same) = parts.iter_mut().find(|same| same.member == part.member) {
+                (same.pods, same.completions) = (same.pods + pods, same.completions + completions);
+                same.total += pod_cost(&self.priced.places[at]).times(completions.into());
+            } else {
+                parts.push(part);
+            }
         }
         let parallelism = self.job.spec.completion.parallelism;
         let limit = match self.job.spread.as_deref() {

@@ -221,7 +221,10 @@ impl Attempt {
 
     /// Returns the child job progress to report to the hub.
     pub(crate) fn child_progress(&self) -> ChildProgress {
-        let Some(all) = self.child_jobs() else { return ChildProgress::default() };
+        let Some(all) = self.child_jobs() else {
+            let restarts = self.desired.spec.rules.share_of.map_or(0, |_| self.restarts());
+            return ChildProgress { restarts, ..ChildProgress::default() };
+        };
         let wanted = self.live_pods().filter(|pod| pod.stop.is_none());
         let active: IndexSet = wanted.filter_map(|pod| Some(all.of_pod(pod.index?)?.number)).collect();
         ChildProgress {

@@ -108,7 +108,7 @@ impl Attempt {
 
     /// Returns the in-place container restarts of live pods, which are the failures under `restartPolicy: OnFailure`.
     /// Kubernetes sums them and fails the job when they reach the limit.
-    fn restarts(&self) -> u32 {
+    pub(super) fn restarts(&self) -> u32 {
         self.live_pods().map(|pod| pod.restarts).fold(0, u32::saturating_add)
     }
 

@@ -79,12 +79,14 @@ fn rules_are_read_in_order() {
                         ],
                         child_jobs: None,
                         managed_by: None,
+                        share_of: None,
                     },
                     constraints: Constraints {
                         affinities: [],
                         needs_kubernetes: None,
                         needs_mounts: None,
                         fenced_on_spot: true,
+                        independent: true,
                     },"#]],
     );
     check(
@@ -115,12 +117,14 @@ fn rules_are_read_in_order() {
                         containers: [],
                         child_jobs: None,
                         managed_by: None,
+                        share_of: None,
                     },
                     constraints: Constraints {
                         affinities: [],
                         needs_kubernetes: None,
                         needs_mounts: None,
                         fenced_on_spot: true,
+                        independent: true,
                     },"#]],
     );
     check(
@@ -136,12 +140,14 @@ fn rules_are_read_in_order() {
                         containers: [],
                         child_jobs: None,
                         managed_by: None,
+                        share_of: None,
                     },
                     constraints: Constraints {
                         affinities: [],
                         needs_kubernetes: None,
                         needs_mounts: None,
                         fenced_on_spot: true,
+                        independent: false,
                     },"#]],
     );
 }
