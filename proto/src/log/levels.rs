@@ -1,6 +1,9 @@
 //! The format version, and the feature level that each command needs.
 
-use muster_model::{AttemptReport, Command, FaultKind, FenceReason, ReportedState, Requirement, Spec, level};
+use muster_model::{
+    AttemptReport, Command, CostKind, FaultKind, FenceReason, JobSpec, PlacementSpec, Plan, ReportedState,
+    Requirement, Spec, level,
+};
 
 /// The format of the envelope that is written and read.
 pub const FORMAT_VERSION: u32 = 1;
@@ -28,7 +31,7 @@ pub fn level_of(command: &Command) -> u32 {
             };
             reports.iter().map(level).max().unwrap_or(0)
         }
-        Command::CommitPlan(plan) if !plan.exchanges.is_empty() => level::CLAIM_EXCHANGES,
+        Command::CommitPlan(plan) => level_of_plan(plan),
         Command::ChangeNodes(change) if change.runs.iter().any(|run| run.shape.pods.0.is_some()) => {
             level::POD_LIMITS
         }
@@ -49,7 +52,6 @@ pub fn level_of(command: &Command) -> u32 {
         }
         Command::Tick
         | Command::Delete(_)
-        | Command::CommitPlan(_)
         | Command::FenceAttempts { .. }
         | Command::Join(_)
         | Command::ChangeCapacity(_)
@@ -99,28 +101,62 @@ fn level_of_fault(kind: FaultKind) -> u32 {
 
 fn level_of_spec(spec: &Spec) -> u32 {
     match spec {
-        Spec::Job(spec) if spec.inline_placement().is_some_and(|it| it.spread.is_some()) => level::SHARES,
-        Spec::Placement(spec) if spec.spread.is_some() => level::SHARES,
-        Spec::Job(spec) if !spec.constraints.is_empty() => level::CONSTRAINTS,
-        Spec::Job(spec) if spec.inline_placement().is_some_and(|it| it.partition_policy.is_none()) => {
-            level::CONSTRAINTS
-        }
-        Spec::Placement(spec) if spec.partition_policy.is_none() => level::CONSTRAINTS,
-        Spec::Job(spec) if spec.node_selector.0.iter().any(is_about_nodes) => level::NODE_LABELS,
-        Spec::Job(spec) if spec.rules.child_jobs.is_some() || spec.rules.managed_by.is_some() => {
-            level::CHILD_JOBS
-        }
+        Spec::Job(spec) => level_of_job(spec).max(spec.inline_placement().map_or(0, level_of_placement)),
+        Spec::Placement(spec) => level_of_placement(spec),
         Spec::PriceBook(book) if book.has_details() => level::PRICE_DETAILS,
         Spec::GameDay(spec) => spec.faults.iter().map(|fault| level_of_fault(fault.kind)).max().unwrap_or(0),
         Spec::Opaque
         | Spec::Namespace(_)
-        | Spec::Job(_)
         | Spec::Cluster(_)
-        | Spec::Placement(_)
         | Spec::Dataset(_)
         | Spec::PriceBook(_)
         | Spec::JoinToken(_)
         | Spec::Credential(_)
         | Spec::BurstPool(_) => 0,
     }
+}
+
+fn level_of_job(spec: &JobSpec) -> u32 {
+    highest([
+        (!spec.constraints.is_empty(), level::CONSTRAINTS),
+        (spec.node_selector.0.iter().any(is_about_nodes), level::NODE_LABELS),
+        (spec.rules.child_jobs.is_some() || spec.rules.managed_by.is_some(), level::CHILD_JOBS),
+    ])
+}
+
+/// Names every field, so that a new one cannot be stored without a level.
+fn level_of_placement(spec: &PlacementSpec) -> u32 {
+    let PlacementSpec {
+        cluster_selector: _,
+        gpus: _,
+        datasets: _,
+        spot: _,
+        max_hourly_cost: _,
+        expected_duration: _,
+        deadline: _,
+        checkpoint: _,
+        fence_after: _,
+        partition_policy,
+        spread,
+    } = spec;
+    highest([(partition_policy.is_none(), level::CONSTRAINTS), (spread.is_some(), level::SHARES)])
+}
+
+fn level_of_plan(plan: &Plan) -> u32 {
+    let costs =
+        plan.assignments.iter().flat_map(|(.., assignment)| &assignment.one_off).map(|line| {
+            match line.kind {
+                CostKind::Compute
+                | CostKind::Waste
+                | CostKind::Egress
+                | CostKind::TransferWait
+                | CostKind::QueueWait => 0,
+            }
+        });
+    costs.chain((!plan.exchanges.is_empty()).then_some(level::CLAIM_EXCHANGES)).max().unwrap_or(0)
+}
+
+/// Returns the highest level among the features that are used.
+fn highest<const N: usize>(features: [(bool, u32); N]) -> u32 {
+    features.into_iter().filter_map(|(is_used, level)| is_used.then_some(level)).max().unwrap_or(0)
 }

@@ -81,13 +81,20 @@ impl Quote {
 
     /// Returns the costs booked once when the job starts at this member.
     pub fn one_off(&self) -> Vec<CostLine> {
-        let egress =
-            self.lines.iter().filter(|line| line.kind == CostKind::Egress).map(|line| line.amount).sum();
-        if egress == MicroUsd(0) {
-            Vec::new()
-        } else {
-            vec![CostLine { kind: CostKind::Egress, amount: egress }]
-        }
+        let is_one_off = |kind: &CostKind| match kind {
+            CostKind::Egress => true,
+            CostKind::Compute | CostKind::Waste | CostKind::TransferWait | CostKind::QueueWait => false,
+        };
+        let sum = |kind| CostLine {
+            kind,
+            amount: self.lines.iter().filter(|line| line.kind == kind).map(|line| line.amount).sum(),
+        };
+        CostKind::ALL
+            .into_iter()
+            .filter(is_one_off)
+            .map(sum)
+            .filter(|line| line.amount != MicroUsd(0))
+            .collect()
     }
 
     fn add(&mut self, kind: CostKind, amount: MicroUsd, basis: Basis) {

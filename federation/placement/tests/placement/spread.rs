@@ -54,61 +54,96 @@ fn check(lines: &str, want: &Expect) {
 
 #[test]
 fn the_cheapest_cluster_fills_first() {
-    check("job j 4x1 of=40", &expect![[r#"
+    check(
+        "job j 4x1 of=40",
+        &expect![[r#"
         can start now on cheap with 4 pods for $4.00
         cheap: 4 pods, 40 in all, $4.00, 1h
-        only cheap: 4 pods, 40 in all, $4.00, 1h"#]]);
-    check("job j 20x1 of=200", &expect![[r#"
+        only cheap: 4 pods, 40 in all, $4.00, 1h"#]],
+    );
+    check(
+        "job j 20x1 of=200",
+        &expect![[r#"
         can start now on 2 clusters with 20 pods for $32.00
         cheap: 8 pods, 80 in all, $8.00, 1h
         dear: 12 pods, 120 in all, $24.00, 1h
-        only cheap: 8 pods, 200 in all, $20.00, 2h30m"#]]);
-    check("job j 100x1 of=200", &expect![[r#"
+        only cheap: 8 pods, 200 in all, $20.00, 2h30m"#]],
+    );
+    check(
+        "job j 100x1 of=200",
+        &expect![[r#"
         can start now on 2 clusters with 24 pods for $166.50; 76 more must wait: no suitable cluster has room for another pod
         cheap: 8 pods, 67 in all, $33.50, 4h30m
         dear: 16 pods, 133 in all, $133.00, 4h30m
-        only cheap: 8 pods, 200 in all, $100.00, 12h30m"#]]);
-    check("job j 2x16 of=200", &expect!["no cluster can ever take it as it is; cheap: 16 GPU on one Node needed; the largest Node with A100 has 8"]);
+        only cheap: 8 pods, 200 in all, $100.00, 12h30m"#]],
+    );
+    check(
+        "job j 2x16 of=200",
+        &expect![
+            "no cluster can ever take it as it is; cheap: 16 GPU on one Node needed; the largest Node with A100 has 8"
+        ],
+    );
 }
 
 #[test]
 fn a_cluster_is_added_if_it_is_worth_its_cost() {
-    check("job j 20x1 of=200 data=small", &expect![[r#"
+    check(
+        "job j 20x1 of=200 data=small",
+        &expect![[r#"
         can start now on 2 clusters with 20 pods for $42.00
         cheap: 8 pods, 80 in all, $8.00, 1h
         dear: 12 pods, 120 in all, $34.00, 1h
-        only cheap: 8 pods, 200 in all, $20.00, 2h30m"#]]);
-    check("job j 20x1 of=200 data=large", &expect![[r#"
+        only cheap: 8 pods, 200 in all, $20.00, 2h30m"#]],
+    );
+    check(
+        "job j 20x1 of=200 data=large",
+        &expect![[r#"
         can start now on cheap with 8 pods for $20.00; 12 more must wait: dear would add $500.00 to the cost and is worth $24.00; `spread: Clusters` uses it anyway
         cheap: 8 pods, 200 in all, $20.00, 2h30m
-        only cheap: 8 pods, 200 in all, $20.00, 2h30m"#]]);
-    check("namespace wait=5\njob j 20x1 of=200", &expect![[r#"
+        only cheap: 8 pods, 200 in all, $20.00, 2h30m"#]],
+    );
+    check(
+        "namespace wait=5\njob j 20x1 of=200",
+        &expect![[r#"
         can start now on cheap with 8 pods for $20.00; 12 more must wait: dear would add $12.00 to the cost and is worth $7.50; `spread: Clusters` uses it anyway
         cheap: 8 pods, 200 in all, $20.00, 2h30m
-        only cheap: 8 pods, 200 in all, $20.00, 2h30m"#]]);
-    check("namespace wait=10\njob j 20x1 of=200", &expect![[r#"
+        only cheap: 8 pods, 200 in all, $20.00, 2h30m"#]],
+    );
+    check(
+        "namespace wait=10\njob j 20x1 of=200",
+        &expect![[r#"
         can start now on 2 clusters with 20 pods for $32.00
         cheap: 8 pods, 80 in all, $8.00, 1h
         dear: 12 pods, 120 in all, $24.00, 1h
-        only cheap: 8 pods, 200 in all, $20.00, 2h30m"#]]);
+        only cheap: 8 pods, 200 in all, $20.00, 2h30m"#]],
+    );
 }
 
 #[test]
 fn options_override_the_choice() {
-    check("job j 20x1 of=200 data=large spread=Clusters", &expect![[r#"
+    check(
+        "job j 20x1 of=200 data=large spread=Clusters",
+        &expect![[r#"
         can start now on 2 clusters with 20 pods for $532.00
         cheap: 8 pods, 80 in all, $8.00, 1h
         dear: 12 pods, 120 in all, $524.00, 1h7m
-        only cheap: 8 pods, 200 in all, $20.00, 2h30m"#]]);
-    check("job j 20x1 of=200 spread=Cluster", &expect![[r#"
+        only cheap: 8 pods, 200 in all, $20.00, 2h30m"#]],
+    );
+    check(
+        "job j 20x1 of=200 spread=Cluster",
+        &expect![[r#"
         can start now on dear with 16 pods for $40.00; 4 more must wait: `spread: Cluster` keeps the job on one cluster
         dear: 16 pods, 200 in all, $40.00, 1h18m
-        only cheap: 8 pods, 200 in all, $20.00, 2h30m"#]]);
-    check("job j 20x1 of=200 max=15", &expect![[r#"
+        only cheap: 8 pods, 200 in all, $20.00, 2h30m"#]],
+    );
+    check(
+        "job j 20x1 of=200 max=15",
+        &expect![[r#"
         can start now on 2 clusters with 11 pods for $25.40; 9 more must wait: another pod would exceed the maxHourlyCost of $15.00
         cheap: 8 pods, 146 in all, $14.60, 1h54m
         dear: 3 pods, 54 in all, $10.80, 1h48m
-        only cheap: 8 pods, 200 in all, $20.00, 2h30m"#]]);
+        only cheap: 8 pods, 200 in all, $20.00, 2h30m"#]],
+    );
 }
 
 #[test]

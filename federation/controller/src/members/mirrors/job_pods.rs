@@ -50,7 +50,9 @@ impl JobPods {
                 numbers.push(*number);
             }
         }
-        numbers.iter().for_each(|number| drop(self.holders.remove(&(member.clone(), *number))));
+        for number in &numbers {
+            self.holders.remove(&(member.clone(), *number));
+        }
         numbers.into_iter().map(|number| self.uid.share(number)).collect()
     }
 
