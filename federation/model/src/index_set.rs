@@ -5,7 +5,7 @@ use std::ops::{Range, RangeInclusive};
 
 /// A set of completion indexes. It keeps sorted ranges with gaps between them, so its cost depends on the number of gaps.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct IndexSet(Vec<Range<u32>>);
+pub struct IndexSet(pub(crate) Vec<Range<u32>>);
 
 impl IndexSet {
     /// Parses `0-3,7`, skipping non-numbers and indexes from `limit` on.

@@ -28,7 +28,7 @@ pub struct Job {
     pub start_time: Option<TimeMs>,
     /// Pod counts of the current attempt, plus the counted pods of earlier ones.
     pub pods: PodCounts,
-    /// Of an Indexed job: completed indexes as `0-3,7`.
+    /// Of an Indexed job: completed indexes as `0-3,7`. Empty while the job is spread; see [`Job::completed`].
     pub completed_indexes: Arc<str>,
     /// Of an Indexed job with a backoff limit per index: failures.
     pub index_failures: IndexFailures,
@@ -111,6 +111,13 @@ impl Job {
         self.attempt.is_some() || self.spread.as_ref().is_some_and(|spread| spread.shares > 0)
     }
 
+    /// Returns the completed indexes.
+    pub fn completed(&self) -> IndexSet {
+        let mut all = self.spread.as_ref().map(|spread| spread.completed.indexes()).unwrap_or_default();
+        all.add(&IndexSet::parse(&self.completed_indexes, u32::MAX));
+        all
+    }
+
     /// Returns the indexes that have neither completed nor failed for good. For a job without indexes only their number
     /// matters.
     pub fn unfinished(&self) -> IndexSet {
@@ -118,7 +125,7 @@ impl Job {
         if !self.spec.completion.indexed {
             return IndexSet::all(all.saturating_sub(self.pods.succeeded));
         }
-        let open = IndexSet::all(all).without(&IndexSet::parse(&self.completed_indexes, all));
+        let open = IndexSet::all(all).without(&self.completed());
         open.without(&IndexSet::parse(&self.index_failures.failed, all))
     }
 

@@ -27,6 +27,7 @@ mod event;
 mod fault;
 mod finish;
 mod game_day;
+mod growing_set;
 mod ids;
 mod index_set;
 mod job;
@@ -96,6 +97,7 @@ pub use game_day::{
     ProbeState, Ruling, SkipGameDay, SkippedRun, StartGameDay, StepState, StopGameDay, TargetChoice,
     TimelineEntry, Verdict,
 };
+pub use growing_set::GrowingSet;
 pub use ids::{DocumentHash, Epoch, MemberName, Principal, Revision, Uid};
 pub use index_set::IndexSet;
 pub use job::{Job, JobPhase, Reservation};

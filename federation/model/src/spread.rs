@@ -12,7 +12,8 @@
 use std::sync::Arc;
 
 use crate::{
-    Assignment, DurationMs, Epoch, Finish, IndexSet, MemberName, MicroUsd, Silence, TimeMs, Waiting,
+    Assignment, DurationMs, Epoch, Finish, GrowingSet, IndexSet, MemberName, MicroUsd, Silence, TimeMs,
+    Waiting,
 };
 
 /// No further index starts while this many wait for a retry, which bounds the job's size.
@@ -29,6 +30,8 @@ pub struct Spread {
     pub adopted: u32,
     /// Indexes that wait for their first pod. For a job without indexes only their number matters.
     pub free: IndexSet,
+    /// The completed indexes. They move to [`crate::Job::completed_indexes`] when the job finishes.
+    pub completed: GrowingSet,
     /// Unfinished indexes whose pod has failed.
     pub retries: Vec<Arc<Retry>>,
     /// The members that have had a share, by name.

@@ -1,6 +1,6 @@
 //! The durable form of a spread job's progress.
 
-use muster_model::{IndexSet, MemberShares, Retry, Spread};
+use muster_model::{GrowingSet, IndexSet, MemberShares, Retry, Spread};
 
 use super::FieldError;
 use super::durable::Durable;
@@ -11,6 +11,7 @@ durable_structs! {
         peak: peak,
         adopted: adopted,
         free: free,
+        completed: completed,
         retries: retries,
         members: members,
         cost: cost_micro_usd,
@@ -53,5 +54,17 @@ impl Durable for IndexSet {
     fn read(form: String) -> Result<IndexSet, FieldError> {
         let set = IndexSet::parse(&form, u32::MAX);
         if set.form() == form { Ok(set) } else { Err(FieldError::new("is no sorted list of indexes")) }
+    }
+}
+
+impl Durable for GrowingSet {
+    type Form = String;
+
+    fn form(&self) -> String {
+        self.indexes().form()
+    }
+
+    fn read(form: String) -> Result<GrowingSet, FieldError> {
+        IndexSet::read(form).map(GrowingSet::from)
     }
 }

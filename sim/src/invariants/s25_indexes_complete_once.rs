@@ -85,7 +85,7 @@ impl IndexesCompleteOnce {
 impl Successes {
     /// Compares the hub's counts with the pods that succeeded.
     fn count(&mut self, job: &Job) -> Result<(), String> {
-        let (completed, succeeded) = (IndexSet::parse(&job.completed_indexes, u32::MAX), job.pods.succeeded);
+        let (completed, succeeded) = (job.completed(), job.pods.succeeded);
         let real: IndexSet = self.pods.iter().filter_map(|(_, index)| *index).collect();
         if succeeded as usize > self.pods.len() || !completed.without(&real).is_empty() {
             return Err(format!(
@@ -115,7 +115,7 @@ fn check_places<'a>(job: &Job, spread: &Spread, shares: impl Iterator<Item = &'a
     let retries = spread.retries.iter().filter(|retry| !retry.is_assigned).map(|retry| retry.index).collect();
     let mut places = vec![spread.free.clone(), retries, failed(job)];
     places.extend(shares.flat_map(|share| [share.unfinished(), failed(share)]));
-    let mut seen = IndexSet::parse(&job.completed_indexes, all);
+    let mut seen = job.completed();
     for index in places.iter().flat_map(IndexSet::iter).filter(|_| job.spec.completion.indexed) {
         if seen.contains(index) {
             return Err(format!("index {index} is in two places"));

@@ -10,8 +10,10 @@ use tokio::sync::watch;
 
 /// Changes kept of each kind. A change holds two objects, most of whose text is shared.
 const RING_MAX: usize = 8_192;
-/// Bytes of job progress kept in a ring. Each version of a large job has its own list of completed indexes.
+/// Bytes of job progress kept in a ring. The versions of a spread job are many, and larger than others.
 const PROGRESS_MAX_BYTES: usize = 4 << 20;
+/// An estimate of the bytes that a version of a spread job shares with no other, without its lists.
+const VERSION_BYTES: usize = 3 << 10;
 
 /// One change of one object.
 #[derive(Clone, Debug)]
@@ -50,10 +52,8 @@ impl Ring {
 }
 
 fn progress_bytes(change: &Change) -> usize {
-    let Some((job, spread)) = change.new.as_ref().and_then(|new| new.job().zip(new.spread())) else {
-        return 0;
-    };
-    job.completed_indexes.len() + size_of_val(&spread.members[..]) + size_of_val(&spread.retries[..])
+    let Some(spread) = change.new.as_ref().and_then(|new| new.spread()) else { return 0 };
+    VERSION_BYTES + size_of_val(&spread.members[..]) + size_of_val(&spread.retries[..])
 }
 
 /// The rings of all kinds.

@@ -157,6 +157,17 @@ fn failures_of_all_members_count_towards_the_backoff_limit() {
 }
 
 #[test]
+fn container_restarts_of_all_members_count_towards_the_backoff_limit() {
+    let mut fleet = on_both(|spec| spec.backoff_limit = 4);
+    for (nth, want) in [(0, "a:0 b:1"), (1, "a:0! b:1!")] {
+        fleet.end(nth, AttemptOutcome::Stopped, |report| {
+            (report.state, report.children.restarts) = (ReportedState::Running { since: TimeMs(1) }, 2)
+        });
+        assert_eq!(fleet.shares(), want);
+    }
+}
+
+#[test]
 fn a_failed_index_backs_off_and_then_prefers_another_member() {
     let mut fleet = on_both(|spec| spec.rules.backoff_limit_per_index = Some(1));
     fleet.fail(0, "");

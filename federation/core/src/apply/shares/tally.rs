@@ -17,8 +17,6 @@ pub(super) struct Tally {
     pub(super) spread: Spread,
     /// The member of the job's first pod, if that has just started.
     pub(super) started_on: Option<MemberName>,
-    /// Indexes that completed in this update.
-    completed: IndexSet,
     /// The assignments of the shares that ended in this update, by uid.
     ended: BTreeMap<Uid, Assignment>,
     now: TimeMs,
@@ -26,12 +24,17 @@ pub(super) struct Tally {
 
 impl Tally {
     pub(super) fn open(job: &Job, now: TimeMs) -> Tally {
-        let mut job = job.clone();
-        let spread = job
-            .spread
-            .take()
-            .map_or_else(|| Spread { free: job.unfinished(), ..Spread::default() }, |spread| *spread);
-        Tally { job, spread, started_on: None, completed: IndexSet::default(), ended: BTreeMap::new(), now }
+        let (mut job, all) = (job.clone(), job.spec.completion.completions.unwrap_or(0));
+        let spread = job.spread.take().map_or_else(
+            || Spread {
+                free: job.unfinished(),
+                completed: job.completed().below(all).into(),
+                ..Spread::default()
+            },
+            |spread| *spread,
+        );
+        job.completed_indexes = "".into();
+        Tally { job, spread, started_on: None, ended: BTreeMap::new(), now }
     }
 
     /// Counts a new share.
@@ -72,6 +75,8 @@ impl Tally {
         pods.active = moved(pods.active, before.pods.active, after.pods.active);
         pods.ready = moved(pods.ready, before.pods.ready, after.pods.ready);
         pods.terminating = moved(pods.terminating, before.pods.terminating, after.pods.terminating);
+        let restarts = after.attempt.as_ref().map_or(0, |_| after.children.restarts);
+        self.job.children.restarts = moved(self.job.children.restarts, before.children.restarts, restarts);
         let done = before.unfinished().without(&after.unfinished()).without(&failed_indexes(after));
         pods.succeeded += done.len();
         if was_idle && *pods != PodCounts::default() {
@@ -85,7 +90,8 @@ impl Tally {
         (member.failures_in_row, member.paused_until) = (0, None);
         if self.job.spec.completion.indexed {
             self.spread.retries.retain(|retry| !done.contains(retry.index));
-            self.completed.add(&done);
+            self.spread.completed.add(&done.below(self.completions()));
+            self.job.pods.succeeded = self.spread.completed.count();
         }
         if mutant!(completed_indexes_return) && after.attempt.as_deref().is_some_and(|it| it.epoch.0 % 2 == 0)
         {
@@ -200,36 +206,25 @@ impl Tally {
             return;
         }
         let all = self.completions();
-        self.store_completed();
+        let completed = self.spread.completed.indexes().below(all);
+        (self.job.pods.succeeded, self.spread.completed) = (completed.len(), completed.clone().into());
         self.job.index_failures.failed = failed_indexes(&self.job).to_string().into();
         self.spread.retries.retain(|retry| retry.index < all);
         let mut held: IndexSet = self.spread.retries.iter().map(|retry| retry.index).collect();
         shares
             .flat_map(|share| [share.unfinished(), failed_indexes(share)])
             .for_each(|indexes| held.add(&indexes));
-        self.spread.free = self.job.unfinished().without(&held);
-    }
-
-    fn store_completed(&mut self) {
-        let mut completed = IndexSet::parse(&self.job.completed_indexes, self.completions());
-        completed.add(&std::mem::take(&mut self.completed).below(self.completions()));
-        self.job.pods.succeeded = completed.len();
-        self.job.completed_indexes = completed.to_string().into();
-        if self.job.spec.is_complete(&completed) && !self.is_over_limit() {
-            self.decide(None);
-        }
+        self.spread.free = self.job.unfinished().without(&completed).without(&held);
     }
 
     /// Returns the job with its new status.
     pub(super) fn close(mut self) -> Job {
-        if !self.completed.is_empty() {
-            self.store_completed();
-        }
         self.judge();
         self.end_backoffs();
         let Tally { mut job, mut spread, now, .. } = self;
         if let Some(finish) = spread.result.take_if(|_| spread.shares == 0) {
             job.phase = JobPhase::Finished(Finish { at: now, ..finish });
+            job.completed_indexes = spread.completed.indexes().to_string().into();
             spread = Spread { members: spread.members, cost: spread.cost, ..Spread::default() };
         } else if job.phase != JobPhase::Suspended {
             let is_active = spread.shares > 0 || spread.next_backoff_end().is_some();
@@ -242,7 +237,10 @@ impl Tally {
         let job = &self.job;
         if self.is_over_limit() {
             self.decide(Some(FinishReason::backoff_limit()));
-        } else if job.pods.succeeded >= self.completions() {
+        } else if job.pods.succeeded >= self.completions()
+            || (!job.spec.rules.on_success.is_empty()
+                && job.spec.is_complete(&self.spread.completed.indexes()))
+        {
             self.decide(None);
         } else if let Some(why) =
             FinishReason::of_indexes(&job.spec, failed_indexes(job).len(), job.pods.succeeded)
@@ -276,7 +274,9 @@ impl Tally {
     }
 
     fn is_over_limit(&self) -> bool {
-        self.job.pods.failed > self.job.spec.backoff_limit && !mutant!(failures_counted_per_share)
+        let Job { pods, children, spec, .. } = &self.job;
+        (pods.failed > spec.backoff_limit || children.restarts >= spec.backoff_limit.max(1))
+            && !mutant!(failures_counted_per_share)
     }
 
     fn completions(&self) -> u32 {

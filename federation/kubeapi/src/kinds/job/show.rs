@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use muster_model::{Finish, IndexSet, Job, JobPhase, MemberShares, Object, TimeMs};
+use muster_model::{Finish, Job, JobPhase, MemberShares, Object, TimeMs};
 
 use crate::kinds::json::Fields;
 use crate::kinds::kind::Live;
@@ -33,7 +33,7 @@ pub(super) fn show(object: &Object, _: &Live<'_>, out: &mut String) {
         }
     }
     fields.literal("terminating", &pods.terminating);
-    fields.filled("completedIndexes", &job.completed_indexes);
+    fields.filled("completedIndexes", &job.completed().to_string());
     if job.spec.rules.backoff_limit_per_index.is_some() {
         fields.text("failedIndexes", &job.index_failures.failed);
     }
@@ -111,7 +111,7 @@ fn success_rule(job: &Job) -> Option<usize> {
     if job.spec.rules.on_success.is_empty() {
         return None;
     }
-    job.spec.rules.success(&IndexSet::parse(&job.completed_indexes, all), all)
+    job.spec.rules.success(&job.completed().below(all), all)
 }
 
 fn suspended<'a>(object: &Object, job: &Job) -> Told<'a> {

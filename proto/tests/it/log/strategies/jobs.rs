@@ -231,6 +231,7 @@ fn spread() -> Of<Spread> {
                 (numbers.into_iter().collect(), attempt.assignment.hourly, vec![attempt.epoch]);
             let mut spread =
                 Spread { shares, peak, adopted, free, retries, cost, closed_runs, ..Spread::default() };
+            spread.completed.add(&IndexSet::all(peak).without(&spread.free));
             let member = spread.on_mut(&attempt.assignment);
             let Attempt { silence, waiting, .. } = attempt;
             *member = MemberShares {
