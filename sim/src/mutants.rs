@@ -80,6 +80,8 @@ pub const MUTANTS: &[Mutant] = &[
     story("absence_is_death", Story::WipedFolder, "S5"),
     story("deleted_pod_is_dead", Story::NodeCutOff, "S5"),
     story("deleted_job_forgets_attempt", Story::DeleteAndRecreate, "S5"),
+    story("outdated_decision_applied", Story::RevokedRight, "S18"),
+    story("stale_rights_trusted", Story::RevokedRight, "S18"),
     story("revocation_ends_no_stream", Story::RevokedMember, "S20"),
     story("renewed_as_of_a_slow_clock", Story::CertificateExpires, "S20"),
     story("placed_before_members_told", Story::OlderBackup, "S4"),

@@ -48,7 +48,7 @@ pub const STAGES: [Stage; 11] = [
         command: &["sim", "--scenario", "spread-jobs", "--seeds", "20"],
     },
     // The named histories, twice each, and the mixes.
-    Stage { name: "stories", when: When::Full, command: &["sim", "--scenario", "all", "--seeds", "54"] },
+    Stage { name: "stories", when: When::Full, command: &["sim", "--scenario", "all", "--seeds", "56"] },
     // Each deliberate bug is caught by the check that names it.
     Stage { name: "mutants", when: When::Full, command: &["xtask", "sim", "--mutants"] },
     // Only checks that the benchmarks work; their figures are measured on idle machines.

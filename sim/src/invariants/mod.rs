@@ -30,6 +30,7 @@ mod s13_same_bytes;
 mod s14_raft;
 mod s15_snapshots;
 mod s17_audit_chain;
+mod s18_revoked_rights;
 mod s19_own_word;
 mod s20_revoked_identities;
 mod s21_allowed_places;
@@ -69,6 +70,7 @@ pub use s13_same_bytes::SameBytes;
 pub use s14_raft::{Raft, RaftPosition};
 pub use s15_snapshots::{Replay, RestoredSnapshot, check_replay, check_restored};
 pub use s17_audit_chain::AuditChain;
+pub use s18_revoked_rights::{RevokedRights, TENANT};
 pub use s19_own_word::OwnWord;
 pub use s20_revoked_identities::{RevokedIdentities, Speaker};
 pub use s22_sound_prices::{OfferedPrice, OfferedPrices, SoundPrices, check_said};
@@ -139,6 +141,8 @@ pub struct Checks {
     pub audit: AuditChain,
     /// S19: members report on and run only their own attempts.
     pub own_word: OwnWord,
+    /// S18: revoked rights have no effect.
+    pub rights: RevokedRights,
     /// S20: revoked identities cannot write.
     pub revoked: RevokedIdentities,
     /// S22: bad prices are refused.

@@ -164,8 +164,16 @@ pub const PROMISES: &[Promise] = &[
     Promise {
         number: "S18",
         title: "No unauthenticated, unauthorised or cross-tenant access",
-        checks: &[Test("e2e/tests/it/security/matrix.rs", "each_certificate_on_each_port")],
-        missing: Some("the matrix of principals, verbs and resources: there is no RBAC"),
+        checks: &[
+            Test("e2e/tests/it/security/matrix.rs", "each_certificate_on_each_port"),
+            Simulator("s18_revoked_rights"),
+            Test(
+                "federation/kubeapi/src/access/tests.rs",
+                "recorded_decisions_of_kube_apiserver_are_repeated",
+            ),
+            Test("e2e/tests/it/security/users.rs", "teams_share_a_hub"),
+        ],
+        missing: Some("the hub does not isolate the pods of different teams on a member"),
     },
     Promise {
         number: "S19",

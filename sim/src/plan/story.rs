@@ -63,4 +63,6 @@ stories! {
     LeaderDiesAssigning = "leader-dies-assigning",
     /// The hub is restored from a backup that is older than the running shares of a spread job.
     RestoredShares = "restored-shares",
+    /// A user's binding is deleted while one replica is cut off and a permitted write is on its way.
+    RevokedRight = "revoked-right",
 }

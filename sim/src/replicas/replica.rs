@@ -17,6 +17,7 @@ use muster_consensus::snapshot::MemorySnapshots;
 use muster_consensus::{
     ClusterId, Driver, Identity, Input, LogExtent, ReplicaId, Role, SnapshotJob, Status, Token,
 };
+use muster_kubeapi::access::Freshness;
 use muster_leader::{ProposalId, RoundId};
 use muster_model::TimeMs;
 
@@ -48,6 +49,8 @@ pub struct Process {
     pub(crate) job: Option<SnapshotJob<MemorySnapshots, Frozen>>,
     pub(crate) waiting: BTreeMap<Token, Waiter>,
     pub(crate) next_token: u64,
+    /// The age of its knowledge of access rights.
+    pub(crate) freshness: Freshness,
     pub(crate) position: (Role, u64),
     /// The extent of the log at the last check.
     pub(crate) looked_at: Option<LogExtent>,
@@ -67,6 +70,8 @@ pub struct Process {
 /// The recipient of a request's result.
 #[derive(Clone, Copy, Debug)]
 pub enum Waiter {
+    /// A read that confirms access rights.
+    Rights { began: TimeMs },
     /// The leader task's proposal.
     Proposal { term: u64, id: ProposalId },
     /// The leader task's round.

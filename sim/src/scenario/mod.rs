@@ -24,6 +24,7 @@ mod node_cut_off;
 mod older_backup;
 mod restored_shares;
 mod revoked_member;
+mod revoked_right;
 mod stage_actions;
 mod stages;
 mod thaw_before_timer;

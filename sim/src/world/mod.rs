@@ -420,6 +420,7 @@ impl World {
         let live = if moves { self.live_pods() } else { Vec::new() };
         self.checks.applied(&AppliedEntry { index, command, events, after, live: &live });
         self.checks.revoked.changed(events, self.now);
+        self.checks.rights.changed(events, self.now, &mut self.checks.found);
         if self.checks.faults_end.committed(command, answer, events, self.now, &mut self.checks.found) {
             self.note_hub_clocks();
         }

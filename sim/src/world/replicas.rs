@@ -88,6 +88,7 @@ impl World {
             job: None,
             waiting: BTreeMap::new(),
             next_token: 0,
+            freshness: Default::default(),
             position: (status.role, status.term),
             looked_at: None,
             clock_offset: clock.real_ms.saturating_sub(clock.boot_ms),
@@ -335,7 +336,7 @@ impl World {
                     };
                     self.pools_hear(call, answer);
                 }
-                Some(Waiter::Round { .. } | Waiter::Read(..)) | None => {}
+                Some(Waiter::Round { .. } | Waiter::Read(..) | Waiter::Rights { .. }) | None => {}
             },
             Answer::Read { token, outcome } => match process.waiting.remove(&token) {
                 Some(Waiter::Round { term, round }) => {
@@ -344,6 +345,11 @@ impl World {
                     // index does not show which replica the members are connected to.
                     if role == Role::Leader && led == term {
                         process.task.inbox.push_back(TaskInput::Ended(Ended::Read { term, round, index }));
+                    }
+                }
+                Some(Waiter::Rights { began }) => {
+                    if matches!(outcome, ReadOutcome::Ready { .. }) {
+                        process.freshness.confirm(began);
                     }
                 }
                 Some(Waiter::Read(attempt)) => self.read_ended(replica, attempt, outcome),
