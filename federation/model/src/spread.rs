@@ -38,7 +38,7 @@ pub struct Spread {
     pub members: Vec<Arc<MemberShares>>,
     /// The booked cost of all ended shares.
     pub cost: MicroUsd,
-    /// The total lifetime of all ended shares.
+    /// The total run time of all ended shares.
     pub busy: DurationMs,
     /// The ended shares whose `Run` is kept, oldest first.
     pub closed_runs: Vec<Epoch>,

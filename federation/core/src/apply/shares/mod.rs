@@ -10,9 +10,7 @@ mod tally;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use muster_model::{
-    Completion, Epoch, Event, EventSeverity, Job, JobPhase, Key, MicroUsd, Object, Propagation, kinds,
-};
+use muster_model::{Completion, Event, EventSeverity, Job, JobPhase, Key, Object, Propagation, Run, kinds};
 
 use self::tally::Tally;
 use super::Step;
@@ -23,8 +21,8 @@ use super::runs::RUNS_MAX;
 struct Changes {
     /// The old and the new version of each change; there is no new version if the share was removed.
     shares: Vec<(Arc<Object>, Option<Arc<Object>>)>,
-    /// The epoch and the cost of each ended attempt.
-    booked: Vec<(Epoch, MicroUsd)>,
+    /// The runs of the ended attempts.
+    booked: Vec<Run>,
     /// Whether the job's spec changed, or its deletion began.
     is_edited: bool,
 }
@@ -72,8 +70,7 @@ impl Step<'_> {
                 Event::Booked(booking)
                     if self.state.get(&booking.run.job).is_some_and(|job| job.spread().is_some()) =>
                 {
-                    let cost = booking.run.cost.iter().map(|line| line.amount).sum();
-                    all.entry(booking.run.job.clone()).or_default().booked.push((booking.run.epoch, cost));
+                    all.entry(booking.run.job.clone()).or_default().booked.push(booking.run.clone());
                 }
                 Event::Changed { .. } | Event::Booked(_) | Event::Audited(_) => {}
             }
@@ -89,10 +86,7 @@ impl Step<'_> {
         for (old, new) in &changes.shares {
             tally.count(old, new.as_deref());
         }
-        for (epoch, cost) in &changes.booked {
-            tally.spread.cost += *cost;
-            tally.spread.closed_runs.push(*epoch);
-        }
+        changes.booked.iter().for_each(|run| tally.count_run(run));
         let surplus = tally.spread.closed_runs.len().saturating_sub(RUNS_MAX);
         for epoch in tally.spread.closed_runs.drain(..surplus) {
             self.remove(&Key::run(key, epoch));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use muster_model::{
     Assignment, Attempt, AttemptState, DurationMs, Finish, FinishReason, IndexSet, Job, JobPhase, Layer,
-    MemberName, Object, PodCounts, Retry, Spread, StopReason, TimeMs, Uid, backoff, mutant,
+    MemberName, Object, PodCounts, Retry, Run, Spread, StopReason, TimeMs, Uid, backoff, mutant,
 };
 
 /// How long a member that could not start a job's pods gets no more of them.
@@ -17,8 +17,8 @@ pub(super) struct Tally {
     pub(super) spread: Spread,
     /// The member of the job's first pod, if that has just started.
     pub(super) started_on: Option<MemberName>,
-    /// The assignments of the shares that ended in this update, by uid.
-    ended: BTreeMap<Uid, Assignment>,
+    /// The attempts of the shares that ended in this update, by uid.
+    ended: BTreeMap<Uid, Attempt>,
     now: TimeMs,
 }
 
@@ -55,17 +55,26 @@ impl Tally {
                 self.count_pods(&attempt.assignment, before, after);
                 self.count_trouble(attempt, after.attempt.as_deref());
                 if after.attempt.is_none() {
-                    self.ended.insert(old.meta.uid, attempt.assignment.clone());
+                    self.ended.insert(old.meta.uid, attempt.clone());
                 }
             }
             (None, Some(_)) => {}
             (_, None) => {
-                if let Some(assignment) = self.ended.remove(&old.meta.uid) {
-                    self.spread.busy.0 += self.now.since(old.meta.created).0;
-                    self.count_end(&assignment, before);
+                if let Some(attempt) = self.ended.get(&old.meta.uid).cloned() {
+                    self.count_end(&attempt.assignment, before);
                 }
             }
         }
+    }
+
+    /// Counts the cost and the run time of an ended share. The times are the member's, since a busy hub would otherwise take
+    /// pods for longer than they are, and make more work for itself with smaller batches.
+    pub(super) fn count_run(&mut self, run: &Run) {
+        let attempt = self.ended.values().find(|attempt| attempt.epoch == run.epoch);
+        let start = attempt.and_then(|attempt| attempt.state.started()).unwrap_or(run.start);
+        self.spread.busy.0 += run.end.map_or(0, |end| end.since(start).0).max(1);
+        self.spread.cost += run.cost.iter().map(|line| line.amount).sum();
+        self.spread.closed_runs.push(run.epoch);
     }
 
     fn count_pods(&mut self, assignment: &Assignment, before: &Job, after: &Job) {
