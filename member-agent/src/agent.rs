@@ -102,7 +102,8 @@ async fn work(config: AgentConfig, shutdown: CancellationToken) -> anyhow::Resul
         // If the member is still unreachable after the grace period, exit without touching it.
         () = after(&shutdown, SHUTDOWN_GRACE) => return Err(anyhow!("stopped before the member's cluster answered")),
     };
-    let (journal, records) = Journal::open(folder.path()).with_context(unusable)?;
+    let (mut journal, records) = Journal::open(folder.path()).with_context(unusable)?;
+    journal.syncs = spec.backend != muster_model::Backend::Simulated;
     let (events, inbox) = Events::new();
     let (give_up, given_up) = watch::channel(GiveUp::default());
     let (look, renew) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
@@ -394,6 +395,7 @@ impl Agent {
 
     fn act(&mut self, action: Action) -> anyhow::Result<()> {
         match action {
+            Action::Persist(records) if !self.journal.syncs => self.journal.append(&records)?,
             Action::Persist(records) => tokio::task::block_in_place(|| self.journal.append(&records))?,
             Action::Send { session, message } => self.send(session, MemberMessage::ToHub(message)),
             Action::Reconnect { session } => self.reconnect(GiveUp { session, same: false }),

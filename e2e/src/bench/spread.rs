@@ -39,6 +39,8 @@ struct Usage {
     seconds: f64,
     /// The growth of the largest replica's memory.
     peak_bytes: u64,
+    /// The part of that growth after a fifth of the pods, when the buffers of fixed size are full.
+    later_bytes: u64,
     /// The CPU time of all replicas.
     hub_cpu_ms: f64,
 }
@@ -90,6 +92,13 @@ fn array(context: &Context) -> anyhow::Result<Vec<Sample>> {
     Ok(vec![
         Sample::new(Role::Muster, ARRAY, THROUGHPUT, "pods/s", pods / usage.seconds),
         Sample::new(Role::Muster, ARRAY, MEMORY, "B", usage.peak_bytes as f64 / pods),
+        Sample::new(
+            Role::Muster,
+            ARRAY,
+            "memory per index after the first fifth",
+            "B",
+            usage.later_bytes as f64 / (pods * 0.8),
+        ),
         Sample::new(Role::Muster, ARRAY, "hub CPU per pod", "ms", usage.hub_cpu_ms / pods),
     ])
 }
@@ -110,6 +119,7 @@ async fn run(federation: &Federation, job: &Value) -> anyhow::Result<Usage> {
     let bar = progress::bar("pods", pods);
     let (bytes_before, cpu_before, start) = (memory(), cpu_ms(&replicas), Instant::now());
     let (mut peak, mut progressed, mut polls) = (bytes_before, start, tokio::time::interval(POLL));
+    let mut early_peak = peak;
     api.post(&jobs_path(), job).await?;
     loop {
         polls.tick().await;
@@ -117,10 +127,18 @@ async fn run(federation: &Federation, job: &Value) -> anyhow::Result<Usage> {
         // An overloaded hub may refuse a read.
         let stored = federation.get(&job_path(NAME)).await.unwrap_or_default();
         let succeeded = stored["status"]["succeeded"].as_u64().unwrap_or_default();
+        if succeeded <= pods / 5 {
+            early_peak = peak;
+        }
         if condition(&stored, "Complete").is_some() {
             ensure!(succeeded == pods, "the Job is complete with {succeeded} of {pods} pods");
             let (seconds, hub_cpu_ms) = (start.elapsed().as_secs_f64(), cpu_ms(&replicas) - cpu_before);
-            return Ok(Usage { seconds, peak_bytes: peak - bytes_before, hub_cpu_ms });
+            return Ok(Usage {
+                seconds,
+                peak_bytes: peak - bytes_before,
+                later_bytes: peak - early_peak,
+                hub_cpu_ms,
+            });
         }
         if succeeded > bar.position() {
             bar.set_position(succeeded);
