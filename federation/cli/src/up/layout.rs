@@ -164,10 +164,7 @@ impl Layout {
         Target {
             server: format!("https://{}", self.ports.front),
             ca: shown.trusted.clone().into_bytes(),
-            identity: Some((
-                shown.admin.certificate.clone().into_bytes(),
-                shown.admin.key.clone().into_bytes(),
-            )),
+            identity: Some((shown.own.certificate.clone().into_bytes(), shown.own.key.clone().into_bytes())),
             token: None,
             namespace: "default".to_owned(),
         }

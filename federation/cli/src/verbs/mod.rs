@@ -7,6 +7,7 @@
 //! Verbs only print the hub's responses: columns, prices and reasons come from the server. Only the patch that `apply`
 //! sends is computed here.
 
+mod access;
 mod age;
 mod apply;
 mod ask;

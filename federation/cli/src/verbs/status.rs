@@ -65,8 +65,17 @@ async fn clusters(api: &Api) -> Result<Vec<Value>, Failure> {
 
 /// Counts jobs of all namespaces by `STATUS`. A Table has the hub's own wording and is much smaller than the objects.
 async fn jobs(api: &Api) -> Result<BTreeMap<String, u64>, Failure> {
-    let table =
-        api.request_as(Method::GET, "/apis/batch/v1/jobs?includeObject=None", ACCEPT, None).await?.json()?;
+    let mut reply =
+        api.request_as(Method::GET, "/apis/batch/v1/jobs?includeObject=None", ACCEPT, None).await?;
+    if reply.status == http::StatusCode::FORBIDDEN {
+        // A team's member sees the jobs of the own namespace.
+        let path = format!(
+            "/apis/batch/v1/namespaces/{}/jobs?includeObject=None",
+            super::url::escape(&api.namespace)
+        );
+        reply = api.request_as(Method::GET, &path, ACCEPT, None).await?;
+    }
+    let table = reply.json()?;
     let server = ServerTable::new(&table, Show::default());
     let mut counts = BTreeMap::new();
     if let Some(status) = server.position("STATUS") {

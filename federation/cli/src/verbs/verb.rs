@@ -2,6 +2,7 @@
 
 use clap::Subcommand;
 
+use super::access::{auth, team, user};
 use super::{
     apply, audit, backup, burst, ca, cancel, chaos, cluster, completion, cost, dataset, delete, describe,
     events, exec, gameday, get, inspect, kubeconfig, logs, lost, plan, prices, queue, replicas, restore,
@@ -80,6 +81,12 @@ pub enum Verb {
     Ca(ca::CaArgs),
     /// Print a kubeconfig with a fresh certificate of yours
     Kubeconfig(kubeconfig::KubeconfigArgs),
+    /// Issue, list and revoke users' credentials
+    User(user::UserArgs),
+    /// Give a team a namespace and rights in it
+    Team(team::TeamArgs),
+    /// Check your identity and rights, or set up single sign-on
+    Auth(auth::AuthArgs),
     /// Print completions for a shell
     Completion(completion::CompletionArgs),
 }
@@ -119,6 +126,9 @@ pub async fn run(verb: Verb) -> anyhow::Result<Exit> {
         Verb::GameDay(args) => gameday::run(args).await,
         Verb::Secrets(args) => secrets::run(args).await,
         Verb::Ca(args) => ca::run(args).await,
+        Verb::User(args) => user::run(args).await,
+        Verb::Team(args) => team::run(args).await,
+        Verb::Auth(args) => auth::run(args).await,
         Verb::Kubeconfig(args) => kubeconfig::run(args).await,
         Verb::Completion(args) => completion::run(&args),
     }
