@@ -46,6 +46,7 @@ use crate::shim::clock::{Clock as _, SystemClock};
 use crate::state_folder::StateFolder;
 use crate::tls::Credentials;
 
+const NO_HUB: &str = "--hub: no address of the hub is known: give HOST:PORT of its agent ports";
 const TICK: Duration = Duration::from_millis(100);
 const TURN_OVER: &str = "the Lease muster-agent was not renewed in time";
 /// Grace period for pods when the agent shuts down.
@@ -90,8 +91,7 @@ async fn work(config: AgentConfig, shutdown: CancellationToken) -> anyhow::Resul
     let tls = credentials.config()?;
     let addresses = faults::addresses(&config.hub_addresses, &identity);
     if addresses.is_empty() {
-        let help = "give HOST:PORT of its agent ports";
-        return Err(BadFlag(format!("--hub: no address of the hub is known: {help}")).into());
+        return Err(BadFlag(NO_HUB.to_owned()).into());
     }
     let (link, backend) = (ControlLink::new(addresses.clone(), tls.clone()), opened.backend());
     let (host, faults) =
