@@ -413,7 +413,7 @@ mod tests {
             A100 in aws/us-east-1   spot       $1.00   -       gone
 
             H100 in aws/us-east-1: the last good price stays
-            PriceBook aws: 3 prices would change, 0 lines refused, 3 passed over, 2 figures in all
+            PriceBook aws: 3 prices would change, 0 lines refused, 3 skipped, 2 prices in total
         "#]]
         .assert_eq(&table(&done, "aws", true, false));
     }

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-/// Startup failures that callers distinguish, attached as context to the error of [`run`].
+/// Startup failures that callers distinguish, attached as context to the error of `run`.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum StartError {
     /// The data folder was altered, belongs to another replica, is in use, or is full.
