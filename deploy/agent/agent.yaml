@@ -1,9 +1,9 @@
-# The agent of a member, in the member's own cluster. Its name, the way to the hub and its entry are in the Secret `muster-join`:
+# The agent of a member, in the member's own cluster. Its name, the hub's address and its entry are in the Secret `muster-join`:
 #
 #   muster cluster join NAME --kubernetes IMAGE | kubectl apply -f -
 #
-# prints all of this with that Secret. What it runs goes on while it is away, so one is enough: its place is taken by another
-# only when it is gone for certain.
+# prints all of this with that Secret. Jobs keep running without the agent, so one is enough. It is replaced
+# only when it has certainly ended.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {name: muster-agent, namespace: muster-system, labels: {app: muster-agent}}
@@ -36,9 +36,9 @@ spec:
         - {name: MUSTER_MEMBER, valueFrom: {secretKeyRef: {name: muster-join, key: member}}}
         - {name: MUSTER_HUB, valueFrom: {secretKeyRef: {name: muster-join, key: hub}}}
         - {name: MUSTER_CA_PIN, valueFrom: {secretKeyRef: {name: muster-join, key: caPin}}}
-        # Of use once: with what it got for it, which is in its state, it comes back.
+        # The token is used once. Later starts use the certificate in the agent's state.
         - {name: MUSTER_JOIN_TOKEN, valueFrom: {secretKeyRef: {name: muster-join, key: token}}}
-        # Memory by need, not in pages of 2 MiB.
+        # Huge pages would waste memory.
         - {name: MIMALLOC_ALLOW_THP, value: "0"}
         ports:
         - {name: fence, containerPort: 7460, protocol: UDP}

@@ -1,5 +1,5 @@
-# The way from fenced Pods to an agent that runs in the cluster: `fence.address` of its entry is
-# `muster-fence.muster-system.svc:7460`. The Pod of the agent that works carries the labels below.
+# The Service through which fenced Pods reach an agent that runs in the cluster: `fence.address` of its entry is
+# `muster-fence.muster-system.svc:7460`. The active agent's Pod has the labels below.
 #
 #   kubectl apply -f deploy/agent/fence.yaml
 apiVersion: v1

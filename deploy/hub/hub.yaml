@@ -1,4 +1,4 @@
-# The hub inside of a cluster: three replicas, each with a disk of its own. What it is known by and what it keeps secret is in the
+# The hub inside of a cluster: three replicas, each with a disk of its own. Its identity and keys are in the
 # ConfigMap and the Secret `muster-hub`:
 #
 #   muster install IMAGE | kubectl apply -f -
@@ -8,7 +8,7 @@ apiVersion: v1
 kind: Namespace
 metadata: {name: muster-system}
 ---
-# For people: any replica answers.
+# The Service for users: any replica answers.
 apiVersion: v1
 kind: Service
 metadata: {name: muster, namespace: muster-system}
@@ -48,7 +48,7 @@ spec:
     metadata: {labels: {app: muster-hub}}
     spec:
       automountServiceAccountToken: false
-      # Time to hand over, if it leads.
+      # Time for a leader to transfer its leadership.
       terminationGracePeriodSeconds: 10
       affinity:
         podAntiAffinity:

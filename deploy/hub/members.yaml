@@ -1,5 +1,5 @@
-# How members outside of the cluster reach the replica muster-hub-0; each replica has one. What a member does goes to the one replica
-# that it has a session with, so that they cannot share a load balancer.
+# The Service through which outside members reach muster-hub-0; each replica has one. A member's calls must reach the replica
+# that holds its session, so replicas cannot share a load balancer.
 apiVersion: v1
 kind: Service
 metadata: {name: muster-hub-0, namespace: muster-system}

@@ -15,8 +15,8 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use muster_member_machine::{Absent, Action, Clock, Input, Machine, Observation, Phase, PodId};
-use muster_model::{DataReport, HeldCopy, MemberName, ToHub};
-use muster_proto::federation::{AttemptDocuments, MemberMessage, PodRef, PodUpdates};
+use muster_model::{DataReport, HeldCopy, MemberName, ToHub, Uid};
+use muster_proto::federation::{MemberMessage, PodRef, PodUpdates};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -28,11 +28,12 @@ use crate::backend::{Backend, ObservedPod, Opened, Opening, PodState, open_backe
 use crate::cluster_watch::watch_cluster;
 use crate::config::{AgentConfig, BadFlag, OnShutdown, UnusableFolder};
 use crate::data::{DataFolder, Datasets};
-use crate::events::{Events, Heard, Inbox, News};
+use crate::events::{Event, Events, Heard, Inbox, News};
 use crate::evictions::evict;
-use crate::execs::{ExecCall, Execs};
+use crate::execs::Execs;
 use crate::faults::{self, ControlLink};
 use crate::gpu_watch::GpuWatch;
+use crate::hub_calls::{EvictCall, NodesCall, Outbox};
 use crate::identity::identity;
 use crate::inventory::default_spec;
 use crate::join::{Renewal, declare};
@@ -40,11 +41,12 @@ use crate::journal::Journal;
 use crate::mirror::PodDetail;
 use crate::nodes::{own_nodes, send_nodes};
 use crate::pods::{Pods, backend_id, observation, watch as watch_pods};
-use crate::session::{EvictCall, GiveUp, LogCall, NodesCall, Outbox, Sessions};
+use crate::session::{GiveUp, Sessions};
 use crate::shim::clock::{Clock as _, SystemClock};
 use crate::state_folder::StateFolder;
 use crate::tls::Credentials;
 
+const NO_HUB: &str = "--hub: no address of the hub is known: give HOST:PORT of its agent ports";
 const TICK: Duration = Duration::from_millis(100);
 const TURN_OVER: &str = "the Lease muster-agent was not renewed in time";
 /// Grace period for pods when the agent shuts down.
@@ -53,18 +55,6 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 const SHUTDOWN_KILL: Duration = Duration::from_secs(2);
 /// Time for the hub to take the last reports.
 const SHUTDOWN_REPORT: Duration = Duration::from_secs(2);
-/// An event from a session to the agent's loop.
-pub(crate) enum Event {
-    Input(Input),
-    Opened(Outbox),
-    Documents(Vec<AttemptDocuments>),
-    Log(Box<LogCall>),
-    Nodes(Box<NodesCall>),
-    Evict(Box<EvictCall>),
-    More { session: u64, request: u64, chunks: u32 },
-    Cancel { session: u64, request: u64 },
-    Exec(Box<ExecCall>),
-}
 
 /// Runs the agent until `shutdown` is cancelled, then stops running attempts with at most 5 s of grace. One of several
 /// replicas first waits to win the leader election. Dropping the future instead leaves attempts running under their
@@ -101,8 +91,7 @@ async fn work(config: AgentConfig, shutdown: CancellationToken) -> anyhow::Resul
     let tls = credentials.config()?;
     let addresses = faults::addresses(&config.hub_addresses, &identity);
     if addresses.is_empty() {
-        let help = "give HOST:PORT of its agent ports";
-        return Err(BadFlag(format!("--hub: no address of the hub is known: {help}")).into());
+        return Err(BadFlag(NO_HUB.to_owned()).into());
     }
     let (link, backend) = (ControlLink::new(addresses.clone(), tls.clone()), opened.backend());
     let (host, faults) =
@@ -111,23 +100,24 @@ async fn work(config: AgentConfig, shutdown: CancellationToken) -> anyhow::Resul
         biased;
         found = found(&opened, &folder, &member, &config) => found.with_context(unusable)?,
         // If the member is still unreachable after the grace period, exit without touching it.
-        () = after(&shutdown, SHUTDOWN_GRACE) => return Err(anyhow!("stopped before the member was heard of")),
+        () = after(&shutdown, SHUTDOWN_GRACE) => return Err(anyhow!("stopped before the member's cluster answered")),
     };
-    let (journal, records) = Journal::open(folder.path()).with_context(unusable)?;
+    let (mut journal, records) = Journal::open(folder.path()).with_context(unusable)?;
+    journal.syncs = spec.backend != muster_model::Backend::Simulated;
     let (events, inbox) = Events::new();
     let (give_up, given_up) = watch::channel(GiveUp::default());
     let (look, renew) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
     let data_folder = DataFolder::of_state(folder.path()).with_context(unusable)?;
-    let (keeper, datasets) = Datasets::new(data_folder.clone(), events.clone());
-    let parts = (backend.clone(), data_folder.clone());
-    let pods = Pods::new(parts, member.clone(), gpus.names(), events.clone(), look.clone());
+    let (dataset_task, datasets) = Datasets::new(data_folder.clone(), events.clone());
+    let pods =
+        Pods::new(backend.clone(), data_folder, member.clone(), gpus.names(), events.clone(), look.clone());
     let mut gpus = GpuWatch::new(capacity.clone(), gpus, folder.path());
     let machine = Machine::recover(capacity.clone(), records);
-    let mut agent = Agent::new((machine, journal), (pods, backend.clone()), folder.clone(), &member, give_up);
+    let mut agent = Agent::new(machine, journal, pods, backend.clone(), folder.clone(), &member, give_up);
     agent.begin(&mut gpus).await?;
     let mut tasks = JoinSet::new();
     tasks.spawn(watch_pods(backend, look, events.clone()));
-    tasks.spawn(keeper.run());
+    tasks.spawn(dataset_task.run());
     tasks.spawn(gpus.run(events.clone()));
     if let Opened::Cluster(cluster) = &opened {
         tasks.spawn(watch_cluster(cluster.clone(), capacity, events.clone()));
@@ -184,6 +174,8 @@ struct Agent {
     data: DataReport,
     /// Why GPUs of this machine are not offered.
     gpu_faults: Vec<String>,
+    /// The spread job whose start warnings were sent last.
+    warned_job: Option<Uid>,
 }
 
 fn now() -> Clock {
@@ -194,8 +186,10 @@ fn now() -> Clock {
 impl Agent {
     /// Creates an agent without a session.
     fn new(
-        (machine, journal): (Machine, Journal),
-        (pods, backend): (Pods, Arc<dyn Backend>),
+        machine: Machine,
+        journal: Journal,
+        pods: Pods,
+        backend: Arc<dyn Backend>,
         folder: StateFolder,
         member: &MemberName,
         give_up: watch::Sender<GiveUp>,
@@ -215,6 +209,7 @@ impl Agent {
             changed: PodUpdates::default(),
             data: DataReport::default(),
             gpu_faults: Vec::new(),
+            warned_job: None,
         }
     }
 
@@ -400,6 +395,7 @@ impl Agent {
 
     fn act(&mut self, action: Action) -> anyhow::Result<()> {
         match action {
+            Action::Persist(records) if !self.journal.syncs => self.journal.append(&records)?,
             Action::Persist(records) => tokio::task::block_in_place(|| self.journal.append(&records))?,
             Action::Send { session, message } => self.send(session, MemberMessage::ToHub(message)),
             Action::Reconnect { session } => self.reconnect(GiveUp { session, same: false }),

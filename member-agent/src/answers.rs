@@ -13,7 +13,7 @@ use tokio::sync::Semaphore;
 use tokio::task::AbortHandle;
 
 use crate::backend::{Backend, BackendError, LogOptions, PodId};
-use crate::session::{LogCall, Outbox};
+use crate::hub_calls::{LogCall, Outbox};
 
 /// Maximum number of concurrent responses.
 const MAX_OPEN: usize = 64;
@@ -61,7 +61,7 @@ impl Answers {
         let window = Arc::new(Semaphore::new(ANSWER_WINDOW as usize));
         let answer = answer(Reply { outbox: outbox.clone(), request, window: window.clone() });
         let task = tokio::spawn(async move {
-            let why = "too many answers of this member are under way";
+            let why = "this member is serving too many requests; try again later";
             let result = match too_many {
                 true => Err(error(StreamErrorCode::TooMany, why.to_owned())),
                 false => answer.await,

@@ -39,7 +39,7 @@ impl<'a> ChildPod<'a> {
 
     /// Returns the labels that the pod gets in addition to its template's.
     pub(crate) fn labels(&self) -> Vec<(String, String)> {
-        let mut labels = self.told();
+        let mut labels = self.annotations();
         labels.extend([
             ("batch.kubernetes.io/job-name".to_owned(), self.job_name()),
             ("job-name".to_owned(), self.job_name()),
@@ -54,12 +54,12 @@ impl<'a> ChildPod<'a> {
 
     /// Returns the names of the labels that the job's kind adds.
     pub(crate) fn given_labels(&self) -> Vec<String> {
-        self.told().into_iter().map(|(name, _)| name).collect()
+        self.annotations().into_iter().map(|(name, _)| name).collect()
     }
 
     /// Adds the pod's labels, annotations, host name and subdomain to the template.
     pub(crate) fn dress(&self, template: &mut Value) {
-        for (map, entries) in [("labels", self.labels()), ("annotations", self.told())] {
+        for (map, entries) in [("labels", self.labels()), ("annotations", self.annotations())] {
             let metadata = template.as_object_mut().and_then(|template| object_in(template, "metadata"));
             let Some(map) = metadata.and_then(|metadata| object_in(metadata, map)) else { continue };
             map.extend(entries.into_iter().map(|(name, value)| (name, Value::String(value))));
@@ -80,7 +80,7 @@ impl<'a> ChildPod<'a> {
     }
 
     /// Returns the entries that the job defines for its pods, used as both labels and annotations.
-    fn told(&self) -> Vec<(String, String)> {
+    fn annotations(&self) -> Vec<(String, String)> {
         let Some(all) = &self.attempt.spec.rules.child_jobs else { return Vec::new() };
         let labels = all.sets[self.child.set].labels.iter();
         labels.map(|label| (label.name.to_string(), self.filled_in(&label.value))).collect()

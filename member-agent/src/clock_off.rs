@@ -6,13 +6,13 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use muster_model::TimeMs;
 use muster_proto::federation::pb;
 use rustls::{CertificateError, ClientConfig};
 use rustls_pki_types::UnixTime;
 use tonic::metadata::MetadataMap;
 
 use crate::dial::dial;
-use crate::join::wall_clock;
 
 /// Timeout for querying the hub's time.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -100,16 +100,21 @@ fn span(seconds: u64) -> String {
     parts.collect::<Vec<_>>().join(" ")
 }
 
+pub(crate) fn wall_clock() -> TimeMs {
+    use crate::shim::clock::{Clock, SystemClock};
+    TimeMs(SystemClock.now().real_ms)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn differences_are_told_in_the_two_largest_units() {
-        let told = |hub_ahead_s, is_least| ClockOff { hub_ahead_s, is_least }.to_string();
-        assert_eq!(told(863_999, false), "this machine's clock is 9 d 23 h behind the hub's");
-        assert_eq!(told(-7_200, false), "this machine's clock is 2 h ahead of the hub's");
-        assert_eq!(told(150, true), "this machine's clock is at least 2 min 30 s behind the hub's");
-        assert_eq!(told(86_460, false), "this machine's clock is 1 d behind the hub's");
+        let text = |hub_ahead_s, is_least| ClockOff { hub_ahead_s, is_least }.to_string();
+        assert_eq!(text(863_999, false), "this machine's clock is 9 d 23 h behind the hub's");
+        assert_eq!(text(-7_200, false), "this machine's clock is 2 h ahead of the hub's");
+        assert_eq!(text(150, true), "this machine's clock is at least 2 min 30 s behind the hub's");
+        assert_eq!(text(86_460, false), "this machine's clock is 1 d behind the hub's");
     }
 }

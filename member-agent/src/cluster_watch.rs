@@ -23,7 +23,7 @@ pub(crate) async fn watch_cluster(cluster: KubernetesBackend, mut known: Capacit
         };
         match tokio::task::block_in_place(|| inventory.nodes()) {
             Ok(nodes) => (now.shapes, now.node_labels) = nodes,
-            Err(error) => tracing::error!(%error, "positions of Nodes cannot be written down"),
+            Err(error) => tracing::error!(%error, "cannot save the positions of Nodes"),
         }
         if now != known {
             known = now;

@@ -1,13 +1,13 @@
 //! The agent's configuration and startup errors.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use muster_chaos_inject::GuardCommand;
 
 use crate::backend::kubernetes::{Access, PodExtras};
 use crate::backend::process::ShimCommand;
 use crate::inventory::MemberEntry;
-use crate::join::JoinInfo;
 
 pub struct AgentConfig {
     /// The member's name.
@@ -33,6 +33,19 @@ pub struct AgentConfig {
     pub nvml: Option<PathBuf>,
     /// The command for the guard that freezes this agent during fault injection.
     pub guard: GuardCommand,
+}
+
+/// The address and credentials for joining a hub.
+#[derive(Clone)]
+pub struct JoinInfo {
+    /// `https://HOST:PORT` of an agent port; several, separated by commas, are tried in turn.
+    pub url: String,
+    /// The one-time token.
+    pub token: String,
+    /// `sha256:HEX` of the hub's authority.
+    pub ca_pin: String,
+    /// How long to retry while no hub answers or can decide.
+    pub patience: Duration,
 }
 
 /// How pods are treated when the agent shuts down.

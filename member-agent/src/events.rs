@@ -14,16 +14,31 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use muster_member_machine::{Observation, PodId};
+use muster_member_machine::{Input, Observation, PodId};
 use muster_model::{CapacityChange, DataReport, Epoch};
+use muster_proto::federation::AttemptDocuments;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
 
-use crate::agent::Event;
+use crate::execs::ExecCall;
+use crate::hub_calls::{EvictCall, LogCall, NodesCall, Outbox};
 use crate::mirror::PodDetail;
 
 /// Capacity of the queue of hub messages.
 const EVENTS_MAX: usize = 1_024;
+
+/// An event from a session to the agent's loop.
+pub(crate) enum Event {
+    Input(Input),
+    Opened(Outbox),
+    Documents(Vec<AttemptDocuments>),
+    Log(Box<LogCall>),
+    Nodes(Box<NodesCall>),
+    Evict(Box<EvictCall>),
+    More { session: u64, request: u64, chunks: u32 },
+    Cancel { session: u64, request: u64 },
+    Exec(Box<ExecCall>),
+}
 
 /// A local state update.
 #[derive(Clone, Debug)]

@@ -72,7 +72,7 @@ impl GpuWatch {
             tracing::warn!("{reason}");
         }
         if found.failed != self.known.failed {
-            tracing::warn!(now = ?found.failed, before = ?self.known.failed, "GPUs that do not work changed");
+            tracing::warn!(now = ?found.failed, before = ?self.known.failed, "the set of failed GPUs changed");
         }
         self.known = found;
         let Faults { failed, reasons, .. } = &self.known;
@@ -84,9 +84,10 @@ impl GpuWatch {
         match self.whole.gpu_source {
             GpuSource::Nvml => {
                 let faults = self.gpus.faults();
-                let told = faults.iter().map(|(gpu, reason)| format!("GPU {gpu} does not work: {reason}"));
+                let failures =
+                    faults.iter().map(|(gpu, reason)| format!("GPU {gpu} does not work: {reason}"));
                 Faults {
-                    reasons: self.gpus.left_out().iter().cloned().chain(told).collect(),
+                    reasons: self.gpus.left_out().iter().cloned().chain(failures).collect(),
                     // The agent of a machine without a cluster is one Node.
                     failed: faults.keys().map(|gpu| (0, *gpu)).collect(),
                     bad_lines: BTreeSet::new(),

@@ -122,16 +122,16 @@ impl MachineGpus {
         };
         let states: Vec<_> = uuids.iter().map(|uuid| fault(nvml, uuid)).collect();
         let is_driver_lost = states.iter().all(Result::is_err);
-        let told = (0..).zip(states).filter_map(|(number, state)| {
+        let failures = (0..).zip(states).filter_map(|(number, state)| {
             let reason = state.unwrap_or_else(|error| Some(format!("{NO_ANSWER}: {error}")))?;
             Some((number, reason))
         });
-        let told = told.collect();
+        let failures = failures.collect();
         if is_driver_lost {
             // Only a new handle finds a driver that comes back. There are no counts left to lose.
             self.nvml = None;
         }
-        told
+        failures
     }
 }
 

@@ -7,14 +7,15 @@ use muster_model::{ClusterSpec, MemberName, TimeMs};
 use muster_proto::federation::{Identity, RENEWAL_GRACE};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-use crate::config::BadFlag;
-use crate::join::{JoinInfo, join, wall_clock};
+use crate::clock_off::wall_clock;
+use crate::config::{BadFlag, JoinInfo};
+use crate::join::join;
 use crate::state_folder::StateFolder;
 use crate::tls::has_pin;
 
 /// Whether a stored identity is usable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Standing {
+enum Validity {
     /// The hub accepts or renews the certificate.
     Good,
     /// The certificate expired too long ago to be renewed.
@@ -26,7 +27,7 @@ enum Standing {
 /// Returns whether the member in this state folder must join the hub with this CA, because it has no usable identity.
 pub fn needs_join(folder: &Path, ca_pin: &str) -> bool {
     let own = StateFolder::read_only(folder).ok().and_then(|folder| folder.identity().ok().flatten());
-    own.is_none_or(|own| standing(&own, ca_pin, wall_clock()) != Standing::Good)
+    own.is_none_or(|own| standing(&own, ca_pin, wall_clock()) != Validity::Good)
 }
 
 /// The identity in the folder, or a new one.
@@ -48,27 +49,30 @@ pub(crate) async fn identity(
         }
     };
     match standing(&own, &info.ca_pin, wall_clock()) {
-        Standing::Good => Ok(own),
-        Standing::Ended => join(folder, info, member, spec).await,
-        Standing::OtherAuthority => {
+        Validity::Good => Ok(own),
+        Validity::Ended => join(folder, info, member, spec).await,
+        Validity::OtherAuthority => {
             // Either this member missed a CA rotation, or the join command predates one.
             let once = JoinInfo { patience: Duration::ZERO, ..info.clone() };
             join(folder, &once, member, spec).await.or_else(|error| {
-                tracing::warn!(error = format!("{error:#}"), "not joined anew; going on with what is there");
+                tracing::warn!(
+                    error = format!("{error:#}"),
+                    "cannot join again; using the existing identity"
+                );
                 Ok(own)
             })
         }
     }
 }
 
-fn standing(own: &Identity, ca_pin: &str, now: TimeMs) -> Standing {
+fn standing(own: &Identity, ca_pin: &str, now: TimeMs) -> Validity {
     let ended = ends(own).is_none_or(|ends| now > ends.plus(RENEWAL_GRACE));
     if ended {
-        Standing::Ended
+        Validity::Ended
     } else if own.hub_cas.iter().any(|ca| has_pin(ca, ca_pin)) {
-        Standing::Good
+        Validity::Good
     } else {
-        Standing::OtherAuthority
+        Validity::OtherAuthority
     }
 }
 
@@ -99,8 +103,8 @@ mod tests {
         let ends = TimeMs(1_767_398_400_000);
         let last = ends.plus(RENEWAL_GRACE);
         let (pin, other) = (format!("sha256:{hex}"), format!("sha256:{}", "0".repeat(64)));
-        assert_eq!(standing(&own, &pin, last), Standing::Good, "it ended, and is renewed");
-        assert_eq!(standing(&own, &pin, TimeMs(last.0 + 1)), Standing::Ended);
-        assert_eq!(standing(&own, &other, ends), Standing::OtherAuthority);
+        assert_eq!(standing(&own, &pin, last), Validity::Good, "it ended, and is renewed");
+        assert_eq!(standing(&own, &pin, TimeMs(last.0 + 1)), Validity::Ended);
+        assert_eq!(standing(&own, &other, ends), Validity::OtherAuthority);
     }
 }

@@ -39,7 +39,8 @@ pub(crate) fn default_spec(name: &str) -> ClusterSpec {
 pub(crate) fn capacity(
     member: &MemberName,
     incarnation: Incarnation,
-    (entry, cluster): (Option<&MemberEntry>, Option<(Vec<NodeShape>, NodeLabels)>),
+    entry: Option<&MemberEntry>,
+    cluster: Option<(Vec<NodeShape>, NodeLabels)>,
     gpus: &MachineGpus,
     fence_refusal: Option<String>,
 ) -> CapacityChange {
@@ -90,7 +91,7 @@ mod tests {
     #[test]
     fn a_machine_without_an_entry_is_one_node_as_it_is_found() {
         let incarnation = Incarnation { folder: 1, boot: 2 };
-        let found = capacity(&MemberName::new("m"), incarnation, (None, None), &MachineGpus::default(), None);
+        let found = capacity(&MemberName::new("m"), incarnation, None, None, &MachineGpus::default(), None);
         assert_eq!(found.shapes.len(), 1);
         assert!(found.shapes[0].allocatable.cpu_milli >= 1000);
         assert!(found.shapes[0].allocatable.memory_bytes > 1 << 20);

@@ -13,8 +13,8 @@ use tonic::Code;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use crate::backoff::Backoff;
-use crate::clock_off::ClockOff;
-use crate::config::BadFlag;
+use crate::clock_off::{ClockOff, wall_clock};
+use crate::config::{BadFlag, JoinInfo};
 use crate::dial::dial;
 use crate::events::{Events, News};
 use crate::inventory::MemberEntry;
@@ -30,19 +30,6 @@ const LONGEST_WAIT: Duration = Duration::from_secs(2);
 
 /// The longest wait for the answer to a declared entry, and between two tries.
 const DECLARE_PATIENCE: Duration = Duration::from_secs(30);
-
-/// The address and credentials for joining a hub.
-#[derive(Clone)]
-pub struct JoinInfo {
-    /// `https://HOST:PORT` of an agent port; several, separated by commas, are tried in turn.
-    pub url: String,
-    /// The one-time token.
-    pub token: String,
-    /// `sha256:HEX` of the hub's authority.
-    pub ca_pin: String,
-    /// How long to retry while no hub answers or can decide.
-    pub patience: Duration,
-}
 
 /// Joins under `name` and stores the identity. A refusal is final: the token is used or wrong. Transient errors are
 /// retried at the next address until `patience` runs out.
@@ -256,11 +243,6 @@ fn renew_at(identity: &Identity, folder_id: u128) -> anyhow::Result<TimeMs> {
     let spread = mix.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
     // 40 % to 60 % of its life.
     Ok(TimeMs(from + life * 2 / 5 + life / 5 * (spread % 1000) / 1000))
-}
-
-pub(crate) fn wall_clock() -> TimeMs {
-    use crate::shim::clock::{Clock, SystemClock};
-    TimeMs(SystemClock.now().real_ms)
 }
 
 #[cfg(test)]

@@ -45,7 +45,8 @@ pub(crate) struct PodWorker {
 impl PodWorker {
     pub(crate) fn new(
         backend: Arc<dyn Backend>,
-        (pod, id): (PodId, backend::PodId),
+        pod: PodId,
+        id: backend::PodId,
         events: Events,
         look: Arc<Notify>,
     ) -> PodWorker {
@@ -80,7 +81,7 @@ impl PodWorker {
             };
             // The machine retries, and the watch reports the outcome.
             if let Err(error) = result {
-                tracing::debug!(pod = %self.id, %error, "call on a pod not carried out");
+                tracing::debug!(pod = %self.id, %error, "backend call for a pod failed");
             }
             self.look.notify_one();
         }
@@ -173,7 +174,21 @@ fn not_started(error: &BackendError) -> Observation {
         }
         BackendError::TooLate(_) => end(EndReason::Fenced),
         BackendError::Launch(_) => end(EndReason::StartError),
-        _ => Observation::Unknown,
+        BackendError::Missing { .. }
+        | BackendError::Fenced(..)
+        | BackendError::NotFenced(..)
+        | BackendError::Ended(..)
+        | BackendError::NotFound(..)
+        | BackendError::NotEnded(..)
+        | BackendError::NoSuchContainer { .. }
+        | BackendError::NoLog(..)
+        | BackendError::NoExec(..)
+        | BackendError::NoCluster
+        | BackendError::System(..)
+        | BackendError::Folder(..)
+        | BackendError::Unavailable { .. }
+        | BackendError::Vanished(..)
+        | BackendError::NoAnswer(..) => Observation::Unknown,
     }
 }
 
@@ -224,7 +239,7 @@ mod tests {
         std::fs::write(state.path().join("pods").join(id.as_str()), "").unwrap();
         let (events, mut inbox) = Events::new();
         let pod = PodId { epoch: Epoch(1), serial: 0 };
-        let mut worker = PodWorker::new(backend, (pod, id.clone()), events, Arc::default());
+        let mut worker = PodWorker::new(backend, pod, id.clone(), events, Arc::default());
         worker.start(Box::new(spec(&id))).await;
         let seen = inbox.next().await;
         assert!(matches!(seen, Heard::Here(News::PodChanged { seen: Observation::Unknown, .. })));

@@ -55,7 +55,8 @@ pub(crate) struct Pods {
 
 impl Pods {
     pub(crate) fn new(
-        (backend, data): (Arc<dyn Backend>, DataFolder),
+        backend: Arc<dyn Backend>,
+        data: DataFolder,
         member: MemberName,
         gpus: GpuNames,
         events: Events,
@@ -82,7 +83,7 @@ impl Pods {
         self.ids.insert(start.id, id.clone());
         let documents = self.documents.get(&start.id.epoch).cloned().unwrap_or_default();
         let node = self.backend.node_name(start.node).unwrap_or_else(|| node_name(&self.member, start.node));
-        match spec(start, id, documents, &self.gpus, (node, &self.data)) {
+        match spec(start, id, documents, &self.gpus, node, &self.data) {
             Ok(spec) => self.call(start.id, Call::Start(Box::new(spec))),
             Err(message) => {
                 let refused = Observation::Refused { reason: "InvalidTemplate".into(), message };
@@ -171,7 +172,7 @@ impl Pods {
         let queue = self.queues.entry(pod).or_insert_with(|| {
             let (sender, receiver) = mpsc::unbounded_channel();
             let worker =
-                PodWorker::new(self.backend.clone(), (pod, id), self.events.clone(), self.look.clone());
+                PodWorker::new(self.backend.clone(), pod, id, self.events.clone(), self.look.clone());
             tokio::spawn(worker.run(receiver));
             sender
         });
@@ -182,7 +183,7 @@ impl Pods {
 
 /// Observes the backend whenever pods may have changed, and reports the changes. Runs until dropped.
 pub(crate) async fn watch(backend: Arc<dyn Backend>, look: Arc<Notify>, events: Events) {
-    let mut told = BTreeMap::<PodId, Observation>::new();
+    let mut reported = BTreeMap::<PodId, Observation>::new();
     let mut details = BTreeMap::<PodId, PodDetail>::new();
     let mut unknown = BTreeMap::<PodId, u32>::new();
     loop {
@@ -191,9 +192,9 @@ pub(crate) async fn watch(backend: Arc<dyn Backend>, look: Arc<Notify>, events: 
             Ok(pods) => {
                 // Send details first, so that the mirror for a state change includes the containers.
                 tell_details(&pods, &mut details, &events);
-                tell_changes(&pods, &mut told, &mut unknown, &events);
+                tell_changes(&pods, &mut reported, &mut unknown, &events);
             }
-            Err(error) => tracing::warn!(%error, "pods cannot be looked at"),
+            Err(error) => tracing::warn!(%error, "cannot observe pods"),
         }
         rest_after(began.elapsed()).await;
         tokio::select! {
@@ -204,7 +205,7 @@ pub(crate) async fn watch(backend: Arc<dyn Backend>, look: Arc<Notify>, events: 
     }
 }
 
-fn tell_details(pods: &[ObservedPod], told: &mut BTreeMap<PodId, PodDetail>, events: &Events) {
+fn tell_details(pods: &[ObservedPod], reported: &mut BTreeMap<PodId, PodDetail>, events: &Events) {
     let mut seen_now = BTreeMap::new();
     for pod in pods {
         let Some(id) = machine_id(&pod.id) else { continue };
@@ -215,17 +216,17 @@ fn tell_details(pods: &[ObservedPod], told: &mut BTreeMap<PodId, PodDetail>, eve
         };
         let (node, created) = (pod.node.clone(), pod.created_ms.map(TimeMs));
         let detail = PodDetail { containers, restarts, waits_for, node, created, held_back: None };
-        if told.get(&id) != Some(&detail) {
+        if reported.get(&id) != Some(&detail) {
             events.tell(News::PodDetail { pod: id, detail: detail.clone() });
         }
         seen_now.insert(id, detail);
     }
-    *told = seen_now;
+    *reported = seen_now;
 }
 
 fn tell_changes(
     pods: &[ObservedPod],
-    told: &mut BTreeMap<PodId, Observation>,
+    reported: &mut BTreeMap<PodId, Observation>,
     unknown: &mut BTreeMap<PodId, u32>,
     events: &Events,
 ) {
@@ -237,18 +238,18 @@ fn tell_changes(
             let looks = unknown.entry(id).or_default();
             *looks += 1;
             if *looks < UNKNOWN_LOOKS {
-                seen_now.extend(told.remove_entry(&id));
+                seen_now.extend(reported.remove_entry(&id));
                 continue;
             }
         } else {
             unknown.remove(&id);
         }
-        if told.get(&id) != Some(&seen) {
+        if reported.get(&id) != Some(&seen) {
             tell(events, id, seen.clone());
         }
         seen_now.insert(id, seen);
     }
-    *told = seen_now;
+    *reported = seen_now;
 }
 
 /// Converts a backend's pod state to the machine's observation.
@@ -320,7 +321,8 @@ fn spec(
     id: backend::PodId,
     documents: Documents,
     gpus: &GpuNames,
-    (node, folder): (String, &DataFolder),
+    node: String,
+    folder: &DataFolder,
 ) -> Result<PodSpec, Arc<str>> {
     let child = ChildPod::of(&start.attempt, start.index, start.generation);
     let mut template = template(&start.attempt, start.index)
@@ -334,7 +336,7 @@ fn spec(
         name: start.name.clone(),
         namespace: start.attempt.job.namespace.to_string(),
         job: start.attempt.job.name.to_string(),
-        job_uid: start.attempt.uid.to_string(),
+        job_uid: start.attempt.job_uid().to_string(),
         epoch: start.id.epoch.0.to_string(),
         index: child.as_ref().map_or(start.index, ChildPod::index),
         gpus: start.gpus.iter().map(|gpu| gpus.of(*gpu)).collect(),

@@ -18,22 +18,21 @@ use std::time::Duration;
 use muster_member_machine::Input;
 use muster_model::ToMember;
 use muster_proto::federation::{
-    Assembler, CapacityStream, EvictRequest, HubMessage, LogRequest, MemberMessage, NodesRequest,
-    TAKES_NODES, frames, pb,
+    Assembler, CapacityStream, HubMessage, MemberMessage, TAKES_NODES, frames, pb,
 };
 use rustls::ClientConfig;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
-use crate::agent::Event;
 use crate::backoff::Backoff;
 use crate::clock_off::ClockOff;
 use crate::data::DatasetsLink;
 use crate::dial::{Replica, dial};
-use crate::events::Events;
+use crate::events::{Event, Events};
 use crate::execs::ExecCall;
 use crate::faults::Faults;
+use crate::hub_calls::{EvictCall, LogCall, NodesCall, Outbox};
 
 const FIRST_DELAY: Duration = Duration::from_millis(50);
 const LONGEST_DELAY: Duration = Duration::from_secs(2);
@@ -41,19 +40,6 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(3);
 const CONTROL_MESSAGES: usize = 4096;
 const BULK_MESSAGES: usize = 4;
 const FRAMES: usize = 4;
-
-/// The outgoing queues of one session.
-#[derive(Clone, Debug)]
-pub(crate) struct Outbox {
-    /// The session's number.
-    pub(crate) session: u64,
-    /// Priority messages, whose senders must not wait.
-    pub(crate) control: mpsc::Sender<MemberMessage>,
-    /// Bulk messages, whose senders wait for the hub.
-    pub(crate) bulk: mpsc::Sender<MemberMessage>,
-    /// The connected replica.
-    pub(crate) replica: Replica,
-}
 
 /// The session task's configuration and its channels to the agent.
 pub(crate) struct Sessions {
@@ -286,27 +272,6 @@ async fn receive(mut stream: Streaming<pb::HubMessage>, outbox: Outbox, sessions
         // A lagging loop applies backpressure to this stream, and the hub ends a session that does not read.
         sessions.events.hear(event).await;
     }
-}
-
-/// A log request from the hub, with the outbox for the response.
-#[derive(Debug)]
-pub(crate) struct LogCall {
-    pub(crate) request: LogRequest,
-    pub(crate) outbox: Outbox,
-}
-
-/// A Node request from the hub, with the outbox for the response.
-#[derive(Debug)]
-pub(crate) struct NodesCall {
-    pub(crate) request: NodesRequest,
-    pub(crate) outbox: Outbox,
-}
-
-/// An eviction request from the hub, with the outbox for the response.
-#[derive(Debug)]
-pub(crate) struct EvictCall {
-    pub(crate) request: EvictRequest,
-    pub(crate) outbox: Outbox,
 }
 
 #[cfg(test)]

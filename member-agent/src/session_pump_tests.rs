@@ -9,18 +9,18 @@ use tokio_test::{assert_pending, assert_ready};
 use super::*;
 
 /// A session whose stream takes one frame at a time, and only when it is read.
-struct Line<P> {
+struct SlowSession<P> {
     control: mpsc::Sender<MemberMessage>,
     bulk: mpsc::Sender<MemberMessage>,
     pump: Spawn<P>,
     stream: mpsc::Receiver<pb::MemberMessage>,
 }
 
-fn line() -> Line<impl Future<Output = ()>> {
+fn line() -> SlowSession<impl Future<Output = ()>> {
     let (control, control_queue) = mpsc::channel(3);
     let (bulk, bulk_queue) = mpsc::channel(1);
     let (out, stream) = mpsc::channel(1);
-    Line {
+    SlowSession {
         control,
         bulk,
         pump: spawn(pump(control_queue, bulk_queue, Wire { frames: out, capacity: None })),
@@ -36,7 +36,7 @@ fn chunk() -> MemberMessage {
     MemberMessage::Chunk(StreamChunk { request: 1, data: "a line".into(), eof: false, error: None })
 }
 
-impl<P: Future<Output = ()>> Line<P> {
+impl<P: Future<Output = ()>> SlowSession<P> {
     /// Reads the next message from the stream.
     fn carried(&mut self) -> MemberMessage {
         let frame = self.stream.try_recv().expect("a frame");
@@ -78,7 +78,7 @@ fn a_stalled_stream_fills_its_queue_and_then_loses_nothing() {
 
 #[test]
 fn a_stream_that_breaks_ends_a_pump_that_waits_for_it() {
-    let Line { control, bulk: _bulk, mut pump, stream } = line();
+    let SlowSession { control, bulk: _bulk, mut pump, stream } = line();
     for seq in 1..=2 {
         control.try_send(beat(seq)).expect("room");
     }

@@ -185,7 +185,7 @@ enum Word {
     Opened(u64),
     Lost(u64),
     /// A message from the hub arrived on this session.
-    Told(u64),
+    Received(u64),
 }
 
 impl Member {
@@ -242,7 +242,7 @@ impl Member {
                 Word::Opened(session)
             }
             Heard::FromHub(Event::Input(Input::SessionLost { session })) => Word::Lost(session),
-            Heard::FromHub(Event::Input(Input::FromHub { session, .. })) => Word::Told(session),
+            Heard::FromHub(Event::Input(Input::FromHub { session, .. })) => Word::Received(session),
             Heard::FromHub(_) | Heard::Here(_) => return None,
         };
         self.log.push((Instant::now(), word));
@@ -310,7 +310,7 @@ fn one_hub<F: Future<Output = Member> + 'static>(
 fn silence_is_noticed_and_dialled_again() -> Test {
     one_hub(|mut member, _| async move {
         member.until(Word::Opened(1)).await;
-        member.until(Word::Told(1)).await;
+        member.until(Word::Received(1)).await;
         turmoil::hold("member", HUBS[0]);
         let noticed = member.until(Word::Lost(1)).await;
         assert!(noticed <= NOTICED, "{noticed:?}");
@@ -318,7 +318,7 @@ fn silence_is_noticed_and_dialled_again() -> Test {
         turmoil::release("member", HUBS[0]);
         let back = member.until(Word::Opened(2)).await;
         assert!(back <= BACK, "{back:?}");
-        member.until(Word::Told(2)).await;
+        member.until(Word::Received(2)).await;
         member
     })
 }
@@ -332,7 +332,7 @@ fn a_hub_that_hangs_up_is_dialled_with_pauses() -> Test {
         let tries = hub.connections.load(Ordering::Relaxed);
         assert!((25..=70).contains(&tries), "{tries} tries in 60 s");
         hub.hangs_up.store(false, Ordering::Relaxed);
-        let back = member.until(Word::Told(1)).await;
+        let back = member.until(Word::Received(1)).await;
         assert!(back <= Duration::from_secs(5), "{back:?}");
         member
     })
@@ -342,7 +342,7 @@ fn a_hub_that_hangs_up_is_dialled_with_pauses() -> Test {
 fn a_link_that_loses_everything_in_one_direction_is_noticed() -> Test {
     for (from, to) in [("member", HUBS[0]), (HUBS[0], "member")] {
         one_hub(move |mut member, _| async move {
-            member.until(Word::Told(1)).await;
+            member.until(Word::Received(1)).await;
             turmoil::partition_oneway(from, to);
             let noticed = member.until(Word::Lost(1)).await;
             assert!(noticed <= NOTICED, "{from} to {to}: {noticed:?}");
@@ -362,17 +362,17 @@ fn what_an_old_session_says_late_reaches_nobody() -> Test {
     let (first, second) = (hubs[0].1.clone(), hubs[1].1.clone());
     sim.client("member", async move {
         let mut member = Member::start(tls, &HUBS);
-        member.until(Word::Told(1)).await;
+        member.until(Word::Received(1)).await;
         turmoil::hold("member", HUBS[0]);
         // These notes and the hub's acknowledgements are in flight when the session ends.
         let filled = member.fill(50);
         assert_eq!(filled, 50);
         member.until(Word::Opened(2)).await;
         let (old, lost_at) = (first.heard_on(1), member.log.len());
-        member.until(Word::Told(2)).await;
+        member.until(Word::Received(2)).await;
         turmoil::release("member", HUBS[0]);
         member.run_for(Duration::from_secs(30)).await;
-        let late = member.log[lost_at..].iter().filter(|(_, word)| *word == Word::Told(1)).count();
+        let late = member.log[lost_at..].iter().filter(|(_, word)| *word == Word::Received(1)).count();
         assert_eq!(late, 0, "a session that was lost says nothing more");
         assert!(first.heard_on(1) > old, "what was under way arrived, on the old stream");
         let notes = |hub: &FakeHub| {
@@ -402,7 +402,7 @@ fn a_hub_that_does_not_read_fills_a_bounded_queue_and_no_more() -> Test {
         );
         member.give_up.send_replace(GiveUp { session: 1, same: false });
         hub.is_deaf.store(false, Ordering::Relaxed);
-        member.until(Word::Told(2)).await;
+        member.until(Word::Received(2)).await;
         let late = |(stream, message): &&(u64, MemberMessage)| {
             *stream == 2 && matches!(message, MemberMessage::Note(_))
         };
@@ -419,15 +419,15 @@ fn a_session_that_is_made_anew_is_with_the_same_hub() -> Test {
     let (mut sim, tls) = simulate(&[(HUBS[0], first.clone()), (HUBS[1], second.clone())], 5);
     sim.client("member", async move {
         let mut member = Member::start(tls, &HUBS);
-        member.until(Word::Told(1)).await;
+        member.until(Word::Received(1)).await;
         for session in 1..=3 {
             member.give_up.send_replace(GiveUp { session, same: true });
-            member.until(Word::Told(session + 1)).await;
+            member.until(Word::Received(session + 1)).await;
         }
         let dialled = |hub: &FakeHub| hub.connections.load(Ordering::Relaxed);
         assert_eq!((dialled(&first), dialled(&second)), (4, 0));
         member.give_up.send_replace(GiveUp { session: 4, same: false });
-        member.until(Word::Told(5)).await;
+        member.until(Word::Received(5)).await;
         assert_eq!((dialled(&first), dialled(&second)), (4, 1));
         Ok(())
     });
@@ -443,7 +443,7 @@ fn a_hub_that_crashes_and_comes_back_has_its_member_back() -> Test {
     sim.client("member", async move {
         let mut member = Member::start(tls, &HUBS[..1]);
         for life in 1..=3 {
-            member.until(Word::Told(life)).await;
+            member.until(Word::Received(life)).await;
             shared.store(life, Ordering::Relaxed);
             if life < 3 {
                 let noticed = member.until(Word::Lost(life)).await;

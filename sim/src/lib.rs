@@ -3,66 +3,41 @@
 //! go wrong between them; the product's own chaos as well.
 //!
 //! ```text
-//!  seed --> schedule of faults, workload, timings
-//!             |
-//!  run: safety phase (faults, clients) --> liveness phase (faults lifted) --> report, trace hash
-//!             \__ invariants after each step
+//!  plan        seed --> scenario, schedule of faults
+//!    |
+//!  run         safety phase (faults, or the stages of a `scenario`) --> liveness phase --> report
+//!    |
+//!  world       event queue; connects the parts, injects faults, calls the `invariants`
+//!    |
+//!  replicas, members, network, clients        the parts, which do not know the world
+//!    |
+//!  base        hosts, clocks, randomness, trace
 //! ```
 //!
 //! One thread, one clock and no randomness but the seed: the same seed gives the same trace in any process.
 
-mod ask;
-mod chaos;
-mod client;
-mod clock;
-mod commands;
-mod counts;
-mod coverage;
-mod event;
-mod fault;
-mod hardware;
-mod host_pods;
-mod hub_machine;
-mod identities;
+mod base;
+mod clients;
 pub mod invariants;
-mod leader_task;
-mod member;
+mod members;
 mod mutants;
 mod network;
-mod once;
-mod operator;
+mod plan;
 mod plan_file;
-mod pod;
-mod pod_object;
-mod pools;
-mod price_feed;
-mod random;
-mod replica;
+mod replicas;
 mod report;
-mod report_page;
-mod restore;
 mod run;
 mod scenario;
-mod schedule;
 mod shrink;
-pub mod splitmix;
-mod stream;
-mod trace;
-mod watcher;
-mod workload;
 mod world;
 
 #[cfg(test)]
 mod tests;
 
-pub use counts::Counts;
-pub use coverage::{Coverage, GRIDS, Grid};
+pub use base::{Show, splitmix};
 pub use mutants::{MUTANT_SEEDS, MUTANTS, Mutant, mutant_table, story_table};
+pub use plan::{Fault, FaultKind, Scenario, Story};
 pub use plan_file::{PlanError, PlanFile, read_plan};
-pub use report::Report;
-pub use report_page::{PageFacts, ReportPage, static_parts};
+pub use report::{Counts, Coverage, GRIDS, Grid, PageFacts, Report, ReportPage};
 pub use run::{RunReport, RunSpec, run};
-pub use scenario::Story;
-pub use schedule::{Fault, FaultKind, Scenario};
 pub use shrink::{LONGEST as LONGEST_SHRINK, MOST_TRIES, Progress, shrink};
-pub use trace::Show;

@@ -3,8 +3,10 @@
 //! A bug that is not caught, or is caught by another check than the one that names it, fails `cargo xtask sim --mutants`: then
 //! either the check or the scenario is too weak.
 
-use super::scenario::Story;
-use super::schedule::Scenario;
+use Scenario::{BufferedStart, BurstPools, LeaderChurn, Mixed, SpreadJobs, ThawedAgent};
+
+use crate::invariants::PROMISES;
+use crate::plan::{Scenario, Story};
 
 /// Number of seeds within which each mutant must be caught.
 pub const MUTANT_SEEDS: u64 = 500;
@@ -28,8 +30,6 @@ const fn story(name: &'static str, story: Story, promise: &'static str) -> Mutan
     mutant(name, Scenario::Story(story), promise)
 }
 
-use Scenario::{BufferedStart, BurstPools, LeaderChurn, Mixed, ThawedAgent};
-
 /// All mutants that the simulator must catch.
 pub const MUTANTS: &[Mutant] = &[
     // Raft and the log.
@@ -48,6 +48,11 @@ pub const MUTANTS: &[Mutant] = &[
     mutant("gpu_counted_twice", Mixed, "S7"),
     mutant("partial_gang_kept", Mixed, "S8"),
     mutant("place_ignores_selector", Mixed, "S21"),
+    // Shares.
+    story("index_assigned_twice", Story::LeaderDiesAssigning, "S25"),
+    story("unfinished_indexes_dropped", Story::LostIndexes, "S25"),
+    story("completed_indexes_return", Story::RestoredShares, "S25"),
+    mutant("failures_counted_per_share", SpreadJobs, "S12"),
     // Prices.
     mutant("stale_price_taken", Mixed, "S22"),
     mutant("price_jump_taken", Mixed, "S22"),
@@ -75,6 +80,8 @@ pub const MUTANTS: &[Mutant] = &[
     story("absence_is_death", Story::WipedFolder, "S5"),
     story("deleted_pod_is_dead", Story::NodeCutOff, "S5"),
     story("deleted_job_forgets_attempt", Story::DeleteAndRecreate, "S5"),
+    story("outdated_decision_applied", Story::RevokedRight, "S18"),
+    story("stale_rights_trusted", Story::RevokedRight, "S18"),
     story("revocation_ends_no_stream", Story::RevokedMember, "S20"),
     story("renewed_as_of_a_slow_clock", Story::CertificateExpires, "S20"),
     story("placed_before_members_told", Story::OlderBackup, "S4"),
@@ -93,11 +100,16 @@ pub const MUTANTS: &[Mutant] = &[
 
 /// The table in `docs/reference/guarantees.md`.
 pub fn mutant_table() -> String {
-    let row = |mutant: &Mutant| {
-        format!("| `{}` | {} | {} |\n", mutant.name, mutant.scenario.name(), mutant.promise)
-    };
-    "| Deliberate bug | Scenario | Caught by |\n|---|---|---|\n".to_owned()
-        + &MUTANTS.iter().map(row).collect::<String>()
+    let mut names: Vec<(&str, String)> = Vec::new();
+    for Mutant { name, promise, .. } in MUTANTS {
+        match names.iter_mut().find(|(known, _)| known == promise) {
+            Some((_, list)) => *list += &format!(", `{name}`"),
+            None => names.push((promise, format!("`{name}`"))),
+        }
+    }
+    names.sort_by_key(|(number, _)| PROMISES.iter().take_while(|promise| promise.number != *number).count());
+    let rows: String = names.iter().map(|(promise, list)| format!("| {promise} | {list} |\n")).collect();
+    "| Promise | Bugs that its check catches |\n|---|---|\n".to_owned() + &rows
 }
 
 /// The table of named histories.
@@ -118,7 +130,6 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::invariants::PROMISES;
 
     #[test]
     fn there_are_enough_and_each_history_has_one() {

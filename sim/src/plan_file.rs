@@ -5,9 +5,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::run::RunSpec;
-use super::schedule::{Fault, FaultKind, SAFETY_MS, Scenario};
-use super::trace::Show;
+use crate::base::Show;
+use crate::plan::{FOLDERS_APART_MS, Fault, FaultKind, SAFETY_MS, Scenario};
+use crate::run::RunSpec;
 
 /// Version of the format and the simulator. Raise it when older plans would change their meaning.
 pub const PLAN_VERSION: u32 = 6;
@@ -15,9 +15,6 @@ pub const PLAN_VERSION: u32 = 6;
 const MOST_FAULTS: usize = 5_000;
 /// Maximum duration of a fault.
 const LONGEST_MS: u64 = 120_000;
-/// Minimum gap between two faults that take a replica's folder. The first replica has recovered by then, if the others
-/// run.
-pub(super) const FOLDERS_APART_MS: u64 = 10_000;
 
 /// Why a plan is refused.
 #[derive(Debug, thiserror::Error)]

@@ -7,19 +7,18 @@ use muster_core::State;
 use muster_leader::Config;
 use muster_proto::log;
 
-use super::client::{FIRST_MS, FOUNDER, IMPORTER};
-use super::counts::Counts;
-use super::event::{Event, MEMBERS, REPLICAS};
-use super::hub_machine::{empty_state, read_state, write_state};
-use super::pools::pool;
-use super::schedule::{Fault, SAFETY_MS, Scenario, WHOLE_MS};
-use super::trace::Show;
-use super::workload::{declare_lost, founding, probe};
-use super::world::World;
+use crate::base::{MEMBERS, REPLICAS, Show};
+use crate::clients::{FIRST_MS, FOUNDER, IMPORTER, declare_lost, founding, probe};
 use crate::invariants::{
     CHAOS_MS, LEADER_MS, LEVEL_MS, MAX_TERMS_AFTER_HEALING, Replay, SERVICE_MS, Violation, check_replay,
     unfinished_jobs, unready_members,
 };
+use crate::plan::{Fault, SAFETY_MS, Scenario, WHOLE_MS};
+use crate::replicas::{empty_state, read_state, write_state};
+use crate::report::Counts;
+use crate::scenario::stages_of;
+use crate::world::pools::pool;
+use crate::world::{Event, Script, World};
 
 /// Between the last stage of a story and the liveness phase.
 const AFTER_STORY_MS: u64 = 3_000;
@@ -65,6 +64,8 @@ pub struct RunReport {
 pub fn run(spec: &RunSpec) -> RunReport {
     let plan = spec.plan.clone().unwrap_or_else(|| spec.scenario.plan(spec.seed));
     let mut world = World::new(spec.seed, spec.scenario, plan, spec.show);
+    world.script =
+        spec.scenario.story().map(|story| Box::new(Script::new(story, stages_of(story), spec.seed)));
     let ended = catch_unwind(AssertUnwindSafe(|| world.play(spec.until)));
     let panic = ended.err().map(|panic| {
         let seen = panic_text(&*panic);
@@ -82,7 +83,7 @@ pub fn run(spec: &RunSpec) -> RunReport {
     }
     let violation = panic.or_else(|| world.checks.found.first().cloned());
     let mut counts = world.counts.clone();
-    counts.messages_hurt = world.network.hurt;
+    counts.messages_disturbed = world.network.hurt;
     counts.jobs = world.checks.acknowledged.count() as u64;
     counts.entries = world.checks.raft.entries() as u64;
     counts.terms = world.checks.raft.terms() as u64;
@@ -195,8 +196,10 @@ impl World {
         });
         if self.checks.found.is_empty() && !holds(self) {
             let lacks = self.lacks();
-            self.checks
-                .fail(promise, format!("after healing, not in time: {what}; still missing: {lacks:?}"));
+            self.checks.fail(
+                promise,
+                format!("timed out after healing, waiting for {what}; still missing: {lacks:?}"),
+            );
         }
     }
 

@@ -3,8 +3,8 @@
 
 use std::time::{Duration, Instant};
 
-use super::run::{RunReport, RunSpec, run};
-use super::schedule::{Fault, SAFETY_MS};
+use crate::plan::{Fault, SAFETY_MS};
+use crate::run::{RunReport, RunSpec, run};
 
 /// Tries at most; each costs a run.
 pub const MOST_TRIES: usize = 250;

@@ -17,7 +17,7 @@ pub fn run(workspace: &Workspace) -> anyhow::Result<ExitCode> {
     steps.command(
         "clippy",
         &mut workspace.cargo(["clippy", "--workspace", "--all-targets", "--locked", "--", "-D", "warnings"]),
-        "Repair what it names; `cargo xtask fix` applies the safe suggestions.",
+        "Fix the reported problems; `cargo xtask fix` applies the safe suggestions.",
     )?;
     steps.command(
         "muster alone",
@@ -27,7 +27,7 @@ pub fn run(workspace: &Workspace) -> anyhow::Result<ExitCode> {
     steps.command(
         "docs",
         workspace.cargo(["doc", "--workspace", "--no-deps", "--locked"]).env("RUSTDOCFLAGS", "-D warnings"),
-        "Repair the doc comments it names.",
+        "Fix the reported doc comments.",
     )?;
     Ok(ExitCode::SUCCESS)
 }

@@ -20,8 +20,8 @@ pub fn run(workspace: &Workspace) -> anyhow::Result<ExitCode> {
             "--workspace",
             "--all-targets",
         ]),
-        "The code does not compile: repair what it names first.",
+        "The code does not compile: fix the reported errors first.",
     )?;
-    steps.command("fmt", &mut workspace.cargo(["fmt", "--all"]), "Repair the syntax it names.")?;
+    steps.command("fmt", &mut workspace.cargo(["fmt", "--all"]), "Fix the reported syntax errors.")?;
     Ok(ExitCode::SUCCESS)
 }

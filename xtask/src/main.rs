@@ -4,6 +4,7 @@
 //! and still runs when they do not compile.
 
 mod check;
+mod dist;
 mod fix;
 mod mutant_build;
 mod mutants;
@@ -49,6 +50,8 @@ enum Command {
     /// Run a benchmark by name; arguments, output and exit code are its own
     #[command(disable_help_flag = true)]
     Bench(program::Arguments),
+    /// Build a tar archive and a Debian package
+    Dist(dist::Options),
     /// Regenerate the table of merge keys from a published Kubernetes OpenAPI document
     Openapi {
         /// The published swagger.json
@@ -79,6 +82,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Test(options) => test::run(&workspace, &options),
         Command::Sim(arguments) => program::run(&workspace, "sim", &arguments),
         Command::Kube(arguments) => program::run(&workspace, "kube", &arguments),
+        Command::Dist(options) => dist::run(&workspace, options),
         Command::Upgrade => upgrade::run(&workspace),
         Command::Mutants => mutants::run(&workspace),
         Command::Bench(arguments) => program::run(&workspace, "bench", &arguments),

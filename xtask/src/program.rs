@@ -43,7 +43,7 @@ pub fn run(workspace: &Workspace, name: &str, arguments: &Arguments) -> anyhow::
     }
     let output = build.stderr(Stdio::inherit()).output().context("cannot start cargo")?;
     if !output.status.success() {
-        bail!("`{name}` does not build: repair what cargo names above");
+        bail!("`{name}` does not build: fix the errors above");
     }
     let executable = executable(&String::from_utf8_lossy(&output.stdout), name)
         .with_context(|| format!("cargo named no executable for `{name}`"))?;
@@ -60,7 +60,7 @@ fn beside_clusters(workspace: &Workspace, bench: &Path, arguments: &Arguments) -
     let built =
         build_command(workspace, "kube").stdout(Stdio::null()).status().context("cannot start cargo")?;
     if !built.success() {
-        bail!("`kube` does not build: repair what cargo names above");
+        bail!("`kube` does not build: fix the errors above");
     }
     let kube = workspace.target()?.join("debug/kube");
     let error = Command::new(&kube)
@@ -96,7 +96,7 @@ pub fn build_for_tests(workspace: &Workspace, name: &str) -> anyhow::Result<Path
     let mut build = build_command(workspace, name);
     let output = build.stderr(Stdio::inherit()).output().context("cannot start cargo")?;
     if !output.status.success() {
-        bail!("`{name}` does not build: repair what cargo names above");
+        bail!("`{name}` does not build: fix the errors above");
     }
     executable(&String::from_utf8_lossy(&output.stdout), name)
         .with_context(|| format!("cargo named no executable for `{name}`"))
@@ -142,7 +142,7 @@ fn simulator_for_many(workspace: &Workspace) -> Command {
 }
 
 /// Refuses an environment that would put the mutants' cfg into a release build.
-fn refuse_mutants(variables: impl Iterator<Item = (String, String)>) -> anyhow::Result<()> {
+pub fn refuse_mutants(variables: impl Iterator<Item = (String, String)>) -> anyhow::Result<()> {
     for (name, value) in variables {
         if name.contains("RUSTFLAGS") && value.contains("mutants") {
             bail!(

@@ -24,7 +24,7 @@ pub enum When {
 }
 
 /// All stages, in execution order.
-pub const STAGES: [Stage; 10] = [
+pub const STAGES: [Stage; 11] = [
     Stage { name: "tidy", when: When::Always, command: &["xtask", "tidy"] },
     Stage { name: "plant", when: When::Full, command: &["xtask", "tidy", "--plant"] },
     Stage { name: "check", when: When::Full, command: &["xtask", "check"] },
@@ -39,11 +39,16 @@ pub const STAGES: [Stage; 10] = [
         when: When::Always,
         command: &["cargo", "test", "--workspace", "--locked", "--no-fail-fast"],
     },
-    // Real API servers and kubelets; skipped, with the reason, where they cannot be had.
+    // Real API servers and kubelets; skipped, with the reason, where they are unavailable.
     Stage { name: "kube", when: When::Full, command: &["kube"] },
     Stage { name: "sim", when: When::Full, command: &["sim", "--seeds", "200"] },
-    // The named histories, three times each, and the mixes.
-    Stage { name: "stories", when: When::Full, command: &["sim", "--scenario", "all", "--seeds", "48"] },
+    Stage {
+        name: "spread",
+        when: When::Full,
+        command: &["sim", "--scenario", "spread-jobs", "--seeds", "20"],
+    },
+    // The named histories, twice each, and the mixes.
+    Stage { name: "stories", when: When::Full, command: &["sim", "--scenario", "all", "--seeds", "56"] },
     // Each deliberate bug is caught by the check that names it.
     Stage { name: "mutants", when: When::Full, command: &["xtask", "sim", "--mutants"] },
     // Only checks that the benchmarks work; their figures are measured on idle machines.

@@ -4,13 +4,16 @@
 //! `--plant` tests the checks: it plants each violation in a copy and requires that it is found, since a check that
 //! cannot fail protects nothing.
 
+mod cycles;
 mod dead;
 mod direction;
 mod functions;
 mod hygiene;
+mod imports;
 mod licence;
 mod links;
 mod modules;
+mod parameters;
 mod plant;
 mod problem;
 mod pure_reach;
@@ -59,6 +62,8 @@ pub fn all(workspace: &Workspace) -> anyhow::Result<()> {
     let tree = Tree::read(workspace)?;
     let mut problems = generated_files(workspace);
     problems.extend(direction::check(&tree));
+    problems.extend(cycles::check(&tree));
+    problems.extend(parameters::check(&tree));
     problems.extend(pure_text::check(&tree));
     problems.extend(dead::check(&tree));
     problems.extend(functions::check(&tree));

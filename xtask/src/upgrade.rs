@@ -36,7 +36,7 @@ fn released(workspace: &Workspace) -> anyhow::Result<PathBuf> {
     let mut build = workspace.cargo(["build", "--locked", "-p", "muster", "--bin", "muster"]);
     build.current_dir(&sources).env("CARGO_TARGET_DIR", &folder).env("CARGO_INCREMENTAL", "0");
     if !build.status().context("cannot start cargo")?.success() {
-        bail!("{RELEASED} does not build: repair what cargo names above");
+        bail!("{RELEASED} does not build: fix the errors above");
     }
     Ok(built)
 }

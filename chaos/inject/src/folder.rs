@@ -128,7 +128,7 @@ impl FaultFolder {
 fn parsed(bytes: &[u8]) -> Result<FaultRecord, String> {
     let record: FaultRecord = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
     if record.kind().is_none() || record.uid().is_none() {
-        return Err("kind or uid is not what this version writes".to_owned());
+        return Err("unknown kind or malformed uid".to_owned());
     }
     Ok(record)
 }

@@ -137,14 +137,14 @@ impl<L: FaultLink> Host<L> {
             Action::Note(record) => {
                 tracing::warn!(fault = record.id, "fault taken back");
                 if let Err(error) = self.folder.store(&record) {
-                    tracing::warn!(fault = record.id, %error, "the end of a fault cannot be written down");
+                    tracing::warn!(fault = record.id, %error, "cannot save the end of a fault");
                 }
                 None
             }
             Action::Remove { id } => {
                 let removed = self.folder.remove(&id);
                 if let Err(error) = &removed {
-                    tracing::warn!(fault = %id, %error, "the record of a fault that is over stays");
+                    tracing::warn!(fault = %id, %error, "cannot remove the record of an ended fault");
                 }
                 Some(Input::Removed { id, done: removed.is_ok() })
             }
@@ -184,7 +184,7 @@ impl<L: FaultLink> Host<L> {
         let id = Arc::<str>::from(record.id.as_str());
         let stored = tokio::task::block_in_place(|| self.folder.store(record));
         if let Err(error) = stored {
-            tracing::warn!(fault = %id, %error, "not injected: it cannot be written down");
+            tracing::warn!(fault = %id, %error, "fault not injected: cannot save its record");
             return Input::Injected { id, done: false };
         }
         tracing::warn!(fault = %id, kind = record.kind().map(FaultKind::word), "fault injected");
@@ -201,7 +201,7 @@ impl<L: FaultLink> Host<L> {
             Some(FaultKind::Pause) => match self.pause(record) {
                 Ok(pause) => self.pauses.insert(Arc::clone(&id), pause).is_none(),
                 Err(error) => {
-                    tracing::warn!(fault = %id, %error, "no guard: not paused");
+                    tracing::warn!(fault = %id, %error, "not paused: cannot start the guard process");
                     false
                 }
             },

@@ -100,7 +100,7 @@ pub enum Action {
 /// State machine for the faults of one process.
 #[derive(Clone, Debug, Default)]
 pub struct HostMachine {
-    held: BTreeMap<Arc<str>, Held>,
+    held: BTreeMap<Arc<str>, TrackedFault>,
     is_cut: bool,
     at_cluster: ClusterFaults,
     asked_at: Option<u64>,
@@ -109,7 +109,7 @@ pub struct HostMachine {
 
 /// The host's state for one fault.
 #[derive(Clone, Debug)]
-struct Held {
+struct TrackedFault {
     uid: Uid,
     stage: Stage,
     report: Report,
@@ -156,7 +156,7 @@ impl HostMachine {
                     (Stage::Over { at }, Report::Due(now.boot_ms))
                 }
             };
-            host.held.insert(id, Held { uid, stage, report });
+            host.held.insert(id, TrackedFault { uid, stage, report });
         }
         host.move_gates();
         let actions = std::mem::take(&mut host.out);
@@ -210,12 +210,12 @@ impl HostMachine {
         }
         let (id, uid) = (Arc::clone(&order.id), order.uid);
         let report = Report::Due(now.boot_ms);
-        self.held.insert(id, Held { uid, stage: Stage::Asking(order), report });
+        self.held.insert(id, TrackedFault { uid, stage: Stage::Asking(order), report });
     }
 
     fn say_over(&mut self, id: Arc<str>, uid: Uid, now: &Moment) {
         let (stage, report) = (Stage::Over { at: now.time() }, Report::Due(now.boot_ms));
-        self.held.insert(id, Held { uid, stage, report });
+        self.held.insert(id, TrackedFault { uid, stage, report });
     }
 
     fn hear(&mut self, id: &Arc<str>, news: FaultNews, reply: Result<ReportReply, LinkError>, now: &Moment) {
@@ -241,7 +241,7 @@ impl HostMachine {
                 held.report = Report::None;
                 self.out.push(Action::Remove { id: Arc::clone(id) });
             }
-            (Err(error), _) => tracing::debug!(fault = %id, %error, "the hub was not told"),
+            (Err(error), _) => tracing::debug!(fault = %id, %error, "cannot report the fault to the hub"),
             (Ok(_), _) => {}
         }
     }
@@ -253,7 +253,7 @@ impl HostMachine {
         }
         let record = FaultRecord::new(order, now);
         let stage = Stage::Injecting(record.clone());
-        self.held.insert(Arc::clone(&order.id), Held { uid: order.uid, stage, report: Report::None });
+        self.held.insert(Arc::clone(&order.id), TrackedFault { uid: order.uid, stage, report: Report::None });
         self.out.push(Action::Inject(record));
     }
 
@@ -268,7 +268,7 @@ impl HostMachine {
     }
 
     fn end_what_is_over(&mut self, now: &Moment) {
-        let is_over = |held: &Held| match &held.stage {
+        let is_over = |held: &TrackedFault| match &held.stage {
             Stage::InEffect(record) => {
                 record.deadline.is_over(now) && !muster_model::mutant!(host_waits_for_the_hub)
             }

@@ -201,7 +201,7 @@ fn verdicts() {
     };
     check(&|_| {}, &expect!["Passed: 1 faults injected and taken back; every probe held, 9 samples each"]);
     check(&|run| run.probes[0].failures = 2, &expect!["Failed: noLostJob failed 2 of 9 times"]);
-    check(&|run| run.probes.clear(), &expect!["Failed: noLostJob never said anything"]);
+    check(&|run| run.probes.clear(), &expect!["Failed: noLostJob never reported"]);
     check(&|run| run.steps[0].active = None, &expect!["Failed: f: kill of c was never injected"]);
     check(&|run| run.steps[0].reverted = Some(TimeMs(12_001)), &expect!["Failed: f was taken back too late"]);
 }
@@ -210,7 +210,7 @@ fn verdicts() {
 fn a_probe_that_says_nothing_is_missing() {
     let spec = day(vec![of_members(FaultKind::Kill, 1, Some("us"))]);
     let run = run(&spec);
-    let at = |since, now| missing_probe(&spec, &run, (TimeMs(since), TimeMs(now)), DurationMs(5_000));
+    let at = |since, now| missing_probe(&spec, &run, TimeMs(since)..TimeMs(now), DurationMs(5_000));
     assert_eq!(at(1_000, 17_000), None);
     assert_eq!(at(1_000, 17_001), Some(MissingProbe(ProbeKind::NoLostJob)));
     // A new leader restarts the probe's timeout.

@@ -1,5 +1,7 @@
 //! Judges the outcome of a game day run.
 
+use std::ops::Range;
+
 use muster_model::{DurationMs, GameDayRun, GameDaySpec, ProbeKind, Ruling, TimeMs, Verdict};
 
 /// Maximum delay in reverting a fault (S23).
@@ -9,13 +11,14 @@ const REVERT_SLACK: DurationMs = DurationMs::from_secs(1);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MissingProbe(pub ProbeKind);
 
-/// Returns the first probe that has been silent for longer than `patience`, counted from `since` at the earliest.
+/// Returns the first probe that has been silent for longer than `patience` at the end of the `watched` period.
 pub fn missing_probe(
     spec: &GameDaySpec,
     run: &GameDayRun,
-    (since, now): (TimeMs, TimeMs),
+    watched: Range<TimeMs>,
     patience: DurationMs,
 ) -> Option<MissingProbe> {
+    let Range { start: since, end: now } = watched;
     let last =
         |kind| run.probes.iter().find(|probe| probe.kind == kind).map_or(since, |probe| probe.at.max(since));
     let silent = |kind: &&ProbeKind| now.since(last(**kind)) > patience;
@@ -29,7 +32,7 @@ pub fn judge(spec: &GameDaySpec, run: &GameDayRun) -> Ruling {
         return failed(format!("{} failed {} of {} times", probe.kind.word(), probe.failures, probe.samples));
     }
     if let Some(kind) = spec.probes.iter().find(|kind| run.probes.iter().all(|probe| probe.kind != **kind)) {
-        return failed(format!("{} never said anything", kind.word()));
+        return failed(format!("{} never reported", kind.word()));
     }
     for (step, state) in run.plan.steps.iter().zip(&run.steps) {
         let name = state.fault.as_deref().unwrap_or("a fault");

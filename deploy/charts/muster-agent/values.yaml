@@ -1,27 +1,27 @@
 # An image with `muster` on its PATH. Written by `muster cluster join NAME --kubernetes IMAGE --values`, as is `join`.
 image: ""
 
-# How the agent finds the hub and is let in. Becomes the Secret `muster-join`; without it, that Secret has to be there.
+# The hub's address and the join credentials. Becomes the Secret `muster-join`; without it, that Secret must exist.
 join: {}
 #  member: oregon
 #  hub: https://10.0.0.5:7451
 #  caPin: sha256:...
-#  token: ...          good once, for five minutes: what the agent got for it is in its state
+#  token: ...          valid once, for five minutes; the agent then stores a certificate
 #  entry: {}           the member's entry of a members file
 
-# The service account with what the agent may do. Off where somebody else applies deploy/agent/rbac.yaml.
+# Creates the agent's service account and roles. Disable it if you apply deploy/agent/rbac.yaml separately.
 rbac: {create: true}
 
-# The namespaces that jobs may use here. They have to be there; only in them may the agent make Pods and read or change Secrets. Empty: all.
+# The namespaces that jobs may use here. They must exist. The agent can create Pods and access Secrets only there. Empty: all.
 namespaces: []
 
-# Agents, of which one works and the others take over. More than one share a volume: the cluster needs storage that is ReadWriteMany.
+# Number of agents; one is active. Several share a volume, which needs ReadWriteMany storage.
 replicas: 1
 
-# For the agent's state, which it needs to come back as the same member.
+# Storage for the agent's state, including the member's identity.
 storage: 1Gi
 
-# Of the agent's container; those of deploy/agent/agent.yaml unless given.
+# Resources of the agent's container; those of deploy/agent/agent.yaml unless given.
 resources: {}
 nodeSelector: {}
 tolerations: []

@@ -2,25 +2,25 @@
 image: ""
 replicas: 3
 
-# What the hub is known by and what it keeps secret. Becomes the ConfigMap and the Secret `muster-hub`; without it, both have to be
+# The hub's identity and keys. Becomes the ConfigMap and the Secret `muster-hub`; without it, both have to be
 # there.
 hub: {}
 #  config: {}          the configuration that all replicas share
-#  keys: ...           that Secrets and the certificate authority are sealed with: lost with them, both cannot be read
+#  keys: ...           the keys that seal Secrets and the certificate authority; neither can be read without them
 #  authority: ...      the sealed certificate authority
 
 # Whether members outside of the cluster reach the replicas: each gets a load balancer of its own.
 membersOutside: false
 
-# How people reach it: LoadBalancer, NodePort or ClusterIP, and what a cloud wants to be told of it.
+# The Service for users: LoadBalancer, NodePort or ClusterIP, and annotations for the cloud provider.
 service: {type: LoadBalancer, annotations: {}}
 
-# For each replica's log, snapshots and history.
+# Storage for each replica's log, snapshots and history.
 storage: 10Gi
 # None: the cluster's default.
 storageClass: ""
 
-# Of the replicas' containers; those of deploy/hub/hub.yaml unless given.
+# Resources of the replicas' containers; those of deploy/hub/hub.yaml unless given.
 resources: {}
 nodeSelector: {}
 tolerations: []

@@ -6,12 +6,13 @@ use std::process::ExitCode;
 use anyhow::Context as _;
 use clap::{Parser, ValueEnum};
 
-use super::context::{Context, PeerMissing};
+use super::context::{Case, Context};
 use super::openb::{Order, Seeds, Trace};
+use super::peer::PeerMissing;
 use super::report::{Report, Sample, Summary, Target};
 use super::{
     create, disk, echo, failover, finished, idle_agent, kube, ledger, list, machine, memory, openb,
-    placement, replan, restart_all, submit, table,
+    placement, replan, restart_all, spread, submit, table,
 };
 
 /// Benchmarks Muster against comparable systems (peers).
@@ -36,7 +37,7 @@ struct Arguments {
     data: Option<PathBuf>,
     /// Only this case (`kube` only)
     #[arg(long)]
-    case: Option<kube::Case>,
+    case: Option<Case>,
     /// Folder with kube-apiserver, etcd and hey [default: one in the user's cache, built by e2e/kube/build with Go]
     #[arg(long, value_name = "DIR")]
     kube_root: Option<PathBuf>,
@@ -85,6 +86,8 @@ enum Name {
     Openb,
     /// Time to replan after a new job or freed capacity on one member, with 100,000 jobs queued
     Replan,
+    /// One Job on many members: 200 pods against the ideal schedule, and 100,000 on 100 simulated members
+    Spread,
     /// Members that are real clusters, beside MultiKueue: one Job, hundreds, and a cluster that is cut off. Not part of `all`
     Kube,
     /// All benchmarks, in sequence
@@ -117,6 +120,7 @@ impl Name {
             Name::Ledger => bench("ledger", ledger::measure, ledger::targets),
             Name::Openb => bench("openb", openb::measure, openb::targets),
             Name::Replan => bench("replan", replan::measure, replan::targets),
+            Name::Spread => bench("spread", spread::measure, spread::targets),
             Name::Kube => bench("kube", kube::measure, kube::targets),
             Name::All => {
                 let all = Name::value_variants()

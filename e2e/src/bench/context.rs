@@ -3,23 +3,11 @@
 use std::future::Future;
 use std::path::PathBuf;
 
+use clap::ValueEnum;
 use tokio::runtime::Runtime;
 
-use super::kube::Case;
 use super::peer::Binaries;
 use crate::tools::Tool;
-
-/// A peer's executable is not there and cannot be built.
-#[derive(Debug)]
-pub struct PeerMissing(pub String);
-
-impl std::fmt::Display for PeerMissing {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for PeerMissing {}
 
 /// Settings and runtime passed to every benchmark.
 pub struct Context {
@@ -30,6 +18,19 @@ pub struct Context {
     case: Option<Case>,
     kube_root: Option<PathBuf>,
     runtime: Runtime,
+}
+
+/// A case that can be run separately.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Case {
+    /// One Job at a time
+    One,
+    /// A cluster that is cut off
+    Cut,
+    /// Hundreds of Jobs at once
+    Many,
+    /// A cluster of thousands of Nodes
+    Large,
 }
 
 impl Context {
@@ -62,7 +63,7 @@ impl Context {
     /// The peers' executables; `None` in a smoke run that names no folder with them.
     ///
     /// # Errors
-    /// [`PeerMissing`] if the executables are missing and cannot be built.
+    /// [`PeerMissing`](super::peer::PeerMissing) if the executables are missing and cannot be built.
     pub fn peers(&self, wanted: &[Tool]) -> anyhow::Result<Option<Binaries>> {
         match (&self.kube_root, self.smoke) {
             (None, true) => Ok(None),

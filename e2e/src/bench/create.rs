@@ -11,7 +11,7 @@ use super::bodies::{self, JOBS};
 use super::context::Context;
 use super::endpoint::Endpoint;
 use super::figures::percentile;
-use super::hey::{self, Found};
+use super::hey::{self, LoadResult};
 use super::load::{self, Answers, Load, Until};
 use super::peer::Binaries;
 use super::process::Folder;
@@ -61,7 +61,7 @@ fn turn(
     Ok(samples)
 }
 
-fn figures(role: Role, clients: usize, found: &Found) -> Vec<Sample> {
+fn figures(role: Role, clients: usize, found: &LoadResult) -> Vec<Sample> {
     let case = format!("c{clients}");
     let sample = |metric, unit, value| Sample::new(role, &case, metric, unit, value);
     vec![
@@ -82,11 +82,11 @@ struct Client<'a> {
 }
 
 impl Client<'_> {
-    fn post(&self, clients: usize, duration: Duration) -> anyhow::Result<Found> {
+    fn post(&self, clients: usize, duration: Duration) -> anyhow::Result<LoadResult> {
         if let Some(binaries) = self.hey {
             let body = self.folder.path().join("job.json");
             std::fs::write(&body, bodies::gpu_job().to_string())?;
-            return hey::post(binaries.path(Tool::Hey), &self.endpoint, JOBS, (clients, duration), &body);
+            return hey::post(binaries.path(Tool::Hey), &self.endpoint, JOBS, clients, duration, &body);
         }
         let load = Load { clients, until: Until::Elapsed(duration) };
         let hidden = ProgressBar::hidden();
@@ -97,8 +97,8 @@ impl Client<'_> {
     }
 }
 
-fn found(answers: &Answers) -> Found {
-    Found {
+fn found(answers: &Answers) -> LoadResult {
+    LoadResult {
         seconds: answers.seconds,
         p50_ms: percentile(&answers.latencies_ms, 0.5),
         p99_ms: percentile(&answers.latencies_ms, 0.99),

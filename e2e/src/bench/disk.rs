@@ -30,7 +30,7 @@ const PREFIX: &str = "change";
 
 /// Disk use of a folder, in bytes.
 #[derive(Clone, Copy, Debug, Default)]
-struct Held {
+struct DiskUse {
     /// Everything except history, counted by allocated blocks.
     log: u64,
     history: u64,
@@ -56,7 +56,7 @@ pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
     let bar = progress::bar("updates", updates);
     let changes = changes(jobs);
     let (done, most) = context.wait(async {
-        let mut most = Held::default();
+        let mut most = DiskUse::default();
         let sending = load::send(&endpoint, load(updates), &changes, &bar);
         tokio::pin!(sending);
         loop {
@@ -91,11 +91,11 @@ fn changes(jobs: u64) -> Requests {
 }
 
 /// Returns the maximum of `before` and the current size of each folder.
-fn look(folders: &[PathBuf], before: Held) -> Held {
+fn look(folders: &[PathBuf], before: DiskUse) -> DiskUse {
     folders.iter().fold(before, |most, folder| {
         let history = held(&folder.join("history")).log;
         let now = held(folder);
-        Held {
+        DiskUse {
             log: most.log.max(now.log.saturating_sub(history)),
             history: most.history.max(history),
             state: most.state.max(now.state),
@@ -104,13 +104,13 @@ fn look(folders: &[PathBuf], before: Held) -> Held {
 }
 
 /// Measures a folder. Files deleted during the scan count as zero.
-fn held(folder: &Path) -> Held {
-    let mut sum = Held::default();
+fn held(folder: &Path) -> DiskUse {
+    let mut sum = DiskUse::default();
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
         let Ok(metadata) = entry.metadata() else { continue };
         if metadata.is_dir() {
             let inner = held(&entry.path());
-            sum = Held { log: sum.log + inner.log, state: sum.state.max(inner.state), ..sum };
+            sum = DiskUse { log: sum.log + inner.log, state: sum.state.max(inner.state), ..sum };
         } else {
             sum.log += metadata.blocks() * 512;
             if entry.path().extension().is_some_and(|end| end == "snap") {

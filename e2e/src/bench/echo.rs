@@ -141,7 +141,7 @@ fn echo(body: &Bytes) -> Result<String, Status> {
     }
     let admitted =
         admit(kind, object, None).map_err(|errors| Status::invalid(&kind.resource, &name, &errors))?;
-    let stored = preview(&admitted, Key::job("default", &name), None, (uid, muster_controller::now()));
+    let stored = preview(&admitted, Key::job("default", &name), None, uid, muster_controller::now());
     Ok(render::object(kind, &stored, &Default::default()))
 }
 

@@ -10,7 +10,7 @@ use super::endpoint::Endpoint;
 
 /// The parsed summary of `hey`.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Found {
+pub struct LoadResult {
     /// Duration of the whole load.
     pub seconds: f64,
     /// Median response latency.
@@ -28,9 +28,10 @@ pub fn post(
     hey: &Path,
     endpoint: &Endpoint,
     path: &str,
-    (clients, duration): (usize, Duration),
+    clients: usize,
+    duration: Duration,
     body: &Path,
-) -> anyhow::Result<Found> {
+) -> anyhow::Result<LoadResult> {
     let output = Command::new(hey)
         .args(["-h2", "-m", "POST", "-T", "application/json", "-A", "application/json", "-D"])
         .arg(body)
@@ -45,12 +46,12 @@ pub fn post(
     if !output.status.success() {
         bail!("hey failed: {}", String::from_utf8_lossy(&output.stderr));
     }
-    Found::parse(&text).with_context(|| format!("hey's summary cannot be read:\n{text}"))
+    LoadResult::parse(&text).with_context(|| format!("hey's summary cannot be read:\n{text}"))
 }
 
-impl Found {
-    fn parse(text: &str) -> Option<Found> {
-        let mut found = Found::default();
+impl LoadResult {
+    fn parse(text: &str) -> Option<LoadResult> {
+        let mut found = LoadResult::default();
         let mut section = "";
         for line in text.lines() {
             let words: Vec<&str> = line.split_whitespace().collect();
@@ -124,8 +125,8 @@ Error distribution:
 
     #[test]
     fn a_summary_is_read() {
-        let found = Found::parse(SUMMARY).expect("a summary");
-        let want = Found {
+        let found = LoadResult::parse(SUMMARY).expect("a summary");
+        let want = LoadResult {
             seconds: 5.0012,
             p50_ms: 2.4,
             p99_ms: 15.1,
@@ -134,6 +135,6 @@ Error distribution:
         };
         assert_eq!(found, want);
         assert_eq!((found.of(201), found.of(429), found.other_than(201)), (6170, 3, 3));
-        assert_eq!(Found::parse("Error distribution:\n  [2] refused\n"), None);
+        assert_eq!(LoadResult::parse("Error distribution:\n  [2] refused\n"), None);
     }
 }

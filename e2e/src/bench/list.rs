@@ -17,8 +17,13 @@ use super::report::{Bound, Role, Sample, Summary, Target};
 use super::subject::Subject;
 use crate::tools::Tool;
 
-/// Case names with their Accept headers.
-const SHAPES: [(&str, &str); 2] = [("json", JSON), ("table", TABLE)];
+/// A case's name and its Accept header.
+struct Shape {
+    case: &'static str,
+    accept: &'static str,
+}
+
+const SHAPES: [Shape; 2] = [Shape { case: "json", accept: JSON }, Shape { case: "table", accept: TABLE }];
 
 /// Runs the `list` benchmark.
 pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
@@ -34,9 +39,9 @@ pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
     let bar = progress::bar("lists", u64::from(context.runs) * 2 * subjects.len() as u64);
     let mut samples = Vec::new();
     for _ in 0..context.runs {
-        for (case, accept) in SHAPES {
+        for shape in &SHAPES {
             for subject in &subjects {
-                samples.extend(lists(subject, (case, accept), jobs, context)?);
+                samples.extend(lists(subject, shape, jobs, context)?);
                 bar.inc(1);
             }
         }
@@ -54,26 +59,21 @@ fn fill(subject: &Subject, jobs: u64, context: &Context) -> anyhow::Result<()> {
 }
 
 /// A few lists in a row, since CPU time is counted in hundredths of a second.
-fn lists(
-    subject: &Subject,
-    (case, accept): (&str, &str),
-    jobs: u64,
-    context: &Context,
-) -> anyhow::Result<Vec<Sample>> {
+fn lists(subject: &Subject, shape: &Shape, jobs: u64, context: &Context) -> anyhow::Result<Vec<Sample>> {
     let times: u32 = context.amount(4, 1);
     let endpoint = subject.endpoint()?;
     let processes = subject.processes();
     let (cpu_before, start) = (cpu_ms(&processes), Instant::now());
     let mut bytes = 0;
     for _ in 0..times {
-        let answer = context.wait(endpoint.once(Method::GET, JOBS, accept, Bytes::new()))?;
+        let answer = context.wait(endpoint.once(Method::GET, JOBS, shape.accept, Bytes::new()))?;
         ensure!(answer.status == StatusCode::OK, "the list was answered with {}", answer.status);
         bytes = answer.body.len();
         let least = usize::try_from(jobs)? * 100;
         ensure!(bytes > least, "{bytes} bytes cannot be a list of {jobs} jobs");
     }
     let (wall_ms, cpu) = (start.elapsed().as_secs_f64() * 1000.0, cpu_ms(&processes) - cpu_before);
-    let sample = |metric, unit, value| Sample::new(subject.role(), case, metric, unit, value);
+    let sample = |metric, unit, value| Sample::new(subject.role(), shape.case, metric, unit, value);
     Ok(vec![
         sample("wall", "ms", wall_ms / f64::from(times)),
         sample("server CPU", "ms", cpu / f64::from(times)),
@@ -83,6 +83,6 @@ fn lists(
 
 /// Returns the targets for list time and server CPU.
 pub fn targets(summary: &Summary) -> Vec<Target> {
-    let figures = SHAPES.iter().flat_map(|(case, _)| [(*case, "wall"), (*case, "server CPU")]);
+    let figures = SHAPES.iter().flat_map(|shape| [(shape.case, "wall"), (shape.case, "server CPU")]);
     figures.filter_map(|(case, metric)| summary.ratio_target(case, metric, Bound::AtMost(0.2))).collect()
 }

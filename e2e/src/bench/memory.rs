@@ -27,7 +27,7 @@ pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
         for role in [Role::Muster, Role::Peer] {
             for (case, bodies) in [("posted", bodies::posted()), ("applied", bodies::applied("train"))] {
                 if let Some(subject) = Subject::start(role, peers.as_ref(), context)? {
-                    samples.push(bytes_per_job(&subject, (case, &bodies), context)?);
+                    samples.push(bytes_per_job(&subject, case, &bodies, context)?);
                 }
             }
         }
@@ -38,7 +38,8 @@ pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
 
 fn bytes_per_job(
     subject: &Subject,
-    (case, bodies): (&str, &Bodies),
+    case: &str,
+    bodies: &Bodies,
     context: &Context,
 ) -> anyhow::Result<Sample> {
     let jobs: u64 = context.amount(100_000, 500);

@@ -1,7 +1,7 @@
 //! Benchmarks that measure the real product and its peers in the same run.
 //!
 //! ```text
-//!  command --Context--> create, list, memory, disk, failover, restart_all, submit, placement, ledger, openb, replan, kube --Samples--> Report -> table, JSON
+//!  command --Context--> create, list, memory, disk, failover, restart_all, submit, placement, ledger, openb, replan, spread, kube --Samples--> Report -> table, JSON
 //!                          |
 //!                          v
 //!  Subject = muster (`muster up`, 3 replicas, fsync) | peer (kube-apiserver + etcd) | limit (echo of the HTTP stack)
@@ -37,6 +37,7 @@ mod progress;
 mod replan;
 mod report;
 mod restart_all;
+mod spread;
 mod stopwatch;
 mod subject;
 mod submit;

@@ -31,15 +31,15 @@ fn cpu_ticks(pid: i32) -> u64 {
 
 /// Resident memory of a process in bytes; 0 if it is gone.
 pub fn rss_bytes(pid: i32) -> u64 {
-    told_bytes(pid, "VmRSS:")
+    status_bytes(pid, "VmRSS:")
 }
 
 /// Returns the anonymous resident bytes of a process. Excludes code and files, which the kernel can reclaim.
 pub fn own_bytes(pid: i32) -> u64 {
-    told_bytes(pid, "RssAnon:")
+    status_bytes(pid, "RssAnon:")
 }
 
-fn told_bytes(pid: i32, what: &str) -> u64 {
+fn status_bytes(pid: i32, what: &str) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix(what));
     let kib = line.and_then(|rest| rest.split_whitespace().next()?.parse::<u64>().ok());

@@ -54,7 +54,7 @@ fn changed(case: &str, waiting: u64, changes: u64, seed: u64) -> Vec<Sample> {
     fleet_at_rest(&mut fleet);
     let mut late = |fleet: &mut Fleet, number: u64, scope| {
         let status = queued(&unlike(&mut draw, waiting + number), waiting + number);
-        replanned(fleet, (Key::job("default", &format!("late-{number}")), status), scope)
+        replanned(fleet, Key::job("default", &format!("late-{number}")), status, scope)
     };
     let submitted: Vec<f64> =
         (0..changes).map(|number| late(&mut fleet, number, Scope::WhatChanged)).collect();
@@ -62,7 +62,7 @@ fn changed(case: &str, waiting: u64, changes: u64, seed: u64) -> Vec<Sample> {
         .filter_map(|number| {
             let key = Key::cluster(&format!("cluster-{}", number % CLUSTERS));
             let status = with_a_free_node(&fleet, &key, number / CLUSTERS)?;
-            Some(replanned(&mut fleet, (key, status), Scope::WhatChanged))
+            Some(replanned(&mut fleet, key, status, Scope::WhatChanged))
         })
         .collect();
     let all: Vec<f64> =
@@ -96,7 +96,7 @@ fn fleet_at_rest(fleet: &mut Fleet) {
 }
 
 /// Returns the milliseconds from a change until all resulting plans are committed and nothing is left to plan.
-fn replanned(fleet: &mut Fleet, (key, status): (Key, Status), scope: Scope) -> f64 {
+fn replanned(fleet: &mut Fleet, key: Key, status: Status, scope: Scope) -> f64 {
     let start = Instant::now();
     fleet.put(key, status);
     if scope == Scope::Everything {

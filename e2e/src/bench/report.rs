@@ -43,7 +43,7 @@ pub struct Spread {
 
 /// One metric of one case, for all measured systems.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Line {
+pub struct Comparison {
     /// Name of the scenario.
     pub case: String,
     pub metric: String,
@@ -64,7 +64,7 @@ pub struct Line {
 /// All metrics of all cases, in the order in which they were measured first.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(transparent)]
-pub struct Summary(pub Vec<Line>);
+pub struct Summary(pub Vec<Comparison>);
 
 /// A performance target and whether it was met.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -130,11 +130,11 @@ impl Summary {
     pub fn of(samples: &[Sample]) -> Summary {
         let mut seen = BTreeSet::new();
         let first = samples.iter().filter(|sample| seen.insert((&sample.case, &sample.metric)));
-        Summary(first.map(|sample| Line::of(sample, samples)).collect())
+        Summary(first.map(|sample| Comparison::of(sample, samples)).collect())
     }
 
     /// The line of a metric, if it was measured.
-    pub fn line(&self, case: &str, metric: &str) -> Option<&Line> {
+    pub fn line(&self, case: &str, metric: &str) -> Option<&Comparison> {
         self.0.iter().find(|line| line.case == case && line.metric == metric)
     }
 
@@ -157,8 +157,8 @@ impl Summary {
     }
 }
 
-impl Line {
-    fn of(first: &Sample, samples: &[Sample]) -> Line {
+impl Comparison {
+    fn of(first: &Sample, samples: &[Sample]) -> Comparison {
         let spread = |subject| {
             let same = samples.iter().filter(|sample| {
                 sample.subject == subject && sample.case == first.case && sample.metric == first.metric
@@ -168,7 +168,7 @@ impl Line {
         let (muster, peer) = (spread(Role::Muster), spread(Role::Peer));
         let ratio = muster.zip(peer).filter(|(_, peer)| peer.median != 0.0).map(|(a, b)| a.median / b.median);
         let (case, metric, unit) = (first.case.clone(), first.metric.clone(), first.unit);
-        Line { case, metric, unit, muster, peer, limit: spread(Role::Limit), ratio }
+        Comparison { case, metric, unit, muster, peer, limit: spread(Role::Limit), ratio }
     }
 }
 

@@ -78,6 +78,7 @@ pub fn front_of(federation: &Federation) -> anyhow::Result<Endpoint> {
     Endpoint::new(&target.server, &target.ca, &token)
 }
 
-fn replicas_of(federation: &Federation) -> Vec<i32> {
+/// The process ids of a federation's replicas.
+pub fn replicas_of(federation: &Federation) -> Vec<i32> {
     federation.names("controller").iter().map(|name| federation.pid(name)).collect()
 }

@@ -35,13 +35,13 @@ struct Steps {
 
 /// Times at which a watch first reported each state of a job.
 #[derive(Clone, Copy, Debug, Default)]
-struct Told {
+struct Milestones {
     placed: Option<Moment>,
     running: Option<Moment>,
     complete: Option<Moment>,
 }
 
-type Watched = Arc<Mutex<BTreeMap<String, Told>>>;
+type Watched = Arc<Mutex<BTreeMap<String, Milestones>>>;
 
 /// Runs the `submit-to-run` benchmark.
 pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
@@ -85,18 +85,20 @@ async fn submit(endpoint: &Endpoint, watched: &Watched, folder: &Path, name: &st
         Moment::parse(&tokio::fs::read_to_string(&file).await.ok()?)
     });
     let process = process.await;
-    let told = until_within(PATIENCE, "the job's end", || async {
-        let told = watched.lock().ok()?.get(name).copied()?;
-        told.complete.map(|_| told)
+    let milestones = until_within(PATIENCE, "the job's end", || async {
+        let milestones = watched.lock().ok()?.get(name).copied()?;
+        milestones.complete.map(|_| milestones)
     });
-    let told = told.await;
-    let (placed, running) =
-        (told.placed.context("it was never told as placed")?, told.running.or(told.complete));
+    let milestones = milestones.await;
+    let (placed, running) = (
+        milestones.placed.context("the watch never showed the job as placed")?,
+        milestones.running.or(milestones.complete),
+    );
     Ok(Steps {
         acknowledged: acknowledged.ms_since(start),
         placed: placed.ms_since(start),
         process: process.ms_since(start),
-        running: running.context("it was never told as running")?.ms_since(start),
+        running: running.context("the watch never showed the job as running")?.ms_since(start),
     })
 }
 
@@ -105,16 +107,16 @@ fn note(event: &Value, watched: &Watched) {
     let job = &event["object"];
     let Some(name) = job["metadata"]["name"].as_str() else { return };
     let Ok(mut watched) = watched.lock() else { return };
-    let told = watched.entry(name.to_owned()).or_default();
+    let milestones = watched.entry(name.to_owned()).or_default();
     let is = |kind: &str| condition(job, kind).is_some_and(|(status, _)| status == "True");
     let first = |moment: &mut Option<Moment>, seen: bool| {
         if seen {
             moment.get_or_insert_with(Moment::now);
         }
     };
-    first(&mut told.placed, is("Placed"));
-    first(&mut told.running, job["status"]["ready"].as_u64().is_some_and(|ready| ready > 0));
-    first(&mut told.complete, is("Complete"));
+    first(&mut milestones.placed, is("Placed"));
+    first(&mut milestones.running, job["status"]["ready"].as_u64().is_some_and(|ready| ready > 0));
+    first(&mut milestones.complete, is("Complete"));
 }
 
 fn figures(steps: &[Steps]) -> Vec<Sample> {

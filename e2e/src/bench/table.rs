@@ -1,6 +1,6 @@
 //! Renders a report as a text table.
 
-use super::report::{Line, Report, Spread, Target};
+use super::report::{Comparison, Report, Spread, Target};
 
 const HEAD: [&str; 7] = ["case", "metric", "muster", "min..max", "peer", "limit", "ratio"];
 
@@ -16,7 +16,7 @@ pub fn render(report: &Report) -> String {
     text
 }
 
-fn row(line: &Line) -> [String; 7] {
+fn row(line: &Comparison) -> [String; 7] {
     let middle = |spread: Option<Spread>| spread.map_or_else(String::new, |spread| number(spread.median));
     let range = |spread: Spread| format!("{}..{}", number(spread.min), number(spread.max));
     [

@@ -38,7 +38,7 @@ pub enum Victims {
 }
 
 /// The results of a series of trials.
-struct Found {
+struct TrialResults {
     milliseconds: Vec<f64>,
     acknowledged: usize,
     lost: usize,
@@ -63,7 +63,7 @@ pub fn measure(victims: Victims, trials: u32, context: &Context) -> anyhow::Resu
     Ok(samples)
 }
 
-fn figures(role: Role, found: &Found) -> Vec<Sample> {
+fn figures(role: Role, found: &TrialResults) -> Vec<Sample> {
     let sample = |metric, unit, value| Sample::new(role, "sigkill", metric, unit, value);
     vec![
         sample("p50", "ms", percentile(&found.milliseconds, 0.5)),
@@ -86,7 +86,12 @@ trait Group {
     async fn has(&self, name: &str) -> anyhow::Result<bool>;
 }
 
-async fn series<G: Group>(group: &mut G, victims: Victims, trials: u32, run: u32) -> anyhow::Result<Found> {
+async fn series<G: Group>(
+    group: &mut G,
+    victims: Victims,
+    trials: u32,
+    run: u32,
+) -> anyhow::Result<TrialResults> {
     let bar = progress::bar("kills", u64::from(trials));
     let mut names = Vec::new();
     let mut milliseconds = Vec::new();
@@ -113,7 +118,7 @@ async fn series<G: Group>(group: &mut G, victims: Victims, trials: u32, run: u32
     for name in &names {
         lost += usize::from(!group.has(name).await?);
     }
-    Ok(Found { milliseconds, acknowledged: names.len(), lost })
+    Ok(TrialResults { milliseconds, acknowledged: names.len(), lost })
 }
 
 /// Three replicas under `muster up`, written to through its front.

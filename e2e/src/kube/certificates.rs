@@ -25,8 +25,8 @@ impl Certificates {
         let authority = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
         fs::write(folder.join("ca.crt"), authority.pem())?;
         let names = [address, SERVICE, "127.0.0.1", "localhost", "kubernetes.default.svc"];
-        signed(folder, &authority, "server", ("kube-apiserver", None), &names)?;
-        signed(folder, &authority, "kubelet-client", ("kube-apiserver", Some("system:masters")), &[])?;
+        signed(folder, &authority, "server", "kube-apiserver", None, &names)?;
+        signed(folder, &authority, "kubelet-client", "kube-apiserver", Some("system:masters"), &[])?;
         let accounts = KeyPair::generate()?;
         fs::write(folder.join("sa.key"), accounts.serialize_pem())?;
         fs::write(folder.join("sa.pub"), accounts.public_key_pem())?;
@@ -43,7 +43,8 @@ fn signed(
     folder: &Path,
     authority: &CertifiedIssuer<'_, KeyPair>,
     name: &str,
-    (common_name, organization): (&str, Option<&str>),
+    common_name: &str,
+    organization: Option<&str>,
     names: &[&str],
 ) -> anyhow::Result<()> {
     let mut params = CertificateParams::new(names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>())?;

@@ -1,17 +1,18 @@
 //! One cluster: etcd, API server, controllers and scheduler, with a Node of its own.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 
-use super::certificates::{Certificates, SERVICE};
+use super::certificates::Certificates;
 use super::device_plugin;
 use super::images;
-use super::namespaces::Namespaces;
-use super::node::{self, Node, Site};
+use super::namespaces::{Namespaces, lead_to_api};
+use super::node::{self, DEVICES_BY_RESOURCE, Node, Site};
 use super::part::Part;
-use super::spare::{self, RACK, Spare};
+use super::plan::{Plan, spare_name};
+use super::spare::{RACK, Spare};
 use super::state;
 use crate::bench::Endpoint;
 use crate::local::Namespace;
@@ -23,25 +24,10 @@ const TOKEN: &str = "kube-test";
 const AGENT_TOKEN: &str = "kube-agent";
 /// The agent's user name: the service account in its manifest.
 const AGENT: &str = "system:serviceaccount:muster-system:muster-agent";
-/// Feature gate that lets Pods request DRA devices like device plugin resources.
-pub(super) const DEVICES_BY_RESOURCE: &str = "DRAExtendedResource";
 /// How long a cluster may take to serve on a busy machine.
 const READY: Duration = Duration::from_secs(120);
 /// Polling interval for readiness.
 const LOOK: Duration = Duration::from_millis(50);
-
-/// The settings of a cluster.
-#[derive(Clone, Debug)]
-pub struct Plan {
-    /// Name of the cluster and of its kubeconfig context.
-    pub name: String,
-    /// Starts at 1; the API server is at 10.77.NUMBER.2.
-    pub number: u8,
-    /// Folder for the cluster's files.
-    pub folder: PathBuf,
-    /// The prefix of its cgroup.
-    pub cgroup: String,
-}
 
 /// A running cluster, torn down on drop.
 pub struct Cluster {
@@ -100,7 +86,7 @@ impl Cluster {
         let mut cluster = Cluster { plan, api, parts, namespaces, _node: node, spare: None };
         if let Some(network) = spare {
             cluster.spare = Some(Spare::start(&cluster.plan, &cluster.namespaces, network, &images).await?);
-            let nodes = format!("/api/v1/nodes/{}", spare::name(&cluster.plan.name));
+            let nodes = format!("/api/v1/nodes/{}", spare_name(&cluster.plan.name));
             let api = &cluster.api;
             until(&mut cluster.parts, "its second Node is ready", || async {
                 api.get(&nodes).await.is_ok_and(|answer| is_ready(&answer))
@@ -138,13 +124,6 @@ impl Cluster {
         let pids = self.parts.iter().map(|part| (part.name.to_owned(), part.pid())).collect();
         state::write_pids(&self.plan.folder, &pids)
     }
-}
-
-/// Routes the Service address to the API server for Pods, the only function of kube-proxy that tests need.
-pub(super) fn lead_to_api(namespaces: &Namespaces, address: &str) -> anyhow::Result<()> {
-    let rule = ["-t", "nat", "-A", "PREROUTING", "-d", SERVICE, "-p", "tcp", "--dport", "443"];
-    let to = ["-j", "DNAT", "--to-destination", &format!("{address}:6443")];
-    namespaces.run("iptables", &[&rule[..], &to].concat()).map(drop)
 }
 
 fn first_node(plan: &Plan) -> Site {

@@ -92,10 +92,11 @@ fn configuration(certificates: &Path, frameworks: &[&str]) -> anyhow::Result<Val
     }))
 }
 
-/// Creates a Kueue object, given its kind and plural resource name.
+/// Creates a Kueue object, in `namespace` if its kind has one.
 pub async fn make(
     api: &Endpoint,
-    (kind, plural): (&str, &str),
+    kind: &str,
+    namespace: Option<&str>,
     name: &str,
     spec: Value,
 ) -> anyhow::Result<()> {
@@ -103,16 +104,16 @@ pub async fn make(
         "apiVersion": format!("kueue.x-k8s.io/{VERSION}"), "kind": kind,
         "metadata": {"name": name}, "spec": spec,
     });
-    ensure(api, &format!("{OBJECTS}/{plural}"), &object).await
+    let scope = namespace.map(|name| format!("/namespaces/{name}")).unwrap_or_default();
+    ensure(api, &format!("{OBJECTS}{scope}/{}s", kind.to_lowercase()), &object).await
 }
 
 /// Creates a ResourceFlavor, ClusterQueue and LocalQueue, all called `name`, and waits until the queue is active.
 pub async fn queue(api: &Endpoint, name: &str, namespace: &str, spec: Value) -> anyhow::Result<()> {
-    make(api, ("ResourceFlavor", "resourceflavors"), name, json!({})).await?;
-    make(api, ("ClusterQueue", "clusterqueues"), name, spec).await?;
+    make(api, "ResourceFlavor", None, name, json!({})).await?;
+    make(api, "ClusterQueue", None, name, spec).await?;
     ensure(api, "/api/v1/namespaces", &json!({"metadata": {"name": namespace}})).await?;
-    let local = format!("namespaces/{namespace}/localqueues");
-    make(api, ("LocalQueue", &local), name, json!({"clusterQueue": name})).await?;
+    make(api, "LocalQueue", Some(namespace), name, json!({"clusterQueue": name})).await?;
     until_within(PATIENCE, "Kueue's queue to be active", || async {
         let queue = api.get(&format!("{OBJECTS}/clusterqueues/{name}")).await.ok()?;
         let conditions = queue["status"]["conditions"].as_array()?;

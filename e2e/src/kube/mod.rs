@@ -1,8 +1,8 @@
 //! Real Kubernetes clusters for tests: API server, controllers, scheduler, kubelet and containerd. Each cluster has its
-//! own Linux namespaces; hub, agents and tests reach them from another network namespace (the lab).
+//! own Linux namespaces; hub, agents and tests reach them from another network namespace (the test network).
 //!
 //! ```text
-//!  cargo xtask kube --> lab (network namespace): tests, muster up, agents
+//!  cargo xtask kube --> test network (namespace): tests, muster up, agents
 //!                        |cable              |cable
 //!                         kube-a              kube-b         (network, mount and PID namespaces)
 //!                       etcd, kube-*,       etcd, kube-*, kubelet,
@@ -18,14 +18,15 @@ mod cgroups;
 mod cluster;
 mod controller;
 pub mod device_plugin;
+mod fleet;
 mod images;
 pub mod job_set;
 pub mod kueue;
-mod lab;
 pub mod leader_worker_set;
 mod namespaces;
 mod node;
 mod part;
+mod plan;
 mod program;
 pub mod ray;
 mod spare;
@@ -34,8 +35,8 @@ pub mod trainer;
 pub mod training_operator;
 
 pub use cluster::Cluster;
+pub use fleet::KubeFleet;
 pub use images::{MUSTER, USER};
-pub use lab::KubeLab;
 pub use program::main;
 pub use spare::{RACK, TAINT};
 pub use state::{Handle, clusters};

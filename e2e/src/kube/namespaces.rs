@@ -9,6 +9,7 @@ use anyhow::{Context, bail};
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, setns, unshare};
 
+use super::certificates::SERVICE;
 use crate::local::Namespace;
 
 /// Host folders that a cluster writes to. Each cluster mounts its own tmpfs over them.
@@ -80,4 +81,11 @@ fn apart() -> anyhow::Result<(File, File, Child)> {
     let first = Command::new("cat").stdin(Stdio::piped()).stdout(Stdio::null()).spawn().context("cat")?;
     let pids = File::open(format!("/proc/{}/ns/pid", first.id()))?;
     Ok((mounts, pids, first))
+}
+
+/// Routes the Service address to the API server for Pods, the only function of kube-proxy that tests need.
+pub(super) fn lead_to_api(namespaces: &Namespaces, address: &str) -> anyhow::Result<()> {
+    let rule = ["-t", "nat", "-A", "PREROUTING", "-d", SERVICE, "-p", "tcp", "--dport", "443"];
+    let to = ["-j", "DNAT", "--to-destination", &format!("{address}:6443")];
+    namespaces.run("iptables", &[&rule[..], &to].concat()).map(drop)
 }

@@ -8,13 +8,15 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail};
 
 use super::cgroups::Cgroups;
-use super::cluster::DEVICES_BY_RESOURCE;
 use super::device_plugin::{MEMORY_MIB, PRODUCT};
 use super::images;
 use super::namespaces::Namespaces;
 use super::part::Part;
 use super::state;
 use crate::tools::{self, Tool};
+
+/// Feature gate that lets Pods request DRA devices like device plugin resources.
+pub(super) const DEVICES_BY_RESOURCE: &str = "DRAExtendedResource";
 
 /// How long containerd may take to serve.
 const READY: Duration = Duration::from_secs(60);

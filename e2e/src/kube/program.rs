@@ -10,13 +10,13 @@ use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::device_plugin::{self, PluginOptions};
+use super::fleet::KubeFleet;
 use super::images;
-use super::lab::KubeLab;
 use super::state;
-use crate::local::Lab;
+use crate::local::TestNetwork;
 use crate::tools::{self, Tool};
 
-/// The parts of Kubernetes: built before the suite starts, since nothing can be fetched from inside the lab.
+/// The parts of Kubernetes: built before the suite starts, since nothing can be fetched from inside the test network.
 const PARTS: [Tool; 8] = [
     Tool::Kubelet,
     Tool::DraDriver,
@@ -157,19 +157,19 @@ fn missing(options: &Options) -> Option<String> {
 
 /// Starts the clusters, runs the suite or command, and returns whether it passed.
 fn run(options: &Options) -> anyhow::Result<bool> {
-    let Some(lab) = Lab::new() else { anyhow::bail!("network namespaces cannot be made") };
-    let inside = lab.hub.same();
+    let Some(network) = TestNetwork::new() else { anyhow::bail!("network namespaces cannot be made") };
+    let inside = network.hub.same();
     inside.inside(|| {
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-        runtime.block_on(in_lab(options, lab))
+        runtime.block_on(in_test_network(options, network))
     })
 }
 
-async fn in_lab(options: &Options, lab: Lab) -> anyhow::Result<bool> {
+async fn in_test_network(options: &Options, network: TestNetwork) -> anyhow::Result<bool> {
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
     let began = Instant::now();
     let work = async {
-        let mut clusters = KubeLab::start(lab, options.clusters, !options.peers).await?;
+        let mut clusters = KubeFleet::start(network, options.clusters, !options.peers).await?;
         println!("{} clusters ready in {:.1} s", options.clusters, began.elapsed().as_secs_f32());
         let passed = beside(&mut clusters, options).await;
         let began = Instant::now();
@@ -180,11 +180,11 @@ async fn in_lab(options: &Options, lab: Lab) -> anyhow::Result<bool> {
     tokio::select! {
         done = work => done,
         _ = interrupt.recv() => anyhow::bail!("interrupted; everything was removed"),
-        _ = terminate.recv() => anyhow::bail!("told to end; everything was removed"),
+        _ = terminate.recv() => anyhow::bail!("terminated; everything was removed"),
     }
 }
 
-async fn beside(clusters: &mut KubeLab, options: &Options) -> anyhow::Result<bool> {
+async fn beside(clusters: &mut KubeFleet, options: &Options) -> anyhow::Result<bool> {
     if !options.command.is_empty() {
         let words: Vec<&str> = options.command.iter().map(String::as_str).collect();
         return Ok(one(clusters, words[0], &words[1..]).await?.success());
@@ -194,8 +194,8 @@ async fn beside(clusters: &mut KubeLab, options: &Options) -> anyhow::Result<boo
     Ok(one(clusters, &cargo, &SUITE).await?.success())
 }
 
-/// Runs a command in the lab; parts that die meanwhile are started again.
-async fn one(clusters: &mut KubeLab, program: &str, arguments: &[&str]) -> anyhow::Result<ExitStatus> {
+/// Runs a command in the test network; parts that die meanwhile are started again.
+async fn one(clusters: &mut KubeFleet, program: &str, arguments: &[&str]) -> anyhow::Result<ExitStatus> {
     let folder = clusters.folder().to_owned();
     let tools = tools::find(Tool::Kubectl134)?;
     let mut command = Command::new(program);

@@ -62,8 +62,8 @@ pub fn pod(image: &str, container: &str) -> anyhow::Result<Value> {
 
 /// Returns the Python installation of a virtual environment.
 fn python(environment: &Path) -> anyhow::Result<PathBuf> {
-    let told = std::fs::read_to_string(environment.join("pyvenv.cfg"))?;
+    let settings = std::fs::read_to_string(environment.join("pyvenv.cfg"))?;
     let home =
-        told.lines().find_map(|line| line.strip_prefix("home = ")).context("pyvenv.cfg has no home")?;
+        settings.lines().find_map(|line| line.strip_prefix("home = ")).context("pyvenv.cfg has no home")?;
     Ok(Path::new(home).parent().context("Python has no folder")?.to_owned())
 }

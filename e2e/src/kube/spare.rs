@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
-use super::cluster::{Plan, lead_to_api};
 use super::device_plugin::OTHER_RESOURCE;
-use super::namespaces::Namespaces;
+use super::namespaces::{Namespaces, lead_to_api};
 use super::node::{Node, Site};
 use super::part::Part;
+use super::plan::{Plan, spare_name};
 use crate::local::Namespace;
 
 /// The key of its taint.
@@ -20,11 +20,6 @@ pub struct Spare {
     parts: Vec<Part>,
     namespaces: Namespaces,
     _node: Node,
-}
-
-/// Returns the name of a cluster's second Node.
-pub fn name(cluster: &str) -> String {
-    format!("{cluster}-spare")
 }
 
 /// Returns the network number of a cluster's second Node.
@@ -50,7 +45,7 @@ impl Spare {
         }
         lead_to_api(&namespaces, &format!("10.77.{first}.2"))?;
         let site = Site {
-            name: name(&plan.name),
+            name: spare_name(&plan.name),
             number,
             first,
             folder,

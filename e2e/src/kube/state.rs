@@ -10,9 +10,9 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::{Value, json};
 
-use super::spare;
+use super::plan::spare_name;
 use crate::bench::Endpoint;
-use crate::local::{Cable, Cut, Lab};
+use crate::local::{Cable, Cut, TestNetwork};
 
 /// The variable that names the folder of all clusters.
 pub const STATE: &str = "MUSTER_KUBE_STATE";
@@ -57,7 +57,7 @@ impl Handle {
 
     /// The name of its second Node, which the last cluster of the suite has.
     pub fn spare(&self) -> String {
-        spare::name(&self.name)
+        spare_name(&self.name)
     }
 
     /// Returns the path of a file in the cluster's folder.
@@ -67,18 +67,18 @@ impl Handle {
 
     /// Kills a component with SIGKILL; it stays down until the guard is dropped.
     #[must_use]
-    pub fn hold(&self, part: &str) -> Held {
+    pub fn hold(&self, part: &str) -> Downtime {
         let mark = self.folder.join(format!("{part}.held"));
         std::fs::write(&mark, "").expect("written");
         let _gone = kill(Pid::from_raw(self.pid(part)), Signal::SIGKILL);
-        Held(mark)
+        Downtime(mark)
     }
 
     /// Partitions the cluster from hub, agents and tests, in both directions, until the guard is dropped.
     #[must_use]
     pub fn cut_off(&self) -> CutOff {
         let cable = Cable::to(self.pid("kubelet"), self.number());
-        Lab::here().cut(&cable, Cut::Both);
+        TestNetwork::here().cut(&cable, Cut::Both);
         CutOff(cable)
     }
 
@@ -119,9 +119,9 @@ impl Handle {
 }
 
 /// Guard that keeps a component down. Dropping it allows the restart, even if the test fails.
-pub struct Held(PathBuf);
+pub struct Downtime(PathBuf);
 
-impl Drop for Held {
+impl Drop for Downtime {
     fn drop(&mut self) {
         let _gone_with_its_cluster = std::fs::remove_file(&self.0);
     }
@@ -132,7 +132,7 @@ pub struct CutOff(Cable);
 
 impl Drop for CutOff {
     fn drop(&mut self) {
-        Lab::here().mend(&self.0, Cut::Both);
+        TestNetwork::here().mend(&self.0, Cut::Both);
     }
 }
 

@@ -75,7 +75,7 @@ struct Seen {
 }
 
 /// A faulty proxy in front of a server. Dropping it resets all its connections.
-pub struct Line {
+pub struct FaultyProxy {
     /// The proxy's listening address.
     pub address: SocketAddr,
     deeds: watch::Sender<Deed>,
@@ -83,15 +83,15 @@ pub struct Line {
     task: JoinHandle<()>,
 }
 
-impl Line {
+impl FaultyProxy {
     /// Starts a proxy to `server`.
-    pub async fn to(server: SocketAddr, conditions: NetworkConditions, seed: u64) -> Line {
+    pub async fn to(server: SocketAddr, conditions: NetworkConditions, seed: u64) -> FaultyProxy {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port of this machine");
         let address = listener.local_addr().expect("it is bound");
         let (deeds, _) = watch::channel(Deed::default());
         let seen = Arc::<Seen>::default();
-        let task = tokio::spawn(accept(listener, server, conditions, seed, (deeds.clone(), seen.clone())));
-        Line { address, deeds, seen, task }
+        let task = tokio::spawn(accept(listener, server, conditions, seed, deeds.clone(), seen.clone()));
+        FaultyProxy { address, deeds, seen, task }
     }
 
     /// Resets all open connections: both ends notice at once, and data in flight is lost.
@@ -141,7 +141,7 @@ impl Line {
     }
 }
 
-impl Drop for Line {
+impl Drop for FaultyProxy {
     fn drop(&mut self) {
         self.tear();
         self.task.abort();
@@ -164,14 +164,13 @@ impl Drop for Open {
     }
 }
 
-type Shared = (watch::Sender<Deed>, Arc<Seen>);
-
 async fn accept(
     listener: TcpListener,
     server: SocketAddr,
     conditions: NetworkConditions,
     seed: u64,
-    (deeds, seen): Shared,
+    deeds: watch::Sender<Deed>,
+    seen: Arc<Seen>,
 ) {
     let mut seeds = SplitMix64(seed);
     loop {

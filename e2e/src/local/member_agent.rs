@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::federation::{Federation, muster_exe};
 use super::jobs::condition;
-use super::lab::Namespace;
+use super::test_network::Namespace;
 use super::wait::until;
 
 /// An agent process, killed on drop.

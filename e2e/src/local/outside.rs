@@ -7,8 +7,8 @@ use nix::unistd::Pid;
 use serde_json::{Value, json};
 
 use super::federation::Federation;
-use super::lab::{Cable, Lab};
 use super::member_agent::MemberAgent;
+use super::test_network::{Cable, TestNetwork};
 
 /// A member with its own agent. Agent and shims are killed on drop.
 pub struct Outside {
@@ -19,9 +19,9 @@ pub struct Outside {
 }
 
 impl Outside {
-    /// Joins a member and waits until it is ready. `number` must be unique in the lab.
-    pub async fn join(federation: &Federation, lab: &Lab, name: &str, number: u8) -> Outside {
-        let cable = lab.lay(number);
+    /// Joins a member and waits until it is ready. `number` must be unique in the test network.
+    pub async fn join(federation: &Federation, network: &TestNetwork, name: &str, number: u8) -> Outside {
+        let cable = network.lay(number);
         let entry = json!({"name": name, "location": {"provider": "onprem", "region": "lab"}, "priceClass": "onPrem",
             "backend": "process", "nodes": [{"count": 1, "cpu": "16", "memory": "64Gi",
             "gpu": {"model": "NVIDIA-A100-SXM4-80GB", "count": 8}}]});

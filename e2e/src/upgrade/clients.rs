@@ -51,10 +51,10 @@ async fn write_and_read(api: Api, client: usize, stop: Arc<AtomicBool>) -> (u64,
         let note = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}});
         // The idempotency key makes the hub apply a write once, even if it is retried after a lost response.
         let writer = api.with_idempotency_key(&name);
-        repeated += answered(&writer, (Method::POST, PATH), Some(&note), StatusCode::CREATED).await;
+        repeated += answered(&writer, Method::POST, PATH, Some(&note), StatusCode::CREATED).await;
         written += 1;
         let path = format!("{PATH}/{name}");
-        repeated += answered(&api, (Method::GET, &path), None, StatusCode::OK).await;
+        repeated += answered(&api, Method::GET, &path, None, StatusCode::OK).await;
         tokio::time::sleep(PACE).await;
     }
     (written, repeated)
@@ -63,7 +63,8 @@ async fn write_and_read(api: Api, client: usize, stop: Arc<AtomicBool>) -> (u64,
 /// Retries a request until it gets the status `wanted`. Returns the number of retries.
 async fn answered(
     api: &Api,
-    (method, path): (Method, &str),
+    method: Method,
+    path: &str,
     body: Option<&serde_json::Value>,
     wanted: StatusCode,
 ) -> u64 {

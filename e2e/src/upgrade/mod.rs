@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!  old hub, jobs run --new executable--> each replica, the leader last --one goes back, and comes again-->
-//!  each agent --> `muster upgrade finish` --> jobs end, each after one attempt
+//!  all agents but one --> `muster upgrade finish` --> shares run on the old agent --> that agent --> jobs end, each after one attempt
 //! ```
 //!
 //! `muster up` restarts an exited process from its own executable's path. Replacing that file and stopping the process
@@ -18,7 +18,7 @@ use std::time::Duration;
 use clap::Parser;
 use http::Method;
 use nix::sys::signal::Signal;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::local::{Federation, Options, condition, job, job_path, jobs_path, runs_of, until_within};
 use clients::Clients;
@@ -27,6 +27,8 @@ use clients::Clients;
 const PATIENCE: Duration = Duration::from_secs(60);
 /// Jobs that run through the whole upgrade.
 const JOBS: usize = 8;
+/// Completions of the spread Job; enough for batches of several indexes.
+const INDEXES: u32 = 20;
 
 /// Upgrade a running federation, replica by replica and agent by agent
 #[derive(Parser)]
@@ -78,11 +80,16 @@ async fn run(args: &Args) {
     upgrade.replace(&back).await;
     say(&format!("{back} went back to the released version, and came again"));
 
-    for name in upgrade.federation.names("agent") {
+    let mut agents = upgrade.federation.names("agent");
+    let last = agents.pop().expect("a member");
+    for name in agents {
         upgrade.replace(&name).await;
         upgrade.member_is_ready(&name).await;
     }
     upgrade.finish(level).await;
+    upgrade.run_shares_on(&last, folder.path()).await;
+    upgrade.replace(&last).await;
+    upgrade.member_is_ready(&last).await;
     upgrade.end_jobs(&gate).await;
     let (written, retried) = clients.stop().await;
     say(&format!(
@@ -123,16 +130,41 @@ impl Upgrade {
         std::fs::write(gate, "").expect("the gate");
         for number in 0..JOBS {
             let name = format!("long-{number}");
-            let job = until_within(PATIENCE, &format!("{name} completes"), || async {
-                let job = self.federation.get(&job_path(&name)).await?;
-                condition(&job, "Complete").or_else(|| condition(&job, "Failed")).map(|_| job)
-            })
-            .await;
+            let job = self.finished(&name).await;
             let runs = runs_of(&self.federation, &name).await;
             assert_eq!((runs.len(), &job["status"]["succeeded"]), (1, &1.into()), "{job:#} {runs:?}");
             assert!(job["status"]["failed"].as_u64().unwrap_or(0) == 0, "{job:#}");
         }
         say(&format!("{JOBS} jobs completed, each after one attempt"));
+    }
+
+    /// Runs a spread Job on one member. Each index succeeds once, and index 3 fails first.
+    async fn run_shares_on(&self, member: &str, folder: &Path) {
+        let fail_once = "if [ $JOB_COMPLETION_INDEX = 3 ] && mkdir failed; then exit 1; fi";
+        let script = format!("cd {}; {fail_once}; echo $JOB_COMPLETION_INDEX >> indexes", folder.display());
+        let mut job = job("spread", &script, 0);
+        job["spec"]["completionMode"] = json!("Indexed");
+        job["spec"]["completions"] = json!(INDEXES);
+        job["spec"]["parallelism"] = json!(2);
+        job["spec"]["template"]["spec"]["nodeSelector"] = json!({"muster.sh/cluster": member});
+        self.federation.create(&jobs_path(), &job).await;
+        let job = self.finished("spread").await;
+        assert!(job["status"]["succeeded"] == INDEXES && job["status"]["failed"] == 1, "{job:#}");
+        let written = std::fs::read_to_string(folder.join("indexes")).expect("the pods wrote it");
+        let mut indexes: Vec<u32> = written.lines().flat_map(str::parse).collect();
+        indexes.sort_unstable();
+        assert_eq!(indexes, Vec::from_iter(0..INDEXES));
+        let runs = runs_of(&self.federation, "spread").await;
+        assert!(runs.len() > 2 && runs.iter().all(|run| run.cluster == member), "{runs:?}");
+        say(&format!("the released agent of {member} ran {INDEXES} indexes in {} shares", runs.len()));
+    }
+
+    async fn finished(&self, name: &str) -> Value {
+        until_within(PATIENCE, &format!("{name} completes"), || async {
+            let job = self.federation.get(&job_path(name)).await?;
+            condition(&job, "Complete").or_else(|| condition(&job, "Failed")).map(|_| job)
+        })
+        .await
     }
 
     async fn replicas(&self) -> Value {

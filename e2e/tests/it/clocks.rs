@@ -54,19 +54,19 @@ impl Clocks {
 }
 
 /// The current leader and one replica's clock offset.
-struct Standing {
+struct ClockStatus {
     leader: String,
     term: u64,
     off_ms: Option<i64>,
 }
 
 /// Reads the status that `muster replicas` shows.
-async fn standing(federation: &Federation, name: &str) -> Option<Standing> {
+async fn standing(federation: &Federation, name: &str) -> Option<ClockStatus> {
     let reply = federation.api().request(http::Method::GET, "/muster/v1/replicas", None).await.ok()?;
     let all: Value = reply.json().ok()?;
     let one = all["replicas"].as_array()?.iter().find(|replica| replica["name"] == name)?;
     let leader = all["leader"].as_str()?.to_owned();
-    Some(Standing { leader, term: all["term"].as_u64()?, off_ms: one["clockOffMs"].as_i64() })
+    Some(ClockStatus { leader, term: all["term"].as_u64()?, off_ms: one["clockOffMs"].as_i64() })
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -77,7 +77,7 @@ async fn a_replica_with_a_wrong_clock_does_not_lead() {
     let wrong = federation.leader().await;
     clocks.set(&wrong, 60_000);
     let mut leader = until("another leader", || async {
-        let Standing { leader, off_ms, .. } = standing(&federation, &wrong).await?;
+        let ClockStatus { leader, off_ms, .. } = standing(&federation, &wrong).await?;
         (leader != wrong && off_ms? > 50_000).then_some(leader)
     })
     .await;

@@ -6,7 +6,7 @@ mod world;
 use std::cell::Cell;
 use std::time::Duration;
 
-use muster_e2e::local::{Line, NetworkConditions, Script, Witness, now_ms, until, until_within};
+use muster_e2e::local::{FaultyProxy, NetworkConditions, Script, Witness, now_ms, until, until_within};
 use muster_sim::splitmix::SplitMix64;
 
 use world::World;
@@ -78,8 +78,8 @@ async fn cut_until_dropped(world: &World, cuts: &Cell<u64>) {
 }
 
 fn counts(world: &World) -> (u64, u64, u64) {
-    let sum = |of: fn(&Line) -> u64| world.lines().map(of).sum();
-    (sum(Line::connections), sum(Line::bytes), sum(Line::lost))
+    let sum = |of: fn(&FaultyProxy) -> u64| world.lines().map(of).sum();
+    (sum(FaultyProxy::connections), sum(FaultyProxy::bytes), sum(FaultyProxy::lost))
 }
 
 fn ran_once(witness: &Witness) {
@@ -95,11 +95,11 @@ async fn silence_is_noticed_and_what_comes_late_does_nothing() {
     let witness = world.submit("through-silence", Script::Beats(600)).await;
     until("it to run", || async { witness.is_alive().then_some(()) }).await;
 
-    let before = world.agent.values().map(Line::connections).sum::<u64>();
-    world.agent.values().for_each(Line::hold);
+    let before = world.agent.values().map(FaultyProxy::connections).sum::<u64>();
+    world.agent.values().for_each(FaultyProxy::hold);
     let held = now_ms();
     until_within(NOTICED, "the agents to dial anew", || async {
-        (world.agent.values().map(Line::connections).sum::<u64>() >= before + 2).then_some(())
+        (world.agent.values().map(FaultyProxy::connections).sum::<u64>() >= before + 2).then_some(())
     })
     .await;
     let noticed = now_ms() - held;
@@ -108,7 +108,7 @@ async fn silence_is_noticed_and_what_comes_late_does_nothing() {
     }
     println!("noticed after {noticed} ms, all Ready after {} ms", now_ms() - held);
     // Deliver the old sessions' buffered messages to both ends.
-    world.agent.values().for_each(Line::go_on);
+    world.agent.values().for_each(FaultyProxy::go_on);
 
     let after = world.submit("after", Script::Beats(20)).await;
     for name in ["through-silence", "after"] {
@@ -135,7 +135,7 @@ async fn a_leader_behind_silent_lines_is_replaced() {
     .await;
     println!("{next} leads instead of {leader} after {} ms", now_ms() - held);
     let witness = world.submit("meanwhile", Script::Beats(20)).await;
-    world.raft.values().for_each(Line::go_on);
+    world.raft.values().for_each(FaultyProxy::go_on);
     until_within(PATIENCE, "it to complete", || async { world.is_complete("meanwhile").await.then_some(()) })
         .await;
     ran_once(&witness);

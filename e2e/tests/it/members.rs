@@ -1,7 +1,8 @@
 //! Members that fall silent or change their entry, as users of `muster` and kubectl see them.
 
 use muster_e2e::local::{
-    Federation, Frozen, Lab, MemberAgent, Options, condition, job, job_path, jobs_path, runs_of, until,
+    Federation, Frozen, MemberAgent, Options, TestNetwork, condition, job, job_path, jobs_path, runs_of,
+    until,
 };
 use muster_e2e::tools::{self, Tool};
 use serde_json::{Value, json};
@@ -87,9 +88,12 @@ async fn a_silent_member_shows_in_every_view_and_one_of_its_jobs_is_released() {
 async fn an_edited_entry_takes_effect_when_the_agent_restarts() {
     let federation = Federation::start(&Options::default());
     let entry = |provider: &str, class: &str, labels: Value| json!({"name": "m", "location": {"provider": provider, "region": "r"}, "priceClass": class, "labels": labels});
-    let mut agent =
-        MemberAgent::join(&federation, Lab::here().hub, &entry("onprem", "onPrem", json!({"hall": "a"})))
-            .await;
+    let mut agent = MemberAgent::join(
+        &federation,
+        TestNetwork::here().hub,
+        &entry("onprem", "onPrem", json!({"hall": "a"})),
+    )
+    .await;
     output_of(&federation, "cluster cordon m");
     agent.kill();
     std::fs::write(agent.dir.join("entry.json"), entry("aws", "spot", json!({"rack": "b"})).to_string())

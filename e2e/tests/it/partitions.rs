@@ -13,7 +13,7 @@ mod election;
 use std::time::Duration;
 
 use http::Method;
-use muster_e2e::local::{Cut, Federation, Lab, Options, Outside, Script, now_ms, until_within};
+use muster_e2e::local::{Cut, Federation, Options, Outside, Script, TestNetwork, now_ms, until_within};
 use serde_json::{Value, json};
 
 use crate::fencing::{FENCE_AFTER_MS, REPLACED_WITHIN_MS, Watched, fence, the_old_ends};
@@ -25,26 +25,26 @@ const GRANTED_WITHIN_MS: u64 = FENCE_AFTER_MS + 10_000;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Runs a test in the hub's namespace, on a new runtime because threads inherit their creator's namespace.
-fn in_a_lab<F: Future<Output = ()>>(test: impl FnOnce(Lab) -> F + Send) {
-    let Some(lab) = Lab::new() else { return };
-    let inside = lab.hub.same();
+fn in_test_network<F: Future<Output = ()>>(test: impl FnOnce(TestNetwork) -> F + Send) {
+    let Some(network) = TestNetwork::new() else { return };
+    let inside = network.hub.same();
     inside.inside(|| {
         let threads = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("threads");
-        threads.block_on(test(lab));
+        threads.block_on(test(network));
     });
 }
 
 #[test]
 fn members_that_are_cut_off_keep_what_their_policies_promise() {
-    in_a_lab(|lab| async move { Box::pin(policies(&lab)).await });
+    in_test_network(|network| async move { Box::pin(policies(&network)).await });
 }
 
-async fn policies(lab: &Lab) {
+async fn policies(network: &TestNetwork) {
     let federation = Federation::start(&Options::default());
     let (cut, mut killed, lost) = tokio::join!(
-        Outside::join(&federation, lab, "cut", 1),
-        Outside::join(&federation, lab, "killed", 2),
-        Outside::join(&federation, lab, "lost", 3),
+        Outside::join(&federation, network, "cut", 1),
+        Outside::join(&federation, network, "killed", 2),
+        Outside::join(&federation, network, "lost", 3),
     );
     let keep = || json!({"partitionPolicy": "Keep"});
     // These jobs ignore SIGTERM, so only the deadline's SIGKILL ends them.
@@ -58,8 +58,8 @@ async fn policies(lab: &Lab) {
     only(&federation, &federation.names("agent")).await;
 
     let since = now_ms();
-    lab.cut(&cut.cable, Cut::Both);
-    lab.cut(&lost.cable, Cut::Both);
+    network.cut(&cut.cable, Cut::Both);
+    network.cut(&lost.cable, Cut::Both);
     killed.kill_agent();
     let (suspected, silent, granted, orphan_granted, replaced, again, orphan_again, declared_after) = tokio::join!(
         suspected(&federation, &cut, since),
@@ -92,8 +92,8 @@ async fn policies(lab: &Lab) {
     orphan.witness.assert_alone();
     assert!(kept.witness.is_alive() && kept.witness.lives().len() == 1, "Keep: nothing is killed or doubled");
 
-    lab.mend(&cut.cable, Cut::Both);
-    lab.mend(&lost.cable, Cut::Both);
+    network.mend(&cut.cable, Cut::Both);
+    network.mend(&lost.cable, Cut::Both);
     killed.start_agent();
     let mended = now_ms();
     for member in [&cut, &killed, &lost] {

@@ -1,5 +1,7 @@
 //! Pod failure and success policies, and gang rendezvous, tested with kubectl on real processes.
 
+mod spread;
+
 use muster_e2e::local::{Federation, Options};
 use muster_e2e::tools::{self, Tool};
 use serde_json::{Value, json};

@@ -77,7 +77,7 @@ struct Machine {
 
 /// The outcome of a series of power cuts.
 #[derive(Debug, Default)]
-struct Found {
+struct CutResults {
     acknowledged: usize,
     lost: Vec<String>,
     refused: Vec<String>,
@@ -97,10 +97,10 @@ impl Machine {
         Some(Machine { disk, state, _root: root })
     }
 
-    async fn cut(&self, cuts: u64, fsync: Fsync) -> Found {
+    async fn cut(&self, cuts: u64, fsync: Fsync) -> CutResults {
         let mut hub = Hub::start(&self.state, fsync);
         let load = Load::start(&hub);
-        let mut found = Found::default();
+        let mut found = CutResults::default();
         for cut in 1..=cuts {
             found.refused = load.until_written(&mut hub, WRITES).await;
             if !found.refused.is_empty() {

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use muster_e2e::local::{Federation, Options, jobs_path, names_in, until, until_equal, until_within};
 use nix::sys::signal::Signal;
 
-use load::{Kept, Load};
+use load::{AcknowledgedJobs, Load};
 use schedule::{Schedule, Victim};
 
 const SECONDS: u64 = 30;
@@ -70,7 +70,7 @@ async fn until_the_next_kill(pause: Duration) {
     tokio::time::sleep(pause).await;
 }
 
-async fn every_real_job_ran_once(federation: &Federation, kept: &Kept) {
+async fn every_real_job_ran_once(federation: &Federation, kept: &AcknowledgedJobs) {
     let path = format!("{}?labelSelector=load%3Dreal", jobs_path());
     until_within(HEALED, "every real job to complete", || async {
         let list = federation.get(&path).await?;
@@ -85,7 +85,7 @@ async fn every_real_job_ran_once(federation: &Federation, kept: &Kept) {
     }
 }
 
-async fn nothing_is_lost_or_double(federation: &Federation, kept: &Kept) {
+async fn nothing_is_lost_or_double(federation: &Federation, kept: &AcknowledgedJobs) {
     let mut there = until("all jobs", || async { names_in(federation, &jobs_path()).await }).await;
     there.sort_unstable();
     let lost: Vec<&String> = kept.names.iter().filter(|name| there.binary_search(name).is_err()).collect();

@@ -1,6 +1,9 @@
 //! Access control over real connections: every kind of certificate on every port, tokens, joining, revocation.
 
 mod certificates;
+mod oidc;
+mod terminal;
+mod users;
 pub use certificates::authorities;
 mod connect;
 mod joining;

@@ -13,6 +13,9 @@ use muster_member_agent::{
     Access, AgentConfig, BadFlag, ConnectError, GuardCommand, JoinInfo, OnShutdown, PodExtras, Refused,
     ShimCommand, UnusableFolder,
 };
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+use tracing::Instrument;
 
 use crate::exit::{Exit, Failure};
 use crate::parent;
@@ -20,7 +23,7 @@ use crate::up::MemberEntry;
 use crate::verbs::{parse_duration, screen, typed_yaml};
 
 /// Run the agent of one member cluster
-#[derive(Args)]
+#[derive(Args, Clone)]
 pub struct AgentArgs {
     /// Name of the member in the federation
     #[arg(long)]
@@ -69,6 +72,9 @@ pub struct AgentArgs {
     /// Stop the pods that an earlier agent of this folder left running, then exit
     #[arg(long, hide = true)]
     farewell: bool,
+    /// Run the agents of these members in one process. Each has the folder NAME and the entry NAME.json below --state
+    #[arg(long, hide = true, value_delimiter = ',', requires = "state")]
+    group: Vec<String>,
 }
 
 /// Supervise one pod
@@ -144,14 +150,36 @@ pub async fn run(args: AgentArgs) -> anyhow::Result<Exit> {
     if args.farewell {
         cancel.cancel();
     }
-    let config = config(&args)?;
     tokio::select! {
-        ended = muster_member_agent::run(config, cancel) => ended.map_err(with_code)?,
+        ended = serve(&args, cancel) => ended?,
         // Drop the agent without stopping its pods: they keep running under their shims, and the next agent adopts
         // them.
         () = parent::parent_gone(args.with_parent) => {}
     }
     Ok(Exit::Done)
+}
+
+/// Runs the member's agent, or those of a group until one fails.
+async fn serve(args: &AgentArgs, cancel: CancellationToken) -> anyhow::Result<()> {
+    let Some(folder) = args.state.as_ref().filter(|_| !args.group.is_empty()) else {
+        return muster_member_agent::run(config(args)?, cancel).await.map_err(with_code);
+    };
+    let mut agents = JoinSet::new();
+    for name in &args.group {
+        let member = AgentArgs {
+            name: name.clone(),
+            state: Some(folder.join(name)),
+            members_entry: Some(folder.join(format!("{name}.json"))),
+            token: std::env::var(parent::token_variable(name)).ok(),
+            ..args.clone()
+        };
+        let agent = muster_member_agent::run(config(&member)?, cancel.clone());
+        agents.spawn(agent.instrument(tracing::info_span!("member", name)));
+    }
+    while let Some(ended) = agents.join_next().await {
+        ended?.map_err(with_code)?;
+    }
+    Ok(())
 }
 
 /// Attaches the matching exit code to a startup error.

@@ -16,7 +16,7 @@ pub enum Exit {
     No,
     /// A job can never start (`plan`).
     Never,
-    /// Exit code of the remote command (`exec`).
+    /// Exit code of the remote command (`exec`, `run`).
     Code(u8),
 }
 
@@ -89,7 +89,7 @@ pub fn report(error: &anyhow::Error) -> ExitCode {
     let text = causes.join(": ");
     // Match on the message, because some causes were already converted to strings.
     let full = std::io::Error::from(Errno::ENOSPC).to_string();
-    let advice = if text.contains(&full) { "; free some, and try again" } else { "" };
+    let advice = if text.contains(&full) { "; free some space and try again" } else { "" };
     warn(&format!("muster: {text}{advice}"));
     ExitCode::from(code)
 }

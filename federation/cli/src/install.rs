@@ -25,9 +25,9 @@ use crate::verbs::output::to_yaml;
 use crate::verbs::screen::{print, warn};
 
 /// Manifests common to all hubs, without the ConfigMap and Secret.
-const MANIFESTS: &str = include_str!("../../../deploy/hub/hub.yaml");
+const MANIFESTS: &str = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/embedded/hub/hub.yaml"));
 /// Service through which members outside the cluster reach the first replica.
-const OUTSIDE: &str = include_str!("../../../deploy/hub/members.yaml");
+const OUTSIDE: &str = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/embedded/hub/members.yaml"));
 /// Manifest lines that flags replace.
 const IMAGE: &str = "image: muster\n";
 const REPLICAS: &str = "replicas: 3\n";
@@ -76,7 +76,7 @@ pub fn run(args: &InstallArgs) -> anyhow::Result<Exit> {
     let same = keep(&dir.join("replicas"), || Ok(args.replicas.clone()))?;
     if same != args.replicas {
         return Err(Failure::usage(format!(
-            "--replicas {replicas}: the hub of {} has {same}, and cannot be given others yet",
+            "--replicas {replicas}: the hub of {} has {same}, and this number cannot be changed",
             dir.display()
         ))
         .into());
@@ -90,7 +90,7 @@ pub fn run(args: &InstallArgs) -> anyhow::Result<Exit> {
         image: &args.image,
         replicas,
         has_members_outside: !outside.is_empty(),
-        config: config(&cluster_id, replicas, (args.address.as_ref(), outside)),
+        config: config(&cluster_id, replicas, args.address.as_ref(), outside),
         keys: read(&identity.key_file)?,
         authority: read(&founder.join("authority.sealed"))?,
     };
@@ -111,7 +111,7 @@ pub fn run(args: &InstallArgs) -> anyhow::Result<Exit> {
     warn(&format!("kubeconfig of this hub: {}", kubeconfig.display()));
     if args.address.is_none() {
         warn(
-            "it is for `kubectl port-forward -n muster-system service/muster 7440`; --address says where else the hub is",
+            "it needs `kubectl port-forward -n muster-system service/muster 7440`; --address sets another address",
         );
     }
     Ok(Exit::Done)
@@ -130,7 +130,8 @@ fn at(host: ServerName<'static>, port: u16) -> String {
 fn config(
     cluster_id: &str,
     replicas: usize,
-    (people, members): (Option<&ServerName<'static>>, &[ServerName<'static>]),
+    people: Option<&ServerName<'static>>,
+    members: &[ServerName<'static>],
 ) -> Value {
     let replica = |number: usize| {
         let name = format!("{NAME}-{number}");
@@ -205,7 +206,7 @@ mod tests {
     fn each_replica_can_start_from_what_all_are_given() {
         let outside = ["a.example.com", "10.0.0.5", "fd00::5"].map(|text| host(text).unwrap());
         for members in [&[][..], &outside] {
-            let shared = config(&"7".repeat(32), 3, (outside.first(), members));
+            let shared = config(&"7".repeat(32), 3, outside.first(), members);
             for number in 0..3 {
                 let mut config: ControllerConfig = serde_json::from_value(shared.clone()).unwrap();
                 config.name = format!("{NAME}-{number}");

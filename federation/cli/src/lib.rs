@@ -8,13 +8,14 @@ mod controller;
 pub mod exit;
 mod guard;
 mod install;
+mod manual;
 mod parent;
 mod up;
 mod verbs;
 
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 
 use crate::exit::Exit;
 
@@ -45,8 +46,16 @@ enum Command {
     /// Keep an agent or a replica paused during a fault (started by that process)
     #[command(hide = true)]
     Guard(guard::GuardArgs),
+    /// Write the man pages to a folder
+    #[command(hide = true)]
+    Man(manual::ManArgs),
     #[command(flatten)]
     Client(verbs::Verb),
+}
+
+/// Describes all subcommands and flags.
+pub fn command_line() -> clap::Command {
+    Cli::command()
 }
 
 /// Entry point of the executable.
@@ -81,6 +90,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             Command::Agent(args) => agent::run(args).await,
             Command::Shim(_) | Command::Fence(_) => unreachable!("handled before the runtime was made"),
             Command::Guard(args) => guard::run(args).await,
+            Command::Man(args) => manual::run(&args, command_line()),
             Command::Client(verb) => verbs::run(verb).await,
         }
     });

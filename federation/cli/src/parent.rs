@@ -33,6 +33,11 @@ pub async fn parent_gone(with_parent: bool) {
     let _ = ended.await;
 }
 
+/// Names the environment variable with a member's join token, for a child that runs several agents.
+pub fn token_variable(member: &str) -> String {
+    format!("MUSTER_JOIN_TOKEN_{member}")
+}
+
 /// Sets up text logging to stderr, with the level from `MUSTER_LOG` (default `info`).
 pub fn start_log() {
     let filter = tracing_subscriber::EnvFilter::try_from_env("MUSTER_LOG")

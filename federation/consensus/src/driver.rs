@@ -11,6 +11,7 @@
 
 mod compaction;
 mod effects;
+mod snapshot_job;
 mod transfer;
 
 use std::collections::BTreeMap;
@@ -18,8 +19,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-pub use self::compaction::{SnapshotJob, SnapshotWritten};
 pub use self::effects::{Answer, DriverError, Effects, Event, Input, Outbox, Outcome};
+pub use self::snapshot_job::{SnapshotJob, SnapshotWritten};
 
 use self::compaction::Compaction;
 use self::transfer::Transfer;

@@ -28,6 +28,7 @@ mod replica;
 mod runtime;
 pub mod snapshot;
 mod state_machine;
+mod store_error;
 mod wire;
 
 pub use config::{CompactionPolicy, DriverConfig, Limits, ReplicaConfig, Timing};

@@ -51,7 +51,7 @@ use crate::wire;
 
 /// Error creating a replica from stored state and settings.
 #[derive(Debug, thiserror::Error)]
-#[error("raft refused what was stored or configured: {0}")]
+#[error("raft refused the stored state or the configuration: {0}")]
 pub struct ReplicaError(String);
 
 /// A raft replica. See the module's documentation for the rules of use.

@@ -12,17 +12,18 @@ mod files;
 mod memory;
 
 use std::fmt;
-use std::io::{self, Read, Write};
+use std::io;
+use std::io::{Read, Write};
 
 use aws_lc_rs::digest;
 use bytes::Bytes;
 
+use crate::membership::Membership;
+use crate::store_error::StoreError;
+
 pub(crate) use files::sync_folder;
 pub use files::{FileWriter, SnapshotFiles};
 pub use memory::{MemorySnapshots, MemoryWriter};
-
-use crate::log_store::StoreError;
-use crate::membership::Membership;
 
 /// The largest part in which a snapshot is read, sent and written.
 pub const CHUNK_BYTES: usize = 1 << 20;

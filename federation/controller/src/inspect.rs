@@ -221,7 +221,7 @@ fn entry(entry: &LogEntry) -> EntryReport {
         EntryKind::Membership => (None, "membership of the group".to_owned()),
         EntryKind::Normal if entry.bytes.is_empty() => (None, "a new leader's first".to_owned()),
         EntryKind::Normal => match log::decode_entry(&entry.bytes) {
-            Ok(decoded) => (Some(decoded.time.to_string()), command(&decoded.command)),
+            Ok(decoded) => (Some(decoded.time.to_string()), command(decoded.command.bare())),
             Err(error) => (None, format!("unreadable: {error}")),
         },
     };

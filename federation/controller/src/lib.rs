@@ -1,66 +1,51 @@
 //! One replica of the hub: sockets, certificates, threads, clocks and wiring. All decisions are made in the pure
 //! crates.
 //!
+//! Each module imports only modules of its own row or of lower rows.
+//!
 //! ```text
-//!   API port     https   api/      kubeapi facade over Hub                 users: certificates, bearer tokens
-//!   agents port  grpc    agents/   join, renew, session                    members: SPIFFE certificates
-//!   raft port    grpc    peers/    raft frames, forwarded proposals        replicas: SPIFFE certificates
-//!   ops port     http    ops.rs    livez, readyz, metrics                  unauthenticated
-//!                          |
-//!                        Hub     propose, linearizable view, watch
-//!                          |
-//!   consensus::Runtime -> machine.rs (core::State) -> watch cache, leader task, history
+//!   replica                              starts everything; the raft port and the ops port
+//!   api, agents                          the ports for users and for members
+//!   leading, upkeep                      drive the pure leader; background tasks
+//!   members, chaos, terraform, pricing   sessions and mirrors; faults; burst members; price feeds
+//!   hub, backup                          propose, read and watch the replicated state
+//!   identity, secrets, config, history   certificates; sealing; settings; audit log and ledger
 //! ```
 //!
 //! This crate must not contain rules: its I/O code asks a pure crate for each decision.
 
-pub mod address;
 mod agents;
 mod api;
-mod applied_batches;
-mod archive;
-pub mod authorities;
 pub mod backup;
-mod certificates;
 mod chaos;
 mod clock;
-mod clocks;
 pub mod config;
-mod credential_refresh;
-mod exec_relay;
-mod groups;
 pub mod history;
 mod hub;
 mod identity;
 pub mod inspect;
-mod leader_task;
-mod listen;
-mod machine;
-mod ops;
-mod peers;
-pub mod pki;
+mod leading;
+mod members;
 mod pricing;
-mod proxy;
-mod raft_service;
+mod random;
 mod replica;
-mod rotation;
 pub mod secrets;
 mod terraform;
-mod tls;
-mod upgrade;
-pub mod watch_cache;
+mod upkeep;
 
-pub use agents::random_id;
-pub use archive::Archive;
 pub use chaos::guard_replica;
+pub use clock::now;
+pub use config::{StartError, address};
 pub use history::{HistoryConfig, StreamConfig};
-pub use hub::{Hub, HubError, now};
-pub use identity::{Peer, PeerError};
+pub use hub::{Archive, Hub, HubError, watch_cache};
+pub use identity::peer::{Peer, PeerError, UserCertificate};
+pub use identity::pki::ca_pin;
+pub use identity::{authorities, pki, recovery};
 pub use muster_chaos_inject::GuardCommand;
 pub use muster_kubeapi::document::read_yaml;
 pub use muster_kubeapi::kinds::{parse_duration, parse_time, quantity};
-pub use muster_kubeapi::prices;
+pub use muster_kubeapi::{access, prices};
 pub use muster_leader::CLOCK_LIMIT_MS;
-pub use pki::ca_pin;
-pub use replica::{StartError, run};
+pub use random::random_id;
+pub use replica::run;
 pub use terraform::{LockRecord, Sealed, StateRecord};

@@ -61,7 +61,7 @@ impl Indexes {
         let key = &object.key;
         *self.counts.entry(key.kind.clone()).or_default() += 1;
         if let Some(job) = object.job() {
-            if !job.is_finished() {
+            if !job.is_finished() && !object.is_share() {
                 self.live_jobs.insert(ByKey(Arc::clone(object)));
             }
             if matches!(job.phase, JobPhase::Reserved(_)) {
@@ -166,7 +166,11 @@ fn archivable_since(object: &Object) -> Option<TimeMs> {
         Status::Run(run) => run.end,
         Status::Job(job) => match &job.phase {
             JobPhase::Finished(finish) if owners.is_empty() => Some(finish.at),
-            _ => None,
+            JobPhase::Suspended
+            | JobPhase::Queued
+            | JobPhase::Reserved(_)
+            | JobPhase::Active
+            | JobPhase::Finished(_) => None,
         },
         _ => None,
     }
@@ -188,7 +192,7 @@ fn members_of(object: &Object) -> impl Iterator<Item = &MemberName> {
     let attempt = job.and_then(|job| job.attempt.as_ref()).map(|attempt| &attempt.assignment.member);
     let reserved = job.and_then(|job| match &job.phase {
         JobPhase::Reserved(reservation) => Some(&reservation.assignment.member),
-        _ => None,
+        JobPhase::Suspended | JobPhase::Queued | JobPhase::Active | JobPhase::Finished(_) => None,
     });
     attempt.into_iter().chain(reserved)
 }
@@ -202,7 +206,7 @@ fn holders(object: &Object) -> impl Iterator<Item = &MemberName> {
     object.dataset().into_iter().flat_map(|dataset| dataset.copies.keys())
 }
 
-/// Returns when an object, or a job's reservation, expires.
+/// Returns when an object, a job's reservation, or a timer of a spread job expires.
 pub fn expires_at(object: &Object) -> Option<TimeMs> {
     match &object.status {
         Status::Event(event) => Some(event.last.plus(EVENT_TTL)),
@@ -216,7 +220,10 @@ pub fn expires_at(object: &Object) -> Option<TimeMs> {
         Status::Job(job) if !is_deleting(object.meta.deletion) => match &job.phase {
             JobPhase::Finished(finish) => job.spec.ttl_after_finished.map(|ttl| finish.at.plus(ttl)),
             JobPhase::Reserved(reservation) => Some(reservation.expires),
-            _ => None,
+            JobPhase::Suspended | JobPhase::Queued | JobPhase::Active => {
+                let spread = job.spread.as_ref().filter(|spread| spread.result.is_none())?;
+                spread.next_backoff_end().into_iter().chain(job.deadline()).min()
+            }
         },
         _ => None,
     }

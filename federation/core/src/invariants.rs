@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use muster_model::{
-    AttemptState, Fault, FaultKind, FaultOwner, FaultTarget, Job, JobPhase, Key, MemberName, Resources,
-    StopReason,
+    AttemptState, Fault, FaultKind, FaultOwner, FaultTarget, IndexSet, Job, JobPhase, Key, MemberName,
+    Object, Resources, StopReason,
 };
 
 use crate::apply::claimed;
-use crate::archive::Stored;
 use crate::digest::hash128;
 use crate::index::Indexes;
 use crate::state::State;
+use crate::state::archive::Stored;
 
 /// A promise that does not hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,6 +36,7 @@ pub fn check_jobs(state: &State) -> Vec<Violation> {
     for object in state.objects() {
         if let Some(job) = object.job() {
             check_job(&object.key, job, &mut fail);
+            check_shares(state, object, job, &mut fail);
         }
         if object.meta.revision > state.revision() {
             fail("S3", format!("{} is of a revision to come", object.key));
@@ -56,6 +57,7 @@ fn check_job(key: &Key, job: &Job, fail: &mut impl FnMut(&'static str, String)) 
     });
     let live = job.attempt.is_some();
     let fits = match &job.phase {
+        _ if job.spread.is_some() => !(live || job.is_finished() && job.is_live()),
         JobPhase::Active => live && stopping.is_none_or(|reason| reason == StopReason::Deleted),
         JobPhase::Suspended | JobPhase::Queued | JobPhase::Reserved(_) => !live || stopping.is_some(),
         JobPhase::Finished(_) => !live,
@@ -68,6 +70,42 @@ fn check_job(key: &Key, job: &Job, fail: &mut impl FnMut(&'static str, String)) 
         if claimed == 0 || assignment.requests.is_empty() {
             fail("S8", format!("{key} holds a grant that claims nothing"));
         }
+    }
+}
+
+/// S4: each unfinished index of a spread job is free, waits for a retry, or is in one share. S12: the job's counts are those
+/// of its shares, and each share has a job and an attempt.
+fn check_shares(state: &State, object: &Object, job: &Job, fail: &mut impl FnMut(&'static str, String)) {
+    let key = &object.key;
+    if object.is_share()
+        && (job.attempt.is_none() || state.holder(&object.job_key(), object.job_uid()).is_none())
+    {
+        fail("S12", format!("{key} has no attempt or no job"));
+    }
+    let Some(spread) = &job.spread else { return };
+    let shares: Vec<&Job> = state.shares_of(key).filter_map(|share| share.job()).collect();
+    let by_member: u32 = spread.members.iter().map(|one| one.shares).sum();
+    let active: u32 = shares.iter().map(|share| share.pods.active).sum();
+    if (spread.shares, by_member, job.pods.active) != (shares.len() as u32, spread.shares, active) {
+        fail("S12", format!("{key} has {} shares with {active} pods, and counts {spread:?}", shares.len()));
+    }
+    let waiting = spread.retries.iter().filter(|retry| !retry.is_assigned).map(|retry| retry.index).collect();
+    let held = shares.iter().map(|share| {
+        let mut held = share.unfinished();
+        held.add(&IndexSet::parse(&share.index_failures.failed, u32::MAX));
+        held.below(job.spec.completion.completions.unwrap_or(0))
+    });
+    let (mut all, mut count) = (IndexSet::default(), 0);
+    for part in held.chain([spread.free.clone(), waiting]) {
+        all.add(&part);
+        count += part.len();
+    }
+    let unfinished = job.unfinished();
+    if !job.is_finished() && (count != unfinished.len() || job.spec.completion.indexed && all != unfinished) {
+        fail(
+            "S4",
+            format!("{key} has the unfinished indexes {unfinished}, and accounts for {count} in {all}"),
+        );
     }
 }
 
@@ -107,7 +145,11 @@ fn check_gpus(state: &State, fail: &mut impl FnMut(&'static str, String)) {
 fn holding(job: &Job) -> impl Iterator<Item = &muster_model::Assignment> {
     let reserved = match &job.phase {
         JobPhase::Reserved(reservation) if reservation.held => Some(&reservation.assignment),
-        _ => None,
+        JobPhase::Suspended
+        | JobPhase::Queued
+        | JobPhase::Reserved(_)
+        | JobPhase::Active
+        | JobPhase::Finished(_) => None,
     };
     job.attempt.iter().map(|attempt| &attempt.assignment).chain(reserved)
 }

@@ -37,7 +37,7 @@ impl Bill {
 }
 
 /// Books an attempt that is over.
-pub fn book(head: &mut ChainHead, run: Run, gpu_ms: u64, (time, revision): (TimeMs, Revision)) -> Booking {
+pub fn book(head: &mut ChainHead, run: Run, gpu_ms: u64, time: TimeMs, revision: Revision) -> Booking {
     head.sequence += 1;
     let mut booking = Booking { sequence: head.sequence, time, revision, run, gpu_ms, chain: head.hash };
     booking.chain = booking_link(&booking, head.hash);

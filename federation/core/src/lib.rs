@@ -15,7 +15,6 @@
 #![deny(clippy::float_arithmetic)]
 
 mod apply;
-mod archive;
 mod audit;
 mod by_key;
 mod digest;
@@ -26,8 +25,8 @@ mod ledger;
 mod state;
 
 pub use apply::Applied;
-pub use archive::{Archived, Page, Stored};
 pub use audit::{ChainHead, audit_link};
 pub use invariants::{Violation, check as check_invariants, check_jobs as check_job_invariants};
 pub use ledger::{Bill, booking_link};
+pub use state::archive::{Archived, Page, Stored};
 pub use state::{RestoreError, State};

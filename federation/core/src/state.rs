@@ -1,5 +1,8 @@
 //! The state: objects by key, a few scalars, and derived indexes.
 
+pub(crate) mod archive;
+mod attempts;
+
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -10,7 +13,7 @@ use muster_model::{
     Status, TimeMs, TransferOrder, Uid, kinds, level,
 };
 
-use crate::archive::Archived;
+use self::archive::Archived;
 use crate::audit::ChainHead;
 use crate::by_key::ByKey;
 use crate::digest::hash128;
@@ -124,7 +127,7 @@ impl State {
         self.indexes.live_jobs.iter().map(|job| &job.0.key)
     }
 
-    /// Jobs that hold something on this member: a live attempt, or a reservation.
+    /// Jobs and shares that hold something on this member: a live attempt, or a reservation.
     pub fn jobs_on(&self, member: &MemberName) -> impl Iterator<Item = &Key> {
         let member = member.clone();
         let start = (member.clone(), Key::new("", "", ""));

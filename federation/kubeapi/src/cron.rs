@@ -33,18 +33,18 @@ impl Schedule {
     /// The zone or a field is invalid, or the schedule never fires.
     pub fn parse(cron: &str, zone: &str) -> Result<Schedule, String> {
         let zone = TimeZone::get(zone)
-            .map_err(|_| format!("{zone:?} is no IANA time zone such as Europe/Berlin or UTC"))?;
+            .map_err(|_| format!("{zone:?} is not an IANA time zone such as Europe/Berlin or UTC"))?;
         let fields: Vec<&str> = expanded(cron).split_whitespace().collect();
         let [minute, hour, day, month, weekday] = fields[..] else {
             return Err("must have five fields: minute hour day-of-month month day-of-week".to_owned());
         };
-        let weekdays = field(weekday, "day-of-week", (0, 7), &WEEKDAYS)?;
+        let weekdays = field(weekday, "day-of-week", 0..=7, &WEEKDAYS)?;
         let is_open = |text: &str| text.starts_with('*') || text == "?";
         let schedule = Schedule {
-            minutes: field(minute, "minute", (0, 59), &[])?,
-            hours: field(hour, "hour", (0, 23), &[])?,
-            days: field(day, "day-of-month", (1, 31), &[])?,
-            months: field(month, "month", (1, 12), &MONTHS)?,
+            minutes: field(minute, "minute", 0..=59, &[])?,
+            hours: field(hour, "hour", 0..=23, &[])?,
+            days: field(day, "day-of-month", 1..=31, &[])?,
+            months: field(month, "month", 1..=12, &MONTHS)?,
             // 7 is Sunday too.
             weekdays: (weekdays | weekdays >> 7) & 0x7f,
             either_day: !is_open(day) && !is_open(weekday),
@@ -116,7 +116,13 @@ fn has(set: u64, n: i64) -> bool {
 
 /// Parses one field into a bit set: a list of `*`, `N` or `N-M`, each with an optional `/STEP`. `names` may replace
 /// numbers.
-fn field(text: &str, what: &str, (low, high): (u32, u32), names: &[&str]) -> Result<u64, String> {
+fn field(
+    text: &str,
+    what: &str,
+    range: std::ops::RangeInclusive<u32>,
+    names: &[&str],
+) -> Result<u64, String> {
+    let (low, high) = range.into_inner();
     let mut set = 0_u64;
     for part in text.split(',') {
         let wrong = || format!("{what}: {part:?} is not a number, range or step from {low} to {high}");
@@ -283,7 +289,7 @@ mod tests {
             "0 0 * * *",
             "Mars/Base",
             "",
-            &expect![[r#""Mars/Base" is no IANA time zone such as Europe/Berlin or UTC"#]],
+            &expect![[r#""Mars/Base" is not an IANA time zone such as Europe/Berlin or UTC"#]],
         );
     }
 }

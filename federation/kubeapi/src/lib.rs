@@ -10,6 +10,7 @@
 //! Everything here is a pure function: no sockets, tasks, clocks or files. The controller acts on the results. Each
 //! kind (schema, columns, defaults) is defined by one file in [`kinds`].
 
+pub mod access;
 pub mod cron;
 pub mod discovery;
 pub mod document;

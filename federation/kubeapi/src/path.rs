@@ -84,8 +84,8 @@ pub fn route(registry: &Registry, method: &Method, path: &str, query: &str) -> R
         ["api"] => Ok(Route::Discovery(DiscoveryPath::Core)),
         ["apis"] => Ok(Route::Discovery(DiscoveryPath::Groups)),
         ["apis", group] => Ok(Route::Discovery(DiscoveryPath::Group((*group).to_owned()))),
-        ["api", version, rest @ ..] => below(registry, method, ("", version), rest, query),
-        ["apis", group, version, rest @ ..] => below(registry, method, (group, version), rest, query),
+        ["api", version, rest @ ..] => below(registry, method, "", version, rest, query),
+        ["apis", group, version, rest @ ..] => below(registry, method, group, version, rest, query),
         _ => Ok(Route::Other),
     }
 }
@@ -93,7 +93,8 @@ pub fn route(registry: &Registry, method: &Method, path: &str, query: &str) -> R
 fn below(
     registry: &Registry,
     method: &Method,
-    (group, version): (&str, &str),
+    group: &str,
+    version: &str,
     rest: &[&str],
     query: &str,
 ) -> Result<Route, Status> {
@@ -101,7 +102,7 @@ fn below(
         let (group, version) = (group.to_owned(), version.to_owned());
         return Ok(Route::Discovery(DiscoveryPath::Resources { group, version }));
     }
-    let place = place(registry, (group, version), rest).ok_or_else(Status::path_not_found)?;
+    let place = place(registry, group, version, rest).ok_or_else(Status::path_not_found)?;
     let query = Query::parse(query);
     let verb =
         verb(method, place.name.is_some(), query.flag("watch")).ok_or_else(Status::method_not_allowed)?;
@@ -116,11 +117,11 @@ fn below(
         return Err(Status::method_not_allowed());
     }
     let options = Options::parse(place.resource, verb, &query)?;
-    let Place { resource, namespace, name, subresource } = place;
+    let ObjectPath { resource, namespace, name, subresource } = place;
     Ok(Route::Resource(Box::new(Request { resource, namespace, name, subresource, verb, options, query })))
 }
 
-struct Place {
+struct ObjectPath {
     resource: &'static Resource,
     namespace: Option<String>,
     name: Option<String>,
@@ -128,7 +129,7 @@ struct Place {
 }
 
 /// `namespaces/NS/PLURAL[/NAME[/SUB]]` or `PLURAL[/NAME[/SUB]]`.
-fn place(registry: &Registry, (group, version): (&str, &str), rest: &[&str]) -> Option<Place> {
+fn place(registry: &Registry, group: &str, version: &str, rest: &[&str]) -> Option<ObjectPath> {
     let find = |plural: &str| registry.by_plural(group, version, plural);
     // `namespaces/a/status` is the status of a Namespace, not a collection named status.
     if let ["namespaces", namespace, plural, tail @ ..] = rest
@@ -144,14 +145,14 @@ fn place(registry: &Registry, (group, version): (&str, &str), rest: &[&str]) -> 
     object(resource, None, tail)
 }
 
-fn object(resource: &'static Resource, namespace: Option<&str>, tail: &[&str]) -> Option<Place> {
+fn object(resource: &'static Resource, namespace: Option<&str>, tail: &[&str]) -> Option<ObjectPath> {
     let (name, subresource) = match tail {
         [] => (None, None),
         [name] => (Some((*name).to_owned()), None),
         [name, sub] => (Some((*name).to_owned()), Some(resource.subresource(sub)?)),
         _ => return None,
     };
-    Some(Place { resource, namespace: namespace.map(str::to_owned), name, subresource })
+    Some(ObjectPath { resource, namespace: namespace.map(str::to_owned), name, subresource })
 }
 
 fn verb(method: &Method, named: bool, watch: bool) -> Option<Verb> {

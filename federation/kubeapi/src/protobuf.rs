@@ -165,9 +165,11 @@ impl Decoder<'_> {
                 self.message(name, known, payload.bytes()?, &mut object, depth + 1)?;
                 Ok(Value::Object(object))
             }
-            Type::List(_) | Type::Map(_) => {
-                Err(WireError("lists of lists are not served in protobuf; send JSON"))
+            // A list in a map, such as a user's `extra`, is a message whose only field repeats.
+            Type::List(inner) => {
+                fields(payload.bytes()?).map(|field| self.value(inner, &field?.1, depth + 1)).collect()
             }
+            Type::Map(_) => Err(WireError("nested maps are not served in protobuf; send JSON")),
         }
     }
 }

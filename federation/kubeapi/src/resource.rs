@@ -77,6 +77,7 @@ impl Subresource {
     pub fn group_version(&self) -> Option<(&'static str, &'static str)> {
         match self.kind {
             "Eviction" => Some(("policy", "v1")),
+            "TokenRequest" => Some(("authentication.k8s.io", "v1")),
             "Scale" => Some(("autoscaling", "v1")),
             _ => None,
         }
@@ -208,6 +209,11 @@ impl Resource {
     /// Returns the list kind, such as `JobList`.
     pub fn list_kind(&self) -> String {
         format!("{}List", self.kind)
+    }
+
+    /// Whether `status` is stored in the document. Other kinds render it from typed state.
+    pub fn stores_status(&self) -> bool {
+        self.subresource("approval").is_some()
     }
 
     /// The subresource of this name.

@@ -198,37 +198,6 @@ impl Status {
         Self::new(Reason::Unauthorized, "Unauthorized")
     }
 
-    /// 403 for a resource. `attempt` gives the user, the verb and optional advice.
-    pub fn forbidden(resource: &Resource, attempt: &Attempt<'_>) -> Self {
-        let target = go_quote(&resource.plural_with(attempt.subresource));
-        let scope = match attempt.namespace {
-            Some(namespace) => format!("in the namespace {}", go_quote(namespace)),
-            None => "at the cluster scope".to_owned(),
-        };
-        let mut why = format!(
-            "User {} cannot {} resource {target} in API group {} {scope}",
-            go_quote(attempt.user),
-            attempt.verb,
-            go_quote(resource.group)
-        );
-        if !attempt.advice.is_empty() {
-            why.push_str(": ");
-            why.push_str(attempt.advice);
-        }
-        let subject = match attempt.name {
-            "" => resource.qualified(),
-            name => format!("{} {}", resource.qualified(), go_quote(name)),
-        };
-        let details = Details::of(resource, attempt.name);
-        Self::with(Reason::Forbidden, format!("{subject} is forbidden: {why}"), details)
-    }
-
-    /// 403 for a non-resource path.
-    pub fn forbidden_path(user: &str, verb: &str, path: &str) -> Self {
-        let message = format!("forbidden: User {} cannot {verb} path {}", go_quote(user), go_quote(path));
-        Self::with(Reason::Forbidden, message, Details::default())
-    }
-
     /// 404 for an object.
     pub fn not_found(resource: &Resource, name: &str) -> Self {
         let message = format!("{} {} not found", resource.qualified(), go_quote(name));
@@ -287,7 +256,7 @@ impl Status {
 
     /// 405 for a write to the `status` of a kind, which the hub renders.
     pub fn status_is_read_only(resource: &Resource) -> Self {
-        let why = "is rendered from what the hub knows and cannot be written";
+        let why = "is derived from the hub's state and cannot be written";
         Self::new(Reason::MethodNotAllowed, format!("status of {} {why}", resource.qualified()))
     }
 
@@ -397,28 +366,6 @@ impl Serialize for Status {
         }
         map.serialize_entry("code", &self.code)?;
         map.end()
-    }
-}
-
-/// The denied request that a 403 describes.
-#[derive(Debug, Clone, Copy)]
-pub struct Attempt<'a> {
-    pub user: &'a str,
-    /// Verb as RBAC names it.
-    pub verb: &'a str,
-    /// Object's name; empty for collections.
-    pub name: &'a str,
-    /// Namespace; `None` at the cluster scope.
-    pub namespace: Option<&'a str>,
-    /// Subresource; empty for the object itself.
-    pub subresource: &'a str,
-    /// A suggested next step; may be empty.
-    pub advice: &'a str,
-}
-
-impl Resource {
-    fn plural_with(&self, subresource: &str) -> String {
-        if subresource.is_empty() { self.plural.to_owned() } else { format!("{}/{subresource}", self.plural) }
     }
 }
 

@@ -180,19 +180,19 @@ pub fn human_duration(seconds: i64) -> String {
         ..-1 => "<invalid>".to_owned(),
         -1 => "0s".to_owned(),
         s if s < 2 * MINUTE => format!("{s}s"),
-        s if s < 10 * MINUTE => pair((s / MINUTE, "m"), (s % MINUTE, "s")),
+        s if s < 10 * MINUTE => format!("{}m{}", s / MINUTE, unless_zero(s % MINUTE, "s")),
         s if s < 3 * HOUR => format!("{}m", s / MINUTE),
-        s if s < 8 * HOUR => pair((s / HOUR, "h"), (s % HOUR / MINUTE, "m")),
+        s if s < 8 * HOUR => format!("{}h{}", s / HOUR, unless_zero(s % HOUR / MINUTE, "m")),
         s if s < 2 * DAY => format!("{}h", s / HOUR),
-        s if s < 8 * DAY => pair((s / DAY, "d"), (s % DAY / HOUR, "h")),
+        s if s < 8 * DAY => format!("{}d{}", s / DAY, unless_zero(s % DAY / HOUR, "h")),
         s if s < 2 * YEAR => format!("{}d", s / DAY),
-        s if s < 8 * YEAR => pair((s / YEAR, "y"), (s % YEAR / DAY, "d")),
+        s if s < 8 * YEAR => format!("{}y{}", s / YEAR, unless_zero(s % YEAR / DAY, "d")),
         s => format!("{}y", s / YEAR),
     }
 }
 
-fn pair((coarse, unit): (i64, &str), (fine, fine_unit): (i64, &str)) -> String {
-    if fine == 0 { format!("{coarse}{unit}") } else { format!("{coarse}{unit}{fine}{fine_unit}") }
+fn unless_zero(amount: i64, unit: &str) -> String {
+    if amount == 0 { String::new() } else { format!("{amount}{unit}") }
 }
 
 #[cfg(test)]

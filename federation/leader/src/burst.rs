@@ -103,13 +103,7 @@ impl BurstTracker {
     }
 
     /// Proposes the next due command of each pool.
-    pub fn run(
-        &mut self,
-        state: &State,
-        planner: &Planner,
-        (now, config): (TimeMs, &Config),
-        out: &mut Outbox,
-    ) {
+    pub fn run(&mut self, state: &State, planner: &Planner, now: TimeMs, config: &Config, out: &mut Outbox) {
         let too_early = self.looked_at.is_some_and(|at| now.since(at) < config.burst_look);
         if self.pools.is_empty() || too_early {
             return;
@@ -135,7 +129,7 @@ impl BurstTracker {
     /// Returns a pool's current price, demand and scale-up decision.
     pub fn outlook(&self, object: &Object, view: &View, now: TimeMs, config: &Config) -> PoolOutlook {
         match object.burst_pool() {
-            Some(pool) => outlook(object, pool, view, (now, config)),
+            Some(pool) => outlook(object, pool, view, now, config),
             None => PoolOutlook {
                 hourly: Ok(MicroUsd(0)),
                 demand: PoolDemand::default(),
@@ -268,7 +262,7 @@ impl PoolTracker {
         if !planner.is_settled(look.now) {
             return None;
         }
-        let outlook = outlook(look.object, look.pool, &planner.view, (look.now, look.config));
+        let outlook = outlook(look.object, look.pool, &planner.view, look.now, look.config);
         if let Some(news) = price_news(look.pool, &outlook.hourly, look.now) {
             return Some(BurstCommand::Tell { pool: look.key.clone(), condition: news });
         }
@@ -295,11 +289,11 @@ fn not_wanted(reason: impl Into<String>, fix: Option<&str>) -> Verdict {
     Verdict::NotWanted { reason: reason.into(), fix: fix.map(str::to_owned) }
 }
 
-fn outlook(object: &Object, pool: &BurstPool, view: &View, (now, config): (TimeMs, &Config)) -> PoolOutlook {
+fn outlook(object: &Object, pool: &BurstPool, view: &View, now: TimeMs, config: &Config) -> PoolOutlook {
     let coming = pool.active().filter(|intent| intent.phase.is_coming()).count();
     let demand = pool_demand(view, &pool.spec, coming, now);
     let hourly = pool_price(view, &pool.spec);
-    let refused = refusal(object, pool, &hourly, (now, config));
+    let refused = refusal(object, pool, &hourly, now, config);
     let verdict = refused.unwrap_or_else(|| judge(pool, &demand, hourly.clone().unwrap_or_default()));
     PoolOutlook { hourly, demand, verdict }
 }
@@ -309,7 +303,8 @@ fn refusal(
     object: &Object,
     pool: &BurstPool,
     hourly: &Result<MicroUsd, Rejected>,
-    (now, config): (TimeMs, &Config),
+    now: TimeMs,
+    config: &Config,
 ) -> Option<Verdict> {
     let (spec, status) = (&pool.spec, &pool.status);
     if object.meta.deletion.is_some() {

@@ -30,7 +30,8 @@ impl CapacityTracker {
     /// until it rises.
     pub fn next(
         &mut self,
-        (committed, level): (&ClusterStatus, u32),
+        committed: &ClusterStatus,
+        level: u32,
         now: TimeMs,
         config: &Config,
     ) -> Option<Command> {

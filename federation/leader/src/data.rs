@@ -1,19 +1,12 @@
 //! Commits changes of members' dataset copies and transfers, at most once a second, but completions, losses and
 //! failures immediately. Sends each member its open transfers.
 
-use std::collections::BTreeSet;
-
 use muster_core::State;
 use muster_model::{
-    Command, DataReport, Dataset, HeldCopy, Key, MemberName, ReportData, TimeMs, ToMember, Transfer,
-    TransferNews, TransferOrder,
+    DataReport, Dataset, HeldCopy, Key, MemberName, ReportData, TimeMs, Transfer, TransferNews, TransferOrder,
 };
 
 use crate::config::Config;
-use crate::input::SessionId;
-use crate::leader::Leader;
-use crate::outbox::Purpose;
-use crate::session::{Progress, Session};
 
 /// Maximum copies, and maximum transfers, in one member's report; the hub ignores the rest.
 const MAX_ITEMS: usize = 10_000;
@@ -27,7 +20,7 @@ pub struct DataTracker {
     proposed: Option<TimeMs>,
     under_way: bool,
     /// The transfers last sent to the member.
-    told: Vec<TransferOrder>,
+    pub told: Vec<TransferOrder>,
 }
 
 impl DataTracker {
@@ -118,56 +111,4 @@ fn is_told_anew(news: &TransferNews, state: &State, member: &MemberName) -> bool
     let Some(transfer) = there.and_then(|object| object.transfer()) else { return false };
     let is_open = |transfer: &Transfer| transfer.is_open() && transfer.target == *member;
     is_open(transfer) && (transfer.progress != news.progress || news.failed.is_some())
-}
-
-impl Leader {
-    pub(crate) fn data_arrived(&mut self, id: SessionId, report: DataReport) {
-        let Some(session) = self.sessions.get_mut(id) else { return };
-        let member = session.member.clone();
-        let Some(greeted) = session.greeted() else { return };
-        let named: BTreeSet<&Key> = report.transfers.iter().map(|news| &news.transfer).collect();
-        let is_open = |key: &&&Key| greeted.data.told.iter().any(|order| order.transfer == ***key);
-        let works_in_vain = named.iter().filter(is_open).count() < named.len();
-        greeted.data.arrived(report);
-        if works_in_vain {
-            self.say_transfers(id, &member);
-        }
-        self.propose_for(id);
-    }
-
-    /// Sends a member its open transfers if they changed.
-    pub(crate) fn tell_transfers(&mut self, member: &MemberName) {
-        let Some(id) = self.sessions.of_member(member) else { return };
-        let orders = self.state.transfer_orders(member);
-        let Some(greeted) = self.sessions.get_mut(id).and_then(Session::greeted) else { return };
-        if matches!(greeted.progress, Progress::Live(_)) && greeted.data.told != orders {
-            self.say_transfers(id, member);
-        }
-    }
-
-    fn say_transfers(&mut self, id: SessionId, member: &MemberName) {
-        let orders = self.state.transfer_orders(member);
-        let Some(greeted) = self.sessions.get_mut(id).and_then(Session::greeted) else { return };
-        if matches!(greeted.progress, Progress::Live(_)) {
-            greeted.data.told.clone_from(&orders);
-            self.out.send(id, ToMember::Transfers { orders });
-        }
-    }
-
-    /// Schedules all data reports for a new comparison after a dataset changed.
-    pub(crate) fn dataset_changed(&mut self) {
-        for id in self.sessions.accepted() {
-            if let Some(greeted) = self.sessions.get_mut(id).and_then(Session::greeted) {
-                greeted.data.look_again();
-            }
-        }
-    }
-
-    /// Proposes a live session's data report if it differs from the state.
-    pub(crate) fn propose_data(&mut self, id: SessionId, member: &MemberName) {
-        let Some(greeted) = self.sessions.get_mut(id).and_then(Session::greeted) else { return };
-        if let Some(report) = greeted.data.next(&self.state, member, self.now, &self.config) {
-            self.out.propose(Purpose::Data(id), Command::ReportData(Box::new(report)));
-        }
-    }
 }

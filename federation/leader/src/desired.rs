@@ -10,11 +10,11 @@ use muster_model::{
 
 /// The attempts already sent to a session.
 #[derive(Clone, Debug, Default)]
-pub struct Told(BTreeMap<Epoch, ToldAttempt>);
+pub struct SentAttempts(BTreeMap<Epoch, SentAttempt>);
 
 /// The mutable fields of an attempt, as last sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct ToldAttempt {
+struct SentAttempt {
     spec: Arc<JobSpec>,
     body: Arc<str>,
     claims: Vec<PodClaim>,
@@ -23,13 +23,13 @@ struct ToldAttempt {
     grace: DurationMs,
 }
 
-impl Told {
+impl SentAttempts {
     /// Returns the desired attempt if it is new or changed. `is_overdue`: the drain deadline has passed, so evictions
     /// may not be delayed.
     pub fn tell(&mut self, object: &Object, is_overdue: bool, now: TimeMs) -> Option<Arc<DesiredAttempt>> {
         let job = object.job()?;
         let attempt = job.attempt.as_deref()?;
-        let new = ToldAttempt {
+        let new = SentAttempt {
             spec: Arc::clone(&job.spec),
             body: Arc::clone(&object.document.body),
             claims: attempt.assignment.claims.clone(),
@@ -54,17 +54,17 @@ impl Told {
 /// Builds the attempt to send to the member. Counts from earlier attempts are exact until the member's first report;
 /// after that it uses its own.
 fn desired(object: &Object, job: &Job, attempt: &Attempt, now: TimeMs) -> DesiredAttempt {
-    let uid = object.meta.uid;
+    let key = object.job_key();
     let left = |deadline: DurationMs| {
         let active = job.start_time.map_or(DurationMs(0), |start| now.since(start));
         DurationMs(deadline.0.saturating_sub(active.0))
     };
     DesiredAttempt {
-        job: object.key.clone(),
-        uid,
+        job: key.clone(),
+        uid: object.meta.uid,
         epoch: attempt.epoch,
         spec: Arc::clone(&job.spec),
-        body: object.document.body_text(&object.key.name, &uid.to_string()).into(),
+        body: object.document.body_text(&key.name, &object.job_uid().to_string()).into(),
         claims: attempt.assignment.claims.clone(),
         gpu_model: attempt.assignment.gpu_model.clone(),
         requests: attempt.assignment.requests.clone(),

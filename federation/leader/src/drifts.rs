@@ -6,21 +6,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use muster_core::State;
-use muster_model::{BeatClock, Command, Incarnation, Key, MemberName, TimeMs, level, mutant};
+use muster_model::{Key, MemberName, TimeMs, mutant};
 
 use crate::config::Config;
 use crate::drift_meter::{Drift, DriftMeter, Moment, Verdict};
-use crate::input::SessionId;
-use crate::leader::Leader;
-use crate::outbox::Purpose;
-use crate::session::Session;
 
 /// Acknowledgements kept per session; a heartbeat refers to one of the last few.
 const ACKS_MAX: usize = 16;
 
 /// When the latest heartbeats of a session were acknowledged.
 #[derive(Clone, Debug, Default)]
-pub struct Acks(BTreeMap<u64, TimeMs>);
+pub struct Acks(pub BTreeMap<u64, TimeMs>);
 
 /// The clocks of all members that are in contact.
 #[derive(Clone, Debug, Default)]
@@ -29,7 +25,7 @@ pub struct DriftTracker {
     /// Members whose drift exceeds the bound, whether or not that is committed.
     beyond: BTreeSet<MemberName>,
     /// Members with a drift proposal in flight.
-    telling: BTreeSet<MemberName>,
+    pub telling: BTreeSet<MemberName>,
 }
 
 /// Drift measurement of one member, reset when its machine reboots.
@@ -74,7 +70,7 @@ impl DriftTracker {
     }
 
     /// Records a heartbeat and the acknowledgement that it refers to, and returns the verdict.
-    fn compare(
+    pub fn compare(
         &mut self,
         member: &MemberName,
         boot: u128,
@@ -106,31 +102,8 @@ impl Watched {
     }
 }
 
-impl Leader {
-    /// Evaluates the clock reading in a heartbeat, and proposes raising or clearing the alarm.
-    pub(crate) fn compare_clock(&mut self, id: SessionId, member: &MemberName, clock: BeatClock) {
-        let Some(greeted) = self.sessions.get_mut(id).and_then(Session::greeted) else { return };
-        let Incarnation { boot, .. } = greeted.incarnation;
-        let acknowledged = clock.heard.and_then(|heard| Some((heard, *greeted.acks.0.get(&heard.seq)?)));
-        let heard = acknowledged.map(|(heard, at)| Moment { member_ms: heard.at_ms, hub_ms: at.0 });
-        let sent = Moment { member_ms: clock.sent_ms, hub_ms: self.now.0 };
-        let verdict = self.drifts.compare(member, boot, sent, heard, &self.config);
-        let Some(alarmed) = committed(member, &self.state) else { return };
-        let ppm = match verdict {
-            Verdict::Beyond(ppm) if !alarmed => Some(ppm),
-            Verdict::Within if alarmed => None,
-            Verdict::Beyond(_) | Verdict::Within | Verdict::Unknown => return,
-        };
-        // Below this level replacement is still blocked; the alarm is committed once every replica can read it.
-        if self.state.feature_level() >= level::DRIFT_ALARMS && self.drifts.telling.insert(member.clone()) {
-            let command = Command::SetClockDrift { member: member.clone(), ppm };
-            self.out.propose(Purpose::Drift(member.clone()), command);
-        }
-    }
-}
-
 /// Whether the member has a committed drift alarm. `None` if the member does not exist.
-fn committed(member: &MemberName, state: &State) -> Option<bool> {
+pub fn committed(member: &MemberName, state: &State) -> Option<bool> {
     let cluster = state.get(&Key::cluster(member.as_str()))?.cluster()?;
     Some(cluster.status.clock_drift.is_some())
 }

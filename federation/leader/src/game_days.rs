@@ -16,8 +16,8 @@ use muster_model::{
     kinds,
 };
 
-use crate::input::Outcome;
-use crate::outbox::{Outbox, Purpose};
+use crate::input::{ChaosFacts, Outcome};
+use crate::outbox::{GameDayProposal, Outbox, Purpose};
 use crate::probes::Probes;
 
 /// Interval between samples of a run's probes.
@@ -30,17 +30,6 @@ const RETRY: DurationMs = DurationMs::from_secs(1);
 const SETTLE: DurationMs = DurationMs::from_secs(2);
 /// Slack on a run's duration limit, for faults that are admitted late and for their end.
 const DURATION_SLACK: DurationMs = DurationMs::from_secs(10);
-
-/// Facts from the edge that are not in the committed state.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ChaosFacts {
-    /// Voting replicas of the hub.
-    pub replicas: Vec<Arc<str>>,
-    /// The next time of each schedule that is not held.
-    pub next: BTreeMap<Arc<str>, TimeMs>,
-    /// Whether a job could be submitted, if that was tried since the last facts.
-    pub submitted: Option<Result<(), Arc<str>>>,
-}
 
 /// A game day's plan as it is now.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,24 +54,9 @@ pub struct GameDays {
     probes: Probes,
     sampled_at: TimeMs,
     /// Proposals under way.
-    open: BTreeSet<Asked>,
+    open: BTreeSet<GameDayProposal>,
     /// Earliest time for the next proposal after a failed one.
     not_before: TimeMs,
-}
-
-/// Purpose of a game-day proposal.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Asked {
-    /// Start the run scheduled for this time.
-    Start(Arc<str>, TimeMs),
-    /// Admit a step's fault.
-    Step(Arc<str>, u32, u32),
-    /// Record probe samples.
-    Probe,
-    /// Stop a run.
-    Stop,
-    /// Record that a scheduled run was skipped.
-    Skip,
 }
 
 impl GameDays {
@@ -181,7 +155,7 @@ impl GameDays {
                     approved: None,
                     principal: Principal::new("system:hub"),
                 };
-                let asked = Asked::Start(Arc::clone(name), at);
+                let asked = GameDayProposal::Start(Arc::clone(name), at);
                 self.ask(asked, Command::StartGameDay(Box::new(start)), out);
             }
         }
@@ -189,10 +163,14 @@ impl GameDays {
 
     fn skip(&mut self, day: &Arc<str>, at: TimeMs, reason: String, out: &mut Outbox) {
         let skipped = SkippedRun { at, reason: reason.into() };
-        self.ask(Asked::Skip, Command::SkipGameDay(SkipGameDay { day: Arc::clone(day), skipped }), out);
+        self.ask(
+            GameDayProposal::Skip,
+            Command::SkipGameDay(SkipGameDay { day: Arc::clone(day), skipped }),
+            out,
+        );
     }
 
-    fn ask(&mut self, asked: Asked, command: Command, out: &mut Outbox) {
+    fn ask(&mut self, asked: GameDayProposal, command: Command, out: &mut Outbox) {
         self.open.insert(asked.clone());
         out.propose(Purpose::GameDay(asked), command);
     }
@@ -200,9 +178,10 @@ impl GameDays {
     /// Handles the outcome of a game-day proposal.
     pub fn done(
         &mut self,
-        asked: &Asked,
+        asked: &GameDayProposal,
         outcome: &Outcome,
-        (state, now): (&State, TimeMs),
+        state: &State,
+        now: TimeMs,
         out: &mut Outbox,
     ) {
         self.open.remove(asked);
@@ -215,14 +194,14 @@ impl GameDays {
             }
         };
         match asked {
-            Asked::Start(day, at) => self.skip(day, *at, rejection.to_string(), out),
-            Asked::Step(day, run, step) => {
+            GameDayProposal::Start(day, at) => self.skip(day, *at, rejection.to_string(), out),
+            GameDayProposal::Step(day, run, step) => {
                 let is_running = self.run_of(state).is_some_and(|(_, under_way)| under_way.number == *run);
                 if is_running && self.running.as_ref() == Some(day) {
                     self.stop(Verdict::Failed, format!("step {step} was refused: {rejection}"), state, out);
                 }
             }
-            Asked::Probe | Asked::Stop | Asked::Skip => {}
+            GameDayProposal::Probe | GameDayProposal::Stop | GameDayProposal::Skip => {}
         }
     }
 
@@ -251,7 +230,7 @@ impl GameDays {
         if let Some(probe) = run.probes.iter().find(|probe| !probe.holds) {
             return failed(format!("{} does not hold", probe.kind.word()));
         }
-        let times = (self.since.max(run.started), now);
+        let times = self.since.max(run.started)..now;
         if let Some(missing) = missing_probe(&day.spec, run, times, PROBE_PATIENCE) {
             return failed(format!("{} says nothing, which counts as failing", missing.0.word()));
         }
@@ -267,13 +246,13 @@ impl GameDays {
 
     fn stop(&mut self, verdict: Verdict, reason: impl Into<Arc<str>>, state: &State, out: &mut Outbox) {
         let (Some(day), Some((_, run))) = (self.running.clone(), self.run_of(state)) else { return };
-        if self.open.contains(&Asked::Stop) {
+        if self.open.contains(&GameDayProposal::Stop) {
             return;
         }
         let ruling = Ruling { verdict, reason: reason.into() };
         let principal = Principal::new("system:hub");
         let stop = StopGameDay { day, run: Some(run.number), ruling, principal };
-        self.ask(Asked::Stop, Command::StopGameDay(stop), out);
+        self.ask(GameDayProposal::Stop, Command::StopGameDay(stop), out);
     }
 
     fn begin_steps(&mut self, run: &GameDayRun, now: TimeMs, out: &mut Outbox) {
@@ -284,7 +263,7 @@ impl GameDays {
         }
         for (i, step) in run.plan.steps.iter().enumerate() {
             let number = u32::try_from(i).unwrap_or(u32::MAX);
-            let asked = Asked::Step(Arc::clone(&day), run.number, number);
+            let asked = GameDayProposal::Step(Arc::clone(&day), run.number, number);
             let begun = run.steps[i].fault.is_some() || self.open.contains(&asked);
             if begun || run.started.plus(step.after) > now {
                 continue;
@@ -302,7 +281,7 @@ impl GameDays {
     }
 
     fn sample(&mut self, day: &GameDay, run: &GameDayRun, now: TimeMs, out: &mut Outbox) {
-        if now.since(self.sampled_at) < PROBE_EVERY || self.open.contains(&Asked::Probe) {
+        if now.since(self.sampled_at) < PROBE_EVERY || self.open.contains(&GameDayProposal::Probe) {
             return;
         }
         self.sampled_at = now;
@@ -311,7 +290,7 @@ impl GameDays {
             day.spec.probes.iter().filter_map(|kind| self.probes.sample(*kind)).collect();
         if !samples.is_empty() {
             let probe = ProbeGameDay { day: name, run: run.number, samples };
-            self.ask(Asked::Probe, Command::ProbeGameDay(probe), out);
+            self.ask(GameDayProposal::Probe, Command::ProbeGameDay(probe), out);
         }
     }
 }

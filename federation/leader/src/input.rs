@@ -1,11 +1,10 @@
 //! Inputs and actions of the leader.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use muster_core::State;
 use muster_model::{Answer, Command, Event, MemberName, TimeMs, ToHub, ToMember};
-
-use crate::game_days::ChaosFacts;
 
 /// Id of a member's stream, assigned by the edge. Ids increase and are never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -74,4 +73,15 @@ pub enum Action {
         /// Human-readable reason for closing.
         reason: Arc<str>,
     },
+}
+
+/// Facts from the edge that are not in the committed state.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ChaosFacts {
+    /// Voting replicas of the hub.
+    pub replicas: Vec<Arc<str>>,
+    /// The next time of each schedule that is not held.
+    pub next: BTreeMap<Arc<str>, TimeMs>,
+    /// Whether a job could be submitted, if that was tried since the last facts.
+    pub submitted: Option<Result<(), Arc<str>>>,
 }

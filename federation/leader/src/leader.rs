@@ -1,5 +1,10 @@
 //! The leader's state and its handling of each input.
 
+mod drift_alarms;
+mod hello;
+mod liveness;
+mod transfers;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -213,7 +218,7 @@ impl Leader {
         if object.burst_pool().is_some() {
             self.burst.pool_changed(&object.key, true);
         }
-        if let Some(attempt) = object.job().and_then(|job| job.attempt.as_deref()) {
+        if let Some(attempt) = object.attempt() {
             let not_reset = muster_model::mutant!(timers_not_reset_on_election);
             let seen = if not_reset { attempt.granted_at } else { self.now };
             self.grants.set(&object.key, Some(attempt), seen, &self.config);
@@ -263,9 +268,9 @@ impl Leader {
         touched: &mut BTreeSet<(MemberName, Epoch)>,
     ) {
         match &*key.kind.0 {
-            kind if kinds::is_work(kind) => {
+            kind if kinds::is_work(kind) || kind == kinds::SHARE => {
                 self.drains.job_changed();
-                let attempt = new.and_then(|object| object.job()?.attempt.as_deref());
+                let attempt = new.and_then(|object| object.attempt());
                 if let Some(attempt) = attempt {
                     self.burst.job_placed(&attempt.assignment.member);
                 }
@@ -375,8 +380,7 @@ impl Leader {
             Purpose::Adopt(id) => self.adoption_done(id, outcome),
             Purpose::Drift(member) => self.drifts.told(&member),
             Purpose::GameDay(asked) => {
-                let seen = (&*self.state, self.now);
-                self.days.done(&asked, outcome, seen, &mut self.out);
+                self.days.done(&asked, outcome, &self.state, self.now, &mut self.out);
             }
         }
     }
@@ -426,7 +430,7 @@ impl Leader {
         }
         if self.progress == Progress::CaughtUp {
             self.planner.run(self.now, &mut self.out);
-            self.burst.run(&self.state, &self.planner, (self.now, &self.config), &mut self.out);
+            self.burst.run(&self.state, &self.planner, self.now, &self.config, &mut self.out);
             self.housekeeping.run(&self.state, self.now, &self.config, &mut self.out);
             self.drains.run(&self.state, self.now, &mut self.out);
             for member in self.drains.newly_overdue(self.now) {

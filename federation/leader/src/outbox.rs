@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use muster_model::{Command, Epoch, Key, MemberName, ToMember};
+use muster_model::{Command, Epoch, Key, MemberName, TimeMs, ToMember};
 
-use crate::game_days::Asked;
 use crate::input::{Action, ProposalId, RoundId, SessionId};
 
 /// Purpose of a proposal, used to route its outcome.
@@ -34,13 +33,28 @@ pub enum Purpose {
     /// Evictions from drained members.
     Evict,
     /// A command for a game day.
-    GameDay(Asked),
+    GameDay(GameDayProposal),
     /// A session's dataset report.
     Data(SessionId),
     /// Adoption of a member's attempts after a restore from a backup.
     Adopt(SessionId),
     /// A change of a member's clock drift alarm.
     Drift(MemberName),
+}
+
+/// Purpose of a game-day proposal.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum GameDayProposal {
+    /// Start the run scheduled for this time.
+    Start(Arc<str>, TimeMs),
+    /// Admit a step's fault.
+    Step(Arc<str>, u32, u32),
+    /// Record probe samples.
+    Probe,
+    /// Stop a run.
+    Stop,
+    /// Record that a scheduled run was skipped.
+    Skip,
 }
 
 /// Queued actions and open proposals.

@@ -46,7 +46,10 @@ impl Planner {
         }
         let found: PlacementPlan = plan(&self.view, now);
         self.view.note(&found);
-        if !(found.plan.assignments.is_empty() && found.plan.exchanges.is_empty()) {
+        if !(found.plan.assignments.is_empty()
+            && found.plan.exchanges.is_empty()
+            && found.plan.evictions.is_empty())
+        {
             self.under_way = true;
             out.propose(Purpose::Plan, Command::CommitPlan(found.plan));
         }

@@ -91,7 +91,7 @@ fn runs_elsewhere(report: &AttemptReport, state: &State) -> bool {
     let Some(object) = state.get(&report.job).filter(|object| object.meta.uid == report.uid) else {
         return false;
     };
-    let attempt = object.job().and_then(|job| job.attempt.as_deref());
+    let attempt = object.attempt();
     attempt.is_some_and(|attempt| {
         attempt.epoch != report.epoch
             && matches!(attempt.state, AttemptState::Running { .. })

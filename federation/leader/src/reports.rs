@@ -98,7 +98,7 @@ fn say_running(report: &mut AttemptReport, now: TimeMs) {
 }
 
 fn is_live(state: &State, report: &AttemptReport) -> bool {
-    let object = state.get(&report.job).filter(|object| object.meta.uid == report.uid);
-    let attempt = object.and_then(|object| object.job()?.attempt.as_deref());
+    let object = state.holder(&report.job, report.uid);
+    let attempt = object.and_then(|object| object.attempt());
     attempt.is_some_and(|attempt| attempt.epoch == report.epoch)
 }

@@ -237,7 +237,12 @@ impl RunTracker {
             let work = match intent.phase {
                 IntentPhase::Applying => RunWork::Make(intent.clone()),
                 IntentPhase::Destroying => RunWork::Remove(intent.clone()),
-                _ => continue,
+                IntentPhase::Requested
+                | IntentPhase::Joining
+                | IntentPhase::Ready
+                | IntentPhase::Draining
+                | IntentPhase::Gone
+                | IntentPhase::Failed => continue,
             };
             let is_due = !self.busy.contains(&(key.clone(), Some(intent.id)))
                 && self.tries.get(&intent.id).is_none_or(|(_, next)| *next <= now);

@@ -6,7 +6,7 @@ use muster_model::{Adopt, Epoch, Incarnation, MemberName, TimeMs};
 
 use crate::capacity::CapacityTracker;
 use crate::data::DataTracker;
-use crate::desired::Told;
+use crate::desired::SentAttempts;
 use crate::drifts::Acks;
 use crate::input::SessionId;
 use crate::reports::ReportTracker;
@@ -61,7 +61,7 @@ pub enum Progress {
         adoption: Adoption,
     },
     /// The hello was acknowledged. The member has its desired set and receives deltas.
-    Live(Told),
+    Live(SentAttempts),
 }
 
 /// State that a hub restored from a backup adopts from a member before sending its desired set.
@@ -92,7 +92,7 @@ impl Session {
 
 impl Greeted {
     /// Returns the attempts sent so far, once the hello was acknowledged.
-    pub fn told(&mut self) -> Option<&mut Told> {
+    pub fn told(&mut self) -> Option<&mut SentAttempts> {
         match &mut self.progress {
             Progress::Hello { .. } => None,
             Progress::Live(told) => Some(told),

@@ -29,6 +29,13 @@ pub struct Attempt {
     pub silence: Option<Silence>,
 }
 
+impl Attempt {
+    /// Whether the hub has asked the member to end the attempt.
+    pub fn is_stopping(&self) -> bool {
+        matches!(self.state, AttemptState::Stopping { .. })
+    }
+}
+
 /// Skips unset fields, so that state digests of older versions stay valid.
 impl Hash for Attempt {
     fn hash<H: Hasher>(&self, hasher: &mut H) {

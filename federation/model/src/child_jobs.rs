@@ -12,10 +12,7 @@ use std::hash::{Hash, Hasher};
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::{Completion, DurationMs, IndexSet, JobRules, JobSpec};
-
-/// JSON pointer to the pod template of a job without child jobs.
-const POD_TEMPLATE: &str = "/spec/template";
+use crate::{Completion, DurationMs, IndexSet, JobRules};
 
 /// The child jobs of a job.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -122,7 +119,7 @@ pub struct PodNetwork {
 /// The additional status of a job with child jobs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChildProgress {
-    /// How often all child jobs were restarted.
+    /// How often all child jobs were restarted. For a spread job and its shares: the container restarts of live pods.
     pub restarts: u32,
     /// The restarts that count towards the limit.
     pub counted_restarts: u32,
@@ -247,46 +244,6 @@ impl ChildJobs {
             wanted += self.sets[position].jobs;
         }
         done >= if self.success.any { 1 } else { wanted }
-    }
-}
-
-impl JobSpec {
-    /// Returns a pod's child job and its set, or `None` if there are no child jobs.
-    pub fn child_of(&self, pod: Option<u32>) -> Option<(ChildJob, &ChildSet)> {
-        let all = self.rules.child_jobs.as_deref()?;
-        let child = all.of_pod(pod?)?;
-        let set = all.sets.get(child.set)?;
-        Some((child, set))
-    }
-
-    /// Whether an Indexed job is complete with these indexes.
-    pub fn is_complete(&self, completed: &IndexSet) -> bool {
-        if let Some(all) = &self.rules.child_jobs {
-            return all.is_success(completed);
-        }
-        let needed = self.completion.completions.filter(|_| self.completion.indexed);
-        needed.is_some_and(|needed| {
-            completed.len() >= needed || self.rules.success(completed, needed).is_some()
-        })
-    }
-
-    /// Returns JSON pointers to the pod templates in the job's document.
-    pub fn templates(&self) -> Vec<&str> {
-        match &self.rules.child_jobs {
-            Some(all) => all.sets.iter().map(|set| &*set.template).collect(),
-            None => vec![POD_TEMPLATE],
-        }
-    }
-
-    /// Returns the JSON pointer to a pod's template.
-    pub fn template_of(&self, pod: Option<u32>) -> &str {
-        self.child_of(pod).map_or(POD_TEMPLATE, |(_, set)| &set.template)
-    }
-
-    /// The name of a child job: `JOB-SET-NUMBER`.
-    pub fn child_name(&self, job: &str, child: &ChildJob) -> String {
-        let set = self.pod_sets.get(child.set).map_or("", |set| &*set.name);
-        format!("{job}-{set}-{}", child.job)
     }
 }
 

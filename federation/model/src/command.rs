@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::job::GrantPolicy;
+use crate::decision::Decision;
 use crate::{
-    AbortFaults, ApproveGameDay, AttemptReport, BurstCommand, DataNeed, Document, DocumentHash, Drain,
-    DurationMs, Epoch, EventSeverity, GpuModel, GpuSource, HeldAttempt, Incarnation, Key, MemberName,
-    MicroUsd, NodeLabels, NodeRun, NodeShape, Owner, PodClaim, Principal, ProbeGameDay, ReportData,
-    ReportFault, Resources, ResumeChaos, Revision, SkipGameDay, Spec, StartFault, StartGameDay, StopGameDay,
-    TimeMs, Uid,
+    AbortFaults, ApproveGameDay, Assignment, AttemptReport, BurstCommand, Document, DocumentHash, Drain,
+    DurationMs, Epoch, EventSeverity, GpuSource, HeldAttempt, Incarnation, Key, MemberName, NodeLabels,
+    NodeRun, NodeShape, Owner, PodClaim, Principal, ProbeGameDay, ReportData, ReportFault, ResumeChaos,
+    Revision, SkipGameDay, Spec, StartFault, StartGameDay, StopGameDay, TimeMs, Uid,
 };
 
 /// One log entry: a command and the time the leader stamped on it.
@@ -141,11 +140,25 @@ pub enum Command {
     },
     /// Adopt a member's capacity and attempts after a restore from a backup.
     Adopt(Box<Adopt>),
+    /// Apply a user's command, unless its authorization is out of date.
+    Authorized {
+        /// The basis of the permission.
+        decision: Box<Decision>,
+        /// The permitted command, which is never `Authorized` itself.
+        command: Box<Command>,
+    },
     /// Enable the features of a level that all voting replicas support.
     RaiseFeatureLevel {
         /// The level; one that is not higher changes nothing.
         level: u32,
     },
+}
+
+impl Command {
+    /// Returns the command without its authorization.
+    pub fn bare(&self) -> &Command {
+        if let Command::Authorized { command, .. } = self { command } else { self }
+    }
 }
 
 /// An operation on a member's pod or Node through the hub, audited before it starts.
@@ -267,56 +280,6 @@ pub struct Eviction {
     pub epoch: Epoch,
     /// A human-readable reason.
     pub message: Arc<str>,
-}
-
-/// A place for a job.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Assignment {
-    /// The chosen member.
-    pub member: MemberName,
-    /// The pods' claims on Nodes.
-    pub claims: Vec<PodClaim>,
-    /// The GPU model there, if GPUs were asked for.
-    pub gpu_model: Option<GpuModel>,
-    /// The per-pod request of each pod set, in order, with the GPU count of the chosen model. These amounts are freed
-    /// at the end, even if the job's spec has changed.
-    pub requests: Vec<Resources>,
-    /// The hourly cost of all pods together.
-    pub hourly: MicroUsd,
-    /// One-off costs, such as egress.
-    pub one_off: Vec<CostLine>,
-    /// The policy for loss of contact with the member.
-    pub policy: GrantPolicy,
-    /// Attempts that must have ended before it may be granted.
-    pub after: Vec<(Key, Epoch)>,
-    /// A one-sentence explanation of the choice.
-    pub because: Arc<str>,
-    /// Datasets that must be present at the member before a pod starts.
-    pub data: Vec<DataNeed>,
-}
-
-/// One line of a cost.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct CostLine {
-    /// The cost category.
-    pub kind: CostKind,
-    /// The amount charged.
-    pub amount: MicroUsd,
-}
-
-/// The category of a cost line.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum CostKind {
-    /// GPU-hours at the place's price.
-    Compute,
-    /// Work expected to be lost to interruptions.
-    Waste,
-    /// Bytes that must be moved.
-    Egress,
-    /// Waiting for those bytes.
-    TransferWait,
-    /// Waiting in the queue.
-    QueueWait,
 }
 
 /// The justification for ending an attempt without a report from its member.

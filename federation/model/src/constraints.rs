@@ -32,6 +32,8 @@ pub struct Constraints {
     pub needs_mounts: Option<Arc<str>>,
     /// Whether the job runs under `Fence` on spot members when it names no policy. Fixed when the job is created.
     pub fenced_on_spot: bool,
+    /// Whether the pods do not need each other, so that they are placed one by one. See [`crate::Spread`].
+    pub independent: bool,
 }
 
 /// A pod's `nodeSelector`, `nodeName` and required node affinity, combined.
@@ -56,9 +58,9 @@ impl Constraints {
 /// Empty constraints are skipped, so that state digests of older versions stay valid.
 impl Hash for Constraints {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        let Constraints { affinities, needs_kubernetes, needs_mounts, fenced_on_spot } = self;
+        let Constraints { affinities, needs_kubernetes, needs_mounts, fenced_on_spot, independent } = self;
         if !self.is_empty() {
-            (affinities, needs_kubernetes, needs_mounts, fenced_on_spot).hash(state);
+            (affinities, needs_kubernetes, needs_mounts, fenced_on_spot, independent).hash(state);
         }
     }
 }

@@ -103,6 +103,10 @@ pub struct Denial {
     pub verb: AuditVerb,
     /// The requested resource, such as `jobs.batch`, or path.
     pub resource: crate::Kind,
+    /// The requested namespace; empty at cluster scope and below `level::ACCESS`.
+    pub namespace: Arc<str>,
+    /// The requested object; empty for collections and below `level::ACCESS`.
+    pub name: Arc<str>,
     /// The number of requests.
     pub count: u32,
 }

@@ -219,18 +219,38 @@ pub struct FaultOrder {
 impl FaultKind {
     /// Whether a process has to do it, rather than the hub's state alone.
     pub fn needs_host(self) -> bool {
-        self != FaultKind::Drain
+        match self {
+            Self::Partition
+            | Self::Kill
+            | Self::Pause
+            | Self::Outage
+            | Self::NodeDrain
+            | Self::NodeKill
+            | Self::PodKill => true,
+            Self::Drain => false,
+        }
     }
 
     /// Whether it is done to a member's Kubernetes cluster.
     pub fn needs_cluster(self) -> bool {
-        matches!(self, FaultKind::Outage | FaultKind::NodeDrain | FaultKind::NodeKill | FaultKind::PodKill)
+        match self {
+            Self::Outage | Self::NodeDrain | Self::NodeKill | Self::PodKill => true,
+            Self::Drain | Self::Partition | Self::Kill | Self::Pause => false,
+        }
     }
 
     /// Whether the fault halts its target process, which then cannot revert other faults. Hub replicas accept only
     /// these kinds.
     pub fn stops_process(self) -> bool {
-        matches!(self, FaultKind::Kill | FaultKind::Pause)
+        match self {
+            Self::Kill | Self::Pause => true,
+            Self::Drain
+            | Self::Partition
+            | Self::Outage
+            | Self::NodeDrain
+            | Self::NodeKill
+            | Self::PodKill => false,
+        }
     }
 }
 

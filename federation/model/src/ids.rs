@@ -33,6 +33,20 @@ impl Epoch {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Uid(pub u128);
 
+impl Uid {
+    /// Returns the uid of this job's share with the given number, from 1. Only the second and third groups differ, so the
+    /// pods of a share that has ended can still be matched to their job.
+    pub fn share(self, number: u32) -> Uid {
+        Uid(self.0 ^ (u128::from(number) << 64))
+    }
+
+    /// Returns this share's number within a job: 0 for the job itself, `None` if the uids are unrelated.
+    pub fn number_in(self, job: Uid) -> Option<u32> {
+        let number = ((self.0 ^ job.0) >> 64) as u32;
+        (job.share(number) == self).then_some(number)
+    }
+}
+
 impl fmt::Display for Uid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let x = self.0;

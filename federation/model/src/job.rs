@@ -1,4 +1,4 @@
-//! A job's spec and lifecycle.
+//! A job's lifecycle.
 //!
 //! ```text
 //!            suspend                 plan              report             report
@@ -7,16 +7,16 @@
 //!      +----------------+------ stopped, fenced, lost
 //! ```
 
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use crate::{
-    Assignment, Attempt, ChildProgress, Constraints, DurationMs, GpuModel, IndexFailures, JobRules,
-    MemberName, PartitionPolicy, PlacementChoice, PlacementSpec, PodCounts, Resources, Selector, Taint,
-    TimeMs, Toleration, is_device, mutant,
+    Assignment, Attempt, ChildProgress, Finish, IndexFailures, IndexSet, JobSpec, MemberName, PodCounts,
+    Spread, TimeMs,
 };
 
 /// A job: spec and status.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Job {
     /// The job's spec, shared by jobs of one template.
     pub spec: Arc<JobSpec>,
@@ -28,7 +28,7 @@ pub struct Job {
     pub start_time: Option<TimeMs>,
     /// Pod counts of the current attempt, plus the counted pods of earlier ones.
     pub pods: PodCounts,
-    /// Of an Indexed job: completed indexes as `0-3,7`.
+    /// Of an Indexed job: completed indexes as `0-3,7`. Empty while the job is spread; see [`Job::completed`].
     pub completed_indexes: Arc<str>,
     /// Of an Indexed job with a backoff limit per index: failures.
     pub index_failures: IndexFailures,
@@ -40,6 +40,33 @@ pub struct Job {
     pub queued_at: TimeMs,
     /// When `spec.suspend` last changed; `None` if it never was set.
     pub suspension_changed: Option<TimeMs>,
+    /// The shares of a job with independent pods, from its first grant on.
+    pub spread: Option<Box<Spread>>,
+}
+
+/// Skips an absent `spread`, so that state digests of older versions stay valid.
+impl Hash for Job {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let Job {
+            spec,
+            phase,
+            attempt,
+            start_time,
+            pods,
+            completed_indexes,
+            index_failures,
+            children,
+            attempts,
+            queued_at,
+            suspension_changed,
+            spread,
+        } = self;
+        (spec, phase, attempt, start_time, pods, completed_indexes, index_failures, children).hash(state);
+        (attempts, queued_at, suspension_changed).hash(state);
+        if let Some(spread) = spread {
+            spread.hash(state);
+        }
+    }
 }
 
 impl Job {
@@ -58,6 +85,7 @@ impl Job {
             attempts: 0,
             queued_at: now,
             suspension_changed: spec.suspend.then_some(now),
+            spread: None,
         };
         job.complete_if_empty(now);
         job
@@ -80,7 +108,44 @@ impl Job {
 
     /// Whether a member may be running pods of it.
     pub fn is_live(&self) -> bool {
-        self.attempt.is_some()
+        self.attempt.is_some() || self.spread.as_ref().is_some_and(|spread| spread.shares > 0)
+    }
+
+    /// Returns the completed indexes.
+    pub fn completed(&self) -> IndexSet {
+        let mut all = self.spread.as_ref().map(|spread| spread.completed.indexes()).unwrap_or_default();
+        all.add(&IndexSet::parse(&self.completed_indexes, u32::MAX));
+        all
+    }
+
+    /// Returns the indexes that have neither completed nor failed for good. For a job without indexes only their number
+    /// matters.
+    pub fn unfinished(&self) -> IndexSet {
+        let all = self.spec.completion.completions.unwrap_or(0);
+        if !self.spec.completion.indexed {
+            return IndexSet::all(all.saturating_sub(self.pods.succeeded));
+        }
+        let open = IndexSet::all(all).without(&self.completed());
+        open.without(&IndexSet::parse(&self.index_failures.failed, all))
+    }
+
+    /// Returns how many more pods a job with independent pods could start now.
+    pub fn wanted_shares(&self) -> u32 {
+        let parallelism = self.spec.completion.parallelism;
+        match &self.spread {
+            _ if !matches!(self.phase, JobPhase::Queued | JobPhase::Active) => 0,
+            // A job that was stopped with no work left needs one more plan to finish.
+            None => parallelism.min(self.unfinished().len().max(1)),
+            Some(spread) if spread.result.is_some() || spread.adopted > 0 => 0,
+            Some(spread) => {
+                parallelism.saturating_sub(spread.shares).min(spread.fresh() + spread.due().count() as u32)
+            }
+        }
+    }
+
+    /// Returns the time at which `activeDeadlineSeconds` passes.
+    pub fn deadline(&self) -> Option<TimeMs> {
+        Some(self.start_time?.plus(self.spec.active_deadline?))
     }
 
     /// Whether it has ended for good.
@@ -98,7 +163,7 @@ pub enum JobPhase {
     Queued,
     /// Has a place that it gets once the attempts in the way have ended.
     Reserved(Box<Reservation>),
-    /// Has a grant; see [`Job::attempt`].
+    /// Has a grant, or shares; see [`Job::attempt`] and [`Job::spread`].
     Active,
     /// Completed or failed; terminal.
     Finished(Finish),
@@ -113,136 +178,4 @@ pub struct Reservation {
     pub expires: TimeMs,
     /// Whether its claims are already taken from the member's Nodes; if not, they are taken when it is granted.
     pub held: bool,
-}
-
-/// How a job ended.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Finish {
-    /// The finish time.
-    pub at: TimeMs,
-    /// The failure reason; `None` if the job completed.
-    pub failure: Option<FinishReason>,
-    /// The member of the last attempt; empty if there was none.
-    pub member: MemberName,
-    /// A one-sentence explanation of the last placement.
-    pub because: Arc<str>,
-    /// When that attempt was granted.
-    pub granted_at: TimeMs,
-}
-
-/// Why a job failed, with Kubernetes' reason and a message.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct FinishReason {
-    /// `BackoffLimitExceeded`, `DeadlineExceeded`, `InvalidTemplate`, ...
-    pub reason: Arc<str>,
-    /// A one-sentence message.
-    pub message: Arc<str>,
-}
-
-/// A job's requirements, parsed from its document by the API layer.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct JobSpec {
-    /// Groups of identical pods; a `batch/v1 Job` has one.
-    pub pod_sets: Vec<PodSet>,
-    /// The completion settings.
-    pub completion: Completion,
-    /// Pod failures after which the job fails.
-    pub backoff_limit: u32,
-    /// How long it may be active, from `start_time`.
-    pub active_deadline: Option<DurationMs>,
-    /// How long it is kept after it finished; absent: until it is deleted.
-    pub ttl_after_finished: Option<DurationMs>,
-    /// How long its pods get between SIGTERM and SIGKILL.
-    pub grace: DurationMs,
-    /// Whether the job is suspended.
-    pub suspend: bool,
-    /// The job's placement options.
-    pub placement: PlacementChoice,
-    /// Taints it tolerates.
-    pub tolerations: Vec<Toleration>,
-    /// Requirements on the Nodes of all pods. [`Constraints::affinities`] has those of single pod sets.
-    pub node_selector: Selector,
-    /// GPU model that `nodeSelector` asks for (`nvidia.com/gpu.product`).
-    pub gpu_model: Option<GpuModel>,
-    /// The rules for pod failures and successes.
-    pub rules: JobRules,
-    /// Rules that limit where its pods can run.
-    pub constraints: Constraints,
-}
-
-/// `count` concurrent pods with identical requests.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct PodSet {
-    /// The set's name within the job; `main` for a `batch/v1 Job`.
-    pub name: Arc<str>,
-    /// The number of concurrent pods: `min(parallelism, completions)`.
-    pub count: u32,
-    /// The request of one pod.
-    pub request: Resources,
-}
-
-/// When a job is complete, by the rules of `batch/v1 Job`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Completion {
-    /// Pods at a time.
-    pub parallelism: u32,
-    /// Successes needed; absent: any success completes the job (a work queue).
-    pub completions: Option<u32>,
-    /// Whether each completion has an index of its own.
-    pub indexed: bool,
-}
-
-impl Completion {
-    /// How many pods run together as a gang, each with a rank of its own: those of an Indexed job that starts all at once.
-    pub fn gang(&self) -> Option<u32> {
-        self.completions.filter(|all| self.indexed && *all == self.parallelism && *all > 0)
-    }
-}
-
-impl JobSpec {
-    /// Whether the job waits for a spec change: it is suspended, managed by another controller, or needs completions
-    /// but has parallelism 0.
-    pub fn is_held(&self) -> bool {
-        let is_left_alone = self.rules.managed_by.is_some() && !mutant!(managed_by_ignored);
-        self.suspend
-            || is_left_alone
-            || (self.completion.parallelism == 0 && self.completion.completions != Some(0))
-    }
-
-    /// Whether the pods tolerate this taint. Jobs that request devices implicitly tolerate taints named after a device.
-    pub fn tolerates(&self, taint: &Taint) -> bool {
-        let needs_devices = || self.pod_sets.iter().any(|set| set.request.gpu_milli > 0);
-        self.tolerations.iter().any(|toleration| toleration.tolerates(taint))
-            || (is_device(&taint.key) && needs_devices())
-    }
-
-    /// Expected duration unless `Placement` says otherwise: the active deadline if it is below one hour, else one hour.
-    pub fn default_duration(&self) -> DurationMs {
-        self.active_deadline.filter(|d| *d < DurationMs::HOUR).unwrap_or(DurationMs::HOUR)
-    }
-
-    /// The inline options, if the job carries them.
-    pub fn inline_placement(&self) -> Option<&PlacementSpec> {
-        match &self.placement {
-            PlacementChoice::Inline(spec) => Some(spec),
-            PlacementChoice::Default | PlacementChoice::Named(_) => None,
-        }
-    }
-
-    /// Returns the total request of all concurrent pods.
-    pub fn total_request(&self) -> Resources {
-        self.pod_sets
-            .iter()
-            .fold(Resources::default(), |sum, set| sum.plus(&set.request.times(u64::from(set.count))))
-    }
-}
-
-/// The policy an attempt was granted under, kept in the grant so that a later change of the `Placement` cannot shorten
-/// or lengthen a deadline that a member already counts.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct GrantPolicy {
-    /// The policy for loss of contact with the member.
-    pub partition: PartitionPolicy,
-    /// Under `Fence`, the time without contact after which the attempt ends.
-    pub fence_after: DurationMs,
 }

@@ -6,7 +6,7 @@
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use crate::{ChildJobs, IndexSet};
+use crate::{ChildJobs, DurationMs, IndexSet, Uid};
 
 /// The condition of a pod that was ended from outside: evicted, fenced, or lost with its machine.
 pub const DISRUPTION: &str = "DisruptionTarget";
@@ -30,6 +30,8 @@ pub struct JobRules {
     pub child_jobs: Option<Arc<ChildJobs>>,
     /// The controller that runs it instead of the hub, which leaves it alone.
     pub managed_by: Option<Arc<str>>,
+    /// In the spec of a share: the uid of its job.
+    pub share_of: Option<Uid>,
 }
 
 /// Skips newer fields when unset, so that state digests of older versions stay valid.
@@ -44,11 +46,15 @@ impl Hash for JobRules {
             containers,
             child_jobs,
             managed_by,
+            share_of,
         } = self;
         (backoff_limit_per_index, max_failed_indexes, on_failure, on_success).hash(state);
         (gang_restart, containers).hash(state);
         if child_jobs.is_some() || managed_by.is_some() {
             (child_jobs, managed_by).hash(state);
+        }
+        if let Some(job) = share_of {
+            job.hash(state);
         }
     }
 }
@@ -216,7 +222,7 @@ fn condition(patterns: &[ConditionPattern], failure: &PodFailure<'_>) -> Option<
 impl RuleMatch {
     /// The sentence that the real job controller writes for a job that a rule failed.
     pub fn message(&self, pod: &str) -> String {
-        let (action, rule) = (self.action.name(), self.rule);
+        let (action, rule) = (self.action.word(), self.rule);
         match &self.matched {
             Matched::Exit { container, code } => format!(
                 "Container {container} for pod {pod} failed with exit code {code} matching {action} rule at index {rule}"
@@ -228,16 +234,27 @@ impl RuleMatch {
     }
 }
 
-impl FailureAction {
-    /// Returns the name used in the API.
-    pub fn name(self) -> &'static str {
-        match self {
-            FailureAction::Count => "Count",
-            FailureAction::FailIndex => "FailIndex",
-            FailureAction::FailJob => "FailJob",
-            FailureAction::Ignore => "Ignore",
-        }
+/// When a job is complete, by the rules of `batch/v1 Job`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Completion {
+    /// Pods at a time.
+    pub parallelism: u32,
+    /// Successes needed; absent: any success completes the job (a work queue).
+    pub completions: Option<u32>,
+    /// Whether each completion has an index of its own.
+    pub indexed: bool,
+}
+
+impl Completion {
+    /// How many pods run together as a gang, each with a rank of its own: those of an Indexed job that starts all at once.
+    pub fn gang(&self) -> Option<u32> {
+        self.completions.filter(|all| self.indexed && *all == self.parallelism && *all > 0)
     }
+}
+
+/// Returns Kubernetes' delay after `failures` consecutive pod failures: 10 s, doubling up to 6 minutes.
+pub fn backoff(failures: u32) -> DurationMs {
+    DurationMs::from_secs((10 << failures.saturating_sub(1).min(6)).min(360))
 }
 
 #[cfg(test)]

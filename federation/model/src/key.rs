@@ -67,6 +67,8 @@ pub mod kinds {
     pub const CHAOS_STOP: &str = "chaosstops.muster.sh";
     /// `muster.sh Transfer`: bytes of a dataset on their way to a member.
     pub const TRANSFER: &str = "transfers.muster.sh";
+    /// A part of a spread job, named `JOB:UID`; never served.
+    pub const SHARE: &str = "shares.muster.sh";
     /// A join token; never served.
     pub const JOIN_TOKEN: &str = "jointokens.muster.sh";
     /// A bearer token of a user, hashed; never served.
@@ -122,7 +124,18 @@ impl Key {
 
     /// The `Run` of one attempt of a job.
     pub fn run(job: &Key, epoch: crate::Epoch) -> Key {
-        Key::new(kinds::RUN, &job.namespace, &format!("{}-{:x}", job.name, epoch.0))
+        Key::new(kinds::RUN, &job.namespace, &format!("{}-{:x}", job.whole().name, epoch.0))
+    }
+
+    /// The key of a job's share.
+    pub fn share(job: &Key, uid: crate::Uid) -> Key {
+        Key::new(kinds::SHARE, &job.namespace, &format!("{}:{:032x}", job.name, uid.0))
+    }
+
+    /// Returns the job's key if this is the key of a share, else this key.
+    pub fn whole(&self) -> Key {
+        let parts = self.is(kinds::SHARE).then(|| self.name.rsplit_once(':')).flatten();
+        parts.map_or_else(|| self.clone(), |(job, _)| Key::job(&self.namespace, job))
     }
 
     /// A member's key.

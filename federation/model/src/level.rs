@@ -43,3 +43,7 @@ pub const PRICE_DETAILS: u32 = 12;
 pub const CONSTRAINTS: u32 = 12;
 /// Attempts record their member's silence, and a single job can be declared lost.
 pub const SILENCE: u32 = 12;
+/// Independent pods run as shares, on several members.
+pub const SHARES: u32 = 12;
+/// Roles grant rights, credentials expire, entries carry their authorization, and denials name their object.
+pub const ACCESS: u32 = 12;

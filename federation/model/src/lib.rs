@@ -11,22 +11,28 @@
 #![deny(clippy::float_arithmetic)]
 #![warn(missing_docs)]
 
+mod assignment;
 mod attempt;
 mod burst;
 mod child_jobs;
 mod cluster;
 mod command;
 mod constraints;
+mod content_digest;
 mod data;
+mod decision;
 mod device;
 mod document;
 mod event;
 mod fault;
+mod finish;
 mod game_day;
+mod growing_set;
 mod ids;
 mod index_set;
 mod job;
 mod job_rules;
+mod job_spec;
 mod key;
 mod layer;
 pub mod level;
@@ -43,11 +49,13 @@ mod selector;
 mod session;
 mod silence;
 pub mod snapshot;
+mod spread;
 mod taint;
 mod time;
 mod transfer;
 mod words;
 
+pub use assignment::{Assignment, CostKind, CostLine, GrantPolicy};
 pub use attempt::{
     Attempt, AttemptOutcome, AttemptReport, AttemptState, HeldAttempt, IndexFailures, PodCounts,
     ReportedState, StopReason, Waiting,
@@ -65,14 +73,16 @@ pub use cluster::{
     DrainDeadlines, GpuSource, Incarnation, PriceClass, Readiness, ToldTrouble, Trouble,
 };
 pub use command::{
-    Adopt, Assignment, CapacityChange, Command, Connect, CostKind, CostLine, DeclareJobLost, Delete, Entry,
-    Eviction, Exchange, FenceReason, Join, NodesChange, Plan, Precondition, Propagation, Put, PutMode,
+    Adopt, CapacityChange, Command, Connect, DeclareJobLost, Delete, Entry, Eviction, Exchange, FenceReason,
+    Join, NodesChange, Plan, Precondition, Propagation, Put, PutMode,
 };
 pub use constraints::{Constraints, NodeAffinity, node_keys};
+pub use content_digest::{ContentDigest, ParseDigestError};
 pub use data::{
     DatasetSpec, EgressPrice, FeedResult, GpuPrice, HeldPrice, PartialReplica, PriceBookSpec, PriceDetails,
     PriceFeed, ZoneId,
 };
+pub use decision::Decision;
 pub use device::{DEVICE_CLASS, GPU_RESOURCES, is_device, is_extended, is_other_device};
 pub use document::{Document, NAME_MARK, UID_MARK};
 pub use event::{Answer, AuditRecord, AuditVerb, Booking, Denial, Event, PlanAnswer};
@@ -80,19 +90,22 @@ pub use fault::{
     AbortFaults, Drain, Fault, FaultEnd, FaultEndCause, FaultKind, FaultNews, FaultOrder, FaultOwner,
     FaultPhase, FaultSpec, FaultTarget, ReportFault, ResumeChaos, StartFault,
 };
+pub use finish::{Finish, FinishReason};
 pub use game_day::{
     Approval, ApproveGameDay, FaultPlan, FaultStep, GameDay, GameDayFault, GameDayLimits, GameDayPhase,
     GameDayRun, GameDaySchedule, GameDaySpec, GameDayStatus, ProbeGameDay, ProbeKind, ProbeSample,
     ProbeState, Ruling, SkipGameDay, SkippedRun, StartGameDay, StepState, StopGameDay, TargetChoice,
     TimelineEntry, Verdict,
 };
+pub use growing_set::GrowingSet;
 pub use ids::{DocumentHash, Epoch, MemberName, Principal, Revision, Uid};
 pub use index_set::IndexSet;
-pub use job::{Completion, Finish, FinishReason, GrantPolicy, Job, JobPhase, JobSpec, PodSet, Reservation};
+pub use job::{Job, JobPhase, Reservation};
 pub use job_rules::{
-    ConditionPattern, ContainerExit, DISRUPTION, ExitCodes, FailureAction, FailurePattern, FailureRule,
-    JobRules, Matched, PodFailure, RuleMatch, SuccessRule,
+    Completion, ConditionPattern, ContainerExit, DISRUPTION, ExitCodes, FailureAction, FailurePattern,
+    FailureRule, JobRules, Matched, PodFailure, RuleMatch, SuccessRule, backoff,
 };
+pub use job_spec::{JobSpec, PodSet};
 pub use key::{Key, Kind, kinds};
 pub use layer::{GPU_FAILED, Layer, PodFailed};
 pub use locality::Location;
@@ -108,16 +121,17 @@ pub use object::{
     Spec, Status,
 };
 pub use placement_spec::{
-    Checkpoint, GpuChoice, GpuChoices, PartitionPolicy, PlacementChoice, PlacementSpec, SpotUse,
+    Checkpoint, GpuChoice, GpuChoices, PartitionPolicy, PlacementChoice, PlacementSpec, SpotUse, SpreadOver,
 };
 pub use rejection::Rejection;
 pub use resources::{GpuModel, Resources};
 pub use selector::{Requirement, Selector, resource_label};
 pub use session::{AckHeard, BeatClock, DesiredAttempt, Hello, ToHub, ToMember};
 pub use silence::{Silence, SilenceCause};
+pub use spread::{MemberShares, Retry, Spread};
 pub use taint::{Taint, TaintEffect, Toleration};
 pub use time::{DurationMs, TimeMs};
 pub use transfer::{
-    ContentDigest, DataCopy, DataFetch, DataNeed, DataReport, DataUse, Dataset, HeldCopy, ParseDigestError,
-    ReportData, Transfer, TransferNews, TransferOrder, TransferPhase, TransferProgress,
+    DataCopy, DataFetch, DataNeed, DataReport, DataUse, Dataset, HeldCopy, ReportData, Transfer,
+    TransferNews, TransferOrder, TransferPhase, TransferProgress,
 };

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use crate::{
-    BurstPool, BurstPoolSpec, Cluster, ClusterSpec, CostLine, Dataset, DatasetSpec, Document, DocumentHash,
-    Epoch, Fault, GameDay, GameDaySpec, Job, JobSpec, Key, MemberName, Meta, MicroUsd, PlacementSpec,
-    PriceBookSpec, Principal, TimeMs, Transfer, Uid,
+    Attempt, BurstPool, BurstPoolSpec, Cluster, ClusterSpec, CostLine, Dataset, DatasetSpec, Document,
+    DocumentHash, Epoch, Fault, GameDay, GameDaySpec, Job, JobSpec, Key, MemberName, Meta, MicroUsd,
+    PlacementSpec, PriceBookSpec, Principal, Spread, TimeMs, Transfer, Uid,
 };
 
 /// One stored object.
@@ -94,6 +94,31 @@ impl Object {
         }
     }
 
+    /// The live attempt of a job or share.
+    pub fn attempt(&self) -> Option<&Attempt> {
+        self.job()?.attempt.as_deref()
+    }
+
+    /// The account of a job's shares, if it has had one.
+    pub fn spread(&self) -> Option<&Spread> {
+        self.job()?.spread.as_deref()
+    }
+
+    /// Whether the object is a share of a spread job.
+    pub fn is_share(&self) -> bool {
+        self.key.is(crate::kinds::SHARE)
+    }
+
+    /// The key of the job that this object is, or is a share of.
+    pub fn job_key(&self) -> Key {
+        self.key.whole()
+    }
+
+    /// The uid of the job that this object is, or is a share of.
+    pub fn job_uid(&self) -> Uid {
+        self.job().and_then(|job| job.spec.rules.share_of).unwrap_or(self.meta.uid)
+    }
+
     /// The member, if it is one.
     pub fn cluster(&self) -> Option<&Cluster> {
         match &self.status {
@@ -125,9 +150,7 @@ impl Object {
             _ => None,
         }
     }
-}
 
-impl Object {
     /// The fault, if it is one.
     pub fn fault(&self) -> Option<&Fault> {
         match &self.status {

@@ -40,6 +40,8 @@ pub struct PlacementSpec {
     pub partition_policy: Option<PartitionPolicy>,
     /// Under `Fence`: how long a loss of contact may be before the attempt is ended. Default 10 minutes.
     pub fence_after: Option<DurationMs>,
+    /// The clusters that independent pods may use; absent: those that are worth their cost.
+    pub spread: Option<SpreadOver>,
 }
 
 /// The policy is hashed without its `Option`, so that state digests of older versions stay valid.
@@ -56,6 +58,7 @@ impl Hash for PlacementSpec {
             checkpoint,
             partition_policy,
             fence_after,
+            spread,
         } = self;
         (cluster_selector, gpus, datasets, spot, max_hourly_cost, expected_duration, deadline, checkpoint)
             .hash(state);
@@ -63,6 +66,9 @@ impl Hash for PlacementSpec {
             policy.hash(state);
         }
         fence_after.hash(state);
+        if let Some(spread) = spread {
+            spread.hash(state);
+        }
     }
 }
 
@@ -85,6 +91,15 @@ pub struct GpuChoice {
     pub model: GpuModel,
     /// GPUs per pod; absent: as the pod template says.
     pub count: Option<u32>,
+}
+
+/// Overrides the planner's choice of clusters for independent pods.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum SpreadOver {
+    /// Every cluster with room, cheapest first.
+    Clusters,
+    /// One cluster at a time.
+    Cluster,
 }
 
 /// Whether spot capacity may be used.

@@ -56,6 +56,9 @@ pub enum Rejection {
     /// The reporting incarnation is not the one that holds the member's lease.
     #[error("another incarnation holds the member")]
     OtherIncarnation,
+    /// A role, binding or credential changed after the request was authorized. The replica must decide again.
+    #[error("access rights changed during the request")]
+    DecisionOutdated,
     /// An object or request would be beyond a limit.
     #[error("{what}: at most {limit}")]
     TooMany {

@@ -11,11 +11,10 @@
 
 use std::sync::Arc;
 
-use crate::job::GrantPolicy;
 use crate::{
     AttemptReport, CapacityChange, ChildProgress, DataReport, DataUse, DurationMs, Epoch, GpuModel,
-    HeldAttempt, Incarnation, IndexFailures, JobSpec, Key, PodClaim, PodCounts, Resources, Revision,
-    StopReason, TransferOrder, Uid,
+    GrantPolicy, HeldAttempt, Incarnation, IndexFailures, JobSpec, Key, PodClaim, PodCounts, Resources,
+    Revision, StopReason, TransferOrder, Uid,
 };
 
 /// Member to hub.
@@ -124,7 +123,7 @@ pub enum ToMember {
 pub struct DesiredAttempt {
     /// The job's key.
     pub job: Key,
-    /// The job's uid.
+    /// The uid of the job, or of its share. A member runs one attempt per uid at a time.
     pub uid: Uid,
     /// The attempt's epoch.
     pub epoch: Epoch,
@@ -158,4 +157,11 @@ pub struct DesiredAttempt {
     pub active_deadline_left: Option<DurationMs>,
     /// Datasets that the pods read. No pod starts until full copies are present.
     pub data: Vec<DataUse>,
+}
+
+impl DesiredAttempt {
+    /// Returns the uid of the job, also for a share.
+    pub fn job_uid(&self) -> Uid {
+        self.spec.rules.share_of.unwrap_or(self.uid)
+    }
 }

@@ -79,6 +79,7 @@ impl Silence {
             }
             PartitionPolicy::DuplicateOk => "; it is placed again when the lease has lapsed".to_owned(),
         };
+        let job = job.whole();
         let kind = job.work().map_or("Job", |(_, kind)| kind).to_ascii_lowercase();
         let namespace =
             if &*job.namespace == "default" { String::new() } else { format!(" -n {}", job.namespace) };

@@ -1,6 +1,9 @@
 //! The words by which the API, files and messages name the variants of an enum.
 
-use crate::{Backend, CostKind, FaultKind, GpuSource, PartitionPolicy, PriceClass, ProbeKind, Verdict};
+use crate::{
+    Backend, CostKind, FailureAction, FaultKind, GpuSource, PartitionPolicy, PriceClass, ProbeKind, RunPhase,
+    SpotUse, SpreadOver, Verdict,
+};
 
 /// Implements `ALL`, `word` and `of_word`. A variant without a word does not compile.
 macro_rules! words {
@@ -31,6 +34,7 @@ words! {
         TransferWait: "transferWait",
         QueueWait: "queueWait",
     }
+    FailureAction { Count: "Count", FailIndex: "FailIndex", FailJob: "FailJob", Ignore: "Ignore" }
     FaultKind {
         Drain: "drain",
         Partition: "partition",
@@ -45,5 +49,11 @@ words! {
     PartitionPolicy { Keep: "Keep", Fence: "Fence", DuplicateOk: "DuplicateOk" }
     PriceClass { OnPrem: "onPrem", OnDemand: "onDemand", Spot: "spot" }
     ProbeKind { NoLostJob: "noLostJob", NoDoubleRun: "noDoubleRun", SubmitWorks: "submitWorks" }
+    RunPhase {
+        Granted: "Granted", Running: "Running", Succeeded: "Succeeded", Failed: "Failed", Stopped: "Stopped",
+        Fenced: "Fenced", Lost: "Lost",
+    }
+    SpotUse { Never: "never", Prefer: "prefer", Require: "require" }
+    SpreadOver { Clusters: "Clusters", Cluster: "Cluster" }
     Verdict { Passed: "Passed", Failed: "Failed", Aborted: "Aborted" }
 }

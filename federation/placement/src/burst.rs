@@ -4,20 +4,25 @@
 //! next cycle would place on it.
 
 use muster_model::{
-    BurstPoolSpec, Cluster, ClusterStatus, Key, MicroUsd, Nodes, PriceClass, Readiness, TimeMs,
+    BurstPoolSpec, Cluster, ClusterStatus, Job, Key, MicroUsd, Nodes, PriceClass, Readiness, SpreadOver,
+    TimeMs,
 };
 
-use crate::demand::Demand;
-use crate::feasible::{Offer, could_ever_fit, offers};
-use crate::fit::fit;
-use crate::order::Class;
-use crate::rejected::Rejected;
-use crate::view::{Member, View};
+use crate::known::member::Member;
+use crate::known::view::View;
+use crate::offer::feasible::{Offer, could_ever_fit, offers, resolve};
+use crate::packing::fit::fit;
+use crate::queue::order::{Class, Position};
+use crate::reason::rejected::Rejected;
+use crate::request::demand::Demand;
 
 /// Maximum number of job classes examined. Beyond it the result is a lower bound.
 const MAX_CLASSES: usize = 256;
 /// Maximum number of jobs counted; more would add no information.
 const MAX_JOBS: u64 = 1_000;
+
+/// Maximum number of independent pods counted per job.
+const MAX_PODS: u32 = 1_000;
 
 /// The queue's demand for one more member of a pool.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -81,19 +86,24 @@ struct Packing<'a> {
     candidate: Member,
     room: Vec<Nodes>,
     demand: PoolDemand,
-    first: Option<crate::order::Position>,
+    first: Option<Position>,
 }
 
 impl Packing<'_> {
     fn add(&mut self, class: &Class) {
-        let Ok(demand) = Demand::new(self.view, &class.namespace, &class.spec) else { return };
+        let Ok(demand) = resolve(self.view, &class.namespace, &class.spec) else { return };
         let offers = offers(self.view.prices(), &demand, &self.candidate, self.now).unwrap_or_default();
         let Some(offer) = offers.into_iter().min_by_key(|offer| (offer.gpus.rank, offer.quote.total)) else {
             return;
         };
         let homeless = !self.has_home(&demand);
         for position in class.jobs.keys() {
-            match self.put(&demand, &offer) {
+            let spread = self.view.spread_job(&position.job).and_then(|object| object.job());
+            if spread.is_some_and(Job::is_live) && demand.options.spread == Some(SpreadOver::Cluster) {
+                return;
+            }
+            let pods = spread.map_or(1, Job::wanted_shares).min(MAX_PODS);
+            match (0..pods).map_while(|_| self.put(&demand, &offer)).min() {
                 Some(0) if self.demand.jobs < MAX_JOBS => {
                     self.demand.jobs += 1;
                     self.demand.homeless += u64::from(homeless);

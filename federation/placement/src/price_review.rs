@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use muster_model::{Key, MemberName, MicroUsd, Object, PlacementChoice, TimeMs};
+use muster_model::{Assignment, Attempt, Key, MemberName, MicroUsd, Object, PlacementChoice, TimeMs};
 
-use crate::basis::price_text;
-use crate::plan::explain;
-use crate::rejected::Rejected;
+use crate::cycle::explain::explain;
+use crate::known::view::View;
+use crate::reason::basis::price_text;
+use crate::reason::rejected::Rejected;
 use crate::report::PlacementReport;
-use crate::view::View;
 
 /// A waiting job whose best member changes with the prices.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,14 +57,26 @@ pub fn moved_jobs(before: &View, after: &View, limit: usize, now: TimeMs) -> Vec
 }
 
 /// Checks a job's attempt against its cap. Estimates raise no warning. The view needs books, members and Placements only.
-pub fn over_cap(view: &View, object: &Object) -> Option<OverCap> {
+pub fn over_cap<'a>(
+    view: &View,
+    object: &Object,
+    attempts: impl Iterator<Item = (&'a Object, &'a Attempt)>,
+) -> Option<OverCap> {
     let job = object.job()?;
-    let assignment = &job.attempt.as_ref()?.assignment;
     let cap = match &job.spec.placement {
         PlacementChoice::Default => None,
         PlacementChoice::Inline(options) => options.max_hourly_cost,
         PlacementChoice::Named(name) => view.placement(&object.key.namespace, name)?.max_hourly_cost,
     }?;
+    let priced =
+        attempts.filter_map(|(_, it)| Some((hourly_now(view, &it.assignment)?, &it.assignment.member)));
+    let priced: Vec<(MicroUsd, &MemberName)> = priced.collect();
+    let hourly = priced.iter().map(|(hourly, _)| *hourly).sum();
+    let (_, dearest) = priced.into_iter().max()?;
+    (hourly > cap).then(|| OverCap { member: dearest.clone(), hourly, cap })
+}
+
+fn hourly_now(view: &View, assignment: &Assignment) -> Option<MicroUsd> {
     let (price, _) =
         view.prices().compute(view.member(&assignment.member)?.cluster(), assignment.gpu_model.as_ref()?)?;
     let gpu_milli = assignment.claims.iter().filter_map(|claim| {
@@ -73,8 +85,7 @@ pub fn over_cap(view: &View, object: &Object) -> Option<OverCap> {
                 * i128::from(claim.pods),
         )
     });
-    let hourly = price.scaled(gpu_milli.sum(), 1000);
-    (hourly > cap).then(|| OverCap { member: assignment.member.clone(), hourly, cap })
+    Some(price.scaled(gpu_milli.sum(), 1000))
 }
 
 /// One sentence for each GPU model of a member that has no price.

@@ -6,10 +6,11 @@ use std::sync::Arc;
 
 use muster_model::{GpuModel, GrantPolicy, Key, MemberName, Revision, TimeMs};
 
-use crate::cost::Quote;
-use crate::hold::Hold;
-use crate::rejected::Rejected;
-use crate::text::count;
+use crate::offer::cost::Quote;
+use crate::queue::hold::Hold;
+use crate::reason::rejected::Rejected;
+use crate::reason::split::Split;
+use crate::reason::text::count;
 
 /// Whether a job can be placed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -18,7 +19,7 @@ pub enum Verdict {
     Now,
     /// Some cluster could hold it, later.
     Wait,
-    /// No cluster ever could, as things stand.
+    /// No cluster ever could, as things precedence.
     Never,
 }
 
@@ -54,6 +55,8 @@ pub struct PlacementReport {
     pub unfenced: bool,
     /// The Nodes reserved for the job after a long wait.
     pub reserved: Option<Reserved>,
+    /// The division among clusters, if the pods are independent.
+    pub split: Option<Split>,
     /// The clusters: those that can take it now, best first, then the others by name.
     pub clusters: Vec<ClusterReport>,
 }
@@ -107,6 +110,11 @@ impl PlacementReport {
         if let Some(obstacle) = &self.obstacle {
             return obstacle.to_string();
         }
+        if let Some(split) =
+            self.split.as_ref().filter(|_| self.clusters.iter().any(ClusterReport::is_feasible))
+        {
+            return format!("{split}{}", if self.unfenced { UNFENCED } else { "" });
+        }
         match (self.verdict, self.nearest()) {
             (Verdict::Now, _) => self.summary_now(),
             (_, None) => "no cluster has joined the federation".to_owned(),
@@ -126,6 +134,7 @@ impl PlacementReport {
         match (&self.obstacle, self.verdict) {
             (Some(obstacle), _) => Some(obstacle.fix()),
             (None, Verdict::Now) => None,
+            (None, _) if self.split.is_some() && self.clusters.iter().any(ClusterReport::is_feasible) => None,
             (None, _) => {
                 Some(self.nearest().map_or_else(no_cluster, |(cluster, reason)| {
                     format!("{}: {}", cluster.name, reason.fix())

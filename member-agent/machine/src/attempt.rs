@@ -1,5 +1,9 @@
 //! An attempt as the member knows it.
 
+pub(crate) mod children;
+pub(crate) mod completion;
+mod tally;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -8,8 +12,8 @@ use muster_model::{
     PodCounts, ReportedState, TimeMs, Waiting, mutant,
 };
 
+use self::children::ChildFailure;
 use crate::KILL_BUDGET_MS;
-use crate::children::ChildFailure;
 use crate::clock::Clock;
 use crate::index_tally::IndexTally;
 use crate::pod::{EndReason, Pod, PodState, PodStop};
@@ -31,7 +35,7 @@ pub(crate) struct Attempt {
     /// Summary of the dead pods.
     pub(crate) ends: Ends,
     /// Whether the hub still wants the attempt.
-    pub(crate) standing: Standing,
+    pub(crate) confirmation: Confirmation,
     /// Completed indexes of an Indexed job, including those of earlier attempts.
     pub(crate) completed: IndexSet,
     /// Failures by index under a per-index backoff limit, including those of earlier attempts.
@@ -97,7 +101,7 @@ pub(crate) enum Fence {
 
 /// Whether the hub still wants an attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Standing {
+pub(crate) enum Confirmation {
     /// The attempt is in the current desired set.
     Wanted,
     /// Not confirmed since the lease expired or the agent started: pods keep running, but none start.
@@ -167,7 +171,7 @@ impl Attempt {
             pods: BTreeMap::new(),
             live: BTreeSet::new(),
             ends: Ends::default(),
-            standing: Standing::Unconfirmed,
+            confirmation: Confirmation::Unconfirmed,
             failures_in_row: 0,
             last_failure: None,
             taken: None,
@@ -215,7 +219,7 @@ impl Attempt {
 
     /// Whether there is anything to report. An attempt that cannot start here yet is not reported, so that the hub can
     /// withdraw it.
-    pub(crate) fn has_word(&self) -> bool {
+    pub(crate) fn has_report(&self) -> bool {
         self.may_accept || !self.pods.is_empty() || !self.is_active() || mutant!(accepted_by_a_silent_cluster)
     }
 

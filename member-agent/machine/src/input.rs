@@ -1,12 +1,10 @@
 //! Inputs to the machine.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use muster_model::{CapacityChange, Epoch, ToMember, Uid, Waiting};
 
-use crate::pod::{PodEnd, PodId};
-use muster_model::TimeMs;
+use crate::pod::{Observation, PodId};
 
 /// An event for the machine to handle.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,31 +82,4 @@ pub enum Absent {
     NeverStarted,
     /// The pod may be running.
     Unknown,
-}
-
-/// A pod's state as observed by the backend.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Observation {
-    /// The pod is running and ready.
-    Running { since: TimeMs },
-    /// The pod is running but not ready: containers have yet to start, or a readiness probe fails.
-    Unready {
-        /// When the pod started running.
-        since: TimeMs,
-    },
-    /// No process of the pod is left.
-    Ended(PodEnd),
-    /// The backend will never run this template: the job fails.
-    Refused {
-        /// One word: `InvalidTemplate`, ...
-        reason: Arc<str>,
-        /// One sentence, with the field.
-        message: Arc<str>,
-    },
-    /// The pod may or may not be running.
-    Unknown,
-    /// The pod exists but is not running yet; for example, it waits for a scheduler or an image.
-    Pending,
-    /// The pod is pending, and the scheduler found no Node for it.
-    Unplaced,
 }

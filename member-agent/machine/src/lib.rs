@@ -16,35 +16,25 @@
 
 mod action;
 mod attempt;
-mod children;
 mod clock;
-mod completion;
-mod desired;
 mod fetch;
 mod gpus;
 mod index_tally;
 mod input;
-mod leftovers;
 mod machine;
-mod places;
 mod pod;
-mod reconcile;
 mod record;
-mod recover;
-mod reports;
-mod session;
-mod tally;
 
 pub use action::{Action, Note, PodStart};
+pub use attempt::children::ChildFailure;
 pub use attempt::{Ended, Ending, Phase};
-pub use children::ChildFailure;
 pub use clock::Clock;
 pub use fetch::{CHUNK_TRIES, Chunk, Fetch, FetchAction, FetchEnd, FetchInput};
 pub use gpus::capacity_without;
-pub use input::{Absent, Input, Observation};
+pub use input::{Absent, Input};
 pub use machine::{Machine, PodView};
-pub use pod::{EndReason, Pod, PodEnd, PodId, PodState, PodStop, pod_name};
-pub use record::{AttemptRecord, PodRecord, Record};
+pub use pod::{EndReason, Observation, Pod, PodEnd, PodId, PodRecord, PodState, PodStop, pod_name};
+pub use record::{AttemptRecord, Record};
 
 /// Time reserved between SIGKILL and the fence deadline.
 pub const KILL_BUDGET_MS: u64 = 2_000;

@@ -1,5 +1,13 @@
 //! The machine's state and its input handling.
 
+mod desired;
+mod leftovers;
+mod places;
+mod reconcile;
+mod recover;
+mod reports;
+mod session;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -7,14 +15,14 @@ use muster_model::{
     CapacityChange, DesiredAttempt, DurationMs, Epoch, EventSeverity, GPU_FAILED, ToHub, ToMember, Uid,
 };
 
+use self::reports::Outbox;
+use self::session::Session;
 use crate::action::{Action, Note, Out};
 use crate::attempt::{Attempt, Ending, Phase};
 use crate::clock::Clock;
-use crate::input::{Absent, Input, Observation};
-use crate::pod::{EndReason, Pod, PodEnd, PodId, PodState, PodStop, name_in};
+use crate::input::{Absent, Input};
+use crate::pod::{EndReason, Observation, Pod, PodEnd, PodId, PodState, PodStop, name_in};
 use crate::record::Record;
-use crate::reports::Outbox;
-use crate::session::Session;
 
 /// The state machine that makes all of a member's decisions. See the crate docs for its invariants.
 #[derive(Clone, Debug, PartialEq, Eq)]

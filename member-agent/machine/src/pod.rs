@@ -5,8 +5,6 @@ use std::sync::Arc;
 use muster_model::{ContainerExit, DesiredAttempt, Epoch, Layer, TimeMs, Uid, Waiting};
 
 use crate::clock::Clock;
-use crate::input::Observation;
-use crate::record::PodRecord;
 
 /// A permanent pod id: epochs are unique across jobs, serials within an attempt, and neither is reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -155,6 +153,51 @@ pub(crate) struct StopDemand {
     pub(crate) reason: PodStop,
 }
 
+/// A pod's state as observed by the backend.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Observation {
+    /// The pod is running and ready.
+    Running { since: TimeMs },
+    /// The pod is running but not ready: containers have yet to start, or a readiness probe fails.
+    Unready {
+        /// When the pod started running.
+        since: TimeMs,
+    },
+    /// No process of the pod is left.
+    Ended(PodEnd),
+    /// The backend will never run this template: the job fails.
+    Refused {
+        /// One word: `InvalidTemplate`, ...
+        reason: Arc<str>,
+        /// One sentence, with the field.
+        message: Arc<str>,
+    },
+    /// The pod may or may not be running.
+    Unknown,
+    /// The pod exists but is not running yet; for example, it waits for a scheduler or an image.
+    Pending,
+    /// The pod is pending, and the scheduler found no Node for it.
+    Unplaced,
+}
+
+/// A pod about to be started.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PodRecord {
+    pub epoch: Epoch,
+    /// Number within the attempt.
+    pub serial: u32,
+    /// Completion index, of Indexed jobs.
+    pub index: Option<u32>,
+    /// Number of gang restarts before this pod.
+    pub generation: u32,
+    /// Position of its Node.
+    pub node: u32,
+    /// Positions of its GPUs on the Node.
+    pub gpus: Vec<u32>,
+    /// When the machine decided to start the pod.
+    pub created: Clock,
+}
+
 impl Pod {
     pub(crate) fn new(record: PodRecord) -> Pod {
         Pod {
@@ -277,6 +320,12 @@ const MAX_NAME_BYTES: usize = 63;
 /// within that child job.
 pub(crate) fn name_in(attempt: &DesiredAttempt, id: PodId, index: Option<u32>) -> String {
     let job = &attempt.job.name;
+    if let Some(number) =
+        attempt.spec.rules.share_of.and_then(|job| attempt.uid.number_in(job)).filter(|_| index.is_none())
+    {
+        // Five letters would collide among thousands of shares, so the share's number follows them.
+        return with_ending(job, &format!("-{}{number:x}", suffix(attempt.uid, id)));
+    }
     let Some((child, set)) = attempt.spec.child_of(index) else {
         return pod_name(job, attempt.uid, id, index);
     };
@@ -287,9 +336,13 @@ pub(crate) fn name_in(attempt: &DesiredAttempt, id: PodId, index: Option<u32>) -
 /// Returns the user-visible name `JOB[-INDEX]-xxxxx`, which is deterministic and unique within an attempt.
 pub fn pod_name(job: &str, uid: Uid, id: PodId, index: Option<u32>) -> String {
     let index = index.map(|index| format!("-{index}")).unwrap_or_default();
-    let room = MAX_NAME_BYTES - 6 - index.len();
+    with_ending(job, &format!("{index}-{}", suffix(uid, id)))
+}
+
+fn with_ending(job: &str, ending: &str) -> String {
+    let room = MAX_NAME_BYTES - ending.len();
     let job = job.get(..room).unwrap_or(job).trim_end_matches(['-', '.']);
-    format!("{job}{index}-{}", suffix(uid, id))
+    format!("{job}{ending}")
 }
 
 /// Maps the serial to a suffix. The factor is coprime to 27^5, so serials do not collide.

@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use muster_model::{DesiredAttempt, Epoch, Incarnation, Uid};
 
+use crate::attempt::children::ChildFailure;
 use crate::attempt::{Ended, Ending};
-use crate::children::ChildFailure;
 use crate::clock::Clock;
-use crate::pod::PodEnd;
+use crate::pod::{PodEnd, PodRecord};
 
 /// One journaled state change.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,22 +52,4 @@ pub struct AttemptRecord {
     pub received: Clock,
     /// Under `Fence`: the base of the deadline when this record was written.
     pub fence_base: Option<Clock>,
-}
-
-/// A pod about to be started.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PodRecord {
-    pub epoch: Epoch,
-    /// Number within the attempt.
-    pub serial: u32,
-    /// Completion index, of Indexed jobs.
-    pub index: Option<u32>,
-    /// Number of gang restarts before this pod.
-    pub generation: u32,
-    /// Position of its Node.
-    pub node: u32,
-    /// Positions of its GPUs on the Node.
-    pub gpus: Vec<u32>,
-    /// When the machine decided to start the pod.
-    pub created: Clock,
 }

@@ -36,7 +36,7 @@ pub(super) async fn found(
         tokio::task::block_in_place(|| MachineGpus::open(folder.path(), boot, config.nvml.clone()))?
     };
     let incarnation = Incarnation { folder: folder.id(), boot };
-    let known = capacity(member, incarnation, (entry, nodes), &gpus, opened.fence_refusal().await);
+    let known = capacity(member, incarnation, entry, nodes, &gpus, opened.fence_refusal().await);
     let data_refusal = opened.data_refusal().unwrap_or_default().into();
     Ok((CapacityChange { data_refusal, ..known }, gpus))
 }

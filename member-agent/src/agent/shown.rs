@@ -161,8 +161,9 @@ impl Agent {
 
     pub(super) fn warn_of_start(&mut self, pod: PodId, warnings: &[String]) {
         let Some(attempt) = self.machine.pod(pod).map(|view| view.attempt.clone()) else { return };
-        // All pods of a template have the same warnings, so only the first reports them.
-        if pod.serial > 0 {
+        // All pods of a template have the same warnings, so only the first reports them. Each share has a first pod.
+        let repeats = |job| self.warned_job.replace(job) == Some(job);
+        if pod.serial > 0 || attempt.spec.rules.share_of.is_some_and(repeats) {
             return;
         }
         for warning in warnings {

@@ -61,7 +61,7 @@ pub(crate) async fn open_backend(kind: BackendKind, opening: &Opening<'_>) -> an
         BackendKind::Kubernetes => {
             let opened =
                 KubernetesBackend::open(opening.access, opening.member, state, opening.extras.clone()).await;
-            Opened::Cluster(opened.context("the way to the cluster")?)
+            Opened::Cluster(opened.context("the connection to the cluster")?)
         }
     })
 }
@@ -69,7 +69,7 @@ pub(crate) async fn open_backend(kind: BackendKind, opening: &Opening<'_>) -> an
 /// Enables or disables transparent huge pages. With them, an agent that needs 4 MiB of memory holds 18 MiB.
 pub fn huge_pages(may: bool) {
     if let Err(error) = nix::sys::prctl::set_thp_disable(!may) {
-        tracing::debug!(%error, may, "huge pages stay as they are");
+        tracing::debug!(%error, may, "cannot configure transparent huge pages");
     }
 }
 
@@ -124,7 +124,7 @@ impl Opened {
         let uid = loop {
             match backend.cluster_uid().await {
                 Ok(uid) => break uid,
-                Err(error) => tracing::warn!(error, "the cluster cannot be asked yet"),
+                Err(error) => tracing::warn!(error, "the cluster is not reachable yet"),
             }
             tokio::time::sleep(LOOK_AGAIN).await;
         };

@@ -147,10 +147,10 @@ impl ObservedPod {
 
 /// Returns whether a pod is ready. Without probes, it is ready while all main containers run, which start after the
 /// init containers finish.
-pub(crate) fn is_ready(told: Option<bool>, containers: &[ContainerStatus]) -> bool {
+pub(crate) fn is_ready(reported: Option<bool>, containers: &[ContainerStatus]) -> bool {
     let runs = |container: &ContainerStatus| matches!(container.state, ContainerState::Running { .. });
     let mut ordinary = containers.iter().filter(|container| !container.init).peekable();
-    told.unwrap_or_else(|| ordinary.peek().is_some() && ordinary.all(runs))
+    reported.unwrap_or_else(|| ordinary.peek().is_some() && ordinary.all(runs))
 }
 
 /// The state of a pod. Missing evidence yields `Unknown`, never `Ended`.

@@ -166,11 +166,11 @@ mod tests {
         let again = MemberKey::open(folder.path()).unwrap();
         let (asker, its_key) = asker(&first, |pod| again.pod(pod)).unwrap();
         assert_eq!(asker, pod("a"));
-        let told = answer(&first, &its_key, LEFT);
-        assert!(told.len() <= first.len(), "nothing is made larger on its way back");
-        assert_eq!(remaining(&first, &told, &key), Some(LEFT));
-        assert_eq!(remaining(&second, &told, &key), None, "an answer that is sent again gives no time");
-        let mut longer = told;
+        let reply = answer(&first, &its_key, LEFT);
+        assert!(reply.len() <= first.len(), "nothing is made larger on its way back");
+        assert_eq!(remaining(&first, &reply, &key), Some(LEFT));
+        assert_eq!(remaining(&second, &reply, &key), None, "an answer that is sent again gives no time");
+        let mut longer = reply;
         longer[4] = 1;
         assert_eq!(remaining(&first, &longer, &key), None);
     }

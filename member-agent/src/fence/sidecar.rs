@@ -103,7 +103,7 @@ struct Holder {
     ask_at_boot_ms: u64,
     guardian: Guardian,
     wakes: Wakes,
-    is_told_to_go: bool,
+    is_terminating: bool,
 }
 
 /// A question that is under way.
@@ -126,7 +126,7 @@ impl Holder {
             ask_at_boot_ms: 0,
             guardian: Guardian::start()?,
             wakes,
-            is_told_to_go: false,
+            is_terminating: false,
         })
     }
 
@@ -136,7 +136,7 @@ impl Holder {
             // Enforce first: an answer that was queued while the Pod was frozen must not revive it.
             self.enforce(now);
             self.collect();
-            if self.is_told_to_go && is_alone(Some(&self.guardian)) {
+            if self.is_terminating && is_alone(Some(&self.guardian)) {
                 self.guardian.dismiss();
                 return ExitCode::SUCCESS;
             }
@@ -188,8 +188,8 @@ impl Holder {
         let Some(asked) = &self.asked else { return };
         let mut answer = [0; LONGEST];
         let Ok(length) = asked.socket.recv(&mut answer) else { return };
-        let told = message::remaining(&asked.question, &answer[..length], &self.sidecar.key);
-        let Some(Remaining { remaining_ms, kill_budget_ms }) = told else { return };
+        let reply = message::remaining(&asked.question, &answer[..length], &self.sidecar.key);
+        let Some(Remaining { remaining_ms, kill_budget_ms }) = reply else { return };
         let grant = FenceGrant { base: asked.at, remaining_ms, kill_budget_ms };
         self.ask_at_boot_ms = asked.at.boot_ms + ASK_EVERY_MS;
         (self.asked, self.unanswered) = (None, 0);
@@ -238,14 +238,14 @@ impl Holder {
     }
 
     fn wait(&mut self) {
-        let ends = self.due != Due::Nothing || self.is_told_to_go;
+        let ends = self.due != Due::Nothing || self.is_terminating;
         let fence = self.deadline.as_ref().and_then(Deadline::next_check);
         let boot_ms = fence.map_or(u64::MAX, |fence| fence.boot_ms).min(self.ask_at_boot_ms);
         let real_ms = fence.map_or(u64::MAX, |fence| fence.real_ms);
         self.wakes.arm(Some(ClockReading { boot_ms, real_ms }));
         let sockets = self.asked.iter().map(|asked| asked.socket.as_fd());
         let signals = self.wakes.wait(sockets, ends.then_some(LOOK_AGAIN_MS));
-        self.is_told_to_go |= signals.iter().any(|signal| *signal != Signal::SIGCHLD);
+        self.is_terminating |= signals.iter().any(|signal| *signal != Signal::SIGCHLD);
     }
 
     /// Writes the termination message, which the agent reads from the Pod's status.

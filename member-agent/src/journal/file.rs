@@ -45,6 +45,8 @@ pub struct Journal {
     file: File,
     bytes: u64,
     compacted_bytes: u64,
+    /// Whether appended records are synced. Simulated pods leave nothing running that a lost record could hide.
+    pub syncs: bool,
 }
 
 impl Journal {
@@ -66,14 +68,16 @@ impl Journal {
         }
         sync_folder(folder)?;
         let bytes = sound as u64;
-        Ok((Journal { path, file, bytes, compacted_bytes: bytes }, records))
+        Ok((Journal { path, file, bytes, compacted_bytes: bytes, syncs: true }, records))
     }
 
-    /// Appends the records and syncs them.
+    /// Appends the records, and syncs them unless that is switched off.
     pub fn append(&mut self, records: &[Record]) -> Result<(), JournalError> {
         let content = frames(records);
         self.file.write_all(&content).map_err(io_error("append to", &self.path))?;
-        self.file.sync_data().map_err(io_error("sync", &self.path))?;
+        if self.syncs {
+            self.file.sync_data().map_err(io_error("sync", &self.path))?;
+        }
         self.bytes += content.len() as u64;
         Ok(())
     }

@@ -88,7 +88,7 @@ pub fn enter(dir: &Path) -> ExitCode {
 fn run(dir: &Path, control: &UnixStream) -> Result<Option<EnterEnd>, ShimError> {
     let mut line = String::new();
     let mut reader = BufReader::new(control);
-    if reader.read_line(&mut line).map_err(ShimError::system("read what to run"))? == 0 {
+    if reader.read_line(&mut line).map_err(ShimError::system("read the command"))? == 0 {
         return Ok(None);
     }
     let ask: EnterSpec = serde_json::from_str(&line)
@@ -101,8 +101,8 @@ fn run(dir: &Path, control: &UnixStream) -> Result<Option<EnterEnd>, ShimError> 
     let Some(record) = durable::read_json::<ShimRecord>(dir, SHIM_FILE)? else { return Ok(ended()) };
     let Some(shim) = record.shim.open().map_err(ShimError::system("pidfd_open"))? else { return Ok(ended()) };
     let alone = spec.containers.len() == 1;
-    let Some(place) =
-        Place::of(record.shim.pid, &ask.container, alone).map_err(ShimError::system("look at the pod"))?
+    let Some(place) = RunningContainer::of(record.shim.pid, &ask.container, alone)
+        .map_err(ShimError::system("look at the pod"))?
     else {
         return Ok(Some(EnterEnd::Failed(format!("container {} does not run", ask.container))));
     };
@@ -126,7 +126,7 @@ fn not_executed(ask: &EnterSpec, error: &io::Error) -> EnterEnd {
 }
 
 /// A running container, represented by its first process.
-struct Place {
+struct RunningContainer {
     process: OwnedFd,
     /// The process's initial environment.
     env: Vec<(OsString, OsString)>,
@@ -134,9 +134,9 @@ struct Place {
     namespaces: CloneFlags,
 }
 
-impl Place {
+impl RunningContainer {
     /// Finds the first process of the named container below a shim. A sole container (`alone`) needs no marker.
-    fn of(shim: i32, container: &str, alone: bool) -> io::Result<Option<Place>> {
+    fn of(shim: i32, container: &str, alone: bool) -> io::Result<Option<RunningContainer>> {
         let mark = format!("{CONTAINER_VARIABLE}={container}");
         let children = all_processes().into_iter().filter(|(_, stat)| stat.parent == shim && !stat.is_dead());
         let is_it = |pid: i32| alone || has_environment(pid, &mark).unwrap_or(false);
@@ -154,7 +154,7 @@ impl Place {
             let own = fs::read_link(format!("/proc/self/ns/{name}"))?;
             namespaces.set(flag, fs::read_link(format!("/proc/{pid}/ns/{name}"))? != own);
         }
-        Ok(Some(Place { process, env: environment_of(pid)?, namespaces }))
+        Ok(Some(RunningContainer { process, env: environment_of(pid)?, namespaces }))
     }
 
     /// Prepares this process: its next child begins in the pod's PID namespace.
@@ -178,7 +178,7 @@ fn environment_of(pid: i32) -> io::Result<Vec<(OsString, OsString)>> {
     Ok(pairs.collect())
 }
 
-fn spawn(ask: &EnterSpec, container: &ContainerSpec, place: &Place) -> io::Result<Child> {
+fn spawn(ask: &EnterSpec, container: &ContainerSpec, place: &RunningContainer) -> io::Result<Child> {
     let program = ask.argv.first().ok_or_else(|| io::Error::other("a command is needed"))?;
     let mut command = Command::new(program);
     // Values from Secrets are not in the spec, so copy them from the container's process.

@@ -21,12 +21,12 @@ use super::descriptors::close_others_on_exec;
 use super::isolation::Isolation;
 use super::mounts::MountPlan;
 use super::spec::{ContainerSpec, ResourceLimits};
-use super::streams::{Kept, Streams, take_terminal};
+use super::streams::{ShimEnds, Streams, take_terminal};
 
 /// The main process and our ends of its streams.
 pub(crate) struct Job {
     pub(crate) pid: i32,
-    pub(crate) streams: Kept,
+    pub(crate) streams: ShimEnds,
 }
 
 /// Why a container's process was not started.

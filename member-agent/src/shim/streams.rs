@@ -22,7 +22,7 @@ use nix::unistd::pipe2;
 use super::spec::{ContainerSpec, InputSpec};
 
 /// The shim's ends of a container's streams.
-pub(crate) struct Kept {
+pub(crate) struct ShimEnds {
     pub(crate) stdout: File,
     /// None with a terminal: it has one output.
     pub(crate) stderr: Option<File>,
@@ -79,14 +79,16 @@ impl Streams {
     }
 
     /// Returns the shim's ends once the command has been spawned.
-    pub(crate) fn keep(self, child: &mut Child) -> Kept {
+    pub(crate) fn keep(self, child: &mut Child) -> ShimEnds {
         match self {
-            Streams::Terminal { output, input } => Kept { stdout: output, stderr: None, input: Some(input) },
+            Streams::Terminal { output, input } => {
+                ShimEnds { stdout: output, stderr: None, input: Some(input) }
+            }
             Streams::Pipes { input } => {
                 let stdout = child.stdout.take().expect("stdout was asked for as a pipe");
                 let stderr = child.stderr.take().expect("stderr was asked for as a pipe");
                 let file = |end: OwnedFd| File::from(end);
-                Kept { stdout: file(stdout.into()), stderr: Some(file(stderr.into())), input }
+                ShimEnds { stdout: file(stdout.into()), stderr: Some(file(stderr.into())), input }
             }
         }
     }

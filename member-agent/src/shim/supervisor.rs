@@ -55,7 +55,7 @@ pub(crate) struct Supervisor {
     /// The stdin of each running container, by its position in the spec.
     inputs: Vec<Option<Input>>,
     /// The statuses last written to `containers.json`.
-    told: Vec<ContainerStatus>,
+    reported: Vec<ContainerStatus>,
     control: ControlServer,
     wakes: Wakes,
     /// Held, never read: its release says that the shim is gone.
@@ -95,7 +95,7 @@ impl Supervisor {
             dropped: DroppedBytes::default(),
             pumps: spec.containers.iter().map(|_| None).collect(),
             inputs: spec.containers.iter().map(|_| None).collect(),
-            told: Vec::new(),
+            reported: Vec::new(),
             control: ControlServer::bind(Path::new(SOCKET_FILE))?,
             wakes: Wakes::new(deadline.is_some())?,
             spec,
@@ -377,11 +377,11 @@ impl Supervisor {
     /// Writes changed container statuses for the agent. A failed write is retried on the next call.
     fn tell_containers(&mut self) {
         let statuses = self.life.statuses();
-        if statuses != self.told {
+        if statuses != self.reported {
             let written =
                 durable::write_json(Path::new("."), CONTAINERS_FILE, &statuses, Durability::UntilReboot);
             if written.is_ok() {
-                self.told = statuses;
+                self.reported = statuses;
             }
         }
     }

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!  unshare --pid: sh (first process, as a Pod's pause container)
-//!                  +-- sidecar --datagrams--> Desk, here
+//!                  +-- sidecar --datagrams--> Deadlines, here
 //!                  +-- a program that is deaf to SIGTERM
 //! ```
 
@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use muster_member_agent::backend::{FenceGrant, PodId};
-use muster_member_agent::fence::{Desk, FenceEnd, MemberKey, Terms, is_ready};
+use muster_member_agent::fence::{Deadlines, FenceEnd, MemberKey, Terms, is_ready};
 use muster_member_agent::shim::clock::{Clock, SystemClock};
 use tempfile::TempDir;
 
@@ -23,9 +23,9 @@ use crate::worlds::await_condition;
 const TERMS: Terms = Terms { after_ms: 10_000, grace_ms: 500 };
 const KILL_BUDGET_MS: u64 = 3_000;
 
-/// A Pod and the agent's desk.
+/// A Pod and the agent's deadlines.
 struct Pod {
-    desk: Arc<Desk>,
+    deadlines: Arc<Deadlines>,
     id: PodId,
     folder: TempDir,
     first: Child,
@@ -41,8 +41,8 @@ impl Pod {
         }
         let folder = tempfile::tempdir().unwrap();
         let id = PodId::parse("a-pod").unwrap();
-        let desk = Arc::new(Desk::new(MemberKey::open(folder.path()).unwrap()));
-        let address = serve(desk.clone());
+        let deadlines = Arc::new(Deadlines::new(MemberKey::open(folder.path()).unwrap()));
+        let address = serve(deadlines.clone());
         let sidecar = format!(
             "{} --fence {id} {address} {} {}",
             env!("CARGO_BIN_EXE_muster-shim"),
@@ -53,11 +53,11 @@ impl Pod {
             .args(["--pid", "--mount-proc", "--fork", "--kill-child", "sh", "-c", script])
             .env("sidecar", sidecar)
             .env("folder", folder.path())
-            .env("MUSTER_FENCE_KEY", desk.key(&id).to_hex())
+            .env("MUSTER_FENCE_KEY", deadlines.key(&id).to_hex())
             .stdin(Stdio::null())
             .spawn()
             .unwrap();
-        Some(Pod { desk, id, folder, first })
+        Some(Pod { deadlines, id, folder, first })
     }
 
     /// Renews the grant until `holds` is true, which may take long on a busy machine. Returns the last renewal time in
@@ -68,9 +68,9 @@ impl Pod {
             let now = SystemClock.now();
             let grant =
                 FenceGrant { base: now, remaining_ms: TERMS.after_ms, kill_budget_ms: KILL_BUDGET_MS };
-            self.desk.heard(now);
-            self.desk.admit(&self.id, TERMS, grant);
-            let _final = self.desk.renew(&self.id, grant, now);
+            self.deadlines.heard(now);
+            self.deadlines.admit(&self.id, TERMS, grant);
+            let _final = self.deadlines.renew(&self.id, grant, now);
             last_ms.set(now.real_ms);
             holds()
         })
@@ -90,16 +90,16 @@ impl Drop for Pod {
     }
 }
 
-/// Answers as the agent does, as long as the desk has other owners.
-fn serve(desk: Arc<Desk>) -> SocketAddr {
+/// Answers as the agent does, as long as `deadlines` has other owners.
+fn serve(deadlines: Arc<Deadlines>) -> SocketAddr {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     socket.set_read_timeout(Some(Duration::from_millis(200))).unwrap();
     let address = socket.local_addr().unwrap();
     std::thread::spawn(move || {
         let mut question = [0; 512];
-        while Arc::strong_count(&desk) > 1 {
+        while Arc::strong_count(&deadlines) > 1 {
             let Ok((length, asker)) = socket.recv_from(&mut question) else { continue };
-            if let Some(answer) = desk.answer(&question[..length], SystemClock.now()) {
+            if let Some(answer) = deadlines.answer(&question[..length], SystemClock.now()) {
                 let _gone = socket.send_to(&answer, asker);
             }
         }

@@ -110,8 +110,8 @@ impl TryFrom<pb::PodRef> for PodRef {
     }
 }
 
-fn label((key, value): &(String, String)) -> crate::log::pb::Label {
-    crate::log::pb::Label { key: key.clone(), value: value.clone() }
+fn label(key: &str, value: &str) -> crate::log::pb::Label {
+    crate::log::pb::Label { key: key.to_owned(), value: value.to_owned() }
 }
 
 impl From<&PodMirror> for pb::PodMirror {
@@ -134,7 +134,7 @@ impl From<&PodMirror> for pb::PodMirror {
             gpus: pod.gpus.clone(),
             restarts: pod.restarts,
             containers: pod.containers.iter().map(Into::into).collect(),
-            labels: pod.labels.iter().map(label).collect(),
+            labels: pod.labels.iter().map(|(key, value)| label(key, value)).collect(),
             ready: pod.ready,
             created_ms: pod.created.map(|t| t.0),
         }

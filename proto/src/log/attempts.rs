@@ -74,6 +74,7 @@ pub(super) fn job_form(job: &Job, share: &mut impl Share) -> pb::Job {
         suspension_changed_ms: job.suspension_changed.form(),
         index_failures: job.index_failures.form(),
         children: job.children.form(),
+        spread: job.spread.form(),
         phase: Some(phase),
     }
 }
@@ -97,6 +98,7 @@ pub(super) fn read_job(form: pb::Job, shared: &impl Shared) -> Result<Job, Field
         attempts: form.attempts,
         queued_at: TimeMs(form.queued_at_ms),
         suspension_changed: value("suspension_changed_ms", form.suspension_changed_ms)?,
+        spread: value("spread", form.spread)?,
         index_failures: value("index_failures", form.index_failures)?,
         children: value("children", form.children)?,
     })

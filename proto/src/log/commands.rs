@@ -1,9 +1,9 @@
 //! Commands.
 
 use muster_model::{
-    Adopt, Assignment, AuditVerb, CapacityChange, Command, Connect, DeclareJobLost, Delete, Denial, Document,
-    Eviction, Exchange, FenceReason, Join, Key, NodeRun, NodesChange, Plan, Precondition, Propagation, Put,
-    PutMode, Spec, Uid,
+    Adopt, Assignment, AuditVerb, CapacityChange, Command, Connect, Decision, DeclareJobLost, Delete, Denial,
+    Document, Eviction, Exchange, FenceReason, Join, Key, NodeRun, NodesChange, Plan, Precondition,
+    Propagation, Put, PutMode, Spec, Uid,
 };
 
 use super::FieldError;
@@ -31,7 +31,8 @@ durable_structs! {
     }
     Connect => Connect { principal: principal, verb: verb, namespace: namespace, name: name, detail: detail }
     DeclareJobLost => DeclareJobLost { job: job required, epoch: epoch, principal: principal }
-    Denial => Denial { principal: principal, verb: verb, resource: resource, count: count }
+    Denial => Denial { principal: principal, verb: verb, resource: resource, namespace: namespace, name: name, count: count }
+    Decision => Decision { revision: revision, present: present, absent: absent }
     Plan => Plan {
         based_on: based_on_revision, assignments: assignments, evictions: evictions, exchanges: exchanges
     }
@@ -215,6 +216,8 @@ impl Durable for Command {
             Command::SetClockDrift { member, ppm } => {
                 entry::Command::SetClockDrift(pb::SetClockDrift { member: member.form(), ppm: ppm.form() })
             }
+            // The entry's envelope holds the decision.
+            Command::Authorized { command, .. } => command.form(),
             Command::Adopt(one) => entry::Command::Adopt(one.form()),
             Command::RaiseFeatureLevel { level } => {
                 entry::Command::RaiseFeatureLevel(pb::RaiseFeatureLevel { level: *level })

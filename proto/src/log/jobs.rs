@@ -2,7 +2,7 @@
 
 use muster_model::{
     Checkpoint, Completion, Constraints, GpuChoice, GpuChoices, JobSpec, NodeAffinity, PartitionPolicy,
-    PlacementChoice, PlacementSpec, PodSet, SpotUse,
+    PlacementChoice, PlacementSpec, PodSet, SpotUse, SpreadOver,
 };
 
 use super::FieldError;
@@ -11,6 +11,7 @@ use super::pb::{self, gpu_choices, placement_choice};
 
 durable_enums! {
     SpotUse { Never, Prefer, Require }
+    SpreadOver { Clusters, Cluster }
     PartitionPolicy { Keep, Fence, DuplicateOk }
 }
 
@@ -44,6 +45,7 @@ durable_structs! {
         checkpoint: checkpoint,
         partition_policy: partition_policy or_zero,
         fence_after: fence_after_ms,
+        spread: spread or_zero,
     }
     GpuChoice => GpuChoice { model: model, count: count }
     Checkpoint => Checkpoint { path: path, interval: interval_ms, size_bytes: size_bytes }
@@ -59,6 +61,7 @@ impl Durable for Constraints {
             needs_kubernetes: self.needs_kubernetes.form(),
             needs_mounts: self.needs_mounts.form(),
             fenced_on_spot: self.fenced_on_spot,
+            independent: self.independent,
         })
     }
 
@@ -69,6 +72,7 @@ impl Durable for Constraints {
             needs_kubernetes: value("needs_kubernetes", form.needs_kubernetes)?,
             needs_mounts: value("needs_mounts", form.needs_mounts)?,
             fenced_on_spot: form.fenced_on_spot,
+            independent: form.independent,
         })
     }
 }

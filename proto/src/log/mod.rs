@@ -26,16 +26,19 @@ mod entry;
 mod error;
 mod field;
 mod jobs;
+mod levels;
 mod objects;
 mod rules;
 mod sharing;
 mod snapshot;
+mod spread;
 mod transfers;
 mod words;
 
-pub use entry::{FEATURE_LEVEL, FORMAT_VERSION, decode_entry, encode_entry, level_of};
+pub use entry::{decode_entry, encode_entry};
 pub use error::DecodeError;
 pub use field::FieldError;
+pub use levels::{FEATURE_LEVEL, FORMAT_VERSION, level_of};
 pub use objects::{decode_object, encode_object};
 pub use snapshot::{
     Header, LedgerHead, SNAPSHOT_VERSION, SnapshotError, SnapshotReader, SnapshotWriter, read_snapshot,

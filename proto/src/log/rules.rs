@@ -59,6 +59,7 @@ impl Durable for JobRules {
             containers: self.containers.form(),
             child_jobs: self.child_jobs.form(),
             managed_by: self.managed_by.form(),
+            share_of: self.share_of.form(),
         })
     }
 
@@ -73,6 +74,7 @@ impl Durable for JobRules {
             containers: value("containers", form.containers)?,
             child_jobs: value("child_jobs", form.child_jobs)?,
             managed_by: value("managed_by", form.managed_by)?,
+            share_of: value("share_of", form.share_of)?,
         })
     }
 }

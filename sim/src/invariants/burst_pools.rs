@@ -26,7 +26,7 @@ pub fn check_machine_made(tag: IntentId, there: &[PoolMachine], state: &State, f
     let Some(made) = there.iter().find(|machine| machine.tag == tag) else { return };
     let of_member = there.iter().filter(|machine| machine.member == made.member).count();
     if of_member > 1 {
-        note(found, BURST, format!("{of_member} machines are there for {}", made.member));
+        note(found, BURST, format!("{of_member} machines exist for {}", made.member));
     }
     let Some(pool) = state.get(&made.pool).and_then(|object| object.burst_pool()) else { return };
     let of_pool = there.iter().filter(|machine| machine.pool == made.pool).count();
@@ -63,14 +63,15 @@ pub fn check_pool_books(
     for event in events {
         let Event::Changed { key, old: Some(old), new: Some(new), .. } = event else { continue };
         if let (Some(old), Some(new)) = (old.burst_pool(), Object::burst_pool(new)) {
-            check_over(key, (old, new), now, &machines, found);
+            check_over(key, old, new, now, &machines, found);
         }
     }
 }
 
 fn check_over(
     key: &Key,
-    (old, new): (&BurstPool, &BurstPool),
+    old: &BurstPool,
+    new: &BurstPool,
     now: TimeMs,
     machines: &impl Fn() -> Vec<PoolMachine>,
     found: &mut Vec<Violation>,
@@ -82,7 +83,7 @@ fn check_over(
             booked += intent.hourly.for_duration(now.since(from));
         }
         if machines().iter().any(|machine| machine.member == intent.member) {
-            note(found, BURST, format!("{} is over, and its machine is there", intent.member));
+            note(found, BURST, format!("{} has ended, but its machine still exists", intent.member));
         }
     }
     if new.status.booked != booked {

@@ -54,5 +54,5 @@ fn ended_attempt(event: &Event) -> Option<(Uid, Epoch)> {
     let change = job_change(event)?;
     let epoch = |job: Option<&muster_model::Job>| job?.attempt.as_ref().map(|attempt| attempt.epoch);
     let (before, after) = (epoch(change.old_job())?, epoch(change.new_job()));
-    (after != Some(before)).then_some((change.old?.meta.uid, before))
+    (after != Some(before)).then_some((change.old?.job_uid(), before))
 }

@@ -30,12 +30,14 @@ mod s13_same_bytes;
 mod s14_raft;
 mod s15_snapshots;
 mod s17_audit_chain;
+mod s18_revoked_rights;
 mod s19_own_word;
 mod s20_revoked_identities;
 mod s21_allowed_places;
 mod s22_sound_prices;
 mod s23_faults_end;
 mod s24_chaos_limits;
+mod s25_indexes_complete_once;
 
 #[cfg(test)]
 mod registry_tests;
@@ -65,19 +67,22 @@ pub use s06_stale_epochs::StaleEpochs;
 pub use s07_gpus_conserved::{GpusConserved, check_own_gpus};
 pub use s08_whole_gangs::WholeGangs;
 pub use s13_same_bytes::SameBytes;
-pub use s14_raft::{Raft, Standing};
+pub use s14_raft::{Raft, RaftPosition};
 pub use s15_snapshots::{Replay, RestoredSnapshot, check_replay, check_restored};
 pub use s17_audit_chain::AuditChain;
+pub use s18_revoked_rights::{RevokedRights, TENANT};
 pub use s19_own_word::OwnWord;
 pub use s20_revoked_identities::{RevokedIdentities, Speaker};
 pub use s22_sound_prices::{OfferedPrice, OfferedPrices, SoundPrices, check_said};
 pub use s23_faults_end::{FaultsEnd, Overdue};
 pub use s24_chaos_limits::ChaosLimits;
+pub use s25_indexes_complete_once::IndexesCompleteOnce;
 
 use muster_core::State;
 use muster_member_machine::PodId;
 use muster_model::{Command, Event, Job, Key, Object, PartitionPolicy, Uid};
 
+use s08_whole_gangs::check_share;
 use s12_legal_transitions::check_transition;
 use s21_allowed_places::check_place;
 
@@ -95,8 +100,10 @@ pub struct Violation {
 pub struct LivePod {
     pub member: usize,
     pub id: PodId,
-    /// The uid of the pod's job.
+    /// The uid of the pod's job, or of its share.
     pub uid: Uid,
+    /// The job and the index, if the pod belongs to a share of an Indexed job.
+    pub work: Option<(Uid, u32)>,
     /// The policy under which the attempt was granted.
     pub policy: PartitionPolicy,
     /// Position of the pod's Node.
@@ -134,6 +141,8 @@ pub struct Checks {
     pub audit: AuditChain,
     /// S19: members report on and run only their own attempts.
     pub own_word: OwnWord,
+    /// S18: revoked rights have no effect.
+    pub rights: RevokedRights,
     /// S20: revoked identities cannot write.
     pub revoked: RevokedIdentities,
     /// S22: bad prices are refused.
@@ -142,6 +151,8 @@ pub struct Checks {
     pub faults_end: FaultsEnd,
     /// S24: chaos stays within its limits.
     pub chaos_limits: ChaosLimits,
+    /// S25: each index completes once.
+    pub indexes: IndexesCompleteOnce,
     /// Every ended attempt is booked once.
     pub ledger: Ledger,
     /// Invariants of a single state.
@@ -170,14 +181,19 @@ impl Checks {
         // Check real effects before bookkeeping, because only the first violation is reported.
         for change in events.iter().filter_map(job_change) {
             self.fences.changed(change, live, found);
-            self.submits.changed(change, found);
-            self.acknowledged.changed(change, after.time(), found);
+            if change.is_share() {
+                check_share(change, after, found);
+            } else {
+                self.submits.changed(change, found);
+                self.acknowledged.changed(change, after.time(), found);
+            }
             self.epochs.changed(change, after, found);
             self.gangs.changed(change, found);
             self.own_word.changed(command, change, found);
             check_place(change, after, found);
             check_transition(change, found);
         }
+        self.indexes.after(command, events, after, found);
         self.gangs.after(command, after, found);
         self.histories.after(events, found);
         self.gpus.after(events, after, found);
@@ -195,6 +211,7 @@ impl Checks {
             check_own_gpus(pod, live, &mut self.found);
             self.fences.started(pod, &mut self.found);
             self.epochs.started(pod, &mut self.found);
+            self.indexes.started(pod, &mut self.found);
         }
     }
 
@@ -237,6 +254,10 @@ impl JobChange<'_> {
 
     pub(crate) fn new_job(&self) -> Option<&Job> {
         self.new.and_then(Object::job)
+    }
+
+    pub(crate) fn is_share(&self) -> bool {
+        self.new.or(self.old).is_some_and(Object::is_share)
     }
 
     /// Whether the job has a live attempt after the change.

@@ -6,7 +6,7 @@
 /// A promise and its checks.
 #[derive(Clone, Copy, Debug)]
 pub struct Promise {
-    /// `S1` to `S24`, `L1` to `L9`.
+    /// `S1` to `S25`, `L1` to `L9`.
     pub number: &'static str,
     /// The promise in words.
     pub title: &'static str,
@@ -48,7 +48,7 @@ pub const PROMISES: &[Promise] = &[
     },
     Promise {
         number: "S2",
-        title: "No phantom, no double submit",
+        title: "Every job comes from exactly one submission",
         checks: &[
             Simulator("s02_no_double_submit"),
             Test("e2e/tests/it/random_kills.rs", "random_kills_lose_and_repeat_nothing"),
@@ -63,7 +63,7 @@ pub const PROMISES: &[Promise] = &[
     },
     Promise {
         number: "S4",
-        title: "At most one live attempt of a job anywhere",
+        title: "At most one live attempt of a job or share anywhere",
         checks: &[
             Simulator("s04_one_live_attempt"),
             Test(FENCING, "a_silent_member_ends_its_fenced_attempts_before_the_hub_starts_the_next"),
@@ -85,19 +85,19 @@ pub const PROMISES: &[Promise] = &[
     },
     Promise {
         number: "S6",
-        title: "Whatever an old attempt still does is refused",
+        title: "Reports and starts of an old attempt are refused",
         checks: &[Simulator("s06_stale_epochs"), State],
-        missing: Some("the checkpoint gate: `muster checkpoint` is not built"),
+        missing: Some("the checkpoint gate is not built"),
     },
     Promise {
         number: "S7",
         title: "GPUs are conserved, none counted twice",
         checks: &[Simulator("s07_gpus_conserved"), State],
-        missing: Some("GPUs of what runs on after its member's folder was wiped: nobody knows of it"),
+        missing: Some("GPUs of pods that keep running after their member's folder was wiped"),
     },
     Promise {
         number: "S8",
-        title: "A gang is placed whole or not at all; reservations end in time",
+        title: "A gang is placed whole or not at all; shares stay within `parallelism`; reservations end in time",
         checks: &[Simulator("s08_whole_gangs"), State],
         missing: None,
     },
@@ -115,31 +115,31 @@ pub const PROMISES: &[Promise] = &[
     },
     Promise {
         number: "S11",
-        title: "A drain ends only when nothing owned remains; drains compose",
+        title: "A drain ends only when its jobs have left; drains may overlap",
         checks: &[Test(CHAOS_FAULTS, "drains_compose_and_move_what_runs"), State],
         missing: None,
     },
     Promise {
         number: "S12",
-        title: "Only legal transitions; terminal is final; retries are bounded",
+        title: "Jobs make only legal transitions, stay finished, and have bounded retries",
         checks: &[Simulator("s12_legal_transitions"), State],
         missing: None,
     },
     Promise {
         number: "S13",
-        title: "Same log, same bytes",
+        title: "The same log gives the same state on every replica",
         checks: &[Simulator("s13_same_bytes"), State],
-        missing: Some("replicas of neighbouring versions: there is one version"),
+        missing: Some("mixed versions are not simulated; `cargo xtask upgrade` runs them"),
     },
     Promise {
         number: "S14",
-        title: "Raft's own properties",
+        title: "Raft's safety properties hold",
         checks: &[Simulator("s14_raft")],
         missing: None,
     },
     Promise {
         number: "S15",
-        title: "Snapshot and tail are the whole log; restore is the state at that index",
+        title: "A snapshot or backup equals the log up to its index",
         checks: &[
             Simulator("s15_snapshots"),
             Test("e2e/tests/it/restores.rs", "a_lost_hub_comes_back_and_its_members_run_on"),
@@ -164,12 +164,20 @@ pub const PROMISES: &[Promise] = &[
     Promise {
         number: "S18",
         title: "No unauthenticated, unauthorised or cross-tenant access",
-        checks: &[Test("e2e/tests/it/security/matrix.rs", "each_certificate_on_each_port")],
-        missing: Some("the matrix of principals, verbs and resources: there is no RBAC"),
+        checks: &[
+            Test("e2e/tests/it/security/matrix.rs", "each_certificate_on_each_port"),
+            Simulator("s18_revoked_rights"),
+            Test(
+                "federation/kubeapi/src/access/tests.rs",
+                "recorded_decisions_of_kube_apiserver_are_repeated",
+            ),
+            Test("e2e/tests/it/security/users.rs", "teams_share_a_hub"),
+        ],
+        missing: Some("the hub does not isolate the pods of different teams on a member"),
     },
     Promise {
         number: "S19",
-        title: "A member reports only on itself and acts only on what it was given",
+        title: "A member reports and runs only its own attempts",
         checks: &[
             Simulator("s19_own_word"),
             Test(
@@ -202,9 +210,7 @@ pub const PROMISES: &[Promise] = &[
             Simulator("s22_sound_prices"),
             Test("e2e/tests/it/price_feed.rs", "a_feed_changes_plans_and_bad_lines_do_not"),
         ],
-        missing: Some(
-            "a cap on the spend rate: not built; in the simulator no feed of what moving bytes costs",
-        ),
+        missing: Some("a cap on the spend rate is not built; egress prices are not simulated"),
     },
     Promise {
         number: "S23",
@@ -227,6 +233,12 @@ pub const PROMISES: &[Promise] = &[
         missing: None,
     },
     Promise {
+        number: "S25",
+        title: "Each index of a spread Job completes exactly once",
+        checks: &[Simulator("s25_indexes_complete_once")],
+        missing: Some("a pod runs again if its member is lost before it reports the success"),
+    },
+    Promise {
         number: "L1",
         title: "A leader within 2 s, service within 5 s of healing",
         checks: &[Simulator("l01_service_returns")],
@@ -245,7 +257,7 @@ pub const PROMISES: &[Promise] = &[
         number: "L3",
         title: "Every feasible job starts and ends; an infeasible one says why",
         checks: &[Simulator("l03_jobs_end")],
-        missing: Some("that an infeasible job says why: by tests of placement only"),
+        missing: Some("only placement's tests check the explanation"),
     },
     Promise {
         number: "L4",
@@ -293,7 +305,7 @@ pub const PROMISES: &[Promise] = &[
             STORMS,
             "a_fleet_that_comes_at_once_does_not_delay_the_leases_of_those_that_are_there",
         )],
-        missing: Some("it connects 1,000 unless told otherwise, at the session layer, without TLS"),
+        missing: Some("by default the test connects 1,000, at the session layer, without TLS"),
     },
 ];
 

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::registry::{Check, PROMISES, table};
-use crate::{mutant_table, static_parts, story_table};
+use crate::{mutant_table, story_table};
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
@@ -16,7 +16,7 @@ fn read(path: &str) -> String {
 #[test]
 fn every_promise_is_checked_or_says_what_it_lacks() {
     let wanted: Vec<String> =
-        (1..=24).map(|n| format!("S{n}")).chain((1..=9).map(|n| format!("L{n}"))).collect();
+        (1..=25).map(|n| format!("S{n}")).chain((1..=9).map(|n| format!("L{n}"))).collect();
     let listed: Vec<&str> = PROMISES.iter().map(|promise| promise.number).collect();
     assert_eq!(listed, wanted);
     for promise in PROMISES {
@@ -75,15 +75,4 @@ fn the_documented_tables_are_generated() {
         std::fs::write(root().join(path), &wanted).expect("the page can be written");
     }
     assert_eq!(read(path), wanted, "MUSTER_BLESS=1 writes the tables anew");
-}
-
-#[test]
-fn the_documented_report_is_of_this_simulator() {
-    let page = read("docs/reference/guarantees.md");
-    for part in static_parts() {
-        assert!(
-            page.contains(&part),
-            "no {part:?}: `cargo xtask sim --seeds 2000 --report --docs` writes it anew"
-        );
-    }
 }

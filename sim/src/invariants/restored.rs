@@ -20,6 +20,7 @@ impl Checks {
         self.same_bytes = SameBytes::default();
         self.same_bytes.applied(0, FIRST, backup.digest(), &mut self.found);
         self.acknowledged.restored(backup);
+        self.indexes.restored();
         self.epochs.restored(backup);
         self.histories = Linearizable::default();
         self.histories.begins_anew();

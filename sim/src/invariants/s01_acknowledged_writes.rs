@@ -73,10 +73,14 @@ impl AcknowledgedWrites {
                 note(found, "S1", format!("{key} was acknowledged as {uid}, it is {}", object.meta.uid));
             }
             let suspended = object.job().map(|job| job.spec.suspend);
-            if let Some(told) = self.suspended.get(key)
-                && suspended != Some(*told)
+            if let Some(acknowledged) = self.suspended.get(key)
+                && suspended != Some(*acknowledged)
             {
-                note(found, "S1", format!("{key}: suspend {told} was acknowledged, it is {suspended:?}"));
+                note(
+                    found,
+                    "S1",
+                    format!("{key}: suspend {acknowledged} was acknowledged, it is {suspended:?}"),
+                );
             }
         }
     }

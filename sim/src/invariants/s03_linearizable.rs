@@ -66,11 +66,11 @@ impl Linearizable {
     }
 
     /// Checks the version returned to an op that began at `floor`.
-    pub fn told(&mut self, floor: Revision, object: &Object, found: &mut Vec<Violation>) {
+    pub fn answered(&mut self, floor: Revision, object: &Object, found: &mut Vec<Violation>) {
         let (key, revision) = (&object.key, object.meta.revision);
         if revision < floor {
             let seen = format!(
-                "{key} was told as of revision {}, but {} had been told before that op began",
+                "{key} was returned at revision {}, but a client saw {} before that op began",
                 revision.0, floor.0
             );
             note(found, "S3", seen);
@@ -79,19 +79,25 @@ impl Linearizable {
         let at = history.versions.binary_search_by_key(&revision, |(at, _)| *at);
         let logged = at.ok().and_then(|at| history.versions[at].1.as_deref());
         if logged != Some(object) {
-            note(found, "S3", format!("{key} at revision {} was told as the log never had it", revision.0));
+            note(
+                found,
+                "S3",
+                format!("the answer for {key} at revision {} differs from the log", revision.0),
+            );
         }
         history.floor = history.floor.max(revision);
     }
 
     /// Checks a not-found result returned to an op that began at `floor`.
-    pub fn told_absent(&mut self, key: &Key, floor: Revision, found: &mut Vec<Violation>) {
+    pub fn answered_absent(&mut self, key: &Key, floor: Revision, found: &mut Vec<Violation>) {
         let Some(history) = self.objects.get_mut(key) else { return };
         match history.absent_since(floor) {
             Some(since) => history.floor = history.floor.max(since),
             None => {
-                let seen =
-                    format!("{key} was told as gone, but it is there since before revision {}", floor.0);
+                let seen = format!(
+                    "{key} was reported missing, but it has existed since before revision {}",
+                    floor.0
+                );
                 note(found, "S3", seen);
             }
         }
@@ -165,14 +171,14 @@ mod tests {
         };
         let (older, newer) = (version(&checks, 0), version(&checks, 1));
         let mut found = Vec::new();
-        checks.told(Revision(0), &newer, &mut found);
-        checks.told(Revision(0), &older, &mut found);
+        checks.answered(Revision(0), &newer, &mut found);
+        checks.answered(Revision(0), &older, &mut found);
         assert!(found.is_empty(), "an op that began before may be told the older one: {found:?}");
-        checks.told(checks.floor(&older.key), &older, &mut found);
+        checks.answered(checks.floor(&older.key), &older, &mut found);
         assert_eq!(found.len(), 1, "{found:?}");
         let mut forged = Object::clone(&newer);
         forged.meta.generation += 1;
-        checks.told(Revision(0), &forged, &mut found);
+        checks.answered(Revision(0), &forged, &mut found);
         assert_eq!(found.len(), 2, "a version that the log never had: {found:?}");
     }
 }

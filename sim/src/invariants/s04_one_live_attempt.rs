@@ -1,4 +1,5 @@
 //! S4: at most one live attempt of a job anywhere, unless its policy is `DuplicateOk`.
+//! For a spread job this holds for each share and for each index.
 //!
 //! Checked whenever a pod starts, and when it is still running after its host resumed and its shim checked the clock.
 
@@ -8,7 +9,7 @@ use super::{LivePod, Violation, note};
 pub fn check_one_live_attempt(started: &LivePod, live: &[LivePod], found: &mut Vec<Violation>) {
     use muster_model::PartitionPolicy::DuplicateOk;
     let beside = live.iter().find(|other| {
-        other.uid == started.uid
+        (other.uid == started.uid || other.work.is_some() && other.work == started.work)
             && other.id.epoch != started.id.epoch
             && other.policy != DuplicateOk
             && started.policy != DuplicateOk

@@ -143,6 +143,7 @@ mod tests {
             id: PodId { epoch: Epoch(epoch), serial: 0 },
             uid: Uid(u128::from(epoch)),
             policy: PartitionPolicy::Keep,
+            work: None,
             node: 1,
             gpus: gpus.to_vec(),
             is_hidden: false,

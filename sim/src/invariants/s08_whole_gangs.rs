@@ -1,12 +1,13 @@
 //! S8: a gang is placed whole or not at all, and no reservation outlives its time.
 //!
 //! Each grant claims a place for every pod of every pod set. No overdue reservation remains after an `Expire` entry or
-//! at the end of the run.
+//! at the end of the run. A share is a gang of one pod, and only a job with independent pods has shares, up to its
+//! parallelism.
 
 use std::collections::BTreeMap;
 
 use muster_core::State;
-use muster_model::{Command, Job, JobPhase, Key, TimeMs};
+use muster_model::{Attempt, Command, Job, JobPhase, Key, TimeMs};
 
 use super::{JobChange, Violation, note};
 
@@ -48,6 +49,24 @@ impl WholeGangs {
         if let Some((key, expires)) = late {
             note(found, "S8", format!("the reservation of {key} should have been over at {expires}"));
         }
+    }
+}
+
+/// Checks a new share against its job.
+pub(super) fn check_share(change: JobChange<'_>, state: &State, found: &mut Vec<Violation>) {
+    let (None, Some(share)) = (change.old, change.new) else { return };
+    // A restored hub adopts shares only to stop them.
+    if share.attempt().is_none_or(Attempt::is_stopping) {
+        return;
+    }
+    let key = share.job_key();
+    let job = state.get(&key).filter(|object| object.meta.deletion.is_none()).and_then(|object| object.job());
+    let is_open = |job: &&Job| job.spec.constraints.independent && !job.spec.suspend && job.attempt.is_none();
+    let allowed = job.filter(is_open).map_or(0, |job| job.spec.completion.parallelism);
+    let attempts = state.shares_of(&key).filter_map(|share| share.attempt());
+    let claimed: u32 = attempts.flat_map(|attempt| &attempt.assignment.claims).map(|claim| claim.pods).sum();
+    if claimed > allowed {
+        note(found, "S8", format!("the shares of {key} claim {claimed} pods, {allowed} are allowed"));
     }
 }
 

@@ -8,7 +8,8 @@
 //! ```
 //!
 //! An attempt is granted, is accepted, runs, is stopped, and ends; it must end before another replaces it. Only an
-//! attempt that was being moved may return to running, with its original start time.
+//! attempt that was being moved may return to running, with its original start time. A share begins with its attempt,
+//! and the failures of all shares count towards their job's limit.
 
 use muster_model::{AttemptState, Job, JobPhase, Key, StopReason};
 
@@ -22,10 +23,11 @@ pub(crate) fn check_transition(change: JobChange<'_>, found: &mut Vec<Violation>
         let seen = format!("{} went from {} to {}", change.key, phase_of(old), phase_of(Some(new)));
         note(found, "S12", seen);
     }
-    if let Some(old) = old {
+    if let Some(old) = old.filter(|_| new.spread.is_none()) {
         check_attempts(change.key, old, new, found);
     }
-    if !new.is_finished() && new.pods.failed > most_failures(new) {
+    let is_decided = new.is_finished() || new.spread.as_ref().is_some_and(|spread| spread.result.is_some());
+    if !is_decided && new.pods.failed > most_failures(new) {
         let seen = format!(
             "{} goes on after {} failures, {} are allowed",
             change.key,
@@ -39,7 +41,8 @@ pub(crate) fn check_transition(change: JobChange<'_>, found: &mut Vec<Violation>
 fn is_legal(old: Option<&Job>, new: &Job) -> bool {
     use JobPhase::{Active, Finished, Reserved, Suspended};
     let Some(old) = old else {
-        return !matches!(new.phase, Active | Reserved(_)) && new.attempt.is_none();
+        let waits = !matches!(new.phase, Active | Reserved(_)) && new.attempt.is_none();
+        return waits || new.spec.rules.share_of.is_some();
     };
     match (&old.phase, &new.phase) {
         (Finished(before), Finished(after)) => before == after && new.attempt.is_none(),
@@ -85,10 +88,10 @@ fn check_attempts(key: &Key, old: &Job, new: &Job, found: &mut Vec<Violation>) {
     }
 }
 
-/// The limit, and one more for each pod that may have run when it was reached.
+/// The limit, and one more for each pod that may have run when it was reached. A spread job is decided at once.
 fn most_failures(job: &Job) -> u32 {
     let at_once: u32 = job.spec.pod_sets.iter().map(|set| set.count).sum();
-    job.spec.backoff_limit.saturating_add(at_once)
+    job.spec.backoff_limit.saturating_add(if job.spread.is_some() { 0 } else { at_once })
 }
 
 fn phase_of(job: Option<&Job>) -> &'static str {

@@ -34,7 +34,7 @@ pub struct Raft {
 
 /// A replica's raft position after a turn.
 #[derive(Clone, Copy, Debug)]
-pub struct Standing {
+pub struct RaftPosition {
     pub replica: usize,
     pub term: u64,
     /// The replica's commit index.
@@ -47,11 +47,11 @@ impl Raft {
     /// Checks a replica's log after a turn, given newest entry first.
     pub fn looked_at(
         &mut self,
-        standing: Standing,
+        raft_position: RaftPosition,
         newest_first: impl Iterator<Item = LogEntry>,
         found: &mut Vec<Violation>,
     ) {
-        let log = self.logs.entry(standing.replica).or_default();
+        let log = self.logs.entry(raft_position.replica).or_default();
         let mut fresh = Vec::new();
         let (mut last, mut is_known_below) = (None, false);
         for entry in newest_first {
@@ -64,21 +64,21 @@ impl Raft {
         }
         if !is_known_below {
             // Another replica's snapshot replaced the earlier entries.
-            let begins = fresh.last().map_or(standing.snapshot_index + 1, |entry| entry.index);
+            let begins = fresh.last().map_or(raft_position.snapshot_index + 1, |entry| entry.index);
             *log = log.split_off(&begins);
         }
         // Drop entries beyond the end of the log.
-        log.split_off(&(last.unwrap_or(standing.snapshot_index) + 1));
+        log.split_off(&(last.unwrap_or(raft_position.snapshot_index) + 1));
         for entry in fresh.into_iter().rev() {
             let before = log.get(&(entry.index - 1)).copied();
             log.insert(entry.index, entry.term);
             check_matching(&mut self.entries, &entry, before, found);
         }
-        self.commit(standing, found);
+        self.commit(raft_position, found);
     }
 
-    fn commit(&mut self, standing: Standing, found: &mut Vec<Violation>) {
-        let Standing { replica, term: now_in, committed, .. } = standing;
+    fn commit(&mut self, raft_position: RaftPosition, found: &mut Vec<Violation>) {
+        let RaftPosition { replica, term: now_in, committed, .. } = raft_position;
         let seen = self.seen.insert(replica, committed).unwrap_or_default();
         let Some(log) = self.logs.get(&replica).filter(|_| seen < committed) else { return };
         let in_term = self.committed_in.entry(now_in).or_default();
@@ -95,8 +95,8 @@ impl Raft {
     }
 
     /// Checks election safety and leader completeness for the leader of `term`.
-    pub fn leads(&mut self, term: u64, standing: Standing, found: &mut Vec<Violation>) {
-        let replica = standing.replica;
+    pub fn leads(&mut self, term: u64, raft_position: RaftPosition, found: &mut Vec<Violation>) {
+        let replica = raft_position.replica;
         let first = *self.leaders.entry(term).or_insert(replica);
         if first != replica {
             note(found, "S14", format!("replicas {first} and {replica} both lead in term {term}"));
@@ -104,7 +104,7 @@ impl Raft {
         // By log matching, the newest entry implies all earlier ones. Entries committed in this or a later term may be
         // missing: delayed votes can elect a leader of an old term, which has no followers.
         let newest = self.committed_in.range(..term).map(|(_, index)| *index).max();
-        let newest = newest.filter(|index| *index > standing.snapshot_index);
+        let newest = newest.filter(|index| *index > raft_position.snapshot_index);
         let newest = newest.and_then(|index| self.committed.get_key_value(&index));
         let held = |index: &u64| self.logs.get(&replica).and_then(|log| log.get(index).copied());
         if let Some((index, committed)) = newest
@@ -176,8 +176,8 @@ mod tests {
         entries.iter().rev().map(entry).collect()
     }
 
-    fn at(replica: usize, committed: u64) -> Standing {
-        Standing { replica, term: 1, committed, snapshot_index: 0 }
+    fn at(replica: usize, committed: u64) -> RaftPosition {
+        RaftPosition { replica, term: 1, committed, snapshot_index: 0 }
     }
 
     #[test]
@@ -203,9 +203,9 @@ mod tests {
     fn a_leader_of_an_old_term_need_not_have_what_a_later_one_committed() {
         let mut raft = Raft::default();
         let mut found = Vec::new();
-        let later = Standing { term: 5, ..at(0, 2) };
+        let later = RaftPosition { term: 5, ..at(0, 2) };
         raft.looked_at(later, log(&[(1, 1, ""), (2, 2, "a")]).into_iter(), &mut found);
-        raft.looked_at(Standing { term: 4, ..at(1, 0) }, log(&[(1, 1, "")]).into_iter(), &mut found);
+        raft.looked_at(RaftPosition { term: 4, ..at(1, 0) }, log(&[(1, 1, "")]).into_iter(), &mut found);
         raft.leads(4, at(1, 0), &mut found);
         raft.leads(5, at(1, 0), &mut found);
         assert!(found.is_empty(), "{found:?}");
@@ -219,7 +219,7 @@ mod tests {
         let mut found = Vec::new();
         raft.looked_at(at(0, 3), log(&[(1, 1, ""), (2, 2, "a"), (3, 2, "b")]).into_iter(), &mut found);
         raft.looked_at(at(1, 1), log(&[(1, 1, ""), (2, 1, "x")]).into_iter(), &mut found);
-        raft.looked_at(Standing { snapshot_index: 3, ..at(1, 3) }, std::iter::empty(), &mut found);
+        raft.looked_at(RaftPosition { snapshot_index: 3, ..at(1, 3) }, std::iter::empty(), &mut found);
         assert!(found.is_empty(), "{found:?}");
     }
 }

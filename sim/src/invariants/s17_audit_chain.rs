@@ -32,7 +32,7 @@ impl AuditChain {
             self.head = ChainHead { sequence: record.sequence, hash: record.chain };
         }
         if let Some(wanted) = records_of(command).filter(|wanted| *wanted != records) {
-            note(found, "S17", format!("an entry has {records} audit records, it is {wanted} requests"));
+            note(found, "S17", format!("an entry has {records} audit records for {wanted} requests"));
         }
         if self.head != after.audit() {
             note(found, "S17", "the chain's head in the state is not where the records end".to_owned());

@@ -23,7 +23,9 @@ impl OwnWord {
         }
         let Command::ReportAttempts { member, reports, .. } = command else { return };
         let attempt = change.old_job().and_then(|job| job.attempt.as_deref());
-        let is_reported = reports.iter().any(|report| report.job == *change.key);
+        let is_reported = reports.iter().any(|report| {
+            report.job == *change.key || change.old.is_some_and(|old| old.meta.uid == report.uid)
+        });
         if let Some(attempt) = attempt.filter(|_| is_reported)
             && attempt.assignment.member != *member
         {

@@ -18,7 +18,7 @@ const LATE_MS: u64 = 5_000;
 pub struct RevokedIdentities {
     refused: BTreeMap<MemberName, Refused>,
     late: BTreeMap<Bytes, MemberName>,
-    told: BTreeSet<MemberName>,
+    reported: BTreeSet<MemberName>,
 }
 
 /// Certificates that are refused.
@@ -56,7 +56,8 @@ impl RevokedIdentities {
 
     /// Checks that a heartbeat was not acknowledged too long after revocation.
     pub fn acknowledged(&mut self, speaker: Speaker<'_>, found: &mut Vec<Violation>) {
-        let Some(late_ms) = self.late_ms(speaker).filter(|_| self.told.insert(speaker.member.clone())) else {
+        let Some(late_ms) = self.late_ms(speaker).filter(|_| self.reported.insert(speaker.member.clone()))
+        else {
             return;
         };
         let member = speaker.member;

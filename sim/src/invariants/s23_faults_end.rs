@@ -23,7 +23,7 @@ const SLACK_MS: u64 = 150;
 pub struct FaultsEnd {
     admitted: BTreeMap<Arc<str>, Admitted>,
     plans: BTreeMap<Arc<str>, FaultPlan>,
-    told: bool,
+    reported: bool,
 }
 
 /// An admitted fault.
@@ -58,7 +58,8 @@ impl FaultsEnd {
     pub fn committed(
         &mut self,
         command: &Command,
-        (answer, events): (&Answer, &[Event]),
+        answer: &Answer,
+        events: &[Event],
         now: u64,
         found: &mut Vec<Violation>,
     ) -> bool {
@@ -131,7 +132,7 @@ impl FaultsEnd {
         let off_ms = known.off.map_or(0, |(low, high)| high.abs_diff(low));
         let stood_ms: u64 = stopped.iter().filter(|(until, _)| *until > known.at).map(|(_, ms)| ms).sum();
         let ends = (known.at + known.ttl_ms + off_ms + stood_ms).max(*awake_since);
-        if *now > ends + LATE_MS + SLACK_MS && !std::mem::replace(&mut self.told, true) {
+        if *now > ends + LATE_MS + SLACK_MS && !std::mem::replace(&mut self.reported, true) {
             let late_ms = now - ends;
             note(found, "S23", format!("{id} is in effect on {} {late_ms} ms after its time", host.name()));
         }

@@ -3,12 +3,10 @@
 
 use muster_model::{PartitionPolicy, TimeMs};
 
-use super::script::{Memory, Stage};
-use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
 use super::thaw_before_timer::runs;
-use crate::event::REPLICAS;
-use crate::world::World;
+use crate::base::REPLICAS;
+use crate::world::{Memory, Sign, Stage, World};
 
 const FENCE_AFTER_MS: u64 = 14_000;
 /// Time limit for the renewal.

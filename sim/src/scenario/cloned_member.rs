@@ -4,18 +4,16 @@
 
 use muster_model::PartitionPolicy;
 
-use super::script::{Memory, Stage};
-use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
 use super::thaw_before_timer::runs;
-use crate::event::SPARE;
-use crate::world::World;
+use crate::base::SPARE;
+use crate::world::{Memory, Sign, Stage, World};
 
 pub(super) const STAGES: &[Stage] = &[
-    Stage { name: "a kept job is submitted", within_ms: 20_000, step: submit },
+    Stage { name: "a job under Keep is submitted", within_ms: 20_000, step: submit },
     Stage { name: "its pod runs", within_ms: 10_000, step: runs },
     Stage { name: "the member is cut off; its clone starts", within_ms: 10_000, step: clone },
-    Stage { name: "the hub takes the clone for the member", within_ms: 60_000, step: taken },
+    Stage { name: "the hub accepts the clone as the member", within_ms: 60_000, step: taken },
     Stage { name: "the clone stayed a while beside the running original", within_ms: 30_000, step: stays },
     Stage { name: "the original is back alone", within_ms: 60_000, step: back },
 ];

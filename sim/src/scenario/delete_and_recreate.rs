@@ -3,14 +3,12 @@
 
 use muster_model::PartitionPolicy;
 
-use super::script::{Memory, Stage};
-use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
 use super::thaw_before_timer::runs;
-use crate::world::World;
+use crate::world::{Memory, Sign, Stage, World};
 
 pub(super) const STAGES: &[Stage] = &[
-    Stage { name: "a kept job is submitted", within_ms: 20_000, step: submit },
+    Stage { name: "a job under Keep is submitted", within_ms: 20_000, step: submit },
     Stage { name: "its pod runs", within_ms: 10_000, step: runs },
     Stage { name: "its member is cut off; it is deleted and made again", within_ms: 10_000, step: delete },
     Stage { name: "both were answered while its pod runs", within_ms: 20_000, step: answered },

@@ -3,24 +3,30 @@
 
 use muster_model::PartitionPolicy;
 
-use super::script::{Memory, Stage};
-use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
 use super::thaw_before_timer::runs;
-use crate::event::member_host;
-use crate::world::World;
+use crate::base::member_host;
+use crate::world::{Memory, Sign, Stage, World};
 
 pub(super) const STAGES: &[Stage] = &[
     Stage { name: "a fenced job is submitted", within_ms: 20_000, step: submit },
     Stage { name: "its pod runs", within_ms: 10_000, step: runs },
-    Stage { name: "the leader stands still; the member reaches only it", within_ms: 10_000, step: stop },
+    Stage {
+        name: "the leader is paused; the member reaches no other replica",
+        within_ms: 10_000,
+        step: stop,
+    },
     Stage { name: "another leads", within_ms: 6_000, step: elected },
     Stage {
         name: "heartbeats wait in the deposed leader's kernel; it goes on",
         within_ms: 7_000,
         step: go_on,
     },
-    Stage { name: "the deposed leader takes one while another leads", within_ms: 1_000, step: takes },
+    Stage {
+        name: "the deposed leader handles a heartbeat while another leads",
+        within_ms: 1_000,
+        step: takes,
+    },
     Stage { name: "the attempt is over for the hub; the member is back", within_ms: 60_000, step: over },
 ];
 

@@ -5,18 +5,16 @@ use std::sync::Arc;
 
 use muster_model::{Assignment, Command, Eviction, Job, JobPhase, PartitionPolicy, Plan, PodClaim};
 
-use super::script::{Memory, Stage};
-use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
 use super::thaw_before_timer::runs;
-use crate::world::World;
+use crate::world::{Memory, Sign, Stage, World};
 
 /// Number of whole-Node jobs that fill both members.
 const NODES: usize = 6;
 
 pub(super) const STAGES: &[Stage] = &[
     Stage { name: "jobs that take whole Nodes are submitted", within_ms: 20_000, step: submit },
-    Stage { name: "the one to be evicted runs", within_ms: 10_000, step: runs },
+    Stage { name: "the victim runs", within_ms: 10_000, step: runs },
     Stage { name: "all run; another waits for room", within_ms: 20_000, step: crowd },
     Stage { name: "one plan evicts and assigns", within_ms: 20_000, step: plan },
     Stage { name: "the place is reserved while the evicted pod runs", within_ms: 5_000, step: reserved },

@@ -3,21 +3,19 @@
 
 use muster_model::{AttemptState, PartitionPolicy};
 
-use super::script::{Memory, Stage};
-use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
 use super::thaw_before_timer::thaw;
-use crate::event::member_host;
-use crate::world::World;
+use crate::base::member_host;
+use crate::world::{Memory, Sign, Stage, World};
 
 pub(super) const STAGES: &[Stage] = &[
     Stage { name: "the agents are in contact; a fenced job is submitted", within_ms: 30_000, step: submit },
-    Stage { name: "one of them says that it has it, and freezes", within_ms: 10_000, step: accepted },
+    Stage { name: "an agent accepts the attempt and freezes", within_ms: 10_000, step: accepted },
     Stage { name: "the answer waits in the frozen agent's kernel", within_ms: 3_000, step: waits },
-    Stage { name: "its time has passed", within_ms: 60_000, step: passed },
+    Stage { name: "the fence deadline has passed", within_ms: 60_000, step: passed },
     Stage { name: "the agent thaws, cut off", within_ms: 20_000, step: thaw },
     Stage { name: "the answer reaches it", within_ms: 1_000, step: reaches },
-    Stage { name: "it was alone with the answer for a while", within_ms: 60_000, step: alone },
+    Stage { name: "the agent stays cut off after the answer", within_ms: 60_000, step: alone },
 ];
 
 /// Records each agent's last acknowledgement; its deadlines count from slightly earlier.

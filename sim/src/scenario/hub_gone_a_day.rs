@@ -2,20 +2,17 @@
 //! fenced attempts end at their deadline and are requeued once; attempts that ended meanwhile are reported when the hub
 //! returns.
 
+use PartitionPolicy::{DuplicateOk, Fence, Keep};
 use muster_member_machine::PodEnd;
 use muster_model::{Job, JobPhase, Key, PartitionPolicy};
 
-use super::script::{Memory, Stage};
-use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
-use crate::event::{MEMBERS, REPLICAS};
+use crate::base::{MEMBERS, REPLICAS};
 use crate::invariants::{
     EndedAlone, FencedAlone, RanAlone, check_ended_alone, check_fenced_alone, check_ran_once,
 };
-use crate::pod::{Pod, PodLife};
-use crate::world::World;
-
-use PartitionPolicy::{DuplicateOk, Fence, Keep};
+use crate::members::{Pod, PodLife};
+use crate::world::{Memory, Sign, Stage, World};
 
 const DAY_MS: u64 = 86_400_000;
 const HOUR_MS: u64 = 3_600_000;
@@ -51,12 +48,12 @@ const JOBS: [(&str, PartitionPolicy, u64); 20] = [
 pub(super) const STAGES: &[Stage] = &[
     Stage { name: "jobs of all policies are submitted", within_ms: 20_000, step: submit },
     Stage { name: "all run; all replicas go down", within_ms: 20_000, step: go_down },
-    Stage { name: "what is fenced is over at its deadline", within_ms: FENCE_AFTER_MS + 5_000, step: fenced },
+    Stage { name: "fenced attempts end at their deadline", within_ms: FENCE_AFTER_MS + 5_000, step: fenced },
     Stage { name: "a day has passed; the replicas start", within_ms: DAY_MS + 60_000, step: day_passed },
     Stage {
-        name: "what ended meanwhile is known, what was fenced runs again",
+        name: "finished attempts are reported, and fenced jobs run again",
         within_ms: 90_000,
-        step: told,
+        step: reported,
     },
 ];
 
@@ -140,9 +137,9 @@ fn policy_of(pod: &Pod) -> PartitionPolicy {
 }
 
 /// Checks the hub's state of each job after it has returned.
-fn told(world: &mut World, _memory: &mut Memory, _sign: &Sign) -> bool {
+fn reported(world: &mut World, _memory: &mut Memory, _sign: &Sign) -> bool {
     let job = |name: &str| world.object(&Key::job("default", name)).and_then(|object| object.job());
-    let is_told = |(name, policy, runs_ms): &(&str, PartitionPolicy, u64)| {
+    let is_reported = |(name, policy, runs_ms): &(&str, PartitionPolicy, u64)| {
         let Some(job) = job(name) else { return false };
         match policy {
             Fence => job.attempts == 2 && job.pods.active > 0,
@@ -150,7 +147,7 @@ fn told(world: &mut World, _memory: &mut Memory, _sign: &Sign) -> bool {
             Keep | DuplicateOk => job.attempts == 1 && job.pods.active > 0,
         }
     };
-    if !JOBS.iter().all(is_told) {
+    if !JOBS.iter().all(is_reported) {
         return false;
     }
     let was_kept = |job: &Job| job.attempts == 1 && job.pods.failed == 0;
@@ -167,7 +164,7 @@ fn told(world: &mut World, _memory: &mut Memory, _sign: &Sign) -> bool {
     outage.completions += count(|policy| *policy != Fence, true);
     outage.fenced += count(|policy| *policy == Fence, false);
     if !doubled.is_empty() {
-        world.checks.fail("L2", format!("not kept as they were: {}", doubled.join(", ")));
+        world.checks.fail("L2", format!("jobs changed during the outage: {}", doubled.join(", ")));
     }
     true
 }

@@ -3,13 +3,11 @@
 
 use muster_model::PartitionPolicy;
 
-use super::script::{Memory, Stage};
-use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
 use super::thaw_before_timer::{freeze, over, thaw};
-use crate::event::member_host;
-use crate::pod::Nature;
-use crate::world::World;
+use crate::base::member_host;
+use crate::members::Behaviour;
+use crate::world::{Memory, Sign, Stage, World};
 
 pub(super) const STAGES: &[Stage] = &[
     Stage { name: "a fenced job is submitted whose pod fails", within_ms: 20_000, step: submit },
@@ -26,7 +24,7 @@ fn submit(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
         return false;
     }
     let runs_ms = memory.random.between(500, 3_000);
-    world.pods_behave("story", Nature { launch_ms: 10, runs_ms, fails: true, follows_term_ms: None });
+    world.pods_behave("story", Behaviour { launch_ms: 10, runs_ms, fails: true, follows_term_ms: None });
     world.submit(&memory.job, job(PartitionPolicy::Fence, 14_000, 1));
     true
 }

@@ -3,13 +3,11 @@
 
 use muster_model::PartitionPolicy;
 
-use super::script::{Memory, Stage};
-use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
-use crate::event::POOL_SLOTS;
-use crate::fault::around;
-use crate::pools::{RunPart, for_the_pool};
-use crate::world::World;
+use crate::base::POOL_SLOTS;
+use crate::world::fault::around;
+use crate::world::pools::{RunPart, for_the_pool};
+use crate::world::{Memory, Sign, Stage, World};
 
 pub(super) const STAGES: &[Stage] = &[
     Stage { name: "a job that fits nowhere is submitted", within_ms: 20_000, step: submit },

@@ -3,11 +3,9 @@
 
 use muster_model::{Key, PartitionPolicy};
 
-use super::script::{Memory, Stage};
-use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
 use crate::invariants::{GrantedAgain, check_granted_again};
-use crate::world::World;
+use crate::world::{Memory, Sign, Stage, World};
 
 const JOBS: [(&str, u64); 3] = [("fence-14", 14_000), ("fence-30", 30_000), ("fence-45", 45_000)];
 

@@ -5,15 +5,13 @@
 
 use muster_model::{JobSpec, PartitionPolicy};
 
-use super::script::{Memory, Stage};
-use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
 use super::thaw_before_timer::runs;
-use crate::pod_object::Disruption;
-use crate::world::World;
+use crate::members::Disruption;
+use crate::world::{Memory, Sign, Stage, World};
 
 pub(super) const STAGES: &[Stage] = &[
-    Stage { name: "a kept job is submitted", within_ms: 20_000, step: submit },
+    Stage { name: "a job under Keep is submitted", within_ms: 20_000, step: submit },
     Stage { name: "its pod runs", within_ms: 10_000, step: runs },
     Stage { name: "its Node is cut off, and its deletion is asked for", within_ms: 60_000, step: given_up },
     Stage { name: "the cluster says that it has failed", within_ms: 60_000, step: collected },

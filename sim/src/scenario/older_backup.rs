@@ -6,29 +6,23 @@ use std::sync::Arc;
 
 use muster_model::{Assignment, Command, Eviction, Key, PartitionPolicy, Plan, PodClaim};
 
-use super::script::{Memory, Stage};
-use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
 use super::thaw_before_timer::runs;
-use crate::world::World;
+use crate::world::{Memory, Sign, Stage, World};
 
 /// Jobs that use up revisions between the backup and the move.
 const OTHERS: u64 = 12;
 
 pub(super) const STAGES: &[Stage] = &[
-    Stage { name: "a kept job is submitted", within_ms: 20_000, step: submit },
+    Stage { name: "a job under Keep is submitted", within_ms: 20_000, step: submit },
     Stage { name: "its pod runs", within_ms: 10_000, step: runs },
     Stage { name: "a backup is taken, and the hub goes on", within_ms: 10_000, step: back_up },
     Stage { name: "the job is moved to the other member", within_ms: 30_000, step: move_away },
     Stage { name: "it runs there", within_ms: 30_000, step: newer_runs },
     Stage { name: "the hub is lost, and restored out of that member's reach", within_ms: 10_000, step: lose },
-    Stage { name: "the hub hears from the first member only", within_ms: 90_000, step: first_told },
-    Stage {
-        name: "it gives the job to nobody, and the other member is back",
-        within_ms: 30_000,
-        step: waits,
-    },
-    Stage { name: "the attempt is taken over as it runs", within_ms: 60_000, step: taken_over },
+    Stage { name: "the hub hears from the first member only", within_ms: 90_000, step: first_reported },
+    Stage { name: "the hub grants nothing until the other member is back", within_ms: 30_000, step: waits },
+    Stage { name: "the hub adopts the running attempt", within_ms: 60_000, step: taken_over },
     Stage { name: "moved again, the job gets a newer grant", within_ms: 60_000, step: again },
 ];
 
@@ -83,7 +77,7 @@ fn newer_runs(world: &mut World, memory: &mut Memory, sign: &Sign) -> bool {
     is_newer
 }
 
-fn lose(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
+pub(super) fn lose(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
     if world.now < memory.at || !world.founder_is_idle() {
         return false;
     }
@@ -93,19 +87,19 @@ fn lose(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
     true
 }
 
-fn first_told(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
+pub(super) fn first_reported(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
     let (there, away) = (Key::cluster(world.members[1 - memory.member].name.as_str()), memory.member);
     let away = Key::cluster(world.members[away].name.as_str());
     let awaited = |key: &Key| world.object(key).and_then(|object| object.cluster()?.status.awaited.0);
-    let told = world.leader().is_some() && awaited(&away).is_some() && awaited(&there).is_none();
-    if told {
+    let reported = world.leader().is_some() && awaited(&away).is_some() && awaited(&there).is_none();
+    if reported {
         memory.until = world.now + memory.random.between(5_000, 20_000);
     }
-    told
+    reported
 }
 
 /// Waits while the job's pod runs unseen by the hub; the checks catch anything the hub starts meanwhile.
-fn waits(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
+pub(super) fn waits(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
     if world.now < memory.until {
         return false;
     }
@@ -115,7 +109,7 @@ fn waits(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
 
 fn taken_over(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
     if !world.has_live_pod(memory.epoch) {
-        world.checks.fail("L2", "the hub ended what ran when it was restored".to_owned());
+        world.checks.fail("L2", "the restored hub ended a running attempt".to_owned());
     }
     let is_taken = world.attempt(&memory.job) == Some((memory.epoch, memory.member)) && world.stands();
     is_taken && world.founder_is_idle() && move_away(world, memory, &Sign::Step)

@@ -3,19 +3,16 @@
 
 use muster_model::PartitionPolicy;
 
-use super::script::{Memory, Stage};
-use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
 use super::thaw_before_timer::runs;
-use crate::event::Event;
-use crate::workload::revoke;
-use crate::world::World;
+use crate::clients::revoke;
+use crate::world::{Event, Memory, Sign, Stage, World};
 
 /// How long the member stays locked out.
 const OUT_MS: u64 = 20_000;
 
 pub(super) const STAGES: &[Stage] = &[
-    Stage { name: "a kept job is submitted", within_ms: 20_000, step: submit },
+    Stage { name: "a job under Keep is submitted", within_ms: 20_000, step: submit },
     Stage { name: "its pod runs", within_ms: 10_000, step: runs },
     Stage { name: "its member's certificate is revoked", within_ms: 10_000, step: revoked },
     Stage { name: "it was out for a while; it joins again", within_ms: 60_000, step: out },

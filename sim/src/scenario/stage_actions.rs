@@ -9,17 +9,16 @@ use muster_model::{
     PutMode, Resources, Selector, Spec, Uid,
 };
 
-use crate::client::FOUNDER;
-use crate::commands::put;
-use crate::event::{Event, MEMBERS, REPLICAS, member_host};
-use crate::fault::around;
+use crate::base::{MEMBERS, REPLICAS, member_host};
+use crate::clients::{FOUNDER, put};
 use crate::invariants::unready_members;
-use crate::pod::Nature;
-use crate::world::World;
+use crate::members::Behaviour;
+use crate::world::fault::around;
+use crate::world::{Event, World};
 
 /// A pod that runs for `runs_ms` and ignores SIGTERM.
-pub fn stubborn(runs_ms: u64) -> Nature {
-    Nature { launch_ms: 10, runs_ms, fails: false, follows_term_ms: None }
+pub fn stubborn(runs_ms: u64) -> Behaviour {
+    Behaviour { launch_ms: 10, runs_ms, fails: false, follows_term_ms: None }
 }
 
 /// A job of one pod.
@@ -81,10 +80,10 @@ impl World {
     }
 
     /// Submits the story's job with this pod behaviour if the federation is ready. Returns whether it did.
-    pub(super) fn begins(&mut self, key: &Key, nature: Nature, spec: JobSpec) -> bool {
+    pub(super) fn begins(&mut self, key: &Key, behaviour: Behaviour, spec: JobSpec) -> bool {
         let stands = self.stands();
         if stands {
-            self.pods_behave("story", nature);
+            self.pods_behave("story", behaviour);
             self.submit(key, spec);
         }
         stands

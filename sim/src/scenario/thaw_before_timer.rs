@@ -3,11 +3,9 @@
 
 use muster_model::PartitionPolicy;
 
-use super::script::{Memory, Stage};
-use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
-use crate::event::member_host;
-use crate::world::World;
+use crate::base::member_host;
+use crate::world::{Memory, Sign, Stage, World};
 
 const FENCE_AFTER_MS: u64 = 14_000;
 

@@ -3,12 +3,9 @@
 
 use muster_model::{Key, Kind, NamespaceSpec, PutMode, Spec, Uid};
 
-use super::script::{Memory, Stage};
-use super::sign::Sign;
-use crate::commands::put;
-use crate::random::Random;
-use crate::watcher::WATCHED;
-use crate::world::World;
+use crate::base::Random;
+use crate::clients::{WATCHED, put};
+use crate::world::{Memory, Sign, Stage, World};
 
 const OBJECTS: u64 = 1_000;
 const CROWD: &str = "crowd";
@@ -16,11 +13,11 @@ const CROWD: &str = "crowd";
 const WATCHER: usize = 2;
 
 pub(super) const STAGES: &[Stage] = &[
-    Stage { name: "a thousand objects are asked for", within_ms: 20_000, step: create },
-    Stage { name: "they are there; their namespace is deleted", within_ms: 180_000, step: delete },
+    Stage { name: "a thousand objects are submitted", within_ms: 20_000, step: create },
+    Stage { name: "the objects exist; their namespace is deleted", within_ms: 180_000, step: delete },
     Stage { name: "one entry changed them all", within_ms: 20_000, step: changed },
     Stage { name: "a watcher is cut off in the middle of it", within_ms: 20_000, step: cut },
-    Stage { name: "it has been given all", within_ms: 20_000, step: whole },
+    Stage { name: "the watcher has received all changes", within_ms: 20_000, step: whole },
 ];
 
 fn create(world: &mut World, _memory: &mut Memory, _sign: &Sign) -> bool {

@@ -9,29 +9,24 @@ use muster_model::{
     Ruling, Selector, TargetChoice, Verdict,
 };
 
-use super::script::{Memory, Stage};
-use super::sign::Sign;
-use crate::ask::Ask;
-use crate::chaos::{abort, game_day};
-use crate::client::CHAOS;
-use crate::event::member_host;
-use crate::member::MEMBER_NAMES;
-use crate::replica::REPLICA_NAMES;
-use crate::world::World;
+use crate::base::{MEMBER_NAMES, REPLICA_NAMES, member_host};
+use crate::clients::{Ask, CHAOS};
+use crate::world::chaos::{abort, game_day};
+use crate::world::{Memory, Sign, Stage, World};
 
 const FIRST: &str = "first";
 const SECOND: &str = "second";
 
 pub(super) const STAGES: &[Stage] = &[
-    Stage { name: "two game days are there, and the first is begun", within_ms: 20_000, step: begin },
+    Stage { name: "two game days exist, and the first starts", within_ms: 20_000, step: begin },
     Stage { name: "it runs; the second is asked for", within_ms: 20_000, step: first_runs },
     Stage {
-        name: "the leader that ran it is down by its hand, and another one leads",
+        name: "the game day kills its leader, and another replica leads",
         within_ms: 20_000,
         step: leader_falls,
     },
     Stage { name: "the next leader ends it as it was planned", within_ms: 60_000, step: first_ends },
-    Stage { name: "the second one runs, and holds an agent still", within_ms: 60_000, step: second_runs },
+    Stage { name: "the second game day pauses an agent", within_ms: 60_000, step: second_runs },
     Stage { name: "it is aborted, and nothing is left of it", within_ms: 8_000, step: nothing_left },
 ];
 
@@ -55,7 +50,7 @@ fn begin(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
     ];
     let second = vec![fault(FaultKind::Pause, 0, 30, member(1))];
     let days = [game_day(FIRST, 71, first, limits), game_day(SECOND, 72, second, limits)];
-    world.ask_chaos(days.map(|command| Ask::Found { command }));
+    world.ask_chaos(days.map(|command| Ask::Admin { command }));
     world.ask_chaos([Ask::RunDay { day: FIRST.into() }]);
     true
 }
@@ -95,7 +90,7 @@ fn first_ends(world: &mut World, _memory: &mut Memory, _sign: &Sign) -> bool {
 fn second_runs(world: &mut World, _memory: &mut Memory, _sign: &Sign) -> bool {
     let is_held = world.has_guard(member_host(1));
     if is_held {
-        world.ask_chaos([Ask::Found { command: abort(None, false) }]);
+        world.ask_chaos([Ask::Admin { command: abort(None, false) }]);
     }
     is_held
 }

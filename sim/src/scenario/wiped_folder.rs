@@ -4,18 +4,20 @@
 
 use muster_model::PartitionPolicy;
 
-use super::script::{Memory, Stage};
-use super::sign::Sign;
 use super::stage_actions::{job, stubborn};
 use super::thaw_before_timer::runs;
-use crate::workload::declare_lost;
-use crate::world::World;
+use crate::clients::declare_lost;
+use crate::world::{Memory, Sign, Stage, World};
 
 pub(super) const STAGES: &[Stage] = &[
-    Stage { name: "a kept job is submitted", within_ms: 20_000, step: submit },
+    Stage { name: "a job under Keep is submitted", within_ms: 20_000, step: submit },
     Stage { name: "its pod runs", within_ms: 10_000, step: runs },
     Stage { name: "the agent dies and its folder is gone", within_ms: 10_000, step: wipe },
-    Stage { name: "the hub takes the new incarnation, which knows nothing", within_ms: 60_000, step: taken },
+    Stage {
+        name: "the hub accepts the new incarnation with its empty folder",
+        within_ms: 60_000,
+        step: taken,
+    },
     Stage { name: "nothing of the old incarnation runs any more", within_ms: 120_000, step: ends },
     Stage { name: "the job ran nowhere else until it was declared lost", within_ms: 30_000, step: declared },
     Stage { name: "it is granted again", within_ms: 30_000, step: again },

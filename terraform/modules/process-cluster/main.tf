@@ -1,13 +1,12 @@
-# One member of the federation as processes of this machine. Nothing but the built-in `terraform_data`: no provider is
-# downloaded. The join token is not a variable, so that it is in no plan and no state: the agent takes it from the
-# environment, MUSTER_JOIN_TOKEN.
+# Runs one member as processes on this machine. It uses only the built-in `terraform_data`, so no provider is downloaded.
+# The agent reads its join token from MUSTER_JOIN_TOKEN, which keeps the token out of plans and states.
 
 terraform {
   required_version = ">= 1.5.0"
 }
 
 resource "terraform_data" "member" {
-  # What `destroy` needs must be here: a destroy-time provisioner sees nothing else.
+  # A destroy-time provisioner can read only these values.
   input = {
     script  = abspath("${path.module}/member.sh")
     root    = var.root
@@ -22,7 +21,7 @@ resource "terraform_data" "member" {
     seconds = tostring(var.stop_seconds)
   }
 
-  # The next leader has other paths and lists the hub's addresses in another order. A member that exists stays as it is.
+  # The next leader has other paths and lists the hub's addresses in another order. That must not replace the member.
   lifecycle {
     ignore_changes = [input]
   }

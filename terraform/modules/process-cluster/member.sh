@@ -1,13 +1,13 @@
 #!/bin/sh
-# Makes and removes one member as processes of this machine. Every command may be repeated, and repeated at the same time:
-# one that was cut off by a SIGKILL is carried on by the next.
+# Creates and removes one member on this machine. Commands may be repeated, even concurrently:
+# the next call completes a killed one.
 #
 #   member.sh create    starts the agent of BURST_INTENT, unless it runs
 #   member.sh destroy   stops it and removes its folder
-#   member.sh list      prints every intent of BURST_POOL that there is something of
+#   member.sh list      prints every intent of BURST_POOL that has resources
 #
 # The tag of a member is its folder, BURST_ROOT/BURST_POOL/INTENT, which is also the agent's --state and therefore part of
-# its command line: what runs for an intent is found without any record of it.
+# its command line: an intent's processes can be found without any state.
 set -eu
 
 fail() {
@@ -21,7 +21,7 @@ tagged() {
     grep -lzE "^$pattern(/.*)?\$" /proc/[0-9]*/cmdline 2>/dev/null | cut -d/ -f3 || true
 }
 
-# Those among them that are agents.
+# The agents among those processes.
 agents() {
     for pid in $(tagged "$1"); do
         if tr '\0' '\n' <"/proc/$pid/cmdline" 2>/dev/null | sed -n 2p | grep -qx agent; then
@@ -30,7 +30,7 @@ agents() {
     done
 }
 
-# One at a time for an intent: a Terraform that a dead leader left behind may still be at it.
+# Locks the intent, because a dead leader's Terraform may still be running.
 enter() {
     umask 077
     mkdir -p "$BURST_ROOT/$BURST_POOL"
@@ -50,7 +50,7 @@ create() {
         return 0
     fi
     printf '%s' "$BURST_ENTRY" >"$folder/member.json"
-    # What gives access to the state is no business of the agent.
+    # The agent must not inherit the credentials for the state.
     for name in $(env | sed -n 's/^\(TF_[A-Z_]*\)=.*/\1/p'); do
         unset "$name"
     done
@@ -75,7 +75,7 @@ destroy() {
         kill -KILL "$pid" 2>/dev/null || true
     done
     rm -rf "$folder"
-    # Marks and locks of intents that are long over.
+    # Remove the marks and locks of old intents.
     find "$BURST_ROOT/$BURST_POOL" -maxdepth 1 -name '.*' -type f -mtime +1 -exec rm -f {} +
     exec 9>&-
 }

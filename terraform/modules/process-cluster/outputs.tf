@@ -1,9 +1,9 @@
 output "intent" {
-  description = "The tag of what was made."
+  description = "Tag of the created resources."
   value       = terraform_data.member.input.intent
 }
 
 output "folder" {
-  description = "Where the member's state and log lie."
+  description = "Folder of the member's state and log."
   value       = "${var.root}/${var.pool}/${var.intent}"
 }

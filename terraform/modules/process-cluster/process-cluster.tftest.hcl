@@ -1,5 +1,5 @@
-# `terraform test`: no hub and no agent, only what the module itself promises. In a folder of its
-# own each time, since what was destroyed is never made again:
+# Tests the module without hub and agent. Each run needs a new folder,
+# because a destroyed intent is never created again:
 #
 #   TF_VAR_root=$(mktemp -d) terraform test
 

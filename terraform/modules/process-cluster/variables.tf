@@ -1,7 +1,7 @@
 # Set by the hub.
 
 variable "intent" {
-  description = "Number of the intent: the tag of everything that is made here."
+  description = "Number of the intent, which tags all its resources."
   type        = string
   validation {
     condition     = can(regex("^[0-9a-f]{16}$", var.intent))
@@ -19,7 +19,7 @@ variable "pool" {
 }
 
 variable "member" {
-  description = "Name that the member has in the federation."
+  description = "Name of the member in the federation."
   type        = string
   validation {
     condition     = can(regex("^[a-z0-9][a-z0-9-]*$", var.member))
@@ -28,17 +28,17 @@ variable "member" {
 }
 
 variable "join_url" {
-  description = "Where the member joins: addresses of the hub's agents ports, separated by commas."
+  description = "URLs of the hub's agent ports, separated by commas."
   type        = string
 }
 
 variable "ca_pin" {
-  description = "What the hub's authority is known by: sha256:HEX."
+  description = "Fingerprint of the hub's certificate authority: sha256:HEX."
   type        = string
 }
 
 variable "members_entry" {
-  description = "What the member is and has: one entry of a members file, as JSON."
+  description = "Description of the member: one entry of a members file, as JSON."
   type        = string
 }
 
@@ -65,7 +65,7 @@ variable "log_level" {
 }
 
 variable "stop_seconds" {
-  description = "How long the agent may take to stop what it runs and end, before it is killed."
+  description = "Seconds for the agent to stop its pods and exit before it is killed."
   type        = number
   default     = 15
 }

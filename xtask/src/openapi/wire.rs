@@ -16,6 +16,8 @@ pub(super) type Slots = BTreeMap<u32, String>;
 const PACKAGES: &[(&str, &str, &str)] = &[
     ("io.k8s.api.authentication.v1.", "api", "authentication/v1/types.go"),
     ("io.k8s.api.authorization.v1.", "api", "authorization/v1/types.go"),
+    ("io.k8s.api.certificates.v1.", "api", "certificates/v1/types.go"),
+    ("io.k8s.api.rbac.v1.", "api", "rbac/v1/types.go"),
     ("io.k8s.api.core.v1.", "api", "core/v1/types.go"),
     ("io.k8s.api.batch.v1.", "api", "batch/v1/types.go"),
     ("io.k8s.apimachinery.pkg.apis.meta.v1.", "apimachinery", "pkg/apis/meta/v1/types.go"),

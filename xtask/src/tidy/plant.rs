@@ -2,7 +2,8 @@
 //!
 //! For each pure package a package of the same name is made in a scratch workspace, with the real clippy.toml and the
 //! real attributes of its crate root, but a body of one planted line per ban. Clippy must complain about each of these
-//! lines and about none of the clean ones. Borders are crossed in copies of the real manifests.
+//! lines and about none of the clean ones. Borders are crossed in copies of the real manifests, and import cycles
+//! are added to a copy of the real sources.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -10,9 +11,8 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail};
 use serde::Deserialize;
 
-use super::direction;
-use super::pure_text;
-use super::scan;
+use super::tree::Tree;
+use super::{cycles, direction, parameters, pure_text, scan};
 use crate::purity::{self, Pure};
 use crate::workspace::{Dependency, Workspace};
 
@@ -41,6 +41,10 @@ pub fn run(workspace: &Workspace) -> anyhow::Result<()> {
             .filter(|line| pure_text::findings(line).is_empty())
             .map(|line| format!("the text scan lets `{line}` pass")),
     );
+    missed.extend(import_cycles(&Tree::read(workspace)?));
+    if parameters::tuple_lines("fn f((a, b): (u8, u8)) {}").next().is_none() {
+        missed.push("a tuple pattern passes as a parameter".to_owned());
+    }
     let scratch = Scratch::make(workspace)?;
     missed.extend(lints(workspace, &scratch)?);
     if missed.is_empty() {
@@ -70,6 +74,29 @@ fn borders(workspace: &Workspace) -> anyhow::Result<Vec<String>> {
         }
     }
     Ok(missed)
+}
+
+/// A short cycle across folders, and one within a folder that is just over the limit.
+fn import_cycles(tree: &Tree) -> Vec<String> {
+    let across = vec!["planted".to_owned(), "tidy/planted".to_owned()];
+    let within = (0..=cycles::MAX_FILES).map(|number| format!("planted_{number}")).collect();
+    let passes = |ring: &Vec<String>| {
+        let mut code = cycles::product_code(tree);
+        for (name, next) in ring.iter().zip(ring.iter().cycle().skip(1)) {
+            code.insert(
+                format!("xtask/src/{name}.rs"),
+                format!("pub struct X(crate::{}::X);", next.replace('/', "::")),
+            );
+        }
+        !cycles::problems(&code, cycles::MAX_FILES)
+            .iter()
+            .any(|problem| problem.to_string().contains("planted"))
+    };
+    [across, within]
+        .into_iter()
+        .filter(passes)
+        .map(|ring| format!("the import cycle {ring:?} passes"))
+        .collect()
 }
 
 /// Planted lines without a complaint, and clean lines with one.

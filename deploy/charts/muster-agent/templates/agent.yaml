@@ -1,4 +1,4 @@
-{{- /* What is applied is deploy/agent, with the values put in: one source for this chart, `kubectl apply -k`, and `muster cluster join`. */}}
+{{- /* Fills the values into deploy/agent, the single source for this chart, `kubectl apply -k`, and `muster cluster join`. */}}
 {{- if ne .Release.Namespace "muster-system" }}
 {{- fail "install it with --namespace muster-system --create-namespace: fenced Pods look for the agent there" }}
 {{- end }}
@@ -6,7 +6,7 @@
 {{- range splitList "\n---\n" (.Files.Get "manifests/rbac.yaml") }}
 {{- $object := fromYaml . }}
 {{- if and $.Values.namespaces (eq $object.kind "ClusterRoleBinding") (eq $object.metadata.name "muster-agent-jobs") }}
-{{- /* Bound where the jobs may be, not everywhere. */}}
+{{- /* The role is bound only in the jobs' namespaces. */}}
 {{- $_ := set $object "kind" "RoleBinding" }}
 {{- range $.Values.namespaces }}
 {{- $_ := set $object.metadata "namespace" . }}
@@ -32,7 +32,7 @@
 {{- $_ := set $claim.spec.resources.requests "storage" .Values.storage }}
 {{- with .Values.namespaces }}{{ $_ := set $container "args" (append $container.args (printf "--namespaces=%s" (join "," .))) }}{{ end }}
 {{- if gt (int .Values.replicas) 1 }}
-{{- /* As `muster cluster join --replicas` writes it: one volume for all, and each knows its Pod, by which they take turns. */}}
+{{- /* As with `muster cluster join --replicas`, the agents share one volume and elect a leader by Pod name. */}}
 {{- $_ := unset $agent.spec "volumeClaimTemplates" }}
 {{- $_ := set $agent.spec "replicas" (int .Values.replicas) }}
 {{- $_ := set $agent.spec "podManagementPolicy" "Parallel" }}
@@ -56,7 +56,7 @@ kind: Secret
 metadata:
   name: muster-join
   namespace: muster-system
-  # An upgrade without a new token leaves it as it is.
+  # An upgrade without a new token keeps this Secret.
   annotations: {helm.sh/resource-policy: keep}
 stringData:
   member: {{ .member | quote }}

@@ -1,4 +1,4 @@
-{{- /* What is applied is deploy/hub, with the values put in: one source for this chart and `muster install`. */}}
+{{- /* Fills the values into deploy/hub, the single source for this chart and `muster install`. */}}
 {{- if ne .Release.Namespace "muster-system" }}
 {{- fail "install it with --namespace muster-system --create-namespace: the replicas know each other by names of that namespace" }}
 {{- end }}
@@ -45,7 +45,7 @@ kind: Secret
 metadata:
   name: muster-hub
   namespace: muster-system
-  # What these keys sealed is lost with them.
+  # Sealed data cannot be read without these keys.
   annotations: {helm.sh/resource-policy: keep}
 immutable: true
 data:

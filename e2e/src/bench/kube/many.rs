@@ -16,7 +16,7 @@ use super::super::progress;
 use super::super::report::{Role, Sample};
 use super::super::stopwatch::Moment;
 use super::witness::{PODS, Ran, Witness};
-use super::{Giver, job};
+use super::{Dispatcher, job};
 use crate::kube::Handle;
 use crate::local::{Federation, until_within};
 use crate::tools::{self, Tool};
@@ -53,28 +53,28 @@ pub struct Played {
 /// Measures hundreds of Jobs submitted at once.
 pub async fn all_at_once(
     clusters: &[Handle],
-    giver: &Giver,
+    dispatcher: &Dispatcher,
     context: &Context,
 ) -> anyhow::Result<Vec<Sample>> {
     let count = context.amount(500, 10);
     let case = "many at once";
     let mut samples = Vec::new();
-    if giver.is_muster() {
+    if dispatcher.is_muster() {
         let limit = by_themselves(clusters, count).await?;
         samples.push(Sample::new(Role::Limit, case, "rate", "Jobs/s", limit));
     }
-    let before = cpu_ms(&giver.processes);
-    let apis = std::slice::from_ref(&giver.api);
+    let before = cpu_ms(&dispatcher.processes);
+    let apis = std::slice::from_ref(&dispatcher.api);
     let (rate, ran) = run(&Witness::of(clusters), apis, count, |number| {
-        let name = format!("{:?}-many-{number}", giver.role).to_lowercase();
-        giver.job(&name, SLEEP, &one_gpu())
+        let name = format!("{:?}-many-{number}", dispatcher.role).to_lowercase();
+        dispatcher.job(&name, SLEEP, &one_gpu())
     })
     .await?;
-    let cpu = cpu_ms(&giver.processes) - before;
+    let cpu = cpu_ms(&dispatcher.processes) - before;
     let mut shares = BTreeMap::<&str, u32>::new();
     ran.iter().for_each(|ran| *shares.entry(&ran.cluster).or_default() += 1);
     let largest = shares.values().max().copied().unwrap_or_default();
-    let sample = |metric, unit, value| Sample::new(giver.role, case, metric, unit, value);
+    let sample = |metric, unit, value| Sample::new(dispatcher.role, case, metric, unit, value);
     samples.extend([
         sample("rate", "Jobs/s", rate),
         sample(CPU, "ms a Job", cpu / f64::from(count)),
@@ -135,7 +135,7 @@ async fn run(
         ran.push(witness.first(job["metadata"]["name"].as_str().unwrap_or_default(), PATIENCE).await?);
         bar.inc(1);
     }
-    let last = ran.iter().map(|ran| ran.told).max().context("there are some")?;
+    let last = ran.iter().map(|ran| ran.seen_running).max().context("there are some")?;
     Ok((f64::from(count) * 1000.0 / last.ms_since(start), ran))
 }
 

@@ -17,11 +17,10 @@ mod multikueue;
 mod one;
 mod witness;
 
-use clap::ValueEnum;
 use serde_json::{Value, json};
 
 use self::multikueue::MultiKueue;
-use super::context::Context;
+use super::context::{Case, Context};
 use super::endpoint::Endpoint;
 use super::report::{Bound, Role, Sample, Summary, Target};
 use super::subject::front_of;
@@ -33,21 +32,8 @@ const IMAGE: &str = "docker.io/local/busybox:1";
 /// Number of clusters that run Jobs. One more is MultiKueue's manager cluster.
 const WORKERS: usize = 2;
 
-/// A case that can be run separately.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Case {
-    /// One Job at a time
-    One,
-    /// A cluster that is cut off
-    Cut,
-    /// Hundreds of Jobs at once
-    Many,
-    /// A cluster of thousands of Nodes
-    Large,
-}
-
 /// The system that dispatches Jobs to the clusters: Muster or MultiKueue.
-struct Giver {
+struct Dispatcher {
     role: Role,
     api: Endpoint,
     /// PIDs of the dispatcher, excluding the clusters' processes.
@@ -56,11 +42,11 @@ struct Giver {
     prepare: fn(&mut Value),
 }
 
-impl Giver {
-    fn of(federation: &Federation) -> anyhow::Result<Giver> {
+impl Dispatcher {
+    fn of(federation: &Federation) -> anyhow::Result<Dispatcher> {
         let names = ["controller", "agent"].map(|role| federation.names(role)).concat();
         let processes = names.iter().map(|name| federation.pid(name)).collect();
-        Ok(Giver { role: Role::Muster, api: front_of(federation)?, processes, prepare: |_| () })
+        Ok(Dispatcher { role: Role::Muster, api: front_of(federation)?, processes, prepare: |_| () })
     }
 
     /// A Job of one Pod.
@@ -87,10 +73,10 @@ pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
         if context.wants(Case::One) || context.wants(Case::Cut) {
             if let Some(front) = &front {
                 let peer = MultiKueue::start(front, &clusters).await?;
-                samples.extend(on_kubelets(&clusters, &peer.giver(), context).await?);
+                samples.extend(on_kubelets(&clusters, &peer.dispatcher(), context).await?);
             }
             let hub = hub_of(&clusters);
-            samples.extend(on_kubelets(&clusters, &Giver::of(&hub)?, context).await?);
+            samples.extend(on_kubelets(&clusters, &Dispatcher::of(&hub)?, context).await?);
             tokio::task::block_in_place(|| drop(hub));
         }
         if context.wants(Case::Many) {
@@ -98,11 +84,11 @@ pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
             let hub = hub_of(&clusters);
             samples.extend(many::at_rest(&clusters, &hub, context).await?);
             // Must be last: kwok removes Pods without a final status, which Muster does not count as an end.
-            samples.extend(many::all_at_once(&clusters, &Giver::of(&hub)?, context).await?);
+            samples.extend(many::all_at_once(&clusters, &Dispatcher::of(&hub)?, context).await?);
             tokio::task::block_in_place(|| drop(hub));
             if let Some(front) = &front {
                 let peer = MultiKueue::start(front, &clusters).await?;
-                samples.extend(many::all_at_once(&clusters, &peer.giver(), context).await?);
+                samples.extend(many::all_at_once(&clusters, &peer.dispatcher(), context).await?);
             }
         }
         if context.wants(Case::Large) {
@@ -118,13 +104,17 @@ fn hub_of(clusters: &[Handle]) -> Federation {
     Federation::start(&Options { args: vec!["--kube".into(), names.join(",")], ..Options::default() })
 }
 
-async fn on_kubelets(clusters: &[Handle], giver: &Giver, context: &Context) -> anyhow::Result<Vec<Sample>> {
+async fn on_kubelets(
+    clusters: &[Handle],
+    dispatcher: &Dispatcher,
+    context: &Context,
+) -> anyhow::Result<Vec<Sample>> {
     let mut samples = Vec::new();
     if context.wants(Case::One) {
-        samples.extend(one::measure(clusters, giver, context).await?);
+        samples.extend(one::measure(clusters, dispatcher, context).await?);
     }
     if context.wants(Case::Cut) {
-        samples.extend(cut::measure(clusters, giver, context).await?);
+        samples.extend(cut::measure(clusters, dispatcher, context).await?);
     }
     Ok(samples)
 }

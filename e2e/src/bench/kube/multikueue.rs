@@ -5,7 +5,7 @@ use serde_json::json;
 use super::super::endpoint::Endpoint;
 use super::super::process::{Folder, Server};
 use super::super::report::Role;
-use super::Giver;
+use super::Dispatcher;
 use crate::kube::{Handle, kueue};
 
 /// Name of the Kueue objects, including the queue that Jobs refer to.
@@ -34,8 +34,8 @@ impl MultiKueue {
     }
 
     /// Returns MultiKueue as a Job dispatcher.
-    pub fn giver(&self) -> Giver {
-        Giver {
+    pub fn dispatcher(&self) -> Dispatcher {
+        Dispatcher {
             role: Role::Peer,
             api: self.api.clone(),
             processes: self.servers.iter().map(Server::pid).collect(),
@@ -62,14 +62,14 @@ async fn queue(api: &Endpoint, workers: Option<&[Handle]>) -> anyhow::Result<()>
         for worker in workers {
             let kubeconfig = json!({"locationType": "Path", "location": worker.file("kubeconfig")});
             let source = json!({"clusterSource": {"kubeConfig": kubeconfig}});
-            kueue::make(api, ("MultiKueueCluster", "multikueueclusters"), &worker.name, source).await?;
+            kueue::make(api, "MultiKueueCluster", None, &worker.name, source).await?;
         }
         let names: Vec<&str> = workers.iter().map(|worker| &*worker.name).collect();
         let clusters = json!({"clusters": names});
-        kueue::make(api, ("MultiKueueConfig", "multikueueconfigs"), NAME, clusters).await?;
+        kueue::make(api, "MultiKueueConfig", None, NAME, clusters).await?;
         let parameters = json!({"apiGroup": "kueue.x-k8s.io", "kind": "MultiKueueConfig", "name": NAME});
         let check = json!({"controllerName": "kueue.x-k8s.io/multikueue", "parameters": parameters});
-        kueue::make(api, ("AdmissionCheck", "admissionchecks"), NAME, check).await?;
+        kueue::make(api, "AdmissionCheck", None, NAME, check).await?;
         spec["admissionChecksStrategy"] = json!({"admissionChecks": [{"name": NAME}]});
     }
     kueue::queue(api, NAME, "default", spec).await

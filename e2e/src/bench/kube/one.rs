@@ -18,7 +18,7 @@ use super::super::progress;
 use super::super::report::{Role, Sample};
 use super::super::stopwatch::Moment;
 use super::witness::{PODS, Ran, Witness};
-use super::{Giver, job, job_on};
+use super::{Dispatcher, job, job_on};
 use crate::kube::Handle;
 
 const SPEAKS: &[&str] = &["sh", "-c", "echo runs; exec sleep 1000"];
@@ -28,25 +28,29 @@ const LOOK: Duration = Duration::from_millis(20);
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Alternates with direct submission to the cluster, so that both see the same machine load.
-pub async fn measure(clusters: &[Handle], giver: &Giver, context: &Context) -> anyhow::Result<Vec<Sample>> {
+pub async fn measure(
+    clusters: &[Handle],
+    dispatcher: &Dispatcher,
+    context: &Context,
+) -> anyhow::Result<Vec<Sample>> {
     let rounds: u32 = context.amount(25, 2);
     let direct = clusters[0].api();
     let sides = Sides { clusters, witness: Witness::of(clusters) };
     let bar = progress::bar("one at a time", u64::from(rounds));
     let (mut given, mut by_itself) = (Vec::new(), Vec::new());
     for round in 0..rounds {
-        let name = format!("{:?}-{round}", giver.role).to_lowercase();
-        if giver.is_muster() {
+        let name = format!("{:?}-{round}", dispatcher.role).to_lowercase();
+        if dispatcher.is_muster() {
             let job = job(&format!("direct-{round}"), SPEAKS, &json!({}));
             by_itself.push(sides.submit(&direct, &job).await?);
-            given.push(sides.submit(&giver.api, &job_on(&clusters[0], &name, SPEAKS)).await?);
+            given.push(sides.submit(&dispatcher.api, &job_on(&clusters[0], &name, SPEAKS)).await?);
         } else {
-            given.push(sides.submit(&giver.api, &giver.job(&name, SPEAKS, &json!({}))).await?);
+            given.push(sides.submit(&dispatcher.api, &dispatcher.job(&name, SPEAKS, &json!({}))).await?);
         }
         bar.inc(1);
     }
     let case = "one at a time";
-    let told = |role, times: &[Took]| {
+    let samples_of = |role, times: &[Took]| {
         let of = |time: fn(&Took) -> f64| times.iter().map(time).collect::<Vec<f64>>();
         let (placed, ran) = (of(|took| took.placed), of(|took| took.ran));
         let sample =
@@ -57,9 +61,9 @@ pub async fn measure(clusters: &[Handle], giver: &Giver, context: &Context) -> a
             sample("submit until it runs, p99", &ran, 0.99),
         ]
     };
-    let mut samples = told(giver.role, &given).to_vec();
-    if giver.is_muster() {
-        samples.extend(told(Role::Limit, &by_itself));
+    let mut samples = samples_of(dispatcher.role, &given).to_vec();
+    if dispatcher.is_muster() {
+        samples.extend(samples_of(Role::Limit, &by_itself));
         let ran = |times: &[Took]| percentile(&times.iter().map(|took| took.ran).collect::<Vec<f64>>(), 0.5);
         let more = ran(&given) - ran(&by_itself);
         samples.push(Sample::new(Role::Muster, case, "more than the cluster by itself, p50", "ms", more));

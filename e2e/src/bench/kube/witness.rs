@@ -30,7 +30,7 @@ pub struct Ran {
     /// Time at which the Pod was reported as scheduled.
     pub placed: Moment,
     /// Time at which the Pod was reported as running.
-    pub told: Moment,
+    pub seen_running: Moment,
 }
 
 /// The needed fields of a Pod event. Parsing the rest would load the machine being measured.
@@ -140,14 +140,14 @@ async fn watch(api: &Endpoint, cluster: &str, seen: &Seen) -> anyhow::Result<()>
 
 fn note(pod: Pod, cluster: &str, seen: &Seen) {
     let Some(job) = pod.metadata.labels.job.filter(|_| !pod.spec.node_name.is_empty()) else { return };
-    let (uid, told) = (pod.metadata.uid, Moment::now());
+    let (uid, seen_running) = (pod.metadata.uid, Moment::now());
     let mut news = seen.lock().unwrap_or_else(PoisonError::into_inner);
-    let placed = *news.placed.entry(uid.clone()).or_insert(told);
+    let placed = *news.placed.entry(uid.clone()).or_insert(seen_running);
     if !matches!(&*pod.status.phase, "Running" | "Succeeded" | "Failed") {
         return;
     }
     let ran = news.ran.entry(job).or_default();
     if ran.iter().all(|one| one.uid != uid) {
-        ran.push(Ran { cluster: cluster.to_owned(), pod: pod.metadata.name, uid, placed, told });
+        ran.push(Ran { cluster: cluster.to_owned(), pod: pod.metadata.name, uid, placed, seen_running });
     }
 }

@@ -6,7 +6,7 @@ use super::replay::Allocation;
 
 /// One line of JSON. Allocations are percent of all GPUs.
 #[derive(Clone, Copy, Debug, Serialize)]
-pub struct Line {
+pub struct SeedResult {
     pub seed: u64,
     /// The engine's allocation when GPU demand reaches 95 % of capacity.
     pub allocation_at_95: f64,
@@ -43,14 +43,14 @@ pub struct Figures {
     pub per_second: f64,
 }
 
-impl Line {
-    pub fn new(seed: u64, found: Allocation, figures: Figures, fgd: Option<Allocation>) -> Line {
+impl SeedResult {
+    pub fn new(seed: u64, found: Allocation, figures: Figures, fgd: Option<Allocation>) -> SeedResult {
         let fgd = fgd.map(|fgd| Beside {
             allocation_at_95: hundredths(fgd.at_95),
             allocation_at_100: hundredths(fgd.at_100),
             allocation_at_130: hundredths(fgd.at_130),
         });
-        Line {
+        SeedResult {
             seed,
             allocation_at_95: hundredths(found.at_95),
             allocation_at_100: hundredths(found.at_100),

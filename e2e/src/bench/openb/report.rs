@@ -1,6 +1,6 @@
 //! Samples and targets of the `openb` benchmark.
 
-use super::line::Line;
+use super::line::SeedResult;
 use super::run::{Order, run};
 use super::synthetic::synthetic;
 use crate::bench::context::Context;
@@ -19,7 +19,7 @@ pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
 }
 
 /// The figures of one seed.
-pub fn samples(line: &Line, order: Order) -> Vec<Sample> {
+pub fn samples(line: &SeedResult, order: Order) -> Vec<Sample> {
     let case = case(order);
     let sample = |metric, unit, value| Sample::new(Role::Muster, case, metric, unit, value);
     let mut samples = vec![

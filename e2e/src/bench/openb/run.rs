@@ -7,7 +7,7 @@ use muster_placement::Ask;
 
 use super::arrivals::arrivals;
 use super::fgd::Fgd;
-use super::line::{Figures, Line};
+use super::line::{Figures, SeedResult};
 use super::muster::Muster;
 use super::replay::{Allocation, replay};
 use super::trace::Trace;
@@ -22,7 +22,7 @@ pub enum Order {
 }
 
 /// Replays the trace under one seed.
-pub fn run(trace: &Trace, seed: u64, order: Order) -> Line {
+pub fn run(trace: &Trace, seed: u64, order: Order) -> SeedResult {
     let order_of_arrival: Vec<&Ask> = arrivals(trace, seed).into_iter().map(|pod| &trace.pods[pod]).collect();
     match order {
         Order::Arrival => in_order_of_arrival(trace, seed, &order_of_arrival),
@@ -30,15 +30,15 @@ pub fn run(trace: &Trace, seed: u64, order: Order) -> Line {
     }
 }
 
-fn in_order_of_arrival(trace: &Trace, seed: u64, pods: &[&Ask]) -> Line {
+fn in_order_of_arrival(trace: &Trace, seed: u64, pods: &[&Ask]) -> SeedResult {
     let mut fgd = Fgd::new(&trace.nodes, pods);
     let fgd = replay(&mut fgd, pods, trace.gpu_milli());
     let (muster, per_second) = timed(trace, pods);
-    Line::new(seed, muster, Figures { decisions: pods.len(), per_second }, Some(fgd))
+    SeedResult::new(seed, muster, Figures { decisions: pods.len(), per_second }, Some(fgd))
 }
 
 /// Places all arrived pods as one queue, largest first, at each level of demand.
-fn largest_first(trace: &Trace, seed: u64, pods: &[&Ask]) -> Line {
+fn largest_first(trace: &Trace, seed: u64, pods: &[&Ask]) -> SeedResult {
     let at = |percent: u64| {
         let mut asked = 0;
         let limit = trace.gpu_milli() * percent / 100;
@@ -55,7 +55,7 @@ fn largest_first(trace: &Trace, seed: u64, pods: &[&Ask]) -> Line {
     let (at_95, _, _) = at(95);
     let (at_100, _, _) = at(100);
     let (at_130, decisions, per_second) = at(130);
-    Line::new(seed, Allocation { at_95, at_100, at_130 }, Figures { decisions, per_second }, None)
+    SeedResult::new(seed, Allocation { at_95, at_100, at_130 }, Figures { decisions, per_second }, None)
 }
 
 fn timed(trace: &Trace, pods: &[&Ask]) -> (Allocation, f64) {
@@ -86,8 +86,8 @@ mod tests {
     #[test]
     fn the_rule_fills_at_least_what_fgd_fills() {
         let trace = synthetic();
-        let lines: Vec<Line> = (1..=4).map(|seed| run(&trace, seed, Order::Arrival)).collect();
-        let sum = |of: fn(&Line) -> f64| lines.iter().map(of).sum::<f64>();
+        let lines: Vec<SeedResult> = (1..=4).map(|seed| run(&trace, seed, Order::Arrival)).collect();
+        let sum = |of: fn(&SeedResult) -> f64| lines.iter().map(of).sum::<f64>();
         let (muster, fgd) = (
             sum(|line| line.allocation_at_130),
             sum(|line| line.fgd.map_or(0.0, |fgd| fgd.allocation_at_130)),

@@ -2,12 +2,23 @@
 
 use std::path::{Path, PathBuf};
 
-use super::super::context::PeerMissing;
 use crate::tools::{self, Tool};
 
 /// The peers' executables.
 #[derive(Clone, Debug)]
 pub struct Binaries(Vec<(Tool, PathBuf)>);
+
+/// A peer's executable is not there and cannot be built.
+#[derive(Debug)]
+pub struct PeerMissing(pub String);
+
+impl std::fmt::Display for PeerMissing {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for PeerMissing {}
 
 impl Binaries {
     /// Finds the executables in `root`, or else in the user's cache, building them there if Go is installed.

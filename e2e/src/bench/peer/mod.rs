@@ -5,5 +5,5 @@ mod binaries;
 mod etcd;
 
 pub use api_server::ApiServer;
-pub use binaries::Binaries;
+pub use binaries::{Binaries, PeerMissing};
 pub use etcd::{Etcd, EtcdGroup};

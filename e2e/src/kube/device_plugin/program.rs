@@ -55,13 +55,13 @@ pub async fn run(options: &PluginOptions) -> anyhow::Result<()> {
     let service = DevicePluginServer::new(Service { devices: seen });
     let serving =
         Server::builder().add_service(service).serve_with_incoming(UnixListenerStream::new(listener));
-    let told = async {
+    let registered = async {
         register(&kubelet, &options.resource).await?;
         until_gone(&socket, &options.failed, &devices).await
     };
     tokio::select! {
         served = serving => served.context("serve the kubelet"),
-        told = told => told,
+        registered = registered => registered,
     }
 }
 

@@ -52,22 +52,22 @@ impl Door {
     }
 
     /// An HTTP/2 connection.
-    pub async fn h2(&self) -> Line {
+    pub async fn h2(&self) -> H2Connection {
         let tls = self.tls(b"h2").await;
         let (sender, connection) = handshake(TokioExecutor::new(), TokioIo::new(tls)).await.expect("HTTP/2");
         tokio::spawn(connection);
-        Line { sender, authority: self.address.clone() }
+        H2Connection { sender, authority: self.address.clone() }
     }
 }
 
 /// One HTTP/2 connection. Clones share it.
 #[derive(Clone)]
-pub struct Line {
+pub struct H2Connection {
     sender: SendRequest<Later>,
     authority: String,
 }
 
-impl Line {
+impl H2Connection {
     /// Sends a request whose body comes later, or never.
     pub async fn send(&mut self, method: &str, path: &str, body: Later) -> hyper::Result<Response<Incoming>> {
         let uri = format!("https://{}{path}", self.authority);

@@ -16,7 +16,7 @@ const MEMBERS: [&str; 4] = ["onprem-berlin", "onprem-paris", "aws-use1-spot", "g
 
 impl Clocks {
     /// Speeds up both clocks of a process by `ppm` from now on, without a jump.
-    fn drift(&self, name: &str, line: &mut Line, ppm: i64) {
+    fn drift(&self, name: &str, line: &mut DriftParameters, ppm: i64) {
         let now = clock_gettime(ClockId::CLOCK_BOOTTIME).expect("Linux has it");
         let now_ns = now.tv_sec() * 1_000_000_000 + now.tv_nsec();
         line.ahead_ns += (now_ns - line.from_ns) / 1_000_000 * line.ppm;
@@ -31,7 +31,7 @@ impl Clocks {
 
 /// Drift parameters of a process's clocks.
 #[derive(Default)]
-struct Line {
+struct DriftParameters {
     which: i64,
     ppm: i64,
     from_ns: i64,
@@ -95,7 +95,7 @@ async fn a_member_with_a_slow_clock_is_alarmed_and_not_replaced_by_time() {
     let member = fenced.cluster(&federation).await;
     assert!(MEMBERS.contains(&&*member), "{member}");
 
-    let mut line = Line::default();
+    let mut line = DriftParameters::default();
     clocks.drift(&member, &mut line, SLOW_PPM);
     let alarmed = until_alarm(&federation, &member, "True").await;
     println!("alarmed after {alarmed} ms");

@@ -8,10 +8,11 @@ use muster_e2e::local::{Federation, Options, SmallDisk, muster_exe};
 use super::{ended, ended_with};
 
 async fn refused(args: &[&str], code: i32, wanted: &[&str]) {
-    told(ended(args).await, args, code, wanted);
+    let (status, error) = ended(args).await;
+    assert_refusal(status, &error, args, code, wanted);
 }
 
-fn told((status, error): (ExitStatus, String), args: &[&str], code: i32, wanted: &[&str]) {
+fn assert_refusal(status: ExitStatus, error: &str, args: &[&str], code: i32, wanted: &[&str]) {
     assert_eq!(status.code(), Some(code), "{args:?}: {error}");
     for word in wanted {
         assert!(error.contains(word), "{args:?} does not say {word:?}: {error}");
@@ -48,7 +49,7 @@ fn an_error_that_cannot_be_written_keeps_its_code() {
 async fn an_address_at_which_nobody_reaches_the_hub() {
     let root = tempfile::tempdir().expect("a folder");
     let state = root.path().join("state").display().to_string();
-    for (address, reason) in [("0.0.0.0", "no address to be reached at"), ("203.0.113.9", "does not have")] {
+    for (address, reason) in [("0.0.0.0", "not a reachable address"), ("203.0.113.9", "does not have")] {
         refused(&["up", "--state", &state, "--listen", address], 64, &["--listen", reason]).await;
     }
 }
@@ -96,7 +97,8 @@ async fn a_cluster_to_which_there_is_no_way() {
         ("none", "one", "none"),
     ] {
         let up = ["up", "--state", &state, "--port-base", "0", "--kube", context];
-        told(ended_with(&path(file), &up).await, &up, 65, &[wanted]);
+        let (status, error) = ended_with(&path(file), &up).await;
+        assert_refusal(status, &error, &up, 65, &[wanted]);
         assert!(!path("state").exists(), "nothing was begun");
         let kubeconfig = path(file).display().to_string();
         let agent = [
@@ -110,7 +112,7 @@ async fn a_cluster_to_which_there_is_no_way() {
             "--kubeconfig",
             &kubeconfig,
         ];
-        told(ended(&agent).await, &agent, 65, &["--kubeconfig", "the kubeconfig cannot be used"]);
+        refused(&agent, 65, &["--kubeconfig", "the kubeconfig cannot be used"]).await;
         std::fs::remove_dir_all(path("state")).expect("the agent's");
     }
 }

@@ -2,7 +2,7 @@
 
 use muster_e2e::kube::{Handle, clusters};
 use muster_e2e::local::{
-    Federation, Lab, MemberAgent, Options, condition, job_path, jobs_path, until_within,
+    Federation, MemberAgent, Options, TestNetwork, condition, job_path, jobs_path, until_within,
 };
 use serde_json::{Value, json};
 
@@ -20,7 +20,7 @@ async fn datasets_reach_pods_of_clusters() {
     let [with, without] = ["with", "without"];
     let folder = federation.dir.join(with).join("datasets");
     let mut entry = entry(without, &clusters[0]);
-    let _without = MemberAgent::join(&federation, Lab::here().hub, &entry).await;
+    let _without = MemberAgent::join(&federation, TestNetwork::here().hub, &entry).await;
     (entry["name"], entry["datasetVolume"]) = (json!(with), json!({"hostPath": {"path": folder}}));
     // Cordon the member that has the files.
     only(&federation, &[without.to_owned()]).await;
@@ -34,7 +34,7 @@ async fn datasets_reach_pods_of_clusters() {
         why.contains("its pods cannot read datasets").then_some(())
     })
     .await;
-    let _with = MemberAgent::join(&federation, Lab::here().hub, &entry).await;
+    let _with = MemberAgent::join(&federation, TestNetwork::here().hub, &entry).await;
     until_within(PATIENCE, "the job to complete", || async {
         let job = federation.get(&job_path("reads")).await?;
         (condition(&job, "Complete")?.0 == "True").then_some(())

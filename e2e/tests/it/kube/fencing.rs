@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use muster_e2e::kube::{Handle, MUSTER, USER, clusters};
 use muster_e2e::local::{
-    Federation, Lab, MemberAgent, Options, job, job_path, jobs_path, now_ms, runs_of, until_within,
+    Federation, MemberAgent, Options, TestNetwork, job, job_path, jobs_path, now_ms, runs_of, until_within,
 };
 use muster_kubeapi::kinds::parse_time;
 use nix::sys::signal::{Signal, kill};
@@ -61,7 +61,7 @@ async fn deadlines_are_kept_whatever_falls_silent() {
     let mut agents = Vec::new();
     for (number, cluster) in (1..).zip(&clusters) {
         let entry = entry(number, cluster);
-        agents.push(MemberAgent::join(&federation, Lab::here().hub, &entry).await);
+        agents.push(MemberAgent::join(&federation, TestNetwork::here().hub, &entry).await);
     }
     let mut world = World { federation, clusters, agents };
     tokio::join!(world.a_killed_sidecar_takes_its_pod_along(), world.a_namespace_may_forbid_sidecars());

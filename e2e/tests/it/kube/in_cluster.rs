@@ -23,6 +23,13 @@ const CHARTED: &str = "charted";
 /// Name of the member with two agent replicas.
 const SHIFTS: &str = "shifts";
 
+/// An installed agent: its member, and the claim for its state folder.
+#[derive(Clone, Copy)]
+struct Installation {
+    claim: &'static str,
+    member: &'static str,
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn an_agent_runs_in_its_own_cluster() {
     let Some(clusters) = clusters() else { return };
@@ -49,14 +56,14 @@ async fn an_agent_runs_in_its_own_cluster() {
     assert_eq!(world.runs("lasting").await, 1, "one attempt");
     assert_eq!(world.kubectl.ok("logs job/lasting").await, "began\ndone\n");
     world.kubectl.ok("delete job lasting --timeout=60s").await;
-    remove(&world, cluster, ("state-muster-agent-0", MEMBER)).await;
+    remove(&world, cluster, Installation { claim: "state-muster-agent-0", member: MEMBER }).await;
     one_of_two_takes_over(&world, cluster).await;
     by_the_chart(&world, cluster, &helm).await;
 }
 
 /// Installs a Kustomize overlay on the shipped base, with the Secret that `muster cluster join` prints.
 async fn by_kustomize(world: &World, cluster: &Handle, state: &Path) {
-    volume(world, cluster, state, ("state-muster-agent-0", MEMBER)).await;
+    volume(world, cluster, state, Installation { claim: "state-muster-agent-0", member: MEMBER }).await;
     let (folder, base) = (state.join("overlay"), state.join("overlay/base"));
     std::fs::create_dir_all(&base).expect("a folder");
     let there = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/agent");
@@ -76,7 +83,14 @@ async fn by_kustomize(world: &World, cluster: &Handle, state: &Path) {
 /// Two agents share one volume; the active one is killed while a job runs.
 async fn one_of_two_takes_over(world: &World, cluster: &Handle) {
     let state = tempfile::tempdir().expect("a folder");
-    install(world, cluster, state.path(), ("muster-agent", SHIFTS, &["--replicas", "2"])).await;
+    install(
+        world,
+        cluster,
+        state.path(),
+        Installation { claim: "muster-agent", member: SHIFTS },
+        &["--replicas", "2"],
+    )
+    .await;
     ready(world, cluster, SHIFTS).await;
     world.kubectl.ok_with("apply -f -", job_on(world, "shifts", LASTS, SHIFTS)).await;
     world.kubectl.ok("wait --for=jsonpath={.status.ready}=1 job/shifts --timeout=90s").await;
@@ -111,7 +125,7 @@ async fn one_of_two_takes_over(world: &World, cluster: &Handle) {
         "fenced Pods find the one that works"
     );
     world.kubectl.ok("delete job shifts --timeout=60s").await;
-    remove(world, cluster, ("muster-agent", SHIFTS)).await;
+    remove(world, cluster, Installation { claim: "muster-agent", member: SHIFTS }).await;
 }
 
 /// Kills the agent of this Pod: containers are processes of this machine.
@@ -130,7 +144,8 @@ fn kill(pod: &str) -> bool {
 /// `helm install` with the values that `muster cluster join` prints.
 async fn by_the_chart(world: &World, cluster: &Handle, helm: &Path) {
     let state = tempfile::tempdir().expect("a folder");
-    volume(world, cluster, state.path(), ("state-muster-agent-0", CHARTED)).await;
+    volume(world, cluster, state.path(), Installation { claim: "state-muster-agent-0", member: CHARTED })
+        .await;
     let values = state.path().join("values.yaml");
     std::fs::write(&values, join(&world.federation, CHARTED, &["--values"]).await).expect("written");
     let values = values.display().to_string();
@@ -174,7 +189,7 @@ async fn by_the_chart(world: &World, cluster: &Handle, helm: &Path) {
     world.kubectl.ok("wait --for=condition=complete job/charted --timeout=90s").await;
     world.kubectl.ok("delete job charted --timeout=60s").await;
     run(["uninstall", "muster-agent", "--wait"].map(str::to_owned).into()).await;
-    remove(world, cluster, ("state-muster-agent-0", CHARTED)).await;
+    remove(world, cluster, Installation { claim: "state-muster-agent-0", member: CHARTED }).await;
 }
 
 /// Waits until the member is Ready. On timeout, panics with the state of the agent's Pods.
@@ -204,9 +219,10 @@ async fn install(
     world: &World,
     cluster: &Handle,
     state: &Path,
-    (claim, member, more): (&str, &str, &[&str]),
+    Installation { claim, member }: Installation,
+    more: &[&str],
 ) {
-    volume(world, cluster, state, (claim, member)).await;
+    volume(world, cluster, state, Installation { claim, member }).await;
     let manifests = state.join("manifests.yaml");
     std::fs::write(&manifests, join(&world.federation, member, more).await).expect("written");
     let said = world.on(cluster, &["apply", "-f", &manifests.display().to_string()]).await;
@@ -214,7 +230,7 @@ async fn install(
 }
 
 /// Creates the volume that the agent claims, since the cluster has no storage provisioner.
-async fn volume(world: &World, cluster: &Handle, state: &Path, (claim, member): (&str, &str)) {
+async fn volume(world: &World, cluster: &Handle, state: &Path, Installation { claim, member }: Installation) {
     let claim = json!({"namespace": "muster-system", "name": claim});
     let volume = json!({
         "apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": format!("state-of-{member}")},
@@ -232,7 +248,7 @@ async fn volume(world: &World, cluster: &Handle, state: &Path, (claim, member): 
 }
 
 /// Deletes the agent's objects, except those shared with other tests.
-async fn remove(world: &World, cluster: &Handle, (claim, member): (&str, &str)) {
+async fn remove(world: &World, cluster: &Handle, Installation { claim, member }: Installation) {
     let own = ["statefulset/muster-agent", "secret/muster-join", &format!("pvc/{claim}")];
     world.on(cluster, &[&["delete", "-n", "muster-system", "--timeout=60s"], &own[..]].concat()).await;
     world.on(cluster, &["delete", "pv", &format!("state-of-{member}"), "--timeout=60s"]).await;

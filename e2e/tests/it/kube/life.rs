@@ -9,6 +9,7 @@ pub(super) async fn all(world: &World) {
     capacity_is_what_the_nodes_have(world).await;
     tokio::join!(a_job_completes(world), a_log_is_followed_and_a_delete_ends_it(world), a_job_fails(world));
     an_index_is_told_and_restarts_are_counted(world).await;
+    independent_pods_leave_a_cluster_where_they_fail(world).await;
 }
 
 async fn capacity_is_what_the_nodes_have(world: &World) {
@@ -87,6 +88,26 @@ async fn an_index_is_told_and_restarts_are_counted(world: &World) {
     assert_eq!(said, ["index 0\n", "index 1\n", "index 2\n"]);
     kubectl.ok("delete job indexed --timeout=60s").await;
     gone(world, "indexed").await;
+}
+
+async fn independent_pods_leave_a_cluster_where_they_fail(world: &World) {
+    let (kubectl, bad) =
+        (&world.kubectl, world.clusters.iter().map(|cluster| &cluster.name).min().expect("a cluster"));
+    let mut job = world.job("spread", &format!("test $NODE != {bad}-node"));
+    let spec = &mut job["spec"];
+    (spec["completions"], spec["parallelism"], spec["backoffLimit"]) = (json!(3), json!(2), json!(20));
+    spec["template"]["spec"]["containers"][0]["env"] =
+        json!([{"name": "NODE", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}}]);
+    kubectl.ok_with("apply -f -", &job).await;
+    kubectl.ok("wait --for=condition=complete job/spread --timeout=90s").await;
+    let (job, pods) = (kubectl.get("job spread").await, world.pods("spread").await);
+    assert_eq!(pods.iter().filter(|(cluster, _)| cluster != bad).count(), 3);
+    assert_eq!((&job["status"]["succeeded"], &job["status"]["failed"]), (&json!(3), &json!(pods.len() - 3)));
+    assert!(
+        pods.iter().all(|(_, pod)| pod["metadata"]["labels"]["controller-uid"] == job["metadata"]["uid"])
+    );
+    kubectl.ok("delete job spread --timeout=60s").await;
+    gone(world, "spread").await;
 }
 
 /// Waits until no cluster has Pods of a deleted job.

@@ -30,7 +30,7 @@ async fn a_write_outlives_the_leader_that_it_was_sent_to() {
     creating.line_with(&format!("{} created", name(JOBS - 1))).await;
     assert_eq!(creating.end().await, Some(0));
     frozen.thaw();
-    let looked = "looking what became of a write key=jobs.batch/default/written-";
+    let looked = "checking its outcome key=jobs.batch/default/written-";
     assert!(federation.logs().contains(looked), "nothing was on its way to the leader that stood still");
 
     let frozen = Frozen::freeze(&federation, &federation.leader().await);

@@ -26,12 +26,13 @@ fn companions(value: &str) -> Value {
         ("batch/v1", "CronJob", "spec", json!({"jobTemplate": {"spec": {"template": pod}}})),
         ("policy/v1", "PodDisruptionBudget", "spec", json!({"minAvailable": 1, "selector": selector})),
         ("networking.k8s.io/v1", "NetworkPolicy", "spec", json!({"podSelector": selector})),
-        (rbac, "Role", "rules", json!([{"resources": [value], "verbs": ["get"]}])),
+        (rbac, "Role", "rules", json!([{"apiGroups": [""], "resources": [value], "verbs": ["get"]}])),
         (rbac, "RoleBinding", "subjects", json!([{"kind": "ServiceAccount", "name": value}])),
     ];
-    let items = items.map(|(version, kind, field, content)| {
+    let mut items = items.map(|(version, kind, field, content)| {
         json!({"apiVersion": version, "kind": kind, "metadata": {"name": "chart"}, field: content})
     });
+    items[6]["roleRef"] = json!({"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": "chart"});
     json!({"apiVersion": "v1", "kind": "List", "items": items})
 }
 
@@ -39,7 +40,7 @@ async fn chart(kubectl: &Kubectl) {
     for value in ["installed", "upgraded"] {
         let said = kubectl.run(&["apply", "-f", "-"], &companions(value).to_string()).await;
         assert_eq!(said.code, Some(0), "{}", said.err);
-        assert_eq!(said.err.matches("is stored but has no effect").count(), 7, "{}", said.err);
+        assert_eq!(said.err.matches("is stored but has no effect").count(), 4, "{}", said.err);
     }
     let stored = kubectl.ok_with("get -o json -f -", companions("")).await;
     assert!(stored.contains("upgraded") && !stored.contains("installed"), "{stored}");

@@ -10,8 +10,8 @@ use std::time::Duration;
 use http::{Method, StatusCode};
 use muster::client::{Api, Kubeconfig};
 use muster_e2e::local::{
-    Federation, Fsync, Hub, Line, NetworkConditions, Options, Script, Witness, condition, job, job_path,
-    jobs_path, muster_exe, shims, until_within,
+    FaultyProxy, Federation, Fsync, Hub, NetworkConditions, Options, Script, Witness, condition, job,
+    job_path, jobs_path, muster_exe, shims, until_within,
 };
 use muster_sim::splitmix::SplitMix64;
 use nix::sys::signal::{Signal, kill};
@@ -32,11 +32,11 @@ pub struct World {
     agents: BTreeMap<String, Child>,
     hub: Hub,
     /// Proxies from one replica to another.
-    pub raft: BTreeMap<(usize, usize), Line>,
+    pub raft: BTreeMap<(usize, usize), FaultyProxy>,
     /// Proxies from agents to a replica.
-    pub agent: BTreeMap<usize, Line>,
+    pub agent: BTreeMap<usize, FaultyProxy>,
     /// Proxies from users to a replica.
-    pub api: BTreeMap<usize, Line>,
+    pub api: BTreeMap<usize, FaultyProxy>,
     folder: TempDir,
 }
 
@@ -54,10 +54,10 @@ impl World {
         for to in REPLICAS {
             let [to_raft, to_agents, to_api] = ["raft", "agents", "api"].map(|port| own(&ports[&to], port));
             for from in REPLICAS.into_iter().filter(|from| *from != to) {
-                raft.insert((from, to), Line::to(to_raft, between.clone(), seeds.bits()).await);
+                raft.insert((from, to), FaultyProxy::to(to_raft, between.clone(), seeds.bits()).await);
             }
-            agent.insert(to, Line::to(to_agents, others.clone(), seeds.bits()).await);
-            api.insert(to, Line::to(to_api, others.clone(), seeds.bits()).await);
+            agent.insert(to, FaultyProxy::to(to_agents, others.clone(), seeds.bits()).await);
+            api.insert(to, FaultyProxy::to(to_api, others.clone(), seeds.bits()).await);
         }
         for from in REPLICAS {
             lead_over_lines(folder.path(), from, &raft, &agent);
@@ -111,7 +111,7 @@ impl World {
     /// agent may have reached the leader directly.
     pub async fn until_on_lines(&mut self) {
         let own = u64::try_from(MEMBERS.len()).expect("few");
-        while self.agent.values().map(Line::open).sum::<u64>() < own {
+        while self.agent.values().map(FaultyProxy::open).sum::<u64>() < own {
             for member in MEMBERS {
                 let mut old = self.agents.remove(member).expect("it was started");
                 old.kill().expect("it runs");
@@ -121,7 +121,7 @@ impl World {
             }
             let lines = &self.agent;
             until_within(READY, "sessions over lines", || async {
-                (lines.values().map(Line::open).sum::<u64>() >= own).then_some(())
+                (lines.values().map(FaultyProxy::open).sum::<u64>() >= own).then_some(())
             })
             .await;
             for member in MEMBERS {
@@ -158,13 +158,13 @@ impl World {
     }
 
     /// Iterates over all proxies.
-    pub fn lines(&self) -> impl Iterator<Item = &Line> {
+    pub fn lines(&self) -> impl Iterator<Item = &FaultyProxy> {
         self.raft.values().chain(self.agent.values()).chain(self.api.values())
     }
 
     /// Resets or half-closes the connections of a random proxy.
     pub fn cut_one(&self, random: &mut SplitMix64) {
-        let lines: Vec<&Line> = self.lines().collect();
+        let lines: Vec<&FaultyProxy> = self.lines().collect();
         let line = lines[random.index(lines.len())];
         if random.below(3) == 0 { line.half_close() } else { line.tear() }
     }
@@ -237,8 +237,8 @@ fn own(config: &Value, port: &str) -> SocketAddr {
 fn lead_over_lines(
     folder: &Path,
     number: usize,
-    raft: &BTreeMap<(usize, usize), Line>,
-    agent: &BTreeMap<usize, Line>,
+    raft: &BTreeMap<(usize, usize), FaultyProxy>,
+    agent: &BTreeMap<usize, FaultyProxy>,
 ) {
     let mut config = config(folder, number);
     for replica in config["replicas"].as_array_mut().expect("a list") {

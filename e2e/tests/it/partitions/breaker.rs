@@ -1,10 +1,12 @@
 //! When most of the fleet falls silent at once, the hub suspects itself: `DuplicateOk` jobs are not duplicated, but
 //! fenced jobs still restart.
 
-use muster_e2e::local::{Cut, Federation, Frozen, Lab, Options, Outside, Script, now_ms, until_within};
+use muster_e2e::local::{
+    Cut, Federation, Frozen, Options, Outside, Script, TestNetwork, now_ms, until_within,
+};
 use serde_json::json;
 
-use super::{GRANTED_WITHIN_MS, LEASE_WITHIN_MS, PATIENCE, granted_again, in_a_lab, only, start_on};
+use super::{GRANTED_WITHIN_MS, LEASE_WITHIN_MS, PATIENCE, granted_again, in_test_network, only, start_on};
 use crate::fencing::fence;
 
 /// Time after all leases expire during which no job may be duplicated.
@@ -16,13 +18,15 @@ fn when_most_members_fall_silent_at_once_nothing_is_doubled() {
         println!("left out: MUSTER_PARTITIONS=all is not set");
         return;
     }
-    in_a_lab(|lab| async move { Box::pin(most_are_silent(&lab)).await });
+    in_test_network(|network| async move { Box::pin(most_are_silent(&network)).await });
 }
 
-async fn most_are_silent(lab: &Lab) {
+async fn most_are_silent(network: &TestNetwork) {
     let federation = Federation::start(&Options::default());
-    let (one, two) =
-        tokio::join!(Outside::join(&federation, lab, "one", 1), Outside::join(&federation, lab, "two", 2));
+    let (one, two) = tokio::join!(
+        Outside::join(&federation, network, "one", 1),
+        Outside::join(&federation, network, "two", 2)
+    );
     let may_double = json!({"partitionPolicy": "DuplicateOk"});
     let doubled = start_on(&federation, &one, "doubled", may_double, Script::Endless).await;
     let fenced = start_on(&federation, &two, "fenced", fence(), Script::Stubborn).await;
@@ -32,8 +36,8 @@ async fn most_are_silent(lab: &Lab) {
     // With the two outside that is four of six.
     let since = now_ms();
     let frozen: Vec<Frozen> = inside[..2].iter().map(|name| Frozen::freeze(&federation, name)).collect();
-    lab.cut(&one.cable, Cut::Both);
-    lab.cut(&two.cable, Cut::Both);
+    network.cut(&one.cable, Cut::Both);
+    network.cut(&two.cable, Cut::Both);
     let granted = granted_again(&federation, &fenced, since).await;
     assert!(granted <= GRANTED_WITHIN_MS, "{granted} ms");
     fenced.second_life().await;
@@ -45,8 +49,8 @@ async fn most_are_silent(lab: &Lab) {
         now_ms() - since
     );
 
-    lab.mend(&one.cable, Cut::Both);
-    lab.mend(&two.cable, Cut::Both);
+    network.mend(&one.cable, Cut::Both);
+    network.mend(&two.cable, Cut::Both);
     frozen.into_iter().for_each(Frozen::thaw);
     tokio::join!(one.until_ready(&federation), two.until_ready(&federation));
     fenced.witness.assert_alone();

@@ -20,12 +20,12 @@ const PATIENCE: Duration = Duration::from_secs(120);
 /// The running clients that generate load.
 pub struct Load {
     stop: Arc<AtomicBool>,
-    clients: JoinSet<Kept>,
+    clients: JoinSet<AcknowledgedJobs>,
 }
 
 /// The acknowledged jobs.
 #[derive(Default)]
-pub struct Kept {
+pub struct AcknowledgedJobs {
     /// Names of all jobs.
     pub names: Vec<String>,
     /// Witnesses of the jobs that are not suspended.
@@ -36,7 +36,7 @@ struct Client {
     api: Api,
     number: usize,
     folder: PathBuf,
-    kept: Kept,
+    kept: AcknowledgedJobs,
 }
 
 impl Load {
@@ -45,17 +45,17 @@ impl Load {
         let mut clients = JoinSet::new();
         for number in 0..CLIENTS {
             let folder = federation.dir.clone();
-            let client = Client { api: federation.api(), number, folder, kept: Kept::default() };
+            let client = Client { api: federation.api(), number, folder, kept: AcknowledgedJobs::default() };
             clients.spawn(client.run(Arc::clone(&stop)));
         }
         Load { stop, clients }
     }
 
     /// Lets every client get its last acknowledgement.
-    pub async fn stop(self) -> Kept {
+    pub async fn stop(self) -> AcknowledgedJobs {
         self.stop.store(true, Ordering::Relaxed);
         let all = self.clients.join_all().await;
-        all.into_iter().fold(Kept::default(), |mut sum, kept| {
+        all.into_iter().fold(AcknowledgedJobs::default(), |mut sum, kept| {
             sum.names.extend(kept.names);
             sum.real.extend(kept.real);
             sum
@@ -64,7 +64,7 @@ impl Load {
 }
 
 impl Client {
-    async fn run(mut self, stop: Arc<AtomicBool>) -> Kept {
+    async fn run(mut self, stop: Arc<AtomicBool>) -> AcknowledgedJobs {
         let mut pace = tokio::time::interval(PACE);
         for serial in 0.. {
             pace.tick().await;

@@ -60,8 +60,9 @@ fn age_member(folder: &Path, authority: &Authority, issued: Option<TimeMs>) {
     let leaf =
         BASE64_STANDARD.decode(identity["certificateChain"][0].as_str().expect("text")).expect("base64");
     let Ok(Peer::Member(real)) = Peer::of(&leaf) else { panic!("a member's certificate") };
-    let short = (issued.unwrap_or(real.not_before), DurationMs::from_secs(1));
-    let signed = authority.sign_member(request.der(), &MemberName::new(name), short).expect("signed");
+    let (from, lifetime) = (issued.unwrap_or(real.not_before), DurationMs::from_secs(1));
+    let signed =
+        authority.sign_member(request.der(), &MemberName::new(name), from, lifetime).expect("signed");
     identity["certificateChain"] = json!([BASE64_STANDARD.encode(&signed)]);
     std::fs::write(folder.join("identity.json"), identity.to_string()).expect("written");
 }

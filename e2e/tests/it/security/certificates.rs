@@ -54,10 +54,8 @@ impl Maker {
     pub fn member(&self, what: &'static str, name: &str, hours_ago: u64) -> Identity {
         let (key, request) = key_and_request();
         let from = TimeMs(now().0 / 1000 * 1000 - hours_ago * HOUR_MS);
-        let signed = self
-            .0
-            .sign_member(&request, &MemberName::new(name), (from, CERTIFICATE_LIFETIME))
-            .expect("signed");
+        let signed =
+            self.0.sign_member(&request, &MemberName::new(name), from, CERTIFICATE_LIFETIME).expect("signed");
         Identity { what, issued: Some(Issued { certificate: pem(&signed), key }) }
     }
 

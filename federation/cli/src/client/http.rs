@@ -45,7 +45,7 @@ impl Api {
     pub fn new(target: &Target) -> Result<Api, Failure> {
         let bad = |reason: String| Failure::input(format!("kubeconfig: {reason}"));
         let server: http::Uri =
-            target.server.parse().map_err(|_| bad(format!("server {:?} is no URL", target.server)))?;
+            target.server.parse().map_err(|_| bad(format!("server {:?} is not a URL", target.server)))?;
         let mut roots = RootCertStore::empty();
         for certificate in CertificateDer::pem_slice_iter(&target.ca) {
             let certificate = certificate.map_err(|error| bad(format!("certificate authority: {error}")))?;
@@ -101,7 +101,7 @@ impl Api {
         let answer = async { collect(self.send(method, path, accept, body).await?).await };
         let late = |_| {
             Failure::unreachable(
-                "no answer within 75 s; whether it was done is unknown, so look before you repeat it",
+                "no answer within 75 s; the outcome is unknown, so check it before you retry",
             )
         };
         tokio::time::timeout(ANSWER_TIMEOUT, answer).await.map_err(late)?
@@ -190,7 +190,7 @@ pub async fn collect(response: http::Response<Body>) -> Result<Reply, Failure> {
     let body = body
         .collect()
         .await
-        .map_err(|error| Failure::unreachable(format!("the answer broke off: {}", cause(&error))))?;
+        .map_err(|error| Failure::unreachable(format!("the response was interrupted: {}", cause(&error))))?;
     let warnings = head
         .headers
         .get_all(header::WARNING)
@@ -215,7 +215,7 @@ impl Reply {
         let message = status["message"].as_str().map_or_else(|| self.status.to_string(), str::to_owned);
         match self.status {
             StatusCode::UNAUTHORIZED => Failure::credential(format!(
-                "the hub does not know the credential in the kubeconfig ({message}); take a kubeconfig of this hub, or another --context"
+                "the hub does not know the credential in the kubeconfig ({message}); use a kubeconfig for this hub, or another --context"
             )),
             StatusCode::FORBIDDEN => Failure::credential(message),
             StatusCode::BAD_REQUEST | StatusCode::UNPROCESSABLE_ENTITY => Failure::input(message),

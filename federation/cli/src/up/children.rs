@@ -17,8 +17,10 @@ use tokio::process::{Child, Command};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::files::write_by_rename;
 use super::layout::{Layout, controller_name};
-use super::state_file::{ProcessEntry, Role, StateFile, write_by_rename};
+use super::state_file::{ProcessEntry, Role, StateFile};
+use crate::parent::token_variable;
 use crate::verbs::screen::warn;
 
 /// Initial delay between repeated restarts.
@@ -27,6 +29,9 @@ const BACKOFF_FIRST: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 /// Uptime after which a child's restart backoff is reset.
 const HEALTHY_AFTER: Duration = Duration::from_secs(5);
+
+/// Name of the process of `--simulate`. It is not a valid member name, so it is unique.
+const SIMULATED: &str = "simulated_members";
 
 const UP_JSON: &str = "up.json";
 
@@ -54,7 +59,7 @@ struct Table {
     path: PathBuf,
     file: Mutex<StateFile>,
     /// Last error per subject, so that a repeated error is printed only once.
-    troubles: Mutex<BTreeMap<String, String>>,
+    errors: Mutex<BTreeMap<String, String>>,
 }
 
 /// How to start one child.
@@ -63,6 +68,8 @@ struct Plan {
     entry: ProcessEntry,
     args: Vec<String>,
     environment: Vec<(String, String)>,
+    /// The members of an agent process, each with the environment variable for its join token.
+    members: BTreeMap<String, String>,
 }
 
 impl Children {
@@ -84,9 +91,9 @@ impl Children {
             }
         }
         let table =
-            Table { path: layout.dir.join("up.json"), file: Mutex::new(file), troubles: Mutex::default() };
+            Table { path: layout.dir.join("up.json"), file: Mutex::new(file), errors: Mutex::default() };
         let stops = [Role::Controller, Role::Agent].map(|role| (role, cancel.child_token()));
-        let plans = controllers(layout).chain(agents(layout)).collect();
+        let plans = controllers(layout).chain(agents(layout)).chain(simulated_agents(layout)).collect();
         let exe = std::env::current_exe().context("this executable's own path")?;
         Ok(Children { table: Arc::new(table), exe, plans, tasks: Vec::new(), stops: stops.into() })
     }
@@ -102,28 +109,28 @@ impl Children {
         names: &[String],
         tokens: &BTreeMap<String, String>,
     ) -> anyhow::Result<()> {
-        self.start(Role::Agent, |name| names.contains(name), tokens)
+        self.start(Role::Agent, |plan| plan.members.keys().any(|name| names.contains(name)), tokens)
     }
 
     fn start(
         &mut self,
         role: Role,
-        is_due: impl Fn(&String) -> bool,
+        is_due: impl Fn(&Plan) -> bool,
         tokens: &BTreeMap<String, String>,
     ) -> anyhow::Result<()> {
-        for plan in self.plans.iter().filter(|plan| plan.entry.role == role && is_due(&plan.entry.name)) {
+        for plan in self.plans.iter().filter(|plan| plan.entry.role == role && is_due(plan)) {
             let mut plan = plan.clone();
-            if let Some(token) = tokens.get(&plan.entry.name) {
-                plan.environment.push(("MUSTER_JOIN_TOKEN".to_owned(), token.clone()));
+            for (member, variable) in &plan.members {
+                plan.environment.extend(tokens.get(member).map(|token| (variable.clone(), token.clone())));
             }
             self.table.file.lock().processes.push(plan.entry.clone());
-            let keeper = Keeper {
+            let supervisor = Supervisor {
                 plan,
                 exe: self.exe.clone(),
                 table: Arc::clone(&self.table),
                 stop: self.stops[&role].clone(),
             };
-            self.tasks.push((role, tokio::spawn(keeper.keep())));
+            self.tasks.push((role, tokio::spawn(supervisor.run())));
         }
         Ok(())
     }
@@ -182,41 +189,41 @@ impl Table {
             return;
         }
         match self.write() {
-            Ok(()) => self.is_well(UP_JSON),
-            Err(error) => self.trouble(UP_JSON, format!("{error:#}")),
+            Ok(()) => self.clear_error(UP_JSON),
+            Err(error) => self.report_error(UP_JSON, format!("{error:#}")),
         }
     }
 
-    fn trouble(&self, name: &str, what: String) {
-        let mut troubles = self.troubles.lock();
-        if troubles.get(name) != Some(&what) {
+    fn report_error(&self, name: &str, what: String) {
+        let mut errors = self.errors.lock();
+        if errors.get(name) != Some(&what) {
             warn(&format!("muster: {name}: {what}"));
-            troubles.insert(name.to_owned(), what);
+            errors.insert(name.to_owned(), what);
         }
     }
 
-    fn is_well(&self, name: &str) {
-        self.troubles.lock().remove(name);
+    fn clear_error(&self, name: &str) {
+        self.errors.lock().remove(name);
     }
 }
 
 /// Keeps one child alive.
-struct Keeper {
+struct Supervisor {
     plan: Plan,
     exe: PathBuf,
     table: Arc<Table>,
     stop: CancellationToken,
 }
 
-impl Keeper {
-    async fn keep(self) {
+impl Supervisor {
+    async fn run(self) {
         let mut is_clean = true;
         let mut deaths = 0_u32;
         while !self.stop.is_cancelled() {
             let born = Instant::now();
             match self.spawn(&[]) {
                 Ok(mut child) => is_clean = self.live(&mut child).await,
-                Err(error) => self.table.trouble(&self.plan.entry.name, format!("{error:#}")),
+                Err(error) => self.table.report_error(&self.plan.entry.name, format!("{error:#}")),
             }
             if self.stop.is_cancelled() {
                 break;
@@ -235,12 +242,12 @@ impl Keeper {
             deaths += 1;
         }
         if self.plan.entry.role == Role::Agent && !is_clean {
-            self.stop_what_is_left().await;
+            self.stop_orphaned_pods().await;
         }
     }
 
     /// Stops the pods left running by an agent that died before it could stop them.
-    async fn stop_what_is_left(&self) {
+    async fn stop_orphaned_pods(&self) {
         match self.spawn(&["--farewell"]) {
             Ok(mut child) => {
                 let pid = child.id().unwrap_or_default();
@@ -249,7 +256,7 @@ impl Keeper {
                 self.forget(pid);
             }
             Err(error) => {
-                warn(&format!("muster: {}: its pods may run on: {error:#}", self.plan.entry.name));
+                warn(&format!("muster: {}: its pods may still be running: {error:#}", self.plan.entry.name));
             }
         }
     }
@@ -303,11 +310,11 @@ impl Keeper {
         match ended {
             Ok(status) if !self.stop.is_cancelled() && status.signal().is_none() => {
                 let ProcessEntry { name, log, .. } = &self.plan.entry;
-                let why = where_it_says_why(log, &format!("{name} ended: {status}\n"));
+                let why = log_exit(log, &format!("{name} ended: {status}\n"));
                 if lived >= HEALTHY_AFTER {
-                    self.table.is_well(name);
+                    self.table.clear_error(name);
                 }
-                self.table.trouble(name, format!("ended: {status}; starting it again; {why}"));
+                self.table.report_error(name, format!("ended: {status}; starting it again; {why}"));
             }
             _ => {}
         }
@@ -317,7 +324,7 @@ impl Keeper {
 
 /// Appends a child's exit status to its log and returns a hint to read it. If the write fails, returns that error: on a
 /// full disk the child could not log the cause either.
-fn where_it_says_why(log: &Path, end: &str) -> String {
+fn log_exit(log: &Path, end: &str) -> String {
     let written =
         fs::OpenOptions::new().append(true).open(log).and_then(|mut log| log.write_all(end.as_bytes()));
     match written {
@@ -328,7 +335,7 @@ fn where_it_says_why(log: &Path, end: &str) -> String {
 
 /// Returns a hint for fixing an I/O error, or an empty string.
 fn advice(error: &std::io::Error) -> &'static str {
-    if error.kind() == ErrorKind::StorageFull { "; free some, and it goes on" } else { "" }
+    if error.kind() == ErrorKind::StorageFull { "; free some space to continue" } else { "" }
 }
 
 fn signal_child(pid: u32, signal: Signal) {
@@ -359,42 +366,58 @@ fn controllers(layout: &Layout) -> impl Iterator<Item = Plan> + '_ {
             ),
             args: vec!["controller".to_owned(), "--with-parent".to_owned(), "--config".to_owned(), config],
             environment: Vec::new(),
+            members: BTreeMap::new(),
         }
     })
 }
 
 fn agents(layout: &Layout) -> impl Iterator<Item = Plan> + '_ {
-    let hubs: Vec<String> = layout.ports.replicas.iter().map(|ports| ports.agents.to_string()).collect();
-    let hubs = hubs.join(",");
-    let pin = layout.ca_pin();
-    // The allocator takes 2 MiB pages before `main` begins. Only agents of clusters get this variable; the pods of
-    // other agents would inherit it.
-    let small_pages = vec![("MIMALLOC_ALLOW_THP".to_owned(), "0".to_owned())];
-    layout.members.iter().map(move |member| {
-        let dir = layout.member_dir(&member.name);
-        let is_cluster = member.backend == "kubernetes";
-        let args = [
-            "agent",
-            "--with-parent",
-            "--name",
-            &member.name,
-            "--state",
-            &dir.display().to_string(),
-            "--members-entry",
-            &layout.member_entry(&member.name).display().to_string(),
-            "--hub",
-            &hubs,
-            "--join",
-            &format!("https://{}", layout.ports.replicas[0].agents),
-            "--ca-pin",
-            &pin,
-        ];
-        Plan {
-            args: args.map(str::to_owned).into(),
-            entry: entry(layout, Role::Agent, &member.name, dir, BTreeMap::new()),
-            environment: if is_cluster { small_pages.clone() } else { Vec::new() },
+    layout.members.iter().filter(|member| !member.is_generated).map(|member| {
+        let mut plan = agent(layout, &member.name, layout.member_dir(&member.name));
+        plan.args
+            .extend(["--members-entry".to_owned(), layout.member_entry(&member.name).display().to_string()]);
+        plan.members.insert(member.name.clone(), "MUSTER_JOIN_TOKEN".to_owned());
+        // The allocator takes 2 MiB pages before `main` begins. Only agents of clusters get this variable; the pods of
+        // other agents would inherit it.
+        if member.backend == "kubernetes" {
+            plan.environment.push(("MIMALLOC_ALLOW_THP".to_owned(), "0".to_owned()));
         }
+        plan
     })
+}
+
+/// Plans one process for all members of `--simulate`, if there are any.
+fn simulated_agents(layout: &Layout) -> Option<Plan> {
+    let generated = layout.members.iter().filter(|member| member.is_generated);
+    let names: Vec<&str> = generated.map(|member| member.name.as_str()).collect();
+    let mut plan = agent(layout, SIMULATED, layout.member_dir(""));
+    plan.args.extend(["--group".to_owned(), names.join(",")]);
+    plan.members.extend(names.iter().map(|name| ((*name).to_owned(), token_variable(name))));
+    (!names.is_empty()).then_some(plan)
+}
+
+fn agent(layout: &Layout, name: &str, dir: PathBuf) -> Plan {
+    let hubs: Vec<String> = layout.ports.replicas.iter().map(|ports| ports.agents.to_string()).collect();
+    let args = [
+        "agent",
+        "--with-parent",
+        "--name",
+        name,
+        "--state",
+        &dir.display().to_string(),
+        "--hub",
+        &hubs.join(","),
+        "--join",
+        &format!("https://{}", hubs[0]),
+        "--ca-pin",
+        &layout.ca_pin(),
+    ];
+    Plan {
+        args: args.map(str::to_owned).into(),
+        entry: entry(layout, Role::Agent, name, dir, BTreeMap::new()),
+        environment: Vec::new(),
+        members: BTreeMap::new(),
+    }
 }
 
 fn entry(
@@ -414,13 +437,13 @@ mod tests {
 
     #[test]
     fn a_full_disk_is_named_where_the_log_cannot_name_it() {
-        let said = where_it_says_why(Path::new("/dev/full"), "controller-1 ended\n");
+        let said = log_exit(Path::new("/dev/full"), "controller-1 ended\n");
         assert!(said.starts_with("/dev/full cannot be written: No space left on device"), "{said}");
-        assert!(said.ends_with("free some, and it goes on"), "{said}");
+        assert!(said.ends_with("free some space to continue"), "{said}");
         let folder = tempfile::tempdir().unwrap();
         let log = folder.path().join("log");
         fs::write(&log, "its last words\n").unwrap();
-        assert_eq!(where_it_says_why(&log, "it ended\n"), format!("see {}", log.display()));
+        assert_eq!(log_exit(&log, "it ended\n"), format!("see {}", log.display()));
         assert_eq!(fs::read_to_string(&log).unwrap(), "its last words\nit ended\n");
     }
 }

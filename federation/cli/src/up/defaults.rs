@@ -8,3 +8,5 @@ pub const PRICES: &str = include_str!("defaults/prices.yaml");
 pub const DATASETS: &str = include_str!("defaults/datasets.yaml");
 /// Three jobs that show cost against locality.
 pub const EXAMPLE: &str = include_str!("defaults/example.yaml");
+/// Patterns for the members of `--simulate`.
+pub const SIMULATED: &str = include_str!("defaults/simulated.yaml");

@@ -18,8 +18,7 @@ use muster_controller::secrets::{Vault, add_key};
 use muster_model::TimeMs;
 use parking_lot::Mutex;
 
-use super::layout::private_dir;
-use super::state_file::write_by_rename;
+use super::files::{private_dir, write_by_rename};
 use crate::exit::Failure;
 
 const COPY: &str = "authority.sealed";
@@ -40,6 +39,8 @@ pub struct Shown {
     pub ca_pin: String,
     /// The administrator's certificate.
     pub admin: Issued,
+    /// The certificate of `muster up` itself, which must work while the administrator is disabled. It is never stored.
+    pub own: Issued,
 }
 
 impl Identity {
@@ -118,7 +119,8 @@ impl Source {
             write_by_rename(&file, trusted.as_bytes(), 0o600)?;
         }
         let admin = admin(&self.pki, &authority, now)?;
-        Ok(Shown { ca_pin: ca_pin(authority.certificate()), trusted, admin })
+        let own = authority.issue_user("system:muster:up", &["system:masters"], now)?;
+        Ok(Shown { ca_pin: ca_pin(authority.certificate()), trusted, admin, own })
     }
 }
 

@@ -3,7 +3,6 @@
 use std::fs;
 use std::io::{IsTerminal, Write};
 use std::net::{IpAddr, SocketAddr};
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
@@ -13,11 +12,11 @@ use muster_controller::HistoryConfig;
 use muster_controller::config::{ControllerConfig, ReplicaConfig, TerraformConfig};
 use serde_json::json;
 
+use super::files::{keep, lock, private_dir, write_by_rename};
 use super::front::Front;
 use super::identity::Identity;
 use super::members::MemberEntry;
 use super::ports::Ports;
-use super::state_file::write_by_rename;
 use crate::client::Target;
 use crate::exit::Failure;
 
@@ -60,7 +59,7 @@ pub fn reset(dir: &Path, yes: bool) -> Result<(), Failure> {
     // Hold the lock during the deletion, so that a running federation's folder is never removed.
     let _lock = lock(dir)?;
     if !yes && !agreed(dir) {
-        return Err(Failure::usage("--reset: not without your yes; give --yes to skip the question"));
+        return Err(Failure::usage("--reset: not confirmed; give --yes to skip the question"));
     }
     fs::remove_dir_all(dir).map_err(|error| Failure::state(format!("{}: {error}", dir.display())))
 }
@@ -69,7 +68,7 @@ fn agreed(dir: &Path) -> bool {
     if !std::io::stdin().is_terminal() {
         return false;
     }
-    print!("Throw away the federation in {}, its jobs and logs included? [y/N] ", dir.display());
+    print!("Delete the federation in {}, including its jobs and logs? [y/N] ", dir.display());
     let mut answer = String::new();
     std::io::stdout().flush().is_ok()
         && std::io::stdin().read_line(&mut answer).is_ok()
@@ -97,7 +96,7 @@ impl Layout {
             write_by_rename(&layout.member_entry(&member.name), &entry, 0o600)?;
         }
         private_dir(&layout.logs())?;
-        Ok((layout, front))
+        Ok((layout, Front::new(front).context("the front port")?))
     }
 
     fn prepare_controller(&self, i: usize, cluster_id: &str) -> anyhow::Result<()> {
@@ -165,10 +164,7 @@ impl Layout {
         Target {
             server: format!("https://{}", self.ports.front),
             ca: shown.trusted.clone().into_bytes(),
-            identity: Some((
-                shown.admin.certificate.clone().into_bytes(),
-                shown.admin.key.clone().into_bytes(),
-            )),
+            identity: Some((shown.own.certificate.clone().into_bytes(), shown.own.key.clone().into_bytes())),
             token: None,
             namespace: "default".to_owned(),
         }
@@ -221,36 +217,4 @@ impl Layout {
 /// `controller-1`, `controller-2`, ...
 pub fn controller_name(i: usize) -> String {
     format!("controller-{}", i + 1)
-}
-
-/// Makes a folder that only its owner may read.
-pub fn private_dir(path: &Path) -> Result<(), Failure> {
-    let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(path);
-    made.map_err(|error| Failure::state(format!("cannot make {}: {error}", path.display())))
-}
-
-/// Locks a folder, so that only one command uses it.
-pub fn lock(dir: &Path) -> Result<fs::File, Failure> {
-    let path = dir.join("lock");
-    let file = fs::OpenOptions::new().create(true).truncate(false).write(true).open(&path);
-    let file = file.map_err(|error| Failure::state(format!("{}: {error}", path.display())))?;
-    file.try_lock().map_err(|_| {
-        Failure::state(format!(
-            "{} is in use by another `muster up`; stop it, or give --state another folder",
-            dir.display()
-        ))
-    })?;
-    Ok(file)
-}
-
-/// Reads a file, first creating it with `make` if it is missing.
-pub fn keep(path: &Path, make: impl FnOnce() -> anyhow::Result<String>) -> anyhow::Result<String> {
-    if !path.exists() {
-        write_by_rename(path, make()?.as_bytes(), 0o600)
-            .map_err(|error| Failure::state(format!("{}: {error}", path.display())))?;
-    }
-    let text =
-        fs::read_to_string(path).map_err(|error| Failure::state(format!("{}: {error}", path.display())))?;
-    fs::set_permissions(path, fs::Permissions::from_mode(0o600))?;
-    Ok(text.trim().to_owned())
 }

@@ -58,6 +58,9 @@ pub struct MemberEntry {
     pub taints: Vec<TaintEntry>,
     #[serde(default)]
     pub nodes: Vec<NodeEntry>,
+    /// Whether the member comes from `--simulate`. The agents of such members share one process.
+    #[serde(skip)]
+    pub is_generated: bool,
 }
 
 /// Location of a member.
@@ -182,6 +185,7 @@ impl MemberEntry {
             labels: BTreeMap::new(),
             taints: Vec::new(),
             nodes: Vec::new(),
+            is_generated: false,
         }
     }
 
@@ -205,8 +209,12 @@ impl MemberEntry {
 
 impl TaintEntry {
     fn taint(&self) -> Result<Taint, Failure> {
-        let effect = TaintEffect::parse(&self.effect)
-            .ok_or_else(|| Failure::input(format!("taints: effect {:?} is not one", self.effect)))?;
+        let effect = TaintEffect::parse(&self.effect).ok_or_else(|| {
+            Failure::input(format!(
+                "taints: effect {:?} must be NoSchedule, PreferNoSchedule or NoExecute",
+                self.effect
+            ))
+        })?;
         Ok(Taint { key: self.key.as_str().into(), value: self.value.as_str().into(), effect })
     }
 }
@@ -230,12 +238,25 @@ fn process() -> String {
     "process".to_owned()
 }
 
-/// Loads the members from a file and from contexts, or the default members if neither is given.
-pub fn load(path: Option<&Path>, contexts: &[String]) -> Result<Vec<MemberEntry>, Failure> {
-    let mut members = if path.is_none() && !contexts.is_empty() { Vec::new() } else { from_file(path)? };
+/// Loads the members of `--members`, `--kube` and `--simulate`, or the default members if none is given.
+pub fn load(path: Option<&Path>, contexts: &[String], simulate: u16) -> Result<Vec<MemberEntry>, Failure> {
+    let has_others = !contexts.is_empty() || simulate > 0;
+    let mut members = if path.is_none() && has_others { Vec::new() } else { from_file(path)? };
     members.extend(contexts.iter().map(|context| MemberEntry::of_context(context)));
-    check(&members).map_err(|reason| Failure::input(format!("--members and --kube: {reason}")))?;
+    members.extend(simulated(simulate));
+    check(&members)
+        .map_err(|reason| Failure::input(format!("--members, --kube and --simulate: {reason}")))?;
     Ok(members)
+}
+
+/// Generates `sim-001`, `sim-002`, ... from the built-in patterns in turn.
+fn simulated(count: u16) -> impl Iterator<Item = MemberEntry> {
+    let patterns: MembersFile = typed_yaml(defaults::SIMULATED).expect("the built-in file is valid");
+    (1..=count).zip(patterns.members.into_iter().cycle()).map(|(number, pattern)| MemberEntry {
+        name: format!("{}-{number:03}", pattern.name),
+        is_generated: true,
+        ..pattern
+    })
 }
 
 fn from_file(path: Option<&Path>) -> Result<Vec<MemberEntry>, Failure> {
@@ -243,7 +264,7 @@ fn from_file(path: Option<&Path>) -> Result<Vec<MemberEntry>, Failure> {
         None => ("the default members".to_owned(), defaults::MEMBERS.to_owned()),
         Some(path) => {
             let text = std::fs::read_to_string(path).map_err(|error| {
-                let help = "name a file of members, or leave the flag out for those of the example";
+                let help = "name a file of members, or omit the flag to use the default members";
                 Failure::input(format!("--members {}: {error}; {help}", path.display()))
             })?;
             (format!("--members {}", path.display()), text)
@@ -270,7 +291,7 @@ fn check(members: &[MemberEntry]) -> Result<(), String> {
             return Err(format!("{}: must be 1 to 63 lower case letters, digits and '-'", field("name")));
         }
         if members[..i].iter().any(|other| other.name == member.name) {
-            return Err(format!("{}: {:?} is there twice", field("name"), member.name));
+            return Err(format!("{}: {:?} appears twice", field("name"), member.name));
         }
         let is_cluster = member.backend == "kubernetes";
         match &member.price_class {
@@ -306,7 +327,7 @@ fn check(members: &[MemberEntry]) -> Result<(), String> {
         if let Some(volume) = &member.dataset_volume
             && volume.as_object().is_none_or(|sources| sources.len() != 1)
         {
-            let shape = "one volume as a Pod has it, without a name, such as {nfs: {server: 10.0.0.9, path: /datasets}}";
+            let shape = "one volume in Pod syntax, without a name, such as {nfs: {server: 10.0.0.9, path: /datasets}}";
             return Err(format!("{}: must be {shape}", field("datasetVolume")));
         }
         if let Some(FenceEntry { address, .. }) = &member.fence
@@ -328,7 +349,7 @@ mod tests {
 
     #[test]
     fn the_default_members_are_well_formed() {
-        let members = load(None, &[]).expect("they are our own");
+        let members = load(None, &[], 0).expect("they are our own");
         assert_eq!(members.len(), 4);
         assert_eq!(members.iter().filter(|member| member.price_class.as_deref() == Some("spot")).count(), 2);
     }
@@ -377,7 +398,7 @@ mod tests {
             ),
             (
                 "backend: kubernetes, datasetVolume: /data".to_owned(),
-                "members[0].datasetVolume: must be one volume as a Pod has it, without a name, such as {nfs: {server: 10.0.0.9, path: /datasets}}",
+                "members[0].datasetVolume: must be one volume in Pod syntax, without a name, such as {nfs: {server: 10.0.0.9, path: /datasets}}",
             ),
         ] {
             assert_eq!(check(&entry(&rest)), Err(message.to_owned()));
@@ -392,10 +413,10 @@ mod tests {
     #[test]
     fn contexts_are_members_by_themselves() {
         let contexts = ["gke_Proj_eu-west4_gpu".to_owned(), "arn:aws:eks:eu-1:1:cluster/b".to_owned()];
-        let members = load(None, &contexts).expect("two clusters");
+        let members = load(None, &contexts, 0).expect("two clusters");
         let names: Vec<&str> = members.iter().map(|member| &*member.name).collect();
         assert_eq!(names, ["gke-proj-eu-west4-gpu", "arn-aws-eks-eu-1-1-cluster-b"]);
         assert_eq!(members[0].to_agent().expect("sound").spec.backend, Backend::Kubernetes);
-        assert!(load(None, &["a".to_owned(), "A".to_owned()]).is_err(), "the same name twice");
+        assert!(load(None, &["a".to_owned(), "A".to_owned()], 0).is_err(), "the same name twice");
     }
 }

@@ -14,6 +14,7 @@ mod burst;
 mod children;
 mod contexts;
 mod defaults;
+mod files;
 mod front;
 mod identity;
 mod layout;
@@ -28,17 +29,17 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use clap::{Args, ValueEnum};
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use crate::exit::{Exit, Failure};
 use crate::verbs::screen::{say, warn};
 
+pub use files::{keep, lock, private_dir, write_by_rename};
 pub use identity::Identity;
-pub use layout::{keep, lock, private_dir};
 pub use members::MemberEntry;
 pub use restore::restore;
-pub use state_file::write_by_rename;
 
 /// Grace period for running attempts when the federation is stopped.
 const MEMBERS_GOODBYE: Duration = Duration::from_secs(8);
@@ -46,6 +47,9 @@ const MEMBERS_GOODBYE: Duration = Duration::from_secs(8);
 const HUB_GOODBYE: Duration = Duration::from_secs(2);
 /// Time to wait for readiness before reporting the missing parts.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Maximum of `--simulate`.
+const SIMULATED_MAX: i64 = 500;
 
 /// Poll interval for changes to the hub's authorities.
 const IDENTITY_LOOK: Duration = Duration::from_secs(1);
@@ -71,6 +75,9 @@ pub struct UpArgs {
     /// Kubeconfig contexts of existing clusters to add as members; the only members if --members is not given
     #[arg(long, value_name = "CONTEXT", value_delimiter = ',')]
     kube: Vec<String>,
+    /// Add N simulated members with 32 GPUs each, whose pods run no commands; the only members if none are given
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=SIMULATED_MAX))]
+    simulate: Option<u16>,
     /// First port; the front listens here. 0 takes free ports
     #[arg(long, value_name = "PORT", default_value_t = 7440)]
     port_base: u16,
@@ -107,7 +114,13 @@ pub async fn run(args: UpArgs) -> anyhow::Result<Exit> {
     if args.reset {
         layout::reset(&dir, args.yes)?;
     }
-    let members = members::load(args.members.as_deref(), &args.kube)?;
+    let members = members::load(args.members.as_deref(), &args.kube, args.simulate.unwrap_or(0))?;
+    if let Some(count) = args.simulate {
+        // Each member needs several files and sockets, and the children inherit this limit.
+        let (_, most) = getrlimit(Resource::RLIMIT_NOFILE)?;
+        setrlimit(Resource::RLIMIT_NOFILE, most, most)?;
+        tell(&format!("simulated members: {count}; their pods run no commands"));
+    }
     let unusable = contexts::Unusable::find(&members, dir.join("controllers").exists()).await?;
     let usable = unusable.others(&members);
     let (layout, front) = layout::Layout::prepare(wanted(&args, dir, members))?;

@@ -2,7 +2,6 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 
-use super::front::Front;
 use crate::exit::Failure;
 
 /// Number of ports in a block.
@@ -34,13 +33,13 @@ pub struct ReplicaPorts {
 impl Ports {
     /// Takes the block at `base`, or a free one for 0. Binds the front port, so that no other `muster up` takes the
     /// block.
-    pub fn choose(listen: IpAddr, base: u16, controllers: usize) -> Result<(Ports, Front), Failure> {
+    pub fn choose(listen: IpAddr, base: u16, controllers: usize) -> Result<(Ports, TcpListener), Failure> {
         if listen.is_unspecified() {
-            let help = "is no address to be reached at: give the one by which members reach this machine";
+            let help = "is not a reachable address: give the address that members use for this machine";
             return Err(Failure::usage(format!("--listen: {listen} {help}")));
         }
         if base > 65_000 {
-            return Err(Failure::usage("--port-base: at most 65000; 40 ports from it on are used"));
+            return Err(Failure::usage("--port-base: at most 65000; the hub uses 40 consecutive ports"));
         }
         if base > 0 {
             return Ports::take(listen, base, controllers);
@@ -55,7 +54,7 @@ impl Ports {
         taken
     }
 
-    fn take(listen: IpAddr, base: u16, controllers: usize) -> Result<(Ports, Front), Failure> {
+    fn take(listen: IpAddr, base: u16, controllers: usize) -> Result<(Ports, TcpListener), Failure> {
         let port = |offset: usize| SocketAddr::from((listen, base + offset as u16));
         let replicas = (0..controllers).map(|i| ReplicaPorts {
             api: port(1 + i),
@@ -64,8 +63,7 @@ impl Ports {
             ops: SocketAddr::from((Ipv4Addr::LOCALHOST, base + 31 + i as u16)),
         });
         let ports = Ports { front: port(0), replicas: replicas.collect() };
-        let front =
-            Front::new(bind(ports.front)?).map_err(|error| Failure::port(format!("port {base}: {error}")))?;
+        let front = bind(ports.front)?;
         for replica in &ports.replicas {
             for address in [replica.api, replica.agents, replica.raft, replica.ops] {
                 drop(bind(address)?);
@@ -87,7 +85,7 @@ fn bind(address: SocketAddr) -> Result<TcpListener, Failure> {
             let own = format!("--listen: this machine does not have the address {}", address.ip());
             return Failure::usage(own);
         }
-        let hint = "stop what uses it, or give --port-base another number (0 takes free ports)";
+        let hint = "stop the program that uses it, or give --port-base another number (0 takes free ports)";
         Failure::port(format!("port {}: {error}; {hint}", address.port()))
     })
 }
@@ -99,8 +97,8 @@ mod tests {
     /// Default ephemeral port range of Linux.
     const OUTGOING: std::ops::Range<u16> = 32_768..61_000;
 
-    #[tokio::test]
-    async fn free_ports_are_of_one_block_that_nobody_else_gets() {
+    #[test]
+    fn free_ports_are_of_one_block_that_nobody_else_gets() {
         let local = IpAddr::from(Ipv4Addr::LOCALHOST);
         let (ports, front) = Ports::choose(local, 0, 3).expect("a free block");
         let base = ports.front.port();

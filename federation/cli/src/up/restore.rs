@@ -5,10 +5,10 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::Context;
-use muster_controller::backup::{Backup, Place};
+use muster_controller::backup::{Backup, RestoreTarget};
 
-use super::layout::{controller_name, lock, private_dir};
-use super::state_file::write_by_rename;
+use super::files::{lock, private_dir, write_by_rename};
+use super::layout::controller_name;
 use crate::exit::Failure;
 
 /// Creates all replica folders atomically, because a start with only some of them would bootstrap an empty hub.
@@ -32,7 +32,9 @@ pub fn restore(
     if let Ok(there) = fs::read_to_string(&id)
         && there.trim() != backup.label.cluster_id
     {
-        return Err(state(&"is of another federation than the backup; restore into another folder").into());
+        return Err(
+            state(&"belongs to a different federation than the backup; restore into another folder").into()
+        );
     }
     let key_file = secrets_key.unwrap_or(&own_key);
     backup.check_keys(key_file).map_err(|error| {
@@ -54,7 +56,7 @@ pub fn restore(
         let data_dir = unfinished.join(controller_name(i));
         private_dir(&data_dir)?;
         backup
-            .lay(&Place { data_dir, id: i as u64 + 1, founders: founders.clone() })
+            .lay(&RestoreTarget { data_dir, id: i as u64 + 1, founders: founders.clone() })
             .map_err(|error| state(&format!("{error:#}")))?;
     }
     write_by_rename(&id, backup.label.cluster_id.as_bytes(), 0o600)?;

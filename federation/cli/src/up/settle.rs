@@ -8,9 +8,9 @@ use http::{Method, StatusCode};
 use serde_json::{Value, json};
 
 use super::defaults;
+use super::files::write_by_rename;
 use super::front;
 use super::layout::Layout;
-use super::state_file::write_by_rename;
 use crate::client::Api;
 use crate::verbs::documents;
 

@@ -1,7 +1,7 @@
 //! `DIR/up.json`: the running processes and their addresses, for users and scripts. Written atomically by rename.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use serde::Serialize;
 
@@ -48,20 +48,4 @@ pub struct ProcessEntry {
     pub log: PathBuf,
     /// Listening addresses by port name.
     pub addresses: BTreeMap<String, String>,
-}
-
-/// Writes a file atomically.
-pub fn write_by_rename(path: &Path, text: &[u8], mode: u32) -> std::io::Result<()> {
-    use std::io::Write;
-    use std::os::unix::fs::OpenOptionsExt;
-    let temporary = path.with_extension("new");
-    // A file left by a crash may have another mode.
-    match std::fs::remove_file(&temporary) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
-    let mut file = std::fs::OpenOptions::new().write(true).create_new(true).mode(mode).open(&temporary)?;
-    file.write_all(text)?;
-    file.sync_all()?;
-    std::fs::rename(&temporary, path)
 }

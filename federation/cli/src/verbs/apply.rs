@@ -107,7 +107,7 @@ async fn apply(api: &Api, kinds: &Kinds, object: &Value, args: &ApplyArgs) -> Re
     if args.hub.namespace.as_deref().is_some_and(|flag| kind.namespaced && flag != namespace) {
         let flag = &api.namespace;
         return Err(Failure::usage(format!(
-            "metadata.namespace: {namespace:?} is not {flag:?} that -n names; leave one out"
+            "metadata.namespace: {namespace:?} differs from -n {flag:?}; leave one out"
         )));
     }
     let object = &merge::placed(object, kind.namespaced.then_some(namespace));
@@ -148,7 +148,7 @@ impl Target<'_> {
         if original.is_none() {
             let name = output::full_name(self.kind, current);
             eprintln!(
-                "muster: warning: {name} was not made by apply; what the file leaves out stays as it is"
+                "muster: warning: {name} was not created by apply; fields that the file omits are kept"
             );
         }
         // Keep an annotation that differs only in formatting, to avoid a needless write.
@@ -196,7 +196,7 @@ fn print_objects(mut objects: Vec<Value>, output: Option<Output>) -> anyhow::Res
     let format = match output {
         Some(Output::Json) => DataFormat::Json,
         Some(Output::Yaml) => DataFormat::Yaml,
-        _ => return Ok(()),
+        Some(Output::Name) | None => return Ok(()),
     };
     let object = if objects.len() == 1 { objects.remove(0) } else { output::list_of(objects) };
     Ok(screen::print(&format.render(&object)?)?)

@@ -10,7 +10,7 @@ pub fn sure(question: &str, yes: bool) -> Result<(), Failure> {
         return Ok(());
     }
     if !std::io::stdin().is_terminal() {
-        return Err(Failure::usage(format!("{question} Nobody can be asked here: give --yes")));
+        return Err(Failure::usage(format!("{question} There is no terminal to confirm this: give --yes")));
     }
     eprint!("{question} [y/N] ");
     let mut answer = String::new();

@@ -1,4 +1,7 @@
-//! `muster audit`: shows audit records and verifies them on every replica.
+//! `muster audit`: searches and exports audit records, and verifies them on every replica.
+
+mod export;
+mod search;
 
 use std::time::Duration;
 
@@ -13,6 +16,7 @@ use super::screen::{self, Paint, Tone, harmless};
 use super::url::with_query;
 use crate::client::Api;
 use crate::exit::Exit;
+use search::SearchArgs;
 
 /// Poll interval for new records.
 const FOLLOW_EVERY: Duration = Duration::from_millis(500);
@@ -21,20 +25,26 @@ const FOLLOW_MAX: u32 = 1_000;
 
 /// Arguments of `muster audit`.
 #[derive(Args)]
+#[command(args_conflicts_with_subcommands = true, arg_required_else_help = true)]
 pub struct AuditArgs {
     #[command(subcommand)]
-    command: AuditCommand,
+    command: Option<AuditCommand>,
+    /// Output format of a search; json prints one record per line
+    #[arg(short, long, value_enum)]
+    output: Option<TableFormat>,
+    #[command(flatten)]
+    search: SearchArgs,
 }
 
 #[derive(Subcommand)]
 enum AuditCommand {
     /// Read the audit chain and the ledger of every replica and check each link
-    #[command(
-        after_help = "Exit code: 0 if all records are there and as they were written, on all replicas; else 1."
-    )]
+    #[command(after_help = "Exit code: 0 if every replica has all records unchanged, otherwise 1.")]
     Verify(VerifyArgs),
     /// Print the last audit records
     Tail(TailArgs),
+    /// Print records as Kubernetes audit events, one JSON object per line
+    Export(SearchArgs),
 }
 
 #[derive(Args)]
@@ -64,9 +74,21 @@ struct TailArgs {
 /// Runs the command.
 pub async fn run(args: AuditArgs) -> anyhow::Result<Exit> {
     match args.command {
-        AuditCommand::Verify(args) => verify(args).await,
-        AuditCommand::Tail(args) => tail(args).await,
+        None => find(&args.search, args.output).await,
+        Some(AuditCommand::Export(args)) => export::run(&args).await,
+        Some(AuditCommand::Verify(args)) => verify(args).await,
+        Some(AuditCommand::Tail(args)) => tail(args).await,
     }
+}
+
+async fn find(search: &SearchArgs, format: Option<TableFormat>) -> anyhow::Result<Exit> {
+    let mut printer = Printer { wide: format == Some(TableFormat::Wide), widths: Widths::default() };
+    let mut is_first = true;
+    search.print(|answer| printer.followed(format, answer, std::mem::take(&mut is_first))).await?;
+    if is_first {
+        screen::warn("no audit record that you may see matches");
+    }
+    Ok(Exit::Done)
 }
 
 async fn verify(args: VerifyArgs) -> anyhow::Result<Exit> {
@@ -111,7 +133,7 @@ fn verdict(answer: &Value, paint: Paint) -> String {
     out.push_str(if answer["whole"] == true {
         "all replicas have the same records, none missing, none changed\n"
     } else {
-        "records are missing or changed; a replica whose files were damaged is made anew from a snapshot and its peers\n"
+        "records are missing or changed; replace the damaged replica, which then copies them from its peers\n"
     });
     out
 }
@@ -144,6 +166,7 @@ async fn tail(args: TailArgs) -> anyhow::Result<Exit> {
             after = last["sequence"].as_u64().unwrap_or(after);
             screen::print(&printer.followed(args.output, &answer, false)?)?;
         }
+        after = after.max(answer["next"].as_u64().unwrap_or_default());
     }
 }
 
@@ -155,7 +178,7 @@ async fn last_records(api: &Api, count: u64) -> anyhow::Result<Value> {
     while after < head {
         let mut answer = ask(api, [("after", after), ("limit", head - after)]).await?;
         let page = answer["records"].as_array_mut().map(std::mem::take).unwrap_or_default();
-        after = page.last().map_or(head, sequence);
+        after = answer["next"].as_u64().unwrap_or_else(|| page.last().map_or(head, sequence));
         records.extend(page.into_iter().filter(|record| sequence(record) <= head));
     }
     Ok(json!({"head": head, "records": records}))
@@ -270,7 +293,7 @@ mod tests {
               record 3 is missing
             controller-1: ledger: whole, 8 records up to 9, 001122334455
             controller-2: not checked: no answer in time
-            records are missing or changed; a replica whose files were damaged is made anew from a snapshot and its peers
+            records are missing or changed; replace the damaged replica, which then copies them from its peers
         "#]]
         .assert_eq(&verdict(&answer, Paint::default()));
     }

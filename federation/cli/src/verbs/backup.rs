@@ -18,7 +18,7 @@ use crate::exit::{Exit, Failure};
 /// Arguments of `muster backup`.
 #[derive(Args)]
 #[command(
-    after_help = "What is sealed stays sealed: keep the hub's key file (keys/secrets.key) in another place. `muster restore` makes a new hub from both."
+    after_help = "Secrets stay encrypted in the backup: keep the hub's key file (keys/secrets.key) in another place. `muster restore` makes a new hub from both."
 )]
 pub struct BackupArgs {
     /// File to write; `-` for standard output
@@ -69,7 +69,7 @@ async fn take(api: &Api, partial: &Path, file: &Path) -> Result<Label, Failure> 
 /// Streams the backup from the hub to `out` and checks that it is complete.
 async fn copy(api: &Api, out: &mut dyn Write) -> Result<Label, Failure> {
     let broken = |why: &dyn std::fmt::Display| {
-        Failure::unreachable(format!("the backup broke off: {why}; take it again"))
+        Failure::unreachable(format!("the backup was interrupted: {why}; take it again"))
     };
     let response = api.send(Method::GET, "/muster/v1/backup", "application/octet-stream", None).await?;
     if !response.status().is_success() {

@@ -106,14 +106,14 @@ async fn why(args: &WhyArgs) -> anyhow::Result<Exit> {
 
 async fn destroy(args: &DestroyArgs) -> anyhow::Result<Exit> {
     let what = match &args.member {
-        Some(member) => format!("{member} gets no new jobs, and is removed when those it has are over."),
+        Some(member) => format!("{member} gets no new jobs, and is removed when its jobs have ended."),
         None => format!(
-            "All members of {} get no new jobs, and are removed when those they have are over.",
+            "All members of {} get no new jobs, and are removed when their jobs have ended.",
             args.pool
         ),
     };
     let question =
-        format!("{what} The pool may make others: set spec.max, or delete the pool, to have none.");
+        format!("{what} The pool may create new members; lower spec.max or delete the pool to prevent that.");
     ask::sure(&question, args.yes)?;
     let path = format!("/muster/v1/burstpools/{}/destroy", escape(&args.pool));
     let reply = args.hub.api()?.request(Method::POST, &path, Some(&json!({"member": args.member}))).await?;
@@ -150,7 +150,7 @@ fn items(value: &Value) -> &[Value] {
 fn tables(answer: &Value, paint: Paint) -> String {
     let pools = items(&answer["items"]);
     if pools.is_empty() {
-        return "no burst pools; `muster apply -f` one: see docs/burst.md\n".to_owned();
+        return "no burst pools; create one with `muster apply -f`: see docs/burst.md\n".to_owned();
     }
     let rows: Vec<_> = pools.iter().map(|pool| pool_row(pool, paint)).collect();
     let mut out = grid(&["POOL", "MODULE", "MEMBERS", "READY", "CAP/H", "COST"], &rows);
@@ -233,9 +233,12 @@ fn reasons(answer: &Value, paint: Paint) -> String {
 fn going(answer: &Value) -> String {
     let going = items(&answer["going"]);
     if going.is_empty() {
-        return "nothing is there to be removed\n".to_owned();
+        return "no members to remove\n".to_owned();
     }
-    going.iter().map(|member| format!("{} goes when its jobs are over\n", text(member))).collect()
+    going
+        .iter()
+        .map(|member| format!("{} will be removed when its jobs have ended\n", text(member)))
+        .collect()
 }
 
 #[cfg(test)]
@@ -283,7 +286,7 @@ mod tests {
 
     #[test]
     fn what_goes_is_said_by_name() {
-        assert_eq!(going(&json!({"going": ["spot-1"]})), "spot-1 goes when its jobs are over\n");
-        assert_eq!(going(&json!({"going": []})), "nothing is there to be removed\n");
+        assert_eq!(going(&json!({"going": ["spot-1"]})), "spot-1 will be removed when its jobs have ended\n");
+        assert_eq!(going(&json!({"going": []})), "no members to remove\n");
     }
 }

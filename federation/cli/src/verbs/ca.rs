@@ -80,7 +80,7 @@ async fn rotate(args: &RotateArgs) -> anyhow::Result<Exit> {
     let body = json!({"leaveBehind": args.leave_behind});
     api.request(Method::POST, "/muster/v1/authority/rotate", Some(&body)).await?.json()?;
     if args.no_wait {
-        screen::print("the rotation has begun; `muster ca status` shows how far it is\n")?;
+        screen::print("the rotation has begun; `muster ca status` shows its progress\n")?;
         return Ok(Exit::Done);
     }
     let line = indicatif::ProgressBar::new_spinner();
@@ -97,14 +97,14 @@ async fn rotate(args: &RotateArgs) -> anyhow::Result<Exit> {
             }
             Err(error) => {
                 let advice =
-                    "the hub goes on by itself; if this kubeconfig is of the old authority, get another one";
+                    "the rotation continues; if this kubeconfig uses the old authority, get a new one";
                 return Err(error.about(advice).into());
             }
         };
         if answer["phase"] == "stable" {
             line.finish_and_clear();
             screen::print(&text(&answer))?;
-            screen::print("users of other kubeconfigs get a new certificate by `muster kubeconfig`\n")?;
+            screen::print("users of other kubeconfigs get a new certificate with `muster kubeconfig`\n")?;
             return Ok(Exit::Done);
         }
         line.set_message(waiting(&answer));
@@ -129,8 +129,8 @@ fn waiting(answer: &Value) -> String {
 
 fn phase(answer: &Value) -> &'static str {
     match answer["phase"].as_str() {
-        Some("distributing") => "everybody is told of the new authority",
-        Some("issuing") => "everybody gets a certificate of the new authority",
+        Some("distributing") => "distributing the new authority",
+        Some("issuing") => "issuing certificates from the new authority",
         _ => "one authority",
     }
 }
@@ -151,7 +151,7 @@ fn text(answer: &Value) -> String {
     if !waiting.is_empty() {
         out.push('\n');
         out.push_str(&grid(&["WAITS FOR", "NAME", "BECAUSE"], &waiting));
-        out.push_str("members that never come back: `muster ca rotate --leave-behind`\n");
+        out.push_str("to skip members that will not return: `muster ca rotate --leave-behind`\n");
     }
     out
 }
@@ -167,7 +167,7 @@ mod tests {
         let answer = json!({"phase": "distributing", "authorities": ["sha256:aa", "sha256:bb"], "issuing": "sha256:aa",
             "waitingFor": [{"kind": "member", "name": "onprem-a", "reason": "not in contact"}]});
         expect![[r#"
-            everybody is told of the new authority
+            distributing the new authority
 
             AUTHORITY   USE
             sha256:aa   issues
@@ -175,10 +175,10 @@ mod tests {
 
             WAITS FOR   NAME       BECAUSE
             member      onprem-a   not in contact
-            members that never come back: `muster ca rotate --leave-behind`
+            to skip members that will not return: `muster ca rotate --leave-behind`
         "#]]
         .assert_eq(&text(&answer));
-        let want = "everybody is told of the new authority; waits for 1: member onprem-a not in contact";
+        let want = "distributing the new authority; waits for 1: member onprem-a not in contact";
         assert_eq!(waiting(&answer), want);
     }
 }

@@ -2,6 +2,7 @@
 
 use clap::{Args, Subcommand};
 use http::{Method, StatusCode};
+use muster_model::FaultKind;
 use serde_json::{Map, Value, json};
 
 use super::grid::grid;
@@ -92,14 +93,14 @@ struct PlainArgs {
 /// Runs a verb about faults.
 pub async fn run(args: ChaosArgs) -> anyhow::Result<Exit> {
     match args.verb {
-        ChaosVerb::Drain(args) => inject("drain", &args).await,
-        ChaosVerb::Partition(args) => inject("partition", &args).await,
-        ChaosVerb::Kill(args) => inject("kill", &args).await,
-        ChaosVerb::Pause(args) => inject("pause", &args).await,
-        ChaosVerb::Outage(args) => inject("outage", &args).await,
-        ChaosVerb::NodeDrain(args) => inject("node-drain", &args).await,
-        ChaosVerb::NodeKill(args) => inject("node-kill", &args).await,
-        ChaosVerb::PodKill(args) => inject("pod-kill", &args).await,
+        ChaosVerb::Drain(args) => inject(FaultKind::Drain, &args).await,
+        ChaosVerb::Partition(args) => inject(FaultKind::Partition, &args).await,
+        ChaosVerb::Kill(args) => inject(FaultKind::Kill, &args).await,
+        ChaosVerb::Pause(args) => inject(FaultKind::Pause, &args).await,
+        ChaosVerb::Outage(args) => inject(FaultKind::Outage, &args).await,
+        ChaosVerb::NodeDrain(args) => inject(FaultKind::NodeDrain, &args).await,
+        ChaosVerb::NodeKill(args) => inject(FaultKind::NodeKill, &args).await,
+        ChaosVerb::PodKill(args) => inject(FaultKind::PodKill, &args).await,
         ChaosVerb::List(args) => list(&args).await,
         ChaosVerb::Abort(args) => abort(&args).await,
         ChaosVerb::Stop(args) => {
@@ -109,13 +110,14 @@ pub async fn run(args: ChaosArgs) -> anyhow::Result<Exit> {
         }
         ChaosVerb::Resume(args) => {
             post(&args.hub.api()?, "/muster/v1/chaos/resume", &json!({})).await?;
-            screen::print("faults are taken again\n")?;
+            screen::print("new faults are accepted again\n")?;
             Ok(Exit::Done)
         }
     }
 }
 
-async fn inject(kind: &str, args: &InjectArgs) -> anyhow::Result<Exit> {
+async fn inject(kind: FaultKind, args: &InjectArgs) -> anyhow::Result<Exit> {
+    let kind = kind.word();
     let api = args.shown.hub.api()?;
     let body = json!({"kind": kind, "target": args.target, "for": args.r#for});
     let fault = post(&api, "/muster/v1/faults", &body).await?;
@@ -195,6 +197,13 @@ mod tests {
     use expect_test::expect;
 
     use super::*;
+
+    #[test]
+    fn every_fault_kind_has_a_subcommand() {
+        for kind in FaultKind::ALL {
+            assert!(ChaosVerb::has_subcommand(kind.word()), "{kind:?}");
+        }
+    }
 
     #[test]
     fn what_is_printed_of_a_fault_is_the_interface() {

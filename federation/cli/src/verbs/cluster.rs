@@ -114,7 +114,7 @@ pub async fn run(args: ClusterArgs) -> anyhow::Result<Exit> {
         ClusterVerb::Cordon(members) => cordon(&members, true).await,
         ClusterVerb::Uncordon(members) => cordon(&members, false).await,
         ClusterVerb::Drain(args) => drain_and_wait(&args).await,
-        ClusterVerb::Undrain(args) => drain(&args, "undrain", (None, "is let go")).await,
+        ClusterVerb::Undrain(args) => drain(&args, DrainChange::End).await,
         ClusterVerb::Taint(args) => taint(&args).await,
         ClusterVerb::Revoke(members) => revoke(&members).await,
         ClusterVerb::DeclareLost(args) => declare_lost(&args.hub.api()?, &args.name, args.yes).await,
@@ -136,8 +136,7 @@ async fn cordon(members: &Members, wanted: bool) -> anyhow::Result<Exit> {
 }
 
 async fn drain_and_wait(args: &DrainAndWaitArgs) -> anyhow::Result<Exit> {
-    let deadline = args.deadline.map(|deadline| format!("{}ms", deadline.as_millis()));
-    drain(&args.drain, "drain", (deadline, "is being drained")).await?;
+    drain(&args.drain, DrainChange::Start { deadline: args.deadline }).await?;
     if args.wait {
         let api = args.drain.members.hub.api()?;
         for name in &args.drain.members.names {
@@ -148,11 +147,17 @@ async fn drain_and_wait(args: &DrainAndWaitArgs) -> anyhow::Result<Exit> {
     Ok(Exit::Done)
 }
 
-async fn drain(
-    args: &DrainArgs,
-    verb: &str,
-    (deadline, word): (Option<String>, &str),
-) -> anyhow::Result<Exit> {
+enum DrainChange {
+    Start { deadline: Option<Duration> },
+    End,
+}
+
+async fn drain(args: &DrainArgs, change: DrainChange) -> anyhow::Result<Exit> {
+    let (verb, deadline, word) = match change {
+        DrainChange::Start { deadline } => ("drain", deadline, "is being drained"),
+        DrainChange::End => ("undrain", None, "undrained"),
+    };
+    let deadline = deadline.map(|deadline| format!("{}ms", deadline.as_millis()));
     let api = args.members.hub.api()?;
     let body = json!({"owner": args.owner, "deadline": deadline});
     for name in &args.members.names {
@@ -187,7 +192,7 @@ async fn revoke(members: &Members) -> anyhow::Result<Exit> {
     let api = members.hub.api()?;
     for name in &members.names {
         order(&api, name, "revoke").await?;
-        say(name, &format!("revoked; `muster cluster join {name}` lets it in again"))?;
+        say(name, &format!("revoked; `muster cluster join {name}` lets it join again"))?;
     }
     Ok(Exit::Done)
 }
@@ -197,7 +202,7 @@ pub async fn declare_lost(api: &Api, name: &str, yes: bool) -> anyhow::Result<Ex
     let found = api.request(Method::GET, &format!("{CLUSTERS}/{}", escape(name)), None).await?;
     known(&found, name)?;
     let question = format!(
-        "Declare {name} lost? Its jobs will start elsewhere; where a process of theirs still runs on {name}, two will run at once."
+        "Declare {name} lost? Its jobs will start elsewhere; any that still run on {name} will run twice."
     );
     ask::sure(&question, yes)?;
     let answer = order(api, name, "declare-lost").await?;

@@ -106,7 +106,7 @@ async fn write(out: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> std::io::Re
 
 fn lost(reason: &str) -> Failure {
     Failure::unreachable(format!(
-        "{reason}; how the command ended is not known; it is killed when its member notices"
+        "{reason}; the command's result is unknown; it is killed when its member notices"
     ))
 }
 

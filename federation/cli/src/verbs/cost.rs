@@ -3,7 +3,7 @@
 
 use clap::Args;
 use http::Method;
-use muster_model::{DurationMs, TimeMs};
+use muster_model::{CostKind, DurationMs, TimeMs};
 use serde_json::Value;
 
 use super::grid::grid;
@@ -13,6 +13,15 @@ use super::output::TableFormat;
 use super::screen::{self, Paint, Tone, harmless};
 use super::url::with_query;
 use crate::exit::{Exit, Failure};
+
+/// The cost lines of `-o wide`, with their titles.
+const LINES: [(CostKind, &str); CostKind::ALL.len()] = [
+    (CostKind::Compute, "COMPUTE"),
+    (CostKind::Egress, "EGRESS"),
+    (CostKind::Waste, "WASTE"),
+    (CostKind::TransferWait, "TRANSFER"),
+    (CostKind::QueueWait, "QUEUE"),
+];
 
 /// Arguments of `muster cost`.
 #[derive(Args)]
@@ -43,13 +52,16 @@ pub async fn run(args: CostArgs) -> anyhow::Result<Exit> {
 
 /// Parses `--since` into a point in time.
 pub fn time_since(text: &str, now: TimeMs) -> Result<TimeMs, Failure> {
+    time_of("--since", text, now)
+}
+
+/// Parses the value of a flag as a duration before `now`, or as a time.
+pub fn time_of(flag: &str, text: &str, now: TimeMs) -> Result<TimeMs, Failure> {
     if let Ok(DurationMs(ms)) = muster_controller::parse_duration(text) {
         return Ok(TimeMs(now.0.saturating_sub(ms)));
     }
     muster_controller::parse_time(text).map_err(|_| {
-        Failure::usage(format!(
-            "--since {text:?}: must be a duration such as 30d or 12h, or an RFC 3339 time"
-        ))
+        Failure::usage(format!("{flag} {text:?}: must be a duration such as 30d or 12h, or an RFC 3339 time"))
     })
 }
 
@@ -67,7 +79,7 @@ fn table(answer: &Value, wide: bool, paint: Paint) -> String {
         ];
         if wide {
             let line = |kind: &str| row["lines"][kind].as_str().map_or_else(|| "-".to_owned(), dollars);
-            cells.extend(["compute", "egress", "waste", "transferWait", "queueWait"].map(line));
+            cells.extend(LINES.map(|(kind, _)| line(kind.word())));
             cells.extend([text(&row["lostGpuHours"]), dollars(&text(&row["openTotal"]))]);
         }
         cells
@@ -79,7 +91,7 @@ fn table(answer: &Value, wide: bool, paint: Paint) -> String {
         None => by.to_uppercase(),
     };
     let mut header = vec![title.as_str(), "RUNS", "OPEN", "GPU HOURS", "COST"];
-    let more = ["COMPUTE", "EGRESS", "WASTE", "TRANSFER", "QUEUE", "LOST GPU H", "OF IT OPEN"];
+    let more = LINES.map(|(_, title)| title).into_iter().chain(["LOST GPU H", "OF IT OPEN"]);
     header.extend(wide.then_some(more).into_iter().flatten());
     let mut out = grid(&header, &rows);
     // A job with two labels counts under both, so a total would be meaningless.

@@ -33,7 +33,7 @@ pub async fn run(args: DescribeArgs) -> anyhow::Result<Exit> {
     for (i, pick) in Pick::parse(&kinds, &args.what)?.iter().enumerate() {
         let Some(name) = &pick.name else {
             let word = &pick.kind.singular;
-            return Err(Failure::usage(format!("say which {word}: `muster describe {word} NAME`")).into());
+            return Err(Failure::usage(format!("a name is required: `muster describe {word} NAME`")).into());
         };
         let reply = api.request(Method::GET, &pick.kind.object(&api.namespace, name), None).await?;
         super::warnings::print(&reply);

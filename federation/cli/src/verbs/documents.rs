@@ -140,7 +140,8 @@ fn identity<'a>(document: &'a Value, place: &str) -> Result<(&'a str, &'a str), 
     let field = |name: &str, example: &str| {
         let missing =
             || Failure::input(format!("{place}: {name}: missing; write it as in `{name}: {example}`"));
-        let wrong = || Failure::input(format!("{place}: {name}: must be a text, as in `{name}: {example}`"));
+        let wrong =
+            || Failure::input(format!("{place}: {name}: must be a string, as in `{name}: {example}`"));
         let value = document.get(name).filter(|value| !value.is_null()).ok_or_else(missing)?;
         value.as_str().filter(|text| !text.is_empty()).ok_or_else(wrong)
     };

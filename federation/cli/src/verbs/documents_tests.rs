@@ -63,7 +63,7 @@ fn errors_name_document_and_field() {
     check(
         "apiVersion: v1\nkind: [A]\n",
         &expect![[r#"
-        error: document 1: kind: must be a text, as in `kind: Job`
+        error: document 1: kind: must be a string, as in `kind: Job`
     "#]],
     );
     check(

@@ -42,7 +42,7 @@ pub async fn wait(api: &Api, member: &str, timeout: Option<Duration>) -> Result<
         if timeout.is_some_and(|timeout| begun.elapsed() >= timeout) {
             line.finish_and_clear();
             let seconds = begun.elapsed().as_secs();
-            let hint = format!("the drain goes on; `muster cluster undrain {member}` ends it");
+            let hint = format!("the drain continues; `muster cluster undrain {member}` ends it");
             return Err(Failure::negative(format!(
                 "{member} is not empty after {seconds} s: {left}; {hint}"
             )));
@@ -58,23 +58,23 @@ async fn jobs_on(api: &Api, member: &str) -> Result<Vec<String>, Failure> {
     let fields: Vec<String> = std::iter::once(format!("spec.cluster={member}"))
         .chain(OVER.iter().map(|phase| format!("status.phase!={phase}")))
         .collect();
-    let runs = list(api, "/apis/muster.sh/v1alpha1/runs", ("fieldSelector", fields.join(","))).await?;
+    let path = with_query("/apis/muster.sh/v1alpha1/runs", [("fieldSelector", Some(fields.join(",")))]);
+    let runs = list(api, &path).await?;
     Ok(runs.iter().map(|run| named(run, &run["spec"]["job"])).collect())
 }
 
 /// Lists the member's pods that cannot be evicted now, with reasons.
 async fn who_stays(api: &Api, member: &str) -> Result<Vec<String>, Failure> {
-    let on_member = ("labelSelector", format!("muster.sh/cluster={member}"));
-    let pods = list(api, "/api/v1/pods", on_member).await?;
+    let on_member = ("labelSelector", Some(format!("muster.sh/cluster={member}")));
+    let pods = list(api, &with_query("/api/v1/pods", [on_member])).await?;
     let stays = |pod: &&Value| pod["status"]["phase"] == "Running" && pod["status"]["message"].is_string();
     let why = |pod: &Value| harmless(pod["status"]["message"].as_str().unwrap_or_default());
     let said = |pod: &Value| format!("{}: {}", named(pod, &pod["metadata"]["name"]), why(pod));
     Ok(pods.iter().filter(stays).map(said).collect())
 }
 
-async fn list(api: &Api, path: &str, (parameter, value): (&str, String)) -> Result<Vec<Value>, Failure> {
-    let path = with_query(path, [(parameter, Some(value))]);
-    let answer = api.request(Method::GET, &path, None).await?.json()?;
+async fn list(api: &Api, path: &str) -> Result<Vec<Value>, Failure> {
+    let answer = api.request(Method::GET, path, None).await?.json()?;
     Ok(answer["items"].as_array().cloned().unwrap_or_default())
 }
 

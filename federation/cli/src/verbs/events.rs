@@ -71,7 +71,7 @@ fn table(answer: &Value, wide: bool, now: TimeMs, paint: Paint) -> String {
     header.extend(wide.then_some(["NAMESPACE", "SOURCE", "FIRST SEEN", "COUNT"]).into_iter().flatten());
     header.push("MESSAGE");
     let more = match answer["leftOut"].as_u64() {
-        Some(left) if left > 0 => format!("{left} older ones left out\n"),
+        Some(left) if left > 0 => format!("{left} older events omitted\n"),
         _ => String::new(),
     };
     format!("{more}{}", grid(&header, &rows))
@@ -90,7 +90,7 @@ mod tests {
             {"namespace": "a", "object": "job/train", "type": "Normal", "reason": "Placed", "message": "on b", "source": "muster", "count": 1,
              "first": "1970-01-01T00:00:00Z", "last": "1970-01-01T00:00:00Z"}]});
         expect![[r#"
-            2 older ones left out
+            2 older events omitted
             LAST SEEN   TYPE     REASON   OBJECT      MESSAGE
             24h         Normal   Placed   job/train   on b
         "#]]

@@ -64,12 +64,12 @@ async fn run(args: ConnectArgs, how: &str, command: &[String]) -> anyhow::Result
     let container = container(&shown, args.container.as_deref());
     let tty = args.tty && args.stdin && is_terminal();
     if args.tty && !tty {
-        eprintln!("standard input is no terminal, or not connected (-i): -t is left out");
+        eprintln!("standard input is not a terminal, or -i is missing: -t is ignored");
     }
     let streams = streams_of(&shown, container.as_deref());
     let tty = tty && (how == "exec" || streams["tty"] == true);
     if how == "attach" && args.stdin && streams["stdin"] != true {
-        eprintln!("the container has no standard input (stdin: true): what you type goes nowhere");
+        eprintln!("the container has no standard input (stdin: true): your input is discarded");
     }
     let path = path(&pod_path(&api.namespace, &pod), how, container, args.stdin, tty);
     let path = command.iter().fold(path, |path, argument| format!("{path}&command={}", escape(argument)));
@@ -136,7 +136,7 @@ async fn pod(api: &Api, what: &str) -> Result<String, Failure> {
     Err(match super::warnings::joined(&api.request(Method::GET, &job, None).await?) {
         Some(silence) => Failure::unreachable(silence),
         None => Failure::negative(format!(
-            "job {name} has no pod that runs; `muster why {name}` says why, `muster get pods` shows all"
+            "job {name} has no running pod; `muster why {name}` says why, `muster get pods` shows all"
         )),
     })
 }

@@ -111,7 +111,10 @@ pub async fn run(args: GameDayArgs) -> anyhow::Result<Exit> {
         GameDayVerb::Approve(args) => approve(&args).await,
         GameDayVerb::Abort(args) => {
             post(&args.hub.api()?, &verb_path(&args.name, "abort"), &json!({})).await?;
-            screen::print(&format!("gameday/{} is being stopped; its faults are taken back\n", args.name))?;
+            screen::print(&format!(
+                "gameday/{} is being stopped; its faults are being reverted\n",
+                args.name
+            ))?;
             Ok(Exit::Done)
         }
         GameDayVerb::Report(args) => report(&args).await,

@@ -1,5 +1,7 @@
 //! `muster get`: lists and objects, in the columns that the hub gives.
 
+mod watch;
+
 use clap::Args;
 use http::Method;
 use serde_json::Value;
@@ -12,7 +14,7 @@ use super::pick::Pick;
 use super::screen::{self, Paint};
 use super::server_table::{ACCEPT, ServerTable, Show};
 use super::url::{escape, with_query};
-use super::{warnings, watch};
+use super::warnings;
 use crate::client::Api;
 use crate::exit::{Exit, Failure};
 
@@ -102,10 +104,10 @@ fn listings(args: &GetArgs, api: &Api, picks: Vec<Pick>) -> Result<Vec<Listing>,
     let several_kinds = picks.iter().any(|pick| pick.kind != picks[0].kind);
     if picks.iter().any(|pick| pick.name.is_some()) {
         if args.all_namespaces {
-            return Err(Failure::usage("-A: a name is meant in one namespace; give -n instead"));
+            return Err(Failure::usage("-A: a name needs one namespace; give -n instead"));
         }
         if args.selector.is_some() || args.field_selector.is_some() {
-            return Err(Failure::usage("a selector and a name cannot both choose; leave one out"));
+            return Err(Failure::usage("give either a selector or a name"));
         }
     }
     let listing = |pick: Pick| Listing {
@@ -158,7 +160,7 @@ async fn tables(api: &Api, listings: &[Listing]) -> anyhow::Result<Exit> {
     if !printed {
         match listings {
             [listing] => eprintln!("{}", nothing(listing)),
-            _ => eprintln!("nothing is there"),
+            _ => eprintln!("no objects found"),
         }
     }
     Ok(Exit::Done)

@@ -34,7 +34,7 @@ pub async fn wait(api: &Api, leaving: &[Leaving], timeout: Option<Duration>) -> 
             if timeout.is_some_and(|timeout| begun.elapsed() >= timeout) {
                 bar.finish_and_clear();
                 let (name, seconds) = (&object.name, begun.elapsed().as_secs());
-                let hint = "its end was asked for and goes on; `muster describe` shows what holds it";
+                let hint = "the deletion continues; `muster describe` shows the cause of the delay";
                 return Err(Failure::negative(format!("{name} is still there after {seconds} s; {hint}")));
             }
             bar.tick();

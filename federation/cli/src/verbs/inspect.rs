@@ -87,7 +87,7 @@ fn log_text(report: &LogReport) -> String {
     };
     let segments: Vec<_> = report.segments.iter().map(segment_row).collect();
     let segments =
-        grid(&["FILE", "BATCHES", "ENTRIES", "WRITTEN", "SIZE", "BEHIND THE LAST BATCH"], &segments);
+        grid(&["FILE", "BATCHES", "ENTRIES", "WRITTEN", "SIZE", "AFTER THE LAST BATCH"], &segments);
     let entries: Vec<_> = report.entries.iter().map(entry_row).collect();
     let entries = match entries.is_empty() {
         true => String::new(),

@@ -18,12 +18,12 @@ use crate::exit::{Exit, Failure};
 use crate::up::MemberEntry;
 
 /// RBAC manifests of the agent.
-const RBAC: &str = include_str!("../../../../deploy/agent/rbac.yaml");
+const RBAC: &str = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/embedded/agent/rbac.yaml"));
 /// Manifest of the Service through which Pods reach the agent.
-const FENCE: &str = include_str!("../../../../deploy/agent/fence.yaml");
+const FENCE: &str = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/embedded/agent/fence.yaml"));
 /// Name of the role and binding that let the agent run jobs.
 const JOBS_ROLE: &str = "muster-agent-jobs";
-const AGENT: &str = include_str!("../../../../deploy/agent/agent.yaml");
+const AGENT: &str = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/embedded/agent/agent.yaml"));
 /// The volume that several agents share.
 const CLAIM: &str = "muster-agent";
 /// Manifest line that names the image.
@@ -196,7 +196,7 @@ impl Way<'_> {
     fn read(made: &Value) -> Result<Way<'_>, Failure> {
         let field = |field: &str| {
             made[field].as_str().ok_or_else(|| {
-                Failure::negative(format!("the hub's answer has no {field}; is it of another version?"))
+                Failure::negative(format!("the hub's answer has no {field}; check the hub's version"))
             })
         };
         let pin = field("caPin")?;

@@ -144,7 +144,7 @@ impl Kinds {
         } else {
             format!("did you mean {}?", names(&near))
         };
-        Failure::usage(format!("{word:?} is no kind that the hub serves; {hint}"))
+        Failure::usage(format!("{word:?} is not a kind that the hub serves; {hint}"))
     }
 }
 

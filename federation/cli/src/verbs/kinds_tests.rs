@@ -50,11 +50,11 @@ fn paths() {
 fn an_unknown_kind_names_those_near_to_it() {
     let kinds = sample();
     let say = |word: &str| kinds.named(word).unwrap_err().to_string();
-    assert_eq!(say("jbo"), "\"jbo\" is no kind that the hub serves; did you mean jobs?");
-    assert_eq!(say("clutser"), "\"clutser\" is no kind that the hub serves; did you mean clusters?");
+    assert_eq!(say("jbo"), "\"jbo\" is not a kind that the hub serves; did you mean jobs?");
+    assert_eq!(say("clutser"), "\"clutser\" is not a kind that the hub serves; did you mean clusters?");
     assert_eq!(
         say("deployments"),
-        "\"deployments\" is no kind that the hub serves; there are: configmaps, pods, jobs, clusters, pricebooks"
+        "\"deployments\" is not a kind that the hub serves; there are: configmaps, pods, jobs, clusters, pricebooks"
     );
     assert!(say("foo").contains("there are:"));
     let object = json!({"apiVersion": "batch/v1beta1", "kind": "Job"});

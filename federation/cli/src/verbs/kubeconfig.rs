@@ -17,44 +17,77 @@ use crate::up::write_by_rename;
 /// Arguments of `muster kubeconfig`.
 #[derive(Args)]
 pub struct KubeconfigArgs {
-    /// File to write, readable only by you [default: standard output]
-    #[arg(long, value_name = "FILE")]
-    out: Option<PathBuf>,
+    #[command(flatten)]
+    out: OutArgs,
     #[command(flatten)]
     hub: HubArgs,
 }
 
-/// Asks for a certificate and prints a kubeconfig with it.
-pub async fn run(args: KubeconfigArgs) -> anyhow::Result<Exit> {
-    let target = args.hub.target()?;
-    let key = rcgen::KeyPair::generate().context("a key")?;
-    let request = rcgen::CertificateParams::default().serialize_request(&key).context("a request")?;
-    let body = json!({"request": BASE64_STANDARD.encode(request.der())});
-    let made = args.hub.api()?.request(Method::POST, "/muster/v1/kubeconfig", Some(&body)).await?.json()?;
-    let text = serde_json::to_string_pretty(&kubeconfig(&target, &made, &key.serialize_pem())?)? + "\n";
-    match &args.out {
-        None => screen::print(&text)?,
-        Some(path) => {
-            write_by_rename(path, text.as_bytes(), 0o600)
-                .map_err(|error| Failure::input(format!("--out {}: {error}", path.display())))?;
-            screen::print(&format!(
-                "kubeconfig of {} in {}\n",
-                made["user"].as_str().unwrap_or("?"),
-                path.display()
-            ))?;
-        }
-    }
-    Ok(Exit::Done)
+/// The destination of a kubeconfig.
+#[derive(Args)]
+pub struct OutArgs {
+    /// File to write, readable only by you [default: standard output]
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
 }
 
-fn kubeconfig(target: &crate::client::Target, made: &Value, key: &str) -> Result<Value, Failure> {
+/// A new private key in PEM, and a signing request for it in DER.
+pub struct NewKey {
+    pub key: String,
+    pub request: Vec<u8>,
+}
+
+impl OutArgs {
+    pub fn write(&self, kubeconfig: &Value) -> anyhow::Result<Exit> {
+        let text = serde_json::to_string_pretty(kubeconfig)? + "\n";
+        match &self.out {
+            None => screen::print(&text)?,
+            Some(path) => {
+                write_by_rename(path, text.as_bytes(), 0o600)
+                    .map_err(|error| Failure::input(format!("--out {}: {error}", path.display())))?;
+                let user = kubeconfig["users"][0]["name"].as_str().unwrap_or("?");
+                screen::print(&format!("kubeconfig of {user} in {}\n", path.display()))?;
+            }
+        }
+        Ok(Exit::Done)
+    }
+}
+
+impl NewKey {
+    pub fn generate() -> anyhow::Result<NewKey> {
+        let key = rcgen::KeyPair::generate().context("a key")?;
+        let request = rcgen::CertificateParams::default().serialize_request(&key).context("a request")?;
+        Ok(NewKey { key: key.serialize_pem(), request: request.der().to_vec() })
+    }
+}
+
+/// Asks for a certificate and prints a kubeconfig with it.
+pub async fn run(args: KubeconfigArgs) -> anyhow::Result<Exit> {
+    let NewKey { key, request } = NewKey::generate()?;
+    let body = json!({"request": BASE64_STANDARD.encode(request)});
+    let made = args.hub.api()?.request(Method::POST, "/muster/v1/kubeconfig", Some(&body)).await?.json()?;
+    args.out.write(&kubeconfig(&args.hub.target()?, &made, &key)?)
+}
+
+/// Builds a kubeconfig from the hub's answer, which has a token, or a certificate for `key`.
+pub fn kubeconfig(target: &crate::client::Target, made: &Value, key: &str) -> Result<Value, Failure> {
     let field = |name: &str| {
         made[name].as_str().ok_or_else(|| {
-            Failure::negative(format!("the hub's answer has no {name}; is it of another version?"))
+            Failure::negative(format!("the hub's answer has no {name}; it may run another version"))
         })
     };
-    let person = Person { user: field("user")?, certificate: field("certificate")?, key };
-    Ok(kubeconfig_of(&target.server, &target.namespace, field("certificateAuthority")?, &person))
+    let token = made["token"].as_str();
+    let person = Person {
+        user: field("user")?,
+        certificate: if token.is_some() { "" } else { field("certificate")? },
+        key,
+    };
+    let mut config =
+        kubeconfig_of(&target.server, &target.namespace, field("certificateAuthority")?, &person);
+    if let Some(token) = token {
+        config["users"][0]["user"] = json!({"token": token});
+    }
+    Ok(config)
 }
 
 /// The user of a kubeconfig, with credentials.

@@ -1,12 +1,15 @@
 //! `muster logs`: the log of a job or of a pod.
 
+mod follow;
+
 use std::time::Duration;
 
 use clap::Args;
 use http::Method;
 use serde_json::Value;
 
-use super::follow::{Follower, copy};
+pub use self::follow::Prefixed;
+use self::follow::{Follower, copy};
 use super::hub::HubArgs;
 use super::pick::{WORK, WorkKind};
 use super::url::{escape, with_query};
@@ -73,7 +76,7 @@ impl Prefix {
 
 /// Parses a duration such as `90s`, `10m`, `1h30m` or `2d`.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("{text:?} is no duration; write it as 90s, 10m or 1h");
+    let wrong = || format!("{text:?} is not a duration; write it as 90s, 10m or 1h");
     let mut seconds = 0_u64;
     let mut rest = text;
     while !rest.is_empty() {
@@ -102,11 +105,16 @@ pub struct LogPart {
     /// Whether to stream until the pod ends.
     pub follow: bool,
     tail_lines: Option<u64>,
-    since: Option<Duration>,
+    pub since: Option<Duration>,
     timestamps: bool,
 }
 
 impl LogPart {
+    /// Selects whole logs, streamed until their pods end.
+    pub fn followed(namespace: &str) -> LogPart {
+        LogPart { namespace: namespace.to_owned(), follow: true, ..LogPart::default() }
+    }
+
     /// The path of a pod's log.
     pub fn path(&self, pod: &str) -> String {
         let path = format!("/api/v1/namespaces/{}/pods/{}/log", escape(&self.namespace), escape(pod));
@@ -159,7 +167,7 @@ pub async fn run(args: LogsArgs) -> anyhow::Result<Exit> {
                 (false, true) => Prefix::Pod,
                 (false, false) => Prefix::Nothing,
             };
-            job(&api, &part, (kind, name), prefix).await
+            job(&api, &part, kind, name, prefix).await
         }
         Some((kind, name)) => {
             let hint = format!("{kind:?} has no log; write job/{name} or the name of a pod");
@@ -174,12 +182,7 @@ async fn pod(api: &Api, part: &LogPart, name: &str, prefix: bool) -> anyhow::Res
     Ok(Exit::Done)
 }
 
-async fn job(
-    api: &Api,
-    part: &LogPart,
-    (kind, name): (WorkKind, &str),
-    prefix: Prefix,
-) -> anyhow::Result<Exit> {
+async fn job(api: &Api, part: &LogPart, kind: WorkKind, name: &str, prefix: Prefix) -> anyhow::Result<Exit> {
     let reply = api.request(Method::GET, &part.job_path(kind, name), None).await?;
     let job = reply.json()?;
     if let Some(silence) = super::warnings::joined(&reply) {
@@ -237,7 +240,7 @@ async fn ranks(api: &Api, part: &LogPart, pods: &[JobPod]) -> anyhow::Result<Exi
 pub struct JobPod {
     pub name: String,
     /// Completion index, in an Indexed job.
-    rank: Option<u32>,
+    pub rank: Option<u32>,
     /// Whether the pod is past `Pending` and so may have a log.
     pub has_started: bool,
     /// Sort key (creation time, name), which puts retries after the pods they replace.
@@ -250,7 +253,8 @@ pub async fn pods(api: &Api, part: &LogPart, job_uid: &str) -> Result<Vec<JobPod
     Ok(read_pods(&list))
 }
 
-fn read_pods(list: &Value) -> Vec<JobPod> {
+/// Reads a list of pods, the oldest first.
+pub fn read_pods(list: &Value) -> Vec<JobPod> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     // Pods that the hub gave up on a silent member have no Node, and their logs cannot be read.
     let is_given_up = |item: &&Value| {

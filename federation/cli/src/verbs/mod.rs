@@ -7,6 +7,7 @@
 //! Verbs only print the hub's responses: columns, prices and reasons come from the server. Only the patch that `apply`
 //! sends is computed here.
 
+mod access;
 mod age;
 mod apply;
 mod ask;
@@ -27,7 +28,6 @@ mod documents;
 mod emptied;
 mod events;
 mod exec;
-mod follow;
 mod gameday;
 mod gameday_text;
 mod get;
@@ -50,6 +50,7 @@ mod prices;
 mod queue;
 mod replicas;
 mod restore;
+mod run;
 pub(crate) mod screen;
 mod secrets;
 mod server_table;
@@ -58,11 +59,12 @@ mod stream;
 mod taint;
 mod terminal;
 mod top;
+mod tracked_job;
 mod upgrade;
 mod url;
 mod verb;
+mod wait;
 mod warnings;
-mod watch;
 mod why;
 
 pub use documents::{collection_path, documents, typed_yaml, yaml_error};

@@ -22,9 +22,9 @@ pub enum Format {
 /// Output format for responses that are not API objects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum DataFormat {
-    /// The hub's answer, as JSON
+    /// Indented JSON text
     Json,
-    /// The hub's answer, as YAML
+    /// One YAML document
     Yaml,
 }
 

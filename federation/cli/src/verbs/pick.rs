@@ -20,7 +20,7 @@ impl Pick {
         }
         let Some((kind_words, names)) = words.split_first() else {
             return Err(Failure::usage(
-                "say what: KIND, KIND NAME or KIND/NAME, such as `jobs` or `job/train`",
+                "name the objects: KIND, KIND NAME or KIND/NAME, such as `jobs` or `job/train`",
             ));
         };
         let of_kind = |kind: &ServedKind| -> Vec<Pick> {
@@ -115,6 +115,15 @@ impl JobName {
         JobName { kind: kind.unwrap_or(WORK[0]), namespace: namespace.to_owned(), name: name.to_owned() }
     }
 
+    /// The path of the job's kind in its namespace.
+    pub fn collection_path(&self) -> String {
+        format!("{}/namespaces/{}/{}", self.kind.api, escape(&self.namespace), self.kind.plural)
+    }
+
+    pub fn object_path(&self) -> String {
+        format!("{}/{}", self.collection_path(), escape(&self.name))
+    }
+
     /// The path of one of the hub's own verbs for this job.
     pub fn path(&self, verb: &str) -> String {
         format!("/muster/v1/namespaces/{}/jobs/{}/{verb}", escape(&self.namespace), escape(&self.name))
@@ -126,7 +135,7 @@ fn pair(kinds: &Kinds, word: &str) -> Result<Pick, Failure> {
         Some((kind, name)) if !kind.is_empty() && !name.is_empty() => {
             Ok(Pick { kind: kinds.named(kind)?.clone(), name: Some(name.to_owned()) })
         }
-        _ => Err(Failure::usage(format!("{word:?}: where one argument is KIND/NAME, all must be"))),
+        _ => Err(Failure::usage(format!("{word:?}: if one argument is KIND/NAME, all must be"))),
     }
 }
 
@@ -166,7 +175,7 @@ mod tests {
         check(&["jobs,po"], &[("jobs", None), ("pods", None)]);
         let kinds = crate::verbs::kinds::tests::sample();
         let mixed = Pick::parse(&kinds, &["job/a".to_owned(), "b".to_owned()]).unwrap_err();
-        assert_eq!(mixed.to_string(), "\"b\": where one argument is KIND/NAME, all must be");
+        assert_eq!(mixed.to_string(), "\"b\": if one argument is KIND/NAME, all must be");
         assert!(Pick::parse(&kinds, &[]).is_err());
     }
 }

@@ -1,8 +1,9 @@
 //! The price table of `muster plan`: clusters in the hub's order, the chosen one marked, each amount with its basis.
 
 use comfy_table::{Attribute, Cell, CellAlignment, Color, ContentArrangement, Table};
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use super::grid::grid;
 use super::money::dollars;
 use super::screen::{Paint, Tone, harmless};
 
@@ -32,15 +33,54 @@ pub fn render(jobs: &[Value], page: Page) -> String {
 fn one(job: &Value, page: Page) -> String {
     let clusters = job["clusters"].as_array().map(Vec::as_slice).unwrap_or_default();
     let mut out = format!("{}\n", headline(job, clusters, page.paint));
+    out.push_str(&split(&job["split"]).unwrap_or_default());
     if !clusters.is_empty() {
         out.push_str(&table(clusters, job["chosen"].as_str(), page));
     }
     out
 }
 
+/// Shows the division of independent pods, unless all of them fit on one cluster.
+fn split(split: &Value) -> Option<String> {
+    let parts = split["parts"].as_array().filter(|parts| parts.len() > usize::from(split["waiting"] == 0))?;
+    let row = |name: String, part: &Value| {
+        vec![
+            name,
+            part["pods"].to_string(),
+            part["completions"].to_string(),
+            dollars(&text(&part["total"])),
+            text(&part["duration"]),
+        ]
+    };
+    let mut rows: Vec<_> = parts.iter().map(|part| row(text(&part["cluster"]), part)).collect();
+    let sum = |field: &str| parts.iter().filter_map(|part| part[field].as_u64()).sum::<u64>();
+    let all = json!({"pods": sum("pods"), "completions": sum("completions"), "total": split["total"]});
+    rows.push(row("total".to_owned(), &all));
+    let single = &split["singleCluster"];
+    rows.push(row(format!("or only {}", text(&single["cluster"])), single));
+    let table = grid(&["SPLIT", "PODS", "COMPLETIONS", "COST", "TAKES"], &rows);
+    Some(format!("\n{table}\nThe whole job on each cluster:\n"))
+}
+
 fn headline(job: &Value, clusters: &[Value], paint: Paint) -> String {
     let name = paint.tone(Tone::Strong, &text(&job["job"]));
     let verdict = text(&job["verdict"]);
+    let split = &job["split"];
+    if let Some(parts) = split["parts"].as_array().filter(|parts| !parts.is_empty()) {
+        let place = if let [only] = parts.as_slice() {
+            text(&only["cluster"])
+        } else {
+            format!("{} clusters", parts.len())
+        };
+        let waiting = split["waiting"].as_u64().filter(|pods| *pods > 0);
+        let rest = waiting.map(|pods| format!("; {pods} of its pods must wait: {}", text(&split["limit"])));
+        return format!(
+            "{name}: {}, on {place} for {}{}",
+            paint.word("now"),
+            dollars(&text(&split["total"])),
+            rest.unwrap_or_default()
+        );
+    }
     if let (Some(chosen), "now") = (job["chosen"].as_str(), verdict.as_str()) {
         let total = clusters
             .iter()
@@ -148,7 +188,6 @@ fn text(value: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use expect_test::{Expect, expect};
-    use serde_json::json;
 
     use super::*;
 

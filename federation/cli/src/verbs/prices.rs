@@ -56,7 +56,7 @@ Formats, recognised by their content:
              instance_type, region, od_usd_h, spot_usd_h: per machine and hour
              fromProvider, fromRegion, toProvider, toRegion, perGiB, gbps; or src, dest, cost
 
-Exit code: 0 if every line was taken, 1 if some were refused. Then nothing is stored, unless --partial is given.";
+Exit code: 0 if every line was accepted, 1 if some were refused. Then nothing is stored, unless --partial is given.";
 
 #[derive(Args)]
 struct ImportArgs {
@@ -278,7 +278,7 @@ async fn store(api: &Api, name: &str, list: &PriceList, dry_run: bool) -> Result
             }
         }
     }
-    Err(Failure::negative(format!("PriceBook {name} is changed by someone else again and again; try later")))
+    Err(Failure::negative(format!("PriceBook {name} keeps changing; try later")))
 }
 
 fn too_large() -> Failure {
@@ -293,7 +293,7 @@ async fn tell(api: &Api, name: &str, book: &Value, done: &Import) {
     let (kind, reason) =
         if done.refused.is_empty() { ("Normal", "PricesImported") } else { ("Warning", "PricesRefused") };
     let mut message = format!(
-        "{} prices changed, {} lines refused, {} figures stay the last good ones",
+        "{} prices changed, {} lines refused, {} prices keep their last good value",
         done.changes.len(),
         done.refusals,
         done.held.len()
@@ -312,7 +312,7 @@ async fn tell(api: &Api, name: &str, book: &Value, done: &Import) {
     });
     let told = api.request(Method::POST, "/api/v1/namespaces/default/events", Some(&event)).await;
     if let Err(failure) = told.and_then(|reply| reply.json()) {
-        eprintln!("muster: the prices are stored; the event that tells it is not: {failure}");
+        eprintln!("muster: the prices are stored; their event could not be recorded: {failure}");
     }
 }
 
@@ -350,11 +350,11 @@ fn table(done: &Import, name: &str, dry_run: bool, wide: bool) -> String {
         out.push_str(&format!("and {} more\n", done.changes.len() - ROWS_MAX));
     }
     for held in &done.held {
-        out.push_str(&format!("{}: the last good figure stays\n", harmless(held)));
+        out.push_str(&format!("{}: the last good price stays\n", harmless(held)));
     }
     let verb = if dry_run { "would change" } else { "changed" };
     out.push_str(&format!(
-        "PriceBook {name}: {} prices {verb}, {} lines refused, {} passed over, {} figures in all\n",
+        "PriceBook {name}: {} prices {verb}, {} lines refused, {} skipped, {} prices in total\n",
         done.changes.len(),
         done.refusals,
         done.passed_over,
@@ -412,8 +412,8 @@ mod tests {
             A100 in aws/us-east-1   spot       -       $1.00   new
             A100 in aws/us-east-1   spot       $1.00   -       gone
 
-            H100 in aws/us-east-1: the last good figure stays
-            PriceBook aws: 3 prices would change, 0 lines refused, 3 passed over, 2 figures in all
+            H100 in aws/us-east-1: the last good price stays
+            PriceBook aws: 3 prices would change, 0 lines refused, 3 skipped, 2 prices in total
         "#]]
         .assert_eq(&table(&done, "aws", true, false));
     }

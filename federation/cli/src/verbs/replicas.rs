@@ -61,7 +61,7 @@ fn clocks(answer: &Value, paint: Paint) -> String {
         let (name, ms) = (replica["name"].as_str()?, off_ms.unsigned_abs());
         let side = if off_ms > 0 { "ahead of" } else { "behind" };
         let text = format!(
-            "the clock of {name} is {}.{} s {side} the others': it does not lead until it is set right",
+            "the clock of {name} is {}.{} s {side} the others': it does not lead until the clock is corrected",
             ms / 1000,
             ms % 1000 / 100
         );
@@ -109,7 +109,7 @@ mod tests {
         .assert_eq(&table(&answer, Paint::default()));
         let off = json!({"replicas": [{"name": "a", "clockOffMs": 2001}, {"name": "b", "clockOffMs": -86_400_000},
             {"name": "c", "clockOffMs": 2000}]});
-        let rest = "the others': it does not lead until it is set right";
+        let rest = "the others': it does not lead until the clock is corrected";
         let want =
             format!("the clock of a is 2.0 s ahead of {rest}\nthe clock of b is 86400.0 s behind {rest}\n");
         assert_eq!(clocks(&off, Paint::default()), want);

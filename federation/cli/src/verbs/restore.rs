@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use muster_controller::backup::{Backup, Place};
+use muster_controller::backup::{Backup, RestoreTarget};
 use muster_controller::config::ControllerConfig;
 
 use super::screen::say;
@@ -14,7 +14,7 @@ use crate::up;
 /// Arguments of `muster restore`.
 #[derive(Args)]
 #[command(
-    after_help = "The lost hub must not run any more: its members follow whichever they reach. Members find the restored hub at the old addresses and go on with what they run."
+    after_help = "Make sure that the old hub is stopped, because members obey any hub that they reach. Members reconnect at the old addresses, and their jobs keep running."
 )]
 pub struct RestoreArgs {
     /// Backup file to restore
@@ -47,7 +47,7 @@ pub fn run(args: &RestoreArgs) -> anyhow::Result<Exit> {
             let config = read_config(file)?;
             let keys = args.secrets_key.clone().unwrap_or_else(|| config.key_file());
             backup.check_keys(&keys).map_err(unusable)?;
-            backup.lay(&Place::of(&config)?).map_err(unusable)?;
+            backup.lay(&RestoreTarget::of(&config)?).map_err(unusable)?;
             format!("muster controller --config {}, once all replicas are restored", file.display())
         }
         (None, None) => return Err(Failure::usage("give --state or --config").into()),

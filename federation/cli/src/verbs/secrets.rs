@@ -98,7 +98,7 @@ async fn rotate(args: &RotateArgs) -> anyhow::Result<Exit> {
     let body = args.to.as_ref().map_or_else(|| json!({}), |to| json!({"to": to}));
     let mut answer = api.request(Method::POST, "/muster/v1/secrets/rotate", Some(&body)).await?.json()?;
     let bar = indicatif::ProgressBar::new(total(&answer));
-    bar.set_style(indicatif::ProgressStyle::with_template("sealed anew {pos} of {len} {bar:30}")?);
+    bar.set_style(indicatif::ProgressStyle::with_template("resealed {pos} of {len} {bar:30}")?);
     while !args.no_wait && left(&answer) > 0 {
         bar.set_length(total(&answer));
         bar.set_position(total(&answer) - left(&answer));

@@ -65,8 +65,17 @@ async fn clusters(api: &Api) -> Result<Vec<Value>, Failure> {
 
 /// Counts jobs of all namespaces by `STATUS`. A Table has the hub's own wording and is much smaller than the objects.
 async fn jobs(api: &Api) -> Result<BTreeMap<String, u64>, Failure> {
-    let table =
-        api.request_as(Method::GET, "/apis/batch/v1/jobs?includeObject=None", ACCEPT, None).await?.json()?;
+    let mut reply =
+        api.request_as(Method::GET, "/apis/batch/v1/jobs?includeObject=None", ACCEPT, None).await?;
+    if reply.status == http::StatusCode::FORBIDDEN {
+        // A team's member sees the jobs of the own namespace.
+        let path = format!(
+            "/apis/batch/v1/namespaces/{}/jobs?includeObject=None",
+            super::url::escape(&api.namespace)
+        );
+        reply = api.request_as(Method::GET, &path, ACCEPT, None).await?;
+    }
+    let table = reply.json()?;
     let server = ServerTable::new(&table, Show::default());
     let mut counts = BTreeMap::new();
     if let Some(status) = server.position("STATUS") {
@@ -87,7 +96,7 @@ fn hub(replicas: &Value, paint: Paint) -> String {
 
 fn members(clusters: &[Value], paint: Paint) -> String {
     if clusters.is_empty() {
-        return "Members: none; `muster cluster join NAME` prints the line that makes one\n".to_owned();
+        return "Members: none; `muster cluster join NAME` prints the command that adds one\n".to_owned();
     }
     let ready = clusters.iter().filter(|cluster| readiness(cluster) == "Ready").count();
     let rows: Vec<_> = clusters.iter().map(|cluster| member(cluster, paint)).collect();
@@ -175,7 +184,7 @@ mod tests {
 
     #[test]
     fn an_empty_federation_says_what_to_do() {
-        let want = "Members: none; `muster cluster join NAME` prints the line that makes one\n";
+        let want = "Members: none; `muster cluster join NAME` prints the command that adds one\n";
         assert_eq!(members(&[], Paint::default()), want);
         assert_eq!(queue(&BTreeMap::new()), "Jobs: none\n");
     }

@@ -73,9 +73,8 @@ impl Change {
                 match same {
                     Some(taint) if taint["value"].as_str().unwrap_or_default() == value => {}
                     Some(_) if !overwrite => {
-                        let message = format!(
-                            "taint {key}:{effect} is there with another value; --overwrite changes it"
-                        );
+                        let message =
+                            format!("taint {key}:{effect} exists with another value; --overwrite changes it");
                         return Err(Failure::usage(message));
                     }
                     Some(taint) => *taint = wanted,
@@ -129,7 +128,7 @@ mod tests {
             &json!([a]),
             &["a=2:NoSchedule"],
             false,
-            Err("taint a:NoSchedule is there with another value; --overwrite changes it"),
+            Err("taint a:NoSchedule exists with another value; --overwrite changes it"),
         );
         check(&json!([a]), &["b-"], false, Err("there is no taint b"));
     }

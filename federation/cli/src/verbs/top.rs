@@ -30,8 +30,8 @@ pub async fn run(args: TopArgs) -> anyhow::Result<Exit> {
 
 fn table(answer: &Value, wide: bool, paint: Paint) -> String {
     let members = answer["members"].as_array().map(Vec::as_slice).unwrap_or_default();
-    if members.is_empty() {
-        return "no member has joined; `muster cluster join NAME` prints the line that makes one\n"
+    if members.is_empty() && answer["allMembers"] != false {
+        return "no member has joined; `muster cluster join NAME` prints the command that adds one\n"
             .to_owned();
     }
     let text = |value: &Value| harmless(value.as_str().unwrap_or_default());

@@ -55,7 +55,7 @@ fn text(answer: &Value) -> String {
             format!("feature level {level}; a replica does not answer, `muster replicas` shows which\n")
         }
         (Some(possible), Some(rises)) => format!(
-            "feature level {level}; every replica can do {possible}. It rises at {rises}, or now with `muster upgrade finish`.\n\
+            "feature level {level}; every replica supports {possible}. It rises at {rises}, or now with `muster upgrade finish`.\n\
              Until then each replica can go back to the older version.\n"
         ),
         (Some(_), None) => format!("feature level {level}: no upgrade is under way\n"),

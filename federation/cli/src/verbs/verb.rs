@@ -2,10 +2,11 @@
 
 use clap::Subcommand;
 
+use super::access::{auth, team, user};
 use super::{
     apply, audit, backup, burst, ca, cancel, chaos, cluster, completion, cost, dataset, delete, describe,
     events, exec, gameday, get, inspect, kubeconfig, logs, lost, plan, prices, queue, replicas, restore,
-    secrets, status, top, upgrade, why,
+    secrets, status, top, upgrade, wait, why,
 };
 use crate::exit::Exit;
 
@@ -14,6 +15,10 @@ use crate::exit::Exit;
 pub enum Verb {
     /// Create or update objects to match a file
     Apply(apply::ApplyArgs),
+    /// Run a command as a job, print its output and return its exit code
+    Run(super::run::RunArgs),
+    /// Show a job's progress until it ends
+    Wait(wait::WaitArgs),
     /// List objects, or show some by name
     Get(get::GetArgs),
     /// Show an object's spec, status and events
@@ -76,6 +81,12 @@ pub enum Verb {
     Ca(ca::CaArgs),
     /// Print a kubeconfig with a fresh certificate of yours
     Kubeconfig(kubeconfig::KubeconfigArgs),
+    /// Issue, list and revoke users' credentials
+    User(user::UserArgs),
+    /// Give a team a namespace and rights in it
+    Team(team::TeamArgs),
+    /// Check your identity and rights, or set up single sign-on
+    Auth(auth::AuthArgs),
     /// Print completions for a shell
     Completion(completion::CompletionArgs),
 }
@@ -84,6 +95,8 @@ pub enum Verb {
 pub async fn run(verb: Verb) -> anyhow::Result<Exit> {
     match verb {
         Verb::Apply(args) => apply::run(args).await,
+        Verb::Run(args) => super::run::run(args).await,
+        Verb::Wait(args) => wait::run(args).await,
         Verb::Get(args) => get::run(args).await,
         Verb::Describe(args) => describe::run(args).await,
         Verb::Logs(args) => logs::run(args).await,
@@ -113,6 +126,9 @@ pub async fn run(verb: Verb) -> anyhow::Result<Exit> {
         Verb::GameDay(args) => gameday::run(args).await,
         Verb::Secrets(args) => secrets::run(args).await,
         Verb::Ca(args) => ca::run(args).await,
+        Verb::User(args) => user::run(args).await,
+        Verb::Team(args) => team::run(args).await,
+        Verb::Auth(args) => auth::run(args).await,
         Verb::Kubeconfig(args) => kubeconfig::run(args).await,
         Verb::Completion(args) => completion::run(&args),
     }

@@ -50,6 +50,9 @@ fn render(answer: &Value, paint: Paint) -> String {
         };
         facts.push(("Position", ahead));
     }
+    if let Some(limit) = answer["limit"].as_str() {
+        facts.push(("Limit", harmless(limit)));
+    }
     if let Some(fix) = answer["smallestFix"].as_str() {
         facts.push(("Smallest fix", paint.tone(Tone::Warn, &harmless(fix))));
     }
@@ -58,6 +61,12 @@ fn render(answer: &Value, paint: Paint) -> String {
     }
     if !facts.is_empty() {
         out.push_str(&format!("\n{}", pairs(&facts)));
+    }
+    // Only the clusters of a spread job have a note; the summary names the cluster of any other job.
+    let clusters = answer["clusters"].as_array().into_iter().flatten().filter(|one| one["note"].is_string());
+    let rows: Vec<_> = clusters.map(cluster_row).collect();
+    if !rows.is_empty() {
+        out.push_str(&format!("\n{}", grid(&["CLUSTER", "ACTIVE", "SUCCEEDED", "FAILED", "NOTE"], &rows)));
     }
     let reasons = answer["reasons"].as_array().map(Vec::as_slice).unwrap_or_default();
     let rows: Vec<_> =
@@ -71,6 +80,11 @@ fn render(answer: &Value, paint: Paint) -> String {
         out.push_str(&format!("\n{}", grid(&["CLUSTER", "PODS", "LAYER", "EVIDENCE"], &rows)));
     }
     out
+}
+
+fn cluster_row(cluster: &Value) -> Vec<String> {
+    let cell = |name: &str| cluster[name].as_str().map_or_else(|| cluster[name].to_string(), harmless);
+    ["cluster", "active", "succeeded", "failed", "note"].map(cell).into()
 }
 
 /// Formats a row with the pod's name, or with a count if it covers several pods.

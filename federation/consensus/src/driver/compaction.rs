@@ -1,13 +1,11 @@
 //! Triggers snapshots and compacts the log once they are written.
 
-use std::sync::Arc;
-
+use super::snapshot_job::{SnapshotJob, SnapshotWritten};
 use super::{Driver, Effects, Event};
 use crate::config::CompactionPolicy;
-use crate::log_store::{LogStore, StoreError};
-use crate::membership::Membership;
-use crate::snapshot::{ChunkedWrite, SnapshotContent, SnapshotMeta, SnapshotStore};
-use crate::state_machine::{FrozenState, StateMachine};
+use crate::log_store::LogStore;
+use crate::snapshot::{SnapshotMeta, SnapshotStore};
+use crate::state_machine::StateMachine;
 
 /// Counts the entries and bytes applied since the last snapshot.
 pub(super) struct Compaction {
@@ -15,24 +13,6 @@ pub(super) struct Compaction {
     bytes: u64,
     entries: u64,
     running: bool,
-}
-
-/// Writes a frozen state out. Run it on another thread and give its result back to the driver.
-pub struct SnapshotJob<S, F> {
-    snapshots: Arc<S>,
-    frozen: F,
-    index: u64,
-    term: u64,
-    membership: Membership,
-}
-
-/// Result of a snapshot job.
-#[derive(Debug)]
-pub struct SnapshotWritten {
-    index: u64,
-    term: u64,
-    membership: Membership,
-    content: Result<SnapshotContent, StoreError>,
 }
 
 impl Compaction {
@@ -52,29 +32,6 @@ impl Compaction {
     fn due(&self, last_size_bytes: u64) -> bool {
         let bytes = self.policy.snapshot_after_bytes.max(last_size_bytes / 4);
         self.bytes >= bytes || self.entries >= self.policy.snapshot_after_entries
-    }
-}
-
-impl<S: SnapshotStore, F: FrozenState> SnapshotJob<S, F> {
-    /// Returns the index of the snapshot's last entry.
-    pub fn index(&self) -> u64 {
-        self.index
-    }
-
-    /// Writes the snapshot durably, in time proportional to the size of the state.
-    pub fn run(self) -> SnapshotWritten {
-        let Self { snapshots, frozen, index, term, membership } = self;
-        SnapshotWritten { index, term, membership, content: write(&*snapshots, frozen) }
-    }
-}
-
-fn write<S: SnapshotStore, F: FrozenState>(snapshots: &S, frozen: F) -> Result<SnapshotContent, StoreError> {
-    let mut out = ChunkedWrite::new(snapshots.create()?);
-    match frozen.write_to(&mut out) {
-        Ok(()) => out.finish(),
-        Err(error) => {
-            Err(out.take_failure().unwrap_or(StoreError::io("snapshot", "serialise the state", error)))
-        }
     }
 }
 

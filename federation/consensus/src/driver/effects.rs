@@ -2,12 +2,13 @@
 
 use bytes::Bytes;
 
-use super::compaction::{SnapshotJob, SnapshotWritten};
+use super::snapshot_job::{SnapshotJob, SnapshotWritten};
 use crate::ids::{ReplicaId, Token};
-use crate::log_store::{LogStore, StoreError};
+use crate::log_store::LogStore;
 use crate::membership::{Membership, MembershipChange};
 use crate::replica::{Outbound, PeerError, ReadOutcome, Refusal, ReplicaError, Role, Settled};
 use crate::state_machine::{MachineError, StateMachine};
+use crate::store_error::StoreError;
 
 /// An input to the driver.
 #[derive(Debug)]

@@ -12,10 +12,11 @@ use std::sync::Arc;
 use super::{Effects, Event, Outbox};
 use crate::config::Timing;
 use crate::ids::ReplicaId;
-use crate::log_store::{LogStore, StoreError};
+use crate::log_store::LogStore;
 use crate::replica::{Outbound, SnapshotOffer};
 use crate::snapshot::{ContentHash, SnapshotContent, SnapshotMeta, SnapshotStore, SnapshotWriter};
 use crate::state_machine::StateMachine;
+use crate::store_error::StoreError;
 use crate::wire::PeerMessage;
 
 /// Maximum retries of a chunk request before the transfer is dropped; the leader then offers it again.

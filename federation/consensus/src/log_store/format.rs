@@ -63,7 +63,7 @@ pub(crate) struct Record {
 
 /// Position of a record, which its checksum covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct RecordPosition {
     /// The segment's first sequence.
     pub segment: u64,
     /// The record's sequence.
@@ -72,7 +72,7 @@ pub(crate) struct Place {
 
 /// Result of reading at a possible record offset.
 #[derive(Debug)]
-pub(crate) enum Found {
+pub(crate) enum ReadResult {
     /// A valid record and its length in bytes.
     Record(Record, usize),
     /// Nothing was written here.
@@ -125,7 +125,7 @@ pub(crate) fn read_header(mut bytes: &[u8]) -> Result<Result<Header, u32>, Damag
 /// Appends a record.
 pub(crate) fn write_record(
     out: &mut Vec<u8>,
-    place: Place,
+    place: RecordPosition,
     state: &State,
     snapshot: Option<&SnapshotWrite>,
     entries: &[LogEntry],
@@ -169,35 +169,36 @@ pub(crate) fn record_bound(entries: &[LogEntry]) -> usize {
 }
 
 /// Decodes the record expected at `place`.
-pub(crate) fn read_record(bytes: &[u8], place: Place) -> Found {
+pub(crate) fn read_record(bytes: &[u8], place: RecordPosition) -> ReadResult {
     let mut head = bytes;
     let (Ok(body_length), Ok(crc), Ok(sequence)) =
         (head.try_get_u32_le(), head.try_get_u32_le(), head.try_get_u64_le())
     else {
-        return Found::Nothing;
+        return ReadResult::Nothing;
     };
     if body_length == 0 && crc == 0 && sequence == 0 {
-        return Found::Nothing;
+        return ReadResult::Nothing;
     }
     let Some(body) = head.get(..body_length as usize) else {
-        return Found::Damage("the record is longer than the file");
+        return ReadResult::Damage("the record is longer than the file");
     };
     if sequence != place.sequence {
-        return Found::Damage("another record is in its place");
+        return ReadResult::Damage("another record is in its place");
     }
     if crc != record_crc(place, body) {
-        return Found::Damage("the record's checksum does not match");
+        return ReadResult::Damage("the record's checksum does not match");
     }
     match read_body(body) {
-        Ok(record) => Found::Record(record, (RECORD_HEAD + body.len()).next_multiple_of(8)),
-        Err(damage) => Found::Damage(damage),
+        Ok(record) => ReadResult::Record(record, (RECORD_HEAD + body.len()).next_multiple_of(8)),
+        Err(damage) => ReadResult::Damage(damage),
     }
 }
 
 /// Whether a record of this segment newer than `after` begins here. Distinguishes a torn tail from corruption.
 pub(crate) fn is_later_record(bytes: &[u8], segment: u64, after: u64) -> bool {
     let Some(sequence) = bytes.get(8..16).map(|mut number| number.get_u64_le()) else { return false };
-    sequence > after && matches!(read_record(bytes, Place { segment, sequence }), Found::Record(..))
+    sequence > after
+        && matches!(read_record(bytes, RecordPosition { segment, sequence }), ReadResult::Record(..))
 }
 
 fn write_state(out: &mut Vec<u8>, state: &State) {
@@ -314,7 +315,7 @@ fn length(count: usize) -> u32 {
     u32::try_from(count).expect("a batch is bounded far below 4 GiB")
 }
 
-fn record_crc(place: Place, body: &[u8]) -> u32 {
+fn record_crc(place: RecordPosition, body: &[u8]) -> u32 {
     let head =
         crc32c::crc32c_append(crc32c::crc32c(&place.segment.to_le_bytes()), &place.sequence.to_le_bytes());
     crc32c::crc32c_append(head, body)
@@ -324,8 +325,8 @@ fn record_crc(place: Place, body: &[u8]) -> u32 {
 mod tests {
     use super::*;
 
-    fn place() -> Place {
-        Place { segment: 5, sequence: 6 }
+    fn place() -> RecordPosition {
+        RecordPosition { segment: 5, sequence: 6 }
     }
 
     fn record() -> Record {
@@ -363,17 +364,17 @@ mod tests {
         let bytes = bytes_of(&record());
         let found = read_record(&bytes, place());
         assert!(
-            matches!(&found, Found::Record(found, length) if *found == record() && *length == bytes.len()),
+            matches!(&found, ReadResult::Record(found, length) if *found == record() && *length == bytes.len()),
             "{found:?}"
         );
-        for other in [Place { segment: 1, ..place() }, Place { sequence: 7, ..place() }] {
-            assert!(matches!(read_record(&bytes, other), Found::Damage(_)));
+        for other in [RecordPosition { segment: 1, ..place() }, RecordPosition { sequence: 7, ..place() }] {
+            assert!(matches!(read_record(&bytes, other), ReadResult::Damage(_)));
         }
         let body = RECORD_HEAD + u32::from_le_bytes([bytes[0], bytes[1], bytes[2], bytes[3]]) as usize;
         for bit in 0..body * 8 {
             let mut flipped = bytes.clone();
             flipped[bit / 8] ^= 1 << (bit % 8);
-            assert!(matches!(read_record(&flipped, place()), Found::Damage(_)), "bit {bit}");
+            assert!(matches!(read_record(&flipped, place()), ReadResult::Damage(_)), "bit {bit}");
         }
     }
 

@@ -2,10 +2,11 @@
 
 use std::io::Write;
 
-use super::{LogStore, StoreError};
+use super::LogStore;
 use crate::entry::{Batch, SnapshotWrite};
 use crate::membership::Membership;
 use crate::snapshot::{ChunkedWrite, SnapshotContent, SnapshotMeta, SnapshotStore};
+use crate::store_error::StoreError;
 
 /// Bootstraps a fresh store with the state that `write` produces. All founders must get the same members and state,
 /// which becomes their snapshot at index 1.

@@ -2,13 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
-use super::StoreError;
 use super::disk::RealDisk;
 use super::segment::Segment;
 use super::segments::{SegmentLogStore, SegmentOptions};
 use crate::entry::{HardState, LogEntry, LogPosition};
 use crate::ids::Identity;
 use crate::snapshot::{SnapshotFiles, SnapshotMeta};
+use crate::store_error::StoreError;
 
 /// Result of inspecting a log folder.
 #[derive(Debug)]

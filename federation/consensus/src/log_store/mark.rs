@@ -13,7 +13,7 @@ use std::fs::{File, OpenOptions, TryLockError};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use super::StoreError;
+use crate::store_error::StoreError;
 
 const MAGIC: &[u8; 8] = b"mstrmrk1";
 const SLOT: u64 = 512;

@@ -12,10 +12,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 
-use super::{LogStore, StoreError};
+use super::LogStore;
 use crate::entry::{Batch, HardState, LogEntry, LogPosition, Restored, SnapshotWrite};
 use crate::ids::Identity;
 use crate::snapshot::{MemorySnapshots, SnapshotMeta};
+use crate::store_error::StoreError;
 
 /// A simulated disk of one replica. Clones are the same disk; it outlives the stores opened on it.
 #[derive(Debug, Clone)]
@@ -211,7 +212,7 @@ impl LogStore for MemoryLogStore {
                 Err(StoreError::io(file, "fsync", std::io::Error::other("injected fault")))
             }
             Some(DiskFault::LyingSync) => Ok(()),
-            _ => {
+            Some(DiskFault::Full) | None => {
                 state.sync();
                 Ok(())
             }

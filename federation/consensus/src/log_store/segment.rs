@@ -1,12 +1,13 @@
 //! One segment file of the log: naming, creation and reading.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs;
+use std::fs::{File, OpenOptions};
 use std::path::{Path, PathBuf};
 
 use super::disk::Disk;
-use super::format::{self, Found, Header, Place, Record};
-use super::{StoreError, format::Damage};
+use super::format::{self, Damage, Header, ReadResult, Record, RecordPosition};
 use crate::ids::Identity;
+use crate::store_error::StoreError;
 
 /// Names of segments: `log.` and the sequence of the first record.
 const PREFIX: &str = "log.";
@@ -91,7 +92,7 @@ impl Segment {
         }
         if (bytes.len() as u64) < header.size {
             let place = format!("offset {}", bytes.len());
-            return Err(StoreError::corrupt(file, place, "the file ends before what it should hold"));
+            return Err(StoreError::corrupt(file, place, "the file is truncated"));
         }
         Ok(Segment { path, header })
     }
@@ -136,14 +137,14 @@ impl Segment {
         loop {
             let at = usize::try_from(content.end).expect("a segment fits into memory");
             let rest = bytes.get(at..).unwrap_or_default();
-            match format::read_record(rest, Place { segment, sequence: content.last + 1 }) {
-                Found::Record(record, length) => {
+            match format::read_record(rest, RecordPosition { segment, sequence: content.last + 1 }) {
+                ReadResult::Record(record, length) => {
                     content.records.push(record);
                     content.last += 1;
                     content.end += length as u64;
                 }
-                Found::Nothing => break,
-                Found::Damage(damage) => {
+                ReadResult::Nothing => break,
+                ReadResult::Damage(damage) => {
                     content.damage = Some(damage);
                     let later = |at: &usize| format::is_later_record(&rest[*at..], segment, content.last);
                     content.goes_on = (8..rest.len()).step_by(8).any(|at| later(&at));

@@ -13,19 +13,21 @@
 //! batch may be followed by one torn batch, but nothing newer. A log that fails a check is refused.
 
 use std::collections::VecDeque;
-use std::fs::{self, File};
+use std::fs;
+use std::fs::File;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use super::LogStore;
 use super::disk::{Disk, RealDisk};
-use super::format::{self, HEADER, Header, Place, Record, State};
+use super::format::{self, HEADER, Header, Record, RecordPosition, State};
 use super::mark::CommitMark;
 use super::segment::{Content, Segment};
-use super::{LogStore, StoreError};
 use crate::entry::{Batch, LogEntry, LogPosition, Restored, SnapshotWrite};
 use crate::ids::Identity;
 use crate::snapshot::{SnapshotFiles, SnapshotMeta};
+use crate::store_error::StoreError;
 
 /// The file with the number of the last durable batch.
 const MARK: &str = "log.mark";
@@ -53,7 +55,7 @@ pub struct SegmentLogStore {
     mark: CommitMark,
     snapshots: Arc<SnapshotFiles>,
     /// Segments, oldest first; writes go to the last one.
-    segments: VecDeque<Held>,
+    segments: VecDeque<OpenSegment>,
     /// Open file and write offset of the last segment. `None` before `load`.
     tail: Option<Tail>,
     sequence: u64,
@@ -64,7 +66,7 @@ pub struct SegmentLogStore {
 }
 
 #[derive(Debug)]
-struct Held {
+struct OpenSegment {
     segment: Segment,
     /// Highest entry index in the segment.
     highest: u64,
@@ -132,7 +134,7 @@ impl SegmentLogStore {
             disk,
             mark,
             snapshots: Arc::new(snapshots),
-            segments: segments.into_iter().map(|segment| Held { segment, highest: 0 }).collect(),
+            segments: segments.into_iter().map(|segment| OpenSegment { segment, highest: 0 }).collect(),
             tail: None,
             sequence: 0,
             state: State::default(),
@@ -250,7 +252,7 @@ impl SegmentLogStore {
         let held = self.segments.back_mut().expect("room was made");
         let tail = self.tail.as_mut().expect("room was made");
         self.sequence += 1;
-        let place = Place { segment: held.segment.header.first, sequence: self.sequence };
+        let place = RecordPosition { segment: held.segment.header.first, sequence: self.sequence };
         format::write_record(&mut self.buffer, place, &state, snapshot, entries);
         let file = held.segment.path.display();
         self.disk.write(&tail.file, tail.end, &self.buffer).map_err(|e| StoreError::io(&file, "write", e))?;
@@ -282,10 +284,10 @@ impl SegmentLogStore {
         let spare = self.spare(size);
         let folder = &self.options.folder;
         let (segment, file) = Segment::make(folder, header, spare.as_deref(), &mut *self.disk)?;
-        self.segments.push_back(Held { segment, highest: 0 });
+        self.segments.push_back(OpenSegment { segment, highest: 0 });
         self.tail = Some(Tail { file, end: HEADER as u64 });
         let snapshot = (self.snapshot.index > 0).then(|| SnapshotWrite::Recorded(self.snapshot.clone()));
-        let place = Place { segment: first, sequence: first };
+        let place = RecordPosition { segment: first, sequence: first };
         format::write_record(&mut self.buffer, place, &self.state, snapshot.as_ref(), &[]);
         self.sequence = first;
         Ok(())

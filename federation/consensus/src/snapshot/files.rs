@@ -9,8 +9,10 @@
 //! Files instead of the log's database, so that writing a large snapshot never stalls the loop and its space comes
 //! back at once.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read, Write};
+use std::fs;
+use std::fs::{File, OpenOptions};
+use std::io;
+use std::io::{Read, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,7 +21,7 @@ use aws_lc_rs::digest;
 use bytes::Bytes;
 
 use super::{CHUNK_BYTES, ContentHash, SnapshotContent, SnapshotStore, SnapshotWriter};
-use crate::log_store::StoreError;
+use crate::store_error::StoreError;
 
 /// Content in a folder.
 #[derive(Debug)]

@@ -7,7 +7,7 @@ use aws_lc_rs::digest;
 use bytes::Bytes;
 
 use super::{CHUNK_BYTES, ContentHash, SnapshotContent, SnapshotStore, SnapshotWriter};
-use crate::log_store::StoreError;
+use crate::store_error::StoreError;
 
 /// Content of one simulated disk. Clones share it.
 #[derive(Debug, Clone, Default)]

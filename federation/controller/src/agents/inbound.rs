@@ -9,13 +9,11 @@ use muster_proto::federation::{
 };
 use tonic::Streaming;
 
-use super::arrivals::Arrivals;
-use super::mirrors::Mirrors;
-use super::sessions::SessionOutbox;
-use super::streams::Streams;
-use crate::hub::{Hub, now};
-use crate::identity::MemberCertificate;
-use crate::leader_task::{LeaderInbox, Opened, Taken};
+use crate::clock::now;
+use crate::hub::Hub;
+use crate::identity::peer::MemberCertificate;
+use crate::leading::{LeaderInbox, Opened, Taken};
+use crate::members::{Arrivals, Mirrors, SessionOutbox, Streams};
 
 /// Interval between validity checks of a session's certificate (S20: 5 s).
 const CERTIFICATE_CHECK: Duration = Duration::from_secs(2);
@@ -148,14 +146,16 @@ impl Session {
         Err(format!("capacity.member: {named} is not {}, whom the certificate names", self.member.name))
     }
 
-    /// Updates the pod mirrors and tells the member to forget deleted jobs.
+    /// Updates the pod mirrors and tells the member to forget deleted jobs and old shares.
     fn show(&self, updates: PodUpdates) {
         let state = self.hub.stale();
-        let is_gone = |pod: &&PodMirror| state.load(&pod.job).is_none_or(|job| job.meta.uid != pod.job_uid);
+        let is_gone = |pod: &&PodMirror| {
+            state.load(&pod.job).is_none_or(|job| pod.job_uid.number_in(job.meta.uid).is_none())
+        };
         let mut gone: Vec<Uid> = updates.pods.iter().filter(is_gone).map(|pod| pod.job_uid).collect();
         gone.sort_unstable();
         gone.dedup();
-        self.mirrors.update(&self.member.name, updates);
+        gone.extend(self.mirrors.update(&self.member.name, updates));
         if !gone.is_empty() {
             self.outbox.try_send(HubMessage::ForgetJobs { uids: gone });
         }
@@ -164,7 +164,7 @@ impl Session {
     /// Records a note as an Event if this member holds the job's attempt.
     async fn note(&self, note: JobNote) {
         let state = self.hub.stale();
-        let attempt = state.get(&note.job).and_then(|object| object.job()?.attempt.clone());
+        let attempt = state.holder(&note.job, note.uid).and_then(|object| object.job()?.attempt.clone());
         if attempt.is_none_or(|attempt| {
             attempt.assignment.member != self.member.name || attempt.epoch != note.epoch
         }) {

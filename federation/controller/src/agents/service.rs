@@ -4,14 +4,13 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use aws_lc_rs::digest;
 use futures::{Stream, StreamExt};
 use muster_chaos_inject::ReportReply;
 use muster_core::State;
 use muster_kubeapi::kinds::{Occasion, joined_document, redeclare};
 use muster_model::{
-    Answer, ClusterSpec, ClusterStatus, Command, DocumentHash, FaultTarget, Join, Key, MemberName, Rejection,
-    ReportFault, TimeMs, Uid,
+    Answer, ClusterSpec, ClusterStatus, Command, FaultTarget, Join, Key, MemberName, Rejection, ReportFault,
+    TimeMs,
 };
 use muster_proto::federation::{
     ExecFrame, FaultReport, FaultsRequest, FaultsResponse, HubMessage, Identity, JoinRequest,
@@ -21,20 +20,18 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::arrivals::Arrivals;
-use super::execs::{Caller, Execs};
 use super::inbound::Session;
-use super::mirrors::Mirrors;
-use super::sessions::SessionOutbox;
-use super::streams::Streams;
-use crate::authorities::authority_key;
-use crate::certificates::Certificates;
 use crate::chaos::{orders_of, report_fault};
-use crate::hub::{Hub, HubError, now};
-use crate::identity::{MemberCertificate, Peer};
-use crate::leader_task::LeaderInbox;
-use crate::listen::Connection;
-use crate::pki::CERTIFICATE_LIFETIME;
+use crate::clock::now;
+use crate::hub::{Hub, HubError};
+use crate::identity::authorities::authority_key;
+use crate::identity::certificates::Certificates;
+use crate::identity::listen::Connection;
+use crate::identity::peer::{MemberCertificate, Peer};
+use crate::identity::pki::CERTIFICATE_LIFETIME;
+use crate::leading::LeaderInbox;
+use crate::members::{Arrivals, Caller, Execs, Mirrors, SessionOutbox, Streams};
+use crate::random::{random_uid, token_hash};
 
 /// Timeout for a call's first frame, which identifies the request that it answers.
 const FIRST_FRAME_PATIENCE: Duration = Duration::from_secs(5);
@@ -69,30 +66,6 @@ pub struct AgentService {
     pub arrivals: Arrivals,
 }
 
-/// The hash that a join token is stored under.
-pub fn token_hash(token: &str) -> DocumentHash {
-    let digest = digest::digest(&digest::SHA256, token.as_bytes());
-    let first: [u8; 16] = digest.as_ref()[..16].try_into().expect("SHA-256 has 32 bytes");
-    DocumentHash(u128::from_be_bytes(first))
-}
-
-/// A random 128-bit number, for uids and tokens.
-pub fn random_id() -> u128 {
-    let mut bytes = [0; 16];
-    aws_lc_rs::rand::fill(&mut bytes).expect("the system gives random numbers");
-    u128::from_be_bytes(bytes)
-}
-
-/// 256 random bits as text.
-pub fn secret() -> String {
-    format!("{:032x}{:032x}", random_id(), random_id())
-}
-
-/// A random UUID, version 4 by RFC 9562.
-pub fn random_uid() -> Uid {
-    Uid(random_id() & !(0xf << 76 | 0x3 << 62) | 0x4 << 76 | 0x2 << 62)
-}
-
 impl AgentService {
     fn member<T>(request: &Request<T>) -> Result<MemberCertificate, Status> {
         match request.extensions().get::<Connection>().and_then(|connection| connection.peer.clone()) {
@@ -120,7 +93,7 @@ impl AgentService {
     }
 
     fn identity(&self, member: &MemberName, csr: &[u8], from: TimeMs) -> Result<Identity, Status> {
-        let signed = self.certificates.authority().sign_member(csr, member, (from, CERTIFICATE_LIFETIME));
+        let signed = self.certificates.authority().sign_member(csr, member, from, CERTIFICATE_LIFETIME);
         let certificate = signed.map_err(|error| Status::invalid_argument(format!("csr_der: {error}")))?;
         Ok(Identity {
             certificate_chain: vec![certificate.to_vec().into()],
@@ -355,8 +328,8 @@ impl pb::federation_server::Federation for AgentService {
             return Err(Status::invalid_argument("the first frame must show the ticket"));
         };
         let (outgoing, frames) = mpsc::channel(FRAMES_MAX);
-        if !self.execs.accept(&member.name, (request, ticket), Caller { incoming, outgoing }) {
-            return Err(Status::failed_precondition("nobody waits for this call any more"));
+        if !self.execs.accept(&member.name, request, ticket, Caller { incoming, outgoing }) {
+            return Err(Status::failed_precondition("the client of this call has disconnected"));
         }
         Ok(Response::new(ReceiverStream::new(frames).boxed()))
     }

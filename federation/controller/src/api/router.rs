@@ -1,114 +1,38 @@
 //! Routes requests to their handlers.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Instant;
 
 use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
-use http::{Method, Response};
-use muster_consensus::ReplicaId;
-use muster_kubeapi::kinds;
-use muster_kubeapi::list::TokenKey;
-use muster_kubeapi::openapi::OpenApi;
+use bytes::Bytes;
+use http::request::Parts;
+use http::{Method, Response, StatusCode};
+use muster_kubeapi::access::{Action, Freshness};
 use muster_kubeapi::path::{self, Request, Route};
-use muster_kubeapi::resource::{Registry, Verb};
+use muster_kubeapi::resource::Verb;
 use muster_kubeapi::status::{Reason, Status};
-use tokio::sync::watch;
 
-use super::authn::{self, User};
-use super::call::{Call, read_body};
-use super::denials::Denials;
-use super::limits::{Gate, Limits, Ticket};
-use super::node_watch::NodeLooks;
-use super::respond::{self, Answered};
-use super::snapshots::Snapshots;
-use super::standing::Standing;
-use super::{
-    access, authz, delete, discover, members, nodes, pods, read, scale, terraform, verbs, watch as watches,
-    write,
-};
-use crate::agents::{Execs, Mirrors, Sessions, Streams, random_id};
-use crate::certificates::Certificates;
-use crate::config::ControllerConfig;
-use crate::hub::Hub;
-use crate::leader_task::LeaderInbox;
-use crate::ops;
-use crate::rotation::Rotation;
-use crate::secrets::Vault;
-use crate::terraform::{STATE_MAX_BYTES, StateStore};
+use super::access::permit::{Need, Permit, guard, permit};
+use super::access::reviews;
+use super::http::call::{Call, read_body};
+use super::http::gate::Ticket;
+use super::http::refusal;
+use super::http::respond::{self, Answered};
+use super::http::state::{Api, ApiState};
+use super::objects::{delete, discover, members, read, scale, write};
+use super::own::{needs, terraform, verbs};
+use super::pods::{nodes, serve};
+use super::users::{signing_requests, token_requests};
+use super::watch::stream;
+use crate::config::Limits;
+use crate::random::random_id;
+use crate::terraform::STATE_MAX_BYTES;
+use crate::upkeep::health;
 
-/// The components from which the API is built.
-pub struct ApiState {
-    pub hub: Hub,
-    /// Pod mirrors served to users.
-    pub mirrors: Arc<Mirrors>,
-    /// Sessions of members.
-    pub sessions: Sessions,
-    /// Open log streams.
-    pub streams: Streams,
-    /// Running exec and attach commands.
-    pub execs: Execs,
-    /// The leader's task on this replica.
-    pub leader: LeaderInbox,
-    /// The store of Terraform states.
-    pub states: StateStore,
-    /// Keys that Secrets are sealed with.
-    pub vault: Vault,
-    /// The replica's certificates, which supply the CA pin for join commands.
-    pub certificates: Certificates,
-    /// Certificate authority rotation.
-    pub rotation: Rotation,
-    pub config: Arc<ControllerConfig>,
-    /// Requests that were denied.
-    pub denials: Arc<Denials>,
-}
-
-/// The state shared by all requests.
-pub struct Api {
-    pub hub: Hub,
-    /// Pod mirrors served to users.
-    pub mirrors: Arc<Mirrors>,
-    /// Sessions of members.
-    pub sessions: Sessions,
-    /// Open log streams.
-    pub streams: Streams,
-    /// Running exec and attach commands.
-    pub execs: Execs,
-    /// The leader's task on this replica.
-    pub leader: LeaderInbox,
-    /// The store of Terraform states.
-    pub states: StateStore,
-    /// The federation's id.
-    pub cluster_id: u128,
-    /// All replicas by number.
-    pub replicas: BTreeMap<ReplicaId, String>,
-    /// Keys that Secrets are sealed with.
-    pub vault: Vault,
-    /// The replica's certificates, which supply the CA pin for join commands.
-    pub certificates: Certificates,
-    /// Certificate authority rotation.
-    pub rotation: Rotation,
-    /// The URL that a joining agent contacts first.
-    pub join_url: String,
-    /// The served resources.
-    pub registry: Registry,
-    /// OpenAPI documents of the served resources.
-    pub openapi: OpenApi,
-    /// Polls of the members' Nodes.
-    pub node_looks: NodeLooks,
-    /// Frozen states for pages.
-    pub snapshots: Snapshots,
-    /// Key for `continue` tokens, the same on all replicas.
-    pub token_key: TokenKey,
-    /// Whether this replica runs and leads.
-    pub standing: watch::Receiver<Standing>,
-    pub limits: Limits,
-    /// Requests that were denied.
-    pub denials: Arc<Denials>,
-    /// Enforces the concurrency limits.
-    pub gate: Gate,
-}
+/// Maximum decisions for one request while its user's rights keep changing.
+const DECISIONS_MAX: u32 = 4;
 
 /// The API's router: every path goes to one handler. Must be called inside a Tokio runtime.
 pub fn router(state: ApiState) -> Router {
@@ -118,55 +42,6 @@ pub fn router(state: ApiState) -> Router {
 /// Builds the API router with custom limits.
 pub fn router_within(state: ApiState, limits: Limits) -> Router {
     Router::new().fallback(handle).with_state(Arc::new(Api::new(state, limits)))
-}
-
-impl Api {
-    fn new(state: ApiState, limits: Limits) -> Api {
-        let ApiState {
-            hub,
-            mirrors,
-            sessions,
-            streams,
-            execs,
-            leader,
-            states,
-            vault,
-            certificates,
-            rotation,
-            config,
-            denials,
-        } = state;
-        let registry = kinds::registry();
-        Api {
-            standing: Standing::follow(&hub),
-            hub,
-            mirrors,
-            sessions,
-            streams,
-            execs,
-            leader,
-            states,
-            cluster_id: config.cluster(),
-            replicas: config.names(),
-            vault,
-            certificates,
-            rotation,
-            join_url: config.own().map(|own| format!("https://{}", own.agents)).unwrap_or_default(),
-            openapi: OpenApi::new(&registry),
-            registry,
-            node_looks: NodeLooks::default(),
-            snapshots: Snapshots::default(),
-            token_key: TokenKey(config.cluster().to_be_bytes()),
-            gate: Gate::new(&limits),
-            limits,
-            denials,
-        }
-    }
-
-    /// The name of a replica.
-    pub fn name_of(&self, id: ReplicaId) -> String {
-        self.replicas.get(&id).cloned().unwrap_or_else(|| id.to_string())
-    }
 }
 
 async fn handle(State(api): State<Arc<Api>>, request: axum::extract::Request) -> Response<Body> {
@@ -187,11 +62,11 @@ fn without_identity(api: &Api, method: &Method, path: &str) -> Option<Response<B
     }
     match path {
         "/livez" | "/healthz" => {
-            let (code, text) = ops::live(&api.hub);
+            let (code, text) = health::live(&api.hub);
             Some(respond::text(code, text))
         }
         "/readyz" => {
-            let (code, text) = ops::ready(&api.hub);
+            let (code, text) = health::ready(&api.hub);
             Some(respond::text(code, text))
         }
         "/version" => Some(discover::version()),
@@ -199,15 +74,43 @@ fn without_identity(api: &Api, method: &Method, path: &str) -> Option<Response<B
     }
 }
 
-/// The handler for an authenticated request.
+/// The handler for a request.
 enum Target {
     Api(Route),
     Own(verbs::Verb),
-    Review(access::Review),
     Terraform(String),
 }
 
 impl Target {
+    /// Routes a request. Errors depend only on the request, so they reveal nothing.
+    fn of(api: &Api, parts: &Parts) -> Result<Target, Status> {
+        let (method, path) = (&parts.method, parts.uri.path());
+        if let Some(state) = terraform::route(path) {
+            return state.map(Target::Terraform);
+        }
+        if let Some(verb) = verbs::route(method, path) {
+            return verb.map(Target::Own);
+        }
+        let route = path::route(&api.registry, method, path, parts.uri.query().unwrap_or_default());
+        route.map(Target::Api).map_err(|status| of_mirrors(&status, path).unwrap_or(status))
+    }
+
+    fn need(&self, parts: &Parts) -> Need {
+        match self {
+            Target::Api(Route::Resource(request)) => Need::Right(Action::of_request(request)),
+            Target::Api(Route::Other) => Need::Right(on_path(parts)),
+            Target::Api(
+                Route::Discovery(_)
+                | Route::OpenApiIndex
+                | Route::OpenApiV2
+                | Route::OpenApiDocument(_)
+                | Route::Version,
+            ) => Need::Login(on_path(parts)),
+            Target::Own(verb) => needs::of(verb),
+            Target::Terraform(name) => Need::Login(terraform::action(name)),
+        }
+    }
+
     /// Returns whether the response is a long-lived stream.
     fn is_stream(&self) -> bool {
         let Target::Api(Route::Resource(request)) = self else { return false };
@@ -220,14 +123,24 @@ impl Target {
     }
 }
 
-async fn identified(api: &Arc<Api>, parts: http::request::Parts, body: Body) -> Answered {
-    let user = authn::authenticate(&parts, || api.hub.stale()).inspect_err(|_| api.denials.nobody())?;
-    authn::refuse_impersonation(&parts, &user)
-        .inspect_err(|_| api.denials.deny(&user.name, None, parts.uri.path()))?;
-    let target = target(api, &user, &parts)?;
+fn on_path(parts: &Parts) -> Action {
+    Action::on_path(&parts.method.as_str().to_ascii_lowercase(), parts.uri.path())
+}
+
+async fn identified(api: &Arc<Api>, parts: Parts, body: Body) -> Answered {
+    let target = Target::of(api, &parts);
+    let need = target.as_ref().map_or_else(|_| Need::Login(on_path(&parts)), |target| target.need(&parts));
+    let Permit { user, decision } = permit(api, &parts, &need).await?;
+    let target = target?;
     let ticket: Ticket = if target.is_stream() { api.gate.stream()? } else { api.gate.request()? };
-    let call = Call { api: Arc::clone(api), user, parts: Arc::new(parts), ticket };
-    let answer = tokio::time::timeout(api.limits.request_timeout, dispatch(&call, target, body));
+    let call = Call {
+        api: Arc::clone(api),
+        user,
+        parts: Arc::new(parts),
+        ticket,
+        decision: Arc::new(decision.into()),
+    };
+    let answer = tokio::time::timeout(api.limits.request_timeout, serve(call.clone(), &target, need, body));
     let late = || {
         Err(Status::timeout(
             "the request did not complete in time; if it was a write, read the object before you try again",
@@ -243,34 +156,30 @@ async fn identified(api: &Arc<Api>, parts: http::request::Parts, body: Body) -> 
     answered
 }
 
-/// Routes and authorizes a request.
-fn target(api: &Api, user: &User, parts: &http::request::Parts) -> Result<Target, Status> {
-    let (method, path) = (&parts.method, parts.uri.path());
-    if let Some(review) = access::review_of(path) {
-        return if *method == Method::POST {
-            Ok(Target::Review(review))
-        } else {
-            Err(Status::method_not_allowed())
-        };
-    }
-    if let Some(state) = terraform::route(user, method, path) {
-        return state.map(Target::Terraform);
-    }
-    if let Some(verb) = verbs::route(method, path) {
-        check_path(api, user, parts)?;
-        return verb.map(Target::Own);
-    }
-    let route = match path::route(&api.registry, method, path, parts.uri.query().unwrap_or_default()) {
-        Ok(route) => route,
-        // Authorize first, so that routing errors reveal nothing to unauthorized users.
-        Err(status) => {
-            check_path(api, user, parts)?;
-            return Err(of_mirrors(&status, path).unwrap_or(status));
+/// Runs the handler. If the user's rights change meanwhile, decides again and repeats it.
+async fn serve(mut call: Call, target: &Target, need: Need, body: Body) -> Answered {
+    let max_bytes =
+        if matches!(target, Target::Terraform(_)) { STATE_MAX_BYTES } else { call.api.limits.body_max_bytes };
+    let began = Instant::now();
+    let body = read_body(body, max_bytes).await?;
+    // A slow upload must not prolong a permission.
+    let is_late = began.elapsed().as_millis() >= Freshness::AGE_MAX.0.into();
+    for round in 0..DECISIONS_MAX {
+        if round > 0 || is_late {
+            let Permit { user, decision } = permit(&call.api, &call.parts, &need).await?;
+            (call.user, call.decision) = (user, Arc::new(decision.into()));
         }
-    };
-    authz::check(user, &route, method.as_str(), path)
-        .inspect_err(|_| api.denials.deny(&user.name, Some(&route), path))?;
-    Ok(Target::Api(route))
+        match dispatch(&call, target, &body).await {
+            Err(status) if status == refusal::outdated() => {}
+            Ok(response)
+                if target.is_stream() && response.status() == StatusCode::OK && !call.user.passed_on =>
+            {
+                return Ok(response.map(|body| guard(call, need, body)));
+            }
+            answered => return answered,
+        }
+    }
+    Err(refusal::outdated())
 }
 
 /// Adds advice to a 405 for mirrored Pods or Nodes.
@@ -278,63 +187,61 @@ fn of_mirrors(status: &Status, path: &str) -> Option<Status> {
     let below = path.strip_prefix("/api/v1/").filter(|_| status.reason == Reason::MethodNotAllowed)?;
     match (below.starts_with("nodes"), below.contains("/pods")) {
         (true, _) => Some(nodes::read_only()),
-        (false, true) => Some(pods::read_only()),
+        (false, true) => Some(serve::read_only()),
         (false, false) => None,
     }
 }
 
-fn check_path(api: &Api, user: &User, parts: &http::request::Parts) -> Result<(), Status> {
-    let path = parts.uri.path();
-    authz::check_path(user, parts.method.as_str(), path)
-        .inspect_err(|_| api.denials.deny(&user.name, None, path))
-}
-
-async fn dispatch(call: &Call, target: Target, body: Body) -> Answered {
+async fn dispatch(call: &Call, target: &Target, body: &Bytes) -> Answered {
     let route = match target {
-        Target::Own(verb) => return Box::pin(verbs::answer(call, verb, body)).await,
-        Target::Terraform(name) => {
-            let body = read_body(body, STATE_MAX_BYTES).await?;
-            return Box::pin(terraform::answer(call, &name, &body)).await;
-        }
-        Target::Review(review) => {
-            let body = read_body(body, call.api.limits.body_max_bytes).await?;
-            return access::answer(call, review, &body);
-        }
+        Target::Own(verb) => return Box::pin(verbs::answer(call, verb.clone(), body.clone())).await,
+        Target::Terraform(name) => return Box::pin(terraform::answer(call, name, body)).await,
         Target::Api(route) => route,
     };
     match route {
-        Route::Resource(request) => resource(call, &request, body).await,
-        Route::Discovery(path) => discover::document(call, &path),
+        Route::Resource(request) => resource(call, request, body).await,
+        Route::Discovery(path) => discover::document(call, path),
         Route::OpenApiV2 => Ok(discover::openapi_v2(call)),
         Route::OpenApiIndex => discover::openapi(call, Some(call.api.openapi.index())),
-        Route::OpenApiDocument(path) => discover::openapi(call, call.api.openapi.document(&path)),
+        Route::OpenApiDocument(path) => discover::openapi(call, call.api.openapi.document(path)),
         Route::Version => Ok(discover::version()),
         Route::Other => Err(Status::path_not_found()),
     }
 }
 
-async fn resource(call: &Call, request: &Request, body: Body) -> Answered {
-    let body = read_body(body, call.api.limits.body_max_bytes).await?;
-    if pods::are_pods(request.resource) {
-        return Box::pin(pods::answer(call, request, &body)).await;
+async fn resource(call: &Call, request: &Request, body: &Bytes) -> Answered {
+    if reviews::are_reviews(request.resource) {
+        return Box::pin(reviews::answer(call, request, body)).await;
+    }
+    if serve::are_pods(request.resource) {
+        return Box::pin(serve::answer(call, request, body)).await;
     }
     if nodes::are_nodes(request.resource) {
-        return Box::pin(nodes::answer(call, request, &body)).await;
+        return Box::pin(nodes::answer(call, request, body)).await;
     }
     if let Some(response) = Box::pin(members::at_leader(call, request)).await {
         return Ok(response);
     }
-    if request.subresource.is_some_and(|sub| sub.name == "scale") {
-        return Box::pin(scale::answer(call, request, &body)).await;
+    match request.subresource.map_or("", |sub| sub.name) {
+        "scale" => return Box::pin(scale::answer(call, request, body)).await,
+        "token" => return Box::pin(token_requests::answer(call, request, body)).await,
+        "approval" if request.verb == Verb::Update => {
+            return Box::pin(signing_requests::approve(call, request, body)).await;
+        }
+        _ => {}
     }
+    let complete = |object: &mut serde_json::Value| match request.resource.kind {
+        "CertificateSigningRequest" => signing_requests::complete(call, object),
+        _ => Ok(()),
+    };
     match request.verb {
         Verb::Get => read::get(call, request).await,
         Verb::List => read::list(call, request).await,
-        Verb::Watch => watches::stored(call, request).await,
-        Verb::Create => Box::pin(write::create(call, request, &body)).await,
-        Verb::Update => Box::pin(write::update(call, request, &body)).await,
-        Verb::Patch => Box::pin(write::patch(call, request, &body)).await,
-        Verb::Delete => Box::pin(delete::one(call, request, &body)).await,
-        Verb::DeleteCollection => Box::pin(delete::collection(call, request, &body)).await,
+        Verb::Watch => stream::stored(call, request).await,
+        Verb::Create => Box::pin(write::create(call, request, body, complete)).await,
+        Verb::Update => Box::pin(write::update(call, request, body)).await,
+        Verb::Patch => Box::pin(write::patch(call, request, body)).await,
+        Verb::Delete => Box::pin(delete::one(call, request, body)).await,
+        Verb::DeleteCollection => Box::pin(delete::collection(call, request, body)).await,
     }
 }

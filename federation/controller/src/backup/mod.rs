@@ -18,10 +18,10 @@ use muster_proto::log;
 use serde::{Deserialize, Serialize};
 
 use crate::history::hex;
-use crate::machine::View;
+use crate::hub::View;
 
 pub use check::Check;
-pub use restore::{Backup, Place};
+pub use restore::{Backup, RestoreTarget};
 
 /// The value of the label's `format` field.
 const FORMAT: &str = "muster-backup";

@@ -11,9 +11,10 @@ use muster_consensus::{ClusterId, Identity, Membership, ReplicaId};
 use muster_core::State;
 use muster_proto::log;
 
-use super::{Check, Label, write_state};
-use crate::authorities::{AuthoritySet, authority_key, write_sealed};
+use super::check::Check;
+use super::{Label, write_state};
 use crate::config::{ControllerConfig, GROUP_FILE};
+use crate::identity::authorities::{AuthoritySet, authority_key, write_sealed};
 use crate::secrets::{Vault, write_private};
 
 /// Size of the read buffer.
@@ -26,7 +27,7 @@ pub struct Backup {
 }
 
 /// The restore target for one replica of the new hub.
-pub struct Place {
+pub struct RestoreTarget {
     pub data_dir: PathBuf,
     /// The replica's raft id.
     pub id: u64,
@@ -34,12 +35,12 @@ pub struct Place {
     pub founders: Vec<u64>,
 }
 
-impl Place {
+impl RestoreTarget {
     /// Returns the restore target of a configured replica.
-    pub fn of(config: &ControllerConfig) -> anyhow::Result<Place> {
+    pub fn of(config: &ControllerConfig) -> anyhow::Result<RestoreTarget> {
         let own = config.own().context("name is not among replicas")?;
         let founders = config.replicas.iter().map(|replica| replica.id).collect();
-        Ok(Place { data_dir: config.data_dir.clone(), id: own.id, founders })
+        Ok(RestoreTarget { data_dir: config.data_dir.clone(), id: own.id, founders })
     }
 }
 
@@ -95,7 +96,7 @@ impl Backup {
     ///
     /// # Errors
     /// The folder holds a hub already, or the disk refused.
-    pub fn lay(&self, place: &Place) -> anyhow::Result<()> {
+    pub fn lay(&self, place: &RestoreTarget) -> anyhow::Result<()> {
         let folder = &place.data_dir;
         for part in ["raft", "history"] {
             if folder.join(part).exists() {

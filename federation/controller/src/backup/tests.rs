@@ -8,10 +8,9 @@ use muster_core::State;
 use muster_model::{Command, Entry, Key, NamespaceSpec, Principal, Put, PutMode, Spec, TimeMs, Uid};
 
 use super::*;
-use crate::archive::Archive;
-use crate::authorities::{AuthoritySet, authority_key, authority_uid};
 use crate::history::{History, HistoryConfig};
-use crate::machine::HubMachine;
+use crate::hub::{Archive, HubMachine};
+use crate::identity::authorities::{AuthoritySet, authority_key, authority_uid};
 use crate::secrets::{Vault, add_key};
 
 const CLUSTER: u128 = 7;
@@ -88,7 +87,7 @@ fn a_new_hub_begins_with_the_state_of_the_backup() {
     add_key(&other).unwrap();
     assert!(backup.check_keys(&other).unwrap_err().to_string().contains("sealing key"));
 
-    let place = Place { data_dir: folder.path().join("hub"), id: 1, founders: vec![1] };
+    let place = RestoreTarget { data_dir: folder.path().join("hub"), id: 1, founders: vec![1] };
     backup.lay(&place).unwrap();
     let again = backup.lay(&place).unwrap_err().to_string();
     assert!(again.contains("holds a hub already"), "{again}");

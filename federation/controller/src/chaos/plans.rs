@@ -7,7 +7,7 @@ use muster_leader::{DayPlan, Leader};
 use muster_model::{FaultKind, FaultStep, FaultTarget, Key};
 use serde_json::{Value, json};
 
-use crate::hub::now;
+use crate::clock::now;
 
 /// Number of upcoming scheduled times shown in a plan.
 const TIMES_TOLD: usize = 3;
@@ -66,7 +66,13 @@ fn effect(step: &FaultStep, state: &State) -> String {
     let FaultTarget::Member(member) = &step.target else {
         return match step.kind {
             FaultKind::Kill => "the replica is down and stays down; another one leads if it led".to_owned(),
-            _ => "the replica stands still; another one leads if it led".to_owned(),
+            FaultKind::Pause
+            | FaultKind::Partition
+            | FaultKind::Drain
+            | FaultKind::Outage
+            | FaultKind::NodeDrain
+            | FaultKind::NodeKill
+            | FaultKind::PodKill => "the replica stands still; another one leads if it led".to_owned(),
         };
     };
     let attempts = state.jobs_on(member).count();

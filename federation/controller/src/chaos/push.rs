@@ -7,8 +7,8 @@ use muster_core::State;
 use muster_model::{Event, FaultOrder, FaultPhase, FaultTarget, MemberName, kinds};
 use muster_proto::federation::HubMessage;
 
-use crate::agents::Sessions;
-use crate::hub::now;
+use crate::clock::now;
+use crate::members::Sessions;
 
 /// Returns a member's current fault orders.
 pub fn orders_of(state: &State, member: &MemberName) -> Vec<FaultOrder> {

@@ -12,15 +12,16 @@ use muster_consensus::ReplicaId;
 use muster_model::{
     Answer, Command, FaultKind, FaultNews, FaultOrder, FaultTarget, Kind, ReportFault, Uid, kinds,
 };
-use muster_proto::hub::pb::{HttpRequest, http_chunk::Part};
+use muster_proto::hub::pb::HttpRequest;
+use muster_proto::hub::pb::http_chunk::Part;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::certificates::Certificates;
+use crate::clock::now;
 use crate::config::ControllerConfig;
-use crate::hub::{Hub, now};
-use crate::peers::Peers;
+use crate::hub::{Hub, Peers};
+use crate::identity::certificates::Certificates;
 
 /// How long another replica may take to answer.
 const PATIENCE: Duration = Duration::from_secs(2);

@@ -9,8 +9,8 @@ use muster_model::{
 };
 use serde_json::json;
 
-use crate::agents::random_uid;
 use crate::hub::Hub;
+use crate::random::random_uid;
 
 /// How long a submission may take while it counts as working.
 const PATIENCE: Duration = Duration::from_secs(5);

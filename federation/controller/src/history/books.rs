@@ -124,9 +124,12 @@ impl Books {
     }
 
     /// Returns the totals from `day` onwards.
-    pub fn since_day(&self, day: u64, by: &By) -> BTreeMap<Arc<str>, Sums> {
+    pub fn since_day(&self, day: u64, by: &By, shows: &dyn Fn(&str) -> bool) -> BTreeMap<Arc<str>, Sums> {
         let mut rows: BTreeMap<Arc<str>, Sums> = BTreeMap::new();
         for ((_, namespace, cluster), sums) in self.cells.range((day, "".into(), "".into())..) {
+            if !shows(namespace) {
+                continue;
+            }
             let name = if *by == By::Cluster { cluster } else { namespace };
             match rows.get_mut(name) {
                 Some(row) => row.plus(sums),
@@ -148,10 +151,10 @@ pub struct Question {
 }
 
 impl Question {
-    /// Prepares a query against these books.
-    pub fn new(query: CostQuery, books: &Books, pages: Vec<Page>) -> Question {
+    /// Prepares a query against these books, for the namespaces that `shows` accepts.
+    pub fn new(query: CostQuery, books: &Books, pages: Vec<Page>, shows: &dyn Fn(&str) -> bool) -> Question {
         let days = match query.by {
-            By::Namespace | By::Cluster => books.since_day(first_whole_day(query.since), &query.by),
+            By::Namespace | By::Cluster => books.since_day(first_whole_day(query.since), &query.by, shows),
             By::Job | By::Run | By::Label(_) | By::Labels => BTreeMap::new(),
         };
         Question { query, days, pages }
@@ -161,7 +164,7 @@ impl Question {
     ///
     /// # Errors
     /// If disk I/O fails.
-    pub fn answer(self) -> io::Result<Option<Vec<CostRow>>> {
+    pub fn answer(self, shows: &dyn Fn(&str) -> bool) -> io::Result<Option<Vec<CostRow>>> {
         let CostQuery { by, since, up_to } = &self.query;
         let is_summed = matches!(by, By::Namespace | By::Cluster);
         let edge = first_whole_day(*since).saturating_mul(DAY_MS);
@@ -181,6 +184,9 @@ impl Question {
                     continue;
                 }
                 let Ok(booked) = decode_booking(record.payload) else { continue };
+                if !shows(&booked.booking.run.job.namespace) {
+                    continue;
+                }
                 let sums = sums_of(&booked);
                 for name in names_of(&booked, by) {
                     let row = rows.entry(name).or_default();

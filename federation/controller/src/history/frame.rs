@@ -22,7 +22,7 @@ pub struct Record<'a> {
 
 /// The content found at an offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Found<'a> {
+pub enum Frame<'a> {
     /// An intact record.
     Record(Record<'a>),
     /// Invalid bytes followed by more records.
@@ -45,7 +45,7 @@ pub fn push(out: &mut Vec<u8>, record: &Record<'_>) {
 }
 
 /// Iterates over records and damaged ranges, with their offsets.
-pub fn scan(bytes: &[u8]) -> impl Iterator<Item = (u64, Found<'_>)> {
+pub fn scan(bytes: &[u8]) -> impl Iterator<Item = (u64, Frame<'_>)> {
     let mut at = 0;
     std::iter::from_fn(move || {
         if at >= bytes.len() {
@@ -54,19 +54,19 @@ pub fn scan(bytes: &[u8]) -> impl Iterator<Item = (u64, Found<'_>)> {
         let offset = at;
         if let Some((record, length)) = record_at(bytes, at) {
             at += length;
-            return Some((offset as u64, Found::Record(record)));
+            return Some((offset as u64, Frame::Record(record)));
         }
         let next = (offset + 1..bytes.len()).find(|next| record_at(bytes, *next).is_some());
         at = next.unwrap_or(bytes.len());
-        Some((offset as u64, if next.is_some() { Found::Damage } else { Found::Torn }))
+        Some((offset as u64, if next.is_some() { Frame::Damage } else { Frame::Torn }))
     })
 }
 
 /// Iterates over the intact records, skipping damage.
 pub fn records(bytes: &[u8]) -> impl Iterator<Item = Record<'_>> {
     scan(bytes).filter_map(|(_, found)| match found {
-        Found::Record(record) => Some(record),
-        Found::Damage | Found::Torn => None,
+        Frame::Record(record) => Some(record),
+        Frame::Damage | Frame::Torn => None,
     })
 }
 
@@ -100,9 +100,9 @@ mod tests {
 
     fn keys(bytes: &[u8]) -> Vec<String> {
         let text = |(at, found)| match found {
-            Found::Record(record) => record.key.to_string(),
-            Found::Damage => format!("damage at {at}"),
-            Found::Torn => format!("torn at {at}"),
+            Frame::Record(record) => record.key.to_string(),
+            Frame::Damage => format!("damage at {at}"),
+            Frame::Torn => format!("torn at {at}"),
         };
         scan(bytes).map(text).collect()
     }

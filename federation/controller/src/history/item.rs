@@ -7,7 +7,7 @@ use muster_kubeapi::kinds;
 use muster_model::{AuditRecord, Booking, Event, Object, Revision, Status, kinds as kind_names};
 use muster_proto::history::{Booked, Told, encode_audit, encode_booking, encode_event};
 
-use super::stream::StreamName;
+use super::segment::StreamName;
 
 /// One record before it is encoded.
 #[derive(Clone, Debug)]

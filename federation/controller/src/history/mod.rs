@@ -14,24 +14,21 @@
 //! durable. History must not decide anything: no request waits for it, and apply never reads it.
 
 mod books;
-mod fetch;
 mod frame;
 mod item;
 mod segment;
 mod store;
 mod stream;
+#[cfg(test)]
+mod tests;
 mod verify;
 mod writer;
 
-#[cfg(test)]
-mod tests;
-
 pub use books::{By, CostQuery, CostRow, Sums};
-pub use fetch::{Offer, Offered, keep_whole, sha256};
 pub use frame::records as frame_records;
 pub use item::{Item, items_of};
-pub use segment::SegmentName;
-pub use store::{Heads, HistoryConfig, StreamConfig, hex};
-pub use stream::StreamName;
+pub use segment::{SegmentName, StreamName};
+pub use store::{Gap, Heads, HistoryConfig, hex};
+pub use stream::StreamConfig;
 pub use verify::Verdict;
 pub use writer::{History, HistoryError};

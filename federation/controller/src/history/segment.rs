@@ -41,3 +41,40 @@ pub struct Segment {
     /// Bytes written so far; readers stop there.
     pub bytes: u64,
 }
+
+/// Identifies a history stream.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum StreamName {
+    /// Links of the audit chain, by sequence.
+    Audit,
+    /// Bookings, by sequence.
+    Ledger,
+    /// Kubernetes Events, by revision.
+    Events,
+}
+
+impl StreamName {
+    pub const ALL: [StreamName; 3] = [StreamName::Audit, StreamName::Ledger, StreamName::Events];
+
+    /// Returns the stream's folder name.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            StreamName::Audit => "audit",
+            StreamName::Ledger => "ledger",
+            StreamName::Events => "events",
+        }
+    }
+
+    /// The stream of this name.
+    pub fn parse(text: &str) -> Option<StreamName> {
+        StreamName::ALL.into_iter().find(|name| name.as_str() == text)
+    }
+
+    /// Returns the number of keys per segment. This is part of the format, because replicas compare files.
+    pub fn span(self) -> u64 {
+        match self {
+            StreamName::Audit | StreamName::Ledger => 4_096,
+            StreamName::Events => 16_384,
+        }
+    }
+}

@@ -4,9 +4,8 @@
 //! has dropped segments of a chained stream, its `anchor.json` holds the chain head before the first remaining segment.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use muster_core::ChainHead;
 use muster_proto::history::{decode_audit, decode_booking};
@@ -15,18 +14,8 @@ use serde::{Deserialize, Serialize};
 use super::books::Books;
 use super::frame;
 use super::item::Encoded;
-use super::segment::SegmentName;
-use super::stream::{Page, Stream, StreamName, write_by_rename};
-
-/// Retention limits of one stream.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct StreamConfig {
-    /// Older segments are deleted, measured by the log's clock.
-    pub keep_ms: u64,
-    /// Above this size, the oldest segments are deleted.
-    pub max_bytes: u64,
-}
+use super::segment::{SegmentName, StreamName};
+use super::stream::{Page, Stream, StreamConfig, write_by_rename};
 
 /// Retention limits of all history streams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

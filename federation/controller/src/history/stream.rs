@@ -5,47 +5,11 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use super::frame::{self, Found, Record};
+use serde::{Deserialize, Serialize};
+
+use super::frame::{self, Frame, Record};
 use super::item::Encoded;
-use super::segment::{Segment, SegmentName};
-use super::store::StreamConfig;
-
-/// Identifies a history stream.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum StreamName {
-    /// Links of the audit chain, by sequence.
-    Audit,
-    /// Bookings, by sequence.
-    Ledger,
-    /// Kubernetes Events, by revision.
-    Events,
-}
-
-impl StreamName {
-    pub const ALL: [StreamName; 3] = [StreamName::Audit, StreamName::Ledger, StreamName::Events];
-
-    /// Returns the stream's folder name.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            StreamName::Audit => "audit",
-            StreamName::Ledger => "ledger",
-            StreamName::Events => "events",
-        }
-    }
-
-    /// The stream of this name.
-    pub fn parse(text: &str) -> Option<StreamName> {
-        StreamName::ALL.into_iter().find(|name| name.as_str() == text)
-    }
-
-    /// Returns the number of keys per segment. This is part of the format, because replicas compare files.
-    pub fn span(self) -> u64 {
-        match self {
-            StreamName::Audit | StreamName::Ledger => 4_096,
-            StreamName::Events => 16_384,
-        }
-    }
-}
+use super::segment::{Segment, SegmentName, StreamName};
 
 /// A reader's view of one segment.
 #[derive(Clone, Debug)]
@@ -148,15 +112,15 @@ impl Stream {
         let (mut whole, mut is_cut, mut first_time_ms) = (bytes.len() as u64, false, None);
         for (offset, found) in frame::scan(&bytes) {
             match found {
-                Found::Record(record) => {
+                Frame::Record(record) => {
                     self.last_key = self.last_key.max(record.key);
                     self.last_time_ms = self.last_time_ms.max(record.time_ms);
                     first_time_ms.get_or_insert(record.time_ms);
                 }
                 // Keep damage in the synced range so that it is reported. Log replay restores everything after that
                 // range.
-                Found::Damage if self.last_key < synced_key => {}
-                Found::Damage | Found::Torn => {
+                Frame::Damage if self.last_key < synced_key => {}
+                Frame::Damage | Frame::Torn => {
                     (whole, is_cut) = (offset, true);
                     break;
                 }
@@ -342,4 +306,14 @@ pub fn write_by_rename(path: &Path, bytes: &[u8]) -> io::Result<()> {
         Some(folder) => File::open(folder)?.sync_all(),
         None => Ok(()),
     }
+}
+
+/// Retention limits of one stream.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct StreamConfig {
+    /// Older segments are deleted, measured by the log's clock.
+    pub keep_ms: u64,
+    /// Above this size, the oldest segments are deleted.
+    pub max_bytes: u64,
 }

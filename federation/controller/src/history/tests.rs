@@ -13,9 +13,9 @@ use tempfile::TempDir;
 
 use super::books::{By, CostQuery, Question, Sums};
 use super::item::Encoded;
-use super::segment::SegmentName;
-use super::store::{Gap, Heads, HistoryConfig, Store, StreamConfig};
-use super::stream::StreamName;
+use super::segment::{SegmentName, StreamName};
+use super::store::{Gap, Heads, HistoryConfig, Store};
+use super::stream::StreamConfig;
 use super::verify::verify;
 
 const DAY_MS: u64 = 24 * 3600 * 1000;
@@ -275,8 +275,8 @@ proptest! {
         prop_assert_eq!(store.merge(StreamName::Ledger, SegmentName(0), &page).unwrap(), 0);
         for by in [By::Namespace, By::Cluster, By::Job, By::Label("team".to_owned())] {
             let query = CostQuery { by, since: TimeMs(since), up_to };
-            let question = Question::new(query.clone(), store.books(), store.pages(StreamName::Ledger));
-            let rows = question.answer().unwrap().expect("few rows");
+            let question = Question::new(query.clone(), store.books(), store.pages(StreamName::Ledger), &|_| true);
+            let rows = question.answer(&|_| true).unwrap().expect("few rows");
             let found: BTreeMap<Arc<str>, i128> =
                 rows.iter().map(|row| (Arc::clone(&row.name), row.sums.total())).collect();
             prop_assert_eq!(found, added_up(&all, &query), "{:?}", query);

@@ -1,14 +1,14 @@
 //! Verifies a chained stream: no record is missing or damaged, and each hash follows from the previous one.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::io;
+use std::{fmt, io};
 
 use muster_core::{ChainHead, audit_link, booking_link};
 use muster_proto::history::{decode_audit, decode_booking};
 
-use super::frame::{self, Found};
-use super::stream::{Page, StreamName};
+use super::frame::{self, Frame};
+use super::segment::StreamName;
+use super::stream::Page;
 
 /// Maximum problems reported; enough even for a completely lost stream.
 const PROBLEMS_MAX: usize = 100;
@@ -82,9 +82,9 @@ pub fn verify(name: StreamName, anchor: ChainHead, pages: &[Page], up_to: u64) -
         let file = format!("{}/{}.seg", name.as_str(), page.name);
         for (offset, found) in frame::scan(&bytes) {
             match found {
-                Found::Record(record) if record.key > up_to => break 'pages,
-                Found::Record(record) => check.record(record.payload, &file, offset),
-                Found::Damage | Found::Torn => check.damaged(&file, offset),
+                Frame::Record(record) if record.key > up_to => break 'pages,
+                Frame::Record(record) => check.record(record.payload, &file, offset),
+                Frame::Damage | Frame::Torn => check.damaged(&file, offset),
             }
         }
     }

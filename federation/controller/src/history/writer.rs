@@ -11,9 +11,9 @@ use tokio::sync::{Notify, oneshot, watch};
 
 use super::books::{CostQuery, CostRow, Question};
 use super::item::Item;
-use super::segment::SegmentName;
+use super::segment::{SegmentName, StreamName};
 use super::store::{Gap, Heads, HistoryConfig, Store};
-use super::stream::{Page, StreamName};
+use super::stream::Page;
 use super::verify::{self, Verdict};
 
 /// Maximum queued batches. A full queue blocks the consensus thread: the log would fill the disk just as fast.
@@ -215,9 +215,18 @@ impl History {
     /// # Errors
     /// History has failed, or the answer is too long.
     pub fn cost(&self, query: CostQuery) -> Result<Vec<CostRow>, HistoryError> {
-        let ask = |store: &Store| Question::new(query, store.books(), store.pages(StreamName::Ledger));
+        self.cost_within(query, &|_| true)
+    }
+
+    /// Like [`History::cost`], for the namespaces that `shows` accepts.
+    pub fn cost_within(
+        &self,
+        query: CostQuery,
+        shows: &dyn Fn(&str) -> bool,
+    ) -> Result<Vec<CostRow>, HistoryError> {
+        let ask = |store: &Store| Question::new(query, store.books(), store.pages(StreamName::Ledger), shows);
         let question = self.with(ask)?;
-        question.answer().map_err(failed)?.ok_or(HistoryError::TooManyRows)
+        question.answer(shows).map_err(failed)?.ok_or(HistoryError::TooManyRows)
     }
 
     /// Verifies a chained stream up to a record. Blocks while it reads the whole stream.

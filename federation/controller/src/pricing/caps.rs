@@ -9,9 +9,9 @@ use muster_model::{Command, Key, Kind, Object, PutMode, kinds};
 use muster_placement::{OverCap, View, over_cap};
 use serde_json::json;
 
-use crate::agents::random_uid;
-use crate::hub::{Hub, now};
-use crate::secrets::hub_principal;
+use crate::clock::now;
+use crate::hub::{Hub, hub_principal};
+use crate::random::random_uid;
 
 /// The time between two checks while no book and no Placement changes.
 const INTERVAL: Duration = Duration::from_secs(30);
@@ -42,8 +42,8 @@ pub async fn run(hub: Hub) {
 
 /// The warning for one job, if it runs above its cap.
 pub fn cap_warning(state: &State, job: &Key) -> Option<String> {
-    let object = state.get(job).filter(|object| object.job().is_some_and(|job| job.attempt.is_some()))?;
-    over_cap(&view(state), object).map(|over| format!("the job {over}"))
+    let object = state.get(job).filter(|object| object.job().is_some_and(|job| job.is_live()))?;
+    over_cap(&view(state), object, state.attempts_of(object)).map(|over| format!("the job {over}"))
 }
 
 /// The objects that decide the price and the cap of a running job.
@@ -59,12 +59,14 @@ fn view(state: &State) -> View {
 fn missing_events(state: &State) -> Vec<Command> {
     let view = view(state);
     let jobs = state.live_jobs().filter_map(|key| state.get(key));
-    jobs.filter_map(|job| event(state, job, &over_cap(&view, job)?)).take(EVENTS_MAX).collect()
+    jobs.filter_map(|job| event(state, job, &over_cap(&view, job, state.attempts_of(job))?))
+        .take(EVENTS_MAX)
+        .collect()
 }
 
 /// The command that creates the Event of a job's attempt, unless the Event exists.
 fn event(state: &State, job: &Object, over: &OverCap) -> Option<Command> {
-    let name = format!("over-cap.{}.{}", job.meta.uid, job.job()?.attempt.as_ref()?.epoch.0);
+    let name = format!("over-cap.{}.{}", job.meta.uid, job.attempt().map_or(0, |attempt| attempt.epoch.0));
     let key =
         Some(Key::new(kinds::EVENT, &job.key.namespace, &name)).filter(|key| state.get(key).is_none())?;
     let (resource, uid, time) = (&StoredKind::of(&job.key.kind)?.resource, random_uid(), now().to_string());

@@ -15,11 +15,10 @@ use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::Allowed;
 use super::fetch::Fetch;
-use crate::api::Limits;
-use crate::hub::{Hub, now};
-use crate::secrets::hub_principal;
+use crate::clock::now;
+use crate::config::{Allowed, Limits};
+use crate::hub::{Hub, hub_principal};
 
 const TICK: Duration = Duration::from_millis(500);
 /// Feeds that are read at the same time.

@@ -14,8 +14,8 @@ use reqwest::{Client, Response, StatusCode, Url};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
-use super::Allowed;
-use crate::hub::now;
+use crate::clock::now;
+use crate::config::Allowed;
 
 /// Pages of a URL, or entries of a folder.
 const FILES_MAX: usize = 1_000;

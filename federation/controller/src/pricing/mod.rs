@@ -2,18 +2,16 @@
 //!
 //! The rules are in `muster_kubeapi::prices` and `muster_placement`. Here are timers, files and HTTP.
 
-mod allowed;
 mod caps;
 mod feeds;
 mod fetch;
 
 use tokio_util::sync::CancellationToken;
 
-pub use allowed::Allowed;
-pub use caps::{cap_warning, priced_objects};
-
-use crate::config::ControllerConfig;
+use crate::config::{Allowed, ControllerConfig};
 use crate::hub::Hub;
+
+pub use caps::{cap_warning, priced_objects};
 
 /// Starts both tasks. They are idle while this replica does not lead.
 pub fn start(hub: &Hub, config: &ControllerConfig, cancel: &CancellationToken) {

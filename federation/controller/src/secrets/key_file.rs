@@ -126,7 +126,7 @@ fn key(line: &str) -> Result<[u8; KEY_BYTES], &'static str> {
 pub fn add_key(path: &Path) -> Result<KeyId, KeyFileError> {
     let mut content = match path.try_exists() {
         Ok(false) => "# Keys that this hub seals Secrets and its certificate authority with. Keep a copy in a safe place:\n\
-                      # without it they cannot be read, by nobody. One line per key, id and base64.\n"
+                      # without it they cannot be read. One line per key, id and base64.\n"
             .to_owned(),
         _ => {
             let text = text(path)?;

@@ -11,12 +11,10 @@
 mod envelope;
 mod key_file;
 mod keyring;
-mod reseal;
 mod vault;
 
 pub(crate) use key_file::write_private;
 pub use key_file::{KeyFileError, add_key};
 pub use keyring::KeyId;
-pub use reseal::Progress;
-pub(crate) use reseal::{choose, hub_principal, precondition, put, reseal};
 pub use vault::{SealError, Vault, is_sealed};
+pub(crate) use vault::{choice, chosen_key, sealed_with};

@@ -38,7 +38,7 @@ pub enum SealError {
     },
     /// The stored data is damaged or was sealed for another object.
     #[error(
-        "{what} cannot be opened: what is stored was not sealed for it with the key {id}, or was damaged"
+        "{what} cannot be opened: the stored data is damaged, or was not sealed for this object with the key {id}"
     )]
     Damaged {
         /// The affected object.
@@ -182,12 +182,12 @@ impl Vault {
 }
 
 /// The key that a stored object is sealed with; `None` for one that is not.
-pub(super) fn sealed_with(object: &Object) -> Option<KeyId> {
+pub(crate) fn sealed_with(object: &Object) -> Option<KeyId> {
     Envelope::of(&object.document).map(|envelope| envelope.key)
 }
 
 /// The object that says which key was chosen.
-pub(super) fn chosen_key() -> Key {
+pub(crate) fn chosen_key() -> Key {
     Key::new(kinds::SEALING, "", "current")
 }
 
@@ -199,7 +199,7 @@ pub(super) fn chosen(state: &State) -> Option<KeyId> {
 }
 
 /// The document that chooses a key.
-pub(super) fn choice(id: KeyId) -> Document {
+pub(crate) fn choice(id: KeyId) -> Document {
     Document { metadata: "".into(), body: format!("\"current\":\"{id}\"").into() }
 }
 

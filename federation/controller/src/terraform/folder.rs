@@ -73,7 +73,7 @@ impl Folder {
         }
         let file = fs::OpenOptions::new().create(true).append(true).mode(0o600).open(path);
         // A log that cannot be written must not keep a member from being removed.
-        let _ = file.and_then(|mut file| writeln!(file, "== {} {title}\n{text}", crate::hub::now()));
+        let _ = file.and_then(|mut file| writeln!(file, "== {} {title}\n{text}", crate::clock::now()));
     }
 
     /// Removes the folder and the pool's oldest logs.

@@ -12,6 +12,7 @@
 //! next leader repeats the run, which is always safe.
 
 mod child;
+mod error;
 mod folder;
 mod modules;
 mod plan_limits;
@@ -22,6 +23,7 @@ mod runner;
 mod store;
 mod version;
 
+pub use error::{STATE_MAX_BYTES, StoreError};
 pub use record::{LockRecord, Locked, Sealed, StateRecord};
 pub use runner::{Runner, RunnerParts};
-pub use store::{STATE_MAX_BYTES, StateStore, StoreError, sealed_with};
+pub use store::{PREFIX, StateStore, sealed_with};

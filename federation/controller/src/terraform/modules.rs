@@ -11,7 +11,7 @@ macro_rules! files {
     ($module:literal: $($name:literal),*) => {
         &[$(File {
             name: $name,
-            text: include_str!(concat!("../../../../terraform/modules/", $module, "/", $name)),
+            text: include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/embedded/modules/", $module, "/", $name)),
         }),*]
     };
 }

@@ -4,11 +4,8 @@
 use muster_leader::Holder;
 use serde::{Deserialize, Serialize};
 
-use super::store::StoreError;
+use super::error::{LOCK_MAX_BYTES, StoreError};
 use crate::secrets::KeyId;
-
-/// Bytes of a lock document at most.
-pub(super) const LOCK_MAX_BYTES: usize = 64 << 10;
 
 /// The way in which a lock was acquired.
 #[derive(Clone, Debug, PartialEq, Eq)]

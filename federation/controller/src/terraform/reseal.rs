@@ -4,8 +4,10 @@
 use muster_core::State;
 use muster_model::{Kind, kinds};
 
-use super::store::{StateStore, StoreError, find, sealed_with};
-use crate::secrets::{KeyId, hub_principal};
+use super::error::StoreError;
+use super::store::{StateStore, find, sealed_with};
+use crate::hub::hub_principal;
+use crate::secrets::KeyId;
 
 impl StateStore {
     /// Reseals the states that do not use the current key.

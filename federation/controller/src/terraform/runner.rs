@@ -19,10 +19,11 @@ use super::folder::{Folder, Values, root_of};
 use super::run::{Run, RunError};
 use super::store::StateStore;
 use super::version::version_of;
-use crate::agents::{random_uid, secret, token_hash};
-use crate::certificates::Certificates;
-use crate::hub::{Hub, HubError, now};
-use crate::pki::ca_pin;
+use crate::clock::now;
+use crate::hub::{Hub, HubError};
+use crate::identity::certificates::Certificates;
+use crate::identity::pki::ca_pin;
+use crate::random::{random_uid, secret, token_hash};
 
 /// Polling interval while nothing changes.
 const LOOK: Duration = Duration::from_secs(1);

@@ -19,47 +19,17 @@ use muster_model::{
     Propagation, Put, PutMode, Rejection, Spec, kinds,
 };
 
-use super::record::{LOCK_MAX_BYTES, LockRecord, Locked, Sealed, StateRecord, lock_id};
-use crate::agents::{random_id, random_uid};
+use super::error::{STATE_MAX_BYTES, StoreError};
+use super::record::{LockRecord, Locked, Sealed, StateRecord, lock_id};
 use crate::hub::{Hub, HubError};
-use crate::secrets::{KeyId, SealError, Vault};
+use crate::random::{random_id, random_uid};
+use crate::secrets::{KeyId, Vault};
 
-/// Bytes of a state at most.
-pub const STATE_MAX_BYTES: usize = 16 << 20;
 /// Sealed bytes that fit the object itself, and bytes of one piece: an entry takes 4 MiB, and base64 adds a third.
 const INLINE_MAX_BYTES: usize = 1 << 20;
 const PIECE_BYTES: usize = 2 << 20;
 /// Maximum tries of a change when writes conflict.
 const TRIES: usize = 8;
-
-/// Why a state was not read or changed.
-#[derive(Debug, thiserror::Error)]
-pub enum StoreError {
-    /// The hub request failed.
-    #[error(transparent)]
-    Hub(#[from] HubError),
-    /// Someone else holds the lock; their lock document.
-    #[error("the state is locked")]
-    Locked(String),
-    /// The caller no longer holds the lock.
-    #[error("the lock {0:?} is not held any more: it was broken, or another run has it")]
-    LockLost(String),
-    /// The state exceeds the size limit.
-    #[error("a state has at most {STATE_MAX_BYTES} bytes")]
-    TooLarge,
-    /// The lock document is invalid.
-    #[error("the lock document must be a JSON object with an ID, of at most {LOCK_MAX_BYTES} bytes")]
-    BadLock,
-    /// The state cannot be sealed or opened with this replica's keys.
-    #[error(transparent)]
-    Sealed(#[from] SealError),
-    /// The stored state is unreadable.
-    #[error("the stored state cannot be read: {0}")]
-    Damaged(String),
-    /// Concurrent writes keep conflicting.
-    #[error("the state keeps changing; try again")]
-    Contended,
-}
 
 /// All states of the hub.
 #[derive(Clone)]
@@ -97,7 +67,7 @@ impl StateStore {
             (None, None) => return Err(StoreError::Damaged("it has a size and no content".to_owned())),
         };
         let with =
-            record.key.ok_or_else(|| StoreError::Damaged("it does not say what seals it".to_owned()))?;
+            record.key.ok_or_else(|| StoreError::Damaged("its sealing key is not recorded".to_owned()))?;
         let plain = self.vault.open_bytes(with, &key(name), &sealed)?;
         if plain.len() == size {
             Ok(Some(plain))
@@ -299,7 +269,7 @@ impl StateStore {
             source: "muster".into(),
         };
         if let Err(error) = self.hub.propose(note).await {
-            tracing::warn!(member = holder.member, %error, "a broken lock could not be told");
+            tracing::warn!(member = holder.member, %error, "the event about a broken lock was not recorded");
         }
     }
 }
@@ -358,3 +328,6 @@ fn check_pieces(state: &State, name: &str, record: &StateRecord) -> Result<(), S
     let whole = (0..*count).all(|number| state.get(&piece_key(name, id, number)).is_some());
     if whole { Ok(()) } else { Err(StoreError::Contended) }
 }
+
+/// URL prefix of Terraform states.
+pub const PREFIX: &str = "/terraform/state/";

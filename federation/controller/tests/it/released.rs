@@ -156,7 +156,8 @@ fn objects_of_releases_are_shown_whole() {
 }
 
 /// Kinds that the first release did not serve.
-const KINDS_AFTER_9D9A8E9: [&str; 9] = [
+const KINDS_AFTER_9D9A8E9: [&str; 10] = [
+    "CertificateSigningRequest",
     "ServiceAccount",
     "PersistentVolumeClaim",
     "CronJob",

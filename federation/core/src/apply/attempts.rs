@@ -5,20 +5,13 @@ use std::sync::Arc;
 
 use muster_model::{
     Answer, Attempt, AttemptOutcome, AttemptReport, AttemptState, ChildProgress, EventSeverity,
-    FailureAction, Finish, FinishReason, Incarnation, Job, JobPhase, JobRules, MemberName, Object, PodCounts,
-    ReportedState, TimeMs,
+    FailureAction, Finish, FinishReason, Incarnation, IndexSet, Job, JobPhase, JobRules, MemberName, Object,
+    PodCounts, ReportedState, TimeMs,
 };
 
 use super::Step;
 use super::exchange::held;
-use super::runs::RunEnd;
-
-/// The outcome, exit code and end time of an attempt.
-pub(super) struct Ending {
-    pub outcome: AttemptOutcome,
-    pub exit_code: Option<i32>,
-    pub at: TimeMs,
-}
+use super::runs::{Ending, RunEnd};
 
 impl Step<'_> {
     /// Applies a member's attempt reports.
@@ -35,12 +28,9 @@ impl Step<'_> {
     }
 
     fn take_report(&mut self, member: &MemberName, incarnation: &Incarnation, report: &AttemptReport) {
-        let Some(object) = self.state.load(&report.job) else { return };
-        if object.meta.uid != report.uid {
-            return;
-        }
-        let Some(attempt) = object.job().and_then(|job| job.attempt.as_deref()) else { return };
-        if !is_heard(attempt, member, incarnation, report) {
+        let Some(object) = self.state.holder(&report.job, report.uid).cloned() else { return };
+        let Some(attempt) = object.attempt() else { return };
+        if !is_current(attempt, member, incarnation, report) {
             return;
         }
         match &report.state {
@@ -50,7 +40,7 @@ impl Step<'_> {
                 // A very short attempt has no separate start report, although it ran.
                 let ran = *outcome == AttemptOutcome::Succeeded || exit_code.is_some();
                 if ran && attempt.state.is_to_begin() {
-                    self.tell_start(&object);
+                    self.note_start(&object);
                 }
                 let object = self.change_job(&object, |job| take_counts(job, report));
                 self.end(&object, &Ending { outcome: outcome.clone(), exit_code: *exit_code, at: *at });
@@ -71,7 +61,7 @@ impl Step<'_> {
     }
 
     fn running(&mut self, object: &Object, incarnation: &Incarnation, report: &AttemptReport, since: TimeMs) {
-        let attempt = object.job().and_then(|job| job.attempt.as_deref());
+        let attempt = object.attempt();
         let is_new = attempt.is_some_and(|attempt| attempt.state.is_to_begin());
         let object = self.change_job(object, |job| {
             take_counts(job, report);
@@ -91,12 +81,12 @@ impl Step<'_> {
         });
         if is_new {
             self.mark_run_running(&object);
-            self.tell_start(&object);
+            self.note_start(&object);
         }
     }
 
-    fn tell_start(&mut self, object: &Object) {
-        if let Some(attempt) = object.job().and_then(|job| job.attempt.as_ref()) {
+    fn note_start(&mut self, object: &Object) {
+        if let Some(attempt) = object.attempt().filter(|_| !object.is_share()) {
             let message = format!("Running on {}", attempt.assignment.member);
             self.note(object, "Started", &message, EventSeverity::Normal);
         }
@@ -112,8 +102,12 @@ impl Step<'_> {
         let now = self.time;
         let object = self.change_job(object, |job| settle(job, &attempt, ending, now));
         self.give_claims(&attempt.assignment);
-        self.tell_end(&object, &attempt, ending);
-        self.tell_disruption(&object, ending);
+        if object.is_share() {
+            self.note_lost_share(&object, &attempt, ending);
+        } else {
+            self.note_end(&object, &attempt, ending);
+            self.note_disruption(&object, ending);
+        }
         self.grant_reserved();
         if object.meta.deletion.is_some() {
             self.remove_if_free(&object.key);
@@ -121,7 +115,7 @@ impl Step<'_> {
     }
 
     /// Records an Event if the job's own rules failed it because its attempt was fenced or lost.
-    fn tell_disruption(&mut self, object: &Object, ending: &Ending) {
+    fn note_disruption(&mut self, object: &Object, ending: &Ending) {
         let by_rule = matches!(ending.outcome, AttemptOutcome::Fenced | AttemptOutcome::Lost);
         let Some(JobPhase::Finished(Finish { failure: Some(why), .. })) =
             object.job().filter(|_| by_rule).map(|job| &job.phase)
@@ -132,7 +126,18 @@ impl Step<'_> {
         self.note(object, "Failed", &message, EventSeverity::Warning);
     }
 
-    fn tell_end(&mut self, object: &Arc<Object>, attempt: &Attempt, ending: &Ending) {
+    /// Records an Event for a share that was fenced or lost. Its other ends are routine.
+    fn note_lost_share(&mut self, share: &Object, attempt: &Attempt, ending: &Ending) {
+        let reason = match ending.outcome {
+            AttemptOutcome::Fenced => "Fenced",
+            AttemptOutcome::Lost => "Lost",
+            AttemptOutcome::Succeeded | AttemptOutcome::Failed(_) | AttemptOutcome::Stopped => return,
+        };
+        let message = format!("A pod on {} is lost; its work returns to the job", attempt.assignment.member);
+        self.note(share, reason, &message, EventSeverity::Warning);
+    }
+
+    fn note_end(&mut self, object: &Arc<Object>, attempt: &Attempt, ending: &Ending) {
         let member = &attempt.assignment.member;
         let waits = object.job().is_some_and(|job| !job.is_finished());
         let next = if waits { " and the job waits again" } else { "" };
@@ -171,7 +176,7 @@ pub(super) fn accept(job: &mut Job) {
     }
 }
 
-fn is_heard(
+fn is_current(
     attempt: &Attempt,
     member: &MemberName,
     incarnation: &Incarnation,
@@ -184,7 +189,31 @@ fn is_heard(
             || muster_model::mutant!(incarnation_ignored))
 }
 
+/// Takes a share's counts. They only grow, and only within its batch, because its job has already added them up.
+fn take_share_counts(share: &mut Job, report: &AttemptReport) {
+    let (all, open) = (share.spec.completion.completions.unwrap_or(0), share.unfinished());
+    let grow = |known: &mut Arc<str>, open: &IndexSet, reported: &str| {
+        let rest = open.without(&IndexSet::parse(reported, all));
+        let mut grown = IndexSet::parse(known, all);
+        grown.add(&open.without(&rest));
+        *known = grown.to_string().into();
+        rest
+    };
+    if share.spec.completion.indexed {
+        let open = grow(&mut share.completed_indexes, &open, &report.completed_indexes);
+        grow(&mut share.index_failures.failed, &open, &report.index_failures.failed);
+        share.index_failures.counts = Arc::clone(&report.index_failures.counts);
+    }
+    share.children.restarts = report.children.restarts;
+    let (old, new) = (share.pods, report.pods);
+    share.pods =
+        PodCounts { succeeded: old.succeeded.max(new.succeeded), failed: old.failed.max(new.failed), ..new };
+}
+
 fn take_counts(job: &mut Job, report: &AttemptReport) {
+    if job.spec.rules.share_of.is_some() {
+        return take_share_counts(job, report);
+    }
     job.pods = report.pods;
     job.completed_indexes = Arc::clone(&report.completed_indexes);
     job.index_failures = report.index_failures.clone();
@@ -247,10 +276,7 @@ fn disruption_failure(job: &Job, attempt: &Attempt, pods: &PodCounts) -> Option<
         }
         FailureAction::Count => {
             let failed = failed_by_disruption(&job.spec.rules, pods);
-            (failed > job.spec.backoff_limit).then(|| FinishReason {
-                reason: "BackoffLimitExceeded".into(),
-                message: "Job has reached the specified backoff limit".into(),
-            })
+            (failed > job.spec.backoff_limit).then(FinishReason::backoff_limit)
         }
         // The active indexes are unknown here, so they run again.
         FailureAction::FailIndex | FailureAction::Ignore => None,

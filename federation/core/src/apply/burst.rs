@@ -117,7 +117,7 @@ impl Step<'_> {
                     self.start_deletion(&cluster, Propagation::Background, None);
                 }
             }
-            _ => {}
+            IntentPhase::Requested | IntentPhase::Applying | IntentPhase::Joining | IntentPhase::Ready => {}
         }
     }
 
@@ -235,7 +235,11 @@ fn advance(pool: &mut BurstPool, step: &IntentStep, now: muster_model::TimeMs) {
                 status.failures = 0;
             }
         }
-        _ => {}
+        IntentPhase::Requested
+        | IntentPhase::Joining
+        | IntentPhase::Ready
+        | IntentPhase::Draining
+        | IntentPhase::Destroying => {}
     }
     let over = status.intents.iter().filter(|intent| intent.phase.is_over()).count();
     let mut surplus = over.saturating_sub(OVER_MAX);

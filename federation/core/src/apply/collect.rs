@@ -24,6 +24,7 @@ impl Step<'_> {
     fn expire_one(&mut self, key: &Key) {
         let Some(object) = self.state.load(key) else { return };
         match &object.status {
+            Status::Job(job) if !job.is_finished() && job.spread.is_some() => self.wake_spread(key),
             Status::Job(job) if !job.is_finished() => self.release_reservation(&object),
             Status::Job(_) => {
                 self.start_deletion(&object, Propagation::Background, None);
@@ -41,7 +42,7 @@ impl Step<'_> {
         let mut left = limit as usize;
         while left > 0 {
             let Some(garbage) = self.state.garbage.get_min().cloned() else { break };
-            let found = self.hangers(&garbage, left);
+            let found = self.uncollected(&garbage, left);
             if found.len() < left {
                 self.state.garbage.remove(&garbage);
             }
@@ -55,7 +56,7 @@ impl Step<'_> {
     }
 
     /// Returns up to `limit` objects that remain to be collected for `garbage`.
-    fn hangers(&self, garbage: &Garbage, limit: usize) -> Vec<Key> {
+    fn uncollected(&self, garbage: &Garbage, limit: usize) -> Vec<Key> {
         let stays = |key: &&Key| self.state.find(key).is_some_and(|object| !object.is_being_deleted());
         match garbage {
             Garbage::Namespace(name) => {

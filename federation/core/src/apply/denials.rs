@@ -14,7 +14,11 @@ impl Step<'_> {
     /// Appends one audit record per denial.
     pub(super) fn deny(&mut self, denials: &[Denial]) -> Answer {
         for denial in denials {
-            let key = Key { kind: denial.resource.clone(), namespace: "".into(), name: "".into() };
+            let key = Key {
+                kind: denial.resource.clone(),
+                namespace: Arc::clone(&denial.namespace),
+                name: Arc::clone(&denial.name),
+            };
             let request = Request {
                 principal: &denial.principal,
                 verb: denial.verb,

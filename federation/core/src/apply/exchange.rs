@@ -10,7 +10,7 @@ impl Step<'_> {
     /// Replaces an attempt's claims on closed Nodes, pod for pod.
     pub(super) fn exchange(&mut self, exchange: &Exchange) -> Result<(), &'static str> {
         let object = self.state.load(&exchange.job).ok_or("the job is gone")?;
-        let attempt = object.job().and_then(|job| job.attempt.as_deref());
+        let attempt = object.attempt();
         let attempt = attempt.filter(|one| one.epoch == exchange.epoch).ok_or("the attempt is over")?;
         if matches!(attempt.state, AttemptState::Stopping { .. }) {
             return Err("the attempt is being stopped");

@@ -53,7 +53,7 @@ impl Step<'_> {
         self.check_host(start)?;
         match &start.owner {
             FaultOwner::Principal(_) => Ok(()),
-            FaultOwner::GameDay { day, run, step } => self.check_step(start, (day, *run, *step)),
+            FaultOwner::GameDay { day, run, step } => self.check_step(start, day, *run, *step),
         }
     }
 

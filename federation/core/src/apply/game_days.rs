@@ -107,7 +107,9 @@ impl Step<'_> {
     pub(super) fn check_step(
         &self,
         start: &StartFault,
-        (name, number, step): (&Arc<str>, u32, u32),
+        name: &Arc<str>,
+        number: u32,
+        step: u32,
     ) -> Result<(), Rejection> {
         let object = self.find(&Key::game_day(name))?;
         let day = object.game_day().ok_or_else(|| Rejection::NotFound(object.key.clone()))?;

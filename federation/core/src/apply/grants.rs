@@ -7,7 +7,7 @@ use muster_model::{
 };
 
 use super::Step;
-use super::attempts::Ending;
+use super::runs::Ending;
 
 impl Step<'_> {
     /// Ends attempts for which the leader has waited long enough, or whose policy needs no wait.
@@ -24,7 +24,7 @@ impl Step<'_> {
         };
         let is_over = |epoch, attempt: &Attempt| epoch == attempt.epoch && is_right(reason, attempt);
         for (key, epoch) in attempts {
-            self.end_without_word(member, key, |attempt| is_over(*epoch, attempt), &outcome);
+            self.end_unreported(member, key, |attempt| is_over(*epoch, attempt), &outcome);
         }
         Answer::Done
     }
@@ -52,7 +52,7 @@ impl Step<'_> {
             if let Some(object) = self.state.load(&job) {
                 self.release_reservation(&object);
             }
-            self.end_without_word(member, &job, |_| true, &AttemptOutcome::Lost);
+            self.end_unreported(member, &job, |_| true, &AttemptOutcome::Lost);
         }
         // Attempts from before a restore are lost too, so stop waiting for the member's report.
         let told = self.change_member(member, |cluster| cluster.status.awaited = Awaited::default());
@@ -61,23 +61,25 @@ impl Step<'_> {
 
     /// Ends one attempt on an operator's word, even if its member is in contact. That member then stops the remaining pods.
     pub(super) fn declare_job_lost(&mut self, lost: &DeclareJobLost) -> Result<Answer, Rejection> {
-        let is_meant =
-            self.is_live(&lost.job, lost.epoch) || muster_model::mutant!(later_attempt_declared_lost);
+        let meant =
+            self.state.get(&lost.job).map(|job| self.state.lost_with(job, lost.epoch)).unwrap_or_default();
         let ended = Rejection::Forbidden(lost.job.clone(), "that attempt has already ended");
-        let found = self.find(&lost.job).and_then(|object| if is_meant { Ok(object) } else { Err(ended) });
-        let object = self.audit(&lost.principal, AuditVerb::DeclareLost, &lost.job, found)?;
-        self.end(&object, &Ending { outcome: AttemptOutcome::Lost, exit_code: None, at: self.time });
+        let found = self.find(&lost.job).and(if meant.is_empty() { Err(ended) } else { Ok(meant) });
+        for key in self.audit(&lost.principal, AuditVerb::DeclareLost, &lost.job, found)? {
+            let Some(object) = self.state.load(&key) else { continue };
+            self.end(&object, &Ending { outcome: AttemptOutcome::Lost, exit_code: None, at: self.time });
+        }
         Ok(Answer::Done)
     }
 
     /// Whether a job's attempt was granted to another incarnation of this member than the present one.
     fn is_left_behind(&self, job: &Key, member: &MemberName, present: &Incarnation) -> bool {
-        let attempt = self.state.get(job).and_then(|object| object.job()?.attempt.as_deref());
+        let attempt = self.state.get(job).and_then(|object| object.attempt());
         let of_member = attempt.filter(|attempt| attempt.assignment.member == *member);
         of_member.is_some_and(|attempt| attempt.incarnation.as_ref() != Some(present))
     }
 
-    fn end_without_word(
+    fn end_unreported(
         &mut self,
         member: &MemberName,
         key: &Key,
@@ -85,7 +87,7 @@ impl Step<'_> {
         outcome: &AttemptOutcome,
     ) {
         let Some(object) = self.state.load(key) else { return };
-        let Some(attempt) = object.job().and_then(|job| job.attempt.as_deref()) else { return };
+        let Some(attempt) = object.attempt() else { return };
         if attempt.assignment.member == *member && is_over(attempt) {
             self.end(&object, &Ending { outcome: outcome.clone(), exit_code: None, at: self.time });
         }

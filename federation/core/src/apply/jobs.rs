@@ -50,7 +50,9 @@ impl Step<'_> {
         match job.phase {
             JobPhase::Suspended => self.note_created(object, "Suspended", held_because(job)),
             JobPhase::Finished(_) => self.tell_empty(object),
-            _ => self.note_created(object, "Queued", "Waiting for a place in the federation"),
+            JobPhase::Queued | JobPhase::Reserved(_) | JobPhase::Active => {
+                self.note_created(object, "Queued", "Waiting for a place in the federation")
+            }
         }
     }
 
@@ -87,7 +89,7 @@ impl Step<'_> {
         self.release_reservation(&object);
         let mut restarts = false;
         let object = self.change_job(&object, |job| {
-            restarts = job.phase == JobPhase::Active && job.spec.rules.gang_restart;
+            restarts = job.phase == JobPhase::Active && job.spec.rules.gang_restart && job.spread.is_none();
             if restarts {
                 stop(job, StopReason::Suspended, now);
                 (job.phase, job.queued_at) = (JobPhase::Queued, now);
@@ -100,10 +102,19 @@ impl Step<'_> {
     }
 
     fn hold(&mut self, object: &Object) -> Arc<Object> {
+        let object = self.suspend(object);
+        if let Some(job) = object.job() {
+            self.note(&object, "Suspended", held_because(job), EventSeverity::Normal);
+        }
+        object
+    }
+
+    /// Takes a job out of the queue and stops its attempt.
+    pub(super) fn suspend(&mut self, object: &Object) -> Arc<Object> {
         let now = self.time;
         self.release_reservation(object);
         let ends_moves = self.state.feature_level >= level::UNDRAIN_KEEPS_JOBS;
-        let object = self.change_job(object, |job| {
+        self.change_job(object, |job| {
             stop(job, StopReason::Suspended, now);
             // Disruption budgets delay evictions, but must not delay a suspension.
             if let Some(AttemptState::Stopping { reason: reason @ StopReason::Evicted, .. }) =
@@ -115,11 +126,7 @@ impl Step<'_> {
             if job.spec.suspend {
                 job.start_time = None;
             }
-        });
-        if let Some(job) = object.job() {
-            self.note(&object, "Suspended", held_because(job), EventSeverity::Normal);
-        }
-        object
+        })
     }
 
     fn tell_empty(&mut self, object: &Object) {

@@ -2,6 +2,7 @@
 //! the event.
 
 mod attempts;
+mod authorized;
 mod burst;
 mod clock_drift;
 mod collect;
@@ -18,6 +19,7 @@ mod objects;
 mod plan;
 mod restore;
 mod runs;
+mod shares;
 mod silence;
 mod transfers;
 
@@ -54,6 +56,7 @@ impl State {
         }
         step.end_due_faults();
         let answer = step.dispatch(&entry.command).unwrap_or_else(Answer::Rejected);
+        step.follow_shares();
         Applied { answer, events: step.events }
     }
 }
@@ -103,6 +106,7 @@ impl Step<'_> {
             Command::SkipGameDay(skip) => Ok(self.skip_game_day(skip)),
             Command::ReportData(report) => Ok(self.report_data(report)),
             Command::SetClockDrift { member, ppm } => self.set_clock_drift(member, *ppm),
+            Command::Authorized { decision, command } => self.authorized(decision, command),
             Command::Adopt(adopt) => self.adopt(adopt),
             Command::RaiseFeatureLevel { level } => {
                 self.state.feature_level = self.state.feature_level.max(*level);

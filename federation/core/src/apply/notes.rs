@@ -36,7 +36,7 @@ impl Step<'_> {
 
     /// Records an Event for a new object, skipping the search for repeats.
     pub(super) fn note_created(&mut self, object: &Object, reason: &str, message: &str) {
-        let first = self.first_event(object, (reason, message), EventSeverity::Normal, "muster");
+        let first = self.first_event(object, reason, message, EventSeverity::Normal, "muster");
         self.tell(object, None, Box::new(first));
     }
 
@@ -48,10 +48,13 @@ impl Step<'_> {
         severity: EventSeverity,
         source: &str,
     ) {
-        let again = self.told_before(object, (reason, message), source);
+        // Shares are hidden, so their Events go to their job.
+        let job = object.is_share().then(|| self.state.load(&object.job_key())).flatten();
+        let object = job.as_deref().unwrap_or(object);
+        let again = self.earlier_event(object, reason, message, source);
         let event = match again.as_ref().map(|object| &object.status) {
             Some(Status::Event(event)) => event.clone(),
-            _ => Box::new(self.first_event(object, (reason, message), severity, source)),
+            _ => Box::new(self.first_event(object, reason, message, severity, source)),
         };
         self.tell(object, again, event);
     }
@@ -74,10 +77,11 @@ impl Step<'_> {
     }
 
     /// Finds an identical earlier Event of this object. There are few to scan, since they expire after an hour.
-    fn told_before(
+    fn earlier_event(
         &self,
         object: &Object,
-        (reason, message): (&str, &str),
+        reason: &str,
+        message: &str,
         source: &str,
     ) -> Option<Arc<Object>> {
         let namespace = namespace_of(object);
@@ -97,7 +101,8 @@ impl Step<'_> {
     fn first_event(
         &self,
         object: &Object,
-        (reason, message): (&str, &str),
+        reason: &str,
+        message: &str,
         severity: EventSeverity,
         source: &str,
     ) -> EventSpec {

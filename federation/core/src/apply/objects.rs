@@ -225,6 +225,10 @@ impl Step<'_> {
                 {
                     Arc::make_mut(&mut job.spec).constraints.fenced_on_spot = fenced_on_spot;
                 }
+                // A job that has had shares stays spread, even if its parallelism rises to its completions.
+                if job.spread.is_some() {
+                    Arc::make_mut(&mut job.spec).constraints.independent = true;
+                }
                 Status::Job(job)
             }
             (Status::Cluster(cluster), Spec::Cluster(spec)) => {

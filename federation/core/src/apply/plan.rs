@@ -82,11 +82,20 @@ impl Step<'_> {
         if object.meta.uid != uid {
             return Err("another job has this name now");
         }
-        if object.meta.deletion.is_some() || job.phase != JobPhase::Queued {
+        let is_spread = job.spec.constraints.independent;
+        let waits = if is_spread { job.wanted_shares() > 0 } else { job.phase == JobPhase::Queued };
+        if object.meta.deletion.is_some() || !waits {
             return Err("the job does not wait any more");
         }
         if self.state.may_run_unknown(&object) {
             return Err("it may run at a member that has not told what it runs since the hub was restored");
+        }
+        if is_spread {
+            return self.assign_shares(&object, job, assignment);
+        }
+        if object.is_share() && object.attempt().is_none_or(|old| old.assignment.member != assignment.member)
+        {
+            return Err("a share stays on its member");
         }
         check_claims(job, assignment)?;
         self.check_member(assignment)?;
@@ -133,7 +142,7 @@ impl Step<'_> {
     }
 
     pub(super) fn is_live(&self, key: &Key, epoch: Epoch) -> bool {
-        let attempt = self.state.get(key).and_then(|object| object.job()?.attempt.as_deref());
+        let attempt = self.state.get(key).and_then(|object| object.attempt());
         attempt.is_some_and(|attempt| attempt.epoch == epoch)
     }
 
@@ -169,8 +178,10 @@ impl Step<'_> {
             job.start_time.get_or_insert(now);
         });
         self.open_run(&object);
-        self.open_transfers(&object.key, epoch, fetches);
-        self.note(&object, "Placed", &format!("Placed on {member}: {because}"), EventSeverity::Normal);
+        self.open_transfers(&object.job_key(), epoch, fetches);
+        if !object.is_share() {
+            self.note(&object, "Placed", &format!("Placed on {member}: {because}"), EventSeverity::Normal);
+        }
     }
 
     /// The incarnation that a grant on this member is made to. Only that one may run the attempt: a second incarnation
@@ -288,7 +299,11 @@ fn held_assignments<'a>(job: &'a Job, member: &'a MemberName) -> impl Iterator<I
     let attempt = job.attempt.as_ref().map(|attempt| &attempt.assignment);
     let reserved = match &job.phase {
         JobPhase::Reserved(reservation) if reservation.held => Some(&reservation.assignment),
-        _ => None,
+        JobPhase::Suspended
+        | JobPhase::Queued
+        | JobPhase::Reserved(_)
+        | JobPhase::Active
+        | JobPhase::Finished(_) => None,
     };
     attempt.into_iter().chain(reserved).filter(move |assignment| assignment.member == *member)
 }

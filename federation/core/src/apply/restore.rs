@@ -15,10 +15,10 @@ use muster_model::{
 };
 
 use super::Step;
-use super::attempts::{Ending, accept};
+use super::attempts::accept;
 use super::members::name_of;
 use super::plan::recount;
-use super::runs::RunEnd;
+use super::runs::{Ending, RunEnd};
 
 /// Revisions that a hub may use up each millisecond, over its whole life, before a restored one could give out the same.
 const REVISIONS_A_MS: u64 = 16;
@@ -78,7 +78,7 @@ impl Step<'_> {
         }
         self.change_capacity(capacity)?;
         let adopted = held.iter().filter(|held| self.take_over(capacity, held)).count();
-        self.end_what_is_not_held(capacity, held);
+        self.end_unheld(capacity, held);
         let claimed = self.held_on(&capacity.member);
         let object = self.change_member(&capacity.member, |cluster| {
             recount(&mut cluster.status, &claimed);
@@ -92,12 +92,12 @@ impl Step<'_> {
 
     /// Ends the backup's attempts that their agent does not hold: they have ended or never started. The outcome is
     /// unknown, so the job's completion and failure rules do not apply.
-    fn end_what_is_not_held(&mut self, capacity: &CapacityChange, held: &[HeldAttempt]) {
+    fn end_unheld(&mut self, capacity: &CapacityChange, held: &[HeldAttempt]) {
         let CapacityChange { member, incarnation, .. } = capacity;
         let jobs: Vec<Key> = self.state.jobs_on(member).cloned().collect();
         for job in jobs {
             let Some(object) = self.state.load(&job) else { continue };
-            let Some(attempt) = object.job().and_then(|job| job.attempt.as_deref()) else { continue };
+            let Some(attempt) = object.attempt() else { continue };
             let is_held = held.iter().any(|held| held.epoch == attempt.epoch);
             let is_theirs = attempt.assignment.member == *member
                 && attempt.incarnation.as_ref().is_none_or(|holder| holder == incarnation);
@@ -110,16 +110,18 @@ impl Step<'_> {
     /// Adopts an attempt that is newer than the job's attempt in the backup, and returns whether it did. The lost hub
     /// granted it, so all earlier attempts have ended.
     fn take_over(&mut self, capacity: &CapacityChange, held: &HeldAttempt) -> bool {
-        let Some(object) = self.state.get(&held.job).filter(|object| object.meta.uid == held.uid).cloned()
-        else {
+        let known = self.state.holder(&held.job, held.uid).cloned();
+        let Some(object) = known.or_else(|| self.adopt_share(held, &capacity.member)) else {
             return false;
         };
-        let Some(job) = object.job().filter(|job| !job.is_finished()) else { return false };
+        let Some(job) = object.job().filter(|job| !job.is_finished() && job.spread.is_none()) else {
+            return false;
+        };
         let old = job.attempt.as_deref().cloned();
         if old.as_ref().is_some_and(|old| old.epoch == held.epoch) {
             self.change_job(&object, accept);
         }
-        if old.as_ref().is_some_and(|old| old.epoch >= held.epoch) {
+        if old.as_ref().is_some_and(|old| old.epoch >= held.epoch || object.is_share()) {
             return false;
         }
         let now = self.time;

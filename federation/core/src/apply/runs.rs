@@ -8,12 +8,18 @@ use muster_model::{
 };
 
 use super::Step;
-use super::attempts::Ending;
 use crate::digest::hash128;
 use crate::ledger::{self, Bill};
 
-/// Runs kept per job, the newest.
-const RUNS_MAX: usize = 32;
+/// Runs kept per job, the newest. A spread job also keeps those of its live shares.
+pub(super) const RUNS_MAX: usize = 32;
+
+/// The outcome, exit code and end time of an attempt.
+pub(super) struct Ending {
+    pub outcome: AttemptOutcome,
+    pub exit_code: Option<i32>,
+    pub at: TimeMs,
+}
 
 /// How a run ended.
 pub(super) struct RunEnd {
@@ -39,11 +45,11 @@ impl RunEnd {
 impl Step<'_> {
     /// Opens the run of the attempt the job has.
     pub(super) fn open_run(&mut self, object: &Arc<Object>) {
-        let Some(attempt) = object.job().and_then(|job| job.attempt.as_deref()) else { return };
+        let Some(attempt) = object.attempt() else { return };
         let key = Key::run(&object.key, attempt.epoch);
         let run = Run {
-            job: object.key.clone(),
-            job_uid: object.meta.uid,
+            job: object.job_key(),
+            job_uid: object.job_uid(),
             epoch: attempt.epoch,
             cluster: attempt.assignment.member.clone(),
             phase: RunPhase::Granted,
@@ -59,12 +65,12 @@ impl Step<'_> {
     }
 
     fn run_meta(&self, job: &Object, epoch: Epoch) -> Meta {
-        let (api_version, kind) = job.key.work().expect("runs are of jobs");
+        let (api_version, kind) = job.job_key().work().expect("runs are of jobs");
         let owner = Owner {
             api_version: api_version.into(),
             kind: kind.into(),
-            name: Arc::clone(&job.key.name),
-            uid: job.meta.uid,
+            name: job.job_key().name,
+            uid: job.job_uid(),
             controller: true,
             block_deletion: false,
         };
@@ -83,7 +89,7 @@ impl Step<'_> {
 
     /// Marks the run of the job's current attempt as running.
     pub(super) fn mark_run_running(&mut self, object: &Object) {
-        let Some(attempt) = object.job().and_then(|job| job.attempt.as_deref()) else { return };
+        let Some(attempt) = object.attempt() else { return };
         self.change_run(&Key::run(&object.key, attempt.epoch), |run| run.phase = RunPhase::Running);
     }
 
@@ -93,8 +99,8 @@ impl Step<'_> {
         let bill = Bill::of(attempt, end.at);
         let cut = !matches!(end.phase, RunPhase::Succeeded | RunPhase::Failed);
         let run = Run {
-            job: object.key.clone(),
-            job_uid: object.meta.uid,
+            job: object.job_key(),
+            job_uid: object.job_uid(),
             epoch: attempt.epoch,
             cluster: attempt.assignment.member.clone(),
             phase: end.phase,
@@ -109,8 +115,8 @@ impl Step<'_> {
         if cut && muster_model::mutant!(cut_attempts_not_booked) {
             return;
         }
-        let at = (self.time, self.state.revision);
-        let booking = ledger::book(&mut self.state.ledger, run, bill.gpu_ms, at);
+
+        let booking = ledger::book(&mut self.state.ledger, run, bill.gpu_ms, self.time, self.state.revision);
         self.events.push(Event::Booked(Box::new(booking)));
     }
 

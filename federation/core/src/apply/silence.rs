@@ -24,7 +24,7 @@ impl Step<'_> {
     }
 
     fn store_silence(&mut self, object: &Object) {
-        let Some(attempt) = object.job().and_then(|job| job.attempt.as_deref()) else { return };
+        let Some(attempt) = object.attempt() else { return };
         let silence = self.state.silence_of(attempt);
         if silence == attempt.silence {
             return;
@@ -45,7 +45,7 @@ impl Step<'_> {
 
     /// Whether the job's attempt runs on this member and its state is unknown.
     pub(super) fn is_silent(&self, job: &Key, member: &MemberName) -> bool {
-        let attempt = self.state.get(job).and_then(|object| object.job()?.attempt.as_deref());
+        let attempt = self.state.get(job).and_then(|object| object.attempt());
         attempt.is_some_and(|attempt| attempt.assignment.member == *member && attempt.silence.is_some())
     }
 }

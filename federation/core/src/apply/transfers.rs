@@ -188,8 +188,12 @@ impl Step<'_> {
     }
 
     fn give_back(&mut self, transfer: &Transfer) {
-        let Some(object) = self.state.load(&transfer.job) else { return };
-        if self.is_live(&transfer.job, transfer.epoch) {
+        let attempts = self.state.get(&transfer.job).into_iter().flat_map(|job| self.state.attempts_of(job));
+        let payer = attempts
+            .filter(|(_, attempt)| attempt.epoch == transfer.epoch)
+            .map(|(holder, _)| holder.clone())
+            .next();
+        if let Some(object) = payer {
             self.change_job(&object, |job| {
                 if let Some(attempt) = &mut job.attempt {
                     spare(&mut attempt.assignment.one_off, transfer.unspent());

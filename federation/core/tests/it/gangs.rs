@@ -188,7 +188,7 @@ fn a_reserved_place_is_given_up_when_the_job_needs_another_number_of_pods() {
 
 #[cfg(mutants)]
 #[test]
-fn half_gangs_are_caught() {
+fn mutants_of_gangs_are_caught() {
     muster_model::mutants::assert_each_is_caught(&[
         ("half_gangs_resume", ranks_that_need_each_other_all_start_in_the_next_attempt),
         ("resized_gangs_go_on", ranks_that_need_each_other_start_anew_when_there_are_more_or_fewer),

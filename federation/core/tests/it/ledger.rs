@@ -37,7 +37,7 @@ impl Emitted {
     }
 
     /// Panics unless both chains are whole from these heads to the state's.
-    fn check_chains(&self, (mut ledger, mut audit): (ChainHead, ChainHead), state: &State) {
+    fn check_chains(&self, mut ledger: ChainHead, mut audit: ChainHead, state: &State) {
         for booking in &self.bookings {
             assert_eq!(booking.sequence, ledger.sequence + 1);
             assert_eq!(booking.chain, booking_link(booking, ledger.hash));
@@ -83,7 +83,7 @@ proptest! {
         }
 
         let whole = Emitted::of(&mut State::new(1), &world.log);
-        whole.check_chains((ChainHead::default(), ChainHead::default()), &world.state);
+        whole.check_chains(ChainHead::default(), ChainHead::default(), &world.state);
         let booked: Vec<(Uid, Epoch)> = whole.bookings.iter().map(|b| (b.run.job_uid, b.run.epoch)).collect();
         let once: BTreeSet<_> = booked.iter().copied().collect();
         prop_assert_eq!(once.len(), booked.len(), "no attempt is booked twice");
@@ -100,7 +100,7 @@ proptest! {
         let mut restored = State::restore(&first.header(), objects).expect("a snapshot is whole");
         let heads = (restored.ledger(), restored.audit());
         let after = Emitted::of(&mut restored, &world.log[at..]);
-        after.check_chains(heads, &world.state);
+        after.check_chains(heads.0, heads.1, &world.state);
         let joined = Emitted {
             bookings: [before.bookings, after.bookings].concat(),
             audit: [before.audit, after.audit].concat(),
@@ -161,13 +161,15 @@ fn denied_requests_are_linked_and_change_nothing_else() {
         principal: Principal::new("eve"),
         verb: AuditVerb::List,
         resource: Kind::new(resource),
+        namespace: "".into(),
+        name: "".into(),
         count,
     };
     let denials = vec![denial("jobs.batch", 3), denial("secrets", 1)];
     let applied = world.apply(Command::Deny { denials });
     let mut emitted = Emitted::default();
     emitted.take(&applied.events);
-    emitted.check_chains((world.state.ledger(), head), &world.state);
+    emitted.check_chains(world.state.ledger(), head, &world.state);
     assert_eq!(emitted.audit.iter().map(|record| record.denied).collect::<Vec<_>>(), [3, 1]);
     assert_eq!(world.state.revision(), before);
     let mut changed = emitted.audit[0].clone();
@@ -189,7 +191,7 @@ fn connections_to_pods_are_linked_and_change_nothing_else() {
     let applied = world.apply(Command::Connect(connect.clone()));
     let mut emitted = Emitted::default();
     emitted.take(&applied.events);
-    emitted.check_chains((world.state.ledger(), head), &world.state);
+    emitted.check_chains(world.state.ledger(), head, &world.state);
     let [record] = emitted.audit.as_slice() else { panic!("one record: {:?}", emitted.audit) };
     assert_eq!((record.key.to_string(), &*record.detail), ("pods/team/train-x7k2p".to_owned(), "main: ls"));
     assert_eq!(world.state.revision(), before);

@@ -3,6 +3,7 @@
 
 mod archive;
 mod burst;
+mod decisions;
 mod exchanges;
 mod faults;
 mod gangs;
@@ -13,6 +14,7 @@ mod policies;
 mod restores;
 mod retention;
 mod rules;
+mod shares;
 mod silence;
 mod transfers;
 mod world;

@@ -70,6 +70,9 @@ pub fn admit(kind: &StoredKind, mut object: Value, old: Option<&Value>) -> Resul
     }
     let Reading { spec, warnings } = (kind.read)(&object)?;
     let finalizers = finalizers(&object);
+    if let Some(top) = object.as_object_mut().filter(|_| !resource.stores_status()) {
+        top.remove("status");
+    }
     Ok(Admitted { spec, document: split(object), finalizers, owners, warnings })
 }
 
@@ -116,8 +119,7 @@ fn owner(item: &At<'_>, errors: &mut Vec<FieldError>) -> Option<Owner> {
     })
 }
 
-/// Extracts the document: everything except identity, hub-owned fields and `status`, which is rendered from typed
-/// state.
+/// Extracts the document: everything except identity and hub-owned fields.
 fn split(mut object: Value) -> Document {
     let mut empty = Map::new();
     let top = object.as_object_mut().unwrap_or(&mut empty);
@@ -127,18 +129,19 @@ fn split(mut object: Value) -> Document {
     };
     let text = |key: &str| metadata.get(key).and_then(Value::as_str).unwrap_or_default().to_owned();
     let (name, uid) = (text("name"), text("uid"));
-    for key in ["apiVersion", "kind", "status"] {
+    for key in ["apiVersion", "kind"] {
         top.remove(key);
     }
     metadata.retain(|key, value| !SERVER_OWNED.contains(&key.as_str()) && !value.is_null());
-    document(&metadata, top, (&name, &uid))
+    document(&metadata, top, &name, &uid)
 }
 
 /// Builds the document of an object with this name and uid.
 pub(super) fn document(
     metadata: &Map<String, Value>,
     body: &Map<String, Value>,
-    (name, uid): (&str, &str),
+    name: &str,
+    uid: &str,
 ) -> Document {
     let (metadata, body) = (inside(metadata), inside(body));
     if uid.is_empty() {

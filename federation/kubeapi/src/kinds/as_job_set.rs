@@ -61,7 +61,7 @@ impl AsJobSet {
             for (set, group) in all.sets.iter_mut().zip(self.groups) {
                 set.template = group.template.into();
                 if !group.labels.is_empty() {
-                    set.labels = group.labels.into_iter().map(label).collect();
+                    set.labels = group.labels.into_iter().map(|(name, value)| label(name, value)).collect();
                 }
             }
             job.rules.child_jobs = Some(Arc::new(all));
@@ -111,7 +111,7 @@ impl AsJobSet {
     }
 }
 
-fn label((name, value): (&str, String)) -> PodLabel {
+fn label(name: &str, value: String) -> PodLabel {
     PodLabel { name: name.into(), value: value.into() }
 }
 

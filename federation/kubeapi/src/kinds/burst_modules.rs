@@ -52,7 +52,10 @@ mod tests {
 
     #[test]
     fn the_variables_are_those_of_the_module() {
-        let text = include_str!("../../../../terraform/modules/process-cluster/variables.tf");
+        let text = include_str!(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/embedded/modules/process-cluster/variables.tf"
+        ));
         let declared: BTreeSet<&str> =
             text.lines().filter_map(|line| line.strip_prefix("variable \"")?.split('"').next()).collect();
         let module = find("process-cluster").unwrap();

@@ -37,7 +37,7 @@ const COLUMNS: &[Column] = &[
     text("Location", "Provider, region and zone."),
     text("Members", "Members there or on their way, of those that may be."),
     text("Ready", "Whether one more could be made."),
-    text("Cost", "What all members have cost by now, in USD."),
+    text("Cost", "Cost of all members so far, in USD."),
     AGE,
     wide("Phases", "How far each member is."),
     wide("Price Cap", "Most a member may cost per hour."),

@@ -140,11 +140,11 @@ fn allowed_region(at: &At<'_>, errors: &mut Vec<FieldError>) -> Option<Arc<str>>
 fn show(object: &Object, _: &Live<'_>, out: &mut String) {
     let Some(dataset) = object.dataset().filter(|dataset| !dataset.copies.is_empty()) else { return };
     let mut status = Fields::open(show_field(out, "status"));
-    status.list("copies", &dataset.copies, show_copy);
+    status.list("copies", &dataset.copies, |out, (member, copy)| show_copy(out, member, copy));
     status.close();
 }
 
-fn show_copy(out: &mut String, (member, copy): (&MemberName, &DataCopy)) {
+fn show_copy(out: &mut String, member: &MemberName, copy: &DataCopy) {
     let mut fields = Fields::open(out);
     fields.text("cluster", member.as_str());
     fields.text("state", if copy.is_whole() { "Complete" } else { "Partial" });

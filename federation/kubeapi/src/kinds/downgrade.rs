@@ -20,7 +20,7 @@ pub fn downgrade(put: &mut Put, level: u32) -> Option<String> {
     let is_complete = match &mut put.spec {
         Spec::Job(job) => without_constraints(Arc::make_mut(job)),
         Spec::Placement(options) => {
-            with_policy(options);
+            as_released(options);
             true
         }
         _ => return None,
@@ -34,7 +34,7 @@ pub fn downgrade(put: &mut Put, level: u32) -> Option<String> {
 /// Moves the requirements that all terms share into the job's selector. Returns whether all of them could be kept.
 fn without_constraints(job: &mut JobSpec) -> bool {
     if let PlacementChoice::Inline(options) = &mut job.placement {
-        with_policy(options);
+        as_released(options);
     }
     let (constraints, selector) = (std::mem::take(&mut job.constraints), &mut job.node_selector.0);
     for terms in constraints.affinities.iter().map(|affinity| &affinity.terms) {
@@ -48,6 +48,7 @@ fn without_constraints(job: &mut JobSpec) -> bool {
     constraints.requirements().all(|one| selector.contains(one))
 }
 
-fn with_policy(options: &mut Arc<PlacementSpec>) {
+fn as_released(options: &mut Arc<PlacementSpec>) {
+    Arc::make_mut(options).spread = None;
     Arc::make_mut(options).partition_policy.get_or_insert(PartitionPolicy::Keep);
 }

@@ -32,7 +32,7 @@ const COLUMNS: &[Column] = &[
     text("Last Seen", "Time since it happened last."),
     text("Type", "Normal or Warning."),
     text("Reason", "One word."),
-    text("Object", "What it happened to."),
+    text("Object", "The involved object."),
     wide("Subobject", "Part of the object."),
     wide("Source", "Who says so."),
     text("Message", "One sentence."),

@@ -59,7 +59,7 @@ fn the_registry_and_the_model_name_the_same_kinds() {
             StoredKind::of(&muster_model::Kind::new(name)).unwrap_or_else(|| panic!("{name} is not served"));
         assert_eq!(kind.model_kind().as_str(), name);
     }
-    assert_eq!(ALL.len(), STORED.len() + 2, "all but pods and Nodes are stored");
+    assert_eq!(ALL.len(), STORED.len() + 8, "all but pods, Nodes and reviews are stored");
     assert!(ALL.iter().all(|resource| Schemas::embedded().get(resource.schema).is_some()));
 }
 
@@ -116,7 +116,7 @@ fn a_dry_run_shows_what_would_be_stored() {
     let mut changed = render::value(&job::KIND, &stored);
     changed["spec"]["parallelism"] = json!(1);
     let admitted = admit(&job::KIND, changed, Some(&render::value(&job::KIND, &stored))).unwrap();
-    let shown = render::value(&job::KIND, &preview(&admitted, stored.key.clone(), Some(&stored), (UID, NOW)));
+    let shown = render::value(&job::KIND, &preview(&admitted, stored.key.clone(), Some(&stored), UID, NOW));
     assert_eq!(shown["spec"]["parallelism"], 1);
     assert_eq!(shown["status"], render::value(&job::KIND, &stored)["status"]);
 }
@@ -149,7 +149,7 @@ proptest! {
         object["metadata"]["annotations"] = json!({"kubectl.kubernetes.io/last-applied-configuration": note});
         let admitted = admit(&job::KIND, object, None).unwrap();
         let key = Key::job("team-a", &name);
-        let stored = preview(&admitted, key, None, (UID, NOW));
+        let stored = preview(&admitted, key, None, UID, NOW);
         let shown = render::value(&job::KIND, &stored);
         prop_assert_eq!(&shown["future"], &extra);
         prop_assert_eq!(&shown["spec"]["template"]["spec"]["unknown"], &inner);

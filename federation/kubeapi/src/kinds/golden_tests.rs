@@ -53,7 +53,7 @@ fn answer(golden: &Value) -> Result<Value, Status> {
     let admitted = admit(kind, object, old.as_ref())
         .map_err(|errors| Status::invalid(&kind.resource, &name, &errors))?;
     let key = Key { kind: kind.model_kind(), ..Key::new("", "default", &name) };
-    Ok(render::value(kind, &preview(&admitted, key, None, (UID, NOW))))
+    Ok(render::value(kind, &preview(&admitted, key, None, UID, NOW)))
 }
 
 /// Removes server-owned metadata, which the recording lacks, and `status`, which is more detailed here.

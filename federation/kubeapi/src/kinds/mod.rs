@@ -23,6 +23,7 @@ mod downgrade;
 mod event;
 mod fault;
 mod game_day;
+mod group_labels;
 mod job;
 mod job_set;
 mod json;
@@ -31,6 +32,7 @@ mod leader_worker_set;
 mod manager;
 mod namespace;
 mod node;
+mod opaque;
 mod placement;
 mod placement_spec;
 mod pod;
@@ -41,14 +43,18 @@ mod price_book;
 mod pytorch_job;
 pub mod quantity;
 mod ray_job;
+mod rbac;
 pub mod render;
 mod reread;
+mod reviews;
 mod rows;
 mod run;
 mod scalar;
 mod secret;
 mod select;
 mod service;
+mod service_account;
+mod signing_request;
 mod template;
 mod train_job;
 mod training_runtime;
@@ -85,9 +91,10 @@ pub use reread::reread;
 pub use rows::Rows;
 pub use scalar::{duration_text, exact_time, parse_duration, parse_time};
 pub use secret::secret_data;
-pub use select::{labels, selects};
+pub use select::{annotation, labels, selects};
 pub use service::service_data;
-pub use template::{Reference, references};
+pub use signing_request::{CLIENT_SIGNER, SIGNING_REQUESTS};
+pub use template::{Reference, SecretUse, references, secret_uses};
 pub use train_job::{keep_runtime, named_runtime, take_runtime};
 
 pub use crate::resource::{
@@ -120,18 +127,25 @@ pub static ALL: &[&Resource] = &[
     &fault::KIND.resource,
     &game_day::KIND.resource,
     &transfer::KIND.resource,
-    &companions::SERVICE_ACCOUNT.resource,
+    &service_account::KIND.resource,
+    &signing_request::KIND.resource,
+    &reviews::ACCESS,
+    &reviews::LOCAL_ACCESS,
+    &reviews::OWN_ACCESS,
+    &reviews::OWN_RULES,
+    &reviews::OWN_USER,
+    &reviews::TOKEN,
     &companions::CLAIM.resource,
     &companions::CRON_JOB.resource,
     &companions::BUDGET.resource,
     &companions::NETWORK_POLICY.resource,
-    &companions::ROLE.resource,
-    &companions::ROLE_BINDING.resource,
-    &companions::CLUSTER_ROLE.resource,
-    &companions::CLUSTER_ROLE_BINDING.resource,
+    &rbac::ROLE.resource,
+    &rbac::ROLE_BINDING.resource,
+    &rbac::CLUSTER_ROLE.resource,
+    &rbac::CLUSTER_ROLE_BINDING.resource,
 ];
 
-/// The kinds whose objects the hub stores: all but the mirrors.
+/// The kinds whose objects the hub stores: all but mirrors and reviews.
 pub static STORED: &[&StoredKind] = &[
     &namespace::KIND,
     &config_map::KIND,
@@ -155,15 +169,16 @@ pub static STORED: &[&StoredKind] = &[
     &fault::KIND,
     &game_day::KIND,
     &transfer::KIND,
-    &companions::SERVICE_ACCOUNT,
+    &service_account::KIND,
+    &signing_request::KIND,
     &companions::CLAIM,
     &companions::CRON_JOB,
     &companions::BUDGET,
     &companions::NETWORK_POLICY,
-    &companions::ROLE,
-    &companions::ROLE_BINDING,
-    &companions::CLUSTER_ROLE,
-    &companions::CLUSTER_ROLE_BINDING,
+    &rbac::ROLE,
+    &rbac::ROLE_BINDING,
+    &rbac::CLUSTER_ROLE,
+    &rbac::CLUSTER_ROLE_BINDING,
 ];
 
 /// The registry of every served kind.

@@ -93,6 +93,7 @@ fn placements() {
                             120000,
                         ),
                     ),
+                    spread: None,
                 },
             )
         "#]],

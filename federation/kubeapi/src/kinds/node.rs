@@ -11,15 +11,15 @@ use crate::table::human_duration;
 const COLUMNS: &[Column] = &[
     NAME,
     text("Status", "Whether it is ready, and takes new pods."),
-    text("Roles", "What its labels say that it is for."),
+    text("Roles", "Roles from the Node's labels."),
     AGE,
     text("Version", "Of its kubelet, or of the agent that stands for one."),
     text("Cluster", "The member that it belongs to."),
-    text("GPUs", "What it can give to pods, and of which model."),
+    text("GPUs", "Allocatable GPUs and their model."),
     wide("Internal-IP", "Its address in its cluster."),
     wide("OS-Image", "Its operating system."),
     wide("Kernel-Version", "Its kernel."),
-    wide("Container-Runtime", "What runs its containers."),
+    wide("Container-Runtime", "Container runtime."),
 ];
 
 /// Prefix of a Node's role labels.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use muster_model::{DurationMs, GpuChoices, Object, PartitionPolicy, PlacementSpec, Spec, SpotUse, Status};
+use muster_model::{DurationMs, GpuChoices, Object, PartitionPolicy, PlacementSpec, Spec, Status};
 use serde_json::{Value, json};
 
 use super::at::At;
@@ -19,7 +19,7 @@ const COLUMNS: &[Column] = &[
     text("GPUs", "Models that will do."),
     text("Spot", "Whether spot capacity may be used."),
     text("Max Hourly", "The most it may cost per hour, in USD."),
-    text("Partition", "What happens when contact is lost."),
+    text("Partition", "The partition policy."),
     AGE,
     wide("Duration", "How long jobs are expected to run."),
     wide("Deadline", "When jobs must be done."),
@@ -62,7 +62,7 @@ fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
     vec![
         json!(&*object.key.name),
         json!(gpus(spec)),
-        json!(spot(spec.spot)),
+        json!(spec.spot.word()),
         json!(spec.max_hourly_cost.map_or(NONE.to_owned(), |cost| cost.to_string())),
         json!(partition(spec)),
         rows.age(object),
@@ -81,14 +81,6 @@ fn gpus(spec: &PlacementSpec) -> String {
     };
     let texts = choices.iter().map(|c| c.count.map_or(c.model.to_string(), |n| format!("{n}x {}", c.model)));
     texts.collect::<Vec<_>>().join(separator)
-}
-
-fn spot(spot: SpotUse) -> &'static str {
-    match spot {
-        SpotUse::Never => "never",
-        SpotUse::Prefer => "prefer",
-        SpotUse::Require => "require",
-    }
 }
 
 fn partition(spec: &PlacementSpec) -> String {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use muster_model::{
     Checkpoint, DurationMs, GpuChoice, GpuChoices, GpuModel, PartitionPolicy, PlacementSpec, SpotUse,
+    SpreadOver,
 };
 use serde_json::Value;
 
@@ -23,13 +24,19 @@ pub(super) fn read(at: &At<'_>, grace: DurationMs) -> Result<PlacementSpec, Vec<
         cluster_selector: template::label_selector(&at.field("clusterSelector"), &mut errors),
         gpus: gpus(&at.field("gpus"), &mut errors),
         datasets: datasets(&at.field("datasets"), &mut errors),
-        spot: spot(&at.field("spot"), &mut errors),
+        spot: variant(&at.field("spot"), &SpotUse::ALL, SpotUse::word, &mut errors).unwrap_or_default(),
         max_hourly_cost: scalar::money(&at.field("maxHourlyCost"), &mut errors),
         expected_duration: scalar::positive_duration(&at.field("expectedDuration"), &mut errors),
         deadline: scalar::time(&at.field("deadline"), &mut errors),
         checkpoint: checkpoint(&at.field("checkpoint"), &mut errors),
-        partition_policy: partition_policy(&at.field("partitionPolicy"), &mut errors),
+        partition_policy: variant(
+            &at.field("partitionPolicy"),
+            &PartitionPolicy::ALL,
+            PartitionPolicy::word,
+            &mut errors,
+        ),
         fence_after: scalar::positive_duration(&at.field("fenceAfter"), &mut errors),
+        spread: variant(&at.field("spread"), &SpreadOver::ALL, SpreadOver::word, &mut errors),
     };
     check_fence(at, &spec, grace, &mut errors);
     if errors.is_empty() { Ok(spec) } else { Err(errors) }
@@ -109,26 +116,20 @@ fn datasets(at: &At<'_>, errors: &mut Vec<FieldError>) -> Vec<std::sync::Arc<str
     at.items().map(|item| item.text().into()).collect()
 }
 
-fn spot(at: &At<'_>, errors: &mut Vec<FieldError>) -> SpotUse {
-    match at.text() {
-        "" | "prefer" => SpotUse::Prefer,
-        "never" => SpotUse::Never,
-        "require" => SpotUse::Require,
-        other => {
-            errors.push(FieldError::not_supported(at.path.clone(), other, &["never", "prefer", "require"]));
-            SpotUse::Prefer
-        }
-    }
-}
-
-fn partition_policy(at: &At<'_>, errors: &mut Vec<FieldError>) -> Option<PartitionPolicy> {
+/// Reads an optional field that names one of `all`.
+fn variant<T: Copy>(
+    at: &At<'_>,
+    all: &[T],
+    word_of: fn(T) -> &'static str,
+    errors: &mut Vec<FieldError>,
+) -> Option<T> {
     let word = at.some_text()?;
-    let all = [PartitionPolicy::Keep, PartitionPolicy::Fence, PartitionPolicy::DuplicateOk];
-    let policy = all.into_iter().find(|policy| policy.word() == word);
-    if policy.is_none() {
-        errors.push(FieldError::not_supported(at.path.clone(), word, &all.map(PartitionPolicy::word)));
+    let found = all.iter().copied().find(|variant| word_of(*variant) == word);
+    if found.is_none() {
+        let words: Vec<&str> = all.iter().copied().map(word_of).collect();
+        errors.push(FieldError::not_supported(at.path.clone(), word, &words));
     }
-    policy
+    found
 }
 
 fn checkpoint(at: &At<'_>, errors: &mut Vec<FieldError>) -> Option<Checkpoint> {

@@ -21,7 +21,7 @@ const COLUMNS: &[Column] = &[
     text("Status", "Phase, or why it is not as it should be."),
     text("Restarts", "How often its container was started again."),
     AGE,
-    wide("IP", "Address; members do not tell any."),
+    wide("IP", "Address; members do not report it."),
     wide("Node", "Node it runs on."),
     wide("Cluster", "Member it runs on."),
     wide("GPUs", "GPUs it holds."),

@@ -10,7 +10,7 @@ use muster_model::{
 use super::admit::Admitted;
 
 /// Returns the object that storing `admitted` at `now` would produce. On update, `old` is the stored object.
-pub fn preview(admitted: &Admitted, key: Key, old: Option<&Object>, (uid, now): (Uid, TimeMs)) -> Object {
+pub fn preview(admitted: &Admitted, key: Key, old: Option<&Object>, uid: Uid, now: TimeMs) -> Object {
     let meta = match old {
         Some(old) => old.meta.clone(),
         None => Meta {

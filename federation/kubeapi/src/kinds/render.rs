@@ -4,18 +4,15 @@
 //! {"apiVersion":..,"kind":..,"metadata":{ <from Meta>, <document.metadata> }, <document.body> <show: ,"status":{..}> }
 //! ```
 
-use muster_model::{NAME_MARK, Object, Owner, Revision, Status, UID_MARK};
+use muster_model::{Document, Object, Owner, Revision, Status};
 use serde_json::Value;
 
-use super::json::{Fields, push_display, push_text, push_time};
+use super::json::{Fields, fragment, push_display, push_text, push_time};
 use super::kind::{Live, StoredKind};
-
-const NAME: u8 = NAME_MARK as u8;
-const UID: u8 = UID_MARK as u8;
 
 /// Appends the object.
 pub fn object_into(out: &mut String, kind: &StoredKind, object: &Object, live: &Live<'_>) {
-    whole(out, kind, object, (object.meta.revision, live));
+    whole(out, kind, object, object.meta.revision, live);
 }
 
 /// The object as text.
@@ -28,38 +25,54 @@ pub fn object(kind: &StoredKind, object: &Object, live: &Live<'_>) -> String {
 /// Renders a deleted object for a watch: its last state, at the revision of the deletion.
 pub fn removed(kind: &StoredKind, object: &Object, revision: Revision) -> String {
     let mut out = String::with_capacity(768 + object.document.metadata.len() + object.document.body.len());
-    whole(&mut out, kind, object, (revision, &Live::default()));
+    whole(&mut out, kind, object, revision, &Live::default());
     out
 }
 
 /// Appends the object's `metadata` with its braces, for a Table row.
 pub fn metadata_into(out: &mut String, kind: &StoredKind, object: &Object) {
-    metadata(out, kind, object, (object.meta.revision, &object.meta.uid.to_string()));
+    metadata(out, kind, object, object.meta.revision, &object.meta.uid.to_string());
 }
 
 /// The object as a tree, for patches and updates.
 pub fn value(kind: &StoredKind, object: &Object) -> Value {
     let text = self::object(kind, object, &Live::default());
-    serde_json::from_str(&text).expect("what the hub stores and shows is JSON")
+    serde_json::from_str(&text).expect("rendered objects are JSON")
 }
 
-fn whole(out: &mut String, kind: &StoredKind, object: &Object, (revision, live): (Revision, &Live<'_>)) {
+/// The fields of a stored object beside `metadata`, as a tree.
+pub fn body(object: &Object) -> Value {
+    tree(&object.document.body_text(&object.key.name, &object.meta.uid.to_string()))
+}
+
+/// A fragment of a document as a tree.
+pub fn tree(fragment: &str) -> Value {
+    serde_json::from_str(&format!("{{{fragment}}}")).unwrap_or_default()
+}
+
+/// The document whose [`body`] has the fields of a struct.
+pub fn document_of(fields: &impl serde::Serialize) -> Document {
+    let text = serde_json::json!(fields).to_string();
+    Document { metadata: "".into(), body: text[1..text.len() - 1].into() }
+}
+
+fn whole(out: &mut String, kind: &StoredKind, object: &Object, revision: Revision, live: &Live<'_>) {
     out.push('{');
     kind.push_identity(out);
     out.push_str(",\"metadata\":");
     let uid = object.meta.uid.to_string();
-    metadata(out, kind, object, (revision, &uid));
+    metadata(out, kind, object, revision, &uid);
     // Objects that apply creates are rendered from typed state only, ignoring any body that a client wrote back.
     let is_typed = matches!(object.status, Status::Event(_) | Status::Run(_));
     if !is_typed && !object.document.body.is_empty() {
         out.push(',');
-        fragment(out, &object.document.body, (&object.key.name, &uid));
+        fragment(out, &object.document.body, &object.key.name, &uid);
     }
     (kind.show)(object, live, out);
     out.push('}');
 }
 
-fn metadata(out: &mut String, kind: &StoredKind, object: &Object, (revision, uid): (Revision, &str)) {
+fn metadata(out: &mut String, kind: &StoredKind, object: &Object, revision: Revision, uid: &str) {
     let meta = &object.meta;
     let mut fields = Fields::open(out);
     fields.text("name", &object.key.name);
@@ -84,7 +97,7 @@ fn metadata(out: &mut String, kind: &StoredKind, object: &Object, (revision, uid
     let out = fields.unclosed();
     if !object.document.metadata.is_empty() {
         out.push(',');
-        fragment(out, &object.document.metadata, (&object.key.name, uid));
+        fragment(out, &object.document.metadata, &object.key.name, uid);
     }
     out.push('}');
 }
@@ -102,17 +115,6 @@ fn owner(out: &mut String, owner: &Owner) {
         fields.literal("blockOwnerDeletion", &true);
     }
     fields.close();
-}
-
-/// Appends a document fragment, replacing its marks with the name and uid.
-pub(super) fn fragment(out: &mut String, text: &str, (name, uid): (&str, &str)) {
-    let (bytes, mut from) = (text.as_bytes(), 0);
-    for at in memchr::memchr2_iter(NAME, UID, bytes) {
-        out.push_str(&text[from..at]);
-        out.push_str(if bytes[at] == NAME { name } else { uid });
-        from = at + 1;
-    }
-    out.push_str(&text[from..]);
 }
 
 /// One condition of a status.

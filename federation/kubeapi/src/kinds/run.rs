@@ -1,6 +1,6 @@
 //! `muster.sh/v1alpha1 Run`: one attempt of a job. Created by the hub for users to read.
 
-use muster_model::{CostLine, MicroUsd, Object, Run, RunPhase, Spec, Status};
+use muster_model::{CostLine, MicroUsd, Object, Run, Spec, Status};
 use serde_json::{Value, json};
 
 use super::column::{AGE, NAME, text, wide};
@@ -14,9 +14,9 @@ const COLUMNS: &[Column] = &[
     NAME,
     text("Job", "The job it is an attempt of."),
     text("Cluster", "The member it ran on."),
-    text("Phase", "How it stands."),
+    text("Phase", "The phase of the attempt."),
     text("Epoch", "Its fencing number."),
-    text("Cost", "USD; while it runs what is paid once only."),
+    text("Cost", "Cost in USD; only one-off costs until it ends."),
     text("Duration", "Time from its grant to its end."),
     AGE,
     wide("Exit Code", "Exit code of the pod that decided it."),
@@ -52,19 +52,6 @@ pub(super) static KIND: StoredKind = StoredKind {
     cells,
 };
 
-/// Returns the API name of a phase.
-fn phase(phase: RunPhase) -> &'static str {
-    match phase {
-        RunPhase::Granted => "Granted",
-        RunPhase::Running => "Running",
-        RunPhase::Succeeded => "Succeeded",
-        RunPhase::Failed => "Failed",
-        RunPhase::Stopped => "Stopped",
-        RunPhase::Fenced => "Fenced",
-        RunPhase::Lost => "Lost",
-    }
-}
-
 fn show(object: &Object, _: &Live<'_>, out: &mut String) {
     let Status::Run(run) = &object.status else { return };
     let mut spec = Fields::open(show_field(out, "spec"));
@@ -73,7 +60,7 @@ fn show(object: &Object, _: &Live<'_>, out: &mut String) {
     spec.text("cluster", run.cluster.as_str());
     spec.close();
     let mut status = Fields::open(show_field(out, "status"));
-    status.text("phase", phase(run.phase));
+    status.text("phase", run.phase.word());
     status.time("start", run.start);
     if let Some(end) = run.end {
         status.time("end", end);
@@ -100,7 +87,7 @@ fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
         json!(&*object.key.name),
         json!(&*run.job.name),
         json!(run.cluster.as_str()),
-        json!(phase(run.phase)),
+        json!(run.phase.word()),
         json!(run.epoch.0.to_string()),
         json!(total.to_string()),
         duration(run, rows),

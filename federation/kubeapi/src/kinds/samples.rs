@@ -261,7 +261,7 @@ pub(super) fn object(kind: &StoredKind, text: &str) -> Object {
     let value = decoded(kind, text);
     let part = |name: &str| value["metadata"][name].as_str().unwrap_or_default().to_owned();
     let key = Key { kind: kind.model_kind(), ..Key::new("", &part("namespace"), &part("name")) };
-    let mut object = preview(&admitted, key, None, (UID, NOW));
+    let mut object = preview(&admitted, key, None, UID, NOW);
     object.meta.revision = Revision(7);
     object
 }

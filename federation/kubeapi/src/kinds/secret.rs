@@ -32,12 +32,7 @@ pub(super) static KIND: StoredKind = StoredKind {
         namespaced: true,
         verbs: ALL_VERBS,
         subresources: &[],
-        columns: &[
-            NAME,
-            text("Type", "What the data is for."),
-            text("Data", "How many entries it has."),
-            AGE,
-        ],
+        columns: &[NAME, text("Type", "Type of the Secret."), text("Data", "How many entries it has."), AGE],
         schema: "io.k8s.api.core.v1.Secret",
         origin: Origin::BuiltIn,
         name_rule: NameRule::Subdomain,

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::kind::StoredKind;
-use super::{event, render};
+use super::{event, json, render};
 use crate::select::{FieldSelector, LabelSelector, text_at};
 
 #[derive(Default, Deserialize)]
@@ -26,7 +26,7 @@ pub fn labels(object: &Object) -> BTreeMap<String, String> {
 }
 
 /// An annotation of the object. Reads the metadata fragment only.
-pub(super) fn annotation(object: &Object, name: &str) -> Option<String> {
+pub fn annotation(object: &Object, name: &str) -> Option<String> {
     marked(object).annotations?.remove(name)
 }
 
@@ -38,7 +38,7 @@ fn marked(object: &Object) -> Marked {
     let mut text = String::with_capacity(object.document.metadata.len() + 128);
     text.push('{');
     let uid = object.meta.uid.to_string();
-    render::fragment(&mut text, &object.document.metadata, (&object.key.name, &uid));
+    json::fragment(&mut text, &object.document.metadata, &object.key.name, &uid);
     text.push('}');
     serde_json::from_str(&text).unwrap_or_default()
 }

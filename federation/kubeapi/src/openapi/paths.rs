@@ -82,7 +82,7 @@ fn operation(resource: &Resource, verb: Verb, part: &str) -> Value {
     let answer = match verb {
         Verb::List | Verb::Watch => format!("{}List", resource.schema),
         Verb::Delete | Verb::DeleteCollection => STATUS.to_owned(),
-        _ => resource.schema.to_owned(),
+        Verb::Get | Verb::Create | Verb::Update | Verb::Patch => resource.schema.to_owned(),
     };
     let scope = if resource.namespaced { "Namespaced" } else { "" };
     let mut out = json!({
@@ -151,17 +151,17 @@ fn path_parameters(resource: &Resource, named: bool) -> Vec<Value> {
 fn parameters(verb: Verb) -> Vec<Value> {
     let write = [
         query("dryRun", "string", "All: do everything but store."),
-        query("fieldManager", "string", "Who changes the fields; at most 128 bytes."),
+        query("fieldManager", "string", "Name of the client that changes the fields; at most 128 bytes."),
         query(
             "fieldValidation",
             "string",
-            "Ignore, Warn (default) or Strict: what happens to unknown and duplicate fields.",
+            "Ignore, Warn (default) or Strict: the handling of unknown and duplicate fields.",
         ),
     ];
     let delete = [
         query("dryRun", "string", "All: do everything but store."),
         query("gracePeriodSeconds", "integer", "Seconds until the deletion is forced."),
-        query("propagationPolicy", "string", "Orphan, Background or Foreground: what happens to dependents."),
+        query("propagationPolicy", "string", "Orphan, Background or Foreground: the handling of dependents."),
     ];
     let list = [
         query("allowWatchBookmarks", "boolean", "Send bookmarks on a watch."),

@@ -6,6 +6,7 @@
 //!
 //! The caller defaults and validates the result, and compares `resourceVersion`.
 
+mod error;
 mod json;
 mod order;
 mod strategic;
@@ -20,8 +21,9 @@ use crate::schema::Schemas;
 use crate::status::{Reason, Status};
 use crate::validate::{FieldValidation, check_patched};
 
+pub use error::PatchError;
 pub use json::MAX_OPERATIONS;
-pub use strategic::{PatchError, merge as strategic_merge};
+pub use strategic::merge as strategic_merge;
 
 /// The type of a patch, from its media type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -110,7 +112,7 @@ pub fn apply(
         }
         PatchKind::Strategic => strategic(resource, current, document.value)?,
     };
-    let warnings = check_patched(resource, (current, &object), (mode, duplicates))?;
+    let warnings = check_patched(resource, current, &object, mode, duplicates)?;
     keep_identity(current, &object)?;
     Ok(Patched { object, warnings })
 }

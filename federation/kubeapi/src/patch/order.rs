@@ -10,7 +10,7 @@ use std::collections::HashMap;
 
 use serde_json::Value;
 
-use super::strategic::PatchError;
+use super::error::PatchError;
 
 /// How list items are identified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

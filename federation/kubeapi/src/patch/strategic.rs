@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
 
+use super::error::PatchError;
 use super::order::{Identity, follows, order};
 use crate::quote::go_value;
 use crate::schema::{Field, Schemas, Type};
@@ -15,65 +16,6 @@ const PATCH: &str = "$patch";
 const RETAIN_KEYS: &str = "$retainKeys";
 const SET_ORDER: &str = "$setElementOrder/";
 const DELETE_FROM: &str = "$deleteFromPrimitiveList/";
-
-/// Why a strategic merge patch cannot be applied.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum PatchError {
-    /// `$retainKeys` is not a list, or lacks a field that the patch sets.
-    #[error("invalid patch format of retainKeys")]
-    RetainKeys,
-    /// `$setElementOrder` is not a list.
-    #[error("invalid patch format of setElementOrder list")]
-    SetElementOrder,
-    /// `$deleteFromPrimitiveList` is not a list.
-    #[error("invalid patch format of primitive list")]
-    DeleteFromList,
-    /// An item of a merged list lacks its merge key.
-    #[error("map: {item} does not contain declared merge key: {key}")]
-    NoMergeKey {
-        item: String,
-        /// The missing merge key.
-        key: String,
-    },
-    /// An unknown `$patch` directive.
-    #[error("unknown patch type: {directive} in map: {map}")]
-    Directive {
-        /// The value of `$patch`.
-        directive: String,
-        /// The map that contains the directive.
-        map: String,
-    },
-    /// `$patch: merge` in a list.
-    #[error("merging lists cannot yet be specified in the patch")]
-    MergeDirective,
-    /// Objects and scalars in one list.
-    #[error("list element types are not identical: {0}")]
-    MixedList(String),
-    /// Order was asked for a list that has no items on either side.
-    #[error("no elements in any of the given slices")]
-    EmptyList,
-    /// A list of objects is merged and the schema names no merge key.
-    #[error("cannot merge lists without merge key")]
-    NoKeyInSchema,
-    /// The order of the patch's items contradicts `$setElementOrder`.
-    #[error("The order in patch list:\n{patch}\n doesn't match $setElementOrder list:\n{order}\n")]
-    Order {
-        /// Items of the patch.
-        patch: String,
-        /// The `$setElementOrder` list.
-        order: String,
-    },
-}
-
-impl PatchError {
-    pub(super) fn no_merge_key(item: &Value, key: &str) -> Self {
-        PatchError::NoMergeKey { item: go_value(item), key: key.to_owned() }
-    }
-
-    fn directive(directive: &Value, map: &Map<String, Value>) -> Self {
-        PatchError::Directive { directive: go_value(directive), map: go_value(&Value::Object(map.clone())) }
-    }
-}
 
 /// Merges `patch` into `current`, an object of `definition`.
 ///
@@ -101,13 +43,13 @@ struct Merger<'a> {
 
 /// The type and merge rules of one field, from the schema.
 #[derive(Clone, Copy)]
-struct Place<'a> {
+struct SchemaCursor<'a> {
     ty: Option<&'a Type>,
     strategy: &'a str,
     merge_key: &'a str,
 }
 
-impl<'a> Place<'a> {
+impl<'a> SchemaCursor<'a> {
     fn item(self) -> Option<&'a Type> {
         match self.ty {
             Some(Type::List(inner)) => Some(inner),
@@ -121,10 +63,10 @@ impl<'a> Place<'a> {
 }
 
 impl<'a> Merger<'a> {
-    fn place(self, ty: Option<&'a Type>, key: &str) -> Place<'a> {
-        let unknown = Place { ty: None, strategy: "", merge_key: "" };
+    fn place(self, ty: Option<&'a Type>, key: &str) -> SchemaCursor<'a> {
+        let unknown = SchemaCursor { ty: None, strategy: "", merge_key: "" };
         match ty {
-            Some(Type::Map(inner)) => Place { ty: Some(inner), ..unknown },
+            Some(Type::Map(inner)) => SchemaCursor { ty: Some(inner), ..unknown },
             Some(ty) => match self.schemas.fields_of(ty).and_then(|(_, _, fields)| fields.get(key)) {
                 Some(field) => known(field),
                 None => unknown,
@@ -184,7 +126,12 @@ impl<'a> Merger<'a> {
         Ok(())
     }
 
-    fn list(self, place: Place<'a>, old: Vec<Value>, patch: Vec<Value>) -> Result<Vec<Value>, PatchError> {
+    fn list(
+        self,
+        place: SchemaCursor<'a>,
+        old: Vec<Value>,
+        patch: Vec<Value>,
+    ) -> Result<Vec<Value>, PatchError> {
         if place.strategy != "merge" {
             return Ok(patch.into_iter().map(taken).collect());
         }
@@ -210,7 +157,7 @@ impl<'a> Merger<'a> {
 
     fn keyed_list(
         self,
-        place: Place<'a>,
+        place: SchemaCursor<'a>,
         old: Vec<Value>,
         patch: Vec<Value>,
     ) -> Result<Vec<Value>, PatchError> {
@@ -260,7 +207,7 @@ impl<'a> Merger<'a> {
 
     fn ordered_list(
         self,
-        place: Place<'a>,
+        place: SchemaCursor<'a>,
         old: Option<Vec<Value>>,
         new: Option<Vec<Value>>,
         wanted: &[Value],
@@ -287,8 +234,8 @@ impl<'a> Merger<'a> {
     }
 }
 
-fn known(field: &Field) -> Place<'_> {
-    Place { ty: Some(&field.ty), strategy: field.merge_strategy(), merge_key: &field.merge_key }
+fn known(field: &Field) -> SchemaCursor<'_> {
+    SchemaCursor { ty: Some(&field.ty), strategy: field.merge_strategy(), merge_key: &field.merge_key }
 }
 
 fn take_list(map: &mut Map<String, Value>, name: &str) -> Result<Option<Vec<Value>>, PatchError> {

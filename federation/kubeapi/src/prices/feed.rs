@@ -3,7 +3,9 @@
 use muster_model::{DurationMs, TimeMs};
 use serde_json::{Value, json};
 
-use super::{ImportOptions, PriceList, merge};
+use super::merge;
+use super::options::ImportOptions;
+use super::reader::PriceList;
 use crate::kinds::quantity;
 
 /// The share of its prices, in percent, that a feed may lose between two reads unless the book says otherwise.

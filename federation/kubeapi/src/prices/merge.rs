@@ -9,9 +9,12 @@ use muster_model::{
 };
 use serde_json::Value;
 
+use super::document;
 use super::offers::{Figure, Offers, Part, Quote, Slot};
+use super::options::{ImportOptions, PriceFile};
+use super::reader::{PriceList, PriceReader};
+use super::refused::Refused;
 use super::syntax::decimal;
-use super::{ImportOptions, PriceFile, PriceList, PriceReader, Refused, document};
 use crate::kinds::StoredKind;
 
 /// Default bandwidth between two regions: 1 Gbit/s.
@@ -139,7 +142,7 @@ fn read_book(book: &Value) -> Result<PriceBookSpec, String> {
         StoredKind::of(&muster_model::Kind::new(muster_model::kinds::PRICE_BOOK)).ok_or("no such kind")?;
     match (kind.read)(book).map(|reading| reading.spec) {
         Ok(Spec::PriceBook(spec)) => Ok(PriceBookSpec::clone(&spec)),
-        Ok(_) => Err("the book is no PriceBook".to_owned()),
+        Ok(_) => Err("the document is not a PriceBook".to_owned()),
         Err(errors) => Err(errors.first().map(ToString::to_string).unwrap_or_default()),
     }
 }

@@ -5,11 +5,10 @@ use std::sync::Arc;
 
 use muster_model::{GpuModel, Location, MicroUsd, TimeMs};
 
+use super::options::{DAY_MS, ImportOptions};
+use super::refused::{FIGURES_MAX, Origin, Refused};
 use super::syntax::{date, decimal};
-use super::{DAY_MS, ImportOptions, Refused};
 
-/// Figures that one import keeps in memory; far more than a book can hold.
-pub const FIGURES_MAX: usize = 50_000;
 /// Refusals that are kept; the others are only counted.
 const REFUSALS_MAX: usize = 1_000;
 
@@ -30,14 +29,6 @@ pub enum Part {
     Interruptions,
     PerGib,
     Gbps,
-}
-
-/// The cell that a figure was read from.
-#[derive(Clone, Debug)]
-pub struct Origin {
-    pub file: Arc<str>,
-    pub line: usize,
-    pub column: String,
 }
 
 /// The content of one cell. A missing column gives no figure at all.
@@ -78,19 +69,6 @@ impl std::fmt::Display for Slot {
             Slot::Compute(place, model) => write!(f, "{model} in {place}"),
             Slot::Egress(from, to) => write!(f, "egress {from} to {to}"),
         }
-    }
-}
-
-impl Origin {
-    /// A refusal of this cell.
-    pub fn refused(&self, reason: impl Into<String>) -> Refused {
-        let (file, field) = (self.file.to_string(), self.column.clone());
-        Refused { file, line: self.line, field, reason: reason.into(), as_of: None }
-    }
-
-    /// The refusal of a row that does not fit into memory.
-    pub fn too_many(&self) -> Refused {
-        self.refused(format!("the files have more than {FIGURES_MAX} prices; choose regions with --only"))
     }
 }
 

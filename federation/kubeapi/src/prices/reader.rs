@@ -1,58 +1,23 @@
 //! Reads price lists of any known format, one after the other, into one [`PriceList`].
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Display;
-use std::io::Read;
-use std::sync::Arc;
-
 use muster_model::TimeMs;
-use serde_json::Value;
 
-use super::formats::gcp::Components;
-use super::offers::{Figure, Offers, Origin, Part, Quote, Slot};
-use super::syntax::header::Column;
-use super::syntax::row::{Row, printable, quoted};
-use super::syntax::{aws_cli, date, input, json, table};
-use super::{DAY_MS, ImportOptions, Refused};
+use std::collections::BTreeMap;
+use std::io::Read;
+
+use super::collector::{Collector, NextPage};
+use super::formats::gcp;
+use super::offers::{Offers, Part, Quote, Slot};
+use super::options::ImportOptions;
+use super::refused::Refused;
+use super::syntax::{aws_cli, input, json, table};
 
 /// Bytes at the start of a file that decide its format and notation.
 const START_BYTES: u64 = 256 << 10;
-const NOTES_MAX: usize = 20;
-const ZONES_MAX: usize = 1_000;
 
 /// A reader of price lists. Its memory does not depend on the size of the files.
 pub struct PriceReader {
-    pub(super) options: ImportOptions,
-    pub(super) file: File,
-    pub(super) offers: Offers,
-    pub(super) gcp: Components,
-    /// The providers of the rows read; `own` for custom tables.
-    pub(super) providers: BTreeSet<String>,
-    zones: BTreeMap<String, String>,
-    notes: Vec<String>,
-    /// Whether a page without a successor was read; `None` before the first page.
-    has_last_page: Option<bool>,
-}
-
-/// The file that is being read.
-#[derive(Default)]
-pub(super) struct File {
-    pub name: Arc<str>,
-    /// The products with GPUs in AWS's JSON, by SKU, until their terms are read.
-    pub products: BTreeMap<String, Value>,
-    /// The date in the list's head or in the file's name.
-    published: Option<TimeMs>,
-    modified: Option<TimeMs>,
-    next: Option<NextPage>,
-}
-
-/// The reference from one page of a list to the next.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum NextPage {
-    /// The URL in Azure's `NextPageLink`.
-    Link(String),
-    /// The token in GCP's `nextPageToken`.
-    Token(String),
+    collector: Collector,
 }
 
 /// The content of all files, ready to be merged into a book.
@@ -69,49 +34,40 @@ pub struct PriceList {
 }
 
 impl PriceReader {
-    /// A reader that has read nothing.
     pub fn new(options: ImportOptions) -> PriceReader {
-        PriceReader {
-            zones: options.zones.iter().cloned().collect(),
-            options,
-            file: File::default(),
-            offers: Offers::default(),
-            gcp: Components::default(),
-            providers: BTreeSet::new(),
-            notes: Vec::new(),
-            has_last_page: None,
-        }
+        PriceReader { collector: Collector::new(options) }
     }
 
     /// Reads one file, and gives the next page if the file names one. `modified` dates a list that has no date.
     pub fn read(&mut self, name: &str, modified: Option<TimeMs>, input: &mut dyn Read) -> Option<NextPage> {
-        let published = date::in_name(base_name(name));
-        self.file = File { name: printable(name).into(), published, modified, ..File::default() };
-        if let Err(refused) = self.read_any(input) {
-            self.offers.forget(&self.file.name);
-            self.gcp.forget(&self.file.name);
-            self.offers.refuse(None, refused);
+        let collector = &mut self.collector;
+        collector.begin(name, modified);
+        if let Err(refused) = read_any(collector, input) {
+            collector.offers.forget(&collector.file.name);
+            collector.gcp.forget(&collector.file.name);
+            collector.offers.refuse(None, refused);
         }
-        self.file.next.take()
+        collector.file.next.take()
     }
 
     /// Ends the reading. Files without any price are refused.
-    pub fn finish(mut self) -> PriceList {
-        std::mem::take(&mut self.gcp).assemble(&mut self);
-        let quotes = self.offers.settle(&self.options);
-        if quotes.is_empty() && self.zones.is_empty() && self.offers.refusals == 0 {
+    pub fn finish(self) -> PriceList {
+        let mut collector = self.collector;
+        gcp::assemble(&mut collector);
+        let quotes = collector.offers.settle(&collector.options);
+        if quotes.is_empty() && collector.zones.is_empty() && collector.offers.refusals == 0 {
             let reason =
                 "has no price of a whole GPU or of egress; check the list's filters, --only and --provider";
-            self.offers.refuse(None, self.refusal(0, "file", reason));
+            collector.offers.refuse(None, collector.refusal(0, "file", reason));
         }
-        if self.has_last_page == Some(false) {
-            self.note(
+        if collector.has_last_page == Some(false) {
+            collector.note(
                 "the list has more pages; import all pages together to get the cheapest machine types"
                     .to_owned(),
             );
         }
-        let provider = self.providers.pop_first().filter(|_| self.providers.is_empty());
-        let PriceReader { options, offers, zones, notes, .. } = self;
+        let provider = collector.providers.pop_first().filter(|_| collector.providers.is_empty());
+        let Collector { options, offers, zones, notes, .. } = collector;
         PriceList {
             provider: provider.unwrap_or_else(|| "own".to_owned()),
             notes,
@@ -120,113 +76,6 @@ impl PriceReader {
             offers,
             zones,
         }
-    }
-
-    fn read_any(&mut self, input: &mut dyn Read) -> Result<(), Refused> {
-        let unreadable = |error| self.refusal(0, "file", error);
-        let mut rest = input::decoded(input).map_err(unreadable)?;
-        let start = input::start_of(&mut rest, START_BYTES).map_err(unreadable)?;
-        let whole = start.as_slice().chain(rest);
-        if json::recognises(&start) {
-            json::read(self, whole)
-        } else if aws_cli::recognises(&start) {
-            aws_cli::read(self, whole)
-        } else {
-            table::read(self, &start, whole)
-        }
-    }
-
-    /// A refusal of something in the current file that is not a cell.
-    pub(super) fn refusal(&self, line: usize, part: &str, reason: impl Display) -> Refused {
-        Origin { file: Arc::clone(&self.file.name), line, column: part.to_owned() }
-            .refused(reason.to_string())
-    }
-
-    pub(super) fn note(&mut self, note: String) {
-        if self.notes.len() < NOTES_MAX && !self.notes.contains(&note) {
-            self.notes.push(note);
-        }
-    }
-
-    pub(super) fn note_skipped(&mut self, line: usize, text: &str) {
-        self.note(format!("{}:{line}: skipped as a note, unit or total: {}", self.file.name, quoted(text)));
-    }
-
-    pub(super) fn published(&mut self, line: usize, text: &str) -> Result<(), Refused> {
-        let refused = |reason| self.refusal(line, "publication date", format!("{} {reason}", quoted(text)));
-        self.file.published = Some(date::parse(text, self.options.notation.date_order).map_err(refused)?);
-        Ok(())
-    }
-
-    pub(super) fn page_ended(&mut self, next: Option<NextPage>) {
-        self.has_last_page = self.has_last_page.max(Some(next.is_none()));
-        self.file.next = next;
-    }
-
-    /// Returns the zone of a row. If the row has both name and id, remembers the pair.
-    pub(super) fn zone(&mut self, row: &Row<'_>) -> Result<Option<String>, Refused> {
-        let (name, id) = (row.text(Column::Zone)?, row.text(Column::ZoneId)?);
-        if let (Some(name), Some(id), true) = (&name, &id, self.zones.len() < ZONES_MAX) {
-            self.zones.entry(name.clone()).or_insert_with(|| id.clone());
-        }
-        Ok(name.or(id))
-    }
-
-    /// The provider for rows that name none.
-    pub(super) fn given_provider(&self) -> Option<String> {
-        self.options.provider.clone().filter(|provider| provider != "own")
-    }
-
-    pub(super) fn wants(&self, region: &str) -> bool {
-        self.options.only.is_empty() || self.options.only.iter().any(|only| only.eq_ignore_ascii_case(region))
-    }
-
-    /// The amount of a cell with its date and source.
-    pub(super) fn figure(
-        &mut self,
-        row: &Row<'_>,
-        column: Column,
-        nanos: Option<u64>,
-    ) -> Result<Figure, Refused> {
-        let of_spot = column == Column::Spot || column == Column::Interruptions;
-        let either = |spot, other| if of_spot && !row.cell(spot).is_empty() { spot } else { other };
-        let as_of = self.date(row, either(Column::SpotAsOf, Column::AsOf))?;
-        let given = || printable(self.options.source.as_deref().unwrap_or(base_name(&self.file.name)));
-        let source = row.text(either(Column::SpotSource, Column::Source))?.unwrap_or_else(given).into();
-        let valid_from = row.date(Column::Start)?;
-        Ok(Figure { nanos, as_of, valid_from, compared_at: as_of, source, at: row.origin(column) })
-    }
-
-    /// Offers all figures of a row, or records why the row is refused.
-    pub(super) fn offer(&mut self, slot: &Slot, machine: Option<&str>, read: Result<Quote, Refused>) {
-        match read {
-            Ok(quote) => {
-                quote.into_iter().for_each(|(part, figure)| self.offers.offer(slot, part, machine, figure))
-            }
-            Err(refused) => self.offers.refuse(Some(slot), refused),
-        }
-    }
-
-    fn date(&mut self, row: &Row<'_>, column: Column) -> Result<TimeMs, Refused> {
-        let now = self.options.now;
-        let Some(as_of) = row.date(column)?.or(self.options.as_of).or(self.file.published) else {
-            let modified = self.file.modified.filter(|_| !row.header.has(column));
-            let modified = modified
-                .ok_or_else(|| row.lacks(column, "write a day such as 2026-07-20, or give --as-of"))?;
-            // Only the day counts, so that a dated list of the same day can replace these prices.
-            let as_of = TimeMs(modified.min(now).0 / DAY_MS * DAY_MS);
-            let (name, day) = (&self.file.name, date::day(as_of));
-            self.note(format!(
-                "{name} has no date, so the day of its last change counts, {day}; --as-of sets another"
-            ));
-            return Ok(as_of);
-        };
-        if as_of.0 > now.0.saturating_add(DAY_MS) {
-            let reason = format!("{} lies ahead; give the day on which the price was true", date::day(as_of));
-            return Err(row.origin(column).refused(reason));
-        }
-        // Books store whole seconds.
-        Ok(TimeMs(as_of.0 / 1000 * 1000))
     }
 }
 
@@ -242,6 +91,16 @@ impl PriceList {
     }
 }
 
-fn base_name(path: &str) -> &str {
-    path.trim_end_matches('/').rsplit('/').next().unwrap_or(path)
+fn read_any(collector: &mut Collector, input: &mut dyn Read) -> Result<(), Refused> {
+    let unreadable = |error| collector.refusal(0, "file", error);
+    let mut rest = input::decoded(input).map_err(unreadable)?;
+    let start = input::start_of(&mut rest, START_BYTES).map_err(unreadable)?;
+    let whole = start.as_slice().chain(rest);
+    if json::recognises(&start) {
+        json::read(collector, whole)
+    } else if aws_cli::recognises(&start) {
+        aws_cli::read(collector, whole)
+    } else {
+        table::read(collector, &start, whole)
+    }
 }

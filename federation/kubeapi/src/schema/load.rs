@@ -2,6 +2,7 @@
 //! name. The tests load every table.
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -66,31 +67,24 @@ struct RawFull {
 }
 
 /// Loads and merges all embedded tables.
-pub(super) fn embedded() -> Schemas {
+fn embedded() -> Schemas {
     let mut schemas = Schemas::default();
     for text in [BUILTIN, COMPANIONS, MUSTER, WORK] {
         let table: RawTable = serde_json::from_str(text).expect("the embedded schema table parses");
-        schemas.definitions.extend(table.definitions.into_iter().map(definition));
+        schemas.definitions.extend(table.definitions.into_iter().map(|(name, raw)| (name, definition(raw))));
     }
     complete_kinds(&mut schemas);
     describe(&mut schemas, serde_json::from_str(WORDS).expect("the embedded words parse"));
     schemas
 }
 
-fn definition((name, raw): (String, RawDefinition)) -> (String, Definition) {
+fn definition(raw: RawDefinition) -> Definition {
     let shape = match raw.scalar {
         Some(text) => Shape::Scalar(parse_type(&text)),
         None => Shape::Object(raw.fields.into_iter().map(|(name, raw)| (name, field(raw))).collect()),
     };
     let gvk = raw.gvk.into_iter().map(|(group, version, kind)| Gvk { group, version, kind }).collect();
-    let definition = Definition {
-        shape,
-        required: raw.required,
-        gvk,
-        map_type: raw.map_type,
-        description: raw.description,
-    };
-    (name, definition)
+    Definition { shape, required: raw.required, gvk, map_type: raw.map_type, description: raw.description }
 }
 
 fn field(raw: RawField) -> Field {
@@ -189,5 +183,14 @@ fn describe(schemas: &mut Schemas, words: BTreeMap<String, BTreeMap<String, Valu
                 Shape::Scalar(_) => panic!("words.json: {name} has no fields"),
             }
         }
+    }
+}
+
+pub(super) static EMBEDDED: LazyLock<Schemas> = LazyLock::new(embedded);
+
+impl Schemas {
+    /// The table built into this program.
+    pub fn embedded() -> &'static Schemas {
+        &EMBEDDED
     }
 }

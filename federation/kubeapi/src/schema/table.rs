@@ -1,11 +1,6 @@
 //! The table of definitions, looked up by name.
 
 use std::collections::BTreeMap;
-use std::sync::LazyLock;
-
-use super::load;
-
-static EMBEDDED: LazyLock<Schemas> = LazyLock::new(load::embedded);
 
 /// Every definition by its OpenAPI name (`io.k8s.api.batch.v1.Job`).
 #[derive(Debug, Default)]
@@ -112,11 +107,6 @@ impl Type {
 }
 
 impl Schemas {
-    /// The table built into this program.
-    pub fn embedded() -> &'static Schemas {
-        &EMBEDDED
-    }
-
     /// The definition of this name.
     pub fn get(&self, name: &str) -> Option<&Definition> {
         self.definitions.get(name)

@@ -76,8 +76,10 @@ pub fn decode(
 /// 422 with one cause for each field that is wrong. Unlike the real server's, it names the field and does not repeat the object.
 pub fn check_patched(
     resource: &Resource,
-    (before, after): (&Value, &Value),
-    (mode, duplicates): (FieldValidation, Vec<String>),
+    before: &Value,
+    after: &Value,
+    mode: FieldValidation,
+    duplicates: Vec<String>,
 ) -> Result<Vec<String>, Status> {
     let schemas = Schemas::embedded();
     let errors = structure(schemas, resource.schema, after);

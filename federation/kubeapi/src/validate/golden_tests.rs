@@ -4,12 +4,13 @@ use http::Method;
 use serde_json::{Map, Value, json};
 
 use super::*;
+use crate::access::Action;
 use crate::negotiate::{self, Endpoint};
 use crate::options::Query;
 use crate::path::{Request, Route, route};
 use crate::resource::Verb;
 use crate::samples::{self, CONFIG_MAP, JOB, REGISTRY};
-use crate::status::{Attempt, Status};
+use crate::status::Status;
 use crate::table::IncludeObject;
 
 /// Cases that are handled and tested elsewhere: in a kind's validation, the store or the authenticator.
@@ -181,16 +182,8 @@ fn refusals_as_the_real_server() {
 
 #[test]
 fn statuses_as_the_real_server() {
-    let attempt = Attempt {
-        user: "nobody",
-        verb: "get",
-        name: "taken",
-        namespace: Some("default"),
-        subresource: "",
-        advice: "",
-    };
-    let list = Attempt { verb: "list", name: "", ..attempt };
-    let everywhere = Attempt { namespace: None, ..list };
+    let get = Action::new("get", "jobs.batch").within("default").named("taken");
+    let forbidden = |action: Action| action.forbidden(&format!("User \"nobody\" cannot {action}"));
     let cases = samples::golden_folder("status");
     let built = [
         ("not-found-job", Status::not_found(&JOB, "nope")),
@@ -199,12 +192,12 @@ fn statuses_as_the_real_server() {
         ("update-conflict", Status::conflict(&CONFIG_MAP, "taken")),
         ("unauthorized", Status::unauthorized()),
         ("list-rv-future", Status::too_large_resource_version(99_999_999, current_revision(&cases))),
-        ("forbidden-get", Status::forbidden(&JOB, &attempt)),
-        ("forbidden-list", Status::forbidden(&JOB, &list)),
-        ("forbidden-status", Status::forbidden(&JOB, &Attempt { subresource: "status", ..attempt })),
-        ("forbidden-cluster", Status::forbidden(&samples::NODE, &everywhere)),
-        ("forbidden-all-namespaces", Status::forbidden(&JOB, &everywhere)),
-        ("forbidden-path", Status::forbidden_path("nobody", "get", "/metrics")),
+        ("forbidden-get", forbidden(get.clone())),
+        ("forbidden-list", forbidden(Action::new("list", "jobs.batch").within(&get.namespace))),
+        ("forbidden-status", forbidden(Action { subresource: "status".to_owned(), ..get })),
+        ("forbidden-cluster", forbidden(Action::new("list", "nodes"))),
+        ("forbidden-all-namespaces", forbidden(Action::new("list", "jobs.batch"))),
+        ("forbidden-path", forbidden(Action::on_path("get", "/metrics"))),
     ];
     for (name, status) in built {
         let (_, golden) = cases.iter().find(|(known, _)| known == name).unwrap();

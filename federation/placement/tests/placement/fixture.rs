@@ -11,6 +11,7 @@
 //!  placement NAME OPTIONS..
 //!  job NAME PODSxGPUS [PODSxGPUS] [cpu=CORES] [model=M] [node:K=V] [above:K=N] [same:K] [near:K] [tol=KEY] [active=S] [place=NAME] OPTIONS..
 //!           [on=TERM|TERM].. [kubernetes mounts old suspend] [grace=MINUTES]    TERM = K=V,V&K!=V; one `on=` for each pod set
+//!           [of=COMPLETIONS] [spread=Cluster|Clusters]    independent pods
 //!  OPTIONS = spot=U max=USD for=MINUTES deadline=MINUTES ckpt=MINUTES policy=P fence=S data=NAME,.. sel:K=V gpus=any|ordered:M[:N],..
 //! ```
 
@@ -209,7 +210,9 @@ fn cluster(words: &[&str]) -> Status {
         nodes: nodes(words.iter().filter(|word| word.contains('*')), pod_room(words)),
         can_fence: !words.contains(&"nofence"),
         data_refusal: DataRefusal(if words.contains(&"nodata") { "no volume".into() } else { "".into() }),
-        node_labels: NodeLabels(Arc::new(pairs(words, "nodes:").into_iter().map(node_label).collect())),
+        node_labels: NodeLabels(Arc::new(
+            pairs(words, "nodes:").into_iter().map(|(key, value)| node_label(key, &value)).collect(),
+        )),
         drains: option(words, "drained=").map(list).unwrap_or_default(),
         ..ClusterStatus::default()
     };
@@ -217,7 +220,7 @@ fn cluster(words: &[&str]) -> Status {
 }
 
 /// Parses a Node label. Fixtures must list them sorted by key and value.
-fn node_label((key, value): (Arc<str>, Arc<str>)) -> NodeLabel {
+fn node_label(key: Arc<str>, value: &str) -> NodeLabel {
     let (value, nodes) = value.rsplit_once(':').expect("K=V:POSITIONS");
     NodeLabel { key, value: value.into(), nodes: nodes.into() }
 }
@@ -287,13 +290,13 @@ fn dataset(words: &[&str]) -> Status {
         size_bytes: words[2].parse::<u64>().expect("GiB") << 30,
         replicas: list(replicas).iter().map(|text| place(text)).collect(),
         allowed_regions: option(words, "allowed=").map(list).unwrap_or_default(),
-        partial: pairs(words, "part:").iter().map(part).collect(),
+        partial: pairs(words, "part:").iter().map(|(region, gib)| part(region, gib)).collect(),
         digest: words.contains(&"carried").then_some(ContentDigest([1; 32])),
     }))))
 }
 
 /// Parses a partial replica: `part:PROVIDER/REGION=GIB`.
-fn part((region, gib): &(Arc<str>, Arc<str>)) -> PartialReplica {
+fn part(region: &str, gib: &str) -> PartialReplica {
     PartialReplica { place: place(region), held_bytes: gib.parse::<u64>().expect("GiB") << 30 }
 }
 
@@ -331,6 +334,7 @@ fn constraints(words: &[&str]) -> Constraints {
         needs_kubernetes: words.contains(&"kubernetes").then(|| "volumes[0] is a volume of type nfs".into()),
         needs_mounts: words.contains(&"mounts").then(|| "volumeMounts[0]".into()),
         fenced_on_spot: !words.contains(&"old"),
+        independent: option(words, "of=").is_some(),
     }
 }
 
@@ -344,6 +348,7 @@ fn options(words: &[&str]) -> PlacementSpec {
             Some("require") => SpotUse::Require,
             _ => SpotUse::Prefer,
         },
+        spread: option(words, "spread=").and_then(SpreadOver::of_word),
         max_hourly_cost: option(words, "max=").map(usd),
         expected_duration: option(words, "for=").map(minutes),
         deadline: option(words, "deadline=").map(|text| NOW.plus(minutes(text))),
@@ -387,9 +392,16 @@ fn job(words: &[&str], revision: u64) -> Status {
         None => PlacementChoice::Inline(Arc::new(options(words))),
     };
     let toleration = |key: &str| Toleration { key: Some(key.into()), value: None, effect: None };
+    let pod_sets: Vec<PodSet> = pod_sets.collect();
+    let completion = match option(words, "of=") {
+        Some(all) => {
+            Completion { parallelism: pod_sets[0].count, completions: all.parse().ok(), indexed: true }
+        }
+        None => Completion { parallelism: 1, completions: Some(1), indexed: false },
+    };
     let spec = JobSpec {
-        pod_sets: pod_sets.collect(),
-        completion: Completion { parallelism: 1, completions: Some(1), indexed: false },
+        pod_sets,
+        completion,
         backoff_limit: 6,
         active_deadline: option(words, "active=")
             .map(|text| DurationMs::from_secs(text.parse().expect("seconds"))),

@@ -12,4 +12,5 @@ mod plan;
 mod properties;
 mod replan;
 mod reservations;
+mod spread;
 mod stuck;

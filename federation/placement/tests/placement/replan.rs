@@ -293,7 +293,10 @@ fn mutants_are_caught_by_what_changed_decides_what_all_would() {
     for name in ["undrain_is_no_gain", "lane_given_up_at_once", "release_is_no_gain", "lost_fence_is_no_gain"]
     {
         muster_model::mutants::choose(Some(name));
-        let found = runner(2_000).run(&changes(), |changes| agree(&changes));
+        // A fixed seed, because some of the bugs show only in rare histories.
+        let config = ProptestConfig { max_shrink_iters: 0, ..runner(50_000).config().clone() };
+        let found = TestRunner::new_with_rng(config, TestRunner::deterministic().new_rng())
+            .run(&changes(), |changes| agree(&changes));
         muster_model::mutants::choose(None);
         assert!(matches!(found, Err(TestError::Fail(..))), "{name} is not caught");
     }

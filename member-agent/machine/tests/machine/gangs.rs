@@ -182,7 +182,7 @@ proptest! {
 
 #[cfg(mutants)]
 #[test]
-fn charged_gangs_are_caught() {
+fn mutants_of_gangs_are_caught() {
     let _one_at_a_time = MUTANTS.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
     mutants::assert_each_is_caught(&[(
         "lost_nodes_cost_gangs",

@@ -12,9 +12,9 @@ use kube::ResourceExt;
 use kube::core::{Selector, SelectorExt};
 use muster_model::mutant;
 
-use super::backend::{Inner, target};
 use super::calls::CallError;
-use crate::backend::{BackendError, PodId, PodIdentity};
+use super::inner::{Inner, target};
+use crate::backend::{BackendError, PodId};
 
 /// The reason reported for a blocked eviction.
 const HELD_BACK: &str = "DisruptionBudget";
@@ -23,13 +23,13 @@ impl Inner {
     /// Checks that the namespace's budgets allow evicting all of these Pods.
     pub(super) async fn may_move(&self, pods: &[PodId]) -> Result<(), BackendError> {
         let Some(seen) = pods.iter().find_map(|pod| self.view.pod(pod)) else { return Ok(()) };
-        let PodIdentity { namespace, epoch, .. } = &seen.identity;
+        let namespace = &seen.identity.namespace;
         let _turn = self.questions.lock().await;
         let budgets = self.calls.budgets(namespace).await.map_err(CallError::of_start)?;
         if budgets.is_empty() {
             return Ok(());
         }
-        let pods = self.calls.pods_of(namespace, (&self.owner, epoch)).await.map_err(CallError::of_start)?;
+        let pods = self.calls.pods_of(&self.owner, &seen.identity).await.map_err(CallError::of_start)?;
         match held_back(&pods, &budgets) {
             None => Ok(()),
             Some(why) => {

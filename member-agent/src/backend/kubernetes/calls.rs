@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use super::labels::{EPOCH, FINALIZER, GATE, MANAGER, OWNER};
-use crate::backend::{BackendError, NodeList, NodeQuery, RefusalReason};
+use crate::backend::{BackendError, NodeList, NodeQuery, PodIdentity, RefusalReason};
 
 /// How long a call may take.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -143,12 +143,9 @@ impl Calls {
         within(self.pods(pod.namespace).evict(pod.name, &params)).await.map(drop)
     }
 
-    /// The Pods of an attempt of `owner`.
-    pub(super) async fn pods_of(
-        &self,
-        namespace: &str,
-        (owner, epoch): (&str, &str),
-    ) -> Result<Vec<Pod>, CallError> {
+    /// The Pods of `owner` that belong to the same attempt as `pod`.
+    pub(super) async fn pods_of(&self, owner: &str, pod: &PodIdentity) -> Result<Vec<Pod>, CallError> {
+        let PodIdentity { namespace, epoch, .. } = pod;
         let of_attempt = ListParams::default().labels(&format!("{OWNER}={owner},{EPOCH}={epoch}"));
         within(self.pods(namespace).list(&of_attempt)).await.map(|list| list.items)
     }

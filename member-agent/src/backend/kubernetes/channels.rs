@@ -143,7 +143,7 @@ fn outcome(status: &[u8]) -> ExecOutput {
     match code.and_then(|code| code["message"].as_str()?.parse().ok()) {
         Some(code) => ExecOutput::Exited(code),
         None => {
-            let message = status["message"].as_str().unwrap_or("the cluster did not say how it ended");
+            let message = status["message"].as_str().unwrap_or("the cluster reported no exit status");
             ExecOutput::Failed(message.to_owned())
         }
     }
@@ -197,7 +197,7 @@ mod tests {
                 br#"{"status":"Failure","message":"container not found"}"#,
                 r#"end: Failed("container not found")"#,
             ),
-            (b"\x03?", r#"end: Failed("the cluster did not say how it ended")"#),
+            (b"\x03?", r#"end: Failed("the cluster reported no exit status")"#),
         ] {
             let message = if message.starts_with(b"{") { [b"\x03", message].concat() } else { message.to_vec() };
             assert_eq!(said(&message), want);

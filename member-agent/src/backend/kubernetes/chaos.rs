@@ -12,8 +12,8 @@ use muster_model::FaultKind;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::backend::{Inner, target};
 use super::calls::{CallError, NO_GRACE_SECONDS};
+use super::inner::{Inner, target};
 use super::status::Seen;
 use crate::backend::PodState;
 
@@ -61,7 +61,7 @@ impl UnderWay {
         for fault in wanted.iter().filter(|(_, kind)| strikes_node(kind)).map(|(fault, _)| fault) {
             if let Some(node) = (!self.nodes.contains_key(fault)).then(|| self.choose(inner, fault)).flatten()
             {
-                tracing::warn!(%fault, node, "Node struck on purpose");
+                tracing::warn!(%fault, node, "fault injected into Node");
                 self.nodes.insert(fault.clone(), node);
             }
         }
@@ -82,7 +82,12 @@ impl UnderWay {
                     }
                     kill(inner, chosen.into_iter().collect()).await;
                 }
-                _ => {}
+                FaultKind::PodKill
+                | FaultKind::Outage
+                | FaultKind::Drain
+                | FaultKind::Partition
+                | FaultKind::Kill
+                | FaultKind::Pause => {}
             }
         }
     }

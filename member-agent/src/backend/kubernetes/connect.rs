@@ -45,7 +45,7 @@ pub enum ConnectError {
     #[error("the service account of the agent's pod cannot be used")]
     InCluster(#[source] kube::config::InClusterError),
     /// The agent's state folder cannot be used.
-    #[error("what earlier agents left of pods cannot be read")]
+    #[error("cannot read the pod records of earlier agents")]
     State(#[source] crate::backend::BackendError),
     /// No client can be built from the configuration.
     #[error("the cluster's addresses or credentials cannot be used")]

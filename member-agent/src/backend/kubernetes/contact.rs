@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::calls::{CallError, Calls};
 use super::view::View;
-use crate::fence::Desk;
+use crate::fence::Deadlines;
 use crate::shim::clock::{Clock as _, SystemClock};
 
 /// Interval between probes.
@@ -25,10 +25,15 @@ const SOON: Duration = Duration::from_secs(2);
 const SILENT_AFTER: Duration = Duration::from_secs(6);
 
 /// Probes until dropped. `answers` is false while the cluster is silent.
-pub(super) async fn keep(calls: Calls, desk: Arc<Desk>, view: Arc<View>, answers: watch::Sender<bool>) {
+pub(super) async fn keep(
+    calls: Calls,
+    deadlines: Arc<Deadlines>,
+    view: Arc<View>,
+    answers: watch::Sender<bool>,
+) {
     let mut contact = Instant::now();
     loop {
-        let answer = answer(&calls, &desk, &view);
+        let answer = answer(&calls, &deadlines, &view);
         tokio::pin!(answer);
         contact = match timeout_at(contact + SILENT_AFTER, &mut answer).await {
             Ok(sent) => sent,
@@ -69,11 +74,11 @@ impl Doorbell {
 }
 
 /// Probes until a call succeeds, and returns when that call was sent.
-async fn answer(calls: &Calls, desk: &Desk, view: &View) -> Instant {
+async fn answer(calls: &Calls, deadlines: &Deadlines, view: &View) -> Instant {
     loop {
         let (sent, at) = (Instant::now(), SystemClock.now());
         if is_heard(calls, view, PATIENCE).await {
-            desk.heard(at);
+            deadlines.heard(at);
             return sent;
         }
         sleep(ASK_AGAIN).await;
@@ -136,7 +141,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_silent_cluster_gets_nothing_new() {
         let folder = tempfile::tempdir().unwrap();
-        let desk = Arc::new(Desk::new(MemberKey::open(folder.path()).unwrap()));
+        let deadlines = Arc::new(Deadlines::new(MemberKey::open(folder.path()).unwrap()));
         let view = Arc::new(View::new("m"));
         let ready = json!([{"type": "Ready", "status": "True"}]);
         let node = json!({"metadata": {"name": "n"}, "status": {"conditions": ready}});
@@ -145,7 +150,7 @@ mod tests {
 
         let is_deaf = Arc::new(AtomicBool::new(true));
         let (contact, mut answers) = watch::channel(true);
-        tokio::spawn(keep(cluster(&is_deaf), desk, view.clone(), contact));
+        tokio::spawn(keep(cluster(&is_deaf), deadlines, view.clone(), contact));
         for round in 0..3 {
             assert!(is_open(), "round {round}");
             is_deaf.store(true, Ordering::Relaxed);
@@ -178,13 +183,13 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_busy_cluster_is_not_silent() {
         let folder = tempfile::tempdir().unwrap();
-        let desk = Arc::new(Desk::new(MemberKey::open(folder.path()).unwrap()));
+        let deadlines = Arc::new(Deadlines::new(MemberKey::open(folder.path()).unwrap()));
         for (code, reason, is_heard) in [(429, "TooManyRequests", true), (401, "Unauthorized", false)] {
             let calls = fake_cluster::calls(move |_, _, _| refused(code, reason));
             let view = Arc::new(View::new("m"));
             assert_eq!(Doorbell::default().ring(&calls, &view).await, is_heard, "{reason}");
             let (contact, mut answers) = watch::channel(true);
-            let _asks = tokio::spawn(keep(calls, desk.clone(), view.clone(), contact));
+            let _asks = tokio::spawn(keep(calls, deadlines.clone(), view.clone(), contact));
             let fell_silent = timeout(10 * SILENT_AFTER, answers.changed()).await.is_ok();
             assert_eq!(fell_silent, !is_heard, "{reason}");
             assert_eq!(view.trouble().contains("credentials"), !is_heard, "{}", view.trouble());

@@ -3,7 +3,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::manifest::array;
+use super::template_fields::array;
 use crate::backend::{BackendError, PodData, PodSpec};
 
 const VOLUME: &str = "muster-datasets";
@@ -49,13 +49,13 @@ mod tests {
         let (files, manifest) = ("/files".into(), "/manifest".into());
         pod.data = vec![PodData { name: "corpus.en".to_owned(), version: "v1".to_owned(), files, manifest }];
         let volume = json!({"nfs": {"server": "10.0.0.9", "path": "/oregon"}});
-        let made = manifest::manifest(&pod, ("a", &[]), None, Some(&volume)).unwrap();
+        let made = manifest::manifest(&pod, "a", &[], None, Some(&volume)).unwrap();
         assert_eq!(made["spec"]["volumes"][0]["nfs"], volume["nfs"]);
         let container = &made["spec"]["containers"][0];
         expect![[r#"[{"mountPath":"/muster/datasets/corpus.en","name":"muster-datasets","readOnly":true,"subPath":"team/corpus.en/v1"}]"#]].assert_eq(&container["volumeMounts"].to_string());
-        let told = json!({"name": "MUSTER_DATASET_CORPUS_EN", "value": "/muster/datasets/corpus.en"});
-        assert!(container["env"].as_array().unwrap().contains(&told), "{container}");
-        let refused = manifest::manifest(&pod, ("a", &[]), None, None).unwrap_err().to_string();
+        let variable = json!({"name": "MUSTER_DATASET_CORPUS_EN", "value": "/muster/datasets/corpus.en"});
+        assert!(container["env"].as_array().unwrap().contains(&variable), "{container}");
+        let refused = manifest::manifest(&pod, "a", &[], None, None).unwrap_err().to_string();
         expect!["muster.sh/placement: datasets: this cluster has no `datasetVolume` in its member's entry"]
             .assert_eq(&refused);
     }

@@ -203,7 +203,7 @@ impl ClusterDocuments {
         let mut ours = self.lock();
         if change(&mut ours) {
             let written = durable::write_json(&self.state, FILE, &*ours, Durability::Synced);
-            written.map_err(|error| BackendError::System("write down an object's name", error))?;
+            written.map_err(|error| BackendError::System("save an object's name", error))?;
         }
         Ok(())
     }

@@ -94,7 +94,7 @@ impl FakeCluster {
         let way = watch::Sender::new(false);
         let fence = FenceConfig { address: "127.0.0.1:0".to_owned(), image: "muster".to_owned() };
         let extras = PodExtras { fence: Some(fence), ..PodExtras::default() };
-        KubernetesBackend::over(self.calls(), way, ("m", folder.path()), extras).unwrap()
+        KubernetesBackend::over(self.calls(), way, "m", folder.path(), extras).unwrap()
     }
 
     pub(super) fn calls(&self) -> Calls {

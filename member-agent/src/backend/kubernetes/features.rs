@@ -19,7 +19,7 @@ pub(super) async fn is_on(client: &Client, feature: &str) -> Option<bool> {
     let mut lines = Box::pin(metrics).take(MOST_BYTES).lines();
     let search = async {
         while let Some(Ok(line)) = lines.next().await {
-            if let Some(is_on) = told(&line, feature) {
+            if let Some(is_on) = parse_gate(&line, feature) {
                 return Some(is_on);
             }
         }
@@ -29,7 +29,7 @@ pub(super) async fn is_on(client: &Client, feature: &str) -> Option<bool> {
 }
 
 /// Parses the feature's state from a line such as `kubernetes_feature_enabled{name="X",stage="BETA"} 1`.
-fn told(line: &str, feature: &str) -> Option<bool> {
+fn parse_gate(line: &str, feature: &str) -> Option<bool> {
     let labels = line.strip_prefix("kubernetes_feature_enabled{name=\"")?;
     let rest = labels.strip_prefix(feature)?.strip_prefix('"')?;
     Some(rest.rsplit(' ').next()? == "1")

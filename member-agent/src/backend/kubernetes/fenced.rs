@@ -3,28 +3,28 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use super::backend::Inner;
 use super::fencing::{Fencing, key_document, terms};
+use super::inner::Inner;
 use super::manifest::Fence;
 use super::marks::Marks;
 use super::status::Seen;
 use crate::backend::{BackendError, ExitReason, ExitRecord, FenceGrant, PodId, PodSpec, PodState};
-use crate::fence::{Desk, MemberKey};
+use crate::fence::{Deadlines, MemberKey};
 use crate::shim::clock::{Clock as _, SystemClock};
 use crate::shim::deadline::{Deadline, Due};
 
-/// Opens the fence desk and adopts the Pods of earlier agents.
-pub(super) fn open_desk(state: &Path, marks: &Marks) -> Result<Arc<Desk>, BackendError> {
+/// Opens the fence deadlines and adopts the Pods of earlier agents.
+pub(super) fn open_deadlines(state: &Path, marks: &Marks) -> Result<Arc<Deadlines>, BackendError> {
     let key = MemberKey::open(state);
     let key =
         key.map_err(|error| BackendError::System("open the key of fences", std::io::Error::other(error)))?;
-    let (desk, now) = (Desk::new(key), SystemClock.now());
+    let (deadlines, now) = (Deadlines::new(key), SystemClock.now());
     for (id, mark) in marks.all() {
         if let Some(terms) = mark.fence {
-            desk.adopt(&id, terms, now);
+            deadlines.adopt(&id, terms, now);
         }
     }
-    Ok(Arc::new(desk))
+    Ok(Arc::new(deadlines))
 }
 
 /// Adds advice to the error when a namespace's policy rejects the sidecar.
@@ -49,12 +49,12 @@ impl Inner {
             return Err(BackendError::TooLate(pod.id.clone()));
         }
         let fencing = self.fencing.borrow().clone();
-        let Fencing::Kept(sidecar) = fencing else {
+        let Fencing::Enforced(sidecar) = fencing else {
             let message = format!("fence deadlines are not kept: {}", fencing.refusal().unwrap_or_default());
             return Err(BackendError::Unavailable { reason: "FenceUnavailable", message });
         };
-        pod.documents.add(key_document(pod, &self.desk.key(&pod.id)));
-        self.desk.admit(&pod.id, terms, grant);
+        pod.documents.add(key_document(pod, &self.deadlines.key(&pod.id)));
+        self.deadlines.admit(&pod.id, terms, grant);
         Ok(Some(Fence { terms, sidecar }))
     }
 
@@ -64,7 +64,7 @@ impl Inner {
             let is_fenced = end.reason == ExitReason::Fenced;
             return Err(if is_fenced { BackendError::Fenced(id) } else { BackendError::Ended(id) });
         }
-        match self.desk.renew(&id, grant, SystemClock.now()) {
+        match self.deadlines.renew(&id, grant, SystemClock.now()) {
             Some(renewed) => renewed.map_err(|_| BackendError::Fenced(id)),
             None if state.is_some() => Err(BackendError::NotFenced(id)),
             None => Err(self.not_in_view(&id)),
@@ -92,14 +92,14 @@ impl Inner {
             Some(PodState::Running { started_at_ms }) => Some(*started_at_ms),
             Some(PodState::Unknown { .. } | PodState::Pending { .. }) | None => None,
         };
-        let finished_at_ms = self.desk.dead_since(id, SystemClock.now())?;
+        let finished_at_ms = self.deadlines.dead_since(id, SystemClock.now())?;
         Some(PodState::Ended(ExitRecord {
             started_at_ms,
             finished_at_ms,
             code: None,
             signal: None,
             reason: ExitReason::Fenced,
-            message: "its fence deadline passed while nobody was heard of it".to_owned(),
+            message: "its fence deadline passed while its Node was unreachable".to_owned(),
             dropped_log_bytes: 0,
             containers: Vec::new(),
         }))

@@ -45,15 +45,15 @@ mod tests {
         let hosts = (0..size).map(|rank| format!("job-{rank}")).collect();
         pod.gang = Some(Gang { rank: 1, size, hosts, ports: Vec::new() });
         give_service(&mut pod);
-        manifest::manifest(&pod, ("a", &[]), None, None).unwrap()
+        manifest::manifest(&pod, "a", &[], None, None).unwrap()
     }
 
     fn addresses(pod: &Value) -> String {
         let env = pod["spec"]["containers"][0]["env"].as_array().unwrap().iter();
-        let told = env.filter(|entry| {
+        let variables = env.filter(|entry| {
             ["MASTER", "PEERS"].iter().any(|word| entry["name"].as_str().unwrap().contains(word))
         });
-        let lines = told.map(|entry| format!("{}={}", entry["name"], entry["value"]).replace('"', ""));
+        let lines = variables.map(|entry| format!("{}={}", entry["name"], entry["value"]).replace('"', ""));
         lines.collect::<Vec<_>>().join("\n")
     }
 

@@ -227,19 +227,22 @@ mod tests {
         let mut all =
             nodes(&[("a", labelled("x", "a")), ("b", labelled("x", "b")), ("d", labelled("y", "d"))]);
         let places = ["a", "b", "gone", "d"].map(str::to_owned);
-        let told = |nodes: &BTreeMap<String, NodeView>, places: &[String]| -> Vec<String> {
+        let labels_text = |nodes: &BTreeMap<String, NodeView>, places: &[String]| -> Vec<String> {
             let NodeLabels(labels) = labels(places, nodes);
             labels.iter().map(|label| format!("{}={} {}", label.key, label.value, label.nodes)).collect()
         };
-        assert_eq!(told(&all, &places), ["host=a 0", "host=b 1", "host=d 3", "rack=x 0,1", "rack=y 3"]);
+        assert_eq!(
+            labels_text(&all, &places),
+            ["host=a 0", "host=b 1", "host=d 3", "rack=x 0,1", "rack=y 3"]
+        );
         let renamed = NodeView { labels: [(HOSTNAME.into(), "ip-1".into())].into(), ..node(8, None) };
         assert_eq!(
-            told(&nodes(&[("b", renamed)]), &places),
+            labels_text(&nodes(&[("b", renamed)]), &places),
             ["kubernetes.io/hostname=ip-1 1", "metadata.name=b 1"]
         );
         // Per-Node labels are omitted when there are too many Nodes.
         let many: Vec<String> = (0..=MOST_LABELS).map(|number| format!("n{number:05}")).collect();
         all = many.iter().map(|name| (name.clone(), labelled("x", name))).collect();
-        assert_eq!(told(&all, &many), [format!("rack=x 0-{MOST_LABELS}")]);
+        assert_eq!(labels_text(&all, &many), [format!("rack=x 0-{MOST_LABELS}")]);
     }
 }

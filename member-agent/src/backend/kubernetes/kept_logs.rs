@@ -83,8 +83,8 @@ impl KeptLogs {
                 };
                 match tokio::time::timeout(LONGEST, kept).await {
                     Ok(Ok(())) => {}
-                    Ok(Err(error)) => tracing::debug!(pod = %id, %error, "last lines not kept"),
-                    Err(_) => tracing::debug!(pod = %id, "last lines not kept: it did not end"),
+                    Ok(Err(error)) => tracing::debug!(pod = %id, %error, "last log lines not saved"),
+                    Err(_) => tracing::debug!(pod = %id, "last log lines not saved: the pod did not end"),
                 }
             });
         }

@@ -69,15 +69,15 @@ impl LeaderElection {
     /// Waits until this agent holds the Lease, and returns the time from which the Lease counts.
     pub(crate) async fn wait(&self) -> Instant {
         let mut seen = Seen { version: None, since: Instant::now() };
-        tracing::info!(pod = self.pod, "waits for its turn");
+        tracing::info!(pod = self.pod, "waiting to become the active agent");
         loop {
             let began = Instant::now();
             match timeout(PATIENCE, self.try_to_take(&mut seen)).await {
                 Ok(Ok(true)) => {
-                    tracing::info!(pod = self.pod, "it is this agent's turn");
+                    tracing::info!(pod = self.pod, "this agent is now active");
                     return began;
                 }
-                Ok(Err(error)) => tracing::warn!(%error, "whose turn it is cannot be asked"),
+                Ok(Err(error)) => tracing::warn!(%error, "cannot read the agents' Lease"),
                 Ok(Ok(false)) | Err(_) => {}
             }
             sleep(EVERY).await;
@@ -92,7 +92,7 @@ impl LeaderElection {
             let sent = Instant::now();
             match timeout_at(over, self.renew()).await {
                 Ok(Ok(true)) => renewed = sent,
-                Ok(Err(error)) if sent < over => tracing::warn!(%error, "its turn was not renewed"),
+                Ok(Err(error)) if sent < over => tracing::warn!(%error, "cannot renew the agents' Lease"),
                 _ => break,
             }
             if !is_shown {
@@ -100,7 +100,7 @@ impl LeaderElection {
             }
             sleep(EVERY).await;
         }
-        tracing::warn!(pod = self.pod, "its turn is over");
+        tracing::warn!(pod = self.pod, "this agent is no longer active");
     }
 
     /// Releases the Lease, so that the next agent can start at once. Gives up quickly, because the Lease expires
@@ -114,7 +114,7 @@ impl LeaderElection {
             }
         };
         if let Ok(Err(error)) = timeout(PATIENCE, free).await {
-            tracing::warn!(%error, "the next agent waits until its turn is over");
+            tracing::warn!(%error, "cannot release the Lease; the next agent waits until it expires");
         }
     }
 

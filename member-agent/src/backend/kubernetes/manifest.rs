@@ -16,6 +16,7 @@ use super::documents::names;
 use super::fencing::{Sidecar, add_sidecar};
 use super::gang::peers;
 use super::labels::{DOCUMENTS, EPOCH, FENCE, FINALIZER, GATE, GRANT, IDENTITY, OWNER, POD};
+use super::template_fields::{array, malformed, object, refused};
 use crate::backend::gang::{own_variables, torch_variables};
 use crate::backend::{BackendError, PodSpec, RefusalReason};
 use crate::fence::Terms;
@@ -30,7 +31,8 @@ pub(super) struct Fence {
 /// Builds the Pod manifest, with tolerations for the `tainted` devices and datasets mounted from `dataset_volume`.
 pub(super) fn manifest(
     pod: &PodSpec,
-    (owner, tainted): (&str, &[Arc<str>]),
+    owner: &str,
+    tainted: &[Arc<str>],
     fence: Option<&Fence>,
     dataset_volume: Option<&Value>,
 ) -> Result<Value, BackendError> {
@@ -102,9 +104,10 @@ pub(super) fn intact(pod: &Pod) -> Result<(), String> {
     let lost: Vec<String> = lost.map(|(kind, name, _)| format!("{kind} {name}")).collect();
     match lost.is_empty() {
         true => Ok(()),
-        false => {
-            Err(format!("a webhook of the cluster takes off what Muster's Pods need: {}", lost.join(", ")))
-        }
+        false => Err(format!(
+            "a webhook of the cluster removes required fields from Muster's Pods: {}",
+            lost.join(", ")
+        )),
     }
 }
 
@@ -206,7 +209,7 @@ fn drop_hub_selectors(spec: &mut Map<String, Value>, member: &str) {
 
 /// Pins the Pod to the Node that the hub assigned. The cluster's scheduler still decides whether it fits.
 fn pin(spec: &mut Map<String, Value>, node: &str) -> Result<(), BackendError> {
-    let bad = || malformed("spec.template.spec.affinity", "must be as the Kubernetes API has it");
+    let bad = || malformed("spec.template.spec.affinity", "must match the Kubernetes API schema");
     let on_node = json!({"key": "metadata.name", "operator": "In", "values": [node]});
     let affinity = spec.entry("affinity").or_insert_with(|| json!({}));
     let affinity = affinity.as_object_mut().ok_or_else(bad)?;
@@ -229,36 +232,7 @@ fn meta(template: &Map<String, Value>) -> Result<Map<String, Value>, BackendErro
     object(template, "metadata", "spec.template.metadata")
 }
 
-/// A field that is an object; empty if it is not there.
-fn object(of: &Map<String, Value>, name: &str, path: &str) -> Result<Map<String, Value>, BackendError> {
-    match of.get(name) {
-        None | Some(Value::Null) => Ok(Map::new()),
-        Some(Value::Object(found)) => Ok(found.clone()),
-        Some(_) => Err(malformed(path, "must be an object")),
-    }
-}
-
-/// A field that is a list; made if it is not there.
-pub(super) fn array<'a>(
-    of: &'a mut Map<String, Value>,
-    name: &str,
-) -> Result<&'a mut Vec<Value>, BackendError> {
-    let list = of.entry(name).or_insert(Value::Null);
-    if list.is_null() {
-        *list = json!([]);
-    }
-    list.as_array_mut().ok_or_else(|| malformed(&format!("spec.template.spec: {name}"), "must be a list"))
-}
-
 fn with(mut given: Map<String, Value>, own: Map<String, Value>) -> Map<String, Value> {
     given.extend(own);
     given
-}
-
-pub(super) fn malformed(field: &str, message: &str) -> BackendError {
-    refused(RefusalReason::Malformed, field, message)
-}
-
-pub(super) fn refused(reason: RefusalReason, field: &str, message: &str) -> BackendError {
-    BackendError::Refused { reason, field: field.to_owned(), message: message.to_owned() }
 }

@@ -35,7 +35,7 @@ const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
 
 /// Reasons for a closed Node whose kubelet may not carry out deletions. They take precedence over other reasons.
 const NOT_READY: &str = "it is not ready";
-const NO_KUBELET: &str = "its kubelet is not heard of";
+const NO_KUBELET: &str = "its kubelet does not report";
 
 /// The current state of a Node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,9 +64,9 @@ pub(super) type Labels = Arc<[(Arc<str>, Arc<str>)]>;
 
 /// Interns strings that many Nodes share.
 #[derive(Default)]
-pub(super) struct Words(BTreeSet<Arc<str>>);
+pub(super) struct Interner(BTreeSet<Arc<str>>);
 
-impl Words {
+impl Interner {
     /// Returns the labels with interned strings.
     pub(super) fn share(&mut self, labels: &Labels) -> Labels {
         labels.iter().map(|(key, value)| (self.word(key), self.word(value))).collect()
@@ -267,16 +267,16 @@ mod tests {
         let sliced = has(json!({"nvidia.com/gpu": "0", "nvidia.com/mig-1g.10gb": "7", "rdma/hca": "1k"}));
         assert_eq!(sliced.gpu_model, Some(GpuModel::new("nvidia.com/mig-1g.10gb")));
         assert_eq!(sliced.allocatable.gpu_milli, 7_000);
-        let told = |node: &NodeView, name: &str| {
+        let reported = |node: &NodeView, name: &str| {
             let found = node.labels.iter().find(|(key, _)| *key == resource_label(name));
             found.map(|(_, count)| count.to_string())
         };
-        assert_eq!(told(&sliced, "rdma/hca").as_deref(), Some("1000"));
-        assert_eq!(told(&sliced, "nvidia.com/mig-1g.10gb"), None, "it is counted");
+        assert_eq!(reported(&sliced, "rdma/hca").as_deref(), Some("1000"));
+        assert_eq!(reported(&sliced, "nvidia.com/mig-1g.10gb"), None, "it is counted");
         let both = has(json!({"nvidia.com/gpu": "4", "nvidia.com/mig-1g.10gb": "28"}));
         assert_eq!(both.gpu_model, Some(GpuModel::new("NVIDIA-H100-80GB-HBM3")));
         assert_eq!(both.allocatable.gpu_milli, 4_000);
-        assert_eq!(told(&both, "nvidia.com/mig-1g.10gb").as_deref(), Some("28"));
+        assert_eq!(reported(&both, "nvidia.com/mig-1g.10gb").as_deref(), Some("28"));
         assert_eq!(has(json!({"google.com/tpu": "4"})).gpu_model, Some(GpuModel::new("google.com/tpu")));
         let shared = node(|node| node["metadata"]["labels"]["nvidia.com/gpu.replicas"] = json!("4"));
         assert_eq!(shared.gpu_model, Some(GpuModel::new("NVIDIA-H100-80GB-HBM3-SHARED")));
@@ -290,8 +290,8 @@ mod tests {
         assert_eq!(why(|n| n["spec"]["unschedulable"] = json!(true)).unwrap(), "it is cordoned");
         let ready = |n: &mut Value, status: &str| n["status"]["conditions"][0]["status"] = json!(status);
         assert_eq!(node(|n| ready(n, "False")).closed.unwrap(), "it is not ready");
-        assert_eq!(node(|n| ready(n, "Unknown")).closed.unwrap(), "its kubelet is not heard of");
-        assert_eq!(why(|n| n["status"]["conditions"] = json!([])).unwrap(), "its kubelet is not heard of");
+        assert_eq!(node(|n| ready(n, "Unknown")).closed.unwrap(), "its kubelet does not report");
+        assert_eq!(why(|n| n["status"]["conditions"] = json!([])).unwrap(), "its kubelet does not report");
         let short = |n: &mut Value| {
             let pressure = json!({"type": "MemoryPressure", "status": "True"});
             n["status"]["conditions"].as_array_mut().unwrap().push(pressure);
@@ -299,8 +299,8 @@ mod tests {
         assert_eq!(node(short).closed.unwrap(), "it is short of memory");
         let tainted = |key: &str, effect: &str| {
             let view = node(|n| n["spec"]["taints"] = json!([{"key": key, "effect": effect}]));
-            let told = view.labels.iter().filter_map(|(key, value)| Taint::of_label(key, value)).count();
-            (view.closed, told)
+            let reported = view.labels.iter().filter_map(|(key, value)| Taint::of_label(key, value)).count();
+            (view.closed, reported)
         };
         let passing = "node.cloudprovider.kubernetes.io/uninitialized";
         let closed = format!("it has the taint {passing}:NoSchedule");

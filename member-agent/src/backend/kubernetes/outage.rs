@@ -53,7 +53,7 @@ where
         Box::pin(async move {
             let response = tokio::select! {
                 biased;
-                () = cut(outage.clone()) => return Err("out of reach by a fault on purpose".into()),
+                () = cut(outage.clone()) => return Err("unreachable because of an injected fault".into()),
                 response = answer => response?,
             };
             Ok(response.map(|body| {

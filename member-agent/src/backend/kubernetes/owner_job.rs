@@ -6,46 +6,20 @@
 use std::time::Duration;
 
 use k8s_openapi::api::batch::v1::Job;
-use k8s_openapi::api::core::v1::{Event, Pod};
-use kube::ResourceExt;
+use k8s_openapi::api::core::v1::Event;
 use kube::api::{Api, DeleteParams, ListParams, PostParams};
 use serde_json::json;
 
-use super::backend::{Inner, target};
 use super::calls::{CallError, Calls, Target, within};
+use super::inner::{Inner, target};
 use super::labels::{GATE, MANAGER, OWNER, POD};
+use super::ownership::{Ownership, job_name};
 use super::status::Seen;
 
-/// The Job controller's finalizer, which it removes after it has counted the Pod.
-const TRACKING: &str = "batch.kubernetes.io/job-tracking";
 /// The missing PriorityClass and image of the Job's template. Admission refuses such Pods, and a gate would hold them.
 const NEVER: &str = "muster-starts-pods-itself";
 /// Pause before a Pod that is still without an owner gets another try.
 const RETRY: Duration = Duration::from_secs(60);
-
-/// The controller of a Pod.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Ownership {
-    /// The Pod has no controller.
-    Bare,
-    /// Its owner Job has adopted it and will count its end.
-    Tracked,
-    /// Another controller has it, or its Job counts it no longer.
-    Untracked,
-}
-
-impl Ownership {
-    pub(super) fn of(pod: &Pod) -> Ownership {
-        let is_tracked = pod.finalizers().iter().any(|name| name == TRACKING);
-        match pod.owner_references().iter().find(|owner| owner.controller == Some(true)) {
-            None => Ownership::Bare,
-            Some(owner) if is_tracked && owner.name == job_name(&pod.uid().unwrap_or_default()) => {
-                Ownership::Tracked
-            }
-            Some(_) => Ownership::Untracked,
-        }
-    }
-}
 
 impl Inner {
     /// Creates a live Pod's owner, and removes our finalizer once that owner tracks the Pod.
@@ -126,10 +100,6 @@ impl Calls {
     fn jobs(&self, pod: Target<'_>) -> Api<Job> {
         Api::namespaced(self.client.clone(), pod.namespace)
     }
-}
-
-fn job_name(pod_uid: &str) -> String {
-    format!("muster-{pod_uid}")
 }
 
 fn owner_job(seen: &Seen, member: &str) -> Job {

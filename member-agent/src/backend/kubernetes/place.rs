@@ -54,7 +54,7 @@ mod tests {
 
     use super::*;
 
-    fn told(nodes: &[(&str, Value)]) -> String {
+    fn inferred(nodes: &[(&str, Value)]) -> String {
         let node = |(id, labels): &(&str, Value)| {
             let gpus = if labels["gpu"] == "yes" { json!({"nvidia.com/gpu": "8"}) } else { json!({}) };
             let node = json!({"metadata": {"labels": labels}, "spec": {"providerID": id}, "status": {"capacity": gpus}});
@@ -73,10 +73,10 @@ mod tests {
             ("aws:///us-west-2a/i-0", labels)
         };
         let spot = json!({"eks.amazonaws.com/capacityType": "SPOT", "gpu": "yes"});
-        assert_eq!(told(&[oregon(json!({}))]), "aws/us-west-2/us-west-2a, OnDemand");
-        assert_eq!(told(&[oregon(json!({})), oregon(spot.clone())]), "aws/us-west-2/us-west-2a, Spot");
+        assert_eq!(inferred(&[oregon(json!({}))]), "aws/us-west-2/us-west-2a, OnDemand");
+        assert_eq!(inferred(&[oregon(json!({})), oregon(spot.clone())]), "aws/us-west-2/us-west-2a, Spot");
         let other_zone = oregon(json!({"topology.kubernetes.io/zone": "us-west-2b", "gpu": "yes"}));
-        assert_eq!(told(&[oregon(spot), other_zone]), "aws/us-west-2, OnDemand");
+        assert_eq!(inferred(&[oregon(spot), other_zone]), "aws/us-west-2, OnDemand");
         let at = |region: &str, spot: &str, value: &str| json!({"topology.kubernetes.io/region": region, spot: value});
         for (id, label, value, want) in [
             ("gce://p/z/n", "cloud.google.com/gke-spot", "true", "gcp/r, Spot"),
@@ -91,20 +91,20 @@ mod tests {
             ("azure:///s", "kubernetes.azure.com/scalesetpriority", "spot", "azure/r, Spot"),
             ("azure:///s", "kubernetes.azure.com/scalesetpriority", "regular", "azure/r, OnDemand"),
         ] {
-            assert_eq!(told(&[(id, at("r", label, value))]), want, "{label}={value}");
+            assert_eq!(inferred(&[(id, at("r", label, value))]), want, "{label}={value}");
         }
     }
 
     #[test]
     fn others_tell_none() {
         let region = json!({"topology.kubernetes.io/region": "a"});
-        assert_eq!(told(&[]), "nothing");
-        assert_eq!(told(&[("", region.clone())]), "nothing");
-        assert_eq!(told(&[("kind://docker/k/n", region.clone())]), "nothing");
-        assert_eq!(told(&[("aws:///a/i", json!({}))]), "nothing");
+        assert_eq!(inferred(&[]), "nothing");
+        assert_eq!(inferred(&[("", region.clone())]), "nothing");
+        assert_eq!(inferred(&[("kind://docker/k/n", region.clone())]), "nothing");
+        assert_eq!(inferred(&[("aws:///a/i", json!({}))]), "nothing");
         let elsewhere = json!({"topology.kubernetes.io/region": "b"});
         assert_eq!(
-            told(&[("aws:///a/i", region), ("aws:///b/i", elsewhere)]),
+            inferred(&[("aws:///a/i", region), ("aws:///b/i", elsewhere)]),
             "nothing",
             "one member has one region"
         );

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use super::backend::{Inner, target};
+use super::exec;
+use super::inner::{Inner, target};
+use super::logs;
 use super::status::Seen;
-use super::{exec, logs};
 use crate::backend::{BackendError, Exec, ExecOptions, LogOptions, LogStream, PodId, PodState};
 
 /// Poll interval while a followed log waits for its container to start.
@@ -46,7 +47,7 @@ impl Inner {
         match self.kept_logs.read(&seen.id, container, options) {
             Some(kept) => Ok(kept),
             None if matches!(gone, BackendError::NotFound(_)) => Err(BackendError::NoLog(format!(
-                "the log of container {container} went with it on the cluster, and no last lines were kept"
+                "the cluster deleted the log of container {container}, and no last lines were kept"
             ))),
             None => Err(gone),
         }

@@ -43,9 +43,9 @@ impl Selectors {
     /// Returns whether a driver's device matches. A device that lacks a referenced attribute does not.
     pub(super) fn select(&self, driver: &str, device: &Device) -> bool {
         let mut context = Context::default();
-        let is_told = functions(&mut context).is_ok()
+        let has_context = functions(&mut context).is_ok()
             && context.add_variable("device", Seen::of(driver, device)).is_ok();
-        is_told && self.0.iter().all(|program| matches!(program.execute(&context), Ok(Value::Bool(true))))
+        has_context && self.0.iter().all(|program| matches!(program.execute(&context), Ok(Value::Bool(true))))
     }
 }
 

@@ -6,12 +6,12 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use serde_json::Value;
 
-use super::backend::{Inner, target};
 use super::calls::{CallError, NO_GRACE_SECONDS, Target};
 use super::documents::names;
 use super::fenced::forbidden;
 use super::fencing::kept;
 use super::gang::give_service;
+use super::inner::{Inner, target};
 use super::labels::POD;
 use super::manifest::{intact, late_labels, manifest};
 use super::marks::Mark;
@@ -29,7 +29,7 @@ impl Inner {
         let fence = self.fence(&mut pod)?;
         // A Node with a device taint is assigned to jobs that need the device, so all of their pods must tolerate it.
         let tainted = self.view.tainted_devices(&pod.node);
-        let manifest = manifest(&pod, (&self.owner, &tainted), fence.as_ref(), self.dataset_volume.as_ref())?;
+        let manifest = manifest(&pod, &self.owner, &tainted, fence.as_ref(), self.dataset_volume.as_ref())?;
         let object = match mark {
             Some(mark) => self.marked(&pod, &mark).await?,
             None => {

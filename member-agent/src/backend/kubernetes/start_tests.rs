@@ -99,7 +99,7 @@ async fn a_pod_that_may_run_without_a_mark_is_seen_until_its_kubelet_ended_it() 
 #[tokio::test]
 async fn what_an_earlier_agent_left_at_the_gate_never_runs() {
     let (cluster, folder) = (FakeCluster::new(|_| {}), tempfile::tempdir().unwrap());
-    let left = manifest(&pod(), ("m", &[]), None, None).unwrap();
+    let left = manifest(&pod(), "m", &[], None, None).unwrap();
     cluster.calls().create("team", &left).await.unwrap();
     let _backend = cluster.member(&folder);
     let is_deleted = |pods: &BTreeMap<String, Value>| pods[NAME]["metadata"]["deletionTimestamp"].is_string();

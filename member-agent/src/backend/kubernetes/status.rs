@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use super::documents::ObjectName;
 use super::fencing::CONTAINER;
 use super::labels::{DOCUMENTS, FENCE, FINALIZER, GATE, IDENTITY, POD, STOP};
-use super::owner_job::Ownership;
+use super::ownership::Ownership;
 use super::requests;
 use crate::backend::{
     ContainerEnd, ContainerState, ContainerStatus, ExitReason, ExitRecord, PodId, PodIdentity, PodState,

@@ -111,16 +111,20 @@ fn a_pod_is_ready_when_its_condition_says_so() {
     };
     assert_eq!((ready("True"), ready("False"), ready("Unknown")), (Some(true), Some(false), Some(false)));
     // Without probes, a pod is ready while its main containers run.
-    let told = |pod: &Value| crate::backend::kubernetes::observation(pod);
+    let observed = |pod: &Value| crate::backend::kubernetes::observation(pod);
     let since = muster_model::TimeMs(FINISHED_MS - 5_000);
     let unprobed = bound("Running", &running);
-    assert_eq!(told(&unprobed), Some(Observation::Running { since }));
+    assert_eq!(observed(&unprobed), Some(Observation::Running { since }));
     let mut starting = bound("Pending", &json!({"waiting": {"reason": "PodInitializing"}}));
     starting["status"]["containerStatuses"][0]["restartCount"] = json!(0);
     starting["status"]["initContainerStatuses"] = json!([{
         "name": "fetch", "image": "i", "imageID": "", "ready": false, "restartCount": 0, "state": running,
     }]);
-    assert_eq!(told(&starting), Some(Observation::Unready { since }), "only an init container has started");
+    assert_eq!(
+        observed(&starting),
+        Some(Observation::Unready { since }),
+        "only an init container has started"
+    );
 }
 
 #[test]

@@ -7,16 +7,16 @@
 //! | ended, and the end is in the journal | loses our finalizer, so that it can go without the agent |
 //! | object gone without an end | settled by `vanished` |
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError, Weak};
+use std::collections::BTreeSet;
+use std::sync::{MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use futures::StreamExt;
 use muster_model::mutant;
 use tokio::time::Instant;
 
-use super::backend::{Inner, target};
 use super::calls::{CallError, NO_GRACE_SECONDS};
+use super::inner::{Inner, target};
 use super::status::Seen;
 use crate::backend::{BackendError, ExitRecord, PodId, PodState};
 use crate::pace::rest_after;
@@ -26,33 +26,11 @@ const SWEEP_AGAIN: Duration = Duration::from_secs(2);
 /// Pods that are worked on at a time.
 const AT_ONCE: usize = 8;
 
-/// A stopwatch for each pod.
-#[derive(Default)]
-pub(super) struct Timers(Mutex<BTreeMap<PodId, Instant>>);
-
 /// Whether a pod needs the next round too.
 #[derive(PartialEq, Eq)]
 pub(super) enum Swept {
     Done,
     Again,
-}
-
-impl Timers {
-    pub(super) fn start(&self, id: &PodId) {
-        self.lock().insert(id.clone(), Instant::now());
-    }
-
-    pub(super) fn elapsed(&self, id: &PodId) -> Option<Duration> {
-        self.lock().get(id).map(Instant::elapsed)
-    }
-
-    pub(super) fn stop(&self, id: &PodId) {
-        self.lock().remove(id);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<PodId, Instant>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 /// Runs until the backend is gone.

@@ -9,8 +9,8 @@ use k8s_openapi::api::batch::v1::Job;
 use kube::ResourceExt;
 use muster_model::mutant;
 
-use super::backend::Inner;
 use super::calls::CallError;
+use super::inner::Inner;
 use super::marks::Mark;
 use super::orphans::MARGIN;
 use super::status::{DEFAULT_GRACE_SECONDS, millis};
@@ -43,7 +43,7 @@ impl Inner {
                 return Ok(Swept::Again);
             };
             self.marks.end(id, end).await?;
-            self.desk.let_go(id);
+            self.deadlines.let_go(id);
             self.view.pods_changed.notify_one();
         }
         self.calls.delete_owner(mark.target()).await.map_err(CallError::of_start)?;

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::devices::Devices;
 use super::labels::OWNER;
-use super::node::{NodeView, Words};
+use super::node::{Interner, NodeView};
 use super::orphans::Orphans;
 use super::requests::{self, Amounts};
 use super::status::{Seen, seen};
@@ -26,7 +26,7 @@ pub(super) struct View {
     known: Mutex<Known>,
     /// Pods whose end has not been reported to the agent. Finished pods leave this set and `unswept`, and then cost no
     /// time.
-    pub(super) untold: OpenPods,
+    pub(super) unreported: OpenPods,
     /// Pods that the sweeper is not done with.
     pub(super) unswept: OpenPods,
     /// Wakes the agent when our Pods change.
@@ -41,7 +41,7 @@ pub(super) struct View {
 struct Known {
     own: BTreeMap<PodId, Seen>,
     /// Shared with the fields of [`View`] of the same names.
-    untold: OpenPods,
+    unreported: OpenPods,
     unswept: OpenPods,
     others: BTreeMap<String, Taken>,
     nodes: BTreeMap<String, NodeView>,
@@ -53,7 +53,7 @@ struct Known {
     /// The Nodes' DRA devices.
     devices: Devices,
     /// Interned label strings.
-    words: Words,
+    words: Interner,
     /// Counts Node additions, removals and label changes.
     relabelled: u64,
     /// Nodes closed by an injected fault.
@@ -95,7 +95,7 @@ impl View {
         let known = Known::default();
         View {
             owner: owner.to_owned(),
-            untold: known.untold.clone(),
+            unreported: known.unreported.clone(),
             unswept: known.unswept.clone(),
             known: Mutex::new(known),
             pods_changed: Notify::new(),
@@ -177,7 +177,7 @@ impl View {
 
     pub(super) fn replace_nodes(&self, all: BTreeMap<String, NodeView>) {
         let mut known = self.lock();
-        known.words = Words::default();
+        known.words = Interner::default();
         known.nodes = BTreeMap::new();
         known.gpus_failed.retain(|name, _| all.contains_key(name));
         for (name, node) in all {
@@ -240,7 +240,7 @@ impl View {
 
     /// Makes the agent and the sweeper recheck a pod whose mark changed.
     pub(super) fn look_again(&self, id: &PodId) {
-        self.untold.add(id);
+        self.unreported.add(id);
         self.unswept.add(id);
         self.tell_pods();
     }
@@ -351,7 +351,7 @@ impl View {
         }
         for name in &known.struck {
             if let Some(node) = nodes.get_mut(name) {
-                node.closed = Some("a fault on purpose keeps pods from it".to_owned());
+                node.closed = Some("an injected fault makes it unschedulable".to_owned());
             }
         }
         for taken in known.others.values() {
@@ -429,7 +429,7 @@ impl Known {
         match self.own.get(&seen.id).filter(|before| before.uid == seen.uid && has_ended(before)) {
             // The first end stands: a later eviction or deletion does not change it.
             Some(before) => seen.state = before.state.clone(),
-            None => self.untold.add(&seen.id),
+            None => self.unreported.add(&seen.id),
         }
         self.unswept.add(&seen.id);
         self.own.insert(seen.id.clone(), seen);

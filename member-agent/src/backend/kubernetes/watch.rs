@@ -38,12 +38,12 @@ const TELL_EVERY: u32 = 20;
 pub(super) trait Follower: Send + Sync {
     type Kind: Clone + DeserializeOwned + Debug + Resource + Send + 'static;
     /// The cached form of an object.
-    type Kept: Send;
+    type Cached: Send;
 
     /// Converts an object to its cached form.
-    fn keep(&self, object: &Self::Kind) -> Self::Kept;
+    fn keep(&self, object: &Self::Kind) -> Self::Cached;
     /// Replaces all objects with a list at `version`.
-    fn replace(&self, all: Vec<Self::Kept>, version: u64);
+    fn replace(&self, all: Vec<Self::Cached>, version: u64);
     /// Adds or updates an object.
     fn apply(&self, object: &Self::Kind);
     fn delete(&self, object: &Self::Kind);
@@ -54,7 +54,7 @@ pub(super) struct Pods(pub(super) Arc<View>);
 
 impl Follower for Pods {
     type Kind = Pod;
-    type Kept = PodNews;
+    type Cached = PodNews;
 
     fn keep(&self, pod: &Pod) -> PodNews {
         self.0.read_pod(pod)
@@ -78,7 +78,7 @@ pub(super) struct Nodes(pub(super) Arc<View>);
 
 impl Follower for Nodes {
     type Kind = Node;
-    type Kept = (String, NodeView);
+    type Cached = (String, NodeView);
 
     fn keep(&self, node: &Node) -> (String, NodeView) {
         (node.name_any(), NodeView::of(node))
@@ -124,7 +124,7 @@ pub(super) async fn follow<F: Follower>(
         match step {
             Ok(reached) => {
                 if failures > 0 {
-                    tracing::info!(failures, "the cluster is heard of again");
+                    tracing::info!(failures, "the cluster is reachable again");
                 }
                 (version, failures) = (Some(reached), 0);
                 backoff.reset();
@@ -133,7 +133,7 @@ pub(super) async fn follow<F: Follower>(
             Err(Broken::Expired) => version = None,
             Err(Broken::Failed(reason)) => {
                 if failures % TELL_EVERY == 0 {
-                    tracing::warn!(reason, failures, "the cluster is not heard of");
+                    tracing::warn!(reason, failures, "the cluster is unreachable");
                 }
                 failures += 1;
             }
@@ -147,7 +147,7 @@ async fn list<F: Follower>(api: &Api<F::Kind>, follower: &F) -> Result<String, B
     let mut params = ListParams::default().limit(PAGE);
     loop {
         let page = tokio::time::timeout(PAGE_PATIENCE, api.list(&params)).await;
-        let page = page.map_err(|_| Broken::Failed("no answer to a list in time".to_owned()))?;
+        let page = page.map_err(|_| Broken::Failed("the list request timed out".to_owned()))?;
         let page = page.map_err(broken)?;
         all.extend(page.items.iter().map(|object| follower.keep(object)));
         match page.metadata.continue_.filter(|token| !token.is_empty()) {
@@ -164,7 +164,7 @@ async fn list<F: Follower>(api: &Api<F::Kind>, follower: &F) -> Result<String, B
 async fn news<F: Follower>(api: &Api<F::Kind>, follower: &F, from: &str) -> Result<String, Broken> {
     let params = WatchParams::default().timeout(NEWS_SECONDS);
     let began = tokio::time::Instant::now();
-    let dead = |_| Broken::Failed("no word of it in time".to_owned());
+    let dead = |_| Broken::Failed("the watch timed out".to_owned());
     let opened = tokio::time::timeout_at(began + DEAD_AFTER, api.watch(&params, from)).await.map_err(dead)?;
     let mut events = opened.map_err(broken)?.boxed();
     let mut version = from.to_owned();
@@ -216,7 +216,7 @@ mod tests {
         Some((200, list.to_string()))
     }
 
-    fn told(events: &[(&str, Value)]) -> Answer {
+    fn watch_answer(events: &[(&str, Value)]) -> Answer {
         let lines = events.iter().map(|(kind, object)| json!({"type": kind, "object": object}).to_string());
         Some((200, lines.map(|line| line + "\n").collect()))
     }
@@ -246,7 +246,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn news_go_on_where_they_ended() {
-        let news = told(&[("ADDED", node("b", 2)), ("DELETED", node("a", 3))]);
+        let news = watch_answer(&[("ADDED", node("b", 2)), ("DELETED", node("a", 3))]);
         let (asked, nodes) = follow_nodes(vec![listed(1, &["a"]), news]).await;
         assert_eq!(asked, ["list", "since 1", "since 3"]);
         assert_eq!(nodes, ["b"]);
@@ -256,7 +256,7 @@ mod tests {
     async fn what_is_too_old_to_go_on_from_is_listed_anew() {
         let expired =
             json!({"kind": "Status", "status": "Failure", "reason": "Expired", "message": "", "code": 410});
-        let in_news = told(&[("ADDED", node("b", 2)), ("ERROR", expired)]);
+        let in_news = watch_answer(&[("ADDED", node("b", 2)), ("ERROR", expired)]);
         for too_old in [refused(410, "Expired"), in_news] {
             let answers = vec![listed(1, &["a"]), too_old, listed(5, &["b", "c"])];
             let (asked, nodes) = follow_nodes(answers).await;

@@ -26,7 +26,7 @@ use tokio::task::JoinSet;
 use super::backend::{ProcessBackend, ShimCommand};
 use super::containers::named_container;
 use super::observation::exit_record;
-use super::terminal::{Terminal, TerminalHalf};
+use super::terminal::Terminal;
 use crate::backend::exec::{ExecInput, ExecOutput, PART_BYTES, PARTS_MAX};
 use crate::backend::folder::system;
 use crate::backend::{BackendError, Exec, ExecOptions, PodId};
@@ -100,7 +100,10 @@ fn start(
     let mut child = command.spawn().map_err(system("execute the helper"))?;
     drop(command);
     let (stdin, stdout) = match &terminal {
-        Some(terminal) => terminal.halves().map(boxed_halves).map_err(system("watch the terminal"))?,
+        Some(terminal) => {
+            let (input, output) = terminal.halves().map_err(system("watch the terminal"))?;
+            (Some(Box::new(input) as Writer), Some(Box::new(output) as Reader))
+        }
         None => (
             child.stdin.take().map(|s| Box::new(s) as Writer),
             child.stdout.take().map(|s| Box::new(s) as Reader),
@@ -111,10 +114,6 @@ fn start(
     tokio::spawn(async move { child.wait().await });
     let line = serde_json::to_vec(ask).expect("a spec has no map");
     Ok(converse(control, line, Streams { stdin, stdout, stderr, terminal }))
-}
-
-fn boxed_halves((input, output): (TerminalHalf, TerminalHalf)) -> (Option<Writer>, Option<Reader>) {
-    (Some(Box::new(input)), Some(Box::new(output)))
 }
 
 /// Hands the helper its end of the control socket as descriptor 3, and nothing else of ours.
@@ -174,9 +173,9 @@ async fn attend(mut control: UnixStream, mut line: Vec<u8>) -> ExecOutput {
     match said.map(|()| serde_json::from_str(&answer)) {
         Ok(Ok(EnterEnd::Exited(code))) => ExecOutput::Exited(code),
         Ok(Ok(EnterEnd::Failed(reason))) => ExecOutput::Failed(reason),
-        Ok(Err(_)) | Err(_) => {
-            ExecOutput::Failed("the command's helper ended without a word; the command was killed".to_owned())
-        }
+        Ok(Err(_)) | Err(_) => ExecOutput::Failed(
+            "the command's helper exited without a status; the command was killed".to_owned(),
+        ),
     }
 }
 

@@ -72,7 +72,7 @@ impl<'a> Fields<'a> {
         let path = format!("{}.{name}", self.path);
         let Some(mode) = self.number(name)? else { return Ok(None) };
         let mode = u32::try_from(mode).ok().filter(|mode| *mode <= 0o777);
-        mode.map(Some).ok_or_else(|| malformed(&path, "a mode between 0 and 0777 (decimal 511) is wanted"))
+        mode.map(Some).ok_or_else(|| malformed(&path, "must be a mode between 0 and 0777 (decimal 511)"))
     }
 
     /// A quantity of bytes.

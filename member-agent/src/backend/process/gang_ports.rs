@@ -49,12 +49,12 @@ pub(crate) struct GangPorts {
     folder: PathBuf,
     /// Tells this folder from those of other agents of the machine.
     folder_id: String,
-    held: Arc<Mutex<BTreeMap<String, Held>>>,
+    held: Arc<Mutex<BTreeMap<String, ReservedPorts>>>,
 }
 
 /// Ports of one attempt.
 #[derive(Debug)]
-struct Held {
+struct ReservedPorts {
     ports: Vec<Port>,
     since: Instant,
 }
@@ -105,7 +105,7 @@ impl GangPorts {
         let ports = choose(&self.owner(epoch), epoch, count as usize);
         let ports = ports.map_err(system("find free ports for a gang"))?;
         self.store(epoch, &ports).map_err(system("write the ports of a gang"))?;
-        held.insert(epoch.to_owned(), Held { ports: ports.clone(), since: Instant::now() });
+        held.insert(epoch.to_owned(), ReservedPorts { ports: ports.clone(), since: Instant::now() });
         Ok(ports)
     }
 
@@ -133,7 +133,9 @@ impl GangPorts {
             stored.split(',').map(|number| Port::claim(number.parse().ok()?, &owner)).collect();
         let others = owner.others()?;
         match ports.filter(|ports| ports.iter().all(|port| !others.contains(&port.number))) {
-            Some(ports) => drop(self.lock().insert(epoch.to_owned(), Held { ports, since: Instant::now() })),
+            Some(ports) => {
+                drop(self.lock().insert(epoch.to_owned(), ReservedPorts { ports, since: Instant::now() }))
+            }
             // Another owner has the ports, so no pod of the attempt is alive. New pods get other ports.
             None => drop(fs::remove_file(file)),
         }
@@ -150,7 +152,7 @@ impl GangPorts {
         fs::write(self.folder.join(epoch), text)
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<String, Held>> {
+    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<String, ReservedPorts>> {
         self.held.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -103,7 +103,7 @@ fn whole(
     let mut containers = Vec::new();
     for (role, container) in fields {
         warnings.extend(container_warnings(container)?);
-        containers.push(container_plan(pod, spec, (*role, container), machine, documents, &mut warnings)?);
+        containers.push(container_plan(pod, spec, *role, container, machine, documents, &mut warnings)?);
     }
     let used: BTreeSet<String> =
         containers.iter().flat_map(|container| &container.mounts).map(|mount| mount.volume.clone()).collect();
@@ -147,7 +147,7 @@ fn containers<'a>(spec: &Fields<'a>) -> Result<Vec<(ContainerRole, Fields<'a>)>,
         if !is_label || name.len() > 63 || name.starts_with('-') || !names.insert(name) {
             return Err(malformed(
                 &format!("{}.name", container.path()),
-                "a DNS label that no other container has is wanted",
+                "must be a DNS label that no other container has",
             ));
         }
     }
@@ -157,7 +157,8 @@ fn containers<'a>(spec: &Fields<'a>) -> Result<Vec<(ContainerRole, Fields<'a>)>,
 fn container_plan(
     pod: &PodSpec,
     spec: &Fields<'_>,
-    (role, container): (ContainerRole, &Fields<'_>),
+    role: ContainerRole,
+    container: &Fields<'_>,
     machine: &Machine<'_>,
     documents: &Documents,
     warnings: &mut Vec<String>,

@@ -91,11 +91,11 @@ fn refusals_name_field_reason_and_next_step() {
         (with(&json!({"name": null})), "template.spec.containers[0].name: it is required"),
         (
             json!({"containers": [{"name": "a"}, {"name": "a"}]}),
-            "template.spec.containers[1].name: a DNS label that no other container has is wanted",
+            "template.spec.containers[1].name: must be a DNS label that no other container has",
         ),
         (
             json!({"containers": [{"name": "../a"}]}),
-            "template.spec.containers[0].name: a DNS label that no other container has is wanted",
+            "template.spec.containers[0].name: must be a DNS label that no other container has",
         ),
         (
             with(
@@ -142,13 +142,13 @@ fn refusals_name_field_reason_and_next_step() {
         ),
         (
             mounted(json!({"name": "v", "configMap": {"name": "app", "defaultMode": 4096}})),
-            "template.spec.volumes[0].configMap.defaultMode: a mode between 0 and 0777 (decimal 511) is wanted",
+            "template.spec.volumes[0].configMap.defaultMode: must be a mode between 0 and 0777 (decimal 511)",
         ),
         (
             mounted(
                 json!({"name": "v", "configMap": {"name": "app", "items": [{"key": "mode", "path": "../x"}]}}),
             ),
-            "template.spec.volumes[0].configMap.items[0].path: a relative path without .. is wanted",
+            "template.spec.volumes[0].configMap.items[0].path: must be a relative path without ..",
         ),
         (
             with(&json!({"volumeMounts": [{"name": "v", "mountPath": "data"}]})),
@@ -463,7 +463,7 @@ fn containers_come_in_order_and_their_limits_add_up() {
 /// The hub keeps jobs off this backend by the same cases: a new refusal needs a rule there too.
 #[test]
 fn the_agent_refuses_what_the_hub_predicts() {
-    let cases = include_str!("../../../../federation/kubeapi/src/kinds/template/process_cases.json");
+    let cases = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/embedded/process_cases.json"));
     for case in serde_json::from_str::<Vec<Value>>(cases).unwrap() {
         let runs = match (read_on(&case["spec"], true), read_on(&case["spec"], false)) {
             (Err(_), _) => "never",

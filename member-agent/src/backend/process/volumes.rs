@@ -209,7 +209,7 @@ fn mount_path(mount: &Fields<'_>) -> Result<PathBuf, BackendError> {
     let field = format!("{}.mountPath", mount.path());
     let path = Path::new(mount.required_text("mountPath")?);
     if !path.is_absolute() || path.components().any(|part| part == Component::ParentDir) {
-        return Err(malformed(&field, "an absolute path without .. is wanted"));
+        return Err(malformed(&field, "must be an absolute path without .."));
     }
     let path: PathBuf = path.components().collect();
     // A container without its own /proc and /dev can not work, and the root is every container's own.
@@ -235,6 +235,6 @@ fn relative(field: &str, text: &str) -> Result<PathBuf, BackendError> {
     if path.components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir)) {
         Ok(path.to_owned())
     } else {
-        Err(malformed(field, "a relative path without .. is wanted"))
+        Err(malformed(field, "must be a relative path without .."))
     }
 }

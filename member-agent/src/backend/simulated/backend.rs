@@ -1,5 +1,8 @@
 //! The simulated implementation of the [`Backend`] trait.
+//!
+//! Records are not synced, since a simulated pod that is forgotten in a power failure leaves nothing running.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -7,6 +10,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
 use jiff::Timestamp;
+use serde::de::IgnoredAny;
 
 use super::play::{Demand, Play, Script};
 use crate::backend::folder::{PodFolders, system};
@@ -26,13 +30,16 @@ use crate::shim::spec::{EXIT_FILE, LOG_FILE, SPEC_FILE};
 /// Interval at which a waiter polls the clock.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
 
+/// A cache of the running pods, so that polling reads no files.
+type Running = BTreeMap<PodId, Play>;
+
 /// Simulates pods on `clock`. Clones share everything.
 #[derive(Clone)]
 pub struct SimulatedBackend {
     folders: PodFolders,
     clock: Arc<dyn Clock>,
-    /// Serializes read-modify-write access to pods.
-    turn: Arc<Mutex<()>>,
+    /// The lock also serializes read-modify-write access to pods.
+    running: Arc<Mutex<Running>>,
     open: OpenPods,
 }
 
@@ -40,14 +47,31 @@ impl SimulatedBackend {
     /// Opens the member's state folder and resumes its simulated pods.
     pub fn open(state: &Path, clock: Arc<dyn Clock>) -> Result<SimulatedBackend, BackendError> {
         let folders = PodFolders::open(state)?;
+        for pod in folders.list()?.iter().filter(|pod| is_torn(&folders.of(pod))) {
+            folders.remove(pod)?;
+        }
         let open = OpenPods::new(folders.list()?);
-        Ok(SimulatedBackend { folders, clock, turn: Arc::default(), open })
+        Ok(SimulatedBackend { folders, clock, running: Arc::default(), open })
     }
 
     /// Runs `work` under the backend's lock.
-    fn alone<T>(&self, work: impl FnOnce() -> Result<T, BackendError>) -> Result<T, BackendError> {
-        let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
-        work()
+    fn alone<T>(
+        &self,
+        work: impl FnOnce(&mut Running) -> Result<T, BackendError>,
+    ) -> Result<T, BackendError> {
+        work(&mut self.running.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Runs `work`, which changes the record of `pod`.
+    fn change(
+        &self,
+        pod: &PodId,
+        work: impl FnOnce() -> Result<(), BackendError>,
+    ) -> Result<(), BackendError> {
+        self.alone(|running| {
+            running.remove(pod);
+            work()
+        })
     }
 
     fn start_pod(&self, pod: &PodSpec) -> Result<Started, BackendError> {
@@ -63,8 +87,10 @@ impl SimulatedBackend {
         }
         let output = format!("simulated: no process runs\n{}", script.output);
         let play = Play { pod: pod.identity.clone(), script, started, fence: pod.fence, demand: None };
-        let dir = self.folders.create(&pod.id, &play)?;
+        let dir = self.folders.of(&pod.id);
+        std::fs::create_dir_all(&dir).map_err(system("make the pod's folder"))?;
         write_log(&dir, &output, started.real_ms).map_err(system("write the log"))?;
+        rewrite(&dir, &play)?;
         self.open.add(&pod.id);
         Ok(Started { warnings })
     }
@@ -107,19 +133,33 @@ impl SimulatedBackend {
         Ok(())
     }
 
-    fn observe_open(&self) -> Result<Vec<ObservedPod>, BackendError> {
-        let pods = self.observe_each(self.open.list())?;
+    fn observe_open(&self, running: &mut Running) -> Result<Vec<ObservedPod>, BackendError> {
+        let pods = self.observe_each(self.open.list(), running)?;
         let ended = pods.iter().filter(|pod| matches!(pod.state, PodState::Ended(_)));
         ended.for_each(|pod| self.open.close(&pod.id));
         Ok(pods)
     }
 
-    fn observe_each(&self, pods: Vec<PodId>) -> Result<Vec<ObservedPod>, BackendError> {
+    fn observe_each(
+        &self,
+        pods: Vec<PodId>,
+        running: &mut Running,
+    ) -> Result<Vec<ObservedPod>, BackendError> {
         let observe = |id: PodId| {
-            let (dir, play) = self.play(&id)?;
-            let running = PodState::Running { started_at_ms: play.started.real_ms };
-            let state = self.end(&dir, &play)?.map_or(running, PodState::Ended);
-            Ok(ObservedPod { ready: Some(true), ..ObservedPod::new(id, play.pod, state) })
+            let (play, end) = match running.remove(&id).filter(|play| play.end(self.clock.now()).is_none()) {
+                Some(play) => (play, None),
+                None => {
+                    let (dir, play) = self.play(&id)?;
+                    let end = self.end(&dir, &play)?;
+                    (play, end)
+                }
+            };
+            let (identity, started_at_ms) = (play.pod.clone(), play.started.real_ms);
+            if end.is_none() {
+                running.insert(id.clone(), play);
+            }
+            let state = end.map_or(PodState::Running { started_at_ms }, PodState::Ended);
+            Ok(ObservedPod { ready: Some(true), ..ObservedPod::new(id, identity, state) })
         };
         pods.into_iter().map(observe).collect()
     }
@@ -146,7 +186,7 @@ impl SimulatedBackend {
         let backend = self.clone();
         let log = dir.join(LOG_FILE);
         let has_ended = move || {
-            let ended = backend.alone(|| {
+            let ended = backend.alone(|_| {
                 let (dir, play) = backend.play(&pod)?;
                 backend.end(&dir, &play)
             });
@@ -167,14 +207,21 @@ impl SimulatedBackend {
             return Ok(Some(exit));
         }
         let Some(exit) = play.end(self.clock.now()) else { return Ok(None) };
-        durable::write_json(dir, EXIT_FILE, &exit, Durability::Synced)
+        durable::write_json(dir, EXIT_FILE, &exit, Durability::UntilReboot)
             .map_err(ShimError::file("write", EXIT_FILE))?;
         Ok(Some(exit))
     }
 }
 
+/// Whether a power failure has left one of a pod's records incomplete.
+fn is_torn(dir: &Path) -> bool {
+    let is_malformed =
+        |name| matches!(durable::read_json::<IgnoredAny>(dir, name), Err(ShimError::Malformed { .. }));
+    [SPEC_FILE, EXIT_FILE].into_iter().any(is_malformed)
+}
+
 fn rewrite(dir: &Path, play: &Play) -> Result<(), BackendError> {
-    durable::write_json(dir, SPEC_FILE, play, Durability::Synced).map_err(system("write spec.json"))
+    durable::write_json(dir, SPEC_FILE, play, Durability::UntilReboot).map_err(system("write spec.json"))
 }
 
 fn write_log(dir: &Path, output: &str, real_ms: u64) -> std::io::Result<()> {
@@ -195,23 +242,23 @@ impl Backend for SimulatedBackend {
     }
 
     fn start(&self, pod: PodSpec) -> BoxFuture<'_, Result<Started, BackendError>> {
-        ready(self.alone(|| self.start_pod(&pod))).boxed()
+        ready(self.alone(|_| self.start_pod(&pod))).boxed()
     }
 
     fn stop(&self, pod: PodId, stop: Stop) -> BoxFuture<'_, Result<(), BackendError>> {
-        ready(self.alone(|| self.stop_pod(&pod, stop))).boxed()
+        ready(self.change(&pod, || self.stop_pod(&pod, stop))).boxed()
     }
 
     fn renew(&self, pod: PodId, grant: FenceGrant) -> BoxFuture<'_, Result<(), BackendError>> {
-        ready(self.alone(|| self.renew_pod(&pod, grant))).boxed()
+        ready(self.change(&pod, || self.renew_pod(&pod, grant))).boxed()
     }
 
     fn observe(&self) -> BoxFuture<'_, Result<Vec<ObservedPod>, BackendError>> {
-        ready(self.alone(|| self.observe_each(self.folders.list()?))).boxed()
+        ready(self.alone(|running| self.observe_each(self.folders.list()?, running))).boxed()
     }
 
     fn observe_changed(&self) -> BoxFuture<'_, Result<Vec<ObservedPod>, BackendError>> {
-        ready(self.alone(|| self.observe_open())).boxed()
+        ready(self.alone(|running| self.observe_open(running))).boxed()
     }
 
     /// Ticks periodically, because the clock has no change notification.
@@ -220,16 +267,32 @@ impl Backend for SimulatedBackend {
     }
 
     fn remove(&self, pod: PodId) -> BoxFuture<'_, Result<(), BackendError>> {
-        ready(self.alone(|| self.remove_pod(&pod))).boxed()
+        ready(self.change(&pod, || self.remove_pod(&pod))).boxed()
     }
 
     fn logs(&self, pod: PodId, options: LogOptions) -> BoxFuture<'_, Result<LogStream, BackendError>> {
-        ready(self.alone(|| self.open_log(pod, options))).boxed()
+        ready(self.alone(|_| self.open_log(pod, options))).boxed()
     }
 
     fn exec(&self, pod: PodId, _: ExecOptions) -> BoxFuture<'_, Result<Exec, BackendError>> {
-        let why = "this member is simulated: no process runs that a command could be put beside";
-        let known = self.alone(|| self.play(&pod).map(|_| ()));
+        let why = "this member is simulated: its pods cannot run commands";
+        let known = self.alone(|_| self.play(&pod).map(|_| ()));
         ready(known.and(Err(BackendError::NoExec(why.to_owned())))).boxed()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::shim::clock::SystemClock;
+
+    #[tokio::test]
+    async fn a_record_torn_by_a_power_failure_is_dropped() {
+        let state = tempfile::tempdir().unwrap();
+        let dir = state.path().join("pods/0d7e3c1a-1-0-0");
+        std::fs::create_dir_all(&dir).unwrap();
+        std::fs::write(dir.join(SPEC_FILE), "").unwrap();
+        let backend = SimulatedBackend::open(state.path(), Arc::new(SystemClock)).unwrap();
+        assert!(backend.observe().await.unwrap().is_empty() && !dir.exists());
     }
 }

@@ -25,6 +25,7 @@ pub fn command_name(command: &Command) -> &'static str {
         Command::Connect(_) => "connect",
         Command::ReportData(_) => "report-data",
         Command::SetClockDrift { .. } => "set-clock-drift",
+        Command::Authorized { .. } => "authorized",
         Command::Adopt(_) => "adopt",
         Command::RaiseFeatureLevel { .. } => "raise-feature-level",
         Command::Burst(command) => super::burst_samples::name(command),

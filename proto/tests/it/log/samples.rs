@@ -88,6 +88,7 @@ pub fn entries() -> Vec<(String, Entry)> {
     all.push(("carried-report-waiting".to_owned(), waits()));
     all.extend(closed().map(|(name, command)| (name.to_owned(), command)));
     all.push(("report-data".to_owned(), Command::ReportData(Box::new(transfer_samples::report()))));
+    all.push(("authorized".to_owned(), super::samples_books::authorized()));
     all.push(("adopt".to_owned(), Command::Adopt(Box::new(adopt()))));
     all.push(("raise-feature-level".to_owned(), Command::RaiseFeatureLevel { level: 1 }));
     all.extend(drift_commands().map(|(name, command)| (name.to_owned(), command)));
@@ -308,6 +309,7 @@ pub fn job(phase: JobPhase, state: Option<AttemptState>) -> Job {
         attempts: 2,
         queued_at: at(5),
         suspension_changed: None,
+        spread: None,
         index_failures: IndexFailures::default(),
         children: ChildProgress::default(),
     }
@@ -328,6 +330,7 @@ pub fn placement() -> PlacementSpec {
         datasets: vec!["imagenet".into()],
         spot: SpotUse::Require,
         max_hourly_cost: Some(MicroUsd(40_000_000)),
+        spread: None,
         expected_duration: Some(DurationMs::from_secs(5400)),
         deadline: Some(at(86_400)),
         checkpoint: Some(Checkpoint {

@@ -33,6 +33,16 @@ pub fn denials() -> Vec<Denial> {
         principal: Principal::new("eve"),
         verb: AuditVerb::List,
         resource: Kind::new("jobs.batch"),
+        namespace: "".into(),
+        name: "".into(),
         count: 3,
     }]
+}
+
+/// A command with its authorization, and a denial that names its object.
+pub fn authorized() -> Command {
+    let key = |kind| vec![Key::new(kind, "", "eve")];
+    let decision = Decision { revision: Revision(7), present: key("roles"), absent: key("disabledusers") };
+    let denials = vec![Denial { namespace: "a".into(), name: "train".into(), ..denials().remove(0) }];
+    Command::Authorized { decision: Box::new(decision), command: Box::new(Command::Deny { denials }) }
 }

@@ -37,8 +37,9 @@ fn every_command_and_status_has_a_golden_file() {
         schema().lines().filter(is_variant).count()
     };
     let variants = |message: &str| variants_below(message, u32::MAX);
-    // The `carried-` samples are extra variants of commands and statuses that are already covered.
-    let is_first = |name: &String| !name.starts_with("carried-");
+    // The `carried-` samples are extra variants of commands and statuses that are already covered. An
+    // authorization is part of the entry's envelope.
+    let is_first = |name: &String| !name.starts_with("carried-") && name != "authorized";
     let entries: Vec<_> = samples::entries().into_iter().map(|(name, _)| name).filter(is_first).collect();
     let specs = entries.iter().filter(|name| name.starts_with("put-")).count();
     // All burst pool operations are variants of one command.

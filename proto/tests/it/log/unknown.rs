@@ -10,7 +10,7 @@ use prost::Message;
 use super::samples;
 
 fn envelope(command: Option<entry::Command>) -> pb::Entry {
-    pb::Entry { format_version: 1, time_ms: 7, ignorable: false, feature_level: 0, command }
+    pb::Entry { format_version: 1, time_ms: 7, ignorable: false, feature_level: 0, decision: None, command }
 }
 
 fn tick() -> pb::Entry {

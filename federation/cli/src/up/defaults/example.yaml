@@ -1,4 +1,4 @@
-# Three jobs that ask for the same GPUs and go to three places: for the price, for the data, for the law.
+# Three jobs with the same GPUs. Price, data location and allowed regions send them to different members.
 apiVersion: batch/v1
 kind: Job
 metadata: {name: cheapest, namespace: default}

@@ -1,5 +1,5 @@
 # The members of `muster up` unless --members names others: two sites, two spot regions of different clouds.
-# The GPUs are declared, not there: Muster labels them as simulated.
+# The GPUs are only declared, so Muster labels them as simulated.
 members:
 - name: onprem-berlin
   location: {provider: onprem, region: berlin}

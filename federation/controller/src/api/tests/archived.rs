@@ -4,7 +4,7 @@ use muster_proto::log::FEATURE_LEVEL;
 use serde_json::{Value, json};
 
 use super::world::{World, job};
-use crate::upgrade::raise_to;
+use crate::upkeep::upgrade::raise_to;
 
 const JOBS: &str = "/apis/batch/v1/namespaces/default/jobs";
 

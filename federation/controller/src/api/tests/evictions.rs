@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::pods::{PODS, in_contact, pod, shows};
 use super::world::World;
-use crate::agents::Mirrors;
+use crate::members::Mirrors;
 
 #[tokio::test]
 async fn the_cluster_that_runs_a_pod_decides_whether_it_goes() {

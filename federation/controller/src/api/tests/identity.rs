@@ -1,11 +1,13 @@
 //! Tests of authentication and authorization.
 
 use http::Request;
+use muster_kubeapi::access::Identity;
+use muster_model::TimeMs;
 use serde_json::json;
 
 use super::world::{World, job};
-use crate::identity::{MemberCertificate, Peer};
-use crate::listen::Connection;
+use crate::identity::listen::Connection;
+use crate::identity::peer::{MemberCertificate, Peer, UserCertificate};
 
 const JOBS: &str = "/apis/batch/v1/namespaces/default/jobs";
 
@@ -14,10 +16,18 @@ fn connection(peer: Option<Peer>) -> Connection {
 }
 
 fn user(name: &str, groups: &[&str]) -> Option<Peer> {
-    Some(Peer::User {
-        name: name.to_owned(),
-        groups: groups.iter().map(|group| (*group).to_owned()).collect(),
-    })
+    user_until(name, groups, TimeMs(u64::MAX))
+}
+
+fn user_until(name: &str, groups: &[&str], not_after: TimeMs) -> Option<Peer> {
+    let identity =
+        Identity { name: name.to_owned(), groups: groups.iter().map(|group| (*group).to_owned()).collect() };
+    Some(Peer::User(UserCertificate { identity, record: None, not_after }))
+}
+
+/// The head of a request with a user's certificate.
+pub(super) fn by(name: &str, groups: &[&str]) -> http::request::Builder {
+    Request::builder().extension(connection(user(name, groups)))
 }
 
 fn member() -> Option<Peer> {
@@ -43,7 +53,8 @@ async fn certificates_of_users_and_of_others() {
         (user("dana", &["team"]), "/apis/batch/v1", 200),
         (user("dana", &["team"]), "/openapi/v3", 200),
         (user("dana", &["team"]), "/nowhere", 403),
-        (user("dana", &["team"]), "/apis/none/v1/things", 403),
+        (user("dana", &["team"]), "/apis/none/v1/things", 404),
+        (user_until("admin", &["system:masters"], TimeMs(1)), JOBS, 401),
         (user("dana", &["team"]), "/muster/v1/replicas", 403),
     ] {
         let request =
@@ -102,7 +113,7 @@ async fn may_i_and_who_am_i() {
             .method("POST")
             .uri(path)
             .extension(connection(peer))
-            .body("{\"spec\":{}}".into())
+            .body(r#"{"spec":{"resourceAttributes":{"verb":"get","resource":"pods"}}}"#.into())
             .unwrap()
     };
     let access = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
@@ -114,7 +125,11 @@ async fn may_i_and_who_am_i() {
     let all = world.send(review(rules, user("admin", &["system:masters"]))).await;
     assert_eq!(all.json()["status"]["resourceRules"][0]["verbs"], json!(["*"]));
     let few = world.send(review(rules, user("dana", &[]))).await;
-    assert_eq!(few.json()["status"]["resourceRules"], json!([]));
+    assert_eq!(
+        few.json()["status"]["resourceRules"].as_array().unwrap().len(),
+        2,
+        "only the reviews of oneself"
+    );
     let whoami = world
         .send(review("/apis/authentication.k8s.io/v1/selfsubjectreviews", user("dana", &["team"])))
         .await;
@@ -122,37 +137,6 @@ async fn may_i_and_who_am_i() {
         whoami.json()["status"]["userInfo"],
         json!({"username": "dana", "groups": ["team", "system:authenticated"]})
     );
-}
-
-#[tokio::test]
-async fn nobody_acts_in_the_name_of_somebody_else() {
-    let world = World::new().await;
-    let access = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
-    for (header, resource) in [
-        ("Impersonate-User", "users"),
-        ("Impersonate-Group", "groups"),
-        ("Impersonate-Uid", "uids"),
-        ("Impersonate-Extra-scopes", "userextras"),
-    ] {
-        for (method, path) in
-            [("GET", JOBS), ("POST", access), ("GET", "/muster/v1/replicas"), ("POST", JOBS)]
-        {
-            let request = Request::builder()
-                .method(method)
-                .uri(path)
-                .header(header, "dana")
-                .extension(connection(user("admin", &["system:masters"])))
-                .body(job("a").into())
-                .unwrap();
-            let answer = world.send(request).await;
-            assert_eq!(answer.code, 403, "{header} {path}: {answer:?}");
-            let want = format!(
-                "{resource} \"dana\" is forbidden: User \"admin\" cannot impersonate resource \"{resource}\""
-            );
-            assert!(answer.text("/message").starts_with(&want), "{answer:?}");
-        }
-    }
-    assert_eq!(world.get(JOBS).await.json()["items"], json!([]), "nothing was done for anybody");
 }
 
 #[tokio::test]

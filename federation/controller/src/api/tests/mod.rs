@@ -7,6 +7,7 @@ mod identity;
 mod lists;
 mod own;
 mod pods;
+mod rights;
 mod secrets;
 mod states;
 mod storms;

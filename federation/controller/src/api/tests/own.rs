@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use muster_model::{Key, kinds};
 
 use super::world::{World, job};
-use crate::agents::token_hash;
-use crate::api::Denials;
-use crate::ops;
+use crate::api::http::denials::Denials;
+use crate::random::token_hash;
+use crate::replica;
 
 #[tokio::test]
 async fn how_the_replicas_stand() {
@@ -27,10 +27,10 @@ async fn how_the_replicas_stand() {
 #[tokio::test]
 async fn every_metric_is_in_the_reference_and_the_other_way_round() {
     let world = World::new().await;
-    let served = ops::metrics(&world.hub, &Denials::default());
+    let served = replica::metrics(&world.hub, &Denials::default());
     let names = served.lines().filter_map(|line| line.strip_prefix("# TYPE "));
     let served: BTreeSet<&str> = names.filter_map(|line| line.split(' ').next()).collect();
-    let reference = include_str!("../../../../../docs/reference/metrics.md");
+    let reference = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/embedded/reference/metrics.md"));
     let told = reference.split('`').filter(|part| part.starts_with("muster_"));
     let told: BTreeSet<&str> = told.filter_map(|part| part.split('{').next()).collect();
     assert_eq!(served, told);

@@ -13,9 +13,9 @@ use tokio::sync::mpsc;
 use tower::ServiceExt;
 
 use super::world::{World, admin};
-use crate::agents::SessionOutbox;
-use crate::api::Handoff;
-use crate::identity::MemberCertificate;
+use crate::api::pods::exec::Handoff;
+use crate::identity::peer::MemberCertificate;
+use crate::members::SessionOutbox;
 
 pub(super) const PODS: &str = "/api/v1/namespaces/default/pods";
 

@@ -4,8 +4,10 @@ use muster_model::{Key, kinds};
 use serde_json::json;
 
 use super::world::World;
-use crate::secrets::{Progress, add_key, choose, hub_principal};
+use crate::hub::hub_principal;
+use crate::secrets::add_key;
 use crate::terraform::{StateStore, sealed_with};
+use crate::upkeep::reseal::{Progress, choose};
 
 const SECRETS: &str = "/api/v1/namespaces/default/secrets";
 /// `hunter2-plain` in base64.

@@ -3,7 +3,7 @@
 use muster_model::{Kind, kinds};
 
 use super::world::World;
-use crate::secrets::hub_principal;
+use crate::hub::hub_principal;
 use crate::terraform::StateStore;
 
 /// Large enough for two sealed pieces.

@@ -20,10 +20,10 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::world::World;
-use crate::agents::{Arrivals, SessionOutbox};
-use crate::hub::now;
-use crate::identity::MemberCertificate;
-use crate::leader_task::Opened;
+use crate::clock::now;
+use crate::identity::peer::MemberCertificate;
+use crate::leading::Opened;
+use crate::members::{Arrivals, SessionOutbox};
 
 /// Members that hold a session before the others come.
 const HEALTHY: usize = 50;

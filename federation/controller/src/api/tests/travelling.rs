@@ -12,7 +12,7 @@ use muster_proto::federation::HubMessage;
 use serde_json::json;
 
 use super::world::World;
-use crate::agents::TravellingDocuments;
+use crate::members::TravellingDocuments;
 use crate::secrets::add_key;
 
 const PLAIN: &str = "hunter2-plain";

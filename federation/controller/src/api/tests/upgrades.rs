@@ -7,8 +7,8 @@ use muster_proto::log::{self, FEATURE_LEVEL, pb};
 use prost::Message;
 
 use super::world::{PATIENCE, World};
-use crate::hub::now;
-use crate::upgrade::{raise, read_again};
+use crate::clock::now;
+use crate::upkeep::upgrade::{raise, read_again};
 
 const JOBS: usize = 300;
 

@@ -17,21 +17,20 @@ use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 
-use crate::agents::{Execs, Mirrors, Sessions, Streams};
-use crate::api::limits::Limits;
-use crate::api::{ApiState, Denials, router_within};
-use crate::archive::Archive;
-use crate::authorities::AuthoritySet;
-use crate::certificates::{Certificates, names};
-use crate::config::{ControllerConfig, ReplicaConfig};
+use crate::api::http::denials::Denials;
+use crate::api::http::state::ApiState;
+use crate::api::http::user::User;
+use crate::api::router_within;
+use crate::clock::now;
+use crate::config::{ControllerConfig, Limits, ReplicaConfig};
 use crate::history::History;
-use crate::hub::{Hub, HubParts, now};
-use crate::leader_task::{self, LeaderParts};
-use crate::machine::HubMachine;
-use crate::peers::Peers;
-use crate::proxy::CheckedUser;
-use crate::rotation::{Rotation, RotationParts};
+use crate::hub::{Archive, Hub, HubMachine, HubParts, Peers};
+use crate::identity::authorities::AuthoritySet;
+use crate::identity::certificates::{Certificates, names};
+use crate::leading::{self, LeaderParts};
+use crate::members::{Execs, Mirrors, Sessions, Streams};
 use crate::secrets::{Vault, add_key};
+use crate::upkeep::rotation::{Rotation, RotationParts};
 
 /// Timeout for all waits.
 pub(super) const PATIENCE: Duration = Duration::from_secs(20);
@@ -44,7 +43,7 @@ pub(super) struct World {
     pub(super) sessions: Sessions,
     pub(super) streams: Streams,
     pub(super) vault: Vault,
-    pub(super) leader: leader_task::LeaderInbox,
+    pub(super) leader: leading::LeaderInbox,
     cancel: CancellationToken,
     folder: TempDir,
 }
@@ -112,7 +111,7 @@ impl World {
             (Arc::<Mirrors>::default(), Sessions::default(), Streams::default());
         let leader = LeaderParts {
             hub: hub.clone(),
-            happened: published.happened,
+            batches: published.batches,
             sessions: sessions.clone(),
             mirrors: Arc::clone(&mirrors),
             config: muster_leader::Config::default(),
@@ -121,7 +120,7 @@ impl World {
         };
         let denials = Arc::<Denials>::default();
         tokio::spawn(Arc::clone(&denials).commit(hub.clone(), cancel.clone()));
-        let leader = leader_task::start(leader, cancel.clone());
+        let leader = leading::start(leader, cancel.clone());
         let state = ApiState {
             states: crate::terraform::StateStore::new(hub.clone(), vault.clone()),
             hub: hub.clone(),
@@ -231,7 +230,11 @@ impl Events {
 
 /// The head of an administrator's request.
 pub(super) fn admin(method: &str, uri: &str) -> http::request::Builder {
-    let user = CheckedUser { name: "admin".to_owned(), groups: vec!["system:masters".to_owned()] };
+    let identity = muster_kubeapi::access::Identity {
+        name: "admin".to_owned(),
+        groups: vec!["system:masters".to_owned()],
+    };
+    let user = User { identity, impersonator: None, passed_on: true };
     Request::builder().method(method).uri(uri).extension(user)
 }
 

@@ -56,7 +56,7 @@ async fn a_job_is_completed_and_kept() {
     assert_eq!((status.code.as_u16(), status.text("/metadata/uid")), (200, uid));
     let refused = world.ask("PUT", &format!("{JOBS}/train/status"), made.bytes.clone()).await;
     assert_eq!(refused.code, 405, "{refused:?}");
-    assert!(refused.text("/message").starts_with("status of jobs.batch is rendered"), "{refused:?}");
+    assert!(refused.text("/message").starts_with("status of jobs.batch is derived"), "{refused:?}");
     let resumed = world.patch(&format!("{JOBS}/train"), STRATEGIC, r#"{"spec":{"suspend":false}}"#).await;
     assert_eq!(
         (resumed.code.as_u16(), &resumed.json()["spec"]["suspend"]),

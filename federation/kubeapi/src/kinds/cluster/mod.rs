@@ -23,7 +23,7 @@ const COLUMNS: &[Column] = &[
     AGE,
     wide("Models", "GPU models, free and all of each."),
     wide("Nodes", "How many Nodes it has."),
-    wide("Backend", "What runs its jobs."),
+    wide("Backend", "The backend that runs its jobs."),
     wide("Agent", "Version of its agent."),
     wide("Fencing", "Whether its backend can end attempts at a deadline."),
     wide("Taints", "Taints that keep jobs away."),

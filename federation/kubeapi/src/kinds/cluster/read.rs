@@ -135,7 +135,7 @@ pub fn cluster_document(spec: &ClusterSpec) -> Document {
 
 pub(super) fn document_of(object: &Value) -> Document {
     let body = Map::from_iter([("spec".to_owned(), object["spec"].clone())]);
-    document(object["metadata"].as_object().unwrap_or(&Map::new()), &body, ("", ""))
+    document(object["metadata"].as_object().unwrap_or(&Map::new()), &body, "", "")
 }
 
 /// The `metadata` and `spec` of a member's object.

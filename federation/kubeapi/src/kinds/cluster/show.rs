@@ -27,7 +27,9 @@ pub(super) fn show(object: &Object, live: &Live<'_>, out: &mut String) {
         troubled(status),
     ];
     fields.list("conditions", told.iter().flatten(), |out, one| condition(out, one));
-    fields.list("capacity", status.nodes.gpus(), |out, one| capacity(out, &status.nodes, one));
+    fields.list("capacity", status.nodes.gpus(), |out, (model, total, free)| {
+        capacity(out, &status.nodes, &model, total, free)
+    });
     fields.filled("agentVersion", &status.agent_version);
     if let Some(lease) = live.lease.and_then(|of| of(&member)) {
         let mut inner = Fields::open(fields.name("lease"));
@@ -88,12 +90,12 @@ fn troubled(status: &ClusterStatus) -> Option<Condition<'_>> {
     Some(Condition { kind: "ClusterReachable", status: "False", since, reason: "NoAnswer", message })
 }
 
-fn capacity(out: &mut String, nodes: &Nodes, (model, total, free): (GpuModel, u64, u64)) {
+fn capacity(out: &mut String, nodes: &Nodes, model: &GpuModel, total: u64, free: u64) {
     let mut fields = Fields::open(out);
     fields.text("model", model.as_str());
     fields.literal("total", &(total / 1000));
     fields.literal("free", &(free / 1000));
-    fields.list("shapes", free_shapes(nodes, &model), |out, (gpus, count)| {
+    fields.list("shapes", free_shapes(nodes, model), |out, (gpus, count)| {
         let mut inner = Fields::open(out);
         inner.literal("gpus", &gpus);
         inner.literal("nodes", &count);

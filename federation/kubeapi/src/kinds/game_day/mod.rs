@@ -14,9 +14,9 @@ pub use show::run_json;
 const COLUMNS: &[Column] = &[
     NAME,
     text("Schedule", "When it begins by itself."),
-    text("Dry Run", "Whether a run by schedule only tells its plan."),
+    text("Dry Run", "Whether scheduled runs only report their plan."),
     text("Phase", "Whether a run is under way."),
-    text("Verdict", "What came out of the last run."),
+    text("Verdict", "Result of the last run."),
     AGE,
     wide("Runs", "How often it was run."),
     wide("Zone", "Zone of the schedule."),

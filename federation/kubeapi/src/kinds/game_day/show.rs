@@ -50,7 +50,8 @@ fn phase(status: &GameDayStatus) -> &'static str {
 
 /// A run, or the report of one that has ended.
 pub fn run_json(run: &GameDayRun) -> Value {
-    let steps: Vec<Value> = run.plan.steps.iter().zip(&run.steps).map(step_json).collect();
+    let steps: Vec<Value> =
+        run.plan.steps.iter().zip(&run.steps).map(|(step, state)| step_json(step, state)).collect();
     let probes: Vec<Value> = run.probes.iter().map(probe_json).collect();
     let timeline = run.timeline.iter().map(|entry| json!({"at": exact_time(entry.at), "what": &*entry.what}));
     let mut out = json!({
@@ -78,7 +79,7 @@ pub fn run_json(run: &GameDayRun) -> Value {
     out
 }
 
-fn step_json((step, state): (&muster_model::FaultStep, &StepState)) -> Value {
+fn step_json(step: &muster_model::FaultStep, state: &StepState) -> Value {
     let mut out = json!({
         "kind": step.kind.word(),
         "target": step.target.name(),

@@ -30,7 +30,7 @@ fn what_is_wrong_with_a_game_day_is_said_by_field() {
         "metadata: {name: d}\nspec: {schedule: {cron: '61 * * * *'}, probes: [luck], limits: {duration: soon}, faults: [{kind: kill, for: 2h, count: 0, targets: {}}]}\n",
     ));
     expect![[r#"
-        spec.schedule.timeZone: Invalid value: "Mars/Base": "Mars/Base" is no IANA time zone such as Europe/Berlin or UTC
+        spec.schedule.timeZone: Invalid value: "Mars/Base": "Mars/Base" is not an IANA time zone such as Europe/Berlin or UTC
         spec.faults: Required value: a game day without faults tests nothing"#]]
     .assert_eq(&reading(
         &KIND,

@@ -1,6 +1,6 @@
 //! Rows of `kubectl get jobs`: the real server's columns, and the cluster.
 
-use muster_model::{AttemptState, Finish, Job, JobPhase, Object};
+use muster_model::{AttemptState, Finish, Job, JobPhase, Object, PodCounts};
 use serde_json::{Value, json};
 
 use crate::kinds::column::{AGE, NAME, NONE, or_none, text, wide};
@@ -28,7 +28,7 @@ pub(super) fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
         json!(completions(job)),
         duration(job, rows),
         rows.age(object),
-        json!(cluster(job)),
+        job.spread.as_ref().map_or_else(|| json!(cluster(job)), |spread| json!(spread.clusters())),
     ];
     cells.extend(rows.texts(object, template_texts).iter().map(|text| or_none(text)));
     cells
@@ -36,14 +36,24 @@ pub(super) fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
 
 /// Returns the job's state as one word.
 pub(in crate::kinds) fn status(object: &Object, job: &Job) -> &'static str {
+    let members = job.spread.iter().flat_map(|spread| &spread.members);
     match &job.phase {
         JobPhase::Finished(Finish { failure: None, .. }) => "Complete",
         JobPhase::Finished(_) => "Failed",
         _ if job.attempt.as_ref().is_some_and(|attempt| attempt.silence.is_some()) => "Unknown",
+        _ if job.is_live()
+            && members.clone().next().is_some()
+            && members.clone().all(|one| one.silent == one.shares) =>
+        {
+            "Unknown"
+        }
         _ if object.meta.deletion.is_some() => "Terminating",
         _ if job.attempt.as_ref().is_some_and(|a| matches!(a.state, AttemptState::Stopping { .. })) => {
             "Stopping"
         }
+        JobPhase::Suspended if job.is_live() => "Stopping",
+        _ if job.spread.as_ref().is_some_and(|spread| spread.result.is_some()) => "Stopping",
+        JobPhase::Active if job.spread.is_some() && job.pods != PodCounts::default() => "Running",
         JobPhase::Suspended if job.spec.rules.managed_by.is_some() => "External",
         JobPhase::Suspended => "Suspended",
         JobPhase::Queued => "Queued",

@@ -2,6 +2,7 @@
 
 mod columns;
 mod default;
+mod fields;
 mod policies;
 mod policy_rules;
 mod read;
@@ -22,10 +23,11 @@ use crate::resource::{ALL_VERBS, FieldLabel, NameRule, Origin, Resource, Subreso
 // Shared with the kinds that consist of jobs.
 pub(super) use columns::{cluster, status};
 pub(super) use default::counts;
+pub(super) use fields::word;
 pub(super) use policies::{GANG_RESTART, failure_rules};
 pub(super) use read::{kueue_warning, placement};
 pub(super) use show::{Told, standing};
-pub(super) use validate::{validate_spec, word};
+pub(super) use validate::validate_spec;
 
 pub(super) static KIND: StoredKind = StoredKind {
     resource: Resource {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use muster_model::{
     Completion, ConditionPattern, ExitCodes, FailureAction, FailurePattern, FailureRule, JobRules,
-    SuccessRule,
+    Requirement, Selector, SuccessRule,
 };
 
 use crate::field::FieldError;
@@ -16,6 +16,9 @@ const CONTROLLER: &str = "kubernetes.io/job-controller";
 /// Annotation for gangs whose pods depend on each other: `true` restarts all pods when one fails, and in each new
 /// attempt.
 pub(in crate::kinds) const GANG_RESTART: &str = "muster.sh/gang-restart";
+
+/// Annotation that says whether the pods are placed all together (`true`) or one by one (`false`).
+const GANG: &str = "muster.sh/gang";
 
 /// Reads the pod failure policy of a job's spec.
 pub(in crate::kinds) fn failure_rules(spec: &At<'_>) -> JobRules {
@@ -40,13 +43,7 @@ pub(super) fn read(root: &At<'_>, completion: &Completion, errors: &mut Vec<Fiel
 }
 
 fn failure_rule(rule: &At<'_>) -> Option<FailureRule> {
-    let action = match rule.field("action").text() {
-        "Count" => FailureAction::Count,
-        "FailIndex" => FailureAction::FailIndex,
-        "FailJob" => FailureAction::FailJob,
-        "Ignore" => FailureAction::Ignore,
-        _ => return None,
-    };
+    let action = FailureAction::of_word(rule.field("action").text())?;
     let codes = rule.field("onExitCodes");
     let pattern = if codes.is_set() {
         let code = |item: At<'_>| item.int().and_then(|code| i32::try_from(code).ok());
@@ -86,11 +83,7 @@ fn containers(spec: &At<'_>) -> Vec<Arc<str>> {
 }
 
 fn gang_restart(root: &At<'_>, completion: &Completion, errors: &mut Vec<FieldError>) -> bool {
-    let annotations = root.down(&["metadata", "annotations"]);
-    let at = At {
-        path: Path::root(format!("metadata.annotations[{GANG_RESTART}]")),
-        ..annotations.field(GANG_RESTART)
-    };
+    let at = annotation(root, GANG_RESTART);
     match at.text() {
         "true" if completion.gang().is_some() => return true,
         "true" => errors.push(at.invalid(
@@ -100,4 +93,37 @@ fn gang_restart(root: &At<'_>, completion: &Completion, errors: &mut Vec<FieldEr
         _ => errors.push(FieldError::not_supported(at.path.clone(), at.text(), &["false", "true"])),
     }
     false
+}
+
+/// Whether a job's pods are placed one by one. Pods that find each other by name or share a rack need one cluster.
+pub(super) fn is_independent(
+    root: &At<'_>,
+    completion: &Completion,
+    nodes: &Selector,
+    errors: &mut Vec<FieldError>,
+) -> bool {
+    let at = annotation(root, GANG);
+    let has_topology =
+        nodes.0.iter().any(|one| matches!(one, Requirement::Same(_) | Requirement::SameIfPossible(_)));
+    let has_names = root.down(&["spec", "template", "spec", "subdomain"]).some_text().is_some();
+    let is_gang = match at.text() {
+        "" => completion.gang().is_some() || has_names,
+        "true" => true,
+        "false" => {
+            if annotation(root, GANG_RESTART).text() == "true" {
+                errors.push(at.invalid(format!("contradicts {GANG_RESTART}: remove one of the two")));
+            }
+            false
+        }
+        other => {
+            errors.push(FieldError::not_supported(at.path.clone(), other, &["false", "true"]));
+            true
+        }
+    };
+    !is_gang && !has_topology && completion.completions > Some(1)
+}
+
+fn annotation<'a>(root: &At<'a>, key: &'static str) -> At<'a> {
+    let annotations = root.down(&["metadata", "annotations"]);
+    At { path: Path::root(format!("metadata.annotations[{key}]")), ..annotations.field(key) }
 }

@@ -1,13 +1,14 @@
 //! Validates `podFailurePolicy` and `successPolicy`, with the same order and messages as Kubernetes.
 
+use muster_model::FailureAction;
+
 use std::collections::BTreeSet;
 
-use super::validate::{is_indexed, word};
+use super::fields::{is_indexed, word};
 use crate::field::FieldError;
 use crate::kinds::at::At;
 use crate::validate::names;
 
-const ACTIONS: [&str; 4] = ["Count", "FailIndex", "FailJob", "Ignore"];
 const OPERATORS: [&str; 2] = ["In", "NotIn"];
 const STATUSES: [&str; 3] = ["False", "True", "Unknown"];
 /// Maximum number of rules in a policy, and of conditions in a rule.
@@ -56,7 +57,7 @@ fn action(spec: &At<'_>, action: &At<'_>, errors: &mut Vec<FieldError>) {
         "FailIndex" if !spec.field("backoffLimitPerIndex").is_set() => {
             errors.push(action.invalid("requires the backoffLimitPerIndex to be set"));
         }
-        _ => word(action, &ACTIONS, errors),
+        _ => word(action, &FailureAction::ALL.map(FailureAction::word), errors),
     }
 }
 

@@ -79,12 +79,14 @@ fn rules_are_read_in_order() {
                         ],
                         child_jobs: None,
                         managed_by: None,
+                        share_of: None,
                     },
                     constraints: Constraints {
                         affinities: [],
                         needs_kubernetes: None,
                         needs_mounts: None,
                         fenced_on_spot: true,
+                        independent: true,
                     },"#]],
     );
     check(
@@ -115,12 +117,14 @@ fn rules_are_read_in_order() {
                         containers: [],
                         child_jobs: None,
                         managed_by: None,
+                        share_of: None,
                     },
                     constraints: Constraints {
                         affinities: [],
                         needs_kubernetes: None,
                         needs_mounts: None,
                         fenced_on_spot: true,
+                        independent: true,
                     },"#]],
     );
     check(
@@ -136,12 +140,14 @@ fn rules_are_read_in_order() {
                         containers: [],
                         child_jobs: None,
                         managed_by: None,
+                        share_of: None,
                     },
                     constraints: Constraints {
                         affinities: [],
                         needs_kubernetes: None,
                         needs_mounts: None,
                         fenced_on_spot: true,
+                        independent: false,
                     },"#]],
     );
 }
@@ -340,4 +346,21 @@ fn a_policy_that_was_met_is_the_reason_of_the_end() {
         "reason": "CompletionsReached",
         "type": "Complete""#]]
     .assert_eq(&end("completions: 0, ", None, ""));
+}
+
+#[test]
+fn pods_are_independent_unless_they_form_a_gang() {
+    for (spec, annotations, want) in [
+        ("completions: 5, parallelism: 5, ", "", "independent: true"),
+        ("completionMode: Indexed, completions: 5, parallelism: 2, ", "", "independent: true"),
+        (INDEXED, "", "independent: false"),
+        (INDEXED, "muster.sh/gang: 'false'", "independent: true"),
+        ("completions: 5, ", "muster.sh/gang: 'true'", "independent: false"),
+        ("parallelism: 5, ", "muster.sh/gang: 'false'", "independent: false"),
+        (INDEXED, "muster.sh/gang: maybe", r#"supported values: "false", "true""#),
+        (INDEXED, "muster.sh/gang: 'false', muster.sh/gang-restart: 'true'", "remove one of the two"),
+    ] {
+        let shown = reading(&KIND, &with(spec, annotations));
+        assert!(shown.contains(want), "{spec} {annotations}: {shown}");
+    }
 }

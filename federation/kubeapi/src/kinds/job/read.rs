@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use muster_model::{Completion, DurationMs, JobSpec, PlacementChoice, PodSet, Spec};
+use muster_model::{Completion, Constraints, DurationMs, JobSpec, PlacementChoice, PodSet, Spec};
 use serde_json::Value;
 
+use super::fields::is_indexed;
 use super::policies;
-use super::validate::is_indexed;
 use crate::field::FieldError;
 use crate::kinds::at::{At, Path};
 use crate::kinds::kind::Reading;
@@ -32,6 +32,7 @@ pub(super) fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
     }
     let completion = completion(&spec);
     let rules = policies::read(&root, &completion, &mut errors);
+    let independent = policies::is_independent(&root, &completion, &needs.node_selector, &mut errors);
     if !errors.is_empty() {
         return Err(errors);
     }
@@ -46,7 +47,7 @@ pub(super) fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
         grace: needs.grace,
         suspend: spec.field("suspend").is_true(),
         placement,
-        constraints: template::constraints(std::slice::from_ref(&needs)),
+        constraints: Constraints { independent, ..template::constraints(std::slice::from_ref(&needs)) },
         tolerations: needs.tolerations,
         node_selector: needs.node_selector,
         gpu_model: needs.gpu_model,

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use muster_model::{Finish, IndexSet, Job, JobPhase, Object, TimeMs};
+use muster_model::{Finish, Job, JobPhase, MemberShares, Object, TimeMs};
 
 use crate::kinds::json::Fields;
 use crate::kinds::kind::Live;
@@ -33,7 +33,7 @@ pub(super) fn show(object: &Object, _: &Live<'_>, out: &mut String) {
         }
     }
     fields.literal("terminating", &pods.terminating);
-    fields.filled("completedIndexes", &job.completed_indexes);
+    fields.filled("completedIndexes", &job.completed().to_string());
     if job.spec.rules.backoff_limit_per_index.is_some() {
         fields.text("failedIndexes", &job.index_failures.failed);
     }
@@ -86,7 +86,9 @@ fn conditions<'a>(object: &'a Object, job: &'a Job) -> Vec<Told<'a>> {
             [suspended(object, job)].into_iter().chain(out_of_contact(object, job)).collect()
         }
         JobPhase::Suspended | JobPhase::Queued | JobPhase::Reserved(_) | JobPhase::Active => {
-            resumed(job).into_iter().chain(standing(object, job)).collect()
+            let result = job.spread.as_ref().and_then(|spread| spread.result.as_ref());
+            let decided = result.and_then(|finish| finished(job, finish).into_iter().next());
+            resumed(job).into_iter().chain(decided).chain(standing(object, job)).collect()
         }
     }
 }
@@ -109,7 +111,7 @@ fn success_rule(job: &Job) -> Option<usize> {
     if job.spec.rules.on_success.is_empty() {
         return None;
     }
-    job.spec.rules.success(&IndexSet::parse(&job.completed_indexes, all), all)
+    job.spec.rules.success(&job.completed().below(all), all)
 }
 
 fn suspended<'a>(object: &Object, job: &Job) -> Told<'a> {
@@ -138,9 +140,15 @@ pub(in crate::kinds) fn standing<'a>(
 
 /// Returns the `InContact` condition while the job's state is unknown.
 fn out_of_contact<'a>(object: &Object, job: &Job) -> Option<Told<'a>> {
-    let attempt = job.attempt.as_deref()?;
-    let silence = attempt.silence?;
-    let message = silence.of_job(&object.key, attempt, None).into();
+    let (silence, message) = match job.attempt.as_deref() {
+        Some(attempt) => {
+            attempt.silence.map(|silence| (silence, silence.of_job(&object.key, attempt, None)))?
+        }
+        None => {
+            members(job).find_map(|one| Some((one.silence?, one.silence?.of_member(&one.member, None))))?
+        }
+    };
+    let message = message.into();
     Some(Told {
         kind: "InContact",
         holds: false,
@@ -151,7 +159,13 @@ fn out_of_contact<'a>(object: &Object, job: &Job) -> Option<Told<'a>> {
 }
 
 fn waiting(job: &Job) -> Option<Told<'_>> {
-    let waiting = job.attempt.as_deref()?.waiting.as_deref()?;
+    let waiting = job
+        .attempt
+        .iter()
+        .map(|attempt| &attempt.waiting)
+        .chain(members(job).map(|one| &one.waiting))
+        .flatten()
+        .next()?;
     let (since, reason, message) = (waiting.since, &*waiting.reason, Cow::from(&*waiting.message));
     Some(Told { kind: PODS_READY, holds: false, since, reason, message })
 }
@@ -163,6 +177,11 @@ fn placed(job: &Job) -> Told<'_> {
         let place = &attempt.assignment;
         let message = format!("on {}{}", place.member, because(&place.because));
         return told(true, attempt.granted_at, "Placed", message.into());
+    }
+    if let Some(spread) = job.spread.as_ref().filter(|_| job.phase == JobPhase::Active || job.is_finished()) {
+        let why = if let [only] = spread.members.as_slice() { &*only.because } else { "" };
+        let message = format!("on {}{}", spread.clusters(), because(why));
+        return told(true, job.start_time.unwrap_or(job.queued_at), "Placed", message.into());
     }
     match &job.phase {
         JobPhase::Finished(finish) => {
@@ -188,6 +207,10 @@ fn placed(job: &Job) -> Told<'_> {
         }
         _ => told(false, job.queued_at, "Queued", "waits for a place; `muster why` says for what".into()),
     }
+}
+
+fn members(job: &Job) -> impl Iterator<Item = &MemberShares> {
+    job.spread.iter().flat_map(|spread| spread.shown_members())
 }
 
 fn because(because: &str) -> String {

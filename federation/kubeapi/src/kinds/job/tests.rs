@@ -101,6 +101,7 @@ fn a_gpu_job_is_read() {
                         containers: [],
                         child_jobs: None,
                         managed_by: None,
+                        share_of: None,
                     },
                     constraints: Constraints {
                         affinities: [
@@ -122,6 +123,7 @@ fn a_gpu_job_is_read() {
                         needs_kubernetes: None,
                         needs_mounts: None,
                         fenced_on_spot: true,
+                        independent: true,
                     },
                 },
             )
@@ -177,12 +179,14 @@ fn a_job_without_parallelism_of_its_own_is_one_pod() {
                         containers: [],
                         child_jobs: None,
                         managed_by: None,
+                        share_of: None,
                     },
                     constraints: Constraints {
                         affinities: [],
                         needs_kubernetes: None,
                         needs_mounts: None,
                         fenced_on_spot: true,
+                        independent: false,
                     },
                 },
             )
@@ -306,6 +310,7 @@ fn placement_is_named_or_carried() {
                         checkpoint: None,
                         partition_policy: None,
                         fence_after: None,
+                        spread: None,
                     },
                 ),"#]].assert_eq(&placement(
         r#"muster.sh/placement-spec: '{"spot":"never","maxHourlyCost":"3.5","gpus":{"anyOf":[{"model":"H100"}]}}'"#,

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::validate::is_indexed;
+use super::fields::is_indexed;
 use crate::field::FieldError;
 use crate::kinds::at::At;
 

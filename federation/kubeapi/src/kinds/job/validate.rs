@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use super::default::{CONTROLLER_UID, JOB_NAME};
+use super::fields::{is_indexed, word};
 use super::{policy_rules, update};
 use crate::field::FieldError;
 use crate::kinds::at::At;
@@ -101,18 +102,6 @@ fn mode(spec: &At<'_>, errors: &mut Vec<FieldError>) {
         if at.is_set() && !is_indexed(spec) {
             errors.push(at.invalid("requires indexed completion mode"));
         }
-    }
-}
-
-/// Whether each completion has an index.
-pub(super) fn is_indexed(spec: &At<'_>) -> bool {
-    spec.field("completionMode").text() == "Indexed"
-}
-
-/// Checks that a field, if set, has one of the allowed values.
-pub(in crate::kinds) fn word(at: &At<'_>, allowed: &[&str], errors: &mut Vec<FieldError>) {
-    if let Some(text) = at.some_text().filter(|text| !allowed.contains(text)) {
-        errors.push(FieldError::not_supported(at.path.clone(), text, allowed));
     }
 }
 

@@ -11,7 +11,7 @@ use crate::resource::Column;
 pub(super) const COLUMNS: &[Column] = &[
     NAME,
     text("TerminalState", "Completed or Failed, once it is over."),
-    text("Restarts", "How often all jobs started anew."),
+    text("Restarts", "Number of restarts of all jobs."),
     text("Completed", "True once it has succeeded."),
     text("Suspended", "Whether it is held."),
     AGE,

@@ -3,7 +3,7 @@
 use muster_model::{ChildFailureAction, ChildFailurePolicy, ChildFailureRule, PodLabel};
 
 use crate::kinds::at::At;
-use crate::kinds::leader_worker_set;
+use crate::kinds::group_labels;
 
 /// The position of a replicated job by its name.
 pub(super) fn position(groups: &[At<'_>], name: &str) -> Option<u32> {
@@ -58,7 +58,7 @@ pub(super) fn labels(root: &At<'_>, groups: &[At<'_>], position: usize) -> Vec<P
     ];
     labels.extend(coordinator(&root.field("spec")).map(|address| ("coordinator", address)));
     let own = labels.into_iter().map(|(name, value)| (format!("jobset.sigs.k8s.io/{name}"), value));
-    let all = own.chain(leader_worker_set::pod_labels(root, before));
+    let all = own.chain(group_labels::pod_labels(root, before));
     all.map(|(name, value)| PodLabel { name: name.into(), value: value.into() }).collect()
 }
 

@@ -5,13 +5,9 @@ use serde_json::{Map, Value, json};
 
 use crate::kinds::as_job_set::{AsJobSet, Group, from_label};
 use crate::kinds::at::{At, object_in, objects_in, set_default};
+use crate::kinds::group_labels::{GROUP_INDEX, SET_NAME, WORKER_INDEX};
 use crate::kinds::select::annotation;
 
-/// Labels of groups and their pods, named as in the upstream controller.
-pub(super) const SET_NAME: &str = "leaderworkerset.sigs.k8s.io/name";
-const GROUP_INDEX: &str = "leaderworkerset.sigs.k8s.io/group-index";
-/// Pod label with the pod's index in its group. The leader has 0.
-pub(super) const WORKER_INDEX: &str = "leaderworkerset.sigs.k8s.io/worker-index";
 /// Pod annotation with the size of the group.
 const SIZE: &str = "leaderworkerset.sigs.k8s.io/size";
 /// Annotation that marks a surge group, which exists only during an update.
@@ -33,18 +29,6 @@ pub(super) fn is_extra(group: &Object) -> bool {
 /// The name of a group.
 pub(super) fn name_of(set: &str, index: u32) -> String {
     format!("{set}-{index}")
-}
-
-/// Returns the pod labels if this JobSet is a group. `before` counts the pods in earlier replicated jobs.
-pub(in crate::kinds) fn pod_labels(job_set: &At<'_>, before: u64) -> Vec<(String, String)> {
-    let labels = job_set.down(&["metadata", "labels"]);
-    let Some(set) = labels.field(SET_NAME).some_text() else { return Vec::new() };
-    let all = [
-        (SET_NAME, set.to_owned()),
-        (GROUP_INDEX, labels.field(GROUP_INDEX).text().to_owned()),
-        (WORKER_INDEX, format!("{{job+{before}}}")),
-    ];
-    all.map(|(name, value)| (name.to_owned(), value)).into()
 }
 
 /// Builds the JobSet for the group `index` of a LeaderWorkerSet.

@@ -21,7 +21,6 @@ use muster_model::Spec;
 use super::kind::{Reading, StoredKind};
 use crate::resource::{ALL_VERBS, NameRule, Origin, Resource, Subresource, Verb};
 
-pub(super) use group::pod_labels;
 pub use steps::{GroupStep, group_steps};
 
 const WRITTEN: &[Verb] = &[Verb::Get, Verb::Patch, Verb::Update];

@@ -5,8 +5,8 @@ use muster_model::{Object, TimeMs};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::group::{SET_NAME, WORKER_INDEX};
 use crate::kinds::column::{AGE, NAME, integer};
+use crate::kinds::group_labels::{SET_NAME, WORKER_INDEX};
 use crate::kinds::job::Told;
 use crate::kinds::json::Fields;
 use crate::kinds::kind::Live;

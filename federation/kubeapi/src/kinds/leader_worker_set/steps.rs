@@ -29,7 +29,7 @@ pub enum GroupStep {
 }
 
 /// The observed state of a group.
-struct Standing<'a> {
+struct GroupState<'a> {
     index: u32,
     object: &'a Arc<Object>,
     is_ready: bool,
@@ -84,13 +84,13 @@ fn index_of(job_set: &Object, set: &str) -> Option<u32> {
     (*job_set.key.name == *name_of(set, index)).then_some(index)
 }
 
-fn standing<'a>(set: &Value, index: u32, object: &'a Arc<Object>) -> Standing<'a> {
+fn standing<'a>(set: &Value, index: u32, object: &'a Arc<Object>) -> GroupState<'a> {
     let job = object.job();
     let is_ready = |job: &Job| {
         let all = job.spec.rules.child_jobs.as_ref().map_or(0, |all| all.iter().count());
         IndexSet::parse(&job.children.ready, u32::MAX).len() as usize == all
     };
-    Standing {
+    GroupState {
         index,
         object,
         is_ready: object.meta.deletion.is_none() && job.is_some_and(is_ready),
@@ -142,13 +142,13 @@ impl Rollout {
         }
     }
 
-    fn is_outdated(&self, group: &Standing<'_>) -> bool {
+    fn is_outdated(&self, group: &GroupState<'_>) -> bool {
         !group.is_current && (self.partition..self.wanted).contains(&group.index)
     }
 
     /// Returns the number of surge groups. They exist from when a group is outdated until all desired groups are ready
     /// again.
-    fn more(&self, there: &BTreeMap<u32, Standing<'_>>) -> u32 {
+    fn more(&self, there: &BTreeMap<u32, GroupState<'_>>) -> u32 {
         let ready = there.range(..self.wanted).filter(|(_, group)| group.is_ready).count();
         let is_amid = ready < self.wanted as usize && there.values().any(|group| is_extra(group.object));
         if is_amid || there.values().any(|group| self.is_outdated(group)) { self.more } else { 0 }
@@ -156,7 +156,11 @@ impl Rollout {
 
     /// Returns the groups to delete and recreate: finished ones, and outdated ones from the highest index down, within
     /// `maxUnavailable`.
-    fn to_replace<'a>(&self, groups: &[Standing<'a>], now: TimeMs) -> impl Iterator<Item = &'a Arc<Object>> {
+    fn to_replace<'a>(
+        &self,
+        groups: &[GroupState<'a>],
+        now: TimeMs,
+    ) -> impl Iterator<Item = &'a Arc<Object>> {
         let ready = groups.iter().filter(|group| group.is_ready).count() as u32;
         let mut may_go = (ready + self.away).saturating_sub(self.wanted);
         let mut gone = Vec::new();

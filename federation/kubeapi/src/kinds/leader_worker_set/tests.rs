@@ -51,7 +51,7 @@ impl World {
                 let name = value["metadata"]["name"].as_str().unwrap().to_owned();
                 let admitted = admit(&job_set::KIND, value, None).unwrap();
                 let key = Key { kind: job_set::KIND.model_kind(), ..Key::new("", "team-a", &name) };
-                self.groups.push(Arc::new(preview(&admitted, key, None, (uid, self.now))));
+                self.groups.push(Arc::new(preview(&admitted, key, None, uid, self.now)));
                 Some(format!("+{name}"))
             }
             GroupStep::Delete(gone) => {
@@ -61,8 +61,8 @@ impl World {
             GroupStep::Tell(value) => {
                 let old = render::value(&KIND, &self.set);
                 let admitted = admit(&KIND, value, Some(&old)).unwrap();
-                let uid = (self.set.meta.uid, self.now);
-                self.set = preview(&admitted, self.set.key.clone(), Some(&self.set), uid);
+                self.set =
+                    preview(&admitted, self.set.key.clone(), Some(&self.set), self.set.meta.uid, self.now);
                 None
             }
         }
@@ -78,7 +78,7 @@ impl World {
 
     fn change(&mut self, text: &str) {
         let admitted = admit(&KIND, decoded(&KIND, text), None).unwrap();
-        self.set = preview(&admitted, self.set.key.clone(), Some(&self.set), (self.set.meta.uid, self.now));
+        self.set = preview(&admitted, self.set.key.clone(), Some(&self.set), self.set.meta.uid, self.now);
     }
 
     fn condition(&self, kind: &str) -> String {

@@ -6,19 +6,9 @@ use muster_model::DurationMs;
 use serde_json::{Value, json};
 
 use super::default::{JOB_NAME, MASTER, NODES, NPROC, WORLD_SIZE};
+use super::replica_types::{ReplicaType, TYPES};
 use crate::kinds::as_job_set::{AsJobSet, Group};
 use crate::kinds::at::At;
-
-/// A replica type, with its name in the spec and its name in pod names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct ReplicaType {
-    pub(super) name: &'static str,
-    pub(super) pods: &'static str,
-}
-
-/// All replica types, in rank order.
-pub(super) const TYPES: [ReplicaType; 2] =
-    [ReplicaType { name: "Master", pods: "master" }, ReplicaType { name: "Worker", pods: "worker" }];
 
 /// Pod labels in addition to the job's name.
 pub(super) const OPERATOR_NAME: &str = "training.kubeflow.org/operator-name";

@@ -4,7 +4,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::as_job_set::TYPES;
+use super::replica_types::TYPES;
 use crate::kinds::as_job_set::{from_label, set_variables};
 use crate::kinds::at::{object_in, objects_in, set_default};
 

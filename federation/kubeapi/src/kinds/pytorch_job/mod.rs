@@ -9,6 +9,7 @@
 
 mod as_job_set;
 mod default;
+mod replica_types;
 mod show;
 mod validate;
 

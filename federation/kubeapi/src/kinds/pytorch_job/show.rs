@@ -3,8 +3,9 @@
 use muster_model::{AttemptState, Job, JobPhase, Object};
 use serde_json::{Value, json};
 
-use super::as_job_set::{OPERATOR, OPERATOR_NAME, REPLICA_TYPE, TYPES};
+use super::as_job_set::{OPERATOR, OPERATOR_NAME, REPLICA_TYPE};
 use super::default::JOB_NAME;
+use super::replica_types::TYPES;
 use crate::kinds::column::{AGE, NAME, text, wide};
 use crate::kinds::job::{self, Told, standing};
 use crate::kinds::job_set;
@@ -96,7 +97,9 @@ fn conditions<'a>(object: &'a Object, job: &'a Job) -> Vec<Told<'a>> {
             let since = job.suspension_changed.unwrap_or(object.meta.created);
             all.push(Told::holding("Suspended", since, "PyTorchJobSuspended", told("suspended")));
         }
-        _ => all.extend(ran.filter(|ran| ran.holds)),
+        JobPhase::Suspended | JobPhase::Queued | JobPhase::Reserved(_) | JobPhase::Active => {
+            all.extend(ran.filter(|ran| ran.holds))
+        }
     }
     all
 }

@@ -2,7 +2,8 @@
 
 use serde_json::Value;
 
-use super::as_job_set::{TYPES, as_job_set};
+use super::as_job_set::as_job_set;
+use super::replica_types::TYPES;
 use crate::field::FieldError;
 use crate::kinds::at::At;
 use crate::kinds::job;

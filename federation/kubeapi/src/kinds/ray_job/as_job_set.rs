@@ -7,7 +7,8 @@
 use muster_model::DurationMs;
 use serde_json::{Value, json};
 
-use super::default::{CLUSTER, GROUP, HEAD, TOKEN};
+use super::default::GROUP;
+use super::environment::{CLUSTER, HEAD, TOKEN};
 use super::submitter::submits_by_itself;
 use crate::kinds::as_job_set::{AsJobSet, Group};
 use crate::kinds::at::At;

@@ -6,26 +6,19 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
+use super::environment::{ADDRESS, SHELL, shell, who_is_head, write_variables};
 use super::submitter::submitter;
-use crate::kinds::as_job_set::{from_field, from_label, set_variables};
+use crate::kinds::as_job_set::{from_field, from_label};
 use crate::kinds::at::{At, object_in, objects_in, set_default};
 use crate::kinds::quantity;
 
-/// Pod labels that supply the environment's values.
-pub(super) const CLUSTER: &str = "ray.io/cluster";
 pub(super) const GROUP: &str = "ray.io/group";
-pub(super) const HEAD: &str = "muster.sh/ray-head";
-pub(super) const TOKEN: &str = "muster.sh/ray-token";
 
 /// Annotation for RayJobs whose containers start Ray themselves.
 const OWN_COMMAND: &str = "ray.io/overwrite-container-cmd";
 /// The variable that holds Ray's start command.
 const START: &str = "KUBERAY_GEN_RAY_START_CMD";
-/// The shell that runs the generated commands.
-const SHELL: &str = "/bin/bash -c --";
 const PORT: &str = "6379";
-/// The head's DNS name.
-pub(super) const ADDRESS: &str = "$(RAY_HEAD_POD).$(RAY_CLUSTER_NAME)";
 /// The volume that is mounted at `/dev/shm`, where Ray keeps its objects: containers have 64 MiB there otherwise.
 const SHARED_MEMORY: &str = "ray-shared-memory";
 const SHARED_MEMORY_PATH: &str = "/dev/shm";
@@ -136,33 +129,9 @@ fn shared_memory(group: &mut Map<String, Value>) {
     volumes.push(volume);
 }
 
-pub(super) fn shell() -> Value {
-    SHELL.split(' ').collect()
-}
-
 fn variable(container: &Map<String, Value>, name: &str) -> Option<String> {
     let env = container.get("env")?.as_array()?;
     env.iter().find(|one| one["name"] == name)?["value"].as_str().map(str::to_owned)
-}
-
-/// Sets variables that are derived from other fields, replacing stale values.
-pub(super) fn write_variables(container: &mut Map<String, Value>, variables: Vec<Value>) {
-    if let Some(env) = container.get_mut("env").and_then(Value::as_array_mut) {
-        env.retain(|known| variables.iter().all(|own| own["name"] != known["name"]));
-    }
-    set_variables(container, variables);
-}
-
-/// Returns the variables for the head's address and its authentication token.
-pub(super) fn who_is_head(mode: &str) -> Vec<Value> {
-    vec![
-        from_label("RAY_HEAD_POD", HEAD),
-        from_label("RAY_CLUSTER_NAME", CLUSTER),
-        json!({"name": "FQ_RAY_IP", "value": ADDRESS}),
-        json!({"name": "RAY_IP", "value": ADDRESS}),
-        json!({"name": "RAY_AUTH_MODE", "value": mode}),
-        from_label("RAY_AUTH_TOKEN", TOKEN),
-    ]
 }
 
 /// Builds the `ray start` command from the group's parameters and the container's resources.

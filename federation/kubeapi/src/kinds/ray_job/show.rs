@@ -77,9 +77,12 @@ fn states(job: &Job) -> (&'static str, &'static str) {
         JobPhase::Finished(_) => ("SUCCEEDED", "Complete"),
         JobPhase::Suspended if job.spec.rules.managed_by.is_some() => ("", ""),
         JobPhase::Suspended => ("", "Suspended"),
-        _ => match job.attempt.as_deref().map(|attempt| attempt.state) {
-            Some(AttemptState::Running { .. }) => ("RUNNING", "Running"),
-            _ => ("", "Initializing"),
-        },
+        JobPhase::Queued | JobPhase::Reserved(_) | JobPhase::Active => {
+            match job.attempt.as_deref().map(|attempt| attempt.state) {
+                Some(AttemptState::Running { .. }) => ("RUNNING", "Running"),
+                Some(AttemptState::Granted | AttemptState::Accepted | AttemptState::Stopping { .. })
+                | None => ("", "Initializing"),
+            }
+        }
     }
 }

@@ -5,7 +5,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::default::{ADDRESS, CLUSTER, shell, who_is_head, write_variables};
+use super::environment::{ADDRESS, CLUSTER, shell, who_is_head, write_variables};
 use crate::kinds::as_job_set::from_label;
 use crate::kinds::at::{objects_in, set_default};
 

@@ -15,5 +15,5 @@ mod tests;
 pub(super) use affinity::label_selector;
 pub(super) use default::default;
 pub(super) use needs::{PodNeeds, constraints, needs};
-pub use references::{Reference, references};
+pub use references::{Reference, SecretUse, references, secret_uses};
 pub(super) use validate::validate;

@@ -62,6 +62,7 @@ pub(in crate::kinds) fn constraints(sets: &[PodNeeds]) -> Constraints {
         needs_kubernetes: sets.iter().find_map(|set| set.needs_kubernetes.as_deref()).map(Into::into),
         needs_mounts: sets.iter().find_map(|set| set.needs_mounts.as_deref()).map(Into::into),
         fenced_on_spot: true,
+        independent: false,
     }
 }
 

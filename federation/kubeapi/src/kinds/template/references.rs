@@ -36,6 +36,39 @@ pub fn references(body: &str, templates: &[&str]) -> BTreeSet<Reference> {
     found
 }
 
+/// A Secret that a pod refers to, with the pod's ServiceAccount.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SecretUse {
+    pub secret: String,
+    pub account: String,
+}
+
+/// Finds the Secrets of all pod specs in a document, at any depth, so that no kind of job is overlooked.
+pub fn secret_uses(document: &Value) -> BTreeSet<SecretUse> {
+    let (mut open, mut uses) = (vec![document], BTreeSet::new());
+    while let Some(value) = open.pop() {
+        open.extend(value.as_array().into_iter().flatten());
+        let Some(fields) = value.as_object() else { continue };
+        open.extend(fields.values());
+        if !["containers", "initContainers"].iter().any(|list| fields.contains_key(*list)) {
+            continue;
+        }
+        let (spec, mut found) = (At::root(value, ""), BTreeSet::new());
+        of_template(&spec, &mut found);
+        let account = spec
+            .field("serviceAccountName")
+            .some_text()
+            .or(spec.field("serviceAccount").some_text())
+            .unwrap_or("default");
+        for reference in found {
+            if let Reference::Secret(secret) = reference {
+                uses.insert(SecretUse { secret, account: account.to_owned() });
+            }
+        }
+    }
+    uses
+}
+
 fn of_template(spec: &At<'_>, found: &mut BTreeSet<Reference>) {
     for list in ["initContainers", "containers"] {
         spec.field(list).items().for_each(|container| of_container(&container, found));

@@ -1,14 +1,14 @@
 //! Azure's retail prices. `effectiveStartDate` is the day a price began, often years ago, and not the date of the list.
 
-use super::format::Outcome;
 use super::machines;
+use crate::prices::collector::{Collector, Outcome};
 use crate::prices::offers::Part;
+use crate::prices::refused::Refused;
 use crate::prices::syntax::header::Column;
 use crate::prices::syntax::row::Row;
-use crate::prices::{PriceReader, Refused};
 
 /// Reads an item. Only current pay-as-you-go and spot prices of Linux machines count.
-pub fn read(reader: &mut PriceReader, row: &Row<'_>) -> Result<Outcome, Refused> {
+pub fn read(collector: &mut Collector, row: &Row<'_>) -> Result<Outcome, Refused> {
     let (product, meter) = (row.cell(Column::Product).to_lowercase(), row.cell(Column::Meter).to_lowercase());
     let is_other =
         ["windows", "cloud services", "cloudservices", "dedicated"].iter().any(|word| product.contains(word))
@@ -17,7 +17,7 @@ pub fn read(reader: &mut PriceReader, row: &Row<'_>) -> Result<Outcome, Refused>
             || !row.allows(Column::Service, &["Virtual Machines"])
             || !row.allows(Column::Class, &["Consumption"])
             || row.number(Column::OnDemand) == Ok(Some(0));
-    let now = reader.options.now;
+    let now = collector.options.now;
     // A price without an end may have one in the year 9999.
     let has_ended =
         !row.cell(Column::End).starts_with("9999") && row.date(Column::End)?.is_some_and(|end| end < now);
@@ -25,7 +25,7 @@ pub fn read(reader: &mut PriceReader, row: &Row<'_>) -> Result<Outcome, Refused>
         return Ok(Outcome::PassedOver);
     }
     machines::one_price(
-        reader,
+        collector,
         row,
         Column::OnDemand,
         if meter.contains("spot") { Part::Spot } else { Part::OnDemand },

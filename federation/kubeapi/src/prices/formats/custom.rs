@@ -1,85 +1,61 @@
 //! Rows that price one GPU: custom tables, the entries of a `PriceBook`, and OpenCost's custom pricing.
 
 use muster_model::GpuModel;
-use serde_json::{Value, json};
 
-use super::format::Outcome;
-use super::{machines, records};
+use super::machines;
+use crate::prices::collector::{Collector, Outcome};
 use crate::prices::offers::{Part, Quote, Slot};
-use crate::prices::syntax::decimal::{self, NANOS};
+use crate::prices::refused::Refused;
+use crate::prices::syntax::decimal::NANOS;
 use crate::prices::syntax::header::Column;
 use crate::prices::syntax::row::Row;
 use crate::prices::syntax::units;
-use crate::prices::{DecimalMark, PriceReader, Refused};
 
 /// OpenCost's file has no unit. A higher GPU price than this is taken for a monthly one.
-const OPENCOST_HOURLY_MAX: u64 = 100 * NANOS;
+pub(super) const OPENCOST_HOURLY_MAX: u64 = 100 * NANOS;
 
 /// Reads a row of a custom table.
-pub fn table(reader: &mut PriceReader, row: &Row<'_>) -> Result<Outcome, Refused> {
-    let given = || reader.given_provider().filter(|_| !row.header.has(Column::Provider));
+pub fn table(collector: &mut Collector, row: &Row<'_>) -> Result<Outcome, Refused> {
+    let given = || collector.given_provider().filter(|_| !row.header.has(Column::Provider));
     let provider = row.text(Column::Provider)?.or_else(given);
     let advice = "write onprem or a cloud's name; --provider stands in for a missing column";
-    offer(reader, row, &provider.ok_or_else(|| row.lacks(Column::Provider, advice))?, Column::Model)
+    offer(collector, row, &provider.ok_or_else(|| row.lacks(Column::Provider, advice))?, Column::Model)
 }
 
 /// Reads a row of OpenCost's CSV: a GPU by its product name, or a Node by its machine type.
-pub fn opencost(reader: &mut PriceReader, row: &Row<'_>) -> Result<Outcome, Refused> {
-    let provider = reader.given_provider().unwrap_or_else(|| "onprem".to_owned());
+pub fn opencost(collector: &mut Collector, row: &Row<'_>) -> Result<Outcome, Refused> {
+    let provider = collector.given_provider().unwrap_or_else(|| "onprem".to_owned());
     match row.cell(Column::Asset).to_lowercase().as_str() {
-        "gpu" => offer(reader, row, &provider, Column::AssetId),
+        "gpu" => offer(collector, row, &provider, Column::AssetId),
         "gpulabel" if row.cell(Column::AssetField).ends_with("product") => {
-            offer(reader, row, &provider, Column::AssetId)
+            offer(collector, row, &provider, Column::AssetId)
         }
-        "node" => machines::one_price(reader, row, Column::OnDemand, Part::OnDemand),
+        "node" => machines::one_price(collector, row, Column::OnDemand, Part::OnDemand),
         _ => Ok(Outcome::PassedOver),
     }
 }
 
-/// Reads OpenCost's `default.json`, which has one GPU price and names neither model nor site.
-pub fn opencost_config(reader: &mut PriceReader, line: usize, config: &Value) {
-    let amount = |field: &str| decimal::parse(&records::text(&config[field]), Some(DecimalMark::Point));
-    let fault = match amount("GPU") {
-        Err(reason) => Some(reason),
-        Ok(nanos) if nanos == 0 || nanos > OPENCOST_HOURLY_MAX => {
-            Some("is not a price per hour; divide a monthly price by 730".to_owned())
-        }
-        Ok(_) if reader.options.gpu_models.is_empty() || reader.options.region.is_none() => {
-            Some("is OpenCost's price for any GPU at any site; name them, as in --region berlin --gpu-model NVIDIA-L4".to_owned())
-        }
-        Ok(_) => None,
-    };
-    if let Some(fault) = fault {
-        let value = crate::prices::syntax::row::quoted(&records::text(&config["GPU"]));
-        return reader.offers.refuse(None, reader.refusal(line, "GPU", format!("{value} {fault}")));
-    }
-    reader.note("OpenCost's prices for CPU and RAM are not added to the GPU price".to_owned());
-    let provider = reader.given_provider().unwrap_or_else(|| "onprem".to_owned());
-    for model in reader.options.gpu_models.clone() {
-        let mut row = json!({"provider": provider, "gpuModel": model, "onDemand": config["GPU"], "currencyCode": config["currencyCode"]});
-        if let Some(spot) = config.get("spotGPU").filter(|_| amount("spotGPU") != Ok(0)) {
-            row["spotGPU"] = spot.clone();
-        }
-        records::flat(reader, line, &row);
-    }
-}
-
-fn offer(reader: &mut PriceReader, row: &Row<'_>, provider: &str, model: Column) -> Result<Outcome, Refused> {
-    let Some(place) = machines::place(reader, row, provider)? else { return Ok(Outcome::PassedOver) };
+fn offer(
+    collector: &mut Collector,
+    row: &Row<'_>,
+    provider: &str,
+    model: Column,
+) -> Result<Outcome, Refused> {
+    let Some(place) = machines::place(collector, row, provider)? else { return Ok(Outcome::PassedOver) };
     let name = row.text(model)?.ok_or_else(|| row.lacks(model, "write a model such as NVIDIA-L4"))?;
-    let quote = quote(reader, row);
-    reader.providers.insert("own".to_owned());
+    let quote = quote(collector, row);
+    collector.providers.insert("own".to_owned());
     // Node labels have dashes where nvidia-smi prints blanks.
-    reader.offer(&Slot::Compute(place, GpuModel::new(name.replace(' ', "-"))), None, quote);
+    collector.offer(&Slot::Compute(place, GpuModel::new(name.replace(' ', "-"))), None, quote);
     Ok(Outcome::Read)
 }
 
-fn quote(reader: &mut PriceReader, row: &Row<'_>) -> Result<Quote, Refused> {
+fn quote(collector: &mut Collector, row: &Row<'_>) -> Result<Quote, Refused> {
     machines::check_hourly(row)?;
     let (mut quote, columns) = (Quote::new(), machines::price_columns(row));
     for &(column, part) in &columns {
         check_per_gpu(row, column)?;
-        quote.insert(part, reader.figure(row, column, row.price(column, 1)?)?);
+        quote.insert(part, collector.figure(row, column, row.price(column, 1)?)?);
     }
     if row.header.has(Column::OnDemand) && quote.values().all(|figure| figure.nanos.is_none()) {
         return Err(row.lacks(Column::OnDemand, "write a price such as 12.34"));
@@ -94,7 +70,7 @@ fn quote(reader: &mut PriceReader, row: &Row<'_>) -> Result<Quote, Refused> {
             .ok_or(refused)
     });
     if let Some(rate) = rate? {
-        quote.insert(Part::Interruptions, reader.figure(row, Column::Interruptions, Some(rate))?);
+        quote.insert(Part::Interruptions, collector.figure(row, Column::Interruptions, Some(rate))?);
     }
     Ok(quote)
 }

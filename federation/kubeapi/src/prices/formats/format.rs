@@ -1,9 +1,10 @@
 //! Recognises the format of a row by its columns.
 
-use super::{aws, azure, custom, egress, gcp, machines};
+use super::{aws, azure, custom, egress, gcp, machines, skypilot};
+use crate::prices::collector::{Collector, Outcome};
+use crate::prices::refused::Refused;
 use crate::prices::syntax::header::{Column, Header};
 use crate::prices::syntax::row::Row;
-use crate::prices::{PriceReader, Refused};
 
 /// The correct form, for refusals of unknown files.
 pub const KNOWN: &str = "a table needs the columns provider, region, gpuModel, and onDemand or spot; \
@@ -23,13 +24,6 @@ pub enum Format {
     CustomEgress,
     Transfer,
     Speed,
-}
-
-/// The result of reading a row.
-pub enum Outcome {
-    Read,
-    /// The row prices something else than a whole GPU or egress, or a region that was not asked for.
-    PassedOver,
 }
 
 impl Format {
@@ -71,24 +65,24 @@ impl Format {
     }
 
     /// Reads a row into the reader's offers or refusals.
-    pub fn read(self, reader: &mut PriceReader, row: &Row<'_>) {
+    pub fn read(self, collector: &mut Collector, row: &Row<'_>) {
         let outcome: Result<Outcome, Refused> = match self {
-            Format::AwsList => aws::list(reader, row),
-            Format::AwsZones => aws::zone(reader, row),
-            Format::Azure => azure::read(reader, row),
-            Format::GcpSkus => gcp::sku(reader, row),
-            Format::SkyPilot => machines::skypilot(reader, row),
-            Format::OpenCost => custom::opencost(reader, row),
-            Format::Machines => machines::table(reader, row),
-            Format::Custom => custom::table(reader, row),
-            Format::CustomEgress => egress::custom(reader, row),
-            Format::Transfer => egress::transfer(reader, row),
-            Format::Speed => egress::speed(reader, row),
+            Format::AwsList => aws::list(collector, row),
+            Format::AwsZones => aws::zone(collector, row),
+            Format::Azure => azure::read(collector, row),
+            Format::GcpSkus => gcp::sku(collector, row),
+            Format::SkyPilot => skypilot::read(collector, row),
+            Format::OpenCost => custom::opencost(collector, row),
+            Format::Machines => machines::table(collector, row),
+            Format::Custom => custom::table(collector, row),
+            Format::CustomEgress => egress::custom(collector, row),
+            Format::Transfer => egress::transfer(collector, row),
+            Format::Speed => egress::speed(collector, row),
         };
         match outcome {
             Ok(Outcome::Read) => {}
-            Ok(Outcome::PassedOver) => reader.offers.passed_over += 1,
-            Err(refused) => reader.offers.refuse(None, refused),
+            Ok(Outcome::PassedOver) => collector.offers.passed_over += 1,
+            Err(refused) => collector.offers.refuse(None, refused),
         }
     }
 }

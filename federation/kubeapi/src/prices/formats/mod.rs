@@ -1,6 +1,6 @@
 //! The meaning of rows in each known format of price list.
 
-pub mod aws;
+mod aws;
 mod azure;
 mod custom;
 mod egress;
@@ -9,5 +9,6 @@ pub mod gcp;
 mod instances;
 mod machines;
 pub mod records;
+mod skypilot;
 
 pub use format::{Format, KNOWN};

@@ -6,8 +6,9 @@ use serde_json::{Map, Value};
 
 use super::input::Meter;
 use super::row::quoted;
+use crate::prices::collector::Collector;
 use crate::prices::formats::records;
-use crate::prices::{PriceReader, Refused};
+use crate::prices::refused::Refused;
 
 const TEXT_MARK: &str = "SPOTPRICEHISTORY";
 /// The fields in the order of the output. Older versions lack the zone id.
@@ -30,11 +31,11 @@ pub fn recognises(start: &[u8]) -> bool {
 ///
 /// # Errors
 /// The file cannot be read.
-pub fn read(reader: &mut PriceReader, input: impl Read) -> Result<(), Refused> {
+pub fn read(collector: &mut Collector, input: impl Read) -> Result<(), Refused> {
     let (meter, mut record) = (Meter::default(), Map::new());
     for (number, line) in (1..).zip(BufReader::new(meter.watch(input)).lines()) {
         meter.start_record();
-        let line = line.map_err(|error| reader.refusal(number, "file", error))?;
+        let line = line.map_err(|error| collector.refusal(number, "file", error))?;
         let cells: Vec<&str> = match line.trim().strip_prefix(TEXT_MARK) {
             Some(rest) if rest.contains('\t') => rest.trim().split('\t').collect(),
             Some(rest) => rest.split_whitespace().collect(),
@@ -57,11 +58,11 @@ pub fn read(reader: &mut PriceReader, input: impl Read) -> Result<(), Refused> {
                     "{} must have zone, instance type, product, price and time; leave out --query",
                     quoted(&line)
                 );
-                reader.offers.refuse(None, reader.refusal(number, "line", reason));
+                collector.offers.refuse(None, collector.refusal(number, "line", reason));
             }
         }
         if record.contains_key("Timestamp") {
-            records::read(reader, number, &Value::Object(std::mem::take(&mut record)));
+            records::read(collector, number, &Value::Object(std::mem::take(&mut record)));
         }
     }
     Ok(())

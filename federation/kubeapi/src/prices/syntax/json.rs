@@ -9,8 +9,9 @@ use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess,
 use serde_json::{Map, Value};
 
 use super::input::Meter;
-use crate::prices::formats::{aws, records};
-use crate::prices::{NextPage, PriceReader, Refused};
+use crate::prices::collector::{Collector, NextPage};
+use crate::prices::formats::records;
+use crate::prices::refused::Refused;
 
 /// Fields that hold records, or objects with such fields.
 const LISTS: [&str; 11] = [
@@ -43,7 +44,7 @@ enum Level {
 }
 
 struct Walk<'a> {
-    reader: &'a mut PriceReader,
+    collector: &'a mut Collector,
     meter: &'a Meter,
     level: Level,
 }
@@ -60,18 +61,18 @@ pub fn recognises(start: &[u8]) -> bool {
 /// Reads all documents of a file.
 ///
 /// # Errors
-/// The file is not JSON. Faults of single records are recorded in `reader`.
-pub fn read(reader: &mut PriceReader, input: impl Read) -> Result<(), Refused> {
+/// The file is not JSON. Faults of single records are recorded in `collector`.
+pub fn read(collector: &mut Collector, input: impl Read) -> Result<(), Refused> {
     let meter = Meter::default();
     let mut parser = serde_json::Deserializer::from_reader(meter.watch(BufReader::new(input)));
     loop {
         let read = match parser.end() {
             Ok(()) => return Ok(()),
             Err(error) if error.is_io() => Err(error),
-            Err(_) => Walk { reader, meter: &meter, level: Level::Any }.deserialize(&mut parser),
+            Err(_) => Walk { collector, meter: &meter, level: Level::Any }.deserialize(&mut parser),
         };
         read.map_err(|error| {
-            reader.refusal(
+            collector.refusal(
                 meter.start_record(),
                 "file",
                 format!("is not a whole JSON price list: {error}; correct it or download it again"),
@@ -82,7 +83,7 @@ pub fn read(reader: &mut PriceReader, input: impl Read) -> Result<(), Refused> {
 
 impl Walk<'_> {
     fn at(&mut self, level: Level) -> Walk<'_> {
-        Walk { reader: self.reader, meter: self.meter, level }
+        Walk { collector: self.collector, meter: self.meter, level }
     }
 
     /// An object without a list of records is a record itself.
@@ -106,17 +107,17 @@ impl Walk<'_> {
                 ("NextPageLink", Some(link)) => next = Some(NextPage::Link(link.to_owned())),
                 ("nextPageToken", Some(token)) => next = Some(NextPage::Token(token.to_owned())),
                 ("publicationDate", Some(date)) => {
-                    self.reader
+                    self.collector
                         .published(line, date)
-                        .unwrap_or_else(|refused| self.reader.offers.refuse(None, refused));
+                        .unwrap_or_else(|refused| self.collector.offers.refuse(None, refused));
                 }
                 _ => drop(fields.insert(key, value)),
             }
         }
         if is_page {
-            self.reader.page_ended(next);
+            self.collector.page_ended(next);
         } else {
-            records::read(self.reader, line, &Value::Object(fields));
+            records::read(self.collector, line, &Value::Object(fields));
         }
         Ok(())
     }
@@ -145,7 +146,7 @@ impl<'de> Visitor<'de> for Walk<'_> {
     fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<(), E> {
         let record =
             serde_json::from_str(text).map_err(|_| E::custom("a string stands in place of a record"))?;
-        records::read(self.reader, self.meter.start_record(), &record);
+        records::read(self.collector, self.meter.start_record(), &record);
         Ok(())
     }
 
@@ -161,12 +162,12 @@ impl<'de> Visitor<'de> for Walk<'_> {
         while let Some(key) = map.next_key::<String>()? {
             let line = self.meter.start_record();
             match self.level {
-                Level::Products => aws::remember(self.reader, line, key, &map.next_value()?),
+                Level::Products => records::remember(self.collector, line, key, &map.next_value()?),
                 Level::Terms if key == "OnDemand" => map.next_value_seed(self.at(Level::OnDemand))?,
                 Level::Terms => map.next_value_seed(self.at(Level::Ignored))?,
-                Level::OnDemand if self.reader.file.products.contains_key(&key) => {
-                    let product = self.reader.file.products.remove(&key).unwrap_or_default();
-                    aws::terms(self.reader, line, &product, &map.next_value()?);
+                Level::OnDemand if self.collector.file.products.contains_key(&key) => {
+                    let product = self.collector.file.products.remove(&key).unwrap_or_default();
+                    records::terms(self.collector, line, &product, &map.next_value()?);
                 }
                 Level::Any | Level::OnDemand | Level::Ignored => map.next_value().map(|IgnoredAny| ())?,
             }

@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use csv::ByteRecord;
 
-use super::date;
 use super::decimal::{self, DecimalMark};
 use super::header::{Column, Header};
 use super::input::{Meter, line_ends_in};
 use super::row::{Notation, Row, quoted, text_of};
-use super::units;
+use super::{date, units};
+use crate::prices::collector::Collector;
 use crate::prices::formats::{Format, KNOWN};
-use crate::prices::{PriceReader, Refused};
+use crate::prices::refused::Refused;
 
 const SEPARATORS: [u8; 4] = *b",;\t|";
 /// The header is among the first rows.
@@ -35,21 +35,21 @@ struct Table {
 /// Reads a table. `start` is a copy of the first bytes of `input`.
 ///
 /// # Errors
-/// A fault of the whole file. Faults of single rows are recorded in `reader`.
-pub fn read(reader: &mut PriceReader, start: &[u8], input: impl Read) -> Result<(), Refused> {
-    let table = Table::find(start, reader.options.notation).ok_or_else(|| unknown(reader, start))?;
-    let (meter, file) = (Meter::default(), Arc::clone(&reader.file.name));
+/// A fault of the whole file. Faults of single rows are recorded in `collector`.
+pub fn read(collector: &mut Collector, start: &[u8], input: impl Read) -> Result<(), Refused> {
+    let table = Table::find(start, collector.options.notation).ok_or_else(|| unknown(collector, start))?;
+    let (meter, file) = (Meter::default(), Arc::clone(&collector.file.name));
     let mut rows = parser(table.separator, meter.watch(input).chain(LAST_ROW));
     let (mut cells, mut next_line) = (ByteRecord::new(), 1);
     for index in 0_usize.. {
         meter.start_record();
         let more =
-            rows.read_byte_record(&mut cells).map_err(|error| reader.refusal(next_line, "file", error))?;
+            rows.read_byte_record(&mut cells).map_err(|error| collector.refusal(next_line, "file", error))?;
         if !more || cells.as_slice() == LAST_ROW.trim_ascii() {
             break;
         }
         if cells.as_slice().ends_with(LAST_ROW) {
-            return Err(reader.refusal(
+            return Err(collector.refusal(
                 next_line,
                 "line",
                 "a quote is opened and not closed; close or remove it",
@@ -59,9 +59,9 @@ pub fn read(reader: &mut PriceReader, start: &[u8], input: impl Read) -> Result<
         let line = next_line - 1 - line_ends_in(cells.as_slice());
         let row = Row { file: &file, line, header: &table.header, cells: &cells, notation: table.notation };
         match index.cmp(&table.titles) {
-            std::cmp::Ordering::Less => table.title(reader, &row)?,
-            std::cmp::Ordering::Equal => table.check_header(reader, &row)?,
-            std::cmp::Ordering::Greater => table.row(reader, &row)?,
+            std::cmp::Ordering::Less => table.title(collector, &row)?,
+            std::cmp::Ordering::Equal => table.check_header(collector, &row)?,
+            std::cmp::Ordering::Greater => table.row(collector, &row)?,
         }
     }
     Ok(())
@@ -99,41 +99,41 @@ impl Table {
         }
     }
 
-    fn title(&self, reader: &mut PriceReader, row: &Row<'_>) -> Result<(), Refused> {
+    fn title(&self, collector: &mut Collector, row: &Row<'_>) -> Result<(), Refused> {
         let cells = filled(row);
         if let [name, value] = &cells[..]
             && name.eq_ignore_ascii_case("Publication Date")
         {
-            reader.published(row.line, value)?;
+            collector.published(row.line, value)?;
         }
         let text = cells.join(" ");
         if !self.header.has(Column::Currency) && units::announces_foreign(&text) {
-            return Err(reader.refusal(row.line, "note", format!("{} {}", quoted(&text), units::RULE)));
+            return Err(collector.refusal(row.line, "note", format!("{} {}", quoted(&text), units::RULE)));
         }
         Ok(())
     }
 
-    fn check_header(&self, reader: &PriceReader, row: &Row<'_>) -> Result<(), Refused> {
+    fn check_header(&self, collector: &Collector, row: &Row<'_>) -> Result<(), Refused> {
         if let Some((one, other)) = self.header.twice {
             let name = |at: usize| format!("{} ({})", at + 1, quoted(&self.header.names[at]));
             let reason =
                 format!("columns {} and {} mean the same; rename or remove one", name(one), name(other));
-            return Err(reader.refusal(row.line, "header", reason));
+            return Err(collector.refusal(row.line, "header", reason));
         }
         check_units(row)
     }
 
-    fn row(&self, reader: &mut PriceReader, row: &Row<'_>) -> Result<(), Refused> {
+    fn row(&self, collector: &mut Collector, row: &Row<'_>) -> Result<(), Refused> {
         let Some(first) = row.cells.iter().map(text_of).find(|cell| !cell.is_empty()) else { return Ok(()) };
         if is_total(row, &first) || first.starts_with('#') && !first.ends_with(['!', '?']) && first != "#N/A"
         {
-            reader.note_skipped(row.line, &first);
+            collector.note_skipped(row.line, &first);
         } else if self.is_remark(row, &first) {
             check_units(row)?;
-            self.title(reader, row)?;
-            reader.note_skipped(row.line, &first);
+            self.title(collector, row)?;
+            collector.note_skipped(row.line, &first);
         } else if self.is_whole(row) {
-            self.format.read(reader, row);
+            self.format.read(collector, row);
         } else {
             let (text, has, needs) =
                 (quoted(&filled(row).join(" ")), row.cells.len(), self.header.names.len());
@@ -141,7 +141,7 @@ impl Table {
                 "{text} has {has} cells that do not fit the {needs} columns; write one cell per column, in quotes if it holds {:?}",
                 char::from(self.separator)
             );
-            reader.offers.refuse(None, reader.refusal(row.line, "line", reason));
+            collector.offers.refuse(None, collector.refusal(row.line, "line", reason));
         }
         Ok(())
     }
@@ -230,14 +230,14 @@ fn headers(separator: u8, start: &[u8]) -> impl Iterator<Item = (usize, Header)>
 }
 
 /// Refuses the row that is closest to a header.
-fn unknown(reader: &PriceReader, start: &[u8]) -> Refused {
+fn unknown(collector: &Collector, start: &[u8]) -> Refused {
     let rows = SEPARATORS.into_iter().flat_map(|separator| headers(separator, start));
     match rows.min_by_key(|(line, header)| (std::cmp::Reverse(header.known()), *line)) {
-        Some((line, header)) => reader.refusal(
+        Some((line, header)) => collector.refusal(
             line,
             "header",
             format!("{} is not a known header; {KNOWN}", quoted(&header.names.join(","))),
         ),
-        None => reader.refusal(0, "file", format!("is empty; {KNOWN}")),
+        None => collector.refusal(0, "file", format!("is empty; {KNOWN}")),
     }
 }

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use super::super::calls::Calls;
 use super::trial::Trial;
 use super::{FenceConfig, Sidecar};
-use crate::fence::Desk;
+use crate::fence::Deadlines;
 use crate::shim::clock::{Clock as _, SystemClock};
 
 /// Retry interval for opening the port.
@@ -29,7 +29,7 @@ pub enum Fencing {
     /// Not known yet.
     Untried,
     /// Enforced by sidecars with this configuration.
-    Kept(Sidecar),
+    Enforced(Sidecar),
     /// Not enforced, for this reason.
     Refused(String),
 }
@@ -38,8 +38,8 @@ impl Fencing {
     /// Returns why deadlines are not enforced, or `None` if they are.
     pub fn refusal(&self) -> Option<String> {
         match self {
-            Fencing::Untried => Some("whether the cluster allows it is not known yet".to_owned()),
-            Fencing::Kept(_) => None,
+            Fencing::Untried => Some("the cluster's support for fencing is not known yet".to_owned()),
+            Fencing::Enforced(_) => None,
             Fencing::Refused(reason) => Some(reason.clone()),
         }
     }
@@ -48,8 +48,10 @@ impl Fencing {
 /// Answers sidecars and repeats the trial until dropped. `answers` is whether the API server responds.
 pub(in super::super) async fn serve(
     config: Option<FenceConfig>,
-    desk: Arc<Desk>,
-    (calls, owner, namespace): (Calls, String, Option<String>),
+    deadlines: Arc<Deadlines>,
+    calls: Calls,
+    owner: String,
+    namespace: Option<String>,
     answers: watch::Receiver<bool>,
     fencing: watch::Sender<Fencing>,
 ) {
@@ -68,7 +70,7 @@ pub(in super::super) async fn serve(
         tokio::time::sleep(OPEN_AGAIN).await;
     };
     let trial = Trial { calls, owner, namespace, sidecar };
-    tokio::join!(answer(&socket, &desk), try_again_and_again(&trial, answers, &fencing));
+    tokio::join!(answer(&socket, &deadlines), try_again_and_again(&trial, answers, &fencing));
 }
 
 /// Listens at the port of the address. Pods get the address as a number: they need no DNS.
@@ -84,12 +86,12 @@ async fn open(config: &FenceConfig) -> std::io::Result<(UdpSocket, Sidecar)> {
     Ok((socket, Sidecar { address, image: config.image.clone() }))
 }
 
-async fn answer(socket: &UdpSocket, desk: &Desk) {
+async fn answer(socket: &UdpSocket, deadlines: &Deadlines) {
     let mut question = [0; DATAGRAM];
     loop {
         // A receive error stems from an earlier reply whose recipient is gone.
         let Ok((length, asker)) = socket.recv_from(&mut question).await else { continue };
-        if let Some(answer) = desk.answer(&question[..length], SystemClock.now()) {
+        if let Some(answer) = deadlines.answer(&question[..length], SystemClock.now()) {
             // The sidecar retries if the reply is lost.
             let _lost = socket.send_to(&answer, asker).await;
         }
@@ -120,7 +122,7 @@ async fn try_again_and_again(
 async fn try_for_ever(trial: &Trial, fencing: &watch::Sender<Fencing>) {
     loop {
         let (tried, next) = match trial.run().await {
-            Ok(()) => (Fencing::Kept(trial.sidecar.clone()), TRY_AGAIN),
+            Ok(()) => (Fencing::Enforced(trial.sidecar.clone()), TRY_AGAIN),
             Err(reason) => (Fencing::Refused(reason), TRY_REFUSED_AGAIN),
         };
         tell(fencing, tried);

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use serde_json::{Map, Value, json};
 
-use super::super::manifest::{array, malformed, refused};
 use super::Sidecar;
+use crate::backend::kubernetes::template_fields::{array, malformed, refused};
 use crate::backend::{BackendError, DocumentKind, FenceGrant, PodDocument, PodSpec, RefusalReason};
 use crate::fence::{FOLDER, PodKey, Terms};
 

@@ -124,10 +124,10 @@ fn the_sidecar_comes_first_and_holds_the_gate() {
 fn check_user(spec: Value, want: &Expect) {
     let pod = fenced(spec).unwrap();
     let context = &pod["initContainers"][0]["securityContext"];
-    let told =
+    let values =
         ["/runAsUser", "/runAsNonRoot", "/capabilities/add", "/seccompProfile/type", "/appArmorProfile/type"];
     let word = |pointer: &str| context.pointer(pointer).map_or("-".to_owned(), Value::to_string);
-    want.assert_eq(&told.map(word).join(" "));
+    want.assert_eq(&values.map(word).join(" "));
 }
 
 #[test]

@@ -30,8 +30,8 @@ impl Trial {
     pub(super) async fn run(&self) -> Result<(), String> {
         let terms = Terms { after_ms: 0, grace_ms: 0 };
         let fence = Fence { terms, sidecar: self.sidecar.clone() };
-        let wanted = manifest(&self.pod(), (&self.owner, &[]), Some(&fence), None)
-            .map_err(|error| error.to_string())?;
+        let wanted =
+            manifest(&self.pod(), &self.owner, &[], Some(&fence), None).map_err(|error| error.to_string())?;
         match self.calls.check(self.namespace(), &wanted).await {
             Ok(pod) => kept(&pod),
             Err(CallError::Said(status)) => {

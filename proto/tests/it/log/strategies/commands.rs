@@ -25,6 +25,11 @@ pub fn command() -> Of<Command> {
     let limit = any::<u32>;
     prop_oneof![
         Just(Command::Tick),
+        (any::<u64>(), key(), key(), delete()).prop_map(|(revision, present, absent, delete)| {
+            let decision =
+                Decision { revision: Revision(revision), present: vec![present], absent: vec![absent] };
+            Command::Authorized { decision: Box::new(decision), command: Box::new(Command::Delete(delete)) }
+        }),
         put().prop_map(|put| Command::Put(Box::new(put))),
         delete().prop_map(Command::Delete),
         plan().prop_map(Command::CommitPlan),
@@ -198,5 +203,12 @@ pub fn denial() -> Of<Denial> {
         AuditVerb::Exec,
         AuditVerb::Attach,
     ];
-    each!(Denial { principal: principal(), verb: verb, resource: text().prop_map(Kind), count: any::<u32>() })
+    each!(Denial {
+        principal: principal(),
+        verb: verb,
+        resource: text().prop_map(Kind),
+        namespace: text(),
+        name: text(),
+        count: any::<u32>()
+    })
 }

@@ -61,12 +61,6 @@ pub fn price_book() -> Of<PriceBookSpec> {
 }
 
 pub fn cost_line() -> Of<CostLine> {
-    let kind = one_of![
-        CostKind::Compute,
-        CostKind::Waste,
-        CostKind::Egress,
-        CostKind::TransferWait,
-        CostKind::QueueWait,
-    ];
+    let kind = proptest::sample::select(CostKind::ALL.to_vec());
     each!(CostLine { kind: kind, amount: money() })
 }

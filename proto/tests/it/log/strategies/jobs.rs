@@ -53,6 +53,7 @@ fn constraints() -> Of<Constraints> {
         needs_kubernetes: option::of(text()),
         needs_mounts: option::of(text()),
         fenced_on_spot: any::<bool>(),
+        independent: any::<bool>(),
     })
 }
 
@@ -85,6 +86,7 @@ fn rules() -> Of<JobRules> {
         containers: vec(text(), 0..3),
         child_jobs: option::of(child_jobs().prop_map(Arc::new)),
         managed_by: option::of(text()),
+        share_of: option::of(any::<u128>().prop_map(Uid)),
     })
 }
 
@@ -148,6 +150,7 @@ pub fn placement() -> Of<PlacementSpec> {
         datasets: texts(),
         spot: one_of![SpotUse::Never, SpotUse::Prefer, SpotUse::Require],
         max_hourly_cost: option::of(money()),
+        spread: option::of(one_of![SpreadOver::Clusters, SpreadOver::Cluster]),
         expected_duration: option::of(duration()),
         deadline: option::of(time()),
         checkpoint: option::of(checkpoint),
@@ -206,9 +209,44 @@ pub fn job() -> Of<Job> {
         attempts: any::<u32>(),
         queued_at: time(),
         suspension_changed: option::of(time()),
+        spread: option::of(spread().prop_map(Box::new)),
         index_failures: index_failures(),
         children: child_progress(),
     })
+}
+
+fn spread() -> Of<Spread> {
+    let retry = each!(Retry {
+        index: any::<u32>(),
+        failures: any::<u32>(),
+        counts: text(),
+        failed_on: vec(text().prop_map(MemberName), 0..3),
+        not_before: option::of(time()),
+        is_assigned: any::<bool>()
+    });
+    (any::<[u32; 6]>(), vec(retry.prop_map(Arc::new), 0..3), attempt(), option::of(time()))
+        .prop_map(|(numbers, retries, attempt, paused_until)| {
+            let [shares, peak, adopted, succeeded, failed, silent] = numbers;
+            let (free, cost, closed_runs) =
+                (numbers.into_iter().collect(), attempt.assignment.hourly, vec![attempt.epoch]);
+            let mut spread =
+                Spread { shares, peak, adopted, free, retries, cost, closed_runs, ..Spread::default() };
+            spread.completed.add(&IndexSet::all(peak).without(&spread.free));
+            let member = spread.on_mut(&attempt.assignment);
+            let Attempt { silence, waiting, .. } = attempt;
+            *member = MemberShares {
+                shares,
+                succeeded,
+                failed,
+                silent,
+                paused_until,
+                silence,
+                waiting,
+                ..member.clone()
+            };
+            spread
+        })
+        .boxed()
 }
 
 pub fn finish_reason() -> Of<FinishReason> {

@@ -1,0 +1,73 @@
+//! Single sign-on with a real OpenID Connect provider, npm's `oidc-provider`.
+
+use std::process::Stdio;
+
+use muster_e2e::local::{Federation, Options};
+use muster_e2e::tools::in_ci;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+
+use super::terminal::{PATIENCE, Terminal};
+
+const PROVIDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/access/provider");
+
+#[tokio::test(flavor = "multi_thread")]
+async fn id_tokens_survive_an_outage_and_follow_key_rotation() {
+    if !in_ci() && std::process::Command::new("npm").arg("--version").output().is_err() {
+        return eprintln!("skipped: the OIDC provider needs Node.js and npm");
+    }
+    let federation = Federation::start(&Options::default());
+    let Some(shell) = Terminal::new(&federation).await else { return };
+    install(&shell).await;
+    let mut command = shell.command("", "NODE_EXTRA_CA_CERTS=tls.crt exec node provider.mjs 2> provider.log");
+    let mut server = command.stdin(Stdio::piped()).spawn().unwrap();
+    let (mut input, mut output) =
+        (server.stdin.take().unwrap(), BufReader::new(server.stdout.take().unwrap()).lines());
+    let mut provider = async |order: &str| {
+        input.write_all(format!("{order}\n").as_bytes()).await.unwrap();
+        let line = tokio::time::timeout(PATIENCE, output.next_line()).await.expect(order).unwrap();
+        line.unwrap_or_else(|| panic!("{:?}", std::fs::read_to_string(shell.0.path().join("provider.log"))))
+    };
+    let set = format!(
+        "muster auth oidc set --issuer {} --audience hub --ca-file tls.crt",
+        provider("rotate RS256").await
+    );
+    // Each replica has its own copy of the keys, so all requests go to one.
+    let setup = "kubectl create rolebinding ml --clusterrole view --group oidc:ml; muster user add x --token --context muster-2 > sso";
+    shell.ok("admin", &format!("{set}; {setup}"), "").await;
+    let list =
+        |token: &str| format!("kubectl --token {token} get --raw /apis/batch/v1/namespaces/default/jobs");
+    let first = provider("login hub").await;
+    shell.ok("sso", &format!("kubectl --token {first} auth whoami"), "oidc:ada").await;
+    shell.refused("sso", &list(&provider("login other").await), "another audience").await;
+    shell.refused("sso", &list(&first[..=first.rfind('.').unwrap()]), "not signed").await;
+    provider("down").await;
+    shell.ok("sso", &list(&first), "JobList").await;
+    shell.refused("admin", &set, "nothing was changed").await;
+    provider("rotate ES256").await;
+    let second = provider("login hub").await;
+    provider("down").await;
+    shell.refused("sso", &list(&second), "cannot be fetched").await;
+    provider("up").await;
+    shell.ok("sso", &list(&second), "JobList").await;
+    shell.refused("sso", &list(&first), "not signed").await;
+    shell.ok("admin", "muster user disable oidc:ada", "").await;
+    shell.wait_for("sso", &list(&second), "is disabled").await;
+    shell.ok("admin", "muster auth oidc remove", "").await;
+    shell.wait_for("sso", &list(&second), "Unauthorized").await;
+}
+
+async fn install(shell: &Terminal) {
+    let tls = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+    shell.write("tls.crt", &tls.cert.pem());
+    shell.write("tls.key", &tls.signing_key.serialize_pem());
+    let line =
+        format!("cp '{PROVIDER}'/*.* .; npm ci --prefer-offline --ignore-scripts --no-audit --no-fund");
+    // npm's settings and cache are in the real home folder.
+    let output = shell
+        .command("", &line)
+        .envs(std::env::var_os("HOME").map(|home| ("HOME", home)))
+        .output()
+        .await
+        .unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
+}

@@ -1,0 +1,166 @@
+//! `muster auth`: asks the hub about identities and rights.
+
+use clap::{Args, Subcommand};
+use http::Method;
+use muster_controller::access::{Identity, texts};
+use serde_json::{Value, json};
+
+use super::oidc::{self, OidcCommand};
+use crate::client::Api;
+use crate::exit::{Exit, Failure};
+use crate::verbs::grid::{grid, pairs};
+use crate::verbs::hub::HubArgs;
+use crate::verbs::kinds::Kinds;
+use crate::verbs::screen::{self, harmless};
+
+/// The resources of Muster's own verbs, so that `can-i drain` needs no second word.
+const OWN_VERBS: [(&str, &str); 5] = [
+    ("plan why cost audit", "jobs"),
+    ("drain join revoke declare-lost", "clusters"),
+    ("chaos", "faults"),
+    ("run", "gamedays"),
+    ("burst", "burstpools"),
+];
+
+/// Arguments of `muster auth`.
+#[derive(Args)]
+pub struct AuthArgs {
+    #[command(subcommand)]
+    command: AuthCommand,
+}
+
+#[derive(Subcommand)]
+enum AuthCommand {
+    /// Check whether an action is allowed
+    #[command(after_help = "Exit code: 0 for yes, 1 for no.")]
+    CanI(CanIArgs),
+    /// Show your user and groups
+    Whoami(HubArgs),
+    /// Manage the OpenID Connect provider whose tokens the hub accepts
+    #[command(subcommand)]
+    Oidc(OidcCommand),
+}
+
+#[derive(Args)]
+struct CanIArgs {
+    /// A verb such as create, list, plan or drain
+    #[arg(required_unless_present = "list")]
+    verb: Option<String>,
+    /// A kind, an object or a path; optional for Muster's own verbs
+    #[arg(value_name = "KIND[/NAME]")]
+    resource: Option<String>,
+    /// A subresource such as log or exec
+    #[arg(long, value_name = "NAME")]
+    subresource: Option<String>,
+    /// Ask about all namespaces
+    #[arg(short = 'A', long)]
+    all_namespaces: bool,
+    /// Ask about this user
+    #[arg(long = "as", value_name = "USER")]
+    user: Option<String>,
+    /// Groups of that user
+    #[arg(long, value_name = "GROUP", requires = "user")]
+    as_group: Vec<String>,
+    /// List all your rights in the namespace
+    #[arg(long, conflicts_with_all = ["verb", "user", "all_namespaces"])]
+    list: bool,
+    #[command(flatten)]
+    hub: HubArgs,
+}
+
+/// Runs the command.
+pub async fn run(args: AuthArgs) -> anyhow::Result<Exit> {
+    match args.command {
+        AuthCommand::CanI(args) if args.list => list(&args.hub.api()?).await,
+        AuthCommand::CanI(args) => can_i(args).await,
+        AuthCommand::Whoami(hub) => whoami(&hub.api()?).await,
+        AuthCommand::Oidc(command) => oidc::run(command).await,
+    }
+}
+
+async fn can_i(args: CanIArgs) -> anyhow::Result<Exit> {
+    let api = args.hub.api()?;
+    let mut spec = question(&api, &args).await?;
+    let kind = if args.user.is_some() { "subjectaccessreviews" } else { "selfsubjectaccessreviews" };
+    if let Some(name) = args.user {
+        let given = Identity { name, groups: args.as_group };
+        let account = given
+            .account()
+            .filter(|_| given.groups.is_empty())
+            .map(|(namespace, name)| Identity::of_account(namespace, name));
+        let Identity { name, groups } = account.unwrap_or(given).authenticated();
+        (spec["user"], spec["groups"]) = (json!(name), json!(groups));
+    }
+    let status = review(&api, kind, spec).await?;
+    screen::print(if status["allowed"] == true { "yes\n" } else { "no\n" })?;
+    if let Some(advice) = status["advice"].as_str() {
+        screen::warn(&harmless(advice));
+    }
+    Ok(if status["allowed"] == true { Exit::Done } else { Exit::No })
+}
+
+async fn question(api: &Api, args: &CanIArgs) -> Result<Value, Failure> {
+    let verb = args.verb.as_deref().unwrap_or_default();
+    let own =
+        OWN_VERBS.iter().find(|(verbs, _)| verbs.split(' ').any(|own| own == verb)).map(|(_, kind)| *kind);
+    let missing = || Failure::usage(format!("{verb}: name a kind, as in `muster auth can-i create jobs`"));
+    let resource = args.resource.as_deref().or(own).ok_or_else(missing)?;
+    if resource.starts_with('/') {
+        return Ok(json!({"nonResourceAttributes": {"verb": verb, "path": resource}}));
+    }
+    let (word, name) = resource.split_once('/').unwrap_or((resource, ""));
+    let kinds = Kinds::ask(api).await?;
+    let (plural, group, namespaced) = match (kinds.named(word), word) {
+        (Ok(kind), _) => (kind.plural.as_str(), kind.group.as_str(), kind.namespaced),
+        (Err(_), "*") => ("*", "*", true),
+        (Err(_), "users" | "groups") => (word, "", false),
+        (Err(_), "backups" | "credentials" | "replicas" | "terraformstates") => (word, "muster.sh", false),
+        (Err(unknown), _) => {
+            word.split_once('.').map(|(plural, group)| (plural, group, false)).ok_or(unknown)?
+        }
+    };
+    let namespace = match plural {
+        "namespaces" => name,
+        _ if namespaced && !args.all_namespaces => &api.namespace,
+        _ => "",
+    };
+    Ok(json!({"resourceAttributes": {
+        "verb": verb, "group": group, "resource": plural, "subresource": args.subresource, "namespace": namespace, "name": name,
+    }}))
+}
+
+async fn list(api: &Api) -> anyhow::Result<Exit> {
+    let status = review(api, "selfsubjectrulesreviews", json!({"namespace": api.namespace})).await?;
+    let rules = ["resourceRules", "nonResourceRules"]
+        .into_iter()
+        .filter_map(|list| status[list].as_array())
+        .flatten();
+    let row = |rule: &Value| {
+        let text = |field: &str| harmless(&texts(&rule[field]).join(","));
+        vec![
+            text("apiGroups"),
+            text("verbs"),
+            text("resourceNames"),
+            text("resources") + &text("nonResourceURLs"),
+        ]
+    };
+    let rows: std::collections::BTreeSet<_> = rules.map(row).collect();
+    screen::print(&grid(&["API GROUPS", "VERBS", "NAMES", "RESOURCES"], &Vec::from_iter(rows)))?;
+    Ok(Exit::Done)
+}
+
+async fn whoami(api: &Api) -> anyhow::Result<Exit> {
+    let answer = api
+        .request(Method::POST, "/apis/authentication.k8s.io/v1/selfsubjectreviews", Some(&json!({})))
+        .await?
+        .json()?;
+    let user = &answer["status"]["userInfo"];
+    let (name, groups) = (user["username"].as_str().unwrap_or_default(), texts(&user["groups"]).join(", "));
+    screen::print(&pairs(&[("User", harmless(name)), ("Groups", harmless(&groups))]))?;
+    Ok(Exit::Done)
+}
+
+async fn review(api: &Api, kind: &str, spec: Value) -> Result<Value, Failure> {
+    let path = format!("/apis/authorization.k8s.io/v1/{kind}");
+    Ok(api.request(Method::POST, &path, Some(&json!({"spec": spec}))).await?.json()?["status"].take())
+}

@@ -1,0 +1,75 @@
+//! `muster auth oidc`: the hub's OpenID Connect provider.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use http::Method;
+use muster_controller::access::OidcProvider;
+use serde_json::json;
+
+use crate::exit::{Exit, Failure};
+use crate::verbs::hub::HubArgs;
+use crate::verbs::output::to_yaml;
+use crate::verbs::screen;
+
+const PATH: &str = "/muster/v1/oidc";
+
+#[derive(Subcommand)]
+pub enum OidcCommand {
+    /// Accept the ID tokens of a provider, in place of the previous one
+    Set(SetArgs),
+    /// Print the provider's settings
+    Show(HubArgs),
+    /// Stop accepting ID tokens
+    Remove(HubArgs),
+}
+
+#[derive(Args)]
+pub struct SetArgs {
+    /// The provider's https URL, exactly as in its tokens
+    #[arg(long, value_name = "URL")]
+    issuer: String,
+    /// The client id that tokens must be issued for
+    #[arg(long, value_name = "ID")]
+    audience: String,
+    /// The claim with the user's name
+    #[arg(long, value_name = "CLAIM", default_value = "sub")]
+    username_claim: String,
+    /// The claim with the user's groups
+    #[arg(long, value_name = "CLAIM", default_value = "groups")]
+    groups_claim: String,
+    /// Text put before the provider's users and groups
+    #[arg(long, value_name = "TEXT", default_value = "oidc:")]
+    prefix: String,
+    /// Authorities of the provider's certificate, in PEM [default: those of the hub's machines]
+    #[arg(long, value_name = "FILE")]
+    ca_file: Option<PathBuf>,
+    #[command(flatten)]
+    hub: HubArgs,
+}
+
+/// Runs the command.
+pub async fn run(command: OidcCommand) -> anyhow::Result<Exit> {
+    screen::print(&match command {
+        OidcCommand::Set(args) => set(args).await?,
+        OidcCommand::Show(hub) => to_yaml(&hub.api()?.request(Method::GET, PATH, None).await?.json()?)?,
+        OidcCommand::Remove(hub) => {
+            hub.api()?.request(Method::DELETE, PATH, None).await?.json()?;
+            "the hub no longer accepts ID tokens\n".to_owned()
+        }
+    })?;
+    Ok(Exit::Done)
+}
+
+async fn set(args: SetArgs) -> Result<String, Failure> {
+    let SetArgs { issuer, audience, username_claim, groups_claim, prefix, ca_file, hub } = args;
+    let read = |path: PathBuf| {
+        std::fs::read_to_string(&path)
+            .map_err(|error| Failure::input(format!("--ca-file {}: {error}", path.display())))
+    };
+    let certificate_authority = ca_file.map(read).transpose()?;
+    let provider =
+        OidcProvider { issuer, audience, username_claim, groups_claim, prefix, certificate_authority };
+    hub.api()?.request(Method::PUT, PATH, Some(&json!(provider))).await?.json()?;
+    Ok(format!("the hub accepts ID tokens of {} for {}\n", provider.issuer, provider.audience))
+}

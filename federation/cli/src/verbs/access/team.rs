@@ -1,0 +1,200 @@
+//! `muster team`: gives a team a namespace, by ordinary roles and bindings.
+
+use clap::{Args, Subcommand};
+use http::{Method, StatusCode};
+use muster_controller::access::Identity;
+use serde_json::{Value, json};
+
+use crate::client::Api;
+use crate::exit::{Exit, Failure};
+use crate::verbs::hub::HubArgs;
+use crate::verbs::output::to_yaml;
+use crate::verbs::screen;
+use crate::verbs::url::escape;
+
+const RBAC: &str = "rbac.authorization.k8s.io";
+const TEAM_LABEL: &str = "muster.sh/team";
+
+/// Arguments of `muster team`.
+#[derive(Args)]
+pub struct TeamArgs {
+    #[command(subcommand)]
+    command: TeamCommand,
+}
+
+#[derive(Subcommand)]
+enum TeamCommand {
+    /// Create a team's namespace, roles and bindings, or add members, and print the objects
+    #[command(after_help = "The namespace is --namespace, or else the team's name.")]
+    Add(AddArgs),
+    /// Take users out of a team's bindings; users in the team's group keep their rights
+    Remove(MembersArgs),
+}
+
+#[derive(Args)]
+struct MembersArgs {
+    /// Name of the team; everybody in the group of this name is a member
+    team: String,
+    /// Users in the team
+    #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
+    member: Vec<String>,
+    #[command(flatten)]
+    hub: HubArgs,
+}
+
+#[derive(Args)]
+struct AddArgs {
+    /// Members who may also grant rights in the namespace
+    #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
+    admin: Vec<String>,
+    /// ClusterRole of the members; muster:submit has no access to Secrets [default: the team's present one, or edit]
+    #[arg(long, value_name = "ROLE")]
+    role: Option<String>,
+    /// Only print the objects
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    members: MembersArgs,
+}
+
+/// Runs the command.
+pub async fn run(args: TeamArgs) -> anyhow::Result<Exit> {
+    match args.command {
+        TeamCommand::Add(args) => add(args).await?,
+        TeamCommand::Remove(args) => remove(args).await?,
+    }
+    Ok(Exit::Done)
+}
+
+/// Reads and checks all objects before it writes the first.
+async fn add(args: AddArgs) -> anyhow::Result<()> {
+    let (api, team) = (args.members.hub.api()?, &args.members);
+    for name in team.member.iter().chain(&args.admin) {
+        Identity { name: name.clone(), groups: Vec::new() }.check().map_err(Failure::usage)?;
+    }
+    if let Some(role) = &args.role {
+        let path = format!("/apis/{RBAC}/v1/clusterroles/{}", escape(role));
+        api.request(Method::GET, &path, None).await?.json().map_err(|failure| failure.about("--role"))?;
+    }
+    let mut planned = Vec::new();
+    for wanted in team.objects(&args.admin, args.role.as_deref().unwrap_or("edit")) {
+        let old = fetch(&api, &wanted).await?;
+        let new = old.as_ref().map_or(Ok(wanted.clone()), |old| merged(old, &wanted, args.role.is_some()))?;
+        planned.push((old, new));
+    }
+    for (old, mut new) in planned {
+        if !args.dry_run && old.as_ref() != Some(&new) {
+            let (method, path) =
+                if old.is_some() { (Method::PUT, path(&new)) } else { (Method::POST, collection(&new)) };
+            api.request(method, &path, Some(&new)).await?.json()?;
+        }
+        if let Some(metadata) = new["metadata"].as_object_mut() {
+            metadata.retain(|field, _| ["name", "namespace", "labels"].contains(&field.as_str()));
+        }
+        screen::print(&format!("---\n{}", to_yaml(&new)?))?;
+    }
+    Ok(())
+}
+
+async fn remove(args: MembersArgs) -> anyhow::Result<()> {
+    let (api, leaving) = (args.hub.api()?, users(&args.member));
+    let mut bindings = Vec::new();
+    for wanted in args.objects(&[], "").iter().filter(|object| object["subjects"].is_array()) {
+        bindings.extend(fetch(&api, wanted).await?);
+    }
+    if leaving.is_empty() {
+        return Err(Failure::usage("--member: name the users to remove").into());
+    }
+    if let Some(user) =
+        leaving.iter().find(|user| !bindings.iter().any(|binding| subjects(binding).contains(user)))
+    {
+        let (user, team, namespace) = (&user["name"], &args.team, args.namespace());
+        return Err(Failure::negative(format!(
+            "--member: no binding of team {team} in namespace {namespace} names {user}"
+        ))
+        .into());
+    }
+    for mut binding in bindings {
+        binding["subjects"] =
+            subjects(&binding).iter().filter(|subject| !leaving.contains(subject)).cloned().collect();
+        api.request(Method::PUT, &path(&binding), Some(&binding)).await?.json()?;
+    }
+    let (names, team) = (args.member.join(", "), &args.team);
+    Ok(screen::print(&format!(
+        "{names} removed; a credential with the group {team} keeps the team's rights until it is revoked\n"
+    ))?)
+}
+
+impl MembersArgs {
+    fn namespace(&self) -> &str {
+        self.hub.namespace.as_deref().unwrap_or(&self.team)
+    }
+
+    fn objects(&self, admins: &[String], role: &str) -> Vec<Value> {
+        let (team, namespace, version) = (&self.team, self.namespace(), format!("{RBAC}/v1"));
+        let group = json!({"apiGroup": RBAC, "kind": "Group", "name": team});
+        let everybody = [vec![group], users(&self.member), users(admins)].concat();
+        let inside = |part: &str| json!({"name": format!("{team}:{part}"), "namespace": namespace, "labels": {TEAM_LABEL: team}});
+        let outside = |name: &str| json!({"name": name, "labels": {TEAM_LABEL: team}});
+        let binding = |metadata: Value, role_kind: &str, role: &str, subjects: &[Value]| {
+            let kind = if metadata["namespace"].is_null() { "ClusterRoleBinding" } else { "RoleBinding" };
+            let role = json!({"apiGroup": RBAC, "kind": role_kind, "name": role});
+            json!({"apiVersion": version, "kind": kind, "metadata": metadata, "roleRef": role, "subjects": subjects})
+        };
+        let audit = json!([{"verbs": ["audit"], "apiGroups": ["*"], "resources": ["*"]}]);
+        vec![
+            json!({"apiVersion": "v1", "kind": "Namespace", "metadata": outside(namespace)}),
+            json!({"apiVersion": version, "kind": "Role", "metadata": inside("audit"), "rules": audit}),
+            binding(inside("members"), "ClusterRole", role, &everybody),
+            binding(inside("admins"), "ClusterRole", "admin", &users(admins)),
+            binding(inside("audit"), "Role", &format!("{team}:audit"), &everybody),
+            binding(
+                outside(&format!("{team}:{namespace}:fleet")),
+                "ClusterRole",
+                "muster:fleet-viewer",
+                &everybody,
+            ),
+        ]
+    }
+}
+
+/// Adds the wanted subjects to a stored object.
+fn merged(old: &Value, wanted: &Value, is_role_given: bool) -> Result<Value, Failure> {
+    if is_role_given && old["roleRef"] != wanted["roleRef"] {
+        let (name, role) = (&old["metadata"]["name"], &old["roleRef"]["name"]);
+        return Err(Failure::negative(format!(
+            "--role: the binding {name} has the role {role}, which cannot change; delete it first"
+        )));
+    }
+    let mut new = old.clone();
+    for subject in subjects(wanted).iter().filter(|subject| !subjects(old).contains(subject)) {
+        new["subjects"] = subjects(&new).iter().chain([subject]).cloned().collect();
+    }
+    Ok(new)
+}
+
+fn users(names: &[String]) -> Vec<Value> {
+    names.iter().map(|name| json!({"apiGroup": RBAC, "kind": "User", "name": name})).collect()
+}
+
+fn subjects(binding: &Value) -> &[Value] {
+    binding["subjects"].as_array().map(Vec::as_slice).unwrap_or_default()
+}
+
+async fn fetch(api: &Api, object: &Value) -> Result<Option<Value>, Failure> {
+    let reply = api.request(Method::GET, &path(object), None).await?;
+    (reply.status != StatusCode::NOT_FOUND).then(|| reply.json()).transpose()
+}
+
+fn collection(object: &Value) -> String {
+    let kind = object["kind"].as_str().unwrap_or_default().to_lowercase();
+    match object["metadata"]["namespace"].as_str() {
+        Some(namespace) => format!("/apis/{RBAC}/v1/namespaces/{}/{kind}s", escape(namespace)),
+        None if kind == "namespace" => "/api/v1/namespaces".to_owned(),
+        None => format!("/apis/{RBAC}/v1/{kind}s"),
+    }
+}
+
+fn path(object: &Value) -> String {
+    format!("{}/{}", collection(object), escape(object["metadata"]["name"].as_str().unwrap_or_default()))
+}

@@ -1,0 +1,185 @@
+//! `muster user`: issues, lists and revokes credentials, and disables users.
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use clap::{Args, Subcommand};
+use http::Method;
+use muster_controller::access::{INITIAL_ADMIN, texts};
+use muster_controller::recovery::{self, RECOVERY_USER};
+use muster_model::DurationMs;
+use serde_json::{Value, json};
+
+use crate::controller::ReplicaArgs;
+use crate::exit::{Exit, Failure};
+use crate::verbs::grid::grid;
+use crate::verbs::hub::HubArgs;
+use crate::verbs::kubeconfig::{NewKey, OutArgs, Person, kubeconfig, kubeconfig_of};
+use crate::verbs::output::DataFormat;
+use crate::verbs::screen::{self, harmless};
+
+const CREDENTIALS: &str = "/muster/v1/credentials";
+
+/// Arguments of `muster user`.
+#[derive(Args)]
+pub struct UserArgs {
+    #[command(subcommand)]
+    command: UserCommand,
+}
+
+#[derive(Subcommand)]
+enum UserCommand {
+    /// Issue a credential and print a kubeconfig with it; -n sets its namespace
+    Add(AddArgs),
+    /// List certificates, tokens and disabled users
+    List(ListArgs),
+    /// Revoke one listed credential, or all listed credentials of a user
+    Revoke(RevokeArgs),
+    /// Refuse every credential of a user, including OIDC tokens and unlisted certificates
+    Disable(NameArgs),
+    /// Accept a disabled user's credentials again
+    Enable(NameArgs),
+    /// Print a kubeconfig with all rights for one hour, using a replica's data folder
+    Recover(RecoverArgs),
+}
+
+#[derive(Args)]
+struct AddArgs {
+    /// Name of the user
+    name: String,
+    /// Groups of the user; system:masters has all rights
+    #[arg(long, value_name = "GROUP,...", value_delimiter = ',')]
+    group: Vec<String>,
+    /// Lifetime of the credential, at most 365d
+    #[arg(long, value_name = "DURATION", default_value = "365d", value_parser = muster_controller::parse_duration)]
+    ttl: DurationMs,
+    /// Issue a bearer token instead of a certificate
+    #[arg(long)]
+    token: bool,
+    #[command(flatten)]
+    out: OutArgs,
+    #[command(flatten)]
+    hub: HubArgs,
+}
+
+#[derive(Args)]
+struct ListArgs {
+    /// Print the hub's answer
+    #[arg(short, long, value_enum)]
+    output: Option<DataFormat>,
+    #[command(flatten)]
+    hub: HubArgs,
+}
+
+#[derive(Args)]
+struct RevokeArgs {
+    /// A user, or an id from `muster user list`
+    #[arg(value_name = "NAME|ID")]
+    which: String,
+    #[command(flatten)]
+    hub: HubArgs,
+}
+
+#[derive(Args)]
+struct NameArgs {
+    /// Name of the user; the initial administrator is muster-admin
+    name: String,
+    #[command(flatten)]
+    hub: HubArgs,
+}
+
+#[derive(Args)]
+struct RecoverArgs {
+    #[command(flatten)]
+    replica: ReplicaArgs,
+    #[command(flatten)]
+    out: OutArgs,
+}
+
+/// Runs the command.
+pub async fn run(args: UserArgs) -> anyhow::Result<Exit> {
+    match args.command {
+        UserCommand::Add(args) => add(args).await,
+        UserCommand::List(args) => list(args).await,
+        UserCommand::Revoke(args) => revoke(args).await,
+        UserCommand::Disable(args) => switch(args, "disable").await,
+        UserCommand::Enable(args) => switch(args, "enable").await,
+        UserCommand::Recover(args) => recover(&args),
+    }
+}
+
+async fn add(args: AddArgs) -> anyhow::Result<Exit> {
+    let NewKey { key, request } = NewKey::generate()?;
+    let request = (!args.token).then(|| BASE64_STANDARD.encode(request));
+    let body =
+        json!({"user": args.name, "groups": args.group, "ttlSeconds": args.ttl.0 / 1000, "request": request});
+    let made = args.hub.api()?.request(Method::POST, CREDENTIALS, Some(&body)).await?.json()?;
+    if made["disabled"] == true {
+        screen::warn(&format!(
+            "user {:?} is disabled; the credential works after `muster user enable`",
+            args.name
+        ));
+    }
+    args.out.write(&kubeconfig(&args.hub.target()?, &made, &key)?)
+}
+
+async fn list(args: ListArgs) -> anyhow::Result<Exit> {
+    let answer = args.hub.api()?.request(Method::GET, CREDENTIALS, None).await?.json()?;
+    screen::print(&args.output.map_or_else(|| Ok(table(&answer)), |format| format.render(&answer))?)?;
+    Ok(Exit::Done)
+}
+
+fn table(answer: &Value) -> String {
+    let row = |credential: &Value| {
+        let text = |field: &str| harmless(credential[field].as_str().unwrap_or("never"));
+        vec![
+            text("user"),
+            harmless(&texts(&credential["groups"]).join(",")),
+            text("type"),
+            text("status"),
+            text("expiresAt"),
+            text("id"),
+        ]
+    };
+    let mut rows: Vec<_> = answer["credentials"].as_array().into_iter().flatten().map(row).collect();
+    rows.sort();
+    let disabled: String =
+        texts(&answer["disabled"]).iter().map(|user| format!("user {user:?} is disabled\n")).collect();
+    grid(&["USER", "GROUPS", "TYPE", "STATUS", "EXPIRES", "ID"], &rows) + &disabled
+}
+
+async fn revoke(args: RevokeArgs) -> anyhow::Result<Exit> {
+    let (api, which) = (args.hub.api()?, args.which);
+    let answer = api.request(Method::GET, CREDENTIALS, None).await?.json()?;
+    let all = answer["credentials"].as_array().into_iter().flatten();
+    let chosen: Vec<&Value> =
+        all.filter(|credential| credential["user"] == which || credential["id"] == which).collect();
+    let unlisted = "`muster user disable` also stops OIDC tokens, and certificates from older versions or the hub's folder";
+    if chosen.is_empty() {
+        return Err(Failure::negative(format!("{which:?} is not in `muster user list`; {unlisted}")).into());
+    }
+    for credential in chosen {
+        let [id, form, user] =
+            ["id", "type", "user"].map(|field| harmless(credential[field].as_str().unwrap_or_default()));
+        api.request(Method::DELETE, &format!("{CREDENTIALS}/{id}"), None).await?.json()?;
+        screen::print(&format!("{form} {id} of {user} revoked\n"))?;
+    }
+    if which == INITIAL_ADMIN {
+        screen::warn(&format!("the initial certificate still works; {unlisted}"));
+    }
+    Ok(Exit::Done)
+}
+
+async fn switch(args: NameArgs, verb: &str) -> anyhow::Result<Exit> {
+    let (path, body) = (format!("/muster/v1/users/{verb}"), json!({"user": args.name}));
+    args.hub.api()?.request(Method::POST, &path, Some(&body)).await?.json()?;
+    screen::print(&format!("user {} {verb}d\n", args.name))?;
+    Ok(Exit::Done)
+}
+
+fn recover(args: &RecoverArgs) -> anyhow::Result<Exit> {
+    let (config, NewKey { key, request }) = (args.replica.read()?, NewKey::generate()?);
+    let made = recovery::recover(&config, &request).map_err(|error| Failure::state(format!("{error:#}")))?;
+    let server = format!("https://{}", config.own().expect("a checked configuration names its replica").api);
+    let person = Person { user: RECOVERY_USER, certificate: &made.certificate, key: &key };
+    args.out.write(&kubeconfig_of(&server, "default", &made.authorities, &person))
+}

@@ -1,0 +1,156 @@
+//! Prints the logs of a job's pods until the job ends. A broken stream is resumed, and a lost log only causes a warning,
+//! because the caller needs the job's result.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use http::StatusCode;
+use http_body_util::BodyExt;
+use serde_json::Value;
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
+
+use crate::client::Api;
+use crate::exit::Failure;
+use crate::verbs::logs::{JobPod, LogPart, Prefixed, read_pods};
+use crate::verbs::screen::{harmless, print_bytes, warn};
+use crate::verbs::stream;
+use crate::verbs::tracked_job::{OUTAGE_MAX, Outcome, POLL, TrackedJob, is_transient};
+
+/// Logs that are read at once: half of the streams that one member serves.
+const STREAMS_MAX: usize = 32;
+/// A longer log may have lost its start to rotation, so it is resumed by time instead of by position.
+const REREAD_BYTES_MAX: usize = 1 << 20;
+/// Longest wait for the pods' final states, which members report separately from the job's end.
+const SETTLE_MAX: Duration = Duration::from_secs(10);
+/// Time without a started pod after which the reason is printed.
+const EXPLAIN_AFTER: Duration = Duration::from_secs(2);
+
+/// Prints all logs, each line of an Indexed job with its index.
+pub async fn print_logs(job: &mut TrackedJob) -> Result<Outcome, Failure> {
+    let part = LogPart::followed(&job.name.namespace);
+    let slots = Arc::new(Semaphore::new(STREAMS_MAX));
+    let (mut seen, mut streams) = (BTreeSet::new(), JoinSet::new());
+    let mut explain_at = Some(Instant::now() + EXPLAIN_AFTER);
+    let mut ended_at = None;
+    loop {
+        let outcome = job.refresh().await?;
+        let list = job.get(&part.pods_path(job.uid())).await?.json()?;
+        let pods = read_pods(&list);
+        for pod in pods.into_iter().filter(|pod| pod.has_started && seen.insert(pod.name.clone())) {
+            let log = PodLog {
+                api: job.api.clone(),
+                part: part.clone(),
+                pod,
+                printed: 0,
+                last_output: Instant::now(),
+            };
+            streams.spawn(log.print(slots.clone()));
+        }
+        // The logs of a deleted job disappear, so retries would only delay the exit.
+        if outcome == Some(Outcome::Deleted) {
+            return Ok(Outcome::Deleted);
+        }
+        if let Some(outcome) = outcome
+            && (is_final(&list, &job.object["status"])
+                || ended_at.get_or_insert_with(Instant::now).elapsed() > SETTLE_MAX)
+        {
+            streams.join_all().await;
+            return Ok(outcome);
+        }
+        if seen.is_empty()
+            && explain_at.take_if(|at| *at <= Instant::now()).is_some()
+            && let Some(explanation) = job.explanation().await
+        {
+            warn(&format!("waiting: {}", harmless(explanation["summary"].as_str().unwrap_or_default())));
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}
+
+/// Whether the list shows the end of every pod that the job's status counts.
+fn is_final(list: &Value, status: &Value) -> bool {
+    let pods = list["items"].as_array().map(Vec::as_slice).unwrap_or_default();
+    [("Succeeded", "succeeded"), ("Failed", "failed")].iter().all(|(phase, field)| {
+        let listed = pods.iter().filter(|pod| pod["status"]["phase"] == *phase).count();
+        listed as u64 >= status[field].as_u64().unwrap_or(0)
+    })
+}
+
+struct PodLog {
+    api: Api,
+    part: LogPart,
+    pod: JobPod,
+    /// Bytes printed so far, without prefixes.
+    printed: usize,
+    last_output: Instant,
+}
+
+/// The reason why a log was not read to its end.
+enum Interruption {
+    /// An open stream broke.
+    Broken,
+    /// The request failed, but may succeed later.
+    Unavailable(Failure),
+    Permanent(Failure),
+}
+
+impl PodLog {
+    async fn print(mut self, slots: Arc<Semaphore>) {
+        let prefix = self.pod.rank.map(|index| format!("[{index}] "));
+        let mut lines = Prefixed::new(prefix.as_deref());
+        let mut outage = None;
+        loop {
+            let slot = slots.acquire().await;
+            let read = self.read(&mut lines).await;
+            drop(slot);
+            match read {
+                Ok(()) => return,
+                Err(Interruption::Broken) => outage = None,
+                Err(Interruption::Unavailable(_))
+                    if outage.get_or_insert_with(Instant::now).elapsed() < OUTAGE_MAX => {}
+                Err(Interruption::Unavailable(failure) | Interruption::Permanent(failure)) => {
+                    return warn(&format!("muster: the log of {} is incomplete: {failure}", self.pod.name));
+                }
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    }
+
+    /// Prints the log from the point where the last read ended.
+    async fn read(&mut self, lines: &mut Prefixed<'_>) -> Result<(), Interruption> {
+        let mut skip = self.printed;
+        if skip > REREAD_BYTES_MAX {
+            (skip, self.part.since) = (0, Some(self.last_output.elapsed() + Duration::from_secs(2)));
+        }
+        let opened = stream::open(&self.api, &self.part.path(&self.pod.name), "*/*").await;
+        let mut body = opened.map_err(Interruption::Unavailable)?.map_err(|reply| {
+            // A new leader knows no pods until their member has reconnected.
+            match is_transient(reply.status) || reply.status == StatusCode::NOT_FOUND {
+                true => Interruption::Unavailable(reply.failure()),
+                false => Interruption::Permanent(reply.failure()),
+            }
+        })?;
+        if self.part.since.is_some() {
+            warn(&format!(
+                "muster: the log of {} was resumed; lines may repeat or be missing",
+                self.pod.name
+            ));
+        }
+        while let Some(frame) = body.frame().await {
+            let bytes = frame.map_err(|_| Interruption::Broken)?.into_data().unwrap_or_default();
+            let (old, new) = bytes.split_at(skip.min(bytes.len()));
+            skip -= old.len();
+            self.printed += new.len();
+            self.last_output = Instant::now();
+            write(&lines.take(new))?;
+        }
+        write(&lines.finish())
+    }
+}
+
+fn write(bytes: &[u8]) -> Result<(), Interruption> {
+    print_bytes(bytes)
+        .map_err(|error| Interruption::Permanent(Failure::negative(format!("standard output: {error}"))))
+}

@@ -1,0 +1,134 @@
+//! Polls one job until it ends, across short outages of the hub.
+
+use std::time::{Duration, Instant};
+
+use http::{Method, StatusCode};
+use serde_json::Value;
+
+use super::pick::JobName;
+use super::screen::harmless;
+use super::stream::{self, Lines};
+use super::url::with_query;
+use crate::client::{Api, Reply};
+use crate::exit::Failure;
+
+/// Pause between polls, and between retries.
+pub const POLL: Duration = Duration::from_millis(500);
+/// Longest outage that is waited out.
+pub const OUTAGE_MAX: Duration = Duration::from_secs(60);
+
+/// A job, identified by its uid.
+pub struct TrackedJob {
+    pub api: Api,
+    pub name: JobName,
+    /// The object as last read.
+    pub object: Value,
+}
+
+/// The end of a job.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Outcome {
+    Complete,
+    /// The job failed with this message.
+    Failed(String),
+    Deleted,
+}
+
+impl TrackedJob {
+    /// Reads an existing job.
+    pub async fn find(api: Api, name: JobName) -> Result<TrackedJob, Failure> {
+        let object = api.request(Method::GET, &name.object_path(), None).await?.json()?;
+        Ok(TrackedJob { api, name, object })
+    }
+
+    pub fn uid(&self) -> &str {
+        self.object["metadata"]["uid"].as_str().unwrap_or_default()
+    }
+
+    /// Reads the job again, and returns its outcome if it has ended.
+    pub async fn refresh(&mut self) -> Result<Option<Outcome>, Failure> {
+        let reply = self.get(&self.name.object_path()).await?;
+        let current = if reply.status == StatusCode::NOT_FOUND { Value::Null } else { reply.json()? };
+        if current["metadata"]["uid"] == self.uid() {
+            self.object = current;
+            return Ok(outcome(&self.object));
+        }
+        if let Some(last) = self.last_version().await {
+            self.object = last;
+        }
+        Ok(outcome(&self.object).or(Some(Outcome::Deleted)))
+    }
+
+    /// Returns the answer of `muster why`, or `None` if the hub has none now.
+    pub async fn explanation(&self) -> Option<Value> {
+        self.api.request(Method::GET, &self.name.path("why"), None).await.ok()?.json().ok()
+    }
+
+    /// Sends a GET, and repeats it while the hub is unavailable.
+    pub async fn get(&self, path: &str) -> Result<Reply, Failure> {
+        let started = Instant::now();
+        loop {
+            let failure = match self.api.request(Method::GET, path, None).await {
+                Ok(reply) if is_transient(reply.status) => reply.failure(),
+                Err(failure) if failure.is_unreachable() => failure,
+                answer => return answer,
+            };
+            if started.elapsed() > OUTAGE_MAX {
+                return Err(failure.about(&format!("job {} was not stopped", self.name.name)));
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    }
+
+    /// Finds the deleted job in the watch history. With a short TTL, a job ends and disappears between two polls.
+    async fn last_version(&self) -> Option<Value> {
+        let query = [
+            ("watch", Some("true".to_owned())),
+            ("timeoutSeconds", Some("5".to_owned())),
+            ("fieldSelector", Some(format!("metadata.name={}", self.name.name))),
+            ("resourceVersion", self.object["metadata"]["resourceVersion"].as_str().map(str::to_owned)),
+        ];
+        let path = with_query(&self.name.collection_path(), query);
+        let mut lines = Lines::new(stream::open(&self.api, &path, "application/json").await.ok()?.ok()?);
+        loop {
+            let mut event: Value = serde_json::from_slice(&lines.next().await?).ok()?;
+            if event["type"] == "DELETED" {
+                return Some(event["object"].take());
+            }
+        }
+    }
+}
+
+impl Outcome {
+    /// Returns a failure unless the job is complete.
+    pub fn check(&self, job: &JobName) -> Result<(), Failure> {
+        let name = &job.name;
+        match self {
+            Outcome::Complete => Ok(()),
+            Outcome::Failed(message) => Err(Failure::negative(format!("job {name} failed: {message}"))),
+            Outcome::Deleted => {
+                Err(Failure::negative(format!("job {name} was deleted before its end was seen")))
+            }
+        }
+    }
+}
+
+/// Whether a request with this answer may succeed later.
+pub fn is_transient(status: StatusCode) -> bool {
+    status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS
+}
+
+fn outcome(job: &Value) -> Option<Outcome> {
+    let of_word = |word: &Value, message: &Value| match word.as_str()? {
+        "Complete" | "Completed" | "Succeeded" => Some(Outcome::Complete),
+        "Failed" => Some(Outcome::Failed(harmless(message.as_str().unwrap_or_default()))),
+        _ => None,
+    };
+    let status = &job["status"];
+    let mut conditions =
+        status["conditions"].as_array().into_iter().flatten().filter(|one| one["status"] == "True");
+    // A RayJob reports its end in a field.
+    conditions
+        .find_map(|one| of_word(&one["type"], &one["message"]))
+        .or_else(|| of_word(&status["jobDeploymentStatus"], &status["message"]))
+}

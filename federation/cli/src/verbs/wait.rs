@@ -1,0 +1,83 @@
+//! `muster wait`: shows a job's progress until it ends.
+
+mod progress;
+
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use indicatif::{ProgressBar, ProgressStyle};
+use serde_json::Value;
+
+use self::progress::Progress;
+use super::hub::HubArgs;
+use super::logs::parse_duration;
+use super::pick::JobName;
+use super::screen::{say, warn};
+use super::tracked_job::{Outcome, POLL, TrackedJob};
+use crate::exit::{Exit, Failure};
+
+/// Shortest time between two progress lines without a terminal.
+const LINE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Arguments of `muster wait`.
+#[derive(Args)]
+#[command(
+    after_help = "Exit code: 0 if the job completes; 1 if it fails, is deleted, or outlasts --timeout."
+)]
+pub struct WaitArgs {
+    /// JOB, job/JOB, jobset/JOB, or NAMESPACE/JOB
+    #[arg(value_name = "JOB")]
+    job: String,
+    /// Stop waiting after this time, such as 90s or 2h; the job keeps running
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    timeout: Option<Duration>,
+    #[command(flatten)]
+    hub: HubArgs,
+}
+
+/// Waits for the job's end.
+pub async fn run(args: WaitArgs) -> anyhow::Result<Exit> {
+    let api = args.hub.api()?;
+    let name = JobName::parse(&args.job, &api.namespace);
+    if name.name.is_empty() {
+        return Err(Failure::usage("the job's name is missing; write job/NAME").into());
+    }
+    let mut job = TrackedJob::find(api, name).await?;
+    let limit = args.timeout.unwrap_or(Duration::MAX);
+    let outcome = tokio::time::timeout(limit, show_progress(&mut job)).await.map_err(|_| {
+        let (JobName { namespace, name, .. }, seconds) = (&job.name, limit.as_secs());
+        Failure::negative(format!(
+            "job {name} has not ended after {seconds} s; see `muster why {namespace}/{name}`"
+        ))
+    })??;
+    outcome.check(&job.name)?;
+    Ok(Exit::Done)
+}
+
+/// Draws a bar on a terminal, or else prints a line after changes. The final counts go to standard output.
+pub async fn show_progress(job: &mut TrackedJob) -> Result<Outcome, Failure> {
+    let style = ProgressStyle::with_template("{bar:20} {prefix}\n{wide_msg}").expect("a constant template");
+    let bar = ProgressBar::no_length().with_style(style);
+    let mut explanation = Value::Null;
+    let (mut printed, mut next_line) = (None, Instant::now());
+    loop {
+        let outcome = job.refresh().await?;
+        explanation = job.explanation().await.unwrap_or(explanation);
+        let progress = Progress::of(&job.object, &explanation);
+        if let Some(outcome) = outcome {
+            bar.finish_and_clear();
+            say(&format!("job {}: {}", job.name.name, progress.summary()));
+            return Ok(outcome);
+        }
+        let (headline, details) = (progress.headline(jiff::Timestamp::now()), progress.details());
+        if bar.is_hidden() && Instant::now() >= next_line && printed != Some(progress.pods) {
+            warn(format!("{headline}; {details}").trim_end_matches("; "));
+            (printed, next_line) = (Some(progress.pods), Instant::now() + LINE_INTERVAL);
+        }
+        bar.set_length(progress.total.unwrap_or(progress.finished + progress.pods.running).max(1));
+        bar.set_position(progress.finished);
+        bar.set_prefix(headline);
+        bar.set_message(details);
+        tokio::time::sleep(POLL).await;
+    }
+}

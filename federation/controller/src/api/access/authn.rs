@@ -1,0 +1,192 @@
+//! Authentication by user certificate, stored token or OIDC ID token.
+//!
+//! A certificate that names a replica or a member is never a user, whatever else the request carries.
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use http::header::AUTHORIZATION;
+use http::request::Parts;
+use muster_core::State;
+use muster_kubeapi::access::{
+    AUDIENCES, BoundObject, Credential, CredentialForm, Identity, OidcProvider, disabled_key,
+};
+use muster_kubeapi::kinds::render;
+use muster_kubeapi::status::{Reason, Status};
+use muster_model::{Decision, Key, kinds};
+
+use crate::api::http::call::header;
+use crate::api::http::state::Api;
+use crate::clock::now;
+use crate::identity::listen::Connection;
+use crate::identity::oidc::IdToken;
+use crate::identity::peer::{Peer, UserCertificate};
+use crate::random::token_hash;
+use crate::terraform::PREFIX;
+
+/// A proven identity, and the objects that the proof depends on.
+pub struct Login {
+    pub identity: Identity,
+    pub decision: Decision,
+}
+
+/// The reason why a request has no user.
+pub enum LoginError {
+    /// A newer state would not help: there is no credential, or the provider does not vouch for it.
+    Final(Status),
+    /// The state does not know the token.
+    Unknown,
+    /// The credential is genuine, but not valid in this state.
+    Ended { user: String, reason: String },
+}
+
+impl LoginError {
+    pub fn status(self) -> Status {
+        match self {
+            LoginError::Final(status) => status,
+            LoginError::Unknown => Status::unauthorized(),
+            LoginError::Ended { reason, .. } => Status::new(Reason::Unauthorized, reason),
+        }
+    }
+}
+
+/// Authenticates a request that a client sent to this replica.
+pub async fn authenticate(api: &Api, state: &State, parts: &Parts) -> Result<Login, LoginError> {
+    let anonymous = || LoginError::Final(Status::unauthorized());
+    match parts.extensions.get::<Connection>().and_then(|connection| connection.peer.as_ref()) {
+        Some(Peer::User(certificate)) => by_certificate(state, certificate),
+        Some(Peer::Member(_) | Peer::Replica(_)) => Err(anonymous()),
+        None => {
+            let value = header(&parts.headers, &AUTHORIZATION).ok_or_else(anonymous)?;
+            let password = basic(value).filter(|_| parts.uri.path().starts_with(PREFIX));
+            by_token(api, state, password.as_deref().or(bearer(value)).ok_or_else(anonymous)?, &AUDIENCES)
+                .await
+        }
+    }
+}
+
+/// Authenticates a token that must be meant for one of `audiences`.
+pub async fn by_token(
+    api: &Api,
+    state: &State,
+    token: &str,
+    audiences: &[&str],
+) -> Result<Login, LoginError> {
+    if let Some(token) = IdToken::parse(token).filter(|_| audiences.iter().any(|one| AUDIENCES.contains(one)))
+    {
+        return Box::pin(by_provider(api, state, &token)).await;
+    }
+    let id = format!("{:032x}", token_hash(token).0);
+    let credential = record(state, &id, CredentialForm::Token).ok_or(LoginError::Unknown)?;
+    if !audiences.iter().any(|audience| credential.is_for(audience)) {
+        return Err(ended(&credential.identity, "the token is for another audience"));
+    }
+    by_record(state, &id, credential)
+}
+
+/// Authenticates the holder of a stored credential.
+pub fn by_record(state: &State, id: &str, credential: Credential) -> Result<Login, LoginError> {
+    credential
+        .check(now(), |key| state.get(key).map(AsRef::as_ref))
+        .map_err(|reason| ended(&credential.identity, &reason))?;
+    let present = credential.bound_to.iter().map(BoundObject::key).chain([record_key(id)]).collect();
+    login(state, credential.identity, present)
+}
+
+/// The key of a credential's record.
+pub fn record_key(id: &str) -> Key {
+    Key::new(kinds::CREDENTIAL, "", id)
+}
+
+fn record(state: &State, id: &str, form: CredentialForm) -> Option<Credential> {
+    Credential::read(state.get(&record_key(id))?).filter(|credential| credential.form == form)
+}
+
+fn by_certificate(state: &State, certificate: &UserCertificate) -> Result<Login, LoginError> {
+    let UserCertificate { identity, record: id, not_after } = certificate;
+    // A connection may outlive the certificate that opened it.
+    if *not_after <= now() {
+        return Err(ended(identity, &format!("the certificate expired at {not_after}")));
+    }
+    let Some(id) = id else { return login(state, identity.clone(), Vec::new()) };
+    let credential = record(state, id, CredentialForm::Certificate);
+    by_record(state, id, credential.ok_or_else(|| ended(identity, "the certificate was revoked"))?)
+}
+
+async fn by_provider(api: &Api, state: &State, token: &IdToken<'_>) -> Result<Login, LoginError> {
+    let settings = state.get(&OidcProvider::key()).ok_or(LoginError::Unknown)?;
+    let provider: OidcProvider =
+        serde_json::from_value(render::body(settings)).map_err(|_| LoginError::Unknown)?;
+    let refused = |reason: &str| LoginError::Final(Status::new(Reason::Unauthorized, reason));
+    let identity = provider.identity(&token.claims, now()).map_err(|reason| refused(&reason))?;
+    if !api.provider_keys.knows(&provider, token) {
+        let _slot = api.gate.login().map_err(LoginError::Final)?;
+        let down = "the token cannot be verified, because the OIDC provider's keys cannot be fetched; try again later";
+        if !api.provider_keys.refresh(&provider).await {
+            return Err(LoginError::Final(Status::service_unavailable(down)));
+        }
+        if !api.provider_keys.knows(&provider, token) {
+            return Err(refused("the token is not signed by a current key of the OIDC provider"));
+        }
+    }
+    login(state, identity, vec![settings.key.clone()])
+}
+
+fn login(state: &State, identity: Identity, present: Vec<Key>) -> Result<Login, LoginError> {
+    let mark = disabled_key(&identity.name);
+    if state.get(&mark).is_some() {
+        return Err(ended(&identity, &format!("user {:?} is disabled", identity.name)));
+    }
+    let decision = Decision { revision: state.revision(), present, absent: vec![mark] };
+    Ok(Login { identity: identity.authenticated(), decision })
+}
+
+fn ended(identity: &Identity, reason: &str) -> LoginError {
+    LoginError::Ended { user: identity.name.clone(), reason: reason.to_owned() }
+}
+
+/// The token of `Bearer TOKEN` (RFC 6750; the scheme's case does not matter).
+fn bearer(value: &str) -> Option<&str> {
+    let (scheme, token) = value.split_once(' ')?;
+    let token = token.trim();
+    (scheme.eq_ignore_ascii_case("bearer") && !token.is_empty()).then_some(token)
+}
+
+/// The password of `Basic BASE64` (RFC 7617), whatever the user name: Terraform's `http` backend knows no other way.
+fn basic(value: &str) -> Option<String> {
+    let (scheme, text) = value.split_once(' ')?;
+    let pair = BASE64_STANDARD.decode(text.trim()).ok().filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+    let (_, password) = std::str::from_utf8(&pair).ok()?.split_once(':')?;
+    (!password.is_empty()).then(|| password.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_bearer_tokens_are_tokens() {
+        for (value, want) in [
+            ("Bearer abc", Some("abc")),
+            ("bearer  abc ", Some("abc")),
+            ("Bearer ", None),
+            ("Basic abc", None),
+            ("abc", None),
+        ] {
+            assert_eq!(bearer(value), want, "{value:?}");
+        }
+    }
+
+    #[test]
+    fn the_password_is_what_counts_of_a_basic_pair() {
+        for (value, want) in [
+            ("Basic dTpwdw==", Some("pw")),
+            ("basic OnB3OngK", Some("pw:x\n")),
+            ("Basic dTo=", None),
+            ("Basic dQ==", None),
+            ("Basic !", None),
+            ("Bearer dTpwdw==", None),
+        ] {
+            assert_eq!(basic(value).as_deref(), want, "{value:?}");
+        }
+    }
+}

@@ -1,0 +1,196 @@
+//! Decides whether a request may begin, and whether a stream may go on (S18).
+//!
+//! A revocation reaches a stream within 4.5 s even if this replica is cut off: the state is at most 1 s old, the stream is
+//! checked every second, and a check that takes 2.5 s fails.
+
+use std::time::Duration;
+
+use axum::body::Body;
+use futures::StreamExt;
+use http::request::Parts;
+use muster_core::State;
+use muster_kubeapi::access::{Action, INITIAL_ADMIN};
+use muster_kubeapi::status::Status;
+use muster_model::{Decision, Principal};
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::authn::{self, Login, LoginError};
+use super::{authz, impersonation};
+use crate::api::http::call::Call;
+use crate::api::http::refusal;
+use crate::api::http::state::Api;
+use crate::api::http::user::User;
+
+const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
+const RECHECK_TIMEOUT: Duration = Duration::from_millis(2_500);
+/// How long a refusal waits for a newer state, which may have a new credential or binding.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The right that a request needs.
+#[derive(Clone, Debug)]
+pub enum Need {
+    /// Exactly this action.
+    Right(Action),
+    /// This action, also on an old state: the answer helps to repair a hub without a quorum.
+    Diagnosis(Action),
+    /// The action's verb on anything. The handler shows only the objects that the verb covers.
+    Filtered(Action),
+    /// Only a valid credential. The answer is public, or the handler checks the action.
+    Login(Action),
+}
+
+/// The user of a permitted request, and the basis of the permission.
+pub struct Permit {
+    pub user: User,
+    pub decision: Decision,
+}
+
+enum Refusal {
+    Login(LoginError),
+    Denied(Box<(User, Action)>),
+}
+
+impl Need {
+    fn action(&self) -> &Action {
+        let (Need::Right(action) | Need::Diagnosis(action) | Need::Filtered(action) | Need::Login(action)) =
+            self;
+        action
+    }
+}
+
+/// Authenticates and authorizes a request. Refusals of known users are audited.
+///
+/// # Errors
+/// 401, 403, or 503 if this replica cannot confirm that its roles are current.
+pub async fn permit(api: &Api, parts: &Parts, need: &Need) -> Result<Permit, Status> {
+    let is_fresh = api.rights.is_fresh();
+    let first = decide(api, &api.hub.stale(), parts, need).await;
+    let newer = match &first {
+        Ok(permit) if is_fresh || may_be_stale(&permit.user, need) => None,
+        Ok(_) => {
+            let _slot = api.gate.request()?;
+            Some(api.rights.confirm().await.map_err(|error| refusal::of_hub(&error))?)
+        }
+        Err(Refusal::Login(LoginError::Final(_))) => None,
+        Err(Refusal::Login(LoginError::Unknown | LoginError::Ended { .. }) | Refusal::Denied(_)) => {
+            catch_up(api).await
+        }
+    };
+    let decided = match newer {
+        Some(state) => decide(api, &state, parts, need).await,
+        None => first,
+    };
+    decided.map_err(|refusal| refuse(api, need, refusal))
+}
+
+/// Completes when the request is no longer permitted.
+pub async fn withdrawn(call: &Call, need: &Need) {
+    loop {
+        tokio::time::sleep(RECHECK_INTERVAL).await;
+        if recheck(call, need).await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Ends a response when its request is no longer permitted. No data passes while a check is due.
+pub fn guard(call: Call, need: Need, body: Body) -> Body {
+    let start = (body.into_data_stream(), Instant::now() + RECHECK_INTERVAL, Box::new((call, need)));
+    Body::from_stream(futures::stream::unfold(start, |(mut chunks, mut due, request)| async move {
+        let mut next = None;
+        loop {
+            if Instant::now() >= due {
+                recheck(&request.0, &request.1).await.ok()?;
+                due = Instant::now() + RECHECK_INTERVAL;
+            }
+            match next {
+                Some(chunk) => return Option::map(chunk, |chunk| (chunk, (chunks, due, request))),
+                None => next = timeout_at(due, chunks.next()).await.ok(),
+            }
+        }
+    }))
+}
+
+async fn recheck(call: &Call, need: &Need) -> Result<(), ()> {
+    let check = async {
+        if !call.api.rights.is_fresh() && !may_be_stale(&call.user, need) {
+            call.api.rights.confirm().await.map_err(drop)?;
+        }
+        decide(&call.api, &call.api.hub.stale(), &call.parts, need).await.map(drop).map_err(drop)
+    };
+    timeout(RECHECK_TIMEOUT, Box::pin(check)).await.map_err(drop)?
+}
+
+/// A forwarded request was checked by its first replica. The credentials from the hub's folder must work without a quorum.
+fn may_be_stale(user: &User, need: &Need) -> bool {
+    let name = &user.identity.name;
+    let is_from_folder = user.is_master()
+        && user.impersonator.is_none()
+        && (name == INITIAL_ADMIN || name.starts_with("system:muster:"));
+    user.passed_on || is_from_folder || matches!(need, Need::Diagnosis(_))
+}
+
+async fn catch_up(api: &Api) -> Option<State> {
+    let _slot = api.gate.login().ok()?;
+    timeout(CATCH_UP_TIMEOUT, api.rights.confirm()).await.ok()?.ok()
+}
+
+async fn decide(api: &Api, state: &State, parts: &Parts, need: &Need) -> Result<Permit, Refusal> {
+    let Permit { user, mut decision } = identify(api, state, parts).await?;
+    let basis = match need {
+        Need::Right(action) | Need::Diagnosis(action) => authz::basis(api, state, &user.identity, action),
+        Need::Filtered(action) => {
+            let grants = api.rights.with(state, |policy| policy.grants(&user.identity));
+            (!grants.visibility(&action.verb).shows_nothing()).then(Vec::new)
+        }
+        Need::Login(_) => Some(Vec::new()),
+    };
+    decision.present.extend(basis.ok_or_else(|| denied(&user, need.action()))?);
+    Ok(Permit { user, decision })
+}
+
+async fn identify(api: &Api, state: &State, parts: &Parts) -> Result<Permit, Refusal> {
+    if let Some(user) = parts.extensions.get::<User>() {
+        return Ok(Permit {
+            user: user.clone(),
+            decision: Decision { revision: state.revision(), ..Decision::default() },
+        });
+    }
+    let Login { identity, mut decision } =
+        authn::authenticate(api, state, parts).await.map_err(Refusal::Login)?;
+    let mut user = User { identity, impersonator: None, passed_on: false };
+    let wanted = impersonation::requested(&parts.headers)
+        .map_err(|status| Refusal::Login(LoginError::Final(status)))?;
+    if let Some(wanted) = wanted {
+        for action in &wanted.needs {
+            decision.present.extend(
+                authz::basis(api, state, &user.identity, action).ok_or_else(|| denied(&user, action))?,
+            );
+        }
+        user.impersonator = Some(std::mem::replace(&mut user.identity, wanted.identity).name);
+    }
+    Ok(Permit { user, decision })
+}
+
+fn denied(user: &User, action: &Action) -> Refusal {
+    Refusal::Denied(Box::new((user.clone(), action.clone())))
+}
+
+fn refuse(api: &Api, need: &Need, refusal: Refusal) -> Status {
+    match refusal {
+        Refusal::Denied(denied) => {
+            let (user, action) = *denied;
+            api.denials.deny(&user.principal(), &action);
+            action.forbidden(&authz::missing(api, &user.identity, &action))
+        }
+        Refusal::Login(error) => {
+            match &error {
+                LoginError::Ended { user, .. } => {
+                    api.denials.deny(&Principal::new(user.as_str()), need.action())
+                }
+                LoginError::Final(_) | LoginError::Unknown => api.denials.nobody(),
+            }
+            error.status()
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! Restricts the Secrets that jobs may use, by the job's author and by its pods' ServiceAccount.
+
+use muster_core::State;
+use muster_kubeapi::access::Action;
+use muster_kubeapi::kinds::{SecretUse, annotation, render, secret_uses};
+use muster_kubeapi::status::Status;
+use muster_model::{Key, Object, kinds};
+
+use super::authz;
+use crate::api::http::call::Call;
+
+/// On a Namespace: users need the verb `use` or `get` on each Secret of their jobs.
+const RESTRICT_USERS: &str = "muster.sh/restrict-secrets";
+/// On a ServiceAccount: its pods may use only its `secrets` and `imagePullSecrets`.
+const RESTRICT_PODS: &str = "kubernetes.io/enforce-mountable-secrets";
+
+/// Checks the Secrets in the body of a job that is written, or whose pod is entered.
+///
+/// # Errors
+/// 403 that names the Secret.
+pub async fn check(call: &Call, action: &Action, body: &str) -> Result<(), Status> {
+    // Every field that names a Secret contains this, so most jobs need not be parsed.
+    if !body.contains("ecret") {
+        return Ok(());
+    }
+    let uses = secret_uses(&render::tree(body));
+    if uses.is_empty() {
+        return Ok(());
+    }
+    let state = call.newest().await?;
+    let broken = uses.iter().find_map(|used| {
+        of_user(call, &state, &action.namespace, used)
+            .or_else(|| of_account(call, &state, &action.namespace, used))
+    });
+    broken.map_or(Ok(()), |reason| Err(authz::deny(call, action, &reason)))
+}
+
+fn of_user(call: &Call, state: &State, namespace: &str, used: &SecretUse) -> Option<String> {
+    restricting(call, state, Key::namespace(namespace), RESTRICT_USERS)?;
+    let [using, reading] =
+        ["use", "get"].map(|verb| Action::new(verb, kinds::SECRET).within(namespace).named(&used.secret));
+    (!authz::has(call, &using) && !authz::has(call, &reading)).then(|| {
+        format!(
+            "it uses the restricted Secret {:?}, and {}",
+            used.secret,
+            authz::missing(&call.api, &call.user.identity, &using)
+        )
+    })
+}
+
+fn of_account(call: &Call, state: &State, namespace: &str, used: &SecretUse) -> Option<String> {
+    let SecretUse { secret, account } = used;
+    let body = render::body(restricting(
+        call,
+        state,
+        Key::new("serviceaccounts", namespace, account),
+        RESTRICT_PODS,
+    )?);
+    let mut listed =
+        ["secrets", "imagePullSecrets"].into_iter().filter_map(|list| body[list].as_array()).flatten();
+    (!listed.any(|entry| entry["name"] == *secret)).then(|| {
+        format!(
+            "ServiceAccount {account:?} may not use the Secret {secret:?}; add it to the account's secrets"
+        )
+    })
+}
+
+/// Returns the object if it has the restriction. Any value but `false` restricts, so that a typing error exposes nothing.
+fn restricting<'a>(call: &Call, state: &'a State, key: Key, restriction: &str) -> Option<&'a Object> {
+    let Some(object) = state.get(&key) else {
+        call.rely_on_absence(key);
+        return None;
+    };
+    call.rely_on([key]);
+    annotation(object, restriction).is_some_and(|value| value != "false").then_some(object)
+}

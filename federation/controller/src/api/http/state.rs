@@ -1,0 +1,153 @@
+//! The state that all requests of a replica share.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use muster_consensus::ReplicaId;
+use muster_kubeapi::kinds;
+use muster_kubeapi::list::TokenKey;
+use muster_kubeapi::openapi::OpenApi;
+use muster_kubeapi::resource::Registry;
+use tokio::sync::watch;
+
+use super::denials::Denials;
+use super::gate::Gate;
+use super::leadership::Leadership;
+use super::snapshots::Snapshots;
+use crate::api::items::node_polls::NodePolls;
+use crate::config::{ControllerConfig, Limits};
+use crate::hub::{Hub, Rights};
+use crate::identity::certificates::Certificates;
+use crate::identity::oidc::ProviderKeys;
+use crate::leading::LeaderInbox;
+use crate::members::{Execs, Mirrors, Sessions, Streams};
+use crate::secrets::Vault;
+use crate::terraform::StateStore;
+use crate::upkeep::rotation::Rotation;
+
+/// The components from which the API is built.
+pub struct ApiState {
+    pub hub: Hub,
+    /// Pod mirrors served to users.
+    pub mirrors: Arc<Mirrors>,
+    /// Sessions of members.
+    pub sessions: Sessions,
+    /// Open log streams.
+    pub streams: Streams,
+    /// Running exec and attach commands.
+    pub execs: Execs,
+    /// The leader's task on this replica.
+    pub leader: LeaderInbox,
+    /// The store of Terraform states.
+    pub states: StateStore,
+    /// Keys that Secrets are sealed with.
+    pub vault: Vault,
+    /// The replica's certificates, which supply the CA pin for join commands.
+    pub certificates: Certificates,
+    /// Certificate authority rotation.
+    pub rotation: Rotation,
+    pub config: Arc<ControllerConfig>,
+    /// Requests that were denied.
+    pub denials: Arc<Denials>,
+}
+
+/// The state shared by all requests.
+pub struct Api {
+    pub hub: Hub,
+    /// Pod mirrors served to users.
+    pub mirrors: Arc<Mirrors>,
+    /// Sessions of members.
+    pub sessions: Sessions,
+    /// Open log streams.
+    pub streams: Streams,
+    /// Running exec and attach commands.
+    pub execs: Execs,
+    /// The leader's task on this replica.
+    pub leader: LeaderInbox,
+    /// The store of Terraform states.
+    pub states: StateStore,
+    /// The federation's id.
+    pub cluster_id: u128,
+    /// All replicas by number.
+    pub replicas: BTreeMap<ReplicaId, String>,
+    /// Keys that Secrets are sealed with.
+    pub vault: Vault,
+    /// The replica's certificates, which supply the CA pin for join commands.
+    pub certificates: Certificates,
+    /// Certificate authority rotation.
+    pub rotation: Rotation,
+    /// The URL that a joining agent contacts first.
+    pub join_url: String,
+    /// The served resources.
+    pub registry: Registry,
+    /// OpenAPI documents of the served resources.
+    pub openapi: OpenApi,
+    /// Polls of the members' Nodes.
+    pub node_polls: NodePolls,
+    /// Frozen states for pages.
+    pub snapshots: Snapshots,
+    /// Key for `continue` tokens, the same on all replicas.
+    pub token_key: TokenKey,
+    /// Whether this replica runs and leads.
+    pub leadership: watch::Receiver<Leadership>,
+    pub limits: Limits,
+    /// Requests that were denied.
+    pub denials: Arc<Denials>,
+    /// Enforces the concurrency limits.
+    pub gate: Gate,
+    /// The index of roles and bindings.
+    pub rights: Rights,
+    /// The keys of the OIDC provider.
+    pub provider_keys: ProviderKeys,
+}
+
+impl Api {
+    pub fn new(state: ApiState, limits: Limits) -> Api {
+        let ApiState {
+            hub,
+            mirrors,
+            sessions,
+            streams,
+            execs,
+            leader,
+            states,
+            vault,
+            certificates,
+            rotation,
+            config,
+            denials,
+        } = state;
+        let registry = kinds::registry();
+        Api {
+            leadership: Leadership::follow(&hub),
+            rights: Rights::new(hub.clone()),
+            provider_keys: ProviderKeys::default(),
+            hub,
+            mirrors,
+            sessions,
+            streams,
+            execs,
+            leader,
+            states,
+            cluster_id: config.cluster(),
+            replicas: config.names(),
+            vault,
+            certificates,
+            rotation,
+            join_url: config.own().map(|own| format!("https://{}", own.agents)).unwrap_or_default(),
+            openapi: OpenApi::new(&registry),
+            registry,
+            node_polls: NodePolls::default(),
+            snapshots: Snapshots::default(),
+            token_key: TokenKey(config.cluster().to_be_bytes()),
+            gate: Gate::new(&limits),
+            limits,
+            denials,
+        }
+    }
+
+    /// The name of a replica.
+    pub fn name_of(&self, id: ReplicaId) -> String {
+        self.replicas.get(&id).cloned().unwrap_or_else(|| id.to_string())
+    }
+}

@@ -1,0 +1,13 @@
+//! Reads and writes of stored objects.
+
+pub mod admission;
+pub mod delete;
+pub mod discover;
+pub mod lookup;
+pub mod lost;
+pub mod members;
+pub mod node_requests;
+pub mod price_checks;
+pub mod read;
+pub mod scale;
+pub mod write;

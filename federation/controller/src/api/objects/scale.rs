@@ -1,0 +1,78 @@
+//! `NAME/scale`: how `kubectl scale` and autoscalers read and change how many replicas there are.
+
+use bytes::Bytes;
+use http::StatusCode;
+use http::header::CONTENT_TYPE;
+use muster_kubeapi::kinds::render;
+use muster_kubeapi::path::Request;
+use muster_kubeapi::resource::Verb;
+use muster_kubeapi::status::{Reason, Status};
+use serde_json::{Value, json};
+
+use super::admission::take_system_fields;
+use super::{lookup, write};
+use crate::api::http::call::Call;
+use crate::api::http::respond::{self, Answered};
+
+/// GET, PUT and PATCH of a `Scale`.
+///
+/// # Errors
+/// 404, 409, 415 for a patch that is no merge patch, 422 for a number that the kind does not take.
+pub async fn answer(call: &Call, request: &Request, body: &Bytes) -> Answered {
+    let kind = lookup::kind_of(request.resource)?;
+    let object = match request.verb {
+        Verb::Get => lookup::find(&call.newest().await?, request)?,
+        verb => {
+            let given = given(call, verb, body)?;
+            write::retried(call, request, true, |_, current| scaled(current, &given)).await?.object
+        }
+    };
+    Ok(respond::json(StatusCode::OK, &scale_of(&render::value(kind, &object))))
+}
+
+/// Parses the body as a merge patch; a full `Scale` is also a valid one.
+fn given(call: &Call, verb: Verb, body: &Bytes) -> Result<Value, Status> {
+    let content_type = call.header(&CONTENT_TYPE).unwrap_or_default();
+    if verb == Verb::Patch && !content_type.starts_with("application/merge-patch+json") {
+        let message = "a Scale is patched with application/merge-patch+json";
+        return Err(Status::new(Reason::UnsupportedMediaType, message));
+    }
+    serde_json::from_slice(body)
+        .map_err(|error| Status::bad_request(format!("the body is not a Scale of autoscaling/v1: {error}")))
+}
+
+/// Returns the object with the requested replica count, after checking its resource version.
+fn scaled(current: &Value, given: &Value) -> Result<Value, Status> {
+    let expected = &given["metadata"]["resourceVersion"];
+    if expected.as_str().is_some_and(|version| !version.is_empty())
+        && *expected != current["metadata"]["resourceVersion"]
+    {
+        return Err(Status::new(Reason::Conflict, "the object has been modified; read its scale again"));
+    }
+    let mut object = current.clone();
+    match &given["spec"]["replicas"] {
+        Value::Null => {}
+        replicas if replicas.is_i64() => object["spec"]["replicas"] = replicas.clone(),
+        other => {
+            return Err(Status::bad_request(format!(
+                "spec.replicas: must be a whole number, and is {other}"
+            )));
+        }
+    }
+    take_system_fields(&mut object);
+    Ok(object)
+}
+
+fn scale_of(object: &Value) -> Value {
+    let meta = &object["metadata"];
+    let field = |name: &str| (name.to_owned(), meta[name].clone());
+    json!({
+        "kind": "Scale",
+        "apiVersion": "autoscaling/v1",
+        "metadata": Value::Object(
+            ["name", "namespace", "uid", "resourceVersion", "creationTimestamp"].map(field).into_iter().collect(),
+        ),
+        "spec": {"replicas": object["spec"]["replicas"]},
+        "status": {"replicas": object["status"]["replicas"], "selector": object["status"]["hpaPodSelector"]},
+    })
+}

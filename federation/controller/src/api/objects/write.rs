@@ -1,0 +1,339 @@
+//! POST, PUT and PATCH of objects.
+//!
+//! A change is computed here from the object as this replica read it, and proposed with that revision as its precondition. If
+//! another change came first and the client named no revision, it is computed again.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::StatusCode;
+use http::header::{CONTENT_TYPE, HeaderName};
+use muster_kubeapi::access::{Action, POLICY_KINDS};
+use muster_kubeapi::kinds::{self, render};
+use muster_kubeapi::negotiate::{self, Endpoint};
+use muster_kubeapi::patch::{self, PatchKind};
+use muster_kubeapi::path::Request;
+use muster_kubeapi::status::{Reason, Status};
+use muster_kubeapi::validate::{Decoded, decode, identity, names};
+use muster_model::{Answer, Command, DocumentHash, Key, Object, Precondition, Put, PutMode, Rejection, Uid};
+use muster_proto::log::level_of;
+use serde_json::{Value, json};
+
+use super::admission::{self, Given};
+use super::{lookup, price_checks};
+use crate::api::access::{escalation, last_admin, secret_use};
+use crate::api::http::call::{Call, check_level};
+use crate::api::http::refusal;
+use crate::api::http::respond::{self, Answered, Wanted};
+use crate::random::random_id;
+use crate::secrets::is_sealed;
+
+/// The header by which a client makes a create safe to repeat.
+const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
+/// Maximum length of an idempotency key.
+const IDEMPOTENCY_KEY_MAX_BYTES: usize = 256;
+/// Tries at generating a name or recomputing a change before the client gets a conflict.
+const TRIES: u32 = 5;
+
+/// POST to a collection. `complete` adds the fields that depend on the request.
+///
+/// # Errors
+/// An invalid body, or a rejection by the hub.
+pub async fn create(
+    call: &Call,
+    request: &Request,
+    body: &Bytes,
+    complete: impl FnOnce(&mut Value) -> Result<(), Status>,
+) -> Answered {
+    let wanted = Wanted::of(call, Endpoint::Object, &request.query)?;
+    let decoded = decoded(call, request, body)?;
+    let mut object = decoded.object;
+    identity(&mut object, request.namespace.as_deref(), None)?;
+    complete(&mut object)?;
+    let given = admission::take_system_fields(&mut object);
+    if !given.resource_version.is_empty() {
+        return Err(Status::bad_request("resourceVersion should not be set on objects to be created"));
+    }
+    let key = idempotency_key(call)?;
+    let written = create_named(call, request, object, key).await?;
+    answer(call, request, &wanted, StatusCode::CREATED, written, decoded.warnings)
+}
+
+/// Creates the object, generating a name if it has only `generateName`.
+async fn create_named(
+    call: &Call,
+    request: &Request,
+    mut object: Value,
+    key: Option<DocumentHash>,
+) -> Result<Written, Status> {
+    let prefix = match (admission::name_of(&object), object.pointer("/metadata/generateName")) {
+        ("", Some(Value::String(prefix))) if !prefix.is_empty() => prefix.clone(),
+        _ => return create_once(call, request, object, key).await,
+    };
+    for attempt in 0..TRIES {
+        // A retry with the same idempotency key must generate the same name.
+        let random = key.map_or_else(random_id, |key| key.0.rotate_left(attempt * 7));
+        let name = names::generated(&prefix, u64::try_from(random >> 64).unwrap_or_default());
+        if let Some(meta) = admission::meta_of(&mut object) {
+            meta.insert("name".to_owned(), json!(name));
+        }
+        match create_once(call, request, object.clone(), key).await {
+            Err(status) if status.reason == Reason::AlreadyExists && attempt + 1 < TRIES => {}
+            result => return result,
+        }
+    }
+    Err(Status::internal("no free name was found"))
+}
+
+async fn create_once(
+    call: &Call,
+    request: &Request,
+    mut object: Value,
+    key: Option<DocumentHash>,
+) -> Result<Written, Status> {
+    let kind = lookup::kind_of(request.resource)?;
+    if kind.resource.kind == admission::TRAIN_JOB {
+        with_runtime(call, request.namespace.as_deref().unwrap_or_default(), &mut object).await?;
+    }
+    let name = admission::name_of(&object).into();
+    let (uid, mut admitted) = admission::admit_new(kind, object)?;
+    admission::check_size(&admitted, call.api.limits.object_max_bytes)?;
+    let mut warnings = std::mem::take(&mut admitted.warnings);
+    let namespace = request.namespace.as_deref().unwrap_or_default().into();
+    let named = Key { kind: kind.model_kind(), namespace, name };
+    let mut put = admitted.put(named, PutMode::Create { uid }, call.user.principal(), key);
+    warnings.extend(kinds::downgrade(&mut put, call.api.hub.stale().feature_level()));
+    warnings.extend(check_rights(call, request, &put, uid).await?);
+    seal(call, &mut put, uid)?;
+    let object = propose(call, request, put).await?.map_err(|rejection| refusal::of_apply(&rejection))?;
+    Ok(Written { object, warnings })
+}
+
+/// Embeds the referenced runtime in a TrainJob, if the hub stores that runtime.
+pub async fn with_runtime(call: &Call, namespace: &str, object: &mut Value) -> Result<(), Status> {
+    let Some((kind, name)) = kinds::named_runtime(object) else { return Ok(()) };
+    let Some(kind) = kinds::STORED.iter().find(|stored| stored.resource.kind == kind) else { return Ok(()) };
+    let namespace = if kind.resource.namespaced { namespace } else { "" };
+    let key = Key { kind: kind.model_kind(), namespace: namespace.into(), name: name.into() };
+    if let Some(runtime) = call.newest().await?.get(&key) {
+        kinds::take_runtime(object, &render::value(kind, runtime));
+    }
+    Ok(())
+}
+
+/// PUT of an object.
+///
+/// # Errors
+/// An invalid body, or a rejection by the hub.
+pub async fn update(call: &Call, request: &Request, body: &Bytes) -> Answered {
+    let wanted = Wanted::of(call, Endpoint::Object, &request.query)?;
+    let decoded = decoded(call, request, body)?;
+    let mut object = decoded.object;
+    identity(&mut object, request.namespace.as_deref(), request.name.as_deref())?;
+    let given = admission::take_system_fields(&mut object);
+    let written = retried(call, request, given.resource_version.is_empty(), |old, _| {
+        check_given(request, &given, old)?;
+        Ok(object.clone())
+    })
+    .await?;
+    answer(call, request, &wanted, StatusCode::OK, written, decoded.warnings)
+}
+
+/// PATCH of an object.
+///
+/// # Errors
+/// An invalid patch or result, or a rejection by the hub.
+pub async fn patch(call: &Call, request: &Request, body: &Bytes) -> Answered {
+    let wanted = Wanted::of(call, Endpoint::Object, &request.query)?;
+    let kind = patch_kind(call, request)?;
+    let mut warnings = Vec::new();
+    // A patch that specifies a revision fails its precondition on the retry.
+    let written = retried(call, request, true, |old, current| {
+        let mode = request.options.field_validation;
+        let patched = patch::apply(request.resource, kind, current, body, mode)?;
+        warnings = patched.warnings;
+        let mut object = patched.object;
+        let given = admission::take_system_fields(&mut object);
+        check_given(request, &given, old)?;
+        Ok(object)
+    })
+    .await?;
+    answer(call, request, &wanted, StatusCode::OK, written, warnings)
+}
+
+/// Computes and writes a change from the stored and rendered object. Retries on conflict if `again` is set.
+pub async fn retried(
+    call: &Call,
+    request: &Request,
+    again: bool,
+    mut change: impl FnMut(&Object, &Value) -> Result<Value, Status>,
+) -> Result<Written, Status> {
+    let kind = lookup::kind_of(request.resource)?;
+    let tries = if again { TRIES } else { 1 };
+    for _ in 0..tries {
+        let state = call.newest().await?;
+        let old = lookup::find(&state, request)?;
+        let opened = lookup::open(&call.api.vault, &old)?;
+        let shown = render::value(kind, &opened);
+        let mut admitted = admission::admit_changed(kind, change(&old, &shown)?, &shown)?;
+        admission::check_size(&admitted, call.api.limits.object_max_bytes)?;
+        let mut warnings = std::mem::take(&mut admitted.warnings);
+        let precondition = Precondition { revision: Some(old.meta.revision), uid: Some(old.meta.uid) };
+        let mut put =
+            admitted.put(old.key.clone(), PutMode::Replace(precondition), call.user.principal(), None);
+        warnings.extend(kinds::downgrade(&mut put, state.feature_level()));
+        // Labels decide on the aggregation of roles; for jobs, only the body matters.
+        if put.document.body != opened.document.body || POLICY_KINDS.contains(&put.key.kind.as_str()) {
+            warnings.extend(check_rights(call, request, &put, old.meta.uid).await?);
+        }
+        if put.document == opened.document {
+            // Resealing would produce new ciphertext and turn a no-op into a change.
+            put.document = old.document.clone();
+        } else {
+            seal(call, &mut put, old.meta.uid)?;
+        }
+        match propose(call, request, put).await? {
+            Ok(object) => return Ok(Written { object, warnings }),
+            Err(Rejection::Conflict { .. }) => {}
+            Err(rejection) => return Err(refusal::of_apply(&rejection)),
+        }
+    }
+    Err(Status::conflict(request.resource, request.name.as_deref().unwrap_or_default()))
+}
+
+/// Checks the rights that depend on the content of a write. Returns a warning, if there is one.
+async fn check_rights(call: &Call, request: &Request, put: &Put, uid: Uid) -> Result<Option<String>, Status> {
+    let action = || Action::of_request(request).named(&put.key.name);
+    let body = || put.document.body_text(&put.key.name, &uid.to_string());
+    if POLICY_KINDS.contains(&put.key.kind.as_str()) {
+        return escalation::check(call, &action(), &put.key, &render::tree(&body())).await;
+    }
+    // A runtime's pods become part of other users' TrainJobs.
+    if put.key.work().is_some() || matches!(request.resource.kind, "LeaderWorkerSet" | "TrainingRuntime") {
+        secret_use::check(call, &action(), &body()).await?;
+    }
+    Ok(None)
+}
+
+/// Seals the document if its kind must not be stored as plaintext in the log.
+fn seal(call: &Call, put: &mut Put, uid: Uid) -> Result<(), Status> {
+    if !is_sealed(&put.key.kind) {
+        return Ok(());
+    }
+    let with = call.api.vault.current(&call.api.hub.stale());
+    let sealed = call.api.vault.seal(with, &put.key, uid, &put.document);
+    put.document = sealed.map_err(|error| refusal::of_seal(&error))?;
+    Ok(())
+}
+
+/// Checks the client's uid and resource version against the stored object.
+fn check_given(request: &Request, given: &Given, old: &Object) -> Result<(), Status> {
+    let found = old.meta.uid.to_string();
+    if !given.uid.is_empty() && given.uid != found {
+        return Err(refusal::uid_changed(&old.key, &given.uid, &found));
+    }
+    if !given.resource_version.is_empty() && given.resource_version != old.meta.revision.0.to_string() {
+        return Err(Status::conflict(request.resource, &old.key.name));
+    }
+    Ok(())
+}
+
+/// Proposes a put and returns the stored object. A dry run keeps the object's current revision.
+async fn propose(call: &Call, request: &Request, put: Put) -> Result<Result<Arc<Object>, Rejection>, Status> {
+    let before = match put.mode {
+        PutMode::Replace(precondition) => precondition.revision,
+        PutMode::Create { .. } => None,
+    };
+    price_checks::check_price(call, &put.key.name, &put.spec).await?;
+    let dry_run = request.options.dry_run;
+    let put = crate::api::objects::price_checks::for_this_hub(call, put)?;
+    let (key, command) = (put.key.clone(), Command::Put(Box::new(put)));
+    last_admin::check(call, request.verb.as_str(), &key, &command).await?;
+    check_level(level_of(&command), call.api.hub.stale().feature_level())?;
+    let object = match call.propose(command, dry_run).await? {
+        Answer::Stored(object) | Answer::Removed(object) | Answer::Deleting(object) => object,
+        Answer::Rejected(rejection) => return Ok(Err(rejection)),
+        Answer::Done | Answer::Planned(_) => return Err(Status::internal("the write returned no object")),
+    };
+    match before {
+        Some(revision) if dry_run => {
+            let mut object = Object::clone(&object);
+            object.meta.revision = revision;
+            Ok(Ok(Arc::new(object)))
+        }
+        _ => Ok(Ok(object)),
+    }
+}
+
+/// The result of a write.
+pub struct Written {
+    /// The stored object.
+    pub object: Arc<Object>,
+    /// Warnings from interpreting the object, one per `Warning` header.
+    warnings: Vec<String>,
+}
+
+fn answer(
+    call: &Call,
+    request: &Request,
+    wanted: &Wanted,
+    code: StatusCode,
+    written: Written,
+    mut warnings: Vec<String>,
+) -> Answered {
+    let item = lookup::item(&call.api.vault, request.resource, &written.object)?;
+    warnings.extend(written.warnings);
+    Ok(respond::with_warnings(respond::object(request.resource, wanted, code, &item)?, &warnings))
+}
+
+fn decoded(call: &Call, request: &Request, body: &Bytes) -> Result<Decoded, Status> {
+    let encoding = negotiate::content_type(call.header(&CONTENT_TYPE))?;
+    decode(request.resource, body, encoding, request.options.field_validation)
+}
+
+fn patch_kind(call: &Call, request: &Request) -> Result<PatchKind, Status> {
+    let content_type = call.header(&CONTENT_TYPE).unwrap_or_default();
+    if content_type.to_ascii_lowercase().starts_with("application/apply-patch") {
+        let message = "server-side apply is not served yet; `kubectl apply` without --server-side works, and so do \
+            JSON patch, merge patch and strategic merge patch";
+        return Err(Status::new(Reason::UnsupportedMediaType, message));
+    }
+    PatchKind::of(content_type, request.resource, &request.options)
+}
+
+fn idempotency_key(call: &Call) -> Result<Option<DocumentHash>, Status> {
+    let Some(value) = call.parts.headers.get(&IDEMPOTENCY_KEY) else { return Ok(None) };
+    match value.to_str() {
+        Ok(key) if !key.is_empty() && key.len() <= IDEMPOTENCY_KEY_MAX_BYTES => {
+            Ok(Some(admission::idempotency(&call.user.principal(), key)))
+        }
+        _ => Err(Status::bad_request(format!(
+            "Idempotency-Key: must be 1 to {IDEMPOTENCY_KEY_MAX_BYTES} characters of ASCII text"
+        ))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn what_needs_more_than_is_committed_waits() {
+        let refused = check_level(2, 1).expect_err("an older replica could not apply it");
+        assert_eq!(refused.code, 503);
+        assert!(refused.details.is_some_and(|details| details.retry_after_seconds > 0), "clients try again");
+        assert!(check_level(2, 2).is_ok() && check_level(0, 0).is_ok());
+    }
+
+    #[test]
+    fn a_new_field_is_written_once_every_replica_can_read_it() {
+        what_needs_more_than_is_committed_waits();
+    }
+
+    #[cfg(mutants)]
+    #[test]
+    fn mutants_are_caught_by_the_rule_above() {
+        let caught_by: (&str, fn()) =
+            ("written_before_all_can_read", what_needs_more_than_is_committed_waits);
+        muster_model::mutants::assert_each_is_caught(&[caught_by]);
+    }
+}

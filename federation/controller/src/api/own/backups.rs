@@ -1,0 +1,72 @@
+//! `GET /muster/v1/backup`: the whole state as it is now, as a file. For `muster backup`.
+//!
+//! A frozen view of the state is written on a separate thread, so a slow reader does not block the hub.
+
+use std::io::{self, Write};
+
+use axum::body::Body;
+use bytes::Bytes;
+use http::HeaderValue;
+use http::header::CONTENT_LENGTH;
+use muster_kubeapi::status::Status;
+use tokio::sync::mpsc;
+
+use crate::api::http::call::Call;
+use crate::api::http::respond::{self, Answered};
+use crate::backup::{Label, write_state};
+
+/// Bytes that are sent at a time.
+const PART: usize = 256 << 10;
+/// Parts that may wait for the reader.
+const PARTS_WAITING: usize = 4;
+
+/// Writer that streams its bytes into the response body.
+struct Parts {
+    part: Vec<u8>,
+    sender: mpsc::Sender<io::Result<Bytes>>,
+}
+
+impl Write for Parts {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.part.extend_from_slice(bytes);
+        if self.part.len() >= PART {
+            self.flush()?;
+        }
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        let part = std::mem::take(&mut self.part);
+        // Stop writing if the client has disconnected.
+        self.sender.blocking_send(Ok(part.into())).map_err(|_| io::ErrorKind::BrokenPipe.into())
+    }
+}
+
+/// Responds with a backup of the committed state.
+///
+/// # Errors
+/// 503 without a leader.
+pub async fn answer(call: &Call) -> Answered {
+    call.newest().await?;
+    let view = call.api.hub.view().borrow().clone();
+    let cluster_id = call.api.cluster_id;
+    let label = tokio::task::spawn_blocking(move || Label::of(&view, cluster_id).map(|label| (label, view)));
+    let (label, view) = label
+        .await
+        .map_err(|error| Status::internal(&error.to_string()))?
+        .map_err(|error| Status::internal(&error.to_string()))?;
+    let line = label.line();
+    let length = line.len() as u64 + label.bytes;
+    let (sender, parts) = mpsc::channel(PARTS_WAITING);
+    tokio::task::spawn_blocking(move || {
+        let mut out = Parts { part: line.into_bytes(), sender };
+        if let Err(error) = write_state(&view.state, false, &mut out).and_then(|()| out.flush()) {
+            // Abort the connection, so that a partial backup is not mistaken for a complete one.
+            let _ = out.sender.blocking_send(Err(error));
+        }
+    });
+    let body = Body::from_stream(tokio_stream::wrappers::ReceiverStream::new(parts));
+    let mut response = respond::stream("application/octet-stream", body);
+    response.headers_mut().insert(CONTENT_LENGTH, HeaderValue::from(length));
+    Ok(response)
+}

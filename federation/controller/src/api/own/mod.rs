@@ -1,0 +1,20 @@
+//! Muster's own endpoints beyond the Kubernetes API. `verbs` lists them.
+
+pub mod audit;
+pub mod backups;
+pub mod burst;
+pub mod chaos;
+pub mod declare_lost;
+pub mod event_history;
+pub mod evidence;
+pub mod fleet;
+pub mod history;
+pub mod needs;
+pub mod other_teams;
+pub mod plans;
+pub mod prices;
+pub mod replicas;
+pub mod sealing;
+pub mod terraform;
+pub mod upgrades;
+pub mod verbs;

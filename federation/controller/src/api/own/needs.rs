@@ -1,0 +1,64 @@
+//! The right that each of Muster's own endpoints needs. `docs/access.md` has the same table for users.
+
+use muster_kubeapi::access::Action;
+use muster_model::kinds::{BURST_POOL, CLUSTER, CREDENTIAL, EVENT, FAULT, GAME_DAY, JOB, PRICE_BOOK};
+
+use super::chaos::ChaosVerb;
+use super::verbs::Verb;
+use crate::api::access::permit::Need;
+use crate::api::users::endpoints::UserVerb;
+
+pub fn of(verb: &Verb) -> Need {
+    Need::Right(match verb {
+        Verb::Queue | Verb::Top => return Need::Filtered(Action::new("list", JOB)),
+        Verb::Cost => return Need::Filtered(Action::new("cost", JOB)),
+        Verb::Events => return Need::Filtered(Action::new("list", EVENT)),
+        Verb::Audit => return Need::Filtered(Action::new("audit", JOB)),
+        Verb::Replicas | Verb::Replica | Verb::Upgrade => {
+            return Need::Diagnosis(Action::new("list", "replicas.muster.sh"));
+        }
+        Verb::Review(namespace) => Action::new("plan", JOB).within(namespace),
+        Verb::Why(namespace, name) => Action::new("why", JOB).within(namespace).named(name),
+        Verb::Backup => Action::new("create", "backups.muster.sh"),
+        Verb::JoinToken => Action::new("join", CLUSTER),
+        Verb::Revoke(name) => Action::new("revoke", CLUSTER).named(name),
+        Verb::DeclareLost(name) => Action::new("declare-lost", CLUSTER).named(name),
+        // It frees a member's GPUs while pods may still use them, so the job's owner cannot decide it.
+        Verb::DeclareJobLost(..) => Action::new("declare-lost", CLUSTER),
+        Verb::BurstWhy(name) => Action::new("get", BURST_POOL).named(name),
+        Verb::BurstDestroy(name) => Action::new("burst", BURST_POOL).named(name),
+        Verb::PriceReview => Action::new("update", PRICE_BOOK),
+        Verb::AuditVerify | Verb::AuditCheck => Action::new("audit", "*.*"),
+        Verb::Chaos(verb) => of_chaos(verb),
+        Verb::Users(verb) => of_users(verb),
+        Verb::FinishUpgrade | Verb::Sealing(_) | Verb::Segments(_) | Verb::Segment(..) => {
+            Action::everything()
+        }
+    })
+}
+
+fn of_chaos(verb: &ChaosVerb) -> Action {
+    match verb {
+        ChaosVerb::List | ChaosVerb::Orders(_) => Action::new("list", FAULT),
+        ChaosVerb::Inject
+        | ChaosVerb::Abort(_)
+        | ChaosVerb::AbortAll
+        | ChaosVerb::Stop
+        | ChaosVerb::Resume => Action::new("chaos", FAULT),
+        ChaosVerb::Drain(name, _) => Action::new("drain", CLUSTER).named(name),
+        ChaosVerb::Plan(name) => Action::new("get", GAME_DAY).named(name),
+        ChaosVerb::Run(name) | ChaosVerb::AbortDay(name) => Action::new("run", GAME_DAY).named(name),
+        ChaosVerb::Approve(name) => Action::new("approve", GAME_DAY).named(name),
+    }
+}
+
+fn of_users(verb: &UserVerb) -> Action {
+    match verb {
+        UserVerb::Issue => Action::new("create", CREDENTIAL),
+        UserVerb::List => Action::new("list", CREDENTIAL),
+        UserVerb::Revoke(id) => Action::new("delete", CREDENTIAL).named(id),
+        UserVerb::Renew => Action::new("renew", CREDENTIAL),
+        UserVerb::Disable | UserVerb::Enable => Action::new("disable", CREDENTIAL),
+        UserVerb::ShowProvider | UserVerb::SetProvider | UserVerb::RemoveProvider => Action::everything(),
+    }
+}

@@ -1,0 +1,84 @@
+//! The review behind `muster prices import --dry-run`.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::StatusCode;
+use muster_core::State;
+use muster_kubeapi::document::Encoding;
+use muster_kubeapi::kinds::StoredKind;
+use muster_kubeapi::status::Status;
+use muster_kubeapi::validate::{FieldValidation, decode};
+use muster_model::{Answer, Command, Event, Key, Kind, MemberName, Object, Precondition, PutMode, kinds};
+use muster_placement::{View, moved_jobs, over_cap, unpriced};
+use serde_json::{Value, json};
+
+use crate::api::http::call::Call;
+use crate::api::http::refusal;
+use crate::api::http::respond::{self, Answered};
+use crate::api::objects::admission;
+use crate::clock::now;
+use crate::pricing::priced_objects;
+
+/// Waiting jobs that a review compares, and running jobs that it lists.
+const JOBS_MAX: usize = 1_000;
+
+/// POST of a PriceBook that is reviewed and not stored. An empty body reviews the stored prices.
+///
+/// # Errors
+/// Any error that a write of the book would return.
+pub async fn review(call: &Call, body: &Bytes) -> Answered {
+    let state = call.newest().await?;
+    let book = if body.is_empty() { None } else { Some(imagined(call, &state, body).await?) };
+    let effects = tokio::task::spawn_blocking(move || effects(&state, book)).await;
+    Ok(respond::json(StatusCode::OK, &effects.map_err(|_| Status::internal("the review failed"))?))
+}
+
+fn kind() -> Result<&'static StoredKind, Status> {
+    StoredKind::of(&Kind::new(kinds::PRICE_BOOK)).ok_or_else(Status::path_not_found)
+}
+
+/// The book as it would be stored.
+async fn imagined(call: &Call, state: &State, body: &Bytes) -> Result<Arc<Object>, Status> {
+    let mut object = decode(&kind()?.resource, body, Encoding::Json, FieldValidation::Ignore)?.object;
+    admission::take_system_fields(&mut object);
+    let key = Key::new(kinds::PRICE_BOOK, "", admission::name_of(&object));
+    let (uid, admitted) = admission::admit_new(kind()?, object)?;
+    admission::check_size(&admitted, call.api.limits.object_max_bytes)?;
+    let replace = PutMode::Replace(Precondition { revision: None, uid: None });
+    let mode = if state.get(&key).is_some() { replace } else { PutMode::Create { uid } };
+    let put = admitted.put(key, mode, call.user.principal(), None);
+    match call.propose(Command::Put(Box::new(put)), true).await? {
+        Answer::Stored(object) | Answer::Removed(object) | Answer::Deleting(object) => Ok(object),
+        Answer::Rejected(rejection) => Err(refusal::of_apply(&rejection)),
+        Answer::Done | Answer::Planned(_) => Err(Status::internal("a PriceBook was expected")),
+    }
+}
+
+fn effects(state: &State, book: Option<Arc<Object>>) -> Value {
+    let revision = state.revision();
+    let before = match book {
+        Some(_) => View::new(state.objects(), revision),
+        None => View::new(priced_objects(state).iter(), revision),
+    };
+    let mut after = before.clone();
+    if let Some(book) = book {
+        after.update(&Event::Changed { key: book.key.clone(), old: None, new: Some(book), revision });
+    }
+    let name = |job: &Key| format!("{}/{}", job.namespace, job.name);
+    let member = |name: Option<MemberName>| name.map(|name| name.to_string());
+    let moved = moved_jobs(&before, &after, JOBS_MAX, now()).into_iter();
+    let moved = moved.map(|it| json!({"job": name(&it.job), "from": member(it.from), "to": member(it.to)}));
+    let over = state.live_jobs().filter_map(|job| {
+        let object = state.get(job)?;
+let over = over_cap(&after, object, state.attempts_of(object))?;
+        let (hourly, cap) = (over.hourly.to_string(), over.cap.to_string());
+        Some(json!({"job": name(job), "cluster": over.member.as_str(), "hourly": hourly, "maxHourlyCost": cap}))
+    });
+    json!({
+        "moved": moved.collect::<Value>(),
+        "notCompared": before.waiting().saturating_sub(JOBS_MAX),
+        "overCap": over.take(JOBS_MAX).collect::<Value>(),
+        "unpriced": unpriced(&after),
+    })
+}

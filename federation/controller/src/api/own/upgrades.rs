@@ -1,0 +1,46 @@
+//! Endpoints to inspect and finish a hub upgrade:
+//!
+//! ```text
+//!  GET  /muster/v1/upgrade           committed and possible feature level, and when it rises by itself
+//!  POST /muster/v1/upgrade/finish    raise it now: no replica can go back afterwards
+//! ```
+
+use http::StatusCode;
+use muster_consensus::ReplicaId;
+use serde_json::json;
+
+use crate::api::http::call::Call;
+use crate::api::http::refusal;
+use crate::api::http::respond::{self, Answered};
+use crate::upkeep::upgrade::{agreed_level, raise_to};
+
+fn others(call: &Call) -> Vec<ReplicaId> {
+    call.api.replicas.keys().copied().filter(|id| *id != call.api.hub.id()).collect()
+}
+
+/// Reports upgrade progress.
+pub async fn status(call: &Call) -> Answered {
+    let committed = call.api.hub.stale().feature_level();
+    let agreed = agreed_level(&call.api.hub, &others(call)).await;
+    let rises = agreed.filter(|agreed| agreed.level > committed).map(|agreed| agreed.rises_at(committed));
+    let answer = json!({
+        "featureLevel": committed,
+        "possibleLevel": agreed.map(|agreed| agreed.level),
+        "risesAt": rises.map(|time| time.to_string()),
+    });
+    Ok(respond::json(StatusCode::OK, &answer))
+}
+
+/// Raises the feature level to the highest that all replicas support.
+pub async fn finish(call: &Call) -> Answered {
+    let hub = &call.api.hub;
+    let agreed = agreed_level(hub, &others(call)).await.ok_or_else(|| {
+        refusal::unavailable(
+            "a replica does not answer, and may run an older version; `muster replicas` shows which: start it, then try again",
+        )
+    })?;
+    if agreed.level > hub.stale().feature_level() {
+        raise_to(hub, agreed.level).await.map_err(|error| refusal::of_hub(&error))?;
+    }
+    status(call).await
+}

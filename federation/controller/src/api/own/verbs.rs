@@ -1,0 +1,273 @@
+//! Muster's own endpoints beyond the object API. `needs` has the right that each requires.
+//!
+//! ```text
+//!  POST /apis/muster.sh/v1alpha1/namespaces/NS/placementreviews   where would these jobs go    muster plan
+//!  GET  /muster/v1/namespaces/NS/jobs/NAME/why                    why does it wait             muster why
+//!  POST /muster/v1/namespaces/NS/jobs/NAME/declare-lost           its attempt is over          muster declare-lost
+//!  GET  /muster/v1/replicas                                       status of all replicas       muster replicas
+//!  GET  /muster/v1/replica                                        status of this replica
+//!  .... /muster/v1/upgrade                                        see `upgrades`                   muster upgrade
+//!  GET  /muster/v1/backup                                         all of the state, as a file      muster backup
+//!  POST /muster/v1/jointokens {name, ttlSeconds}                  a token for a new member     muster cluster join
+//!  .... /muster/v1/credentials, users, kubeconfig, oidc           see `users::endpoints`
+//!  GET  /muster/v1/queue | top                                    waiting | running jobs       muster queue, top
+//!  GET  /muster/v1/cost, events, audit..., history/... see `history` and `event_history`
+//!  GET  /muster/v1/burstpools/NAME/why | POST .../destroy         explain | destroy members    muster burst
+//!  .... /muster/v1/secrets, authority                             see `sealing`
+//!  POST /muster/v1/clusters/NAME/revoke | declare-lost            its certificates | attempts are over
+//!  ...                                                            faults and game days: see `chaos`
+//! ```
+
+use http::{Method, StatusCode};
+use muster_kubeapi::status::Status;
+use muster_kubeapi::validate::names;
+use muster_model::{
+    Answer, Command, Document, DurationMs, JoinTokenSpec, Key, MemberName, Put, PutMode, Spec, kinds,
+};
+use serde::Deserialize;
+use serde_json::json;
+
+use super::chaos::{self, ChaosVerb};
+use super::other_teams::hide_others;
+use super::replicas::{own_replica, replicas_json};
+use super::{audit, backups, burst, declare_lost, event_history, fleet, history, plans, sealing, upgrades};
+use crate::api::http::call::{Call, parsed};
+use crate::api::http::refusal;
+use crate::api::http::respond::{self, Answered};
+use crate::api::users::endpoints::{self, UserVerb};
+use crate::clock::now;
+use crate::hub::put;
+use crate::identity::pki::ca_pin;
+use crate::random::{random_uid, secret, token_hash};
+
+/// Default and maximum lifetime of a join token.
+const TOKEN_TTL_S: u64 = 300;
+const TOKEN_TTL_MAX_S: u64 = 24 * 3600;
+
+/// One of our own endpoints.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Verb {
+    /// Review jobs of a namespace.
+    Review(String),
+    /// Explain a job.
+    Why(String, String),
+    /// Status of all replicas.
+    Replicas,
+    /// Status of this replica.
+    Replica,
+    /// Progress of an upgrade.
+    Upgrade,
+    /// Enable the features of a new version.
+    FinishUpgrade,
+    /// The whole state, as a file.
+    Backup,
+    /// Make a join token.
+    JoinToken,
+    /// Credentials and users.
+    Users(UserVerb),
+    /// Explain a burst pool.
+    BurstWhy(String),
+    /// Remove members of a burst pool.
+    BurstDestroy(String),
+    /// Refuse a member's certificates.
+    Revoke(String),
+    /// Declare a member's attempts dead.
+    DeclareLost(String),
+    /// Declare one job's attempt dead.
+    DeclareJobLost(String, String),
+    /// List waiting jobs.
+    Queue,
+    /// Show running jobs by member.
+    Top,
+    /// The effects of a PriceBook on jobs and members.
+    PriceReview,
+    /// Report the cost of attempts.
+    Cost,
+    /// List events from history.
+    Events,
+    /// List audit records.
+    Audit,
+    /// Verify the history of all replicas.
+    AuditVerify,
+    /// Verify the history of this replica.
+    AuditCheck,
+    /// Segments of a stream of history.
+    Segments(String),
+    /// One history segment.
+    Segment(String, String),
+    /// Faults and game days.
+    Chaos(ChaosVerb),
+    /// Keys and certificates.
+    Sealing(sealing::Verb),
+}
+
+/// The endpoint at a path, if it is one of ours.
+///
+/// # Errors
+/// 405 for another method.
+pub fn route(method: &Method, path: &str) -> Option<Result<Verb, Status>> {
+    let parts: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
+    let own = |text: &&str| (*text).to_owned();
+    let (verb, wanted) = match parts.as_slice() {
+        ["apis", "muster.sh", "v1alpha1", "namespaces", namespace, "placementreviews"] => {
+            (Verb::Review(own(namespace)), Method::POST)
+        }
+        ["muster", "v1", "namespaces", namespace, "jobs", name, "why"] => {
+            (Verb::Why(own(namespace), own(name)), Method::GET)
+        }
+        ["muster", "v1", "namespaces", namespace, "jobs", name, "declare-lost"] => {
+            (Verb::DeclareJobLost(own(namespace), own(name)), Method::POST)
+        }
+        ["muster", "v1", "replicas"] => (Verb::Replicas, Method::GET),
+        ["muster", "v1", "replica"] => (Verb::Replica, Method::GET),
+        ["muster", "v1", "upgrade"] => (Verb::Upgrade, Method::GET),
+        ["muster", "v1", "upgrade", "finish"] => (Verb::FinishUpgrade, Method::POST),
+        ["muster", "v1", "backup"] => (Verb::Backup, Method::GET),
+        ["muster", "v1", "jointokens"] => (Verb::JoinToken, Method::POST),
+        ["muster", "v1", "burstpools", name, "why"] => (Verb::BurstWhy(own(name)), Method::GET),
+        ["muster", "v1", "burstpools", name, "destroy"] => (Verb::BurstDestroy(own(name)), Method::POST),
+        ["muster", "v1", "clusters", name, "revoke"] => (Verb::Revoke(own(name)), Method::POST),
+        ["muster", "v1", "clusters", name, "declare-lost"] => (Verb::DeclareLost(own(name)), Method::POST),
+        ["muster", "v1", "queue"] => (Verb::Queue, Method::GET),
+        ["muster", "v1", "top"] => (Verb::Top, Method::GET),
+        ["muster", "v1", "prices", "review"] => (Verb::PriceReview, Method::POST),
+        ["muster", "v1", "cost"] => (Verb::Cost, Method::GET),
+        ["muster", "v1", "events"] => (Verb::Events, Method::GET),
+        ["muster", "v1", "audit"] => (Verb::Audit, Method::GET),
+        ["muster", "v1", "audit", "verify"] => (Verb::AuditVerify, Method::GET),
+        ["muster", "v1", "audit", "check"] => (Verb::AuditCheck, Method::GET),
+        ["muster", "v1", "history", stream] => (Verb::Segments(own(stream)), Method::GET),
+        ["muster", "v1", "history", stream, segment] => {
+            (Verb::Segment(own(stream), own(segment)), Method::GET)
+        }
+        ["muster", "v1", rest @ ..] => {
+            if let Some((verb, wanted)) = sealing::route(rest) {
+                (Verb::Sealing(verb), wanted)
+            } else if let Some((verb, wanted)) = endpoints::route(method, rest) {
+                (Verb::Users(verb), wanted)
+            } else {
+                let (verb, wanted) = chaos::route(method, rest)?;
+                (Verb::Chaos(verb), wanted)
+            }
+        }
+        _ => return None,
+    };
+    Some(if *method == wanted { Ok(verb) } else { Err(Status::method_not_allowed()) })
+}
+
+/// Answers one of our own endpoints.
+///
+/// # Errors
+/// Depends on the endpoint.
+pub async fn answer(call: &Call, verb: Verb, body: bytes::Bytes) -> Answered {
+    match verb {
+        Verb::Review(namespace) => {
+            hide_others(call, &namespace, plans::review(call, &namespace, &body).await?).await
+        }
+        Verb::Why(namespace, name) => {
+            hide_others(call, &namespace, plans::why(call, &namespace, &name).await?).await
+        }
+        Verb::BurstWhy(name) => hide_others(call, "", burst::why(call, &name).await?).await,
+        Verb::BurstDestroy(name) => burst::destroy(call, &name, &body).await,
+        Verb::Chaos(verb) => Box::pin(chaos::answer(call, verb, &body)).await,
+        Verb::Replicas => Ok(respond::json(StatusCode::OK, &replicas_json(call).await)),
+        Verb::Replica => Ok(respond::json(StatusCode::OK, &own_replica(call))),
+        Verb::Upgrade => upgrades::status(call).await,
+        Verb::FinishUpgrade => upgrades::finish(call).await,
+        Verb::Backup => backups::answer(call).await,
+        Verb::JoinToken => join_token(call, &body).await,
+        Verb::Users(verb) => Box::pin(endpoints::answer(call, verb, &body)).await,
+        Verb::Sealing(verb) => Box::pin(sealing::answer(call, verb, body)).await,
+        Verb::Revoke(name) => {
+            let (member, principal) = (MemberName::new(name), call.user.principal());
+            changed(call, Command::Revoke { member, principal }).await
+        }
+        Verb::DeclareLost(name) => declare_lost::declare_member(call, MemberName::new(name)).await,
+        Verb::DeclareJobLost(namespace, name) => declare_lost::declare_job(call, &namespace, &name).await,
+        Verb::Queue => hide_others(call, "", fleet::queue(call).await?).await,
+        Verb::Top => fleet::top(call).await,
+        Verb::PriceReview => hide_others(call, "", crate::api::own::prices::review(call, &body).await?).await,
+        Verb::Cost => history::cost(call).await,
+        Verb::Events => event_history::events(call).await,
+        Verb::Audit => audit::search(call).await,
+        Verb::AuditVerify => history::verify(call).await,
+        Verb::AuditCheck => history::check(call).await,
+        Verb::Segments(stream) => history::segments(call, &stream).await,
+        Verb::Segment(stream, segment) => history::segment(call, &stream, &segment).await,
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct JoinTokenRequest {
+    name: String,
+    ttl_seconds: Option<u64>,
+}
+
+async fn join_token(call: &Call, body: &[u8]) -> Answered {
+    let request: JoinTokenRequest = parsed(body)?;
+    let broken = names::dns_subdomain(&request.name);
+    if !broken.is_empty() || request.name.len() > names::LABEL_MAX {
+        let rule = broken.first().map_or("must be at most 63 characters", String::as_str);
+        return Err(Status::bad_request(format!("name: {rule}")));
+    }
+    let ttl_s = request.ttl_seconds.unwrap_or(TOKEN_TTL_S);
+    if ttl_s == 0 || ttl_s > TOKEN_TTL_MAX_S {
+        return Err(Status::bad_request(format!("ttlSeconds: must be 1 to {TOKEN_TTL_MAX_S}")));
+    }
+    let secret = secret();
+    let expires = now().plus(DurationMs::from_secs(ttl_s));
+    let spec = JoinTokenSpec { hash: token_hash(&secret), member: MemberName::new(request.name), expires };
+    let key = Key::new(kinds::JOIN_TOKEN, "", &format!("{:032x}", spec.hash.0));
+    let put = put(key, PutMode::Create { uid: random_uid() }, Document::default(), call.user.principal());
+    call.commit(Command::Put(Box::new(Put { spec: Spec::JoinToken(spec), ..put }))).await?;
+    let value = json!({
+        "token": secret,
+        "caPin": ca_pin(call.api.certificates.authority().certificate()),
+        "url": call.api.join_url,
+        "expiresAt": expires.to_string(),
+    });
+    Ok(respond::json(StatusCode::CREATED, &value))
+}
+
+async fn changed(call: &Call, command: Command) -> Answered {
+    match call.propose(command, false).await? {
+        Answer::Rejected(rejection) => Err(refusal::of_apply(&rejection)),
+        _ => Ok(respond::json(
+            StatusCode::OK,
+            &json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success"}),
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn our_paths_clash_with_nothing_served() {
+        let registry = muster_kubeapi::kinds::registry();
+        for (method, path, want) in [
+            (
+                Method::POST,
+                "/apis/muster.sh/v1alpha1/namespaces/a/placementreviews",
+                Verb::Review("a".to_owned()),
+            ),
+            (Method::GET, "/muster/v1/namespaces/a/jobs/b/why", Verb::Why("a".to_owned(), "b".to_owned())),
+            (Method::GET, "/muster/v1/replicas", Verb::Replicas),
+            (Method::POST, "/muster/v1/clusters/c/declare-lost", Verb::DeclareLost("c".to_owned())),
+            (Method::GET, "/muster/v1/faults", Verb::Chaos(ChaosVerb::List)),
+            (Method::POST, "/muster/v1/faults", Verb::Chaos(ChaosVerb::Inject)),
+            (Method::GET, "/muster/v1/gamedays/d/plan", Verb::Chaos(ChaosVerb::Plan("d".to_owned()))),
+        ] {
+            assert_eq!(route(&method, path), Some(Ok(want)), "{path}");
+            let served = muster_kubeapi::path::route(&registry, &method, path, "");
+            assert!(matches!(served, Err(_) | Ok(muster_kubeapi::path::Route::Other)), "{path}");
+        }
+        assert_eq!(route(&Method::GET, "/api/v1/pods"), None);
+        assert_eq!(
+            route(&Method::GET, "/muster/v1/jointokens").map(|found| found.map_err(|s| s.code)),
+            Some(Err(405))
+        );
+    }
+}

@@ -1,0 +1,83 @@
+//! `pods/NAME/eviction`: how `kubectl drain` ends the pods of a Node. The cluster that runs the pod decides, by its disruption
+//! budgets.
+
+use bytes::Bytes;
+use http::StatusCode;
+use muster_kubeapi::document::Encoding;
+use muster_kubeapi::options::Options;
+use muster_kubeapi::path::Request;
+use muster_kubeapi::status::{Reason, Status};
+use muster_model::AuditVerb;
+use muster_proto::federation::{EvictRequest, PodPhase, StreamErrorCode};
+use serde_json::{Value, json};
+
+use super::lookup;
+use crate::api::http::call::Call;
+use crate::api::http::refusal;
+use crate::api::http::respond::{self, Answered};
+use crate::members::{AnswerCut, MirroredPod};
+
+/// Evicts a pod. Once ended it disappears from lists, which clients wait for, and its job gets a replacement.
+///
+/// # Errors
+/// 400 if the body is not an `Eviction`, 404 for a missing or ended pod, 409 for a uid mismatch, 429 while a disruption
+/// budget forbids it, 503 without contact to the member.
+pub async fn evict(call: &Call, request: &Request, body: &Bytes) -> Answered {
+    let pod = lookup::find(call, request)?;
+    let options = options(request, body)?;
+    if let Some(expected) = &options.preconditions.uid {
+        lookup::has_uid(request, &pod, expected)?;
+    }
+    let (namespace, name) = (&*pod.pod.job.namespace, &*pod.pod.name);
+    if matches!(pod.pod.phase, PodPhase::Succeeded | PodPhase::Failed) {
+        let why =
+            format!("pod {name} has ended and uses no resources; it is listed until its job is deleted");
+        return Err(Status::new(Reason::NotFound, why));
+    }
+    if !options.dry_run {
+        let ask = EvictRequest {
+            request: 0,
+            namespace: namespace.to_owned(),
+            pod: name.to_owned(),
+            grace_seconds: options.grace_period_seconds.and_then(|seconds| u32::try_from(seconds).ok()),
+        };
+        call.recorded(AuditVerb::Delete, namespace, name, "eviction", ask_member(call, &pod, ask)).await?;
+        call.api.mirrors.evicted(&pod);
+    }
+    let done =
+        json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201});
+    Ok(respond::json(StatusCode::CREATED, &done))
+}
+
+/// Sends the eviction to the member and returns once the pod is terminating.
+async fn ask_member(call: &Call, pod: &MirroredPod, ask: EvictRequest) -> Result<(), Status> {
+    let answer = call.api.streams.evict(&call.api.sessions, &pod.member, ask).await;
+    let mut answer = answer.map_err(|error| refusal::not_asked(&pod.member, error))?;
+    answer.next().await.map_or(Ok(()), |told| told.map(drop).map_err(|cut| held_back(&cut)))
+}
+
+/// Reads the delete options; the body overrides the query.
+fn options(request: &Request, body: &Bytes) -> Result<Options, Status> {
+    let eviction: Value = serde_json::from_slice(body)
+        .map_err(|error| Status::bad_request(format!("the body is not an Eviction of policy/v1: {error}")))?;
+    if eviction["kind"] != "Eviction" {
+        return Err(Status::bad_request(
+            "the body is not an Eviction of policy/v1: kind must be \"Eviction\"",
+        ));
+    }
+    match &eviction["deleteOptions"] {
+        Value::Null => Ok(request.options.clone()),
+        options => request.options.clone().with_delete_body(options.to_string().as_bytes(), Encoding::Json),
+    }
+}
+
+/// Converts a refused eviction to a status. A 429 has no `Retry-After`, or clients would retry without showing why they
+/// wait.
+fn held_back(cut: &AnswerCut) -> Status {
+    match cut {
+        AnswerCut::Told(error) if error.code == StreamErrorCode::TooMany => {
+            Status::too_many_requests(&error.message, 0)
+        }
+        _ => refusal::of_member(cut),
+    }
+}

@@ -1,0 +1,233 @@
+//! The endpoints behind `muster user`, `muster kubeconfig` and `muster auth oidc`.
+//!
+//! ```text
+//!  POST   /muster/v1/credentials {user, groups, ttlSeconds, request}   a token, or a certificate for a signing request
+//!  GET    /muster/v1/credentials                                       all records, and the disabled users
+//!  DELETE /muster/v1/credentials/ID                                    revoke one
+//!  POST   /muster/v1/users/disable | enable {user}
+//!  POST   /muster/v1/kubeconfig {request}                              a certificate for the user who asks
+//!  GET | PUT | DELETE /muster/v1/oidc                                  the provider's settings
+//! ```
+
+use std::sync::Arc;
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use http::{Method, StatusCode};
+use muster_kubeapi::access::{
+    AUTHENTICATED, Action, Credential, DISABLED_USERS, Identity, MASTERS, OidcProvider, disabled_key,
+};
+use muster_kubeapi::kinds::render;
+use muster_kubeapi::status::{Reason, Status};
+use muster_model::{Command, Document, Key, Kind, Object, PutMode, TimeMs, kinds, level};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::issue;
+use crate::api::access::{authn, authz, impersonation, last_admin};
+use crate::api::http::call::{Call, check_level, parsed};
+use crate::api::http::respond::{self, Answered};
+use crate::clock::now;
+use crate::hub::{delete, precondition, put};
+use crate::identity::oidc::discover_keys;
+use crate::identity::peer::UserCertificate;
+use crate::identity::pki::USER_LIFETIME;
+use crate::random::random_uid;
+
+const NO_PROVIDER: &str = "no OIDC provider is set; `muster auth oidc set` sets one";
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum UserVerb {
+    Issue,
+    List,
+    Revoke(String),
+    Disable,
+    Enable,
+    Renew,
+    ShowProvider,
+    SetProvider,
+    RemoveProvider,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct IssueRequest {
+    user: String,
+    #[serde(default)]
+    groups: Vec<String>,
+    /// Without it, a certificate lasts a year and a token does not expire.
+    ttl_seconds: Option<u64>,
+    /// A certificate signing request, DER in base64. The private key stays with the client.
+    request: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RenewRequest {
+    request: String,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct UserRequest {
+    user: String,
+}
+
+/// The endpoint behind `/muster/v1`, and the method that it takes.
+pub fn route(method: &Method, parts: &[&str]) -> Option<(UserVerb, Method)> {
+    Some(match (parts, method) {
+        (["credentials"], &Method::GET) => (UserVerb::List, Method::GET),
+        (["credentials"], _) => (UserVerb::Issue, Method::POST),
+        (["credentials", id], _) => (UserVerb::Revoke((*id).to_owned()), Method::DELETE),
+        (["users", "disable"], _) => (UserVerb::Disable, Method::POST),
+        (["users", "enable"], _) => (UserVerb::Enable, Method::POST),
+        (["kubeconfig"], _) => (UserVerb::Renew, Method::POST),
+        (["oidc"], &Method::PUT) => (UserVerb::SetProvider, Method::PUT),
+        (["oidc"], &Method::DELETE) => (UserVerb::RemoveProvider, Method::DELETE),
+        (["oidc"], _) => (UserVerb::ShowProvider, Method::GET),
+        _ => return None,
+    })
+}
+
+/// Answers one of the endpoints.
+///
+/// # Errors
+/// Depends on the endpoint.
+pub async fn answer(call: &Call, verb: UserVerb, body: &[u8]) -> Answered {
+    let code =
+        if matches!(verb, UserVerb::Issue | UserVerb::Renew) { StatusCode::CREATED } else { StatusCode::OK };
+    let value = match verb {
+        UserVerb::Issue => create(call, parsed(body)?).await?,
+        UserVerb::Renew => renew(call, &decoded(&parsed::<RenewRequest>(body)?.request)?).await?,
+        UserVerb::List => list(call).await?,
+        UserVerb::Revoke(id) => {
+            remove(call, &authn::record_key(&id), "no credential has this id; `muster user list` shows all")
+                .await?
+        }
+        UserVerb::Disable => store(call, mark(body)?, Document::default()).await?,
+        UserVerb::Enable => {
+            remove(call, &mark(body)?, "this user is not disabled; `muster user list` shows who is").await?
+        }
+        UserVerb::ShowProvider => render::body(&*find(call, &OidcProvider::key(), NO_PROVIDER).await?),
+        UserVerb::SetProvider => set_provider(call, &parsed(body)?).await?,
+        UserVerb::RemoveProvider => remove(call, &OidcProvider::key(), NO_PROVIDER).await?,
+    };
+    Ok(respond::json(code, &value))
+}
+
+async fn create(call: &Call, asked: IssueRequest) -> Result<Value, Status> {
+    let identity = Identity { name: asked.user, groups: asked.groups };
+    identity.check().map_err(Status::bad_request)?;
+    if asked.ttl_seconds.is_some_and(|seconds| seconds == 0 || seconds > USER_LIFETIME.0 / 1000) {
+        return Err(Status::bad_request("ttlSeconds: must be from 1 second to 365 days"));
+    }
+    impersonation::rights_to_be(&identity).iter().try_for_each(|action| authz::require(call, action))?;
+    let (mut answer, expires) = (described(call, &identity), issue::expiry(asked.ttl_seconds));
+    let expires_ms = (asked.request.is_some() || asked.ttl_seconds.is_some()).then_some(expires.0);
+    let (field, made) = match asked.request {
+        Some(request) => {
+            ("certificate", issue::certificate(call, &decoded(&request)?, identity, expires).await?)
+        }
+        None => (
+            "token",
+            issue::token(call, &Credential { identity, expires_ms, ..Credential::default() }).await?,
+        ),
+    };
+    (answer[field], answer["id"]) = (json!(made.text), json!(made.id));
+    answer["expiresAt"] = json!(expires_ms.map(|_| expires.to_string()));
+    Ok(answer)
+}
+
+async fn renew(call: &Call, request: &[u8]) -> Result<Value, Status> {
+    let (mut identity, not_after) = (call.user.identity.clone(), issue::expiry(None));
+    if call.user.impersonator.is_some() || identity.check().is_err() {
+        let reason = "an impersonated or internal user gets no certificate; use `muster user add`";
+        return Err(authz::deny(call, &Action::new("renew", kinds::CREDENTIAL), reason));
+    }
+    identity.groups.retain(|group| group != AUTHENTICATED);
+    let mut answer = described(call, &identity);
+    answer["certificate"] = json!(if call.api.hub.feature_level() >= level::ACCESS {
+        issue::certificate(call, request, identity, not_after).await?.text
+    } else {
+        // Without a record, only one group fits, and only this one has an effect.
+        identity.groups.retain(|group| group == MASTERS);
+        issue::sign(call, request, &UserCertificate { identity, record: None, not_after })?
+    });
+    Ok(answer)
+}
+
+fn described(call: &Call, identity: &Identity) -> Value {
+    let is_disabled = call.api.hub.stale().get(&disabled_key(&identity.name)).is_some();
+    let authorities = call.api.certificates.set().bundle();
+    json!({"user": identity.name, "groups": identity.groups, "disabled": is_disabled, "certificateAuthority": authorities})
+}
+
+fn decoded(request: &str) -> Result<Vec<u8>, Status> {
+    BASE64_STANDARD.decode(request).map_err(|_| Status::bad_request("request: must be base64"))
+}
+
+async fn list(call: &Call) -> Result<Value, Status> {
+    let state = call.newest().await?;
+    let shown = state.list(&Kind::new(kinds::CREDENTIAL), None, None).filter_map(|record| {
+        let credential = Credential::read(record)?;
+        let Identity { name, groups } = &credential.identity;
+        let status = match credential.check(now(), |key| state.get(key).map(AsRef::as_ref)) {
+            Err(_) => "expired",
+            Ok(()) if state.get(&disabled_key(name)).is_some() => "disabled",
+            Ok(()) => "valid",
+        };
+        Some(json!({
+            "id": &*record.key.name, "user": name, "groups": groups, "type": credential.form, "status": status,
+            "createdAt": record.meta.created.to_string(), "expiresAt": credential.expires_ms.map(|ms| TimeMs(ms).to_string()),
+        }))
+    });
+    let disabled: Vec<&str> =
+        state.list(&Kind::new(DISABLED_USERS), None, None).map(|mark| &*mark.key.name).collect();
+    Ok(json!({"credentials": shown.collect::<Value>(), "disabled": disabled}))
+}
+
+fn mark(body: &[u8]) -> Result<Key, Status> {
+    let identity = Identity { name: parsed::<UserRequest>(body)?.user, groups: Vec::new() };
+    identity.check().map_err(Status::bad_request)?;
+    Ok(disabled_key(&identity.name))
+}
+
+async fn set_provider(call: &Call, provider: &OidcProvider) -> Result<Value, Status> {
+    if provider.audience.is_empty() || provider.username_claim.is_empty() {
+        return Err(Status::bad_request("audience and usernameClaim: must not be empty"));
+    }
+    discover_keys(provider)
+        .await
+        .map_err(|error| Status::bad_request(format!("issuer: {error:#}; nothing was changed")))?;
+    store(call, OidcProvider::key(), render::document_of(provider)).await
+}
+
+async fn find(call: &Call, key: &Key, missing: &str) -> Result<Arc<Object>, Status> {
+    call.newest().await?.get(key).cloned().ok_or_else(|| Status::new(Reason::NotFound, missing))
+}
+
+async fn store(call: &Call, key: Key, document: Document) -> Result<Value, Status> {
+    let state = call.newest().await?;
+    check_level(level::ACCESS, state.feature_level())?;
+    let mode = state
+        .get(&key)
+        .map_or(PutMode::Create { uid: random_uid() }, |old| PutMode::Replace(precondition(old)));
+    commit(
+        call,
+        "update",
+        &key,
+        Command::Put(Box::new(put(key.clone(), mode, document, call.user.principal()))),
+    )
+    .await
+}
+
+async fn remove(call: &Call, key: &Key, missing: &str) -> Result<Value, Status> {
+    let object = find(call, key, missing).await?;
+    commit(call, "delete", key, delete(&object, call.user.principal())).await
+}
+
+async fn commit(call: &Call, verb: &str, key: &Key, command: Command) -> Result<Value, Status> {
+    last_admin::check(call, verb, key, &command).await?;
+    call.commit(command).await?;
+    Ok(json!({"status": "Success"}))
+}

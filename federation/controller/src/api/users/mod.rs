@@ -1,0 +1,6 @@
+//! Issues, lists and revokes credentials, disables users, and sets the OIDC provider.
+
+pub mod endpoints;
+mod issue;
+pub mod signing_requests;
+pub mod token_requests;

@@ -1,0 +1,198 @@
+//! A replica's startup configuration, written by `muster up`, or by hand for a hub on several machines.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+
+use muster_consensus::ReplicaId;
+use rustls_pki_types::ServerName;
+use serde::{Deserialize, Serialize};
+
+use super::address::Address;
+use super::price_feeds::Allowed;
+use crate::history::HistoryConfig;
+
+/// The file in a replica's folder that names its raft group, if the hub was restored from a backup.
+pub(crate) const GROUP_FILE: &str = "group";
+
+/// Configuration of `muster controller --config FILE`, as JSON.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ControllerConfig {
+    /// Name of this replica, one of `replicas`. Omitted if all replicas share one file; `--name` then supplies it.
+    #[serde(default)]
+    pub name: String,
+    /// The federation id: 32 hexadecimal digits. Every data folder records it.
+    pub cluster_id: String,
+    /// Folder of this replica's log, snapshots and history.
+    pub data_dir: PathBuf,
+    /// All founding replicas, this one included: 1, 3 or 5.
+    pub replicas: Vec<ReplicaConfig>,
+    /// Address of the health and metrics port; plain HTTP.
+    pub ops: SocketAddr,
+    /// The local address to listen on, if peers reach this replica by name or through a proxy's address.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub listen: Option<IpAddr>,
+    /// Additional names and addresses that clients use for the hub, included in its certificates.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub names: Vec<String>,
+    /// Retention limits of history.
+    #[serde(default)]
+    pub history: HistoryConfig,
+    /// How burst pools run Terraform.
+    #[serde(default)]
+    pub terraform: TerraformConfig,
+    /// The keys that Secrets and the certificate authority are sealed with; `keys/secrets.key` in `data_dir` if not given.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secrets_key: Option<PathBuf>,
+    /// The sealed authorities of a new hub: a replica starts with them until `data_dir` has a copy of the hub's own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub authority: Option<PathBuf>,
+    /// The folders and URLs that feeds of PriceBooks may read, each with everything below it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub price_feeds: Vec<String>,
+    /// MiB of finished jobs that stay in memory; older ones move to disk. Absent: 256.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub finished_jobs_memory_mib: Option<u32>,
+}
+
+/// Terraform settings for burst pools. Unset fields use defaults.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct TerraformConfig {
+    /// The program; without it `MUSTER_TERRAFORM`, or `terraform` on PATH.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub program: Option<PathBuf>,
+    /// Folder below which process members keep their state unless their pool says otherwise; without it `burst` in the
+    /// data folder.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub root: Option<PathBuf>,
+}
+
+/// One replica as the others see it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ReplicaConfig {
+    /// The raft id: at least 1, and never reused.
+    pub id: u64,
+    pub name: String,
+    /// Address of the API port.
+    pub api: Address,
+    /// Address of the agents port.
+    pub agents: Address,
+    /// Address of the raft port.
+    pub raft: Address,
+}
+
+impl ControllerConfig {
+    /// The memory budget of finished jobs.
+    pub fn finished_jobs_bytes(&self) -> u64 {
+        u64::from(self.finished_jobs_memory_mib.unwrap_or(256)) << 20
+    }
+
+    /// The file of the keys that Secrets are sealed with.
+    pub fn key_file(&self) -> PathBuf {
+        self.secrets_key.clone().unwrap_or_else(|| self.data_dir.join("keys/secrets.key"))
+    }
+
+    /// The sealed copy of the hub's authorities in this replica's folder.
+    pub fn authority_file(&self) -> PathBuf {
+        self.data_dir.join("authority.sealed")
+    }
+
+    /// The federation as a number.
+    pub fn cluster(&self) -> u128 {
+        u128::from_str_radix(&self.cluster_id, 16).unwrap_or_default()
+    }
+
+    /// Returns the raft group id: the federation id, or a new id after a restore, so that replicas of the lost hub are
+    /// not accepted.
+    ///
+    /// # Errors
+    /// If the group file cannot be read.
+    pub fn group(&self) -> std::io::Result<u128> {
+        let text = match std::fs::read_to_string(self.data_dir.join(GROUP_FILE)) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(self.cluster()),
+            read => read?,
+        };
+        u128::from_str_radix(text.trim(), 16).map_err(std::io::Error::other)
+    }
+
+    /// All replicas by number.
+    pub fn names(&self) -> BTreeMap<ReplicaId, String> {
+        let named = |replica: &ReplicaConfig| Some((ReplicaId::new(replica.id)?, replica.name.clone()));
+        self.replicas.iter().filter_map(named).collect()
+    }
+
+    /// This replica among `replicas`.
+    pub fn own(&self) -> Option<&ReplicaConfig> {
+        self.replicas.iter().find(|replica| replica.name == self.name)
+    }
+
+    /// Returns the socket to bind for one of this replica's addresses, or `None` for a name when `listen` is unset.
+    pub fn listens_at(&self, address: &Address) -> Option<SocketAddr> {
+        Some(SocketAddr::new(self.listen.or_else(|| address.ip())?, address.port))
+    }
+
+    /// Validates the configuration. An error names the field.
+    pub fn check(&self) -> Result<(), String> {
+        let Some(own) = self.own() else {
+            return Err(format!("name: {:?} is not among replicas", self.name));
+        };
+        if let Some(address) =
+            [&own.api, &own.agents, &own.raft].into_iter().find(|address| self.listens_at(address).is_none())
+        {
+            return Err(format!(
+                "listen: {address} is a name; say on which address of this machine to listen"
+            ));
+        }
+        if let Some(name) = self.names.iter().find(|name| ServerName::try_from(name.as_str()).is_err()) {
+            return Err(format!("names: {name:?} is neither a name nor an address"));
+        }
+        if let Some(entry) = self.price_feeds.iter().find(|entry| !Allowed::is_entry(entry)) {
+            return Err(format!(
+                "priceFeeds or MUSTER_PRICE_FEEDS: {entry:?} must be an absolute path or an http(s) URL"
+            ));
+        }
+        if ![1, 3, 5].contains(&self.replicas.len()) {
+            return Err(format!("replicas: {} of them; 1, 3 or 5 can agree", self.replicas.len()));
+        }
+        if self.cluster_id.len() != 32 || u128::from_str_radix(&self.cluster_id, 16).is_err() {
+            return Err("clusterId: must be 32 hexadecimal digits".to_owned());
+        }
+        let mut ids: Vec<u64> = self.replicas.iter().map(|replica| replica.id).collect();
+        ids.sort_unstable();
+        ids.dedup();
+        if ids.len() != self.replicas.len() || ids.first() == Some(&0) {
+            return Err("replicas: ids must be different and at least 1".to_owned());
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_replica_that_is_known_by_a_name_has_to_be_told_where_to_listen() {
+        let text = r#"{
+            "clusterId": "00000000000000000000000000000007", "dataDir": "/state", "ops": "0.0.0.0:7471",
+            "replicas": [{"id": 1, "name": "a", "api": "a.hub:7440", "agents": "a.hub:7451", "raft": "10.0.0.5:7461"}]
+        }"#;
+        let mut config: ControllerConfig = serde_json::from_str(text).unwrap();
+        let refused = |config: &ControllerConfig, field: &str| {
+            let reason = config.check().unwrap_err();
+            assert!(reason.starts_with(field), "{reason}");
+        };
+        refused(&config, "name:");
+        config.name = "a".to_owned();
+        refused(&config, "listen:");
+        config.listen = Some([10, 1, 1, 1].into());
+        assert_eq!(config.check(), Ok(()));
+        let own = config.own().unwrap();
+        assert_eq!(config.listens_at(&own.agents), Some(([10, 1, 1, 1], 7451).into()));
+        config.names = vec!["https://hub".to_owned()];
+        refused(&config, "names:");
+    }
+}

@@ -1,0 +1,14 @@
+//! The settings and limits of a replica.
+
+pub mod address;
+mod controller;
+mod limits;
+mod price_feeds;
+mod start_error;
+
+pub use address::Address;
+pub(crate) use controller::GROUP_FILE;
+pub use controller::{ControllerConfig, ReplicaConfig, TerraformConfig};
+pub(crate) use limits::Limits;
+pub use price_feeds::Allowed;
+pub use start_error::StartError;

@@ -1,0 +1,219 @@
+//! The state machine behind the log: decodes entries, applies them to the state, and publishes what follows.
+//!
+//! ```text
+//!  consensus thread: apply, apply, apply, applied_batch --> watch cache, view, event channel
+//! ```
+//!
+//! Readers take the published view: a frozen state, a few pointers to clone.
+
+use std::collections::VecDeque;
+use std::io::{Read, Write};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use muster_consensus::{FrozenState, MachineError, StateMachine};
+use muster_core::{State, Stored};
+use muster_model::{Answer, Event};
+use muster_proto::log;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use super::applied_batches::{self, AppliedBatch, BatchReceiver, BatchSender};
+use super::archive::Archive;
+use super::watch_cache::WatchCache;
+use crate::history::{Heads, History, Item, items_of};
+
+/// Answers kept for requests that were forwarded to the leader and wait for their entry to be applied here.
+const ANSWERS_MAX: usize = 16_384;
+
+/// The state as of an index.
+#[derive(Clone, Debug)]
+pub struct View {
+    pub state: State,
+    /// Index of the last applied entry.
+    pub applied: u64,
+}
+
+/// The state machine's outputs, read by the rest of the replica.
+pub struct Published {
+    /// The newest view.
+    pub view: watch::Receiver<View>,
+    /// Changes by kind.
+    pub watch_cache: Arc<WatchCache>,
+    /// Applied batches, for the leader task.
+    pub batches: BatchReceiver,
+    /// Answers of the last entries by index.
+    pub answers: Arc<RecentAnswers>,
+}
+
+/// Answers of the last entries by index.
+#[derive(Default)]
+pub struct RecentAnswers(Mutex<VecDeque<(u64, Answer)>>);
+
+impl RecentAnswers {
+    /// The answer of this entry, if it was applied here not too long ago.
+    pub fn get(&self, index: u64) -> Option<Answer> {
+        let answers = self.0.lock();
+        let at = answers.binary_search_by_key(&index, |(index, _)| *index).ok()?;
+        Some(answers[at].1.clone())
+    }
+
+    fn push(&self, index: u64, answer: Answer) {
+        let mut answers = self.0.lock();
+        if answers.len() >= ANSWERS_MAX {
+            answers.pop_front();
+        }
+        answers.push_back((index, answer));
+    }
+}
+
+/// The machine that consensus drives.
+pub struct HubMachine {
+    state: State,
+    events: Vec<Event>,
+    view: watch::Sender<View>,
+    watch_cache: Arc<WatchCache>,
+    batches: BatchSender,
+    answers: Arc<RecentAnswers>,
+    history: History,
+    archive: Archive,
+    emitted: Vec<Item>,
+    /// Whether this batch contains a restored hub's first entry, which invalidates earlier watches.
+    reopened: bool,
+}
+
+impl HubMachine {
+    /// Creates a machine with an empty state, and its outputs. Emitted records are written to `history`.
+    pub fn new(history: History, archive: Archive) -> (HubMachine, Published) {
+        let state = State::new(0);
+        let (view, view_receiver) = watch::channel(View { state: state.clone(), applied: 0 });
+        let (batches, happened_receiver) = applied_batches::channel();
+        let watch_cache = Arc::<WatchCache>::default();
+        let answers = Arc::<RecentAnswers>::default();
+        let published = Published {
+            view: view_receiver,
+            watch_cache: Arc::clone(&watch_cache),
+            batches: happened_receiver,
+            answers: Arc::clone(&answers),
+        };
+        let (events, emitted) = (Vec::new(), Vec::new());
+        let reopened = false;
+        let machine = HubMachine {
+            state,
+            events,
+            view,
+            watch_cache,
+            batches,
+            answers,
+            history,
+            archive,
+            emitted,
+            reopened,
+        };
+        (machine, published)
+    }
+
+    /// Passes pending records to history.
+    fn hand_over(&mut self) {
+        if !self.emitted.is_empty() {
+            self.history.append(std::mem::take(&mut self.emitted), self.state.revision().0);
+        }
+    }
+
+    fn publish(&self, applied: u64, events: Option<Arc<Vec<Event>>>) {
+        self.view.send_replace(View { state: self.state.clone(), applied });
+        self.batches.send(AppliedBatch { applied, state: Arc::new(self.state.clone()), events });
+    }
+}
+
+impl StateMachine for HubMachine {
+    type Answer = Answer;
+    type Frozen = Frozen;
+
+    fn apply(&mut self, index: u64, _term: u64, bytes: &Bytes) -> Result<Answer, MachineError> {
+        let entry = log::decode_entry(bytes)?;
+        self.reopened |= self.state.is_just_restored();
+        let applied = self.state.apply(&entry);
+        items_of(&applied.events, &mut self.emitted);
+        self.events.extend(applied.events);
+        self.answers.push(index, applied.answer.clone());
+        Ok(applied.answer)
+    }
+
+    fn applied_batch(&mut self, applied: u64) {
+        let events = std::mem::take(&mut self.events);
+        self.hand_over();
+        self.archive.trim(&mut self.state);
+        if std::mem::take(&mut self.reopened) {
+            self.watch_cache.reset(self.state.revision());
+        } else {
+            self.watch_cache.push(&events);
+        }
+        self.publish(applied, Some(Arc::new(events)));
+    }
+
+    fn freeze(&mut self) -> Frozen {
+        self.hand_over();
+        Frozen { state: self.state.clone(), history: self.history.clone() }
+    }
+
+    fn restore(&mut self, index: u64, reader: &mut dyn Read) -> Result<(), MachineError> {
+        self.state = log::SnapshotReader::open(reader)?.read_all(|header, objects| {
+            State::restore_with(header, objects, |state| self.archive.trim(state))
+        })??;
+        self.events.clear();
+        self.emitted.clear();
+        self.history.restored(heads_of(&self.state));
+        self.watch_cache.reset(self.state.revision());
+        self.publish(index, None);
+        Ok(())
+    }
+}
+
+fn heads_of(state: &State) -> Heads {
+    Heads { audit: state.audit(), ledger: state.ledger(), revision: state.revision().0 }
+}
+
+/// A state that is written out on another thread.
+pub struct Frozen {
+    state: State,
+    history: History,
+}
+
+impl FrozenState for Frozen {
+    fn write_to(self, out: &mut dyn Write) -> std::io::Result<()> {
+        // The log is truncated after a snapshot, so earlier history must be durable first.
+        if !muster_model::mutant!(snapshot_before_history) {
+            self.history.sync().map_err(std::io::Error::other)?;
+        }
+        let objects = self.state.all_stored().map(Stored::load);
+        log::write_snapshot(out, &self.state.header(), objects)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::history::HistoryConfig;
+
+    /// The log is truncated after a snapshot, so no snapshot is written if history has failed.
+    #[test]
+    fn no_snapshot_without_its_history() {
+        let written = |progress: &str| {
+            let folder = tempfile::TempDir::new().expect("a folder");
+            std::fs::write(folder.path().join("progress.json"), progress).expect("a file");
+            let history = History::start(folder.path(), HistoryConfig::default()).expect("a thread");
+            Frozen { state: State::new(0), history }.write_to(&mut Vec::new())
+        };
+        assert!(written("{}").is_ok());
+        assert!(written("not JSON").is_err());
+    }
+
+    /// Run alone, since a bug is switched on for the whole process: `cargo xtask mutants`.
+    #[cfg(mutants)]
+    #[test]
+    fn mutants_are_caught_by_the_rule_above() {
+        let caught_by: (&str, fn()) = ("snapshot_before_history", no_snapshot_without_its_history);
+        muster_model::mutants::assert_each_is_caught(&[caught_by]);
+    }
+}

@@ -1,0 +1,23 @@
+//! The replicated state, and the handle through which the rest of a replica reads and changes it.
+//!
+//! ```text
+//!  Hub::propose --(peers, unless this replica leads)--> raft --> machine --> view, watch cache, applied batches, history
+//! ```
+
+mod applied_batches;
+mod archive;
+mod handle;
+mod machine;
+mod own_writes;
+mod peers;
+mod rights;
+pub mod watch_cache;
+
+pub use applied_batches::{AppliedBatch, BatchReceiver};
+pub use archive::Archive;
+pub use handle::{Hub, HubError, HubParts};
+pub use machine::{HubMachine, View};
+pub(crate) use own_writes::{delete, hub_principal, precondition, put};
+pub use peers::{Forwarded, MESSAGE_MAX, Peers, never_sent};
+pub use rights::Rights;
+pub use watch_cache::Gone;

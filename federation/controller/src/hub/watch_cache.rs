@@ -1,0 +1,152 @@
+//! Ring buffers of recent changes by kind, which each watch reads at its own pace. A revision older than the ring gets
+//! 410 Gone.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use muster_model::{Event, Key, Kind, Object, Revision, kinds};
+use parking_lot::RwLock;
+use tokio::sync::watch;
+
+/// Changes kept of each kind. A change holds two objects, most of whose text is shared.
+const RING_MAX: usize = 8_192;
+/// Bytes of job progress kept in a ring. The versions of a spread job are many, and larger than others.
+const PROGRESS_MAX_BYTES: usize = 4 << 20;
+/// An estimate of the bytes that a version of a spread job shares with no other, without its lists.
+const VERSION_BYTES: usize = 3 << 10;
+
+/// One change of one object.
+#[derive(Clone, Debug)]
+pub struct Change {
+    /// The object's name.
+    pub key: Key,
+    /// The object before the change.
+    pub old: Option<Arc<Object>>,
+    /// The object after the change.
+    pub new: Option<Arc<Object>>,
+    pub revision: Revision,
+}
+
+/// The requested revision is no longer in the ring.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Gone;
+
+struct Ring {
+    changes: VecDeque<Arc<Change>>,
+    progress_bytes: usize,
+    /// Every change after this revision is in the ring.
+    complete_after: Revision,
+    /// The latest change's revision. Watches of this kind wait on it, so other kinds do not wake them.
+    moved: watch::Sender<Revision>,
+}
+
+impl Ring {
+    fn new(complete_after: Revision) -> Ring {
+        Ring {
+            changes: VecDeque::new(),
+            progress_bytes: 0,
+            complete_after,
+            moved: watch::channel(complete_after).0,
+        }
+    }
+}
+
+fn progress_bytes(change: &Change) -> usize {
+    let Some(spread) = change.new.as_ref().and_then(|new| new.spread()) else { return 0 };
+    VERSION_BYTES + size_of_val(&spread.members[..]) + size_of_val(&spread.retries[..])
+}
+
+/// The rings of all kinds.
+#[derive(Default)]
+pub struct WatchCache {
+    rings: RwLock<BTreeMap<Kind, Ring>>,
+    /// Every change of a kind without a ring is after this.
+    start: RwLock<Revision>,
+}
+
+impl WatchCache {
+    /// Records the changes of one batch of entries.
+    pub fn push(&self, events: &[Event]) {
+        let mut rings = self.rings.write();
+        let start = *self.start.read();
+        let mut last: BTreeMap<&Kind, Revision> = BTreeMap::new();
+        for event in events {
+            let Event::Changed { key, old, new, revision } = event else { continue };
+            if key.is(kinds::SHARE) {
+                continue;
+            }
+            let change = Change { key: key.clone(), old: old.clone(), new: new.clone(), revision: *revision };
+            let ring = rings.entry(key.kind.clone()).or_insert_with(|| Ring::new(start));
+            ring.progress_bytes += progress_bytes(&change);
+            ring.changes.push_back(Arc::new(change));
+            while ring.changes.len() > RING_MAX || ring.progress_bytes > PROGRESS_MAX_BYTES {
+                let dropped = ring.changes.pop_front().expect("it is not empty");
+                ring.complete_after = dropped.revision;
+                ring.progress_bytes -= progress_bytes(&dropped);
+            }
+            last.insert(&key.kind, *revision);
+        }
+        for (kind, revision) in last {
+            if let Some(ring) = rings.get(kind) {
+                ring.moved.send_replace(revision);
+            }
+        }
+    }
+
+    /// Subscribes to batches that change this kind. The channel closes on reset; callers must then reread and
+    /// resubscribe.
+    pub fn moved(&self, kind: &Kind) -> watch::Receiver<Revision> {
+        if let Some(ring) = self.rings.read().get(kind) {
+            return ring.moved.subscribe();
+        }
+        let mut rings = self.rings.write();
+        let start = *self.start.read();
+        rings.entry(kind.clone()).or_insert_with(|| Ring::new(start)).moved.subscribe()
+    }
+
+    /// Forgets everything: the state was replaced by a snapshot of this revision.
+    pub fn reset(&self, revision: Revision) {
+        // The lock is held until `start` is set, so that no new ring claims to be complete since the old start.
+        let mut rings = self.rings.write();
+        rings.clear();
+        *self.start.write() = revision;
+    }
+
+    /// At most `limit` changes of a kind after a revision, oldest first.
+    pub fn since(&self, kind: &Kind, after: Revision, limit: usize) -> Result<Vec<Arc<Change>>, Gone> {
+        let rings = self.rings.read();
+        let Some(ring) = rings.get(kind) else {
+            return if after < *self.start.read() { Err(Gone) } else { Ok(Vec::new()) };
+        };
+        if after < ring.complete_after && !muster_model::mutant!(watch_gap_unnoticed) {
+            return Err(Gone);
+        }
+        let first = ring.changes.partition_point(|change| change.revision <= after);
+        Ok(ring.changes.range(first..).take(limit).cloned().collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn change(kind: &str, revision: u64) -> Event {
+        Event::Changed { key: Key::new(kind, "", "x"), old: None, new: None, revision: Revision(revision) }
+    }
+
+    #[test]
+    fn a_watch_resumes_where_it_was_or_hears_that_it_cannot() {
+        let cache = WatchCache::default();
+        cache.reset(Revision(10));
+        let pods = Kind::new("pods");
+        assert!(cache.since(&pods, Revision(9), 10).is_err());
+        assert_eq!(cache.since(&pods, Revision(10), 10).map(|found| found.len()), Ok(0));
+        cache.push(&[change("pods", 11), change("jobs", 12), change("pods", 13)]);
+        let found = cache.since(&pods, Revision(11), 10).expect("in the ring");
+        assert_eq!(found.iter().map(|change| change.revision.0).collect::<Vec<_>>(), [13]);
+        let many: Vec<Event> = (0..RING_MAX as u64).map(|i| change("pods", 14 + i)).collect();
+        cache.push(&many);
+        assert!(cache.since(&pods, Revision(12), 10).is_err(), "13 was dropped, and perhaps more");
+        assert!(cache.since(&pods, Revision(13), 10).is_ok());
+    }
+}

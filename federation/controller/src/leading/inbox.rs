@@ -1,0 +1,117 @@
+//! The leader task's inbox, for messages from sessions, users and other components.
+
+use std::sync::Arc;
+
+use muster_kubeapi::access::Visibility;
+use muster_leader::{LeaseTimes, PoolOutlook, SessionId};
+use muster_model::{JobSpec, Key, MemberName, ToHub};
+use muster_placement::PlacementReport;
+use tokio::sync::{mpsc, oneshot};
+use tokio_util::sync::CancellationToken;
+
+use super::waiting::Waiting;
+use crate::chaos::DayAnswer;
+use crate::identity::peer::MemberCertificate;
+use crate::members::{HandshakeSlot, SessionOutbox};
+
+/// A session that a member opened.
+pub struct Opened {
+    /// The certificate that identifies the member.
+    pub member: MemberCertificate,
+    pub outbox: SessionOutbox,
+}
+
+/// A session that the leader accepted.
+#[derive(Clone)]
+pub struct Taken {
+    pub session: SessionId,
+    /// Cancelled when the leader wants it closed.
+    pub over: CancellationToken,
+}
+
+/// The job that a user asks the leader to explain.
+pub enum JobQuery {
+    /// A job that is stored.
+    Stored(Key),
+    /// A job that need not be stored, planned as if it were next.
+    Planned(Key, Arc<JobSpec>),
+}
+
+/// The leader's explanation of a job.
+pub struct Explained {
+    /// Where it could run, at what price, and why not elsewhere.
+    pub report: PlacementReport,
+    /// The 1-based queue position, if the job is waiting.
+    pub position: Option<u64>,
+}
+
+/// A message to the leader task.
+pub(super) enum Message {
+    Open { opened: Opened, reply: oneshot::Sender<Option<Taken>> },
+    From { session: SessionId, message: ToHub, place: Option<HandshakeSlot> },
+    Close { session: SessionId },
+    Explain { query: JobQuery, reply: oneshot::Sender<Option<Explained>> },
+    Pool { pool: Key, reply: oneshot::Sender<Option<PoolOutlook>> },
+    Lease { member: MemberName, reply: oneshot::Sender<Option<LeaseTimes>> },
+    Queue { limit: usize, visible: Visibility, reply: oneshot::Sender<Option<Waiting>> },
+    DayPlan { day: Arc<str>, reply: oneshot::Sender<Option<DayAnswer>> },
+}
+
+/// A handle for sending to the leader task.
+#[derive(Clone)]
+pub struct LeaderInbox(pub(super) mpsc::Sender<Message>);
+
+impl LeaderInbox {
+    /// Opens a session; `None` if this replica does not lead.
+    pub async fn open(&self, opened: Opened) -> Option<Taken> {
+        let (reply, taken) = oneshot::channel();
+        self.0.send(Message::Open { opened, reply }).await.ok()?;
+        taken.await.ok()?
+    }
+
+    /// Sends a session's message to the leader. A hello carries its handshake slot, released once the member has its
+    /// full set.
+    pub async fn message(&self, session: SessionId, message: ToHub, place: Option<HandshakeSlot>) {
+        let _ = self.0.send(Message::From { session, message, place }).await;
+    }
+
+    /// Reports that a session has ended.
+    pub async fn close(&self, session: SessionId) {
+        let _ = self.0.send(Message::Close { session }).await;
+    }
+
+    /// A member's lease; `None` if it has none, or this replica does not lead.
+    pub async fn lease(&self, member: MemberName) -> Option<LeaseTimes> {
+        let (reply, lease) = oneshot::channel();
+        self.0.send(Message::Lease { member, reply }).await.ok()?;
+        lease.await.ok()?
+    }
+
+    /// The first visible jobs that wait, with their reasons; `None` if this replica does not lead.
+    pub async fn queue(&self, limit: usize, visible: Visibility) -> Option<Waiting> {
+        let (reply, waiting) = oneshot::channel();
+        self.0.send(Message::Queue { limit, visible, reply }).await.ok()?;
+        waiting.await.ok()?
+    }
+
+    /// Returns a burst pool's scaling decision, or `None` if this replica does not lead or the pool does not exist.
+    pub async fn pool_outlook(&self, pool: Key) -> Option<PoolOutlook> {
+        let (reply, outlook) = oneshot::channel();
+        self.0.send(Message::Pool { pool, reply }).await.ok()?;
+        outlook.await.ok()?
+    }
+
+    /// The plan of a game day as it is now; `None` if this replica does not lead, or there is no such game day.
+    pub async fn day_plan(&self, day: Arc<str>) -> Option<DayAnswer> {
+        let (reply, plan) = oneshot::channel();
+        self.0.send(Message::DayPlan { day, reply }).await.ok()?;
+        plan.await.ok()?
+    }
+
+    /// Explains a job; `None` if this replica does not lead, or the job is not there.
+    pub async fn explain(&self, query: JobQuery) -> Option<Explained> {
+        let (reply, report) = oneshot::channel();
+        self.0.send(Message::Explain { query, reply }).await.ok()?;
+        report.await.ok()?
+    }
+}

@@ -1,0 +1,322 @@
+//! Mirrors of the pods that members report. The leader serves them to users; they are not stored in the log.
+//!
+//! A mirror's resource version is `term << 40 | sequence`, so all versions change with the leader, and a watch that
+//! resumes from an older term gets 410.
+
+mod job_pods;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use muster_core::State;
+use muster_model::{Event, MemberName, Uid, mutant};
+use muster_proto::federation::{PodMirror, PodPhase, PodRef, PodUpdates};
+use parking_lot::RwLock;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use self::job_pods::JobPods;
+use super::sessions::CONTACT;
+use super::silent_pods;
+use crate::hub::Gone;
+
+/// Maximum mirrored pods across all members. Further pods are dropped with a logged warning.
+const PODS_MAX: usize = 100_000;
+/// Changes kept for watches.
+const RING_MAX: usize = 8_192;
+/// Bits of the sequence in a resource version.
+const SEQUENCE_BITS: u32 = 40;
+
+/// A pod and where it is.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MirroredPod {
+    /// The member that reports the pod.
+    pub member: MemberName,
+    pub pod: PodMirror,
+    /// The uid under which the member knows the pod's job: the job's own, or that of a share.
+    pub holder: Uid,
+    /// The pod's resource version.
+    pub version: u64,
+}
+
+/// One change of one mirror.
+#[derive(Clone, Debug)]
+pub struct MirrorChange {
+    /// The pod before the change.
+    pub old: Option<Arc<MirroredPod>>,
+    /// The pod after the change.
+    pub new: Option<Arc<MirroredPod>>,
+    /// Resource version of the change.
+    pub version: u64,
+}
+
+/// Namespace and name.
+type PodKey = (Arc<str>, String);
+
+#[derive(Default)]
+struct Inner {
+    term: u64,
+    sequence: u64,
+    pods: BTreeMap<PodKey, Arc<MirroredPod>>,
+    /// The last reports of pods that are shown differently because their member is silent.
+    reported: BTreeMap<PodKey, PodMirror>,
+    /// The hub's newest state, which says which members are silent.
+    state: Arc<State>,
+    ring: VecDeque<MirrorChange>,
+    /// The members that reported pods of each job.
+    jobs: BTreeMap<Uid, JobPods>,
+    /// Pods evicted through this hub, by job. They are hidden once they have ended.
+    evicted: BTreeMap<Uid, BTreeSet<String>>,
+    complete_after: u64,
+    /// Members that have reported all their pods in this term.
+    shown: BTreeSet<MemberName>,
+    /// When the term began here.
+    since: Option<Instant>,
+}
+
+/// All mirrors of this replica, filled while it leads.
+pub struct Mirrors {
+    inner: RwLock<Inner>,
+    version: watch::Sender<u64>,
+}
+
+impl Default for Mirrors {
+    fn default() -> Self {
+        Mirrors { inner: RwLock::default(), version: watch::channel(0).0 }
+    }
+}
+
+impl Mirrors {
+    /// Clears all mirrors for a new term.
+    pub fn reset(&self, term: u64) {
+        let version = term << SEQUENCE_BITS;
+        let since = Some(Instant::now());
+        *self.inner.write() = Inner { term, complete_after: version, since, ..Inner::default() };
+        self.version.send_replace(version);
+    }
+
+    /// Returns whether the term began so recently that members may not have reported their pods yet.
+    pub fn is_young(&self) -> bool {
+        self.inner.read().since.is_some_and(|since| since.elapsed() < CONTACT)
+    }
+
+    /// Waits, early in a term, until these members have reported their pods. A new leader starts with none.
+    pub async fn settled(&self, members: &[MemberName]) {
+        let mut version = self.version();
+        while self.is_young() {
+            let deadline = {
+                let inner = self.inner.read();
+                let Some(since) = inner.since.filter(|_| !members.iter().all(|m| inner.shown.contains(m)))
+                else {
+                    return;
+                };
+                since + CONTACT
+            };
+            let _changed_or_late = tokio::time::timeout_at(deadline, version.changed()).await;
+        }
+    }
+
+    /// Applies a member's pod updates, and returns the old shares that it should forget.
+    pub fn update(&self, member: &MemberName, updates: PodUpdates) -> Vec<Uid> {
+        let mut inner = self.inner.write();
+        if updates.resync {
+            inner.shown.insert(member.clone());
+            let shown: BTreeSet<PodKey> = updates.pods.iter().map(key_of).collect();
+            let mine = inner.pods.iter().filter(|(_, pod)| pod.member == *member).map(|(key, _)| key.clone());
+            let gone: Vec<PodKey> = mine.filter(|key| !shown.contains(key)).collect();
+            gone.iter().for_each(|key| inner.remove(key));
+        }
+        for removed in &updates.removed {
+            if let Some(key) = inner.find(member, removed) {
+                inner.remove(&key);
+            }
+        }
+        let touched: BTreeSet<Uid> = updates.pods.iter().map(|pod| inner.job_uid(pod)).collect();
+        for pod in updates.pods {
+            inner.put(member, pod);
+        }
+        self.version.send_replace(inner.version());
+        let Inner { jobs, state, .. } = &mut *inner;
+        touched
+            .iter()
+            .filter_map(|job| Some(jobs.get_mut(job)?.take_surplus(member, state)))
+            .flatten()
+            .collect()
+    }
+
+    /// Takes in a new state of the hub, and corrects the pods of members that fell silent or came back.
+    pub fn follow(&self, state: &Arc<State>, events: &[Event]) {
+        let members = silent_pods::affected(state, events);
+        let mut inner = self.inner.write();
+        inner.state = Arc::clone(state);
+        if members.is_empty() {
+            return;
+        }
+        let pods: Vec<_> = inner.pods.values().filter(|pod| members.contains(&pod.member)).cloned().collect();
+        for shown in pods {
+            let reported = inner.reported.get(&key_of(&shown.pod)).unwrap_or(&shown.pod).clone();
+            inner.put(&shown.member, PodMirror { job_uid: shown.holder, ..reported });
+        }
+        self.version.send_replace(inner.version());
+    }
+
+    /// Forgets a deleted job, and returns the uids under which each member knows it.
+    pub fn forget_job(&self, job: Uid) -> BTreeMap<MemberName, Vec<Uid>> {
+        let mut inner = self.inner.write();
+        inner.evicted.remove(&job);
+        inner.jobs.remove(&job).map(JobPods::into_uids).unwrap_or_default()
+    }
+
+    /// Marks a pod as evicted. As on a cluster, it is removed as soon as it has ended.
+    pub fn evicted(&self, pod: &MirroredPod) {
+        let mut inner = self.inner.write();
+        inner.evicted.entry(pod.pod.job_uid).or_default().insert(pod.pod.name.clone());
+        let key = key_of(&pod.pod);
+        if inner.pods.get(&key).is_some_and(|now| inner.is_over(&now.pod)) {
+            inner.remove(&key);
+            self.version.send_replace(inner.version());
+        }
+    }
+
+    pub fn get(&self, namespace: &str, name: &str) -> Option<Arc<MirroredPod>> {
+        self.inner.read().pods.get(&(namespace.into(), name.to_owned())).cloned()
+    }
+
+    /// All pods of a namespace, or of all (`None`), by name, and the version of the list.
+    pub fn list(&self, namespace: Option<&str>) -> (u64, Vec<Arc<MirroredPod>>) {
+        let inner = self.inner.read();
+        let wanted =
+            |(key, _): &(&PodKey, &Arc<MirroredPod>)| namespace.is_none_or(|namespace| *key.0 == *namespace);
+        (inner.version(), inner.pods.iter().filter(wanted).map(|(_, pod)| Arc::clone(pod)).collect())
+    }
+
+    /// Changes after a version, oldest first.
+    ///
+    /// # Errors
+    /// `Gone` if the ring does not reach back so far, or the version is of another term.
+    pub fn changes(&self, after: u64, limit: usize) -> Result<Vec<MirrorChange>, Gone> {
+        let inner = self.inner.read();
+        if after < inner.complete_after || after > inner.version() {
+            return Err(Gone);
+        }
+        let first = inner.ring.partition_point(|change| change.version <= after);
+        Ok(inner.ring.range(first..).take(limit).cloned().collect())
+    }
+
+    /// Subscribes to the resource version.
+    pub fn version(&self) -> watch::Receiver<u64> {
+        self.version.subscribe()
+    }
+}
+
+impl Inner {
+    fn version(&self) -> u64 {
+        (self.term << SEQUENCE_BITS) | self.sequence
+    }
+
+    /// Returns whether the pod was evicted and has ended.
+    fn is_over(&self, pod: &PodMirror) -> bool {
+        let has_ended = matches!(pod.phase, PodPhase::Succeeded | PodPhase::Failed);
+        has_ended && self.evicted.get(&pod.job_uid).is_some_and(|names| names.contains(&pod.name))
+    }
+
+    /// Returns the uid of a reported pod's job, even if the member knows only that of a share.
+    fn job_uid(&self, pod: &PodMirror) -> Uid {
+        let stored = self.state.load(&pod.job).map(|job| job.meta.uid);
+        let known = || self.pods.get(&key_of(pod)).map(|old| old.pod.job_uid);
+        stored.or_else(known).filter(|job| pod.job_uid.number_in(*job).is_some()).unwrap_or(pod.job_uid)
+    }
+
+    /// Finds a member's pod without knowing its namespace. O(namespaces x log pods)
+    fn find(&self, member: &MemberName, pod: &PodRef) -> Option<PodKey> {
+        let next = |last: &&PodKey| {
+            self.pods.range((format!("{}\0", last.0).into(), String::new())..).next().map(|(key, _)| key)
+        };
+        let firsts = std::iter::successors(self.pods.keys().next(), next);
+        let mut keys = firsts.map(|(namespace, _)| (Arc::clone(namespace), pod.name.clone()));
+        keys.find(|key| self.pods.get(key).is_some_and(|it| it.member == *member && it.holder == pod.job_uid))
+    }
+
+    fn put(&mut self, member: &MemberName, mut pod: PodMirror) {
+        let (key, holder) = (key_of(&pod), pod.job_uid);
+        let corrected = silent_pods::corrected(&self.state, member, &pod);
+        let job_uid = self.job_uid(&pod);
+        pod.job_uid = job_uid;
+        if self.is_over(&pod) && !mutant!(evicted_pods_stay) {
+            return self.remove(&key);
+        }
+        let old = self.pods.get(&key).cloned();
+        if old.is_none() && self.pods.len() >= PODS_MAX {
+            tracing::warn!(%member, limit = PODS_MAX, "too many pods to mirror");
+            return;
+        }
+        match corrected {
+            Some(shown) => {
+                self.reported.insert(key.clone(), std::mem::replace(&mut pod, PodMirror { job_uid, ..shown }))
+            }
+            None => self.reported.remove(&key),
+        };
+        if old.as_ref().is_some_and(|old| old.pod == pod && old.member == *member) {
+            return;
+        }
+        let job = self.jobs.entry(job_uid).or_insert_with(|| JobPods::new(pod.job.clone(), job_uid));
+        job.count(member, holder, old.is_none(), pod.phase == PodPhase::Failed);
+        self.sequence += 1;
+        let version = self.version();
+        let new = Arc::new(MirroredPod { member: member.clone(), pod, holder, version });
+        self.pods.insert(key, Arc::clone(&new));
+        self.tell(MirrorChange { old, new: Some(new), version });
+    }
+
+    fn remove(&mut self, key: &PodKey) {
+        self.reported.remove(key);
+        let Some(old) = self.pods.remove(key) else { return };
+        self.sequence += 1;
+        let version = self.version();
+        self.tell(MirrorChange { old: Some(old), new: None, version });
+    }
+
+    fn tell(&mut self, change: MirrorChange) {
+        self.ring.push_back(change);
+        if self.ring.len() > RING_MAX {
+            self.complete_after =
+                self.ring.pop_front().map_or(self.complete_after, |dropped| dropped.version);
+        }
+    }
+}
+
+fn key_of(pod: &PodMirror) -> PodKey {
+    (Arc::clone(&pod.job.namespace), pod.name.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn everything(resync: bool) -> PodUpdates {
+        PodUpdates { resync, pods: Vec::new(), removed: Vec::new() }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_new_leader_knows_pods_when_their_members_have_shown_them() {
+        let mirrors = Mirrors::default();
+        let members = ["a", "b"].map(MemberName::new);
+        let begin = Instant::now();
+        mirrors.settled(&members).await;
+        assert_eq!(begin.elapsed(), std::time::Duration::ZERO, "who does not lead waits for nobody");
+        mirrors.reset(2);
+        let mut waits = std::pin::pin!(mirrors.settled(&members));
+        for (member, resync) in [("a", true), ("b", false)] {
+            mirrors.update(&MemberName::new(member), everything(resync));
+            assert!(futures::poll!(&mut waits).is_pending(), "not everything of b is there");
+        }
+        mirrors.update(&members[1], everything(true));
+        assert!(futures::poll!(&mut waits).is_ready());
+        mirrors.reset(3);
+        let begin = Instant::now();
+        mirrors.settled(&members).await;
+        assert_eq!(begin.elapsed(), CONTACT, "one that stays away is waited for once in a term");
+        mirrors.settled(&members).await;
+        assert_eq!(begin.elapsed(), CONTACT);
+    }
+}

@@ -1,0 +1,320 @@
+//! Starts, runs and shuts down one replica.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context;
+use muster_chaos_inject::GuardCommand;
+use muster_consensus::log_store::{self, SegmentLogStore, SegmentOptions};
+use muster_consensus::{
+    ClusterId, Driver, DriverConfig, Identity, Membership, ReplicaId, Runtime, RuntimeConfig,
+};
+use muster_leader::Config;
+use muster_proto::federation::pb::federation_server::FederationServer;
+use muster_proto::hub::pb::replica_server::ReplicaServer;
+use muster_proto::raft::pb::peer_transport_server::PeerTransportServer;
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+
+use super::ops;
+use super::proxy::Proxy;
+use super::raft_service::RaftService;
+use crate::agents::{AgentService, MESSAGE_MAX as AGENT_MESSAGE_MAX};
+use crate::api::{self, ApiState, Denials};
+use crate::chaos;
+use crate::config::{ControllerConfig, ReplicaConfig, StartError};
+use crate::history::History;
+use crate::hub::{Archive, Hub, HubMachine, HubParts, MESSAGE_MAX, Peers};
+use crate::identity::certificates::Certificates;
+use crate::identity::listen;
+use crate::identity::tls::ClientAuth;
+use crate::leading::{self, LeaderParts};
+use crate::members::{Arrivals, Execs, Mirrors, Sessions, Streams};
+use crate::secrets::Vault;
+use crate::terraform::{Runner, RunnerParts, StateStore};
+use crate::upkeep::access::maintain_access;
+use crate::upkeep::clocks::compare_clocks;
+use crate::upkeep::credential_refresh::CredentialRefresh;
+use crate::upkeep::groups::keep_groups;
+use crate::upkeep::history_fetch::keep_whole;
+use crate::upkeep::rotation::{Rotation, RotationParts};
+use crate::upkeep::upgrade::{level_since, upgrade};
+
+/// Time allowed for graceful shutdown before the process exits anyway.
+const GOODBYE: Duration = Duration::from_secs(3);
+
+/// Runs a replica until `cancel` fires or consensus fails. `guard` starts the process that pauses this replica for a
+/// fault.
+///
+/// # Errors
+/// If the configuration, a certificate, a port or the data folder is unusable. The error names the failed operation.
+pub async fn run(
+    config: ControllerConfig,
+    guard: GuardCommand,
+    cancel: CancellationToken,
+) -> anyhow::Result<()> {
+    config.check().map_err(anyhow::Error::msg).context("the configuration is not usable")?;
+    let own = config.own().context("name is not among replicas")?.clone();
+    let id = ReplicaId::new(own.id).context("replicas: id 0")?;
+    let group = config.group().with_context(|| StartError::Folder(config.data_dir.clone()))?;
+    let identity = Identity { cluster: ClusterId(group), replica: id };
+    // Check ownership first, so that another replica's folder is never opened or reported as a key error.
+    log_store::check_owner(&config.data_dir.join("raft"), identity)
+        .with_context(|| StartError::Folder(config.data_dir.clone()))?;
+    let (vault, certificates) = Certificates::open(&config)?;
+    chaos::hold_replica(&config, &certificates, &cancel).await?;
+    let ports = Ports::bind(&config, &own).await?;
+
+    let folder = config.data_dir.join("history");
+    let history = History::start(&folder, config.history)
+        .with_context(|| StartError::Folder(config.data_dir.clone()))?;
+    let archive = Archive::new(&config.data_dir, config.finished_jobs_bytes());
+    let (machine, published) = HubMachine::new(history.clone(), archive);
+    let driver = open_driver(&config, identity, machine)?;
+    let peers = Peers::new(&config, &certificates);
+    let outbox = peers.start_outbox(id, group);
+    let (handle, stopped) = Runtime::start(driver, RuntimeConfig::default(), outbox);
+    let parts = HubParts {
+        id,
+        handle: handle.clone(),
+        view: published.view,
+        watch_cache: published.watch_cache,
+        answers: published.answers,
+        history: history.clone(),
+        peers,
+        level_since: level_since(&config.data_dir)
+            .with_context(|| StartError::Folder(config.data_dir.clone()))?,
+    };
+    let hub = Hub::new(parts);
+    let others: Vec<ReplicaId> = config.names().into_keys().filter(|other| *other != id).collect();
+    tokio::spawn(compare_clocks(hub.clone(), others.clone(), cancel.clone()));
+    tokio::spawn(upgrade(hub.clone(), others.clone(), cancel.clone()));
+    tokio::spawn(cancel.clone().run_until_cancelled_owned(maintain_access(hub.clone())));
+    tokio::spawn(keep_groups(hub.clone(), cancel.clone()));
+    crate::pricing::start(&hub, &config, &cancel);
+    let watched = history.clone();
+    tokio::spawn(keep_whole(history, hub.clone(), others, cancel.clone()));
+    chaos::start_host(&hub, &config, &guard)?;
+    let sealing = Sealing::start(&config, &hub, vault, certificates.clone(), &cancel);
+    let edges = Edges::start(&config, &own, &hub, published.batches, sealing, &cancel);
+    edges.serve(ports, &config, group, &certificates, &cancel);
+
+    let result = tokio::select! {
+        result = stopped.wait() => result.context("the replica cannot go on"),
+        error = watched.failed() => Err(error).context("the replica cannot go on"),
+        () = cancel.cancelled() => {
+            handle.shutdown();
+            // Leadership is handed over if another replica can take it.
+            let mut status = hub.status();
+            let _ = tokio::time::timeout(GOODBYE, status.wait_for(|status| !status.running)).await;
+            Ok(())
+        }
+    };
+    cancel.cancel();
+    result
+}
+
+fn open_driver(
+    config: &ControllerConfig,
+    identity: Identity,
+    machine: HubMachine,
+) -> anyhow::Result<Driver<SegmentLogStore, HubMachine>> {
+    let folder = config.data_dir.join("raft");
+    let unusable = || StartError::Folder(config.data_dir.clone());
+    let store = SegmentLogStore::open(&SegmentOptions::new(&folder, identity)).with_context(unusable)?;
+    let voters = config.names().into_keys();
+    let mut settings =
+        DriverConfig { bootstrap: Some(Membership::of_voters(voters)), ..DriverConfig::default() };
+    // Replicas that draw from different seeds seldom campaign at the same time; the clock makes restarts differ too.
+    settings.replica.seed = identity.replica.get() ^ crate::clock::now().0.rotate_left(17);
+    Driver::open(&settings, store, machine).with_context(unusable)
+}
+
+/// The ports of a replica, all bound before anything else starts.
+struct Ports {
+    api: TcpListener,
+    agents: TcpListener,
+    raft: TcpListener,
+    ops: TcpListener,
+}
+
+impl Ports {
+    async fn bind(config: &ControllerConfig, own: &ReplicaConfig) -> anyhow::Result<Ports> {
+        let bind = async |what: &'static str, address: Option<SocketAddr>| {
+            let address = address.context("listen: no local address is given")?;
+            TcpListener::bind(address).await.context(StartError::Port { what, address })
+        };
+        Ok(Ports {
+            api: bind("API", config.listens_at(&own.api)).await?,
+            agents: bind("agents", config.listens_at(&own.agents)).await?,
+            raft: bind("raft", config.listens_at(&own.raft)).await?,
+            ops: bind("ops", Some(config.ops)).await?,
+        })
+    }
+}
+
+/// Keys and certificates, for the edges.
+struct Sealing {
+    vault: Vault,
+    certificates: Certificates,
+    sessions: Sessions,
+    states: StateStore,
+    rotation: Rotation,
+}
+
+impl Sealing {
+    /// Starts the task that refreshes keys and certificates.
+    fn start(
+        config: &ControllerConfig,
+        hub: &Hub,
+        vault: Vault,
+        certificates: Certificates,
+        cancel: &CancellationToken,
+    ) -> Sealing {
+        let (sessions, cluster_id) = (Sessions::default(), config.cluster());
+        let states = StateStore::new(hub.clone(), vault.clone());
+        let rotation = Rotation::new(RotationParts {
+            hub: hub.clone(),
+            vault: vault.clone(),
+            certificates: certificates.clone(),
+            sessions: sessions.clone(),
+            replicas: config.names(),
+            cluster_id,
+        });
+        let refresh = CredentialRefresh {
+            hub: hub.clone(),
+            vault: vault.clone(),
+            states: states.clone(),
+            certificates: certificates.clone(),
+            rotation: rotation.clone(),
+            copy: config.authority_file(),
+            cluster_id,
+        };
+        tokio::spawn(refresh.run(cancel.clone()));
+        Sealing { vault, certificates, sessions, states, rotation }
+    }
+}
+
+/// The services behind the ports.
+struct Edges {
+    hub: Hub,
+    api: axum::Router,
+    agents: AgentService,
+    proxy: Proxy,
+    denials: Arc<Denials>,
+}
+
+impl Edges {
+    fn start(
+        config: &ControllerConfig,
+        own: &ReplicaConfig,
+        hub: &Hub,
+        batches: crate::hub::BatchReceiver,
+        sealing: Sealing,
+        cancel: &CancellationToken,
+    ) -> Edges {
+        let Sealing { vault, certificates, sessions, states, rotation } = sealing;
+        let (mirrors, streams, execs) = (Arc::<Mirrors>::default(), Streams::default(), Execs::default());
+        let parts = LeaderParts {
+            hub: hub.clone(),
+            batches,
+            sessions: sessions.clone(),
+            mirrors: Arc::clone(&mirrors),
+            config: Config::default(),
+            replicas: config.replicas.iter().map(|replica| replica.name.as_str().into()).collect(),
+            vault: vault.clone(),
+        };
+        let leader = leading::start(parts, cancel.clone());
+        let denials = Arc::<Denials>::default();
+        tokio::spawn(Arc::clone(&denials).commit(hub.clone(), cancel.clone()));
+        tokio::spawn(runner(config, own, hub, &certificates, &states).run(cancel.clone()));
+        let state = ApiState {
+            states,
+            hub: hub.clone(),
+            mirrors: Arc::clone(&mirrors),
+            sessions,
+            streams: streams.clone(),
+            execs: execs.clone(),
+            leader: leader.clone(),
+            vault,
+            certificates: certificates.clone(),
+            rotation,
+            config: Arc::new(config.clone()),
+            denials: Arc::clone(&denials),
+        };
+        let api = api::router(state);
+        let proxy = Proxy::default();
+        proxy.set(api.clone());
+        let agents = AgentService {
+            hub: hub.clone(),
+            certificates,
+            addresses: agent_addresses(config, own),
+            address_of: config
+                .replicas
+                .iter()
+                .map(|replica| (replica.id, replica.agents.to_string()))
+                .collect(),
+            leader,
+            mirrors,
+            streams,
+            execs,
+            arrivals: Arrivals::default(),
+        };
+        Edges { hub: hub.clone(), api, agents, proxy, denials }
+    }
+
+    fn serve(
+        self,
+        ports: Ports,
+        config: &ControllerConfig,
+        group: u128,
+        certificates: &Certificates,
+        cancel: &CancellationToken,
+    ) {
+        let names = config.names().into_iter().map(|(id, name)| (name, id)).collect();
+        let raft = RaftService::new(self.hub.clone(), group, names, self.proxy);
+        let raft = tonic::service::Routes::new(
+            PeerTransportServer::new(raft.clone()).max_decoding_message_size(MESSAGE_MAX),
+        )
+        .add_service(ReplicaServer::new(raft).max_decoding_message_size(MESSAGE_MAX))
+        .into_axum_router();
+        let agents = FederationServer::new(self.agents).max_decoding_message_size(AGENT_MESSAGE_MAX);
+        let agents = tonic::service::Routes::new(agents).into_axum_router();
+        let serve =
+            |port, auth, router| listen::serve(port, certificates.clone(), auth, router, cancel.clone());
+        tokio::spawn(serve(ports.raft, ClientAuth::Required, raft));
+        tokio::spawn(serve(ports.agents, ClientAuth::Members, agents));
+        tokio::spawn(serve(ports.api, ClientAuth::Optional, self.api));
+        tokio::spawn(ops::serve(ports.ops, self.hub, self.denials, cancel.clone()));
+    }
+}
+
+fn runner(
+    config: &ControllerConfig,
+    own: &ReplicaConfig,
+    hub: &Hub,
+    certificates: &Certificates,
+    store: &StateStore,
+) -> Runner {
+    let urls = agent_addresses(config, own).into_iter().map(|address| format!("https://{address}"));
+    let program = config.terraform.program.clone();
+    let program = program.or_else(|| std::env::var_os("MUSTER_TERRAFORM").map(PathBuf::from));
+    Runner::new(RunnerParts {
+        hub: hub.clone(),
+        store: store.clone(),
+        api: format!("https://{}", own.api),
+        join_urls: urls.collect::<Vec<_>>().join(","),
+        certificates: certificates.clone(),
+        terraform: program.unwrap_or_else(|| PathBuf::from("terraform")),
+        folders: config.data_dir.join("terraform"),
+        root: config.terraform.root.clone().unwrap_or_else(|| config.data_dir.join("burst")),
+    })
+}
+
+/// Agent ports of all replicas, this one first.
+fn agent_addresses(config: &ControllerConfig, own: &ReplicaConfig) -> Vec<String> {
+    let others = config.replicas.iter().filter(|replica| replica.name != own.name);
+    std::iter::once(own).chain(others).map(|replica| replica.agents.to_string()).collect()
+}

@@ -1,0 +1,11 @@
+//! Background tasks of a replica. Each compares the state with its goal and corrects the difference.
+
+pub mod access;
+pub mod clocks;
+pub mod credential_refresh;
+pub mod groups;
+pub mod health;
+pub mod history_fetch;
+pub mod reseal;
+pub mod rotation;
+pub mod upgrade;

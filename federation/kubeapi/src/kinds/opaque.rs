@@ -1,0 +1,37 @@
+//! The common parts of built-in kinds whose documents have no typed part.
+
+use muster_model::Spec;
+use serde_json::json;
+
+use super::column::{AGE, NAME};
+use super::kind::{Reading, StoredKind};
+use crate::resource::{ALL_VERBS, NameRule, Origin, Resource};
+
+pub(super) const NAMESPACED: Resource = Resource {
+    group: "",
+    version: "v1",
+    kind: "",
+    plural: "",
+    singular: "",
+    short_names: &[],
+    categories: &[],
+    namespaced: true,
+    verbs: ALL_VERBS,
+    subresources: &[],
+    columns: &[NAME, AGE],
+    schema: "",
+    origin: Origin::BuiltIn,
+    name_rule: NameRule::Subdomain,
+    field_labels: &[],
+    default: |_| {},
+    validate: |_, _| Vec::new(),
+};
+
+pub(super) const fn opaque(resource: Resource) -> StoredKind {
+    StoredKind {
+        resource,
+        read: |_| Ok(Reading::of(Spec::Opaque)),
+        show: |_, _, _| {},
+        cells: |object, rows| vec![json!(&*object.key.name), rows.age(object)],
+    }
+}

@@ -1,0 +1,221 @@
+//! Explains where one job could run, by the rules of the planning cycle.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use muster_model::{Job, JobSpec, Key, MemberName, TimeMs, Uid};
+
+use super::spread::Spreading;
+use super::{Cycle, Precedence, rank_of, score};
+use crate::known::member::{Member, takes_jobs};
+use crate::known::spread_jobs::queued_spec;
+use crate::known::view::View;
+use crate::offer::cost::Quote;
+use crate::offer::feasible::{Offer, could_ever_fit, offers, resolve, room, usage};
+use crate::offer::score::{Rank, Score};
+use crate::queue::hold::Hold;
+use crate::queue::order::{Bucket, Position};
+use crate::queue::turns::Scope;
+use crate::reason::rejected::Rejected;
+use crate::report::{ClusterReport, PlacementReport, Reserved, Verdict};
+use crate::request::demand::Demand;
+
+/// Says where a job could run, at what price, and why not elsewhere, as if it were next. The job need not be stored.
+pub fn explain(view: &View, job: &Key, spec: &Arc<JobSpec>, now: TimeMs) -> PlacementReport {
+    let mut cycle = Cycle::new(view, now);
+    if spec.constraints.independent { cycle.explain_spread(job, spec) } else { cycle.explain(job, spec) }
+}
+
+impl Cycle<'_> {
+    /// Explains the next pod of a job with independent pods, and adds the split of all that could start now.
+    fn explain_spread(&mut self, key: &Key, spec: &Arc<JobSpec>) -> PlacementReport {
+        let stored = self.view.spread_job(key).and_then(|object| object.job());
+        let new = Job::new(spec, self.now);
+        let job = stored.filter(|job| Arc::ptr_eq(&job.spec, spec)).unwrap_or(&new);
+        let spec = queued_spec(job, Uid::default());
+        let mut report = self.explain(key, &spec);
+        let may_start = report.hold.is_none() && report.obstacle.is_none();
+        let Some(priced) = self.price(&key.namespace, &spec, Scope::Everywhere).ok().filter(|_| may_start)
+        else {
+            return report;
+        };
+        let position = Position { queued_at: job.queued_at, job: key.clone() };
+        let precedence = Precedence { position: &position, bucket: &Bucket::of(&spec) };
+        let split = Spreading::new(self, &priced, &precedence, job).explain();
+        let order = |name: &MemberName| {
+            split.parts.iter().position(|part| part.member == *name).unwrap_or(usize::MAX)
+        };
+        report.clusters.sort_by_cached_key(|cluster| order(&cluster.name));
+        report.chosen = split.parts.first().map(|part| part.member.clone());
+        if report.chosen.is_none() {
+            report.verdict = report.verdict.max(Verdict::Wait);
+        }
+        PlacementReport { split: Some(split), ..report }
+    }
+
+    /// Prices all completions of a job with independent pods on one member.
+    fn whole_quote(&self, demand: &Demand, member: &Member, offer: &Offer) -> Option<Quote> {
+        let all = demand.spec.completion.completions.filter(|_| demand.spec.constraints.independent)?;
+        let demand = Demand { spec: Arc::new(demand.spec.with_pods(all)), ..demand.clone() };
+        Quote::new(self.view.prices(), &demand, &member.name(), member.cluster(), &offer.gpus).ok()
+    }
+
+    fn explain(&self, job: &Key, spec: &Arc<JobSpec>) -> PlacementReport {
+        let held_by = self.view.queue().held_by(job);
+        let demand = match held_by {
+            Some(member) if self.view.is_awaited(member) => Err(Rejected::NotTold(Arc::clone(&member.0))),
+            Some(member) => Err(Rejected::AttemptNotOver {
+                member: member.clone(),
+                is_drained: self.view.member(member).is_some_and(|it| it.cluster().is_draining()),
+            }),
+            None => resolve(self.view, &job.namespace, spec),
+        };
+        // A job that is not in the queue would come last.
+        let last = Position { queued_at: self.now, job: job.clone() };
+        let position = self.view.queue().position(job).unwrap_or(&last);
+        let precedence = Precedence { position, bucket: &Bucket::of(spec) };
+        let mut clusters: Vec<(Option<Score>, ClusterReport)> = match &demand {
+            Ok(demand) => {
+                let explained = |(name, member)| self.explain_at(demand, &precedence, name, member);
+                self.view.members().map(explained).collect()
+            }
+            Err(obstacle) => self.view.members().map(|(name, _)| refused(name, obstacle.clone())).collect(),
+        };
+        // A score is absent where the cluster does not take the job: those go last, by name.
+        clusters.sort_by(|(a, x), (b, y)| (a.is_none(), a, &x.name).cmp(&(b.is_none(), b, &y.name)));
+        let clusters: Vec<ClusterReport> = clusters.into_iter().map(|(_, report)| report).collect();
+        let hold = Hold::of(spec);
+        let chosen = clusters
+            .first()
+            .filter(|cluster| cluster.is_feasible() && hold.is_none())
+            .map(|cluster| cluster.name.clone());
+        let may_later = clusters.iter().any(|c| c.rejected.as_ref().is_none_or(Rejected::is_temporary));
+        let verdict = match (&chosen, may_later || (demand.is_ok() && clusters.is_empty())) {
+            (Some(_), _) => Verdict::Now,
+            (None, true) => Verdict::Wait,
+            (None, false) => Verdict::Never,
+        };
+        let (job, revision, reserved) = (job.clone(), self.view.revision(), self.reserved(job));
+        let unfenced = demand.as_ref().is_ok_and(|demand| demand.unfenced);
+        PlacementReport {
+            job,
+            verdict,
+            chosen,
+            revision,
+            obstacle: demand.err(),
+            hold,
+            unfenced,
+            reserved,
+            split: None,
+            clusters,
+        }
+    }
+
+    /// Returns a job's reservation and the running jobs that it waits for.
+    fn reserved(&self, job: &Key) -> Option<Reserved> {
+        let (member, reservation) = self.view.reservations().of_job(job)?;
+        let running = self.reservations.in_the_way(member, reservation);
+        Some(Reserved {
+            member: member.clone(),
+            nodes: reservation.nodes.len(),
+            since: reservation.since,
+            waits_for: running.map(|object| object.key.clone()).collect(),
+            ends: reservation.ends,
+        })
+    }
+
+    /// The member's best way to run the job: of those with room now, else of those it could ever hold.
+    fn explain_at(
+        &self,
+        demand: &Demand,
+        precedence: &Precedence<'_>,
+        name: &MemberName,
+        member: &Member,
+    ) -> (Option<Score>, ClusterReport) {
+        let offers = match offers(self.view.prices(), demand, member, self.now) {
+            Ok(offers) => offers,
+            Err(reason) => return refused(name, reason),
+        };
+        let judged = offers.into_iter().map(|offer| self.judge(demand, precedence, name, member, offer));
+        // Prefer the best feasible score; otherwise a temporary rejection, then the best rank.
+        let Some(Judged { offer, score, rejected, .. }) = judged.min_by(|a, b| a.rank().cmp(&b.rank()))
+        else {
+            return refused(name, Rejected::GpuModel { wanted: demand.models(), has: Vec::new() });
+        };
+        let quote = self.whole_quote(demand, member, &offer).unwrap_or(offer.quote);
+        let report = ClusterReport {
+            name: name.clone(),
+            gpu_model: offer.gpus.model,
+            quote: Some(quote),
+            policy: Some(offer.policy),
+            rejected,
+        };
+        (score, report)
+    }
+
+    fn judge(
+        &self,
+        demand: &Demand,
+        precedence: &Precedence<'_>,
+        name: &MemberName,
+        member: &Member,
+        offer: Offer,
+    ) -> Judged {
+        let rank = rank_of(demand, member, &offer);
+        let nodes = &member.cluster().status.nodes;
+        let blocked = self.reservations.blocked_nodes(
+            name,
+            precedence.position,
+            precedence.bucket,
+            usage(demand, &offer),
+        );
+        let fit = match room(demand, &offer, nodes, &self.typical, &blocked) {
+            Ok(fit) => takes_jobs(member).map(|()| fit),
+            Err(busy) => {
+                could_ever_fit(demand, &offer, nodes).and_then(|()| takes_jobs(member)).and(Err(busy))
+            }
+        };
+        // The free room may be reserved for another job.
+        let fit = fit.map_err(|reason| {
+            match self.reservations.against(name, precedence.position, precedence.bucket).next() {
+                Some(other)
+                    if matches!(reason, Rejected::Busy { .. })
+                        && room(demand, &offer, nodes, &self.typical, &BTreeSet::new()).is_ok() =>
+                {
+                    let (job, nodes) = (other.position.job.clone(), other.nodes.len());
+                    Rejected::Reserved { job, nodes, ends: other.ends }
+                }
+                _ => reason,
+            }
+        });
+        let score = fit.as_ref().ok().map(|fit| score(rank.clone(), name, fit));
+        Judged { offer, rank, score, rejected: fit.err() }
+    }
+}
+
+/// An offer and whether it is feasible now.
+struct Judged {
+    offer: Offer,
+    rank: Rank,
+    score: Option<Score>,
+    rejected: Option<Rejected>,
+}
+
+impl Judged {
+    fn rank(&self) -> (Option<bool>, Option<&Score>, &Rank) {
+        (self.rejected.as_ref().map(|reason| !reason.is_temporary()), self.score.as_ref(), &self.rank)
+    }
+}
+
+fn refused(name: &MemberName, reason: Rejected) -> (Option<Score>, ClusterReport) {
+    (
+        None,
+        ClusterReport {
+            name: name.clone(),
+            gpu_model: None,
+            quote: None,
+            policy: None,
+            rejected: Some(reason),
+        },
+    )
+}

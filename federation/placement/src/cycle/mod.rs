@@ -1,0 +1,335 @@
+//! The planning cycle, which gives each waiting job in order its best placement.
+
+mod exchange;
+pub mod explain;
+mod relocate;
+mod reserve;
+mod spread;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use muster_model::{
+    Assignment, JobPhase, JobSpec, MemberName, Nodes, Plan, PodClaim, PriceClass, Resources, TimeMs, Uid,
+};
+
+use self::reserve::ActiveReservations;
+use self::spread::Spreading;
+use crate::known::member::{Member, takes_jobs};
+use crate::known::outcome::PlacementPlan;
+use crate::known::view::View;
+use crate::offer::feasible::{Offer, gang, offers, resolve, soft_taints, usage};
+use crate::offer::score::{Rank, Score};
+use crate::packing::fit::Fit;
+use crate::packing::packer::{Packer, Share};
+use crate::packing::typical::Typical;
+use crate::packing::usage::Usage;
+use crate::queue::order::{Bucket, ClassId, Position};
+use crate::queue::turns::{Head, Scope, Turns};
+use crate::reason::rejected::Rejected;
+use crate::report::because;
+use crate::request::demand::Demand;
+
+/// Maximum number of jobs tried per cycle; the next cycle continues from there.
+const MAX_JOBS: usize = 1_000;
+/// A cycle stops placing jobs after examining this many Nodes, so that it never blocks the leader for long.
+const MAX_NODES_SEEN: usize = 2_000_000;
+/// Claims that one cycle makes at most, which bounds the log entry.
+const MAX_CLAIMS: usize = 10_000;
+
+/// Places waiting jobs. Pass the result to [`View::note`]. O((open classes + classes that a gain may help) x members +
+/// jobs placed x places examined).
+pub fn plan(view: &View, now: TimeMs) -> PlacementPlan {
+    let mut cycle = Cycle::new(view, now);
+    cycle.reservations.refresh();
+    cycle.exchange_closed();
+    cycle.move_stuck();
+    let mut turns = Turns::new(view.queue(), view.candidates(now));
+    let (mut looked_at, mut claims) = (0, 0);
+    while let Some(head) = turns.next(view.queue(), |bucket, position| cycle.may_still_hold(bucket, position))
+    {
+        if looked_at == MAX_JOBS || claims >= MAX_CLAIMS || cycle.nodes_seen >= MAX_NODES_SEEN {
+            cycle.out.resume = Some(head.position);
+            break;
+        }
+        looked_at += 1;
+        match cycle.place(&head) {
+            Some(assigned) => {
+                claims += assigned;
+                turns.placed(cycle.next_of_class(&head));
+            }
+            None => cycle.give_up(&head),
+        }
+    }
+    cycle.finish()
+}
+
+/// A cycle in progress: the view, minus the room assigned so far.
+struct Cycle<'a> {
+    view: &'a View,
+    now: TimeMs,
+    typical: Typical,
+    /// The Nodes of each examined member, minus this cycle's assignments.
+    packers: BTreeMap<MemberName, Packer>,
+    nodes_seen: usize,
+    priced: BTreeMap<(ClassId, Scope), Option<Arc<Priced>>>,
+    reservations: ActiveReservations<'a>,
+    out: PlacementPlan,
+}
+
+/// A job's position and bucket, which determine the reserved Nodes it may use.
+struct Precedence<'a> {
+    position: &'a Position,
+    bucket: &'a Bucket,
+}
+
+/// A class's requirements and its offers from members that accept jobs now, best first.
+struct Priced {
+    demand: Demand,
+    places: Vec<Candidate>,
+}
+
+/// One way to run a job at one member.
+struct Candidate {
+    rank: Rank,
+    member: MemberName,
+    offer: Offer,
+}
+
+impl<'a> Cycle<'a> {
+    fn new(view: &'a View, now: TimeMs) -> Cycle<'a> {
+        let plan = Plan { based_on: view.revision(), ..Plan::default() };
+        let out = PlacementPlan { plan, at: now, ..PlacementPlan::default() };
+        let typical = view.mix().typical();
+        let (packers, priced) = (BTreeMap::new(), BTreeMap::new());
+        Cycle {
+            view,
+            now,
+            typical,
+            packers,
+            nodes_seen: 0,
+            priced,
+            reservations: ActiveReservations::new(view, now),
+            out,
+        }
+    }
+
+    fn finish(mut self) -> PlacementPlan {
+        self.out.reserved = self.reservations.outcome(self.out.resume.as_ref());
+        self.out
+    }
+
+    /// Tries to place a job and returns the number of claims. Members that gained room are checked first, since most
+    /// jobs fail there. A job that fits is then compared across all members, as its explanation states.
+    fn place(&mut self, head: &Head) -> Option<usize> {
+        let class = self.view.queue().class(head.class)?;
+        let precedence = Precedence { position: &head.position, bucket: &class.bucket };
+        match head.scope {
+            Scope::Nowhere => return None,
+            Scope::Everywhere => {}
+            Scope::Gained => {
+                let gained = self.priced(head, Scope::Gained)?;
+                self.choose(&gained, &precedence)?;
+            }
+        }
+        let uid: Uid = *class.jobs.get(&head.position)?;
+        let priced = self.priced(head, Scope::Everywhere)?;
+        if let Some(job) = self.view.spread_job(&head.position.job).and_then(|object| object.job()) {
+            let parts = Spreading::new(self, &priced, &precedence, job).assign();
+            let claims = parts.iter().map(|part| part.claims.len()).reduce(|sum, more| sum + more);
+            self.out
+                .plan
+                .assignments
+                .extend(parts.into_iter().map(|part| (head.position.job.clone(), uid, part)));
+            return claims;
+        }
+        let (index, claims) = self.choose(&priced, &precedence)?;
+        let count = claims.len();
+        let assignment = self.assign(&priced, index, claims);
+        self.out.plan.assignments.push((head.position.job.clone(), uid, assignment));
+        Some(count)
+    }
+
+    fn priced(&mut self, head: &Head, scope: Scope) -> Option<Arc<Priced>> {
+        let slot = (head.class, scope);
+        if let Some(priced) = self.priced.get(&slot) {
+            return priced.clone();
+        }
+        let class = self.view.queue().class(head.class)?;
+        let priced = self.price(&class.namespace, &class.spec, scope).ok().map(Arc::new);
+        self.priced.insert(slot, priced.clone());
+        priced
+    }
+
+    fn next_of_class(&self, head: &Head) -> Option<Head> {
+        use std::ops::Bound::{Excluded, Unbounded};
+        let class = self.view.queue().class(head.class)?;
+        let (position, _) = class.jobs.range((Excluded(&head.position), Unbounded)).next()?;
+        Some(Head { position: position.clone(), ..head.clone() })
+    }
+
+    /// Whether a pod of a job in this bucket, at or after `position`, may fit a member that gained room.
+    fn may_still_hold(&mut self, bucket: &Bucket, position: &Position) -> bool {
+        let view = self.view;
+        view.queue().gains().keys().any(|member| {
+            let blocked =
+                self.reservations.blocked_nodes(member, position, bucket, Usage::of(&bucket.least, 1));
+            self.packer(member).is_some_and(|packer| packer.holds_anywhere(bucket, &blocked))
+        })
+    }
+
+    fn give_up(&mut self, head: &Head) {
+        if head.scope != Scope::Nowhere {
+            self.out.settled.push(head.class);
+            if let Some(class) = self.view.queue().class(head.class) {
+                self.out.unplaced.push((head.position.job.clone(), Arc::clone(&class.spec)));
+            }
+        }
+        if self.reservations.may_reserve(head) && !self.reserve(head) {
+            self.out.unplaceable.push(head.class);
+        }
+    }
+
+    /// Reserves Nodes of the cheapest member that could hold the job and has no reservation. `false` if no member could.
+    fn reserve(&mut self, head: &Head) -> bool {
+        // A spread job that runs or backs off is not starving.
+        if self
+            .view
+            .spread_job(&head.position.job)
+            .and_then(|it| it.job())
+            .is_some_and(|job| job.phase == JobPhase::Active)
+        {
+            return false;
+        }
+        let Some(priced) = self.priced(head, Scope::Everywhere) else { return false };
+        let mut is_behind = false;
+        for place in &priced.places {
+            if self.reservations.is_reserved(&place.member) {
+                is_behind = true;
+                continue;
+            }
+            let Some(nodes) = self.nodes_left(&place.member) else { continue };
+            self.nodes_seen += nodes.free.len();
+            if self.reservations.reserve(head, &place.member, &nodes, &priced.demand, &place.offer) {
+                return true;
+            }
+        }
+        is_behind
+    }
+
+    /// Returns a member's Nodes, minus this cycle's assignments.
+    fn nodes_left(&mut self, member: &MemberName) -> Option<Nodes> {
+        let mut nodes = self.view.member(member)?.cluster().status.nodes.clone();
+        let packer = self.packer(member)?;
+        for (number, node) in (0_u32..).zip(&mut nodes.free) {
+            let room = packer.room(number)?;
+            (node.free, node.pods) = (room.free(), room.pods);
+        }
+        Some(nodes)
+    }
+
+    /// Prices a job at the members in `scope`. A class that failed before can only fit where room was gained.
+    fn price(&self, namespace: &str, spec: &Arc<JobSpec>, scope: Scope) -> Result<Priced, Rejected> {
+        let demand = resolve(self.view, namespace, spec)?;
+        let mut places = Vec::new();
+        let members: Vec<(&MemberName, &Member)> = match scope {
+            Scope::Everywhere => self.view.members().collect(),
+            Scope::Gained | Scope::Nowhere => {
+                let names = self.view.queue().gains().keys();
+                names.filter_map(|name| Some((name, self.view.member(name)?))).collect()
+            }
+        };
+        for (name, member) in members.into_iter().filter(|(_, member)| takes_jobs(member).is_ok()) {
+            for offer in offers(self.view.prices(), &demand, member, self.now).unwrap_or_default() {
+                places.push(Candidate {
+                    rank: rank_of(&demand, member, &offer),
+                    member: name.clone(),
+                    offer,
+                });
+            }
+        }
+        places.sort_by(|a, b| (&a.rank, &a.member).cmp(&(&b.rank, &b.member)));
+        Ok(Priced { demand, places })
+    }
+
+    /// Returns the best place with room. Nodes are examined only for places whose rank can still win.
+    fn choose(&mut self, priced: &Priced, precedence: &Precedence<'_>) -> Option<(usize, Vec<PodClaim>)> {
+        let mut best: Option<(Score, usize, Vec<PodClaim>)> = None;
+        for (index, place) in priced.places.iter().enumerate() {
+            if best.as_ref().is_some_and(|(score, ..)| place.rank > score.rank) {
+                break;
+            }
+            let blocked = self.reservations.blocked_nodes(
+                &place.member,
+                precedence.position,
+                precedence.bucket,
+                usage(&priced.demand, &place.offer),
+            );
+            let Some(packer) = self.packer(&place.member) else { continue };
+            let nodes = packer.len();
+            let fit = packer.fit(gang(&priced.demand, &place.offer), &blocked);
+            self.nodes_seen += place.offer.nodes.as_ref().map_or(nodes, |only| only.len());
+            let Some(fit) = fit else { continue };
+            let score = score(place.rank.clone(), &place.member, &fit);
+            if best.as_ref().is_none_or(|(least, ..)| score < *least) {
+                best = Some((score, index, fit.claims));
+            }
+        }
+        best.map(|(_, index, claims)| (index, claims))
+    }
+
+    fn assign(&mut self, priced: &Priced, index: usize, claims: Vec<PodClaim>) -> Assignment {
+        let place = &priced.places[index];
+        let requests = place.offer.gpus.requests.clone();
+        self.take(&place.member, &claims, &requests);
+        let may: BTreeSet<&MemberName> = priced.places.iter().map(|place| &place.member).collect();
+        let is_cheaper = |other: &&Candidate| other.rank < place.rank && other.member != place.member;
+        let cheaper: Vec<_> =
+            priced.places[..index].iter().filter(is_cheaper).map(|other| &other.member).collect();
+        Assignment {
+            member: place.member.clone(),
+            claims,
+            gpu_model: place.offer.gpus.model.clone(),
+            requests,
+            hourly: place.offer.quote.hourly,
+            one_off: place.offer.quote.one_off(),
+            policy: place.offer.policy,
+            after: Vec::new(),
+            because: because(&place.offer.quote, may.len(), &cheaper, priced.demand.unfenced),
+            data: place.offer.quote.data.clone(),
+        }
+    }
+
+    fn packer(&mut self, member: &MemberName) -> Option<&mut Packer> {
+        if !self.packers.contains_key(member) {
+            let nodes = &self.view.member(member)?.cluster().status.nodes;
+            self.packers.insert(member.clone(), Packer::new(nodes, &self.typical));
+        }
+        self.packers.get_mut(member)
+    }
+
+    fn take(&mut self, member: &MemberName, claims: &[PodClaim], requests: &[Resources]) {
+        self.reservations.note_placed(member, claims, requests);
+        let Some(packer) = self.packer(member) else { return };
+        for claim in claims {
+            let share = Share { request: &requests[usize::from(claim.pod_set)], pods: claim.pods };
+            assert!(packer.take(claim.node, share), "a fit claims only what is free");
+        }
+    }
+}
+
+fn rank_of(demand: &Demand, member: &Member, offer: &Offer) -> Rank {
+    Rank {
+        choice: offer.gpus.rank,
+        estimated: offer.quote.is_estimated(),
+        total: offer.quote.total,
+        soft_taints: soft_taints(demand, member),
+        class: member.cluster().spec.price_class,
+        apart: offer.apart,
+    }
+}
+
+fn score(rank: Rank, member: &MemberName, fit: &Fit) -> Score {
+    let load = if rank.class == PriceClass::OnPrem { fit.taken } else { u32::MAX - fit.taken };
+    Score { rank, lost: fit.lost, left_in_pieces: fit.left_in_pieces, load, member: member.clone() }
+}

@@ -1,0 +1,111 @@
+//! Moves jobs to another member when their current one cannot start them.
+
+use muster_model::{
+    Assignment, Attempt, DurationMs, Eviction, GrantPolicy, Key, MemberName, MemberShares, Object,
+    PartitionPolicy,
+};
+
+use super::{Cycle, Precedence};
+use crate::known::spread_jobs::queued_spec;
+use crate::queue::order::{Bucket, Position};
+use crate::queue::turns::Scope;
+
+/// Maximum number of stuck jobs examined per cycle.
+const MAX_JOBS: usize = 100;
+
+impl Cycle<'_> {
+    /// Moves stuck jobs. Runs before the queue, since these jobs have already waited their turn.
+    pub(super) fn move_stuck(&mut self) {
+        let due: Vec<Key> = self.view.stuck().due(self.now).take(MAX_JOBS).cloned().collect();
+        for key in due {
+            let left = self.move_on(&key);
+            self.out.stuck.push((key, left));
+        }
+    }
+
+    /// Moves a job to a member that has room now and was not tried recently. Returns the member it leaves, if it moves.
+    fn move_on(&mut self, key: &Key) -> Option<MemberName> {
+        let view = self.view;
+        let object = view.running().object(key)?;
+        let job = object.job()?;
+        let attempt = job.attempt.as_deref()?;
+        let from = &attempt.assignment.member;
+        if object.is_share() {
+            return self.release_share(object, attempt);
+        }
+        let mut priced = self.price(&key.namespace, &job.spec, Scope::Everywhere).ok()?;
+        let is_new =
+            |member: &MemberName| member != from && !view.stuck().failed_recently(key, member, self.now);
+        priced.places.retain(|place| is_new(&place.member));
+        let position = Position { queued_at: job.queued_at, job: key.clone() };
+        let precedence = Precedence { position: &position, bucket: &Bucket::of(&job.spec) };
+        let Some((index, claims)) = self.choose(&priced, &precedence) else {
+            self.stay_unfenced(object, attempt);
+            return None;
+        };
+        let assignment = self.assign(&priced, index, claims);
+        let why = attempt.waiting.as_ref().map_or("", |waiting| &*waiting.message);
+        let message = format!("{from} does not get it to run, {} may: {why}", assignment.member);
+        self.out.plan.evictions.push(Eviction {
+            job: key.clone(),
+            epoch: attempt.epoch,
+            message: message.into(),
+        });
+        self.out.plan.assignments.push((key.clone(), object.meta.uid, assignment));
+        Some(from.clone())
+    }
+
+    /// Evicts a share if another member has room for its pod, or runs pods of its job. Apply then pauses its member.
+    fn release_share(&mut self, share: &Object, attempt: &Attempt) -> Option<MemberName> {
+        let (key, from) = (share.job_key(), &attempt.assignment.member);
+        let job = self.view.spread_job(&key)?.job()?;
+        let spread = job.spread.as_deref()?;
+        let mut priced =
+            self.price(&key.namespace, &queued_spec(job, share.job_uid()), Scope::Everywhere).ok()?;
+        let works =
+            |one: &MemberShares| one.paused_until.is_none() && (one.blocked == 0 || one.blocked < one.shares);
+        priced.places.retain(|place| place.member != *from && spread.on(&place.member).is_none_or(works));
+        let runs_elsewhere =
+            priced.places.iter().any(|place| spread.on(&place.member).is_some_and(|one| one.shares > 0));
+        let position = Position { queued_at: job.queued_at, job: key };
+        let precedence = Precedence { position: &position, bucket: &Bucket::of(&job.spec) };
+        if !runs_elsewhere && self.choose(&priced, &precedence).is_none() {
+            self.stay_unfenced(share, attempt);
+            return None;
+        }
+        let message = format!(
+            "{from} cannot start a pod, so other clusters take over: {}",
+            attempt.waiting.as_ref()?.message
+        );
+        self.out.plan.evictions.push(Eviction {
+            job: share.key.clone(),
+            epoch: attempt.epoch,
+            message: message.into(),
+        });
+        Some(from.clone())
+    }
+
+    /// Regrants a job in place under `Keep` if its member forbids the fence and no other member has room.
+    fn stay_unfenced(&mut self, object: &Object, attempt: &Attempt) {
+        let Some(waiting) = attempt.waiting.as_ref().filter(|waiting| &*waiting.reason == "FenceForbidden")
+        else {
+            return;
+        };
+        let place = &attempt.assignment;
+        let message =
+            format!("{} forbids its fence, and no other cluster has room: {}", place.member, waiting.message);
+        let assignment = Assignment {
+            policy: GrantPolicy { partition: PartitionPolicy::Keep, fence_after: DurationMs(0) },
+            because: format!(
+                "{}; under partitionPolicy Keep, since its fence is forbidden there",
+                place.because
+            )
+            .into(),
+            one_off: Vec::new(),
+            ..place.clone()
+        };
+        let eviction = Eviction { job: object.key.clone(), epoch: attempt.epoch, message: message.into() };
+        self.out.plan.evictions.push(eviction);
+        self.out.plan.assignments.push((object.key.clone(), object.meta.uid, assignment));
+    }
+}

@@ -1,0 +1,110 @@
+//! Tracks attempts that their member cannot start: when to search for another member, and which members already failed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use muster_model::{Attempt, AttemptState, DurationMs, Epoch, Job, Key, Layer, MemberName, Object, TimeMs};
+
+/// The time that a member gets to start a job before another member is tried.
+const PATIENCE: DurationMs = DurationMs::from_secs(60);
+/// The interval between searches for another member.
+const LOOK_AGAIN: DurationMs = DurationMs::from_secs(10);
+/// How long a stuck job is not moved back to a member that failed to start it.
+const AVOID_FOR: DurationMs = DurationMs::from_secs(600);
+
+/// Jobs whose pods wait for something that another member may have.
+#[derive(Clone, Debug, Default)]
+pub struct Stuck {
+    jobs: BTreeMap<Key, Case>,
+    /// Jobs by the time of their next search.
+    looks: BTreeSet<(TimeMs, Key)>,
+}
+
+/// The state of one stuck job.
+#[derive(Clone, Debug, Default)]
+struct Case {
+    /// The stuck attempt and the time of the next search.
+    waits: Option<(Epoch, TimeMs)>,
+    /// Members that failed to start the job, and when it left them.
+    failed_on: BTreeMap<MemberName, TimeMs>,
+}
+
+impl Stuck {
+    /// Records a job's change or deletion.
+    pub fn set(&mut self, key: &Key, object: Option<&Object>) {
+        let job = object.filter(|object| object.meta.deletion.is_none()).and_then(Object::job);
+        let attempt = job.and_then(|job| job.attempt.as_deref());
+        let runs = |attempt: &Attempt| matches!(attempt.state, AttemptState::Running { .. });
+        let waits =
+            job.zip(attempt).filter(|(job, attempt)| is_stuck(job, attempt)).map(|(_, attempt)| attempt);
+        if waits.is_none() && (job.is_none_or(Job::is_finished) || attempt.is_some_and(runs)) {
+            return self.remove(key);
+        }
+        let known = self.jobs.get(key).and_then(|case| case.waits);
+        if waits.map(|attempt| attempt.epoch) == known.map(|(epoch, _)| epoch) {
+            return;
+        }
+        let look = waits.map(|attempt| (attempt.epoch, since(attempt).plus(PATIENCE)));
+        self.look(key, look);
+    }
+
+    /// Whether any job is due for a search for another member.
+    pub fn any_due(&self, now: TimeMs) -> bool {
+        self.looks.first().is_some_and(|(at, _)| *at <= now)
+    }
+
+    /// Returns the jobs that are due for a search for another member.
+    pub fn due(&self, now: TimeMs) -> impl Iterator<Item = &Key> {
+        self.looks.iter().take_while(move |(at, _)| *at <= now).map(|(_, key)| key)
+    }
+
+    /// Whether this member recently failed to start the job.
+    pub fn failed_recently(&self, key: &Key, member: &MemberName, now: TimeMs) -> bool {
+        let left = self.jobs.get(key).and_then(|case| case.failed_on.get(member));
+        left.is_some_and(|left| now.since(*left) < AVOID_FOR)
+    }
+
+    /// Records a search and schedules the next. `leaves` is the member that the job leaves, if another was found.
+    pub fn looked(&mut self, key: &Key, leaves: Option<&MemberName>, now: TimeMs) {
+        let Some(case) = self.jobs.get_mut(key) else { return };
+        if let Some(member) = leaves {
+            case.failed_on.insert(member.clone(), now);
+        }
+        let next = case.waits.map(|(epoch, _)| (epoch, now.plus(LOOK_AGAIN)));
+        self.look(key, next);
+    }
+
+    fn look(&mut self, key: &Key, next: Option<(Epoch, TimeMs)>) {
+        let case = self.jobs.entry(key.clone()).or_default();
+        if let Some((_, at)) = std::mem::replace(&mut case.waits, next) {
+            self.looks.remove(&(at, key.clone()));
+        }
+        if let Some((_, at)) = next {
+            self.looks.insert((at, key.clone()));
+        } else if case.failed_on.is_empty() {
+            self.jobs.remove(key);
+        }
+    }
+
+    fn remove(&mut self, key: &Key) {
+        if self.jobs.contains_key(key) {
+            self.look(key, None);
+            self.jobs.remove(key);
+        }
+    }
+}
+
+/// Whether an attempt does no useful work, for a reason specific to its member.
+fn is_stuck(job: &Job, attempt: &Attempt) -> bool {
+    let lies_there = |reason: &str| Layer::of_wait(reason).is_some_and(Layer::is_of_one_cluster);
+    let is_of_no_use = match attempt.state {
+        AttemptState::Granted | AttemptState::Accepted => true,
+        AttemptState::Running { .. } => job.spec.rules.gang_restart || job.spec.rules.share_of.is_some(),
+        AttemptState::Stopping { .. } => false,
+    };
+    is_of_no_use && attempt.waiting.as_ref().is_some_and(|waiting| lies_there(&waiting.reason))
+}
+
+/// Returns the start of the wait: the later of the grant time and the member's reported time.
+fn since(attempt: &Attempt) -> TimeMs {
+    attempt.waiting.as_ref().map_or(attempt.granted_at, |waiting| waiting.since.max(attempt.granted_at))
+}

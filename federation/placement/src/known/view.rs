@@ -1,0 +1,447 @@
+//! The planner's input: members, the queue and the objects that jobs reference, kept current by events.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use muster_model::{
+    Dataset, Event, Job, JobPhase, Key, MemberName, MicroUsd, Object, PartitionPolicy, PlacementChoice,
+    PlacementSpec, Revision, Status, TimeMs, Transfer, kinds,
+};
+
+use super::closed_claims::ClosedClaims;
+use super::member::Member;
+use super::member_changes::{changed_as_a_whole, each_most, gained_room, has_as_before, holds_as_before};
+use super::outcome::PlacementPlan;
+use super::prices::Prices;
+use super::reservations::{MAX_RESERVATIONS, NodeReservation, RESERVE_AFTER, Reservations};
+use super::running::{Running, attempt, touches};
+use super::spread_jobs::{SpreadJobs, queued_spec};
+use super::stuck::Stuck;
+use crate::packing::mix::Mix;
+use crate::queue::order::{Class, ClassId, Position, Queue};
+
+/// The planner's view of the state, updated incrementally.
+#[derive(Clone, Debug, Default)]
+pub struct View {
+    revision: Revision,
+    members: BTreeMap<MemberName, Member>,
+    placements: BTreeMap<Key, Arc<PlacementSpec>>,
+    datasets: BTreeMap<Key, Arc<Dataset>>,
+    /// Transfers that are known, open or not, by dataset.
+    transfers: BTreeMap<Key, BTreeMap<MemberName, Arc<Transfer>>>,
+    wait_costs: BTreeMap<Arc<str>, MicroUsd>,
+    prices: Prices,
+    mix: Mix,
+    queue: Queue,
+    running: Running,
+    reservations: Reservations,
+    closed: ClosedClaims,
+    stuck: Stuck,
+    spread: SpreadJobs,
+    /// Members that have not reported their attempts since a restore, with the latest creation time of jobs that may
+    /// run there.
+    awaited: BTreeMap<MemberName, TimeMs>,
+}
+
+impl View {
+    /// A view of these objects, at this revision.
+    pub fn new<'a>(objects: impl Iterator<Item = &'a Arc<Object>>, revision: Revision) -> View {
+        let mut view = View { revision, ..View::default() };
+        // In order of their keys: members come before jobs.
+        for object in objects {
+            view.count(None, Some(object));
+            view.set(&object.key, Some(object));
+        }
+        view
+    }
+
+    /// Applies an event to the view.
+    pub fn update(&mut self, event: &Event) {
+        if let Event::Changed { key, old, new, revision } = event {
+            self.revision = self.revision.max(*revision);
+            self.count(old.as_deref(), new.as_deref());
+            self.set(key, new.as_ref());
+        }
+    }
+
+    /// Records the jobs that a plan could not place, so that they are not retried before a gain.
+    pub fn note(&mut self, plan: &PlacementPlan) {
+        for id in &plan.settled {
+            self.queue.settle(*id);
+        }
+        self.queue.cycle_done(plan.resume.clone());
+        for id in &plan.unplaceable {
+            self.queue.mark_unplaceable(*id);
+        }
+        self.reservations.consider(plan.reserved.considered.clone());
+        self.closed.settle(&plan.exchanged);
+        for (job, left) in &plan.stuck {
+            self.stuck.looked(job, left.as_ref(), plan.at);
+        }
+        for (member, reservation) in &plan.reserved.changes {
+            self.reserve(member, reservation.clone());
+        }
+    }
+
+    /// Records that apply rejected this job's placement. It is not retried before a gain or [`View::retry`], and loses
+    /// its reservation until then, since it may be unable to start there.
+    pub fn refused(&mut self, job: &Key) {
+        if let Some(id) = self.queue.class_of_job(job) {
+            self.queue.settle(id);
+        }
+        if let Some(member) = self.reservations.of_job(job).map(|(member, _)| member.clone()) {
+            self.reservations.set(&member, None);
+            let oldest = self.queue.firsts().take(MAX_RESERVATIONS).map(|(position, _)| position);
+            self.reservations.consider(oldest.last().cloned());
+        }
+    }
+
+    /// Requeues held jobs once no member is awaited after a restore.
+    pub fn release<'a>(&mut self, jobs: impl Iterator<Item = &'a Arc<Object>>) {
+        jobs.for_each(|job| self.set_job(&job.key, Some(job)));
+    }
+
+    /// Whether this member has yet to report its attempts after a restore.
+    pub(crate) fn is_awaited(&self, member: &MemberName) -> bool {
+        self.awaited.contains_key(member)
+    }
+
+    /// A member at which this job may run without the hub's knowledge.
+    fn awaited_for(&self, job: &Object) -> Option<&MemberName> {
+        let (member, _) = self.awaited.iter().find(|(_, until)| job.meta.created <= **until)?;
+        Some(member).filter(|_| !muster_model::mutant!(placed_before_members_told))
+    }
+
+    /// Marks all waiting jobs for another try.
+    pub fn retry(&mut self) {
+        self.queue.gain();
+        self.reservations.reconsider();
+        self.closed.retry();
+    }
+
+    /// Whether a plan may place something, or reserve Nodes.
+    pub fn wants_plan(&self, now: TimeMs) -> bool {
+        self.queue.wants_cycle()
+            || !self.closed.open().is_empty()
+            || self.stuck.any_due(now)
+            || self.reservations.any_due(now)
+            || self.candidates(now).next().is_some()
+    }
+
+    /// Returns the revision of the last applied change.
+    pub fn revision(&self) -> Revision {
+        self.revision
+    }
+
+    /// How many jobs wait for a place.
+    pub fn waiting(&self) -> usize {
+        self.queue.len()
+    }
+
+    /// The jobs that wait for a place, the next one first.
+    pub fn waiting_in_order(&self) -> impl Iterator<Item = &Key> {
+        self.queue.in_order()
+    }
+
+    /// A waiting job's number in the queue, from 1. O(jobs ahead).
+    pub fn position(&self, job: &Key) -> Option<u64> {
+        self.queue.number(job)
+    }
+
+    /// The members in order of name.
+    pub(crate) fn members(&self) -> impl Iterator<Item = (&MemberName, &Member)> {
+        self.members.iter()
+    }
+
+    pub(crate) fn member(&self, name: &MemberName) -> Option<&Member> {
+        self.members.get(name)
+    }
+
+    pub(crate) fn prices(&self) -> &Prices {
+        &self.prices
+    }
+
+    pub(crate) fn mix(&self) -> &Mix {
+        &self.mix
+    }
+
+    pub(crate) fn queue(&self) -> &Queue {
+        &self.queue
+    }
+
+    pub(crate) fn running(&self) -> &Running {
+        &self.running
+    }
+
+    pub(crate) fn closed(&self) -> &ClosedClaims {
+        &self.closed
+    }
+
+    /// Returns an unfinished job with independent pods.
+    pub(crate) fn spread_job(&self, key: &Key) -> Option<&Arc<Object>> {
+        self.spread.get(key)
+    }
+
+    pub(crate) fn stuck(&self) -> &Stuck {
+        &self.stuck
+    }
+
+    pub(crate) fn reservations(&self) -> &Reservations {
+        &self.reservations
+    }
+
+    /// Jobs for which Nodes may be reserved, and that were not considered yet, oldest first.
+    pub(crate) fn candidates(&self, now: TimeMs) -> impl Iterator<Item = (Position, ClassId)> {
+        let there = self.reservations.by_member().len();
+        let may_be_more = there < MAX_RESERVATIONS.min(self.members.len());
+        let oldest = self.queue.firsts().take(if may_be_more { MAX_RESERVATIONS } else { 0 });
+        let considered = self.reservations.considered();
+        let is_new = move |position: &Position| considered.is_none_or(|until| until < position);
+        let waits_long = move |position: &Position| now.since(position.queued_at) >= RESERVE_AFTER;
+        oldest
+            .filter(move |(position, class)| {
+                waits_long(position) && is_new(position) && !self.reservations.has(*class)
+            })
+            .map(|(position, class)| (position.clone(), class))
+    }
+
+    /// Reserves Nodes of a member, or releases them.
+    fn reserve(&mut self, member: &MemberName, reservation: Option<Arc<NodeReservation>>) {
+        let old = self.reservations.by_member().get(member).cloned();
+        if !self.reservations.set(member, reservation) || muster_model::mutant!(release_is_no_gain) {
+            return;
+        }
+        let (Some(old), Some(there)) = (old, self.members.get(member)) else { return };
+        let free = &there.cluster().status.nodes.free;
+        let room = old.nodes.iter().filter_map(|node| Some(free.get(*node as usize)?.free));
+        if let Some(most) = room.reduce(each_most) {
+            self.queue.gain_room(member, most);
+        }
+    }
+
+    pub(crate) fn placement(&self, namespace: &str, name: &str) -> Option<Arc<PlacementSpec>> {
+        self.placements.get(&Key::new(kinds::PLACEMENT, namespace, name)).cloned()
+    }
+
+    pub(crate) fn dataset(&self, key: &Key) -> Option<Arc<Dataset>> {
+        self.datasets.get(key).cloned()
+    }
+
+    /// The transfers of a dataset, by their targets.
+    pub(crate) fn transfers(&self, dataset: &Key) -> Option<&BTreeMap<MemberName, Arc<Transfer>>> {
+        self.transfers.get(dataset)
+    }
+
+    pub(crate) fn wait_cost_per_hour(&self, namespace: &str) -> MicroUsd {
+        self.wait_costs.get(namespace).copied().unwrap_or_default()
+    }
+
+    fn set(&mut self, key: &Key, object: Option<&Arc<Object>>) {
+        let status = object.map(|object| &object.status);
+        match &*key.kind.0 {
+            kind if kinds::is_work(kind) || kind == kinds::SHARE => self.set_job(key, object),
+            kinds::CLUSTER => self.set_member(key, object),
+            kinds::PLACEMENT => {
+                let spec =
+                    status.and_then(|s| if let Status::Placement(spec) = s { Some(spec) } else { None });
+                self.gained_if(|view| replace(&mut view.placements, key, spec.cloned()));
+            }
+            kinds::DATASET => {
+                self.set_dataset(key, object.and_then(|object| object.dataset()));
+            }
+            kinds::TRANSFER => self.set_transfer(key, object.and_then(|object| object.transfer())),
+            kinds::PRICE_BOOK => {
+                let spec =
+                    status.and_then(|s| if let Status::PriceBook(spec) = s { Some(spec) } else { None });
+                self.gained_if(|view| view.prices.set(key, spec.cloned()));
+            }
+            kinds::NAMESPACE => {
+                let spec =
+                    status.and_then(|s| if let Status::Namespace(spec) = s { Some(spec) } else { None });
+                let cost = spec.map(|s| s.wait_cost_per_hour);
+                self.gained_if(|view| replace(&mut view.wait_costs, &key.name, cost));
+            }
+            _ => {}
+        }
+    }
+
+    /// Updates a dataset. Only a change of its spec or full copies counts as a gain; partial progress does not.
+    fn set_dataset(&mut self, key: &Key, dataset: Option<&Arc<Dataset>>) {
+        let old = match dataset {
+            Some(dataset) => self.datasets.insert(key.clone(), Arc::clone(dataset)),
+            None => self.datasets.remove(key),
+        };
+        let same =
+            old.zip(dataset).is_some_and(|(old, new)| old.spec == new.spec && holders(&old).eq(holders(new)));
+        self.gained_if(|_| !same);
+    }
+
+    /// Updates a transfer. Only its end counts as a gain; progress does not.
+    fn set_transfer(&mut self, key: &Key, transfer: Option<&Arc<Transfer>>) {
+        let Some((dataset, target)) = key.name.split_once(':') else { return };
+        let dataset = Key::new(kinds::DATASET, &key.namespace, dataset);
+        let of_dataset = self.transfers.entry(dataset.clone()).or_default();
+        match transfer {
+            Some(transfer) => drop(of_dataset.insert(MemberName::new(target), Arc::clone(transfer))),
+            None => drop(of_dataset.remove(&MemberName::new(target))),
+        }
+        if of_dataset.is_empty() {
+            self.transfers.remove(&dataset);
+        }
+        self.gained_if(|_| transfer.is_none_or(|transfer| !transfer.is_open()));
+    }
+
+    /// Updates the workload mix. Running and finished jobs count too, since they predict future requests.
+    fn count(&mut self, old: Option<&Object>, new: Option<&Object>) {
+        let spec = |object: Option<&Object>| {
+            object.filter(|it| !it.is_share()).and_then(Object::job).map(|job| Arc::clone(&job.spec))
+        };
+        let (old, new) = (spec(old), spec(new));
+        if old == new {
+            return;
+        }
+        if let Some(spec) = old {
+            self.mix.remove_job(&spec);
+        }
+        if let Some(spec) = new {
+            self.mix.add_job(&spec);
+        }
+    }
+
+    fn gained_if(&mut self, change: impl FnOnce(&mut View) -> bool) {
+        if change(self) {
+            self.queue.gain();
+            self.reservations.touch_all();
+        }
+    }
+
+    /// Records a job's change. A job that is being deleted leaves the queue.
+    fn set_job(&mut self, key: &Key, object: Option<&Arc<Object>>) {
+        let wanted = object.filter(|object| object.meta.deletion.is_none() && !object.is_share());
+        if self.spread.set(key, wanted) {
+            return;
+        }
+        let waits = |job: &Job| {
+            if job.spread.is_some() { job.wanted_shares() > 0 } else { job.phase == JobPhase::Queued }
+        };
+        match wanted.and_then(|object| Some((object, object.job()?))) {
+            Some((object, job)) if waits(job) => {
+                let live = job.attempt.as_ref().filter(|_| !muster_model::mutant!(grant_while_live));
+                let live_at = live.map(|attempt| &attempt.assignment.member);
+                let held_by = live_at.or_else(|| self.awaited_for(object)).cloned();
+                self.queue.insert(
+                    key,
+                    object.meta.uid,
+                    job.queued_at,
+                    &queued_spec(job, object.meta.uid),
+                    held_by.as_ref(),
+                );
+            }
+            _ => self.queue.remove(key),
+        }
+        self.closed.set(key, object.map(|object| &**object));
+        self.stuck.set(key, object.map(|object| &**object));
+        for object in self.running.set(key, object).iter().flatten() {
+            let Some(attempt) = attempt(object) else { continue };
+            let member = &attempt.assignment.member;
+            let there = self.reservations.by_member().get(member);
+            if there.is_some_and(|reservation| touches(attempt, &reservation.nodes)) {
+                self.reservations.touch(member);
+            }
+        }
+        self.release_of(key);
+    }
+
+    /// Releases the reservation of a job that no longer waits in the same class and position.
+    fn release_of(&mut self, key: &Key) {
+        let Some((member, reservation)) = self.reservations.of_job(key) else { return };
+        let waits = self.queue.class_of_job(key) == Some(reservation.class)
+            && self.queue.position(key) == Some(&reservation.position);
+        if !waits {
+            let member = member.clone();
+            self.reserve(&member, None);
+        }
+    }
+
+    fn set_member(&mut self, key: &Key, object: Option<&Arc<Object>>) {
+        let name = MemberName::new(Arc::clone(&key.name));
+        match object.and_then(|object| object.cluster()?.status.awaited.0) {
+            Some(until) => drop(self.awaited.insert(name.clone(), until)),
+            None => drop(self.awaited.remove(&name)),
+        }
+        let Some(object) = object.filter(|object| object.cluster().is_some()) else {
+            if self.members.remove(&name).is_some_and(|old| old.cluster().status.can_fence) {
+                self.look_for_fences();
+            }
+            // The member is no longer a data source.
+            self.reservations.touch_all();
+            return self.reserve(&name, None);
+        };
+        let new = Member(Arc::clone(object));
+        let old = self.members.insert(name.clone(), new);
+        let (old, new) = (old.as_ref(), &self.members[&name]);
+        // A change in contact adds or removes the member as a data source for all members.
+        let was_in_contact = old.is_some_and(Member::is_in_contact);
+        let is_back = new.is_in_contact() && !was_in_contact;
+        let is_source = new.is_in_contact() != was_in_contact
+            && self.datasets.values().any(|dataset| dataset.whole_at(&name).is_some());
+        if is_source {
+            self.reservations.touch_all();
+        }
+        if is_back && is_source {
+            self.queue.gain();
+        }
+        let fences = |member: &Member| member.cluster().status.can_fence;
+        let fences_otherwise =
+            (fences(new) || old.is_some_and(fences)) && old.is_none_or(|old| !has_as_before(old, new));
+        if old.is_none_or(|old| changed_as_a_whole(old.cluster(), new.cluster())) {
+            self.queue.clear_unplaceable();
+            self.reservations.reconsider();
+        }
+        if old.is_none_or(|old| !holds_as_before(old, new)) {
+            self.reservations.touch(&name);
+        }
+        if let Some(most) = gained_room(old, new) {
+            self.queue.gain_room(&name, most);
+            self.closed.gained(&name);
+        }
+        if fences_otherwise {
+            self.look_for_fences();
+        }
+    }
+
+    /// Retries the queue after a member that can fence changed, since jobs that request `Fence` may gain or lose it on
+    /// any member.
+    fn look_for_fences(&mut self) {
+        let asks = |class: &Class| {
+            let options = match &class.spec.placement {
+                PlacementChoice::Default => None,
+                PlacementChoice::Inline(options) => Some(Arc::clone(options)),
+                PlacementChoice::Named(name) => self.placement(&class.namespace, name),
+            };
+            options.is_some_and(|options| options.partition_policy == Some(PartitionPolicy::Fence))
+        };
+        if self.queue.classes().any(asks) && !muster_model::mutant!(lost_fence_is_no_gain) {
+            self.queue.gain();
+            self.reservations.reconsider();
+            self.reservations.touch_all();
+        }
+    }
+}
+
+/// Inserts or removes a value. Returns `false` if nothing changed.
+fn replace<K: Ord + Clone, V: PartialEq>(map: &mut BTreeMap<K, V>, key: &K, value: Option<V>) -> bool {
+    if map.get(key) == value.as_ref() {
+        return false;
+    }
+    match value {
+        Some(value) => drop(map.insert(key.clone(), value)),
+        None => drop(map.remove(key)),
+    }
+    true
+}
+
+/// Returns the members with a full copy of a dataset.
+fn holders(dataset: &Dataset) -> impl Iterator<Item = &MemberName> {
+    dataset.copies.iter().filter(|(_, copy)| copy.is_whole()).map(|(member, _)| member)
+}

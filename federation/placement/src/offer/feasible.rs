@@ -1,0 +1,379 @@
+//! Finds the feasible members for a job, with reasons for the others. Permanent obstacles are checked first, so that a
+//! job is never told to wait for a member that cannot run it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use muster_model::{
+    Backend, GpuModel, GpuSource, GrantPolicy, JobSpec, Location, NodeFree, NodeShape, Nodes,
+    PartitionPolicy, PriceClass, Readiness, Resources, SpotUse, Taint, TaintEffect, TimeMs,
+};
+
+use super::cost::Quote;
+use super::node_subsets::{NodeSubset, one_value, subsets, taint_on_gpus};
+use crate::known::member::Member;
+use crate::known::prices::Prices;
+use crate::known::view::View;
+use crate::packing::fit::{Fit, Gang, emptied};
+use crate::packing::packer::Packer;
+use crate::packing::typical::Typical;
+use crate::packing::usage::{GpuUse, Usage};
+use crate::reason::rejected::Rejected;
+use crate::request::demand::{Demand, pods};
+
+/// One way to run a job at a member, priced.
+#[derive(Clone, Debug)]
+pub struct Offer {
+    pub gpus: GpuUse,
+    /// The allowed Nodes; `None` allows all.
+    pub nodes: Option<Arc<BTreeSet<u32>>>,
+    /// The part of these Nodes that each pod set may use; empty if all sets may use all of them.
+    pub by_set: Vec<Arc<BTreeSet<u32>>>,
+    /// The partition policy that the job gets there.
+    pub policy: GrantPolicy,
+    /// Whether pods that prefer one topology domain may be spread over several.
+    pub apart: bool,
+    pub quote: Quote,
+}
+
+/// A feasibility check that passes or returns a reason.
+type Filter = fn(&Demand, &Member) -> Result<(), Rejected>;
+
+/// Filters that waiting does not change, except for a member that has yet to join.
+const FILTERS: [Filter; 10] = [
+    is_wanted,
+    has_joined,
+    may_use_namespace,
+    runs_template,
+    matches_cluster_selector,
+    tolerates_taints,
+    may_use_spot,
+    may_read_data,
+    can_read_data,
+    can_fence,
+];
+
+/// Resolves a job's requirements. `Fence` falls back to `Keep` if members are suitable but none of them can fence, since
+/// the job would otherwise wait forever.
+pub fn resolve(view: &View, namespace: &str, spec: &Arc<JobSpec>) -> Result<Demand, Rejected> {
+    let demand = Demand::new(view, namespace, spec)?;
+    let has_home = |demand: &Demand| view.members().any(|(_, member)| is_suitable(demand, member));
+    if demand.options.partition_policy != Some(PartitionPolicy::Fence) || has_home(&demand) {
+        return Ok(demand);
+    }
+    let unfenced = Demand { unfenced: true, ..demand.clone() };
+    Ok(if has_home(&unfenced) { unfenced } else { demand })
+}
+
+/// The ways to run a job at a member, whether it has room now or not.
+pub fn offers(
+    prices: &Prices,
+    demand: &Demand,
+    member: &Member,
+    now: TimeMs,
+) -> Result<Vec<Offer>, Rejected> {
+    let (uses, subsets) = ways(demand, member)?;
+    let nodes = &member.cluster().status.nodes;
+    let ways = uses.iter().flat_map(|gpus| subsets.iter().map(move |subset| (gpus, subset)));
+    let priced = ways.map(|(gpus, subset)| {
+        fits_a_node(gpus, nodes, subset)?;
+        let offer = offer(prices, demand, member, gpus.clone(), now)?;
+        Ok(Offer { nodes: subset.nodes.clone(), by_set: subset.by_set.clone(), apart: subset.apart, ..offer })
+    });
+    let (mut offers, mut refusals) = (Vec::new(), Vec::new());
+    for result in priced {
+        match result {
+            Ok(offer) => offers.push(offer),
+            Err(refusal) => refusals.push(refusal),
+        }
+    }
+    match refusals.into_iter().next() {
+        Some(refusal) if offers.is_empty() => Err(refusal),
+        _ => Ok(offers),
+    }
+}
+
+/// Whether a member meets a job's requirements, ignoring cost and current usage.
+fn is_suitable(demand: &Demand, member: &Member) -> bool {
+    let Ok((uses, subsets)) = ways(demand, member) else { return false };
+    let nodes = &member.cluster().status.nodes;
+    let fits = |gpus, subset| match fits_a_node(gpus, nodes, subset) {
+        Ok(()) => true,
+        Err(refusal) => refusal.is_temporary(),
+    };
+    uses.iter().any(|gpus| subsets.iter().any(|subset| fits(gpus, subset)))
+}
+
+/// Returns the GPU options and Node subsets that a job may use on a member.
+fn ways(demand: &Demand, member: &Member) -> Result<(Vec<GpuUse>, Vec<NodeSubset>), Rejected> {
+    for filter in FILTERS {
+        filter(demand, member)?;
+    }
+    let subsets = subsets(demand, member)?;
+    let has = models(&member.cluster().status.nodes, &subsets);
+    let uses = demand.gpu_uses(&has, member.cluster().spec.backend);
+    if uses.is_empty() {
+        if let Some(taint) = taint_on_gpus(demand, member) {
+            return Err(Rejected::NodeTaint(taint));
+        }
+        return Err(Rejected::GpuModel { wanted: demand.models(), has });
+    }
+    Ok((uses, subsets))
+}
+
+/// Fits all pods into the free capacity outside `blocked` Nodes, or reports the shortfall.
+pub fn room(
+    demand: &Demand,
+    offer: &Offer,
+    nodes: &Nodes,
+    typical: &Typical,
+    blocked: &BTreeSet<u32>,
+) -> Result<Fit, Rejected> {
+    let fit = Packer::new(nodes, typical).fit(gang(demand, offer), blocked);
+    fit.ok_or_else(|| busy(demand, offer, nodes))
+}
+
+/// Builds the packer's input for a job and an offer.
+pub fn gang<'a>(demand: &'a Demand, offer: &'a Offer) -> Gang<'a> {
+    let Offer { gpus, nodes, by_set, .. } = offer;
+    Gang {
+        spec: &demand.spec,
+        model: gpus.model.as_ref(),
+        requests: &gpus.requests,
+        only: nodes.as_deref(),
+        by_set,
+    }
+}
+
+/// Whether the gang would fit if nothing else ran there.
+pub fn could_ever_fit(demand: &Demand, offer: &Offer, nodes: &Nodes) -> Result<(), Rejected> {
+    let empty = emptied(nodes);
+    match Packer::new(&empty, &Typical::default()).fit(gang(demand, offer), &BTreeSet::new()) {
+        Some(_) => Ok(()),
+        None => Err(Rejected::GangTooLarge {
+            pods: pods(demand),
+            request: total_request(demand, &offer.gpus),
+            total: free_of(&empty, offer).0,
+            one: one_value(demand).filter(|_| !offer.apart).map(|(label, _)| Arc::clone(label)),
+        }),
+    }
+}
+
+fn offer(
+    prices: &Prices,
+    demand: &Demand,
+    member: &Member,
+    gpus: GpuUse,
+    now: TimeMs,
+) -> Result<Offer, Rejected> {
+    let cluster = member.cluster();
+    let quote = Quote::new(prices, demand, &member.name(), cluster, &gpus)?;
+    if let Some(max) = demand.options.max_hourly_cost.filter(|max| quote.hourly > *max) {
+        return Err(Rejected::TooExpensive { hourly: quote.hourly, max });
+    }
+    let done = now.plus(quote.transfer).plus(demand.duration);
+    match demand.options.deadline {
+        Some(deadline) if done > deadline => Err(Rejected::TooLate { done, deadline }),
+        _ => Ok(Offer {
+            gpus,
+            nodes: None,
+            by_set: Vec::new(),
+            policy: demand.policy(cluster),
+            apart: false,
+            quote,
+        }),
+    }
+}
+
+fn is_wanted(_: &Demand, member: &Member) -> Result<(), Rejected> {
+    if member.is_being_deleted() { Err(Rejected::BeingDeleted) } else { Ok(()) }
+}
+
+/// Rejects members that have not joined or not yet reported their capacity.
+fn has_joined(_: &Demand, member: &Member) -> Result<(), Rejected> {
+    let status = &member.cluster().status;
+    match status.joined_at {
+        None => Err(Rejected::NotJoined),
+        Some(_) if status.ready == Readiness::Unknown && status.nodes.shapes.is_empty() => {
+            Err(Rejected::NotReady(None))
+        }
+        Some(_) => Ok(()),
+    }
+}
+
+/// Where an agent has rights in some namespaces only, jobs of others would be refused by its cluster.
+fn may_use_namespace(demand: &Demand, member: &Member) -> Result<(), Rejected> {
+    let allowed: Vec<Arc<str>> = member.cluster().status.node_labels.namespaces().cloned().collect();
+    if allowed.is_empty() || allowed.contains(&demand.namespace) {
+        return Ok(());
+    }
+    Err(Rejected::Namespace { namespace: Arc::clone(&demand.namespace), allowed })
+}
+
+/// The process backend would fail these jobs for good. Its mounts need the same Linux namespaces as its fences.
+fn runs_template(demand: &Demand, member: &Member) -> Result<(), Rejected> {
+    let (cluster, constraints) = (member.cluster(), &demand.spec.constraints);
+    // A `Cluster` written by hand may omit its backend.
+    let is_cluster = cluster.status.gpu_source == GpuSource::Kubernetes;
+    if cluster.spec.backend != Backend::Process
+        || is_cluster
+        || muster_model::mutant!(refused_templates_are_placed)
+    {
+        return Ok(());
+    }
+    match (&constraints.needs_kubernetes, &constraints.needs_mounts) {
+        (Some(why), _) => Err(Rejected::NeedsKubernetes(Arc::clone(why))),
+        (None, Some(field)) if !cluster.status.can_fence => Err(Rejected::CannotMount(Arc::clone(field))),
+        (None, _) => Ok(()),
+    }
+}
+
+fn matches_cluster_selector(demand: &Demand, member: &Member) -> Result<(), Rejected> {
+    if muster_model::mutant!(place_ignores_selector) {
+        return Ok(());
+    }
+    let checked = demand.options.cluster_selector.check(&member.cluster().spec.labels);
+    checked.map_err(|requirement| Rejected::ClusterSelector(requirement.clone()))
+}
+
+fn tolerates_taints(demand: &Demand, member: &Member) -> Result<(), Rejected> {
+    let hard =
+        |taint: &&Taint| taint.effect != TaintEffect::PreferNoSchedule && !demand.spec.tolerates(taint);
+    member.cluster().spec.taints.iter().find(hard).map_or(Ok(()), |taint| Err(Rejected::Taint(taint.clone())))
+}
+
+/// Counts the member's `PreferNoSchedule` taints that the job does not tolerate.
+pub fn soft_taints(demand: &Demand, member: &Member) -> u32 {
+    let soft =
+        |taint: &&Taint| taint.effect == TaintEffect::PreferNoSchedule && !demand.spec.tolerates(taint);
+    member.cluster().spec.taints.iter().filter(soft).count() as u32
+}
+
+fn may_use_spot(demand: &Demand, member: &Member) -> Result<(), Rejected> {
+    match (demand.options.spot, member.cluster().spec.price_class) {
+        (SpotUse::Never, PriceClass::Spot) => Err(Rejected::SpotForbidden),
+        (SpotUse::Require, class @ (PriceClass::OnPrem | PriceClass::OnDemand)) => {
+            Err(Rejected::SpotRequired(class))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn may_read_data(demand: &Demand, member: &Member) -> Result<(), Rejected> {
+    let place = &member.cluster().spec.location;
+    match demand.datasets.iter().find(|needed| !needed.dataset.may_go_to(place)) {
+        None => Ok(()),
+        Some(needed) => Err(Rejected::Sovereignty {
+            dataset: std::sync::Arc::clone(&needed.name),
+            place: Location { zone: None, ..place.clone() },
+            allowed: needed.dataset.spec.allowed_regions.clone(),
+        }),
+    }
+}
+
+/// Rejects members whose pods cannot read a carried dataset that the job needs.
+fn can_read_data(demand: &Demand, member: &Member) -> Result<(), Rejected> {
+    let why = &member.cluster().status.data_refusal.0;
+    match demand.datasets.iter().find(|needed| needed.dataset.spec.digest.is_some()) {
+        Some(_) if !why.is_empty() && !muster_model::mutant!(unreadable_data_ignored) => {
+            Err(Rejected::CannotReadData(std::sync::Arc::clone(why)))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn can_fence(demand: &Demand, member: &Member) -> Result<(), Rejected> {
+    let needed = demand.policy(member.cluster()).partition == PartitionPolicy::Fence;
+    let status = &member.cluster().status;
+    match needed && !status.can_fence {
+        true => Err(Rejected::CannotFence(std::sync::Arc::clone(&status.fence_refusal))),
+        false => Ok(()),
+    }
+}
+
+/// Whether each pod set's pod fits an empty Node: eight GPUs on eight Nodes are not one Node with eight.
+fn fits_a_node(gpus: &GpuUse, nodes: &Nodes, subset: &NodeSubset) -> Result<(), Rejected> {
+    for (set, request) in gpus.requests.iter().enumerate() {
+        let shapes = subset.shapes(Some(set), nodes);
+        let model = gpus.model.as_ref().filter(|_| request.gpu_milli > 0);
+        let suitable = |s: &&NodeShape| model.is_none() || s.gpu_model.as_ref() == model;
+        let mut open = shapes
+            .iter()
+            .copied()
+            .filter(suitable)
+            .filter(|shape| shape.takes_pods() || muster_model::mutant!(closed_nodes_take_pods))
+            .peekable();
+        if open.peek().is_none() && shapes.iter().any(suitable) {
+            return Err(Rejected::NodesClosed);
+        }
+        let (mut fits, mut largest) = (false, Resources::default());
+        for shape in open {
+            fits |= shape.allocatable.holds(request);
+            largest = each_max(&largest, &shape.allocatable);
+        }
+        if !fits {
+            return Err(Rejected::NodeTooSmall { request: *request, largest, model: model.cloned() });
+        }
+    }
+    Ok(())
+}
+
+fn busy(demand: &Demand, offer: &Offer, nodes: &Nodes) -> Rejected {
+    let is_open = |node: &&NodeFree| nodes.shapes[usize::from(node.shape)].takes_pods();
+    let room = suitable(nodes, offer).filter(is_open).map(|node| node.pods.0.map(u64::from));
+    if let Some(room) = room.sum::<Option<u64>>().filter(|room| *room < u64::from(pods(demand))) {
+        return Rejected::PodLimit { pods: pods(demand), room };
+    }
+    let (free, most_gpu_milli) = free_of(nodes, offer);
+    Rejected::Busy {
+        pods: pods(demand),
+        request: total_request(demand, &offer.gpus),
+        free,
+        most_gpu_milli,
+        pod_gpu_milli: offer.gpus.requests.iter().map(|request| request.gpu_milli).max().unwrap_or_default(),
+    }
+}
+
+/// Returns the total free resources of suitable Nodes, and the most free milli-GPUs on one.
+fn free_of(nodes: &Nodes, offer: &Offer) -> (Resources, u64) {
+    suitable(nodes, offer).fold((Resources::default(), 0), |(sum, most), node| {
+        (sum.plus(&node.free), most.max(node.free.gpu_milli))
+    })
+}
+
+/// Returns the offer's Nodes, limited to its GPU model if it has one.
+fn suitable<'a>(nodes: &'a Nodes, offer: &'a Offer) -> impl Iterator<Item = &'a NodeFree> {
+    let model_of = move |shape: u16| nodes.shapes.get(usize::from(shape)).and_then(|s| s.gpu_model.as_ref());
+    let wanted = offer.gpus.model.as_ref();
+    let is_meant = move |node: u32| offer.nodes.as_ref().is_none_or(|only| only.contains(&node));
+    let all = (0_u32..).zip(&nodes.free);
+    all.filter(move |(number, node)| {
+        is_meant(*number) && (wanted.is_none() || model_of(node.shape) == wanted)
+    })
+    .map(|(_, node)| node)
+}
+
+/// The sum of all pods that run at a time.
+pub fn usage(demand: &Demand, offer: &Offer) -> Usage {
+    Usage { resources: total_request(demand, &offer.gpus), pods: pods(demand) }
+}
+
+fn total_request(demand: &Demand, gpus: &GpuUse) -> Resources {
+    let sets = demand.spec.pod_sets.iter().zip(&gpus.requests);
+    sets.fold(Resources::default(), |sum, (set, request)| sum.plus(&request.times(u64::from(set.count))))
+}
+
+fn each_max(a: &Resources, b: &Resources) -> Resources {
+    Resources {
+        gpu_milli: a.gpu_milli.max(b.gpu_milli),
+        cpu_milli: a.cpu_milli.max(b.cpu_milli),
+        memory_bytes: a.memory_bytes.max(b.memory_bytes),
+    }
+}
+
+/// The GPU models of the Nodes that a job may use, each once, in order.
+fn models(nodes: &Nodes, subsets: &[NodeSubset]) -> Vec<GpuModel> {
+    let shapes = subsets.iter().flat_map(|subset| subset.shapes(None, nodes));
+    let models: BTreeSet<_> = shapes.filter_map(|shape| shape.gpu_model.clone()).collect();
+    models.into_iter().collect()
+}

@@ -1,0 +1,7 @@
+//! The ways to run a job on a member: filters, prices and ranks.
+
+pub mod affinity;
+pub mod cost;
+pub mod feasible;
+pub mod node_subsets;
+pub mod score;

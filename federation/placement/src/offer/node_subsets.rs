@@ -1,0 +1,124 @@
+//! Computes the Node subsets of a member that a job may use: Nodes that match its `nodeSelector` and whose taints it
+//! tolerates. If pods are to stay together, there is one subset per rack, zone or other label value.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use muster_model::{Cluster, ClusterStatus, NodeLabels, NodeShape, Nodes, Requirement, Taint, mutant};
+
+use super::affinity::{NodeSet, allowed, selected};
+use crate::known::member::Member;
+use crate::reason::rejected::Rejected;
+use crate::request::demand::{Demand, pods};
+
+/// A subset of Nodes that must hold all pods of a job.
+#[derive(Clone, Debug, Default)]
+pub struct NodeSubset {
+    /// The allowed Nodes; `None` allows all.
+    pub nodes: Option<Arc<BTreeSet<u32>>>,
+    /// The part of these Nodes that each pod set may use; empty if all sets may use all of them.
+    pub by_set: Vec<Arc<BTreeSet<u32>>>,
+    /// Whether pods that prefer one topology domain may be spread over several.
+    pub apart: bool,
+}
+
+/// Returns the Node subsets of a member that a job may use.
+pub fn subsets(demand: &Demand, member: &Member) -> Result<Vec<NodeSubset>, Rejected> {
+    let ClusterStatus { nodes, node_labels, .. } = &member.cluster().status;
+    let whole = allowed_nodes(demand, member)?;
+    let Some((label, is_must)) = one_value(demand).filter(|_| node_labels.are_told()) else {
+        return Ok(vec![whole]);
+    };
+    let alike = node_labels.alike(label, nodes.free.len() as u32);
+    let mut subsets: Vec<NodeSubset> = alike.filter_map(|alike| whole.within(&alike)).collect();
+    if !is_must {
+        subsets.push(NodeSubset { apart: true, ..whole });
+    }
+    if subsets.is_empty() {
+        return Err(Rejected::NodeLabels(Requirement::Same(Arc::clone(label))));
+    }
+    Ok(subsets)
+}
+
+/// The Nodes that the job's selector, its tolerations and the affinity of each pod set allow.
+fn allowed_nodes(demand: &Demand, member: &Member) -> Result<NodeSubset, Rejected> {
+    let ClusterStatus { nodes, node_labels, .. } = &member.cluster().status;
+    let (spec, count) = (&demand.spec, nodes.free.len() as u32);
+    let common = selected(member, &spec.node_selector)?;
+    let mut by_set = Vec::new();
+    for (set, affinity) in spec.pod_sets.iter().zip(&spec.constraints.affinities) {
+        let nodes = if set.count == 0 { common.clone() } else { allowed(member, affinity, &common)? };
+        by_set.push(without_tainted(demand, node_labels, nodes, count)?);
+    }
+    if by_set.windows(2).all(|pair| pair[0] == pair[1]) {
+        let nodes = by_set.pop().map_or_else(|| without_tainted(demand, node_labels, common, count), Ok)?;
+        return Ok(NodeSubset { nodes: nodes.map(Arc::new), ..NodeSubset::default() });
+    }
+    let listed = |nodes: NodeSet| Arc::new(nodes.unwrap_or_else(|| (0..count).collect()));
+    let by_set: Vec<_> = by_set.into_iter().map(listed).collect();
+    let all = by_set.iter().flat_map(|nodes| nodes.iter().copied()).collect();
+    Ok(NodeSubset { nodes: Some(Arc::new(all)), by_set, apart: false })
+}
+
+/// Removes the Nodes with untolerated taints from `nodes`, where `None` means all Nodes.
+fn without_tainted(
+    demand: &Demand,
+    labels: &NodeLabels,
+    nodes: Option<BTreeSet<u32>>,
+    count: u32,
+) -> Result<Option<BTreeSet<u32>>, Rejected> {
+    let tainted = labels.tainted(|taint| demand.spec.tolerates(taint), count);
+    let Some(tainted) = tainted.filter(|_| !mutant!(node_taints_ignored)) else { return Ok(nodes) };
+    let all = nodes.unwrap_or_else(|| (0..count).collect());
+    let left: BTreeSet<u32> = all.difference(&tainted).copied().collect();
+    match all.first().filter(|_| left.is_empty()).and_then(|node| hostile(demand, labels, *node)) {
+        Some(taint) => Err(Rejected::NodeTaint(taint)),
+        None => Ok(Some(left)),
+    }
+}
+
+fn hostile(demand: &Demand, labels: &NodeLabels, node: u32) -> Option<Taint> {
+    labels.taints_of(node).find(|taint| !demand.spec.tolerates(taint))
+}
+
+/// Returns a taint that keeps the job off Nodes with acceptable GPUs, if any.
+pub fn taint_on_gpus(demand: &Demand, member: &Member) -> Option<Taint> {
+    let Cluster { spec, status } = member.cluster();
+    let ClusterStatus { nodes, node_labels, .. } = status;
+    let tainted = node_labels.tainted(|taint| demand.spec.tolerates(taint), nodes.free.len() as u32)?;
+    let would_do = |node: &u32| {
+        let shape = nodes.free.get(*node as usize).and_then(|node| nodes.shapes.get(usize::from(node.shape)));
+        let model = shape.and_then(|shape| shape.gpu_model.clone());
+        model.is_some_and(|model| !demand.gpu_uses(&[model], spec.backend).is_empty())
+    };
+    hostile(demand, node_labels, tainted.into_iter().find(would_do)?)
+}
+
+/// Returns the label whose value all pods should share, and whether that is required. `None` for a single pod.
+pub fn one_value(demand: &Demand) -> Option<(&Arc<str>, bool)> {
+    let several = pods(demand) > 1;
+    demand.spec.node_selector.0.iter().filter(|_| several).find_map(|requirement| match requirement {
+        Requirement::Same(label) => Some((label, true)),
+        Requirement::SameIfPossible(label) => Some((label, false)),
+        _ => None,
+    })
+}
+
+impl NodeSubset {
+    /// The part that lies in one rack or zone; `None` if that leaves a pod set without Nodes.
+    fn within(&self, alike: &BTreeSet<u32>) -> Option<NodeSubset> {
+        let part = |nodes: &BTreeSet<u32>| Some(Arc::new(nodes & alike)).filter(|part| !part.is_empty());
+        let by_set = self.by_set.iter().map(|nodes| part(nodes)).collect::<Option<_>>()?;
+        Some(NodeSubset { nodes: Some(part(self.nodes.as_deref().unwrap_or(alike))?), by_set, apart: false })
+    }
+
+    /// The shapes of the Nodes that one pod set may use, or any set (`None`).
+    pub fn shapes<'a>(&self, set: Option<usize>, nodes: &'a Nodes) -> Vec<&'a NodeShape> {
+        let Some(only) = set.and_then(|set| self.by_set.get(set)).or(self.nodes.as_ref()) else {
+            return nodes.shapes.iter().filter(|shape| shape.nodes > 0).collect();
+        };
+        let there = only.iter().filter_map(|node| nodes.free.get(*node as usize));
+        let shapes: BTreeSet<u16> = there.map(|node| node.shape).collect();
+        shapes.into_iter().filter_map(|shape| nodes.shapes.get(usize::from(shape))).collect()
+    }
+}

@@ -1,0 +1,373 @@
+//! The queue: waiting jobs, oldest first, grouped by their requirements.
+//!
+//! Jobs with the same namespace and spec form a *class*: if one cannot be placed, none can until something is gained.
+//! So a cycle tries one job per class, however many wait. A class is *open* until tried, and is then retried only after
+//! a gain. Classes are bucketed into *buckets* by their smallest pod request, and room gained at a member retries only
+//! buckets whose pod fits a Node there. The cost of a change is thus independent of queue length. Priority and fair share
+//! will go into [`Position`].
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{Hash, Hasher};
+use std::sync::Arc;
+
+use muster_model::{
+    DurationMs, GpuChoices, GpuModel, JobSpec, Key, MemberName, PlacementChoice, Resources, TimeMs, Uid,
+};
+use siphasher::sip128::{Hasher128, SipHasher13};
+
+/// The run time bound of a job without a deadline.
+const NEVER: DurationMs = DurationMs(u64::MAX);
+/// Run time bounds above this count as unbounded.
+const LONGEST: DurationMs = DurationMs::from_secs(1 << 30);
+
+/// A job's sort key in the queue; the smallest comes first.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Position {
+    /// When it entered the queue.
+    pub queued_at: TimeMs,
+    /// The job's key, as a tie-breaker.
+    pub job: Key,
+}
+
+/// A class, by a hash of namespace and spec under a fixed key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ClassId(u128);
+
+/// Waiting jobs with the same namespace and spec.
+#[derive(Clone, Debug)]
+pub struct Class {
+    pub namespace: Arc<str>,
+    pub spec: Arc<JobSpec>,
+    pub jobs: BTreeMap<Position, Uid>,
+    /// The bucket shared with classes of similar requirements.
+    pub bucket: Bucket,
+    is_open: bool,
+}
+
+/// A coarse summary of a job, used to rule out room without a full fit.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Bucket {
+    /// The minimum of each resource over the job's pods.
+    pub least: Resources,
+    /// The GPU model that all pods require.
+    pub model: Option<GpuModel>,
+    /// An upper bound on the run time, rounded up to keep buckets few. The maximum value if unbounded.
+    pub ends_within: DurationMs,
+}
+
+/// A job that waits.
+#[derive(Clone, Debug)]
+struct Waiting {
+    position: Position,
+    class: Slot,
+}
+
+/// The part of the queue that holds a waiting job.
+#[derive(Clone, Debug)]
+enum Slot {
+    /// The job waits in this class.
+    Class(ClassId),
+    /// The job is held, because its last attempt may be alive on this member. It is not placed until that has ended.
+    Held(MemberName),
+}
+
+/// All jobs that wait.
+#[derive(Clone, Debug, Default)]
+pub struct Queue {
+    waiting: BTreeMap<Key, Waiting>,
+    order: BTreeSet<Position>,
+    classes: BTreeMap<ClassId, Class>,
+    /// The first job of each class that still has to be tried.
+    open: BTreeMap<Position, ClassId>,
+    /// The first job of each class, by bucket.
+    buckets: BTreeMap<Bucket, BTreeMap<Position, ClassId>>,
+    /// The first job of each class that is not known to be unplaceable.
+    firsts: BTreeMap<Position, ClassId>,
+    /// Unplaceable classes, which would not fit any member even if it were empty.
+    unplaceable: BTreeSet<ClassId>,
+    /// The most room on one Node that was gained, by member.
+    gains: BTreeMap<MemberName, Resources>,
+    /// The position at which the last cycle stopped retrying jobs for the gains.
+    resume: Option<Position>,
+}
+
+impl Queue {
+    /// Inserts a job, replacing any entry with the same key.
+    pub fn insert(
+        &mut self,
+        key: &Key,
+        uid: Uid,
+        queued_at: TimeMs,
+        spec: &Arc<JobSpec>,
+        held_by: Option<&MemberName>,
+    ) {
+        self.remove(key);
+        let position = Position { queued_at, job: key.clone() };
+        let class = held_by
+            .map_or_else(|| Slot::Class(self.enter_class(&position, uid, spec)), |m| Slot::Held(m.clone()));
+        self.order.insert(position.clone());
+        self.waiting.insert(key.clone(), Waiting { position, class });
+    }
+
+    fn enter_class(&mut self, position: &Position, uid: Uid, spec: &Arc<JobSpec>) -> ClassId {
+        let namespace = &position.job.namespace;
+        let id = class_of(namespace, spec);
+        self.change(id, |class| {
+            let mut class = class.unwrap_or_else(|| Class {
+                namespace: Arc::clone(namespace),
+                spec: Arc::clone(spec),
+                jobs: BTreeMap::new(),
+                bucket: Bucket::of(spec),
+                is_open: true,
+            });
+            class.jobs.insert(position.clone(), uid);
+            Some(class)
+        });
+        id
+    }
+
+    /// Takes a job out, if it is there.
+    pub fn remove(&mut self, key: &Key) {
+        let Some(Waiting { position, class }) = self.waiting.remove(key) else { return };
+        self.order.remove(&position);
+        let Slot::Class(id) = class else { return };
+        self.change(id, |class| {
+            let mut class = class?;
+            class.jobs.remove(&position);
+            (!class.jobs.is_empty()).then_some(class)
+        });
+    }
+
+    /// Changes a class, and keeps the indexes of first jobs in step.
+    fn change(&mut self, id: ClassId, change: impl FnOnce(Option<Class>) -> Option<Class>) {
+        let old = self.classes.remove(&id);
+        let was_first = old.as_ref().and_then(|class| class.first().cloned());
+        if let Some((class, first)) = old.as_ref().and_then(|class| Some((class, class.first()?.clone()))) {
+            self.open.remove(&first);
+            self.firsts.remove(&first);
+            if let Some(bucket) = self.buckets.get_mut(&class.bucket) {
+                bucket.remove(&first);
+                if bucket.is_empty() {
+                    self.buckets.remove(&class.bucket);
+                }
+            }
+        }
+        let Some(mut class) = change(old) else {
+            self.unplaceable.remove(&id);
+            return;
+        };
+        if let Some(first) = class.first().cloned() {
+            // An older job may use Nodes that are reserved for one between the two.
+            class.is_open |= was_first.is_some_and(|was| first < was);
+            if !self.unplaceable.contains(&id) {
+                self.firsts.insert(first.clone(), id);
+            }
+            if class.is_open {
+                self.open.insert(first.clone(), id);
+            }
+            self.buckets.entry(class.bucket.clone()).or_default().insert(first, id);
+        }
+        self.classes.insert(id, class);
+    }
+
+    /// Reopens all classes after a change that may help any job: prices, options or data. O(classes)
+    pub fn gain(&mut self) {
+        self.clear_unplaceable();
+        for (id, class) in &mut self.classes {
+            class.is_open = true;
+            if let Some(first) = class.first() {
+                self.open.insert(first.clone(), *id);
+            }
+        }
+    }
+
+    /// Records that a member gained room, up to `most` on one Node.
+    pub fn gain_room(&mut self, member: &MemberName, most: Resources) {
+        if self.classes.is_empty() {
+            return;
+        }
+        let known = self.gains.entry(member.clone()).or_default();
+        *known = Resources {
+            gpu_milli: known.gpu_milli.max(most.gpu_milli),
+            cpu_milli: known.cpu_milli.max(most.cpu_milli),
+            memory_bytes: known.memory_bytes.max(most.memory_bytes),
+        };
+        // Start over, so that classes already tried are retried for this gain.
+        self.resume = None;
+    }
+
+    /// Marks a class as unplaceable: it would not fit any member even if that were empty.
+    pub fn mark_unplaceable(&mut self, id: ClassId) {
+        if let Some(first) = self.classes.get(&id).and_then(Class::first) {
+            self.firsts.remove(first);
+            self.unplaceable.insert(id);
+        }
+    }
+
+    /// Clears all unplaceable marks, since members may now hold other jobs. O(unplaceable classes)
+    pub fn clear_unplaceable(&mut self) {
+        for id in std::mem::take(&mut self.unplaceable) {
+            if let Some(first) = self.classes.get(&id).and_then(Class::first) {
+                self.firsts.insert(first.clone(), id);
+            }
+        }
+    }
+
+    /// Returns the first job of each class not marked unplaceable, oldest first.
+    pub fn firsts(&self) -> impl Iterator<Item = (&Position, ClassId)> {
+        self.firsts.iter().map(|(position, id)| (position, *id))
+    }
+
+    /// Returns a waiting job's sort key.
+    pub fn position(&self, key: &Key) -> Option<&Position> {
+        self.waiting.get(key).map(|waiting| &waiting.position)
+    }
+
+    /// Marks a class as tried without success.
+    pub fn settle(&mut self, id: ClassId) {
+        self.change(id, |class| Some(Class { is_open: false, ..class? }));
+    }
+
+    /// The class that a job waits in.
+    pub fn class_of_job(&self, key: &Key) -> Option<ClassId> {
+        match self.waiting.get(key)?.class {
+            Slot::Class(id) => Some(id),
+            Slot::Held(_) => None,
+        }
+    }
+
+    /// The member on which a waiting job's last attempt may be alive.
+    pub fn held_by(&self, key: &Key) -> Option<&MemberName> {
+        match &self.waiting.get(key)?.class {
+            Slot::Class(_) => None,
+            Slot::Held(member) => Some(member),
+        }
+    }
+
+    /// Ends a cycle. The next one continues at `resume`; without it, the gains are cleared.
+    pub fn cycle_done(&mut self, resume: Option<Position>) {
+        if resume.is_none() {
+            self.gains.clear();
+        }
+        self.resume = resume;
+    }
+
+    /// Whether a cycle would have any class to try.
+    pub fn wants_cycle(&self) -> bool {
+        !self.open.is_empty() || (!self.gains.is_empty() && !self.classes.is_empty())
+    }
+
+    /// The first open class after this position.
+    pub fn next_open(&self, after: Option<&Position>) -> Option<(Position, ClassId)> {
+        use std::ops::Bound::{Excluded, Unbounded};
+        let (position, id) = self.open.range((after.map_or(Unbounded, Excluded), Unbounded)).next()?;
+        Some((position.clone(), *id))
+    }
+
+    /// All classes with jobs that wait.
+    pub fn classes(&self) -> impl Iterator<Item = &Class> {
+        self.classes.values()
+    }
+
+    /// Members that gained room, and the most on one Node.
+    pub fn gains(&self) -> &BTreeMap<MemberName, Resources> {
+        &self.gains
+    }
+
+    /// Returns the buckets whose smallest pod may fit the gained room. O(buckets with no more GPUs than were gained)
+    pub fn gained_buckets(&self) -> impl Iterator<Item = Bucket> {
+        let most = self.gains.values().map(|room| room.gpu_milli).max().unwrap_or_default();
+        let least = Resources { gpu_milli: most, cpu_milli: u64::MAX, memory_bytes: u64::MAX };
+        let beyond = Bucket { least, model: None, ends_within: NEVER };
+        let buckets = self.buckets.range(..beyond).map(|(bucket, _)| bucket.clone());
+        buckets.filter(|bucket| self.gains.values().any(|room| room.holds(&bucket.least)))
+    }
+
+    /// The first class of a bucket after this position; without one, where the last cycle stopped.
+    pub fn next_in_bucket(&self, bucket: &Bucket, after: Option<&Position>) -> Option<(Position, ClassId)> {
+        use std::ops::Bound::{Excluded, Included, Unbounded};
+        let from = match (after, &self.resume) {
+            (Some(after), _) => Excluded(after),
+            (None, Some(resume)) => Included(resume),
+            (None, None) => Unbounded,
+        };
+        let (position, id) = self.buckets.get(bucket)?.range((from, Unbounded)).next()?;
+        Some((position.clone(), *id))
+    }
+
+    pub fn class(&self, id: ClassId) -> Option<&Class> {
+        self.classes.get(&id)
+    }
+
+    /// The jobs, the next one first.
+    pub fn in_order(&self) -> impl Iterator<Item = &Key> {
+        self.order.iter().map(|position| &position.job)
+    }
+
+    /// How many jobs wait.
+    pub fn len(&self) -> usize {
+        self.waiting.len()
+    }
+
+    /// A job's number in the queue, from 1. O(jobs ahead).
+    pub fn number(&self, key: &Key) -> Option<u64> {
+        let waiting = self.waiting.get(key)?;
+        Some(self.order.range(..&waiting.position).count() as u64 + 1)
+    }
+}
+
+impl Bucket {
+    /// Returns the bucket of a spec. The time bound is active deadline plus grace, rounded up to 1 or 1.5 times a power
+    /// of two seconds.
+    pub fn of(spec: &JobSpec) -> Bucket {
+        let rounded = |seconds: u64| {
+            let power = seconds.max(2).next_power_of_two();
+            DurationMs::from_secs(if seconds <= power / 4 * 3 { power / 4 * 3 } else { power })
+        };
+        let bound = spec.active_deadline.map(|deadline| deadline.0.saturating_add(spec.grace.0));
+        let bound = bound.filter(|bound| *bound <= LONGEST.0);
+        let ends_within = bound.map_or(NEVER, |bound| rounded(bound.div_ceil(1000)));
+        let least = least_request(spec);
+        // A vendor's resource, such as `amd.com/gpu`, matches any product on a member without Kubernetes.
+        let model = spec.gpu_model.clone().filter(|model| least.gpu_milli > 0 && !model.is_of_vendor());
+        Bucket { least, model, ends_within }
+    }
+}
+
+impl Class {
+    /// The next of its jobs.
+    fn first(&self) -> Option<&Position> {
+        self.jobs.keys().next()
+    }
+}
+
+/// Returns the minimum of each resource over the job's pods. GPUs count as zero if options may override their number.
+fn least_request(spec: &JobSpec) -> Resources {
+    let is_as_asked = match &spec.placement {
+        PlacementChoice::Default => true,
+        PlacementChoice::Named(_) => false,
+        PlacementChoice::Inline(options) => match &options.gpus {
+            GpuChoices::Any => true,
+            GpuChoices::AnyOf(choices) | GpuChoices::Ordered(choices) => {
+                choices.iter().all(|choice| choice.count.is_none())
+            }
+        },
+    };
+    let requests = spec.pod_sets.iter().filter(|set| set.count > 0).map(|set| set.request);
+    let least = requests.reduce(|one, other| Resources {
+        gpu_milli: one.gpu_milli.min(other.gpu_milli),
+        cpu_milli: one.cpu_milli.min(other.cpu_milli),
+        memory_bytes: one.memory_bytes.min(other.memory_bytes),
+    });
+    let least = least.unwrap_or_default();
+    Resources { gpu_milli: if is_as_asked { least.gpu_milli } else { 0 }, ..least }
+}
+
+/// The class of jobs of this namespace with this spec.
+fn class_of(namespace: &Arc<str>, spec: &Arc<JobSpec>) -> ClassId {
+    let mut hasher = SipHasher13::new_with_keys(0x7175_6575, 0x0000_0001);
+    (namespace, spec).hash(&mut hasher);
+    // `finish` of the trait is not meant for 128 bits; the value below is the whole hash.
+    let _ = hasher.finish();
+    ClassId(hasher.finish128().as_u128())
+}

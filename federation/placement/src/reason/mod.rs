@@ -1,0 +1,6 @@
+//! The reasons for prices and rejections, and their wording.
+
+pub mod basis;
+pub mod rejected;
+pub mod split;
+pub mod text;

@@ -1,0 +1,117 @@
+//! The next step that `muster plan` and `muster why` suggest for each rejection.
+
+use std::sync::Arc;
+
+use muster_model::{MemberName, PriceClass};
+
+use super::{Rejected, either};
+use crate::reason::text::Human;
+
+impl Rejected {
+    /// The smallest change that would admit the job.
+    pub fn fix(&self) -> String {
+        match self {
+            Rejected::PlacementMissing(name) => format!(
+                "create Placement {name:?} in the job's namespace, or correct the annotation muster.sh/placement"
+            ),
+            Rejected::DatasetMissing(name) => {
+                format!("create Dataset {name:?} in the job's namespace, or correct spec.datasets")
+            }
+            Rejected::AttemptNotOver { member, is_drained: true } => past_budgets(member),
+            Rejected::AttemptNotOver { .. } => "wait for its pods to end".to_owned(),
+            Rejected::NotTold(_) => "wait for its agent, or declare the cluster lost if it is".to_owned(),
+            Rejected::NodeAffinity(_) => "change nodeSelector, nodeName or the node affinity".to_owned(),
+            Rejected::NeedsKubernetes(_) => "change that field, or join a Kubernetes cluster".to_owned(),
+            Rejected::CannotMount(_) => "run its agent as root, or remove the mount".to_owned(),
+            Rejected::Drained { member, owners } => undrain(member, owners),
+            Rejected::BeingDeleted => "use another cluster".to_owned(),
+            Rejected::NotJoined => {
+                "run on it the line that `muster cluster join` prints for its name".to_owned()
+            }
+            Rejected::ClusterSelector(requirement) => {
+                format!(
+                    "give the cluster a label so that {requirement} holds, or change spec.clusterSelector"
+                )
+            }
+            Rejected::NodeSelector(requirement) => {
+                format!("give the cluster a label so that {requirement} holds, or change nodeSelector")
+            }
+            Rejected::NodeLabels(requirement) => match requirement.resource() {
+                Some((resource, _)) => format!("ask for less {resource}, or add a Node there that has it"),
+                None => format!("label a Node there so that {requirement} holds, or change nodeSelector"),
+            },
+            Rejected::Taint(taint) | Rejected::NodeTaint(taint) => {
+                format!("tolerate {taint} in the pod template, or remove the taint")
+            }
+            Rejected::SpotForbidden => "set spec.spot to prefer".to_owned(),
+            Rejected::SpotRequired(_) => "set spec.spot to prefer".to_owned(),
+            Rejected::CannotReadData(_) => "name `datasetVolume` in the member's entry".to_owned(),
+            Rejected::CannotFence(_) => "set spec.partitionPolicy to Keep or DuplicateOk".to_owned(),
+            Rejected::FenceTooShort { needed, .. } => format!(
+                "set spec.fenceAfter of the Placement above {}, or lower terminationGracePeriodSeconds",
+                Human(*needed)
+            ),
+            Rejected::Sovereignty { dataset, place, .. } => format!(
+                "add {}/{} to spec.allowedRegions of Dataset {dataset:?} if its data may be read there",
+                place.provider, place.region
+            ),
+            Rejected::GpuModel { has, .. } if has.is_empty() => "use a cluster with GPUs".to_owned(),
+            Rejected::GpuModel { has, .. } => format!("allow {} in spec.gpus or nodeSelector", either(has)),
+            Rejected::NodeTooSmall { largest, .. } => {
+                format!("ask for at most {largest} per pod, or add larger Nodes")
+            }
+            Rejected::GangTooLarge { one: None, .. } => "lower parallelism, or add Nodes".to_owned(),
+            Rejected::GangTooLarge { one: Some(label), .. } => {
+                format!("let its pods have more than one {label}, or lower parallelism")
+            }
+            Rejected::NoPrice { model, place, class } => {
+                let field = if *class == PriceClass::Spot { "a spot price" } else { "an on-demand price" };
+                format!("add {field} of {model} in {}/{} to a PriceBook", place.provider, place.region)
+            }
+            Rejected::NoReplica(dataset) => format!("name a replica in spec.replicas of Dataset {dataset:?}"),
+            Rejected::NoRoute { from, to, .. } => {
+                format!(
+                    "add egress from {}/{} to {}/{} to a PriceBook",
+                    from.provider, from.region, to.provider, to.region
+                )
+            }
+            Rejected::NoCopy { dataset, version } => format!(
+                "put its files into datasets/NAMESPACE/{dataset}/{version} of a member's state folder; spec.digest must be what `muster dataset digest` prints for them"
+            ),
+            Rejected::TransferFailed { dataset, again, .. } => {
+                format!("wait until {again}, or look at `kubectl describe dataset {dataset}`")
+            }
+            Rejected::TooExpensive { hourly, .. } => format!("raise spec.maxHourlyCost to {hourly}"),
+            Rejected::TooLate { done, .. } => {
+                format!("set spec.deadline to {done} or later, or correct spec.expectedDuration")
+            }
+            Rejected::Cordoned => "wait, or uncordon it".to_owned(),
+            Rejected::NodesClosed => "wait, or see what `kubectl get nodes` says of them".to_owned(),
+            Rejected::NotReady(_) => "wait, or look why its agent is out of contact".to_owned(),
+            Rejected::Busy { .. } => "wait for running jobs to end, or ask for less".to_owned(),
+            Rejected::Namespace { namespace, .. } => format!("let its agent use namespace {namespace}"),
+            Rejected::PodLimit { .. } => "wait for pods to end, or let its kubelets take more".to_owned(),
+            Rejected::Reserved { job, ends: None, .. } => {
+                format!("wait until {}/{} has started", job.namespace, job.name)
+            }
+            Rejected::Reserved { job, ends: Some(ends), .. } => format!(
+                "wait until {}/{} has started, or set activeDeadlineSeconds so that this job ends before {ends}",
+                job.namespace, job.name
+            ),
+        }
+    }
+}
+
+fn past_budgets(member: &MemberName) -> String {
+    format!(
+        "wait for its pods to end; if a disruption budget holds them back, `muster cluster drain {member} --deadline 1m` overrides it"
+    )
+}
+
+fn undrain(member: &MemberName, owners: &[Arc<str>]) -> String {
+    let command = |owner: &Arc<str>| format!("`muster cluster undrain {member} --owner {owner}`");
+    match owners {
+        [] => "use another cluster: its burst pool is removing this one".to_owned(),
+        _ => format!("wait, or run {}", owners.iter().map(command).collect::<Vec<_>>().join(" and ")),
+    }
+}

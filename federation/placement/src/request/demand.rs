@@ -1,0 +1,199 @@
+//! A job's requirements, with its `Placement` and datasets resolved.
+
+use std::sync::Arc;
+
+use muster_model::node_keys::GPU_PRODUCT;
+use muster_model::{
+    Backend, Cluster, DurationMs, GpuChoice, GpuChoices, GpuModel, GrantPolicy, JobSpec, MicroUsd,
+    PartitionPolicy, PlacementChoice, PlacementSpec, PriceClass, Requirement, Resources, TimeMs,
+};
+
+use super::datasets::NeededData;
+use crate::known::view::View;
+use crate::packing::usage::GpuUse;
+use crate::reason::basis::DurationSource;
+use crate::reason::rejected::Rejected;
+
+/// A job's resolved requirements.
+#[derive(Clone, Debug)]
+pub struct Demand {
+    /// The job's namespace.
+    pub namespace: Arc<str>,
+    /// The spec parsed from the job's document.
+    pub spec: Arc<JobSpec>,
+    /// The placement options: named, inline, or the defaults.
+    pub options: Arc<PlacementSpec>,
+    /// The datasets it reads.
+    pub datasets: Vec<NeededData>,
+    /// The expected run time.
+    pub duration: DurationMs,
+    /// The source of `duration`.
+    pub duration_source: DurationSource,
+    /// The namespace's cost per hour of waiting.
+    pub wait_cost_per_hour: MicroUsd,
+    /// Whether the job requests `Fence` but cannot get it, and so runs under `Keep`.
+    pub unfenced: bool,
+}
+
+impl Demand {
+    /// Resolves the objects that a job references in its namespace.
+    pub fn new(view: &View, namespace: &str, spec: &Arc<JobSpec>) -> Result<Demand, Rejected> {
+        let options = match &spec.placement {
+            PlacementChoice::Default => Arc::default(),
+            PlacementChoice::Inline(options) => Arc::clone(options),
+            PlacementChoice::Named(name) => {
+                view.placement(namespace, name).ok_or_else(|| Rejected::PlacementMissing(Arc::clone(name)))?
+            }
+        };
+        check_fence(spec, &options)?;
+        let dataset = |name: &Arc<str>| NeededData::new(view, namespace, name);
+        let datasets = options.datasets.iter().map(dataset).collect::<Result<_, Rejected>>()?;
+        let (duration, duration_source) = expected_duration(spec, &options);
+        let wait_cost_per_hour = view.wait_cost_per_hour(namespace);
+        let demand = Demand {
+            namespace: namespace.into(),
+            spec: Arc::clone(spec),
+            options,
+            datasets,
+            duration,
+            duration_source,
+            wait_cost_per_hour,
+            unfenced: false,
+        };
+        Ok(if spec.constraints.independent { demand.of_one_pod() } else { demand })
+    }
+
+    /// Narrows a job with independent pods to one of them. The expected duration is that of the job at full parallelism.
+    fn of_one_pod(mut self) -> Demand {
+        let (at_once, all) = (pods(&self).max(1), self.spec.completion.completions.unwrap_or(1));
+        let whole = self.duration;
+        if at_once < all {
+            self.duration = DurationMs(whole.0.saturating_mul(at_once.into()).div_ceil(all.into()));
+            self.duration_source = DurationSource::OnePod;
+        }
+        if let Some(deadline) = self.options.deadline {
+            // The deadline keeps a job from starting too late, but not from finishing.
+            let first_pod = TimeMs(deadline.0.saturating_sub(whole.0 - self.duration.0));
+            Arc::make_mut(&mut self.options).deadline =
+                self.spec.rules.share_of.is_none().then_some(first_pod);
+        }
+        Demand { spec: Arc::new(self.spec.with_pods(1)), ..self }
+    }
+
+    /// The policy that its grant on this member is made under. A reclaimed spot machine cannot report the end of its jobs, so
+    /// jobs without a policy are fenced there.
+    pub fn policy(&self, cluster: &Cluster) -> GrantPolicy {
+        let fences_by_default = self.spec.constraints.fenced_on_spot
+            && cluster.spec.price_class == PriceClass::Spot
+            && cluster.status.can_fence
+            && !muster_model::mutant!(spot_jobs_are_kept);
+        match self.options.partition_policy {
+            Some(partition) if !self.unfenced => {
+                GrantPolicy { partition, fence_after: fence_after(&self.options).unwrap_or_default() }
+            }
+            None if fences_by_default => {
+                let fence_after = PlacementSpec::spot_fence_after(self.spec.grace);
+                GrantPolicy { partition: PartitionPolicy::Fence, fence_after }
+            }
+            Some(_) | None => GrantPolicy { partition: PartitionPolicy::Keep, fence_after: DurationMs(0) },
+        }
+    }
+
+    /// Returns the GPU options among a member's models, best choice first. Empty if no model is acceptable.
+    pub fn gpu_uses(&self, models: &[GpuModel], backend: Backend) -> Vec<GpuUse> {
+        let asked = self.spec.pod_sets.iter().any(|set| set.request.gpu_milli > 0);
+        match &self.options.gpus {
+            GpuChoices::Any if asked => {
+                let any = models.iter().filter(|model| self.selects(model, backend) && self.may_have(model));
+                any.map(|model| self.gpu_use(0, &GpuChoice { model: model.clone(), count: None })).collect()
+            }
+            GpuChoices::AnyOf(choices) | GpuChoices::Ordered(choices)
+                if asked || choices.iter().any(|choice| choice.count.is_some_and(|n| n > 0)) =>
+            {
+                let ordered = matches!(self.options.gpus, GpuChoices::Ordered(_));
+                let there = |choice: &GpuChoice| {
+                    models.contains(&choice.model) && self.selects(&choice.model, backend)
+                };
+                let ranked = choices.iter().enumerate().filter(|(_, choice)| there(choice));
+                ranked.map(|(i, choice)| self.gpu_use(if ordered { i as u16 } else { 0 }, choice)).collect()
+            }
+            _ => {
+                let requests = self.spec.pod_sets.iter().map(|set| set.request).collect();
+                vec![GpuUse { rank: 0, model: None, requests }]
+            }
+        }
+    }
+
+    /// Returns the explicitly requested models, for messages. Empty if any model is acceptable.
+    pub fn models(&self) -> Vec<GpuModel> {
+        match (&self.options.gpus, &self.spec.gpu_model) {
+            (_, Some(model)) => vec![model.clone()],
+            (GpuChoices::AnyOf(choices) | GpuChoices::Ordered(choices), None) => {
+                choices.iter().map(|choice| choice.model.clone()).collect()
+            }
+            (GpuChoices::Any, None) => Vec::new(),
+        }
+    }
+
+    /// Whether a job that chooses among all models may get this one.
+    fn may_have(&self, model: &GpuModel) -> bool {
+        let names_it = |requirement: &Requirement| matches!(requirement, Requirement::In(key, models) if **key == *GPU_PRODUCT && models.contains(&model.0));
+        self.spec.gpu_model.is_some()
+            || !model.must_be_named()
+            || self.spec.constraints.requirements().any(names_it)
+    }
+
+    /// Whether the job accepts this model. Members without Kubernetes report GPU products, not vendors, so any product
+    /// matches a vendor request there.
+    fn selects(&self, model: &GpuModel, backend: Backend) -> bool {
+        let is_told = backend == Backend::Kubernetes;
+        self.spec
+            .gpu_model
+            .as_ref()
+            .is_none_or(|wanted| wanted == model || (wanted.is_of_vendor() && !is_told))
+    }
+
+    /// A choice's count goes to the pod sets that ask for GPUs; where none does, to all.
+    fn gpu_use(&self, rank: u16, choice: &GpuChoice) -> GpuUse {
+        let sets = &self.spec.pod_sets;
+        let none_asks = sets.iter().all(|set| set.request.gpu_milli == 0);
+        let request = |request: Resources| match choice.count {
+            Some(count) if none_asks || request.gpu_milli > 0 => {
+                Resources { gpu_milli: u64::from(count) * 1000, ..request }
+            }
+            _ => request,
+        };
+        let requests = sets.iter().map(|set| request(set.request)).collect();
+        GpuUse { rank, model: Some(choice.model.clone()), requests }
+    }
+}
+
+fn expected_duration(spec: &JobSpec, options: &PlacementSpec) -> (DurationMs, DurationSource) {
+    match options.expected_duration {
+        Some(duration) => (duration, DurationSource::Placement),
+        None if spec.active_deadline.is_some_and(|d| d == spec.default_duration()) => {
+            (spec.default_duration(), DurationSource::ActiveDeadline)
+        }
+        None => (spec.default_duration(), DurationSource::Default),
+    }
+}
+
+/// Under `Fence`, the deadline that attempts are granted under.
+fn fence_after(options: &PlacementSpec) -> Option<DurationMs> {
+    let fences = options.partition_policy == Some(PartitionPolicy::Fence);
+    fences.then(|| options.fence_after.unwrap_or(PlacementSpec::DEFAULT_FENCE_AFTER))
+}
+
+/// Checks that the job's grace period fits `fenceAfter`, since a `Placement` is validated without its jobs.
+fn check_fence(spec: &JobSpec, options: &PlacementSpec) -> Result<(), Rejected> {
+    let needed = PlacementSpec::fence_floor(spec.grace);
+    match fence_after(options) {
+        Some(after) if after <= needed => Err(Rejected::FenceTooShort { after, needed }),
+        _ => Ok(()),
+    }
+}
+
+/// Returns the number of concurrent pods.
+pub fn pods(demand: &Demand) -> u32 {
+    demand.spec.pod_sets.iter().fold(0, |sum: u32, set| sum.saturating_add(set.count))
+}

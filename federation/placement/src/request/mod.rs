@@ -1,0 +1,4 @@
+//! A job's requirements, with the objects that it names resolved.
+
+pub mod datasets;
+pub mod demand;

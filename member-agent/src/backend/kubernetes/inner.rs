@@ -1,0 +1,194 @@
+//! The state that the backend shares with its background tasks.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use muster_chaos_inject::ClusterFaults;
+use serde_json::Value;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use super::calls::{CallError, Calls, Target};
+use super::contact;
+use super::documents::{ClusterDocuments, ObjectName, objects};
+use super::fencing::Fencing;
+use super::inventory::Inventory;
+use super::kept_logs::KeptLogs;
+use super::labels::{DOCUMENTS, STOP};
+use super::marks::Marks;
+use super::status::{Seen, StopMark};
+use super::timers::Timers;
+use super::view::View;
+use crate::backend::{BackendError, Documents, ObservedPod, PodId, PodState, Stop};
+use crate::fence::Deadlines;
+use crate::shim::clock::{Clock as _, SystemClock};
+
+pub(super) struct Inner {
+    pub(super) calls: Calls,
+    /// The member's name.
+    pub(super) owner: String,
+    pub(super) view: Arc<View>,
+    pub(super) marks: Marks,
+    pub(super) kept_logs: KeptLogs,
+    pub(super) inventory: Inventory,
+    pub(super) documents: ClusterDocuments,
+    /// The fence deadlines of Pods.
+    pub(super) deadlines: Arc<Deadlines>,
+    pub(super) fencing: watch::Receiver<Fencing>,
+    /// The Pod volume for the dataset folder.
+    pub(super) dataset_volume: Option<Value>,
+    pub(super) doorbell: contact::Doorbell,
+    /// Serializes move checks, because a drain runs one for each attempt on the member.
+    pub(super) questions: tokio::sync::Mutex<()>,
+    /// Pods whose start this process began. Only their gates may be removed.
+    pub(super) begun: Mutex<BTreeSet<PodId>>,
+    /// Pods whose end is in the agent's journal.
+    pub(super) recorded: Mutex<BTreeSet<PodId>>,
+    /// Since when the objects of pods are known to be gone.
+    pub(super) gone_since: Timers,
+    /// When an owner Job was last requested for a pod.
+    pub(super) owner_requested: Timers,
+    /// The faults injected into the cluster.
+    pub(super) faults: watch::Sender<ClusterFaults>,
+    /// Whether the first lists of Pods and Nodes came.
+    pub(super) listed: [watch::Receiver<bool>; 2],
+    pub(super) tasks: Mutex<JoinSet<()>>,
+}
+
+impl Inner {
+    pub(super) async fn stop(&self, id: &PodId, stop: Stop) -> Result<(), BackendError> {
+        // Stop renewing, so that the sidecar ends the pod if nothing else can. A moved pod may have to keep running for
+        // a while.
+        if !stop.is_move {
+            self.deadlines.let_go(id);
+        }
+        let Some(seen) = self.pod(id) else {
+            // If a create is in flight, its Pod stays gated and the sweeper deletes it.
+            self.lock_begun().remove(id);
+            let has_ended = self.marks.get(id).is_some_and(|mark| mark.has_ended);
+            return if has_ended { Ok(()) } else { Err(self.not_in_view(id)) };
+        };
+        if matches!(seen.state, PodState::Ended(_)) {
+            return Ok(());
+        }
+        let target = target(&seen);
+        if seen.stop.is_none() {
+            let mark = StopMark { reason: stop.reason.into(), at_ms: SystemClock.now().real_ms };
+            let marked =
+                self.calls.annotate(target, STOP, &mark).await.map_err(|error| not_done(id, &error))?;
+            self.view.apply_pod(&marked);
+            // The annotation is lost when the object is deleted. A full disk must not keep the pod from ending.
+            if let Err(error) = self.marks.update(id, |kept| kept.stop = Some(mark.reason)).await {
+                tracing::warn!(pod = %id, %error, "cannot save the pod's stop reason");
+            }
+        }
+        // Whole seconds, and never 0: that would take the object away before the kubelet has ended the pod.
+        let grace_seconds = u32::try_from(stop.grace_ms.div_ceil(1000).max(1)).unwrap_or(u32::MAX);
+        if stop.is_move {
+            let gone = |error: CallError| if error.is_gone() { Ok(()) } else { Err(not_done(id, &error)) };
+            self.calls.evict(target, Some(grace_seconds)).await.or_else(gone)?;
+            self.deadlines.let_go(id);
+            return Ok(());
+        }
+        let deleted = self.calls.delete(target, grace_seconds).await.map_err(|error| not_done(id, &error))?;
+        if let Some(deleted) = deleted {
+            self.view.apply_pod(&deleted);
+        }
+        Ok(())
+    }
+
+    pub(super) async fn remove(&self, id: &PodId) -> Result<(), BackendError> {
+        self.lock_recorded().remove(id);
+        match self.pod(id) {
+            Some(seen) if matches!(seen.state, PodState::Ended(_)) => {
+                let gone =
+                    |error: CallError| if error.is_gone() { Ok(()) } else { Err(not_done(id, &error)) };
+                if seen.has_finalizer {
+                    self.calls.strip(target(&seen)).await.map(drop).or_else(gone)?;
+                }
+                self.calls.delete(target(&seen), 0).await.map(drop).or_else(gone)?;
+                self.view.forget(id);
+            }
+            Some(_) => return Err(BackendError::NotEnded(id.clone())),
+            None => {
+                let is_open = self.marks.get(id).is_some_and(|mark| !mark.has_ended);
+                if is_open && self.fenced_end(id, None).is_none() {
+                    return Err(BackendError::NotEnded(id.clone()));
+                }
+            }
+        }
+        if let Some(mark) = self.marks.get(id) {
+            self.calls.delete_owner(mark.target()).await.map_err(|error| not_done(id, &error))?;
+        }
+        self.gone_since.stop(id);
+        self.owner_requested.stop(id);
+        self.lock_begun().remove(id);
+        self.kept_logs.forget(id);
+        self.deadlines.forget(id);
+        self.documents.pod_went();
+        self.view.to_sweep.notify_one();
+        self.marks.remove(id).await
+    }
+
+    pub(super) fn observe(&self) -> Vec<ObservedPod> {
+        let mut ids: BTreeSet<PodId> = self.marks.all().into_keys().collect();
+        ids.extend(self.view.own().into_iter().map(|seen| seen.id));
+        ids.into_iter().filter_map(|id| self.observe_one(id)).collect()
+    }
+
+    pub(super) fn observe_changed(&self) -> Vec<ObservedPod> {
+        let unreported = &self.view.unreported;
+        let observe = |id: PodId| {
+            // Close first, so that a concurrent update reopens the pod.
+            unreported.close(&id);
+            let pod = self.observe_one(id)?;
+            if !matches!(pod.state, PodState::Ended(_)) {
+                unreported.add(&pod.id);
+            }
+            Some(pod)
+        };
+        unreported.list().into_iter().filter_map(observe).collect()
+    }
+
+    fn observe_one(&self, id: PodId) -> Option<ObservedPod> {
+        let Some(seen) = self.pod(&id) else { return self.observe_vanished(id) };
+        let Seen { identity, state, ready, containers, restarts, node, created_ms, .. } =
+            self.view.blame_gpus(seen);
+        Some(ObservedPod { id, identity, state, ready, containers, restarts, node, created_ms })
+    }
+
+    /// Applies new or changed documents that a Pod references.
+    pub(super) async fn take_documents(&self, id: &PodId, documents: &Documents) -> Result<(), BackendError> {
+        let Some(seen) = self.view.pod(id) else { return Err(self.not_in_view(id)) };
+        let namespace = &seen.identity.namespace;
+        let mut named: BTreeSet<ObjectName> = seen.documents.iter().cloned().collect();
+        named.extend(objects(namespace, documents));
+        let _turn = self.documents.turn.lock().await;
+        self.documents.apply_documents(namespace, documents).await?;
+        if named.len() > seen.documents.len() {
+            let noted = self.calls.annotate(target(&seen), DOCUMENTS, &named).await;
+            self.view.apply_pod(&noted.map_err(|error| not_done(id, &error))?);
+        }
+        Ok(())
+    }
+
+    pub(super) fn not_in_view(&self, id: &PodId) -> BackendError {
+        match self.marks.get(id) {
+            Some(_) => BackendError::Vanished(id.clone()),
+            None => BackendError::NotFound(id.clone()),
+        }
+    }
+
+    pub(super) fn lock_begun(&self) -> std::sync::MutexGuard<'_, BTreeSet<PodId>> {
+        self.begun.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+pub(super) fn target(seen: &Seen) -> Target<'_> {
+    Target { namespace: &seen.identity.namespace, name: &seen.identity.name, uid: &seen.uid }
+}
+
+fn not_done(id: &PodId, error: &CallError) -> BackendError {
+    let message = format!("pod {id}: {error}");
+    BackendError::System("ask the cluster", std::io::Error::other(message))
+}

@@ -1,0 +1,20 @@
+//! The users of the hub: their state, operations and workload. `world` carries their requests.
+
+mod ask;
+mod client;
+mod commands;
+mod price_feed;
+mod watcher;
+mod workload;
+
+pub use ask::Ask;
+pub use client::{CHAOS, Client, FIRST_MS, FOUNDER, IMPORTER, Request, Response, TryId};
+pub(crate) use client::{Op, OwnJob, Reply};
+pub use commands::CommandText;
+pub(crate) use commands::{delete, edit_job, put};
+pub(crate) use price_feed::{OWN, import_command, whole_seconds};
+pub use price_feed::{PriceFeed, PublishedPrices, Trouble, book_key};
+pub use watcher::{WATCHED, Watcher};
+pub use workload::{
+    PROVIDER, SITES, declare_lost, drain, founding, job_spec, joining, probe, random_spread, revoke, spread,
+};
