@@ -98,6 +98,7 @@ async fn jobs_outlive_what_happens_to_clusters() {
     game_day::nodes_and_pods_are_struck(&world).await;
     game_day::jobs_live_through_it(&world).await;
     drains::a_drain_waits_for_disruption_budgets(&world).await;
+    drains::independent_pods_leave_as_far_as_their_budget_allows(&world).await;
     nodes::all(&world).await;
     faults::all(&world).await;
 }

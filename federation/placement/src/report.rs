@@ -19,7 +19,7 @@ pub enum Verdict {
     Now,
     /// Some cluster could hold it, later.
     Wait,
-    /// No cluster ever could, as things precedence.
+    /// No cluster ever could, as things stand.
     Never,
 }
 

@@ -86,6 +86,7 @@ async fn no_more_pods_than_a_kubelet_takes(world: &World, cluster: &Handle) {
     let chosen = async |pods: u32| {
         let mut job = world.job_on("planned", "true", cluster);
         (job["spec"]["parallelism"], job["spec"]["completions"]) = (json!(pods), json!(pods));
+        job["metadata"]["annotations"]["muster.sh/gang"] = json!("true");
         let pod = &mut job["spec"]["template"]["spec"];
         pod["nodeSelector"] = json!({"rack": "r7"});
         pod["containers"][0]["resources"] = json!({"requests": {"cpu": "1m"}});

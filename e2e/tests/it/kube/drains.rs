@@ -2,6 +2,7 @@
 
 use std::process::Output;
 
+use muster_e2e::kube::Handle;
 use muster_e2e::local::{muster_exe, until_within};
 use serde_json::{Value, json};
 use tokio::process::Command;
@@ -9,17 +10,18 @@ use tokio::process::Command;
 use super::nodes::whole_again;
 use super::{PATIENCE, World};
 
-pub(super) async fn a_drain_waits_for_disruption_budgets(world: &World) {
+/// Runs the Job `moved` with two pods on one cluster, under a budget that allows one eviction. Returns that cluster.
+async fn two_pods_under_a_budget(world: &World, is_gang: bool) -> &Handle {
     let kubectl = &world.kubectl;
     let mut job = world.job("moved", "echo began; sleep 600");
     (job["spec"]["parallelism"], job["spec"]["completions"]) = (json!(2), json!(2));
+    job["metadata"]["annotations"]["muster.sh/gang"] = json!(is_gang.to_string());
     job["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] = json!(1);
     kubectl.ok_with("apply -f -", job).await;
     kubectl.ok("wait --for=jsonpath={.status.ready}=2 job/moved --timeout=90s").await;
     let pods = world.pods("moved").await;
     let (here, _) = pods.first().expect("a pod");
     let cluster = world.clusters.iter().find(|cluster| cluster.name == *here).expect("one of ours");
-    // The budget allows one of two pods to be evicted, which blocks the job because it moves as a whole.
     let budget = ["create", "pdb", "stay", "-n", "team", "--selector=job-name=moved", "--min-available=1"];
     world.on(cluster, &budget).await;
     let counted = ["get", "pdb", "stay", "-n", "team", "-o", "jsonpath={.status.disruptionsAllowed}"];
@@ -27,7 +29,27 @@ pub(super) async fn a_drain_waits_for_disruption_budgets(world: &World) {
         (world.on(cluster, &counted).await == "1").then_some(())
     })
     .await;
+    cluster
+}
 
+pub(super) async fn independent_pods_leave_as_far_as_their_budget_allows(world: &World) {
+    let cluster = two_pods_under_a_budget(world, false).await;
+    assert!(drain(world, &["drain", &cluster.name]).await.status.success());
+    until_within(PATIENCE, "one pod to move and the other to say why it stays", || async {
+        let has_moved = world.pods("moved").await.iter().any(|(there, _)| *there != cluster.name);
+        let shown = world.kubectl.get("pods -l job-name=moved").await.to_string();
+        (has_moved && shown.contains("budget stay lets 0 of its 1 pods go")).then_some(())
+    })
+    .await;
+    assert!(drain(world, &["undrain", &cluster.name]).await.status.success());
+    world.on(cluster, &["delete", "pdb", "stay", "-n", "team"]).await;
+    world.kubectl.ok("delete job moved --timeout=60s").await;
+}
+
+pub(super) async fn a_drain_waits_for_disruption_budgets(world: &World) {
+    // The budget blocks a gang, because it moves as a whole.
+    let cluster = two_pods_under_a_budget(world, true).await;
+    let (kubectl, here, pods) = (&world.kubectl, &cluster.name, world.pods("moved").await);
     let refused = drain(world, &["drain", here, "--wait", "--timeout", "12s"]).await;
     let said = String::from_utf8_lossy(&refused.stderr).into_owned();
     assert_eq!(refused.status.code(), Some(1), "{said}");
@@ -63,6 +85,7 @@ pub(super) async fn a_drain_waits_for_disruption_budgets(world: &World) {
     whole_again(world, cluster).await;
     world.on(cluster, &["delete", "pdb", "stay", "-n", "team"]).await;
     kubectl.ok("delete job moved --timeout=60s").await;
+    super::life::gone(world, "moved").await;
 }
 
 async fn drain(world: &World, words: &[&str]) -> Output {

@@ -111,7 +111,7 @@ async fn independent_pods_leave_a_cluster_where_they_fail(world: &World) {
 }
 
 /// Waits until no cluster has Pods of a deleted job.
-async fn gone(world: &World, job: &str) {
+pub(super) async fn gone(world: &World, job: &str) {
     until_within(PATIENCE, "its Pods to go with it", || async {
         world.pods(job).await.is_empty().then_some(())
     })

@@ -35,6 +35,7 @@ impl TwoNodes<'_> {
     fn job(&self, name: &str, percent: u64) -> Value {
         let mut job = self.world.job_on(name, "echo began; sleep 600", self.cluster);
         (job["spec"]["parallelism"], job["spec"]["completions"]) = (json!(2), json!(2));
+        job["metadata"]["annotations"]["muster.sh/gang"] = json!("true");
         self.on_both(&mut job["spec"]["template"]["spec"], percent);
         job
     }

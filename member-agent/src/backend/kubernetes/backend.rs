@@ -115,7 +115,7 @@ impl KubernetesBackend {
             marks,
             inventory,
             doorbell: contact::Doorbell::default(),
-            questions: tokio::sync::Mutex::default(),
+            cleared: tokio::sync::Mutex::default(),
             begun: Mutex::default(),
             recorded: Mutex::default(),
             gone_since: Timers::default(),

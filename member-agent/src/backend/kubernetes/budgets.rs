@@ -4,6 +4,7 @@
 //! a time, and on its own could evict part of a gang and refuse the rest.
 
 use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
 
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
@@ -18,20 +19,30 @@ use crate::backend::{BackendError, PodId};
 
 /// The reason reported for a blocked eviction.
 const HELD_BACK: &str = "DisruptionBudget";
+/// How long cleared Pods count against their budget here. After that, the budget's own status shows their eviction.
+const CLEARED_FOR: Duration = Duration::from_secs(5);
 
 impl Inner {
     /// Checks that the namespace's budgets allow evicting all of these Pods.
     pub(super) async fn may_move(&self, pods: &[PodId]) -> Result<(), BackendError> {
         let Some(seen) = pods.iter().find_map(|pod| self.view.pod(pod)) else { return Ok(()) };
         let namespace = &seen.identity.namespace;
-        let _turn = self.questions.lock().await;
-        let budgets = self.calls.budgets(namespace).await.map_err(CallError::of_start)?;
+        let mut cleared = self.cleared.lock().await;
+        let mut budgets = self.calls.budgets(namespace).await.map_err(CallError::of_start)?;
         if budgets.is_empty() {
             return Ok(());
         }
         let pods = self.calls.pods_of(&self.owner, &seen.identity).await.map_err(CallError::of_start)?;
-        match held_back(&pods, &budgets) {
-            None => Ok(()),
+        budgets.retain(|budget| pods.iter().any(|pod| is_of(pod, budget)));
+        cleared
+            .retain(|(at, old)| at.elapsed() < CLEARED_FOR && pods.iter().all(|pod| pod.uid() != old.uid()));
+        let others =
+            cleared.iter().map(|(_, pod)| pod).filter(|pod| pod.namespace().as_ref() == Some(namespace));
+        match held_back(&others.chain(&pods).cloned().collect::<Vec<_>>(), &budgets) {
+            None => {
+                cleared.extend(pods.into_iter().map(|pod| (Instant::now(), pod)));
+                Ok(())
+            }
             Some(why) => {
                 let message =
                     format!("{why}; `muster cluster drain {} --deadline 1m` overrides budgets", self.owner);

@@ -38,8 +38,8 @@ pub(super) struct Inner {
     /// The Pod volume for the dataset folder.
     pub(super) dataset_volume: Option<Value>,
     pub(super) doorbell: contact::Doorbell,
-    /// Serializes move checks, because a drain runs one for each attempt on the member.
-    pub(super) questions: tokio::sync::Mutex<()>,
+    /// Pods that were recently cleared for a move. The lock serializes the checks, of which a drain runs one per attempt.
+    pub(super) cleared: tokio::sync::Mutex<Vec<(std::time::Instant, k8s_openapi::api::core::v1::Pod)>>,
     /// Pods whose start this process began. Only their gates may be removed.
     pub(super) begun: Mutex<BTreeSet<PodId>>,
     /// Pods whose end is in the agent's journal.
