@@ -44,7 +44,7 @@ mod tls;
 
 pub use crate::config::JoinInfo;
 pub use agent::run;
-pub use backend::kubernetes::{Access, ConnectError, FenceConfig, PodExtras};
+pub use backend::kubernetes::{Access, ClusterReader, ConnectError, FenceConfig, PodExtras};
 pub use backend::process::ShimCommand;
 pub use config::{AgentConfig, BadFlag, OnShutdown, UnusableFolder};
 pub use data::{Manifest, ManifestError};

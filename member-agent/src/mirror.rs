@@ -1,9 +1,9 @@
 //! Pod mirrors, which the hub shows to users.
 
 use muster_member_machine::{EndReason, PodState, PodView};
-use muster_model::{DesiredAttempt, Epoch, Layer, MemberName, TimeMs};
+use muster_model::{DesiredAttempt, Epoch, Layer, MemberName, TaintEffect, TimeMs, Toleration};
 use muster_proto::federation::{ContainerEnd, ContainerMirror, ContainerState, PodMirror, PodPhase};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::backend::{self, ContainerStatus};
 use crate::child_pod::ChildPod;
@@ -164,7 +164,30 @@ fn phase(state: &PodState) -> PodPhase {
 /// The template of the pod of an index, from the inside of the job's document.
 pub(crate) fn template(attempt: &DesiredAttempt, index: Option<u32>) -> Option<Value> {
     let mut document: Value = serde_json::from_str(&format!("{{{}}}", attempt.body)).ok()?;
-    Some(document.pointer_mut(attempt.spec.template_of(index))?.take())
+    let mut template = document.pointer_mut(attempt.spec.template_of(index))?.take();
+    for toleration in &attempt.spec.tolerations {
+        tolerate(&mut template, toleration);
+    }
+    Some(template)
+}
+
+/// Adds a toleration unless the template has it. Those of the job's flavor are not in its document.
+fn tolerate(template: &mut Value, Toleration { key, value, effect }: &Toleration) -> Option<()> {
+    let list = template
+        .get_mut("spec")?
+        .as_object_mut()?
+        .entry("tolerations")
+        .or_insert(json!([]))
+        .as_array_mut()?;
+    let operator = if value.is_some() { "Equal" } else { "Exists" };
+    let new = json!({"key": key.as_deref(), "operator": operator, "value": value.as_deref(), "effect": effect.map(TaintEffect::as_str)});
+    let parts = |one: &Value| {
+        (
+            one["operator"] == "Exists",
+            ["key", "value", "effect"].map(|field| one[field].as_str().unwrap_or_default().to_owned()),
+        )
+    };
+    list.iter().all(|known| parts(known) != parts(&new)).then(|| list.push(new))
 }
 
 /// The name of the template's first container. The document is not kept over a restart of the agent.

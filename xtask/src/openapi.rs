@@ -33,6 +33,8 @@ const ROOTS: &[&str] = &[
     "io.k8s.api.rbac.v1.ClusterRoleList",
     "io.k8s.api.rbac.v1.ClusterRoleBinding",
     "io.k8s.api.rbac.v1.ClusterRoleBindingList",
+    "io.k8s.api.scheduling.v1.PriorityClass",
+    "io.k8s.api.scheduling.v1.PriorityClassList",
     "io.k8s.api.rbac.v1.Role",
     "io.k8s.api.rbac.v1.RoleList",
     "io.k8s.api.rbac.v1.RoleBinding",

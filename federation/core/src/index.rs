@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 use muster_model::{
-    Deletion, DurationMs, FaultPhase, JobPhase, Key, Kind, MemberName, Object, Status, TimeMs, Uid, kinds,
+    Deletion, DurationMs, FaultPhase, Job, JobPhase, Key, Kind, MemberName, Object, Status, TimeMs, Uid,
+    kinds,
 };
 
 use crate::by_key::ByKey;
+use crate::workloads::next_timer;
 
 /// How long an event is kept after it last happened, as kube-apiserver's `--event-ttl`.
 pub const EVENT_TTL: DurationMs = DurationMs::HOUR;
@@ -64,7 +66,7 @@ impl Indexes {
             if !job.is_finished() && !object.is_share() {
                 self.live_jobs.insert(ByKey(Arc::clone(object)));
             }
-            if matches!(job.phase, JobPhase::Reserved(_)) {
+            if job.reservation().is_some() {
                 self.reserved.insert(key.clone());
             }
         }
@@ -190,10 +192,7 @@ pub fn is_in_foreground_deletion(object: &Object) -> bool {
 fn members_of(object: &Object) -> impl Iterator<Item = &MemberName> {
     let job = object.job();
     let attempt = job.and_then(|job| job.attempt.as_ref()).map(|attempt| &attempt.assignment.member);
-    let reserved = job.and_then(|job| match &job.phase {
-        JobPhase::Reserved(reservation) => Some(&reservation.assignment.member),
-        JobPhase::Suspended | JobPhase::Queued | JobPhase::Active | JobPhase::Finished(_) => None,
-    });
+    let reserved = job.and_then(Job::reservation).map(|reservation| &reservation.assignment.member);
     attempt.into_iter().chain(reserved)
 }
 
@@ -206,11 +205,12 @@ fn holders(object: &Object) -> impl Iterator<Item = &MemberName> {
     object.dataset().into_iter().flat_map(|dataset| dataset.copies.keys())
 }
 
-/// Returns when an object, a job's reservation, or a timer of a spread job expires.
+/// Returns when an object, a job's reservation, or a timer of a job or budget expires.
 pub fn expires_at(object: &Object) -> Option<TimeMs> {
     match &object.status {
         Status::Event(event) => Some(event.last.plus(EVENT_TTL)),
         Status::Opaque if object.key.is(kinds::EVENT) => Some(object.meta.created.plus(EVENT_TTL)),
+        Status::Budget(budget) => Some(budget.next_change()),
         Status::JoinToken(token) => Some(token.expires),
         Status::Transfer(transfer) => transfer.expires(),
         Status::Fault(fault) => Some(match &fault.phase {
@@ -219,10 +219,14 @@ pub fn expires_at(object: &Object) -> Option<TimeMs> {
         }),
         Status::Job(job) if !is_deleting(object.meta.deletion) => match &job.phase {
             JobPhase::Finished(finish) => job.spec.ttl_after_finished.map(|ttl| finish.at.plus(ttl)),
-            JobPhase::Reserved(reservation) => Some(reservation.expires),
-            JobPhase::Suspended | JobPhase::Queued | JobPhase::Active => {
-                let spread = job.spread.as_ref().filter(|spread| spread.result.is_none())?;
-                spread.next_backoff_end().into_iter().chain(job.deadline()).min()
+            JobPhase::Suspended | JobPhase::Queued | JobPhase::Reserved(_) | JobPhase::Active => {
+                let spread = job.spread.as_ref().filter(|spread| spread.result.is_none());
+                let of_spread =
+                    spread.into_iter().flat_map(|spread| [spread.next_backoff_end(), job.deadline()]);
+                of_spread
+                    .chain([job.reservation().map(|it| it.expires), next_timer(job).map(|(at, _)| at)])
+                    .flatten()
+                    .min()
             }
         },
         _ => None,

@@ -6,6 +6,7 @@ use muster_model::{
     AttemptState, Fault, FaultKind, FaultOwner, FaultTarget, IndexSet, Job, JobPhase, Key, MemberName,
     Object, Resources, StopReason,
 };
+use muster_quota::Quotas;
 
 use crate::apply::claimed;
 use crate::digest::hash128;
@@ -227,11 +228,12 @@ fn check_epochs(state: &State, fail: &mut impl FnMut(&'static str, String)) {
 
 /// Checks that indexes and digest equal freshly computed ones.
 fn check_derived(state: &State, fail: &mut impl FnMut(&'static str, String)) {
-    let mut fresh = Indexes::default();
+    let (mut fresh, mut quotas) = (Indexes::default(), Quotas::default());
     let mut digest = 0_u128;
     for stored in state.all_stored() {
         let object = stored.load();
         fresh.add(&object);
+        quotas.update(None, Some(&object));
         if matches!(stored, Stored::Archived(_)) {
             fresh.archive(&object);
         }
@@ -252,7 +254,7 @@ fn check_derived(state: &State, fail: &mut impl FnMut(&'static str, String)) {
         && indexes.awaited == fresh.awaited
         && indexes.dependents == fresh.dependents
         && indexes.foreground == fresh.foreground;
-    if !same {
+    if !same || !state.quotas.agrees_with(&quotas) {
         fail("S13", "an index differs from what the objects say".to_owned());
     }
     if !state.digest_is(digest) {

@@ -23,6 +23,7 @@ mod intern;
 mod invariants;
 mod ledger;
 mod state;
+mod workloads;
 
 pub use apply::Applied;
 pub use audit::{ChainHead, audit_link};

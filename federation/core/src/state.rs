@@ -12,6 +12,7 @@ use muster_model::{
     Attempt, Document, FaultOrder, FaultTarget, JobSpec, Key, Kind, MemberName, Object, Revision, Silence,
     Status, TimeMs, TransferOrder, Uid, kinds, level,
 };
+use muster_quota::Quotas;
 
 use self::archive::Archived;
 use crate::audit::ChainHead;
@@ -35,6 +36,7 @@ pub struct State {
     pub(crate) restored: bool,
     pub(crate) garbage: OrdSet<Garbage>,
     pub(crate) indexes: Indexes,
+    pub(crate) quotas: Quotas,
     texts: Pool<str>,
     specs: Pool<JobSpec>,
     objects_digest: u128,
@@ -115,6 +117,11 @@ impl State {
         let kind = kind.clone();
         let from = self.objects.range(list_start(&kind, namespace, after));
         from.map(|found| &found.0).take_while(move |object| is_listed(&object.key, &kind, namespace))
+    }
+
+    /// Returns the index of queues, their usage, and budgets.
+    pub fn quotas(&self) -> &Quotas {
+        &self.quotas
     }
 
     /// How many objects of a kind there are.
@@ -336,6 +343,7 @@ impl State {
         let resident = self.objects.insert(ByKey(Arc::clone(object)));
         let old = self.forget(&object.key, resident);
         self.indexes.add(object);
+        self.quotas.update(old.as_ref(), Some(object));
         self.objects_digest = self.objects_digest.wrapping_add(hash128(&**object));
         old
     }
@@ -343,7 +351,9 @@ impl State {
     /// Removes an object and updates indexes and digest.
     pub(crate) fn take_out(&mut self, key: &Key) -> Option<Arc<Object>> {
         let resident = self.objects.remove(key);
-        self.forget(key, resident)
+        let old = self.forget(key, resident);
+        self.quotas.update(old.as_ref(), None);
+        old
     }
 
     /// Takes the previous object of a key out of indexes and digest: `resident`, or else the archived one.

@@ -254,10 +254,10 @@ impl Registry {
         self.resources().find(|r| r.group == group && r.version == version && r.kind == kind)
     }
 
-    /// The served pairs of group and version: the core group first, then by name.
+    /// The served pairs of group and version: the core group first, then by name, with the newest version first.
     pub fn group_versions(&self) -> Vec<(&'static str, &'static str)> {
         let mut pairs: Vec<_> = self.resources().map(|r| (r.group, r.version)).collect();
-        pairs.sort_unstable();
+        pairs.sort_unstable_by_key(|(group, version)| (*group, std::cmp::Reverse(*version)));
         pairs.dedup();
         pairs
     }

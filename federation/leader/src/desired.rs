@@ -54,7 +54,10 @@ impl SentAttempts {
 /// Builds the attempt to send to the member. Counts from earlier attempts are exact until the member's first report;
 /// after that it uses its own.
 fn desired(object: &Object, job: &Job, attempt: &Attempt, now: TimeMs) -> DesiredAttempt {
-    let key = object.job_key();
+    let (key, mut spec) = (object.job_key(), Arc::clone(&job.spec));
+    for toleration in job.charge().into_iter().flat_map(|charge| &charge.tolerations) {
+        Arc::make_mut(&mut spec).tolerations.push(toleration.clone());
+    }
     let left = |deadline: DurationMs| {
         let active = job.start_time.map_or(DurationMs(0), |start| now.since(start));
         DurationMs(deadline.0.saturating_sub(active.0))
@@ -63,7 +66,7 @@ fn desired(object: &Object, job: &Job, attempt: &Attempt, now: TimeMs) -> Desire
         job: key.clone(),
         uid: object.meta.uid,
         epoch: attempt.epoch,
-        spec: Arc::clone(&job.spec),
+        spec,
         body: object.document.body_text(&key.name, &object.job_uid().to_string()).into(),
         claims: attempt.assignment.claims.clone(),
         gpu_model: attempt.assignment.gpu_model.clone(),

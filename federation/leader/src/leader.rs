@@ -14,7 +14,7 @@ use muster_model::{
     Answer, Cluster, Command, Epoch, Event, JobSpec, Key, MemberName, Object, Readiness, TimeMs, ToMember,
     kinds,
 };
-use muster_placement::{PlacementReport, View, explain};
+use muster_placement::{PlacementReport, View, explain, explain_job};
 
 use crate::breaker::Breaker;
 use crate::burst::{BurstTracker, PoolOutlook};
@@ -30,6 +30,7 @@ use crate::input::{Action, Input, Outcome, SessionId};
 use crate::lease::{Lease, LeaseTimes};
 use crate::outbox::{Outbox, Purpose};
 use crate::planner::Planner;
+use crate::queue_status::QueueStatusTracker;
 use crate::rounds::Rounds;
 use crate::session::{Session, Sessions};
 
@@ -62,6 +63,7 @@ pub struct Leader {
     planner: Planner,
     burst: BurstTracker,
     housekeeping: Housekeeping,
+    queue_status: QueueStatusTracker,
     pub(crate) drains: Drains,
     pub(crate) days: GameDays,
 }
@@ -101,6 +103,7 @@ impl Leader {
             planner: Planner::new(View::new(state.objects(), state.revision())),
             burst: BurstTracker::default(),
             housekeeping: Housekeeping::default(),
+            queue_status: QueueStatusTracker::default(),
             drains: Drains::default(),
             days: GameDays::new(state, now),
         };
@@ -155,8 +158,7 @@ impl Leader {
 
     /// Explains the placement of a stored job. `None` if it does not exist.
     pub fn explain_stored(&self, job: &Key, now: TimeMs) -> Option<PlacementReport> {
-        let spec = &self.state.get(job)?.job()?.spec;
-        Some(self.explain(job, spec, now))
+        Some(explain_job(&self.planner.view, job, self.state.get(job)?.job()?, now))
     }
 
     /// The jobs that wait for a place, the next one first.
@@ -249,6 +251,7 @@ impl Leader {
         let mut touched = BTreeSet::new();
         for event in events {
             self.planner.update(event);
+            self.queue_status.update(event);
             self.days.update(event, &self.state, self.now);
             if let Event::Changed { key, new, .. } = event {
                 self.object_changed(key, new.as_deref(), &mut touched);
@@ -361,6 +364,7 @@ impl Leader {
             }
             Purpose::Burst(pool) => self.burst.done(&pool, outcome, self.now, &self.config),
             Purpose::Plan => self.planner.done(outcome, self.now, &self.config),
+            Purpose::QueueStatus => self.queue_status.done(is_known),
             Purpose::Expire => self.housekeeping.expire_done(),
             Purpose::Collect => self.housekeeping.collect_done(),
             Purpose::Ready(member) if is_known => drop(self.readiness.remove(&member)),
@@ -432,6 +436,7 @@ impl Leader {
             self.planner.run(self.now, &mut self.out);
             self.burst.run(&self.state, &self.planner, self.now, &self.config, &mut self.out);
             self.housekeeping.run(&self.state, self.now, &self.config, &mut self.out);
+            self.queue_status.run(&self.state, &self.planner.view, self.now, &mut self.out);
             self.drains.run(&self.state, self.now, &mut self.out);
             for member in self.drains.newly_overdue(self.now) {
                 let epochs: Vec<Epoch> = self.grants.of(&member).map(|(epoch, _)| epoch).collect();

@@ -48,6 +48,7 @@ mod lease;
 mod outbox;
 mod planner;
 mod probes;
+mod queue_status;
 mod reports;
 mod rounds;
 mod run_tracker;

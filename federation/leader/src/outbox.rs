@@ -14,6 +14,8 @@ pub enum Purpose {
     Opening,
     /// A placement plan.
     Plan,
+    /// The status of queues and waiting jobs.
+    QueueStatus,
     /// Removal of expired objects.
     Expire,
     /// Garbage collection of the dependents of deleted objects.

@@ -1,13 +1,15 @@
 //! A job's place on a member, with its price and policy.
 
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use crate::{
-    DataNeed, DurationMs, Epoch, GpuModel, Key, MemberName, MicroUsd, PartitionPolicy, PodClaim, Resources,
+    Charge, DataNeed, DurationMs, Epoch, GpuModel, Key, MemberName, MicroUsd, PartitionPolicy, PodClaim,
+    Resources,
 };
 
 /// A place for a job.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Assignment {
     /// The chosen member.
     pub member: MemberName,
@@ -30,6 +32,31 @@ pub struct Assignment {
     pub because: Arc<str>,
     /// Datasets that must be present at the member before a pod starts.
     pub data: Vec<DataNeed>,
+    /// The quota that it holds, if the job is in a queue. Apply then preempts the attempts in `after`.
+    pub charge: Option<Arc<Charge>>,
+}
+
+/// Skips an absent charge, so that state digests of older versions stay valid.
+impl Hash for Assignment {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let Assignment {
+            member,
+            claims,
+            gpu_model,
+            requests,
+            hourly,
+            one_off,
+            policy,
+            after,
+            because,
+            data,
+            charge,
+        } = self;
+        (member, claims, gpu_model, requests, hourly, one_off, policy, after, because, data).hash(state);
+        if let Some(charge) = charge {
+            charge.hash(state);
+        }
+    }
 }
 
 /// One line of a cost.

@@ -6,8 +6,8 @@ use crate::decision::Decision;
 use crate::{
     AbortFaults, ApproveGameDay, Assignment, AttemptReport, BurstCommand, Document, DocumentHash, Drain,
     DurationMs, Epoch, EventSeverity, GpuSource, HeldAttempt, Incarnation, Key, MemberName, NodeLabels,
-    NodeRun, NodeShape, Owner, PodClaim, Principal, ProbeGameDay, ReportData, ReportFault, ResumeChaos,
-    Revision, SkipGameDay, Spec, StartFault, StartGameDay, StopGameDay, TimeMs, Uid,
+    NodeRun, NodeShape, Owner, PodClaim, Principal, ProbeGameDay, RefreshQueues, ReportData, ReportFault,
+    ResumeChaos, Revision, SetActive, SkipGameDay, Spec, StartFault, StartGameDay, StopGameDay, TimeMs, Uid,
 };
 
 /// One log entry: a command and the time the leader stamped on it.
@@ -140,6 +140,10 @@ pub enum Command {
     },
     /// Adopt a member's capacity and attempts after a restore from a backup.
     Adopt(Box<Adopt>),
+    /// Publish the status of queues and waiting jobs.
+    RefreshQueues(RefreshQueues),
+    /// Activate or deactivate a job in its queue.
+    SetActive(SetActive),
     /// Apply a user's command, unless its authorization is out of date.
     Authorized {
         /// The basis of the permission.

@@ -3,7 +3,7 @@
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use crate::{Requirement, Selector};
+use crate::{QueueRequest, Requirement, Selector};
 
 /// Keys of Node labels that the hub interprets itself.
 pub mod node_keys {
@@ -34,6 +34,8 @@ pub struct Constraints {
     pub fenced_on_spot: bool,
     /// Whether the pods do not need each other, so that they are placed one by one. See [`crate::Spread`].
     pub independent: bool,
+    /// The queue settings, if the document has any.
+    pub queueing: Option<Arc<QueueRequest>>,
 }
 
 /// A pod's `nodeSelector`, `nodeName` and required node affinity, combined.
@@ -58,9 +60,13 @@ impl Constraints {
 /// Empty constraints are skipped, so that state digests of older versions stay valid.
 impl Hash for Constraints {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        let Constraints { affinities, needs_kubernetes, needs_mounts, fenced_on_spot, independent } = self;
+        let Constraints { affinities, needs_kubernetes, needs_mounts, fenced_on_spot, independent, queueing } =
+            self;
         if !self.is_empty() {
             (affinities, needs_kubernetes, needs_mounts, fenced_on_spot, independent).hash(state);
+        }
+        if let Some(queueing) = queueing {
+            queueing.hash(state);
         }
     }
 }

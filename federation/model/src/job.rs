@@ -11,8 +11,8 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use crate::{
-    Assignment, Attempt, ChildProgress, Finish, IndexFailures, IndexSet, JobSpec, MemberName, PodCounts,
-    Spread, TimeMs,
+    Assignment, Attempt, Charge, ChildProgress, Finish, IndexFailures, IndexSet, JobSpec, MemberName,
+    PodCounts, Spread, TimeMs, Workload,
 };
 
 /// A job: spec and status.
@@ -42,9 +42,13 @@ pub struct Job {
     pub suspension_changed: Option<TimeMs>,
     /// The shares of a job with independent pods, from its first grant on.
     pub spread: Option<Box<Spread>>,
+    /// The value of its priority class when it was submitted or relabelled.
+    pub priority: i32,
+    /// The job's state in its queue, if it has one.
+    pub workload: Option<Box<Workload>>,
 }
 
-/// Skips an absent `spread`, so that state digests of older versions stay valid.
+/// Skips empty newer fields, so that state digests of older versions stay valid.
 impl Hash for Job {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let Job {
@@ -60,11 +64,16 @@ impl Hash for Job {
             queued_at,
             suspension_changed,
             spread,
+            priority,
+            workload,
         } = self;
         (spec, phase, attempt, start_time, pods, completed_indexes, index_failures, children).hash(state);
         (attempts, queued_at, suspension_changed).hash(state);
         if let Some(spread) = spread {
             spread.hash(state);
+        }
+        if *priority != 0 || workload.is_some() {
+            (priority, workload).hash(state);
         }
     }
 }
@@ -86,6 +95,8 @@ impl Job {
             queued_at: now,
             suspension_changed: spec.suspend.then_some(now),
             spread: None,
+            priority: 0,
+            workload: None,
         };
         job.complete_if_empty(now);
         job
@@ -146,6 +157,25 @@ impl Job {
     /// Returns the time at which `activeDeadlineSeconds` passes.
     pub fn deadline(&self) -> Option<TimeMs> {
         Some(self.start_time?.plus(self.spec.active_deadline?))
+    }
+
+    /// Returns the place that is held for the job, or for more of its pods.
+    pub fn reservation(&self) -> Option<&Reservation> {
+        match &self.phase {
+            JobPhase::Reserved(reservation) => Some(reservation),
+            JobPhase::Queued | JobPhase::Active => self.workload.as_ref()?.reserved_pods.as_deref(),
+            JobPhase::Suspended | JobPhase::Finished(_) => None,
+        }
+    }
+
+    /// Returns the quota that the job's attempt holds.
+    pub fn charge(&self) -> Option<&Charge> {
+        self.attempt.as_ref()?.assignment.charge.as_deref()
+    }
+
+    /// Returns the time that orders the job among those of equal priority.
+    pub fn queue_time(&self) -> TimeMs {
+        self.workload.as_ref().map_or(self.queued_at, |workload| workload.since)
     }
 
     /// Whether it has ended for good.

@@ -69,6 +69,24 @@ pub mod kinds {
     pub const TRANSFER: &str = "transfers.muster.sh";
     /// A part of a spread job, named `JOB:UID`; never served.
     pub const SHARE: &str = "shares.muster.sh";
+    /// `kueue.x-k8s.io ResourceFlavor`: a set of Nodes.
+    pub const FLAVOR: &str = "resourceflavors.kueue.x-k8s.io";
+    /// `kueue.x-k8s.io ClusterQueue`: a team's quota.
+    pub const CLUSTER_QUEUE: &str = "clusterqueues.kueue.x-k8s.io";
+    /// `kueue.x-k8s.io Cohort`: queues that share quota.
+    pub const COHORT: &str = "cohorts.kueue.x-k8s.io";
+    /// `kueue.x-k8s.io LocalQueue`: a namespace's entry to a ClusterQueue.
+    pub const LOCAL_QUEUE: &str = "localqueues.kueue.x-k8s.io";
+    /// `kueue.x-k8s.io WorkloadPriorityClass`: a priority of jobs.
+    pub const WORKLOAD_CLASS: &str = "workloadpriorityclasses.kueue.x-k8s.io";
+    /// `kueue.x-k8s.io Workload`: a view of a job in a queue; never stored.
+    pub const WORKLOAD: &str = "workloads.kueue.x-k8s.io";
+    /// `scheduling.k8s.io PriorityClass`: a priority of pods and their jobs.
+    pub const PRIORITY_CLASS: &str = "priorityclasses.scheduling.k8s.io";
+    /// `muster.sh SchedulingPolicy`: the switches for all queues.
+    pub const SCHEDULING_POLICY: &str = "schedulingpolicies.muster.sh";
+    /// `muster.sh Budget`: a namespace's monthly spending limit.
+    pub const BUDGET: &str = "budgets.muster.sh";
     /// A join token; never served.
     pub const JOIN_TOKEN: &str = "jointokens.muster.sh";
     /// A bearer token of a user, hashed; never served.
@@ -146,6 +164,29 @@ impl Key {
     /// A namespace's key.
     pub fn namespace(name: &str) -> Key {
         Key::new(kinds::NAMESPACE, "", name)
+    }
+
+    /// A ClusterQueue's key.
+    pub fn cluster_queue(name: &str) -> Key {
+        Key::new(kinds::CLUSTER_QUEUE, "", name)
+    }
+
+    /// A LocalQueue's key.
+    pub fn local_queue(namespace: &str, name: &str) -> Key {
+        Key::new(kinds::LOCAL_QUEUE, namespace, name)
+    }
+
+    /// The key of the Workload that shows this job, such as `jobset-train`.
+    pub fn workload(&self) -> Key {
+        let kind = self.work().map_or("", |(_, kind)| kind).to_lowercase();
+        Key::new(kinds::WORKLOAD, &self.namespace, &format!("{kind}-{}", self.name))
+    }
+
+    /// The key of the job that this Workload shows.
+    pub fn job_of_workload(&self) -> Option<Key> {
+        let (prefix, name) = self.name.split_once('-')?;
+        let (kind, ..) = kinds::WORK.iter().find(|(.., kind)| kind.to_lowercase() == prefix)?;
+        Some(Key::new(kind, &self.namespace, name))
     }
 
     /// A fault's key.

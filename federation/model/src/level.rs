@@ -47,3 +47,5 @@ pub const SILENCE: u32 = 12;
 pub const SHARES: u32 = 12;
 /// Roles grant rights, credentials expire, entries carry their authorization, and denials name their object.
 pub const ACCESS: u32 = 12;
+/// Queues limit and order jobs, budgets limit spending, and namespaces store their labels.
+pub const QUEUES: u32 = 12;

@@ -11,8 +11,10 @@
 #![deny(clippy::float_arithmetic)]
 #![warn(missing_docs)]
 
+mod amount;
 mod assignment;
 mod attempt;
+mod budget;
 mod burst;
 mod child_jobs;
 mod cluster;
@@ -43,6 +45,8 @@ mod node_labels;
 mod nodes;
 mod object;
 mod placement_spec;
+mod queue_status;
+mod quota;
 mod rejection;
 mod resources;
 mod selector;
@@ -54,12 +58,15 @@ mod taint;
 mod time;
 mod transfer;
 mod words;
+mod workload;
 
+pub use amount::{Amount, USD_PER_HOUR};
 pub use assignment::{Assignment, CostKind, CostLine, GrantPolicy};
 pub use attempt::{
     Attempt, AttemptOutcome, AttemptReport, AttemptState, HeldAttempt, IndexFailures, PodCounts,
     ReportedState, StopReason, Waiting,
 };
+pub use budget::{Budget, BudgetSpec};
 pub use burst::{
     BurstCommand, BurstPool, BurstPoolSpec, BurstPoolStatus, Intent, IntentId, IntentPhase, IntentStep,
     PoolCondition, PoolConditionKind,
@@ -123,6 +130,12 @@ pub use object::{
 pub use placement_spec::{
     Checkpoint, GpuChoice, GpuChoices, PartitionPolicy, PlacementChoice, PlacementSpec, SpotUse, SpreadOver,
 };
+pub use queue_status::{Consumed, Inactive, PendingJob, QueueStatus, RefreshQueues};
+pub use quota::{
+    Allotment, ClusterQueue, FairStrategy, Flavor, FlavorQuota, Fungibility, LocalQueue, PodsReady,
+    Preemption, PreemptionPolicy, PriorityClass, Quota, QuotaLimits, QuotaSpec, ResourceGroup,
+    ResourceWeight, SchedulingPolicy, StopPolicy,
+};
 pub use rejection::Rejection;
 pub use resources::{GpuModel, Resources};
 pub use selector::{Requirement, Selector, resource_label};
@@ -134,4 +147,8 @@ pub use time::{DurationMs, TimeMs};
 pub use transfer::{
     DataCopy, DataFetch, DataNeed, DataReport, DataUse, Dataset, HeldCopy, ReportData, Transfer,
     TransferNews, TransferOrder, TransferPhase, TransferProgress,
+};
+pub use workload::{
+    Charge, ChargeLine, Evicted, OtherRequest, Pending, PendingReason, PreemptionHistory, QueueRequest,
+    SetActive, Workload,
 };

@@ -16,6 +16,11 @@ impl MicroUsd {
         self.scaled(i128::from(count), 1)
     }
 
+    /// Rounds to whole cents.
+    pub fn in_cents(self) -> MicroUsd {
+        self.scaled(1, 10_000).times(10_000)
+    }
+
     /// Returns the cost of `duration` at this hourly price, rounded to the nearest micro-dollar.
     pub fn for_duration(self, duration: DurationMs) -> MicroUsd {
         self.scaled(i128::from(duration.0), i128::from(DurationMs::HOUR.0))

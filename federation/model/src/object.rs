@@ -1,11 +1,14 @@
 //! Stored objects: the user's document, the hub's metadata and the typed status.
 
+use std::collections::BTreeMap;
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use crate::{
-    Attempt, BurstPool, BurstPoolSpec, Cluster, ClusterSpec, CostLine, Dataset, DatasetSpec, Document,
-    DocumentHash, Epoch, Fault, GameDay, GameDaySpec, Job, JobSpec, Key, MemberName, Meta, MicroUsd,
-    PlacementSpec, PriceBookSpec, Principal, Spread, TimeMs, Transfer, Uid,
+    Attempt, Budget, BudgetSpec, BurstPool, BurstPoolSpec, Cluster, ClusterSpec, CostLine, Dataset,
+    DatasetSpec, Document, DocumentHash, Epoch, Fault, GameDay, GameDaySpec, Job, JobSpec, Key, MemberName,
+    Meta, MicroUsd, PlacementSpec, PriceBookSpec, Principal, Quota, QuotaSpec, Spread, TimeMs, Transfer, Uid,
+    Workload,
 };
 
 /// One stored object.
@@ -46,6 +49,10 @@ pub enum Spec {
     BurstPool(Arc<BurstPoolSpec>),
     /// A game day.
     GameDay(Arc<GameDaySpec>),
+    /// A queue, or another object that configures queues.
+    Quota(QuotaSpec),
+    /// A monthly spending limit.
+    Budget(BudgetSpec),
 }
 
 /// An object's typed state by kind: its parsed spec and its status.
@@ -83,6 +90,10 @@ pub enum Status {
     GameDay(Box<GameDay>),
     /// A dataset transfer; made by apply, without a document.
     Transfer(Arc<Transfer>),
+    /// A queue, or another object that configures queues.
+    Quota(Arc<Quota>),
+    /// A monthly spending limit and its account.
+    Budget(Box<Budget>),
 }
 
 impl Object {
@@ -151,6 +162,21 @@ impl Object {
         }
     }
 
+    /// The quota object, if it is one.
+    pub fn quota(&self) -> Option<&Quota> {
+        if let Status::Quota(quota) = &self.status { Some(quota) } else { None }
+    }
+
+    /// The budget, if it is one.
+    pub fn budget(&self) -> Option<&Budget> {
+        if let Status::Budget(budget) = &self.status { Some(budget) } else { None }
+    }
+
+    /// The state of a job in its queue.
+    pub fn workload(&self) -> Option<&Workload> {
+        self.job()?.workload.as_deref()
+    }
+
     /// The fault, if it is one.
     pub fn fault(&self) -> Option<&Fault> {
         match &self.status {
@@ -178,10 +204,25 @@ pub struct ChaosStop {
 }
 
 /// The namespace settings that the hub acts on.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NamespaceSpec {
     /// The tenant's cost per hour of waiting, from the annotation `muster.sh/wait-cost-per-hour`.
     pub wait_cost_per_hour: MicroUsd,
+    /// The labels that ClusterQueues select by, without [`NamespaceSpec::NAME_LABEL`].
+    pub labels: BTreeMap<Arc<str>, Arc<str>>,
+}
+
+impl NamespaceSpec {
+    /// The label that holds each namespace's name.
+    pub const NAME_LABEL: &str = "kubernetes.io/metadata.name";
+}
+
+/// Skips empty labels, so that state digests of older versions stay valid.
+impl Hash for NamespaceSpec {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.wait_cost_per_hour.hash(state);
+        self.labels.iter().for_each(|label| label.hash(state));
+    }
 }
 
 /// A join token: one use, one name, a short life.

@@ -40,9 +40,18 @@ impl Resources {
     /// Adds `other` in each dimension.
     pub fn plus(&self, other: &Resources) -> Resources {
         Resources {
-            gpu_milli: self.gpu_milli + other.gpu_milli,
-            cpu_milli: self.cpu_milli + other.cpu_milli,
-            memory_bytes: self.memory_bytes + other.memory_bytes,
+            gpu_milli: self.gpu_milli.saturating_add(other.gpu_milli),
+            cpu_milli: self.cpu_milli.saturating_add(other.cpu_milli),
+            memory_bytes: self.memory_bytes.saturating_add(other.memory_bytes),
+        }
+    }
+
+    /// Returns the smaller amount in each dimension.
+    pub fn each_least(self, other: Resources) -> Resources {
+        Resources {
+            gpu_milli: self.gpu_milli.min(other.gpu_milli),
+            cpu_milli: self.cpu_milli.min(other.cpu_milli),
+            memory_bytes: self.memory_bytes.min(other.memory_bytes),
         }
     }
 

@@ -48,6 +48,11 @@ impl TimeMs {
         DurationMs(self.0.saturating_sub(earlier.0))
     }
 
+    /// Returns the start of this time's month, in UTC.
+    pub fn month_start(self) -> TimeMs {
+        TimeMs((self.0 / 86_400_000 - (self.civil().2 - 1)) * 86_400_000)
+    }
+
     /// Year, month, day of the proleptic Gregorian calendar, by Howard Hinnant's `civil_from_days`.
     fn civil(self) -> (u64, u64, u64) {
         let days = self.0 / 86_400_000 + 719_468;

@@ -1,8 +1,8 @@
 //! The words by which the API, files and messages name the variants of an enum.
 
 use crate::{
-    Backend, CostKind, FailureAction, FaultKind, GpuSource, PartitionPolicy, PriceClass, ProbeKind, RunPhase,
-    SpotUse, SpreadOver, Verdict,
+    Backend, CostKind, FailureAction, FairStrategy, FaultKind, GpuSource, PartitionPolicy, PendingReason,
+    PreemptionPolicy, PriceClass, ProbeKind, RunPhase, SpotUse, SpreadOver, StopPolicy, Verdict,
 };
 
 /// Implements `ALL`, `word` and `of_word`. A variant without a word does not compile.
@@ -55,5 +55,31 @@ words! {
     }
     SpotUse { Never: "never", Prefer: "prefer", Require: "require" }
     SpreadOver { Clusters: "Clusters", Cluster: "Cluster" }
+    StopPolicy {
+        None: "None",
+        Hold: "Hold",
+        HoldAndDrain: "HoldAndDrain",
+    }
+    PreemptionPolicy {
+        Never: "Never",
+        LowerPriority: "LowerPriority",
+        LowerOrNewerEqualPriority: "LowerOrNewerEqualPriority",
+        Any: "Any",
+    }
+    FairStrategy {
+        LessThanOrEqualToFinalShare: "LessThanOrEqualToFinalShare",
+        LessThanInitialShare: "LessThanInitialShare",
+    }
+    PendingReason {
+        TopologyPlacementFailed: "TopologyPlacementFailed",
+        WaitingForQuota: "WaitingForQuota",
+        ExceedsMaxQuota: "ExceedsMaxQuota",
+        NoMatchingFlavor: "NoMatchingFlavor",
+        WaitingForPreemptedWorkloads: "WaitingForPreemptedWorkloads",
+        WaitingForPodsReady: "WaitingForPodsReady",
+        PendingEvaluation: "PendingEvaluation",
+        Misconfigured: "Misconfigured",
+        Suspended: "Suspended",
+    }
     Verdict { Passed: "Passed", Failed: "Failed", Aborted: "Aborted" }
 }

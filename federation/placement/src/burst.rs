@@ -3,17 +3,22 @@
 //! A hypothetical empty member is evaluated by the same rules as real ones, so the estimate counts the jobs that the
 //! next cycle would place on it.
 
+use std::collections::BTreeMap;
+
 use muster_model::{
     BurstPoolSpec, Cluster, ClusterStatus, Job, Key, MicroUsd, Nodes, PriceClass, Readiness, SpreadOver,
     TimeMs,
 };
+use muster_quota::{Choice, Usage};
 
 use crate::known::member::Member;
 use crate::known::view::View;
 use crate::offer::feasible::{Offer, could_ever_fit, offers, resolve};
 use crate::packing::fit::fit;
-use crate::queue::order::{Class, Position};
+use crate::queue::order::Class;
+use crate::queue::position::Position;
 use crate::reason::rejected::Rejected;
+use crate::request::application::{Application, within_flavors};
 use crate::request::demand::Demand;
 
 /// Maximum number of job classes examined. Beyond it the result is a lower bound.
@@ -73,8 +78,20 @@ pub fn pool_demand(view: &View, pool: &BurstPoolSpec, coming: usize, now: TimeMs
     };
     let candidate = Member::imagined(Cluster { spec: pool.member.clone(), status });
     let room = vec![Nodes::new(pool.shapes.clone()); coming.saturating_add(1)];
-    let mut packing = Packing { view, now, candidate, room, demand: PoolDemand::default(), first: None };
-    view.queue().classes().take(MAX_CLASSES).for_each(|class| packing.add(class));
+    let mut packing = Packing {
+        view,
+        now,
+        candidate,
+        room,
+        demand: PoolDemand::default(),
+        first: None,
+        usage: BTreeMap::new(),
+    };
+    view.queue()
+        .classes()
+        .filter(|class| class.needs_room)
+        .take(MAX_CLASSES)
+        .for_each(|class| packing.add(class));
     let Packing { demand, first, .. } = packing;
     PoolDemand { first: first.map(|position| position.job), ..demand }
 }
@@ -87,13 +104,21 @@ struct Packing<'a> {
     room: Vec<Nodes>,
     demand: PoolDemand,
     first: Option<Position>,
+    /// The usage of each quota tree, with the jobs counted so far.
+    usage: BTreeMap<usize, Usage>,
 }
 
 impl Packing<'_> {
     fn add(&mut self, class: &Class) {
-        let Ok(demand) = resolve(self.view, &class.namespace, &class.spec) else { return };
-        let offers = offers(self.view.prices(), &demand, &self.candidate, self.now).unwrap_or_default();
-        let Some(offer) = offers.into_iter().min_by_key(|offer| (offer.gpus.rank, offer.quote.total)) else {
+        let job = Application::of_class(self.view, class, self.now);
+        let choices = if class.lane.is_some() {
+            job.map(|job| job.free_choices()).unwrap_or_default()
+        } else {
+            vec![Choice::default()]
+        };
+        let Some((choice, (demand, offer))) =
+            choices.iter().find_map(|choice| Some((choice, self.offer(class, choice)?)))
+        else {
             return;
         };
         let homeless = !self.has_home(&demand);
@@ -103,7 +128,10 @@ impl Packing<'_> {
                 return;
             }
             let pods = spread.map_or(1, Job::wanted_shares).min(MAX_PODS);
-            match (0..pods).map_while(|_| self.put(&demand, &offer)).min() {
+            match (0..pods)
+                .map_while(|_| self.take_quota(job, choice, &offer).and_then(|()| self.put(&demand, &offer)))
+                .min()
+            {
                 Some(0) if self.demand.jobs < MAX_JOBS => {
                     self.demand.jobs += 1;
                     self.demand.homeless += u64::from(homeless);
@@ -117,6 +145,29 @@ impl Packing<'_> {
                 _ => return,
             }
         }
+    }
+
+    /// Returns a class's best offer on the new member, within a choice of flavors.
+    fn offer(&self, class: &Class, choice: &Choice) -> Option<(Demand, Offer)> {
+        let demand =
+            resolve(self.view, &class.namespace, &within_flavors(self.view, &class.spec, &choice.flavors))
+                .ok()?;
+        let offers = offers(self.view.prices(), &demand, &self.candidate, self.now).ok()?;
+        Some((demand, offers.into_iter().min_by_key(|offer| (offer.gpus.rank, offer.quote.total))?))
+    }
+
+    /// Counts a job or pod against its quota, so that no member is bought for jobs that could not start on it.
+    fn take_quota(&mut self, job: Option<Application<'_>>, choice: &Choice, offer: &Offer) -> Option<()> {
+        let Some(job) = job else { return Some(()) };
+        let needs = job.needs(&offer.gpus.requests, job.elastic.map(|_| 1), offer.quote.hourly);
+        let request = job.queue.request(&self.view.quotas().charge(
+            &job.queue,
+            &job.lane.queue.name,
+            &needs,
+            &choice.flavors,
+        )?)?;
+        let usage = self.usage.entry(job.queue.tree_id).or_insert_with(|| job.queue.accounts.planned.clone());
+        usage.fits(&request).then(|| usage.add(&request))
     }
 
     /// Puts a job on the first member with room, and returns the number of members after that one.

@@ -27,7 +27,7 @@ mod report;
 mod request;
 
 pub use burst::{PoolDemand, pool_demand, pool_price};
-pub use cycle::explain::explain;
+pub use cycle::explain::{explain, explain_job, explain_queue};
 pub use cycle::plan;
 pub use known::outcome::PlacementPlan;
 pub use known::reservations::{MAX_RESERVATIONS, RESERVE_AFTER};
@@ -41,6 +41,7 @@ pub use packing::typical::{Ask, Typical};
 pub use price_review::{MovedJob, OverCap, moved_jobs, over_cap, unpriced};
 pub use queue::hold::Hold;
 pub use reason::basis::{Basis, DurationSource};
+pub use reason::queue::{Holder, QueueReport, Shortage};
 pub use reason::rejected::Rejected;
 pub use reason::split::{Limit, Part, Split};
 pub use report::{ClusterReport, PlacementReport, Reserved, Verdict};

@@ -4,10 +4,11 @@
 use std::fmt;
 use std::sync::Arc;
 
-use muster_model::{GpuModel, GrantPolicy, Key, MemberName, Revision, TimeMs};
+use muster_model::{GpuModel, GrantPolicy, Key, MemberName, PendingReason, Revision, TimeMs};
 
 use crate::offer::cost::Quote;
 use crate::queue::hold::Hold;
+use crate::reason::queue::QueueReport;
 use crate::reason::rejected::Rejected;
 use crate::reason::split::Split;
 use crate::reason::text::count;
@@ -57,6 +58,8 @@ pub struct PlacementReport {
     pub reserved: Option<Reserved>,
     /// The division among clusters, if the pods are independent.
     pub split: Option<Split>,
+    /// The job's standing in its queue, if it has one.
+    pub queue: Option<QueueReport>,
     /// The clusters: those that can take it now, best first, then the others by name.
     pub clusters: Vec<ClusterReport>,
 }
@@ -97,6 +100,36 @@ impl ClusterReport {
 }
 
 impl PlacementReport {
+    /// Lets the queue's decision override that of the clusters alone.
+    pub(crate) fn with_queue(mut self, queue: Option<QueueReport>) -> PlacementReport {
+        let Some(queue) = queue else { return self };
+        self.chosen = self.chosen.and(queue.member.clone()).filter(|_| queue.obstacle.is_none());
+        self.verdict = self.verdict.max(match queue.obstacle.as_ref().map(|obstacle| obstacle.reason) {
+            None => Verdict::Now,
+            Some(
+                PendingReason::ExceedsMaxQuota
+                | PendingReason::NoMatchingFlavor
+                | PendingReason::Misconfigured,
+            ) => Verdict::Never,
+            Some(
+                PendingReason::TopologyPlacementFailed
+                | PendingReason::WaitingForQuota
+                | PendingReason::WaitingForPreemptedWorkloads
+                | PendingReason::WaitingForPodsReady
+                | PendingReason::PendingEvaluation
+                | PendingReason::Suspended,
+            ) => Verdict::Wait,
+        });
+        PlacementReport { queue: Some(queue), ..self }
+    }
+
+    /// Returns the queue's report if the queue holds the job back, rather than the clusters.
+    pub fn holding_queue(&self) -> Option<&QueueReport> {
+        let queue = self.queue.as_ref().filter(|_| self.obstacle.is_none())?;
+        let lacks_room = queue.obstacle.as_ref()?.reason == PendingReason::TopologyPlacementFailed;
+        (!lacks_room || self.clusters.iter().any(ClusterReport::is_feasible)).then_some(queue)
+    }
+
     /// Returns one sentence with the chosen member or the reason for waiting.
     pub fn summary(&self) -> String {
         match &self.hold {
@@ -107,6 +140,9 @@ impl PlacementReport {
     }
 
     fn outlook(&self) -> String {
+        if let Some(summary) = self.holding_queue().and_then(|queue| queue.summary(None)) {
+            return summary;
+        }
         if let Some(obstacle) = &self.obstacle {
             return obstacle.to_string();
         }
@@ -130,6 +166,9 @@ impl PlacementReport {
 
     /// The smallest change that would admit it; `None` if it can be placed now.
     pub fn smallest_fix(&self) -> Option<String> {
+        if let Some(obstacle) = self.holding_queue().and_then(|queue| queue.obstacle.as_ref()) {
+            return Some(obstacle.fix.clone());
+        }
         let no_cluster = || "join one: `muster cluster join NAME`".to_owned();
         match (&self.obstacle, self.verdict) {
             (Some(obstacle), _) => Some(obstacle.fix()),

@@ -59,6 +59,7 @@ fn report(epoch: u64, state: ReportedState) -> AttemptReport {
 
 fn held(report: &AttemptReport) -> HeldAttempt {
     let assignment = Assignment {
+        charge: None,
         member: MemberName::new("a"),
         claims: vec![PodClaim { pod_set: 0, node: 1, pods: 2 }],
         gpu_model: Some(GpuModel::new("A100")),

@@ -28,6 +28,7 @@ durable_structs! {
         after: after,
         because: because,
         data: data,
+        charge: charge,
     }
     HeldAttempt => HeldAttempt { job: job required, uid: uid, epoch: epoch, assignment: assignment required }
     PodClaim => PodClaim { pod_set: pod_set, node: node, pods: pods }
@@ -75,6 +76,8 @@ pub(super) fn job_form(job: &Job, share: &mut impl Share) -> pb::Job {
         index_failures: job.index_failures.form(),
         children: job.children.form(),
         spread: job.spread.form(),
+        priority: job.priority,
+        workload: job.workload.form(),
         phase: Some(phase),
     }
 }
@@ -99,6 +102,8 @@ pub(super) fn read_job(form: pb::Job, shared: &impl Shared) -> Result<Job, Field
         queued_at: TimeMs(form.queued_at_ms),
         suspension_changed: value("suspension_changed_ms", form.suspension_changed_ms)?,
         spread: value("spread", form.spread)?,
+        priority: form.priority,
+        workload: value("workload", form.workload)?,
         index_failures: value("index_failures", form.index_failures)?,
         children: value("children", form.children)?,
     })

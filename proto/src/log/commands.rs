@@ -131,6 +131,8 @@ impl Durable for Spec {
             Spec::JoinToken(spec) => spec::Spec::JoinToken(spec.form()),
             Spec::Credential(spec) => spec::Spec::Credential(spec.form()),
             Spec::BurstPool(spec) => spec::Spec::BurstPool(spec.form()),
+            Spec::Quota(spec) => spec::Spec::Quota(spec.form()),
+            Spec::Budget(spec) => spec::Spec::Budget(spec.form()),
             Spec::GameDay(spec) => spec::Spec::GameDay(spec.form()),
         };
         pb::Spec { spec: Some(spec) }
@@ -148,6 +150,8 @@ impl Durable for Spec {
             spec::Spec::JoinToken(spec) => Spec::JoinToken(value("join_token", spec)?),
             spec::Spec::Credential(spec) => Spec::Credential(value("credential", spec)?),
             spec::Spec::BurstPool(spec) => Spec::BurstPool(value("burst_pool", spec)?),
+            spec::Spec::Quota(spec) => Spec::Quota(value("quota", spec)?),
+            spec::Spec::Budget(spec) => Spec::Budget(value("budget", spec)?),
             spec::Spec::GameDay(spec) => Spec::GameDay(value("game_day", spec)?),
         })
     }
@@ -207,6 +211,8 @@ impl Durable for Command {
             Command::AbortFaults(one) => entry::Command::AbortFaults(one.form()),
             Command::ResumeChaos(one) => entry::Command::ResumeChaos(one.form()),
             Command::Drain(one) => entry::Command::Drain(one.form()),
+            Command::RefreshQueues(one) => entry::Command::RefreshQueues(one.form()),
+            Command::SetActive(one) => entry::Command::SetActive(one.form()),
             Command::StartGameDay(one) => entry::Command::StartGameDay(one.form()),
             Command::ProbeGameDay(one) => entry::Command::ProbeGameDay(one.form()),
             Command::StopGameDay(one) => entry::Command::StopGameDay(one.form()),
@@ -265,6 +271,8 @@ impl Durable for Command {
             entry::Command::AbortFaults(one) => Command::AbortFaults(value("abort_faults", one)?),
             entry::Command::ResumeChaos(one) => Command::ResumeChaos(value("resume_chaos", one)?),
             entry::Command::Drain(one) => Command::Drain(value("drain", one)?),
+            entry::Command::RefreshQueues(one) => Command::RefreshQueues(value("refresh_queues", one)?),
+            entry::Command::SetActive(one) => Command::SetActive(value("set_active", one)?),
             entry::Command::StartGameDay(one) => Command::StartGameDay(value("start_game_day", one)?),
             entry::Command::ProbeGameDay(one) => Command::ProbeGameDay(value("probe_game_day", one)?),
             entry::Command::StopGameDay(one) => Command::StopGameDay(value("stop_game_day", one)?),

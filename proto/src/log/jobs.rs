@@ -62,6 +62,7 @@ impl Durable for Constraints {
             needs_mounts: self.needs_mounts.form(),
             fenced_on_spot: self.fenced_on_spot,
             independent: self.independent,
+            queueing: self.queueing.form(),
         })
     }
 
@@ -73,6 +74,7 @@ impl Durable for Constraints {
             needs_mounts: value("needs_mounts", form.needs_mounts)?,
             fenced_on_spot: form.fenced_on_spot,
             independent: form.independent,
+            queueing: value("queueing", form.queueing)?,
         })
     }
 }

@@ -36,6 +36,7 @@ pub fn level_of(command: &Command) -> u32 {
             level::POD_LIMITS
         }
         Command::ChangeNodes(_) => level::NODE_CHANGES,
+        Command::RefreshQueues(_) | Command::SetActive(_) => level::QUEUES,
         Command::DeclareJobLost(_) => level::SILENCE,
         Command::ChangeCapacity(change) if change.shapes.iter().any(|shape| shape.pods.0.is_some()) => {
             level::POD_LIMITS
@@ -103,6 +104,8 @@ fn level_of_spec(spec: &Spec) -> u32 {
     match spec {
         Spec::Job(spec) => level_of_job(spec).max(spec.inline_placement().map_or(0, level_of_placement)),
         Spec::Placement(spec) => level_of_placement(spec),
+        Spec::Quota(_) | Spec::Budget(_) => level::QUEUES,
+        Spec::Namespace(spec) if !spec.labels.is_empty() => level::QUEUES,
         Spec::PriceBook(book) if book.has_details() => level::PRICE_DETAILS,
         Spec::GameDay(spec) => spec.faults.iter().map(|fault| level_of_fault(fault.kind)).max().unwrap_or(0),
         Spec::Opaque
@@ -153,7 +156,11 @@ fn level_of_plan(plan: &Plan) -> u32 {
                 | CostKind::QueueWait => 0,
             }
         });
-    costs.chain((!plan.exchanges.is_empty()).then_some(level::CLAIM_EXCHANGES)).max().unwrap_or(0)
+    let is_charged = plan.assignments.iter().any(|(.., assignment)| assignment.charge.is_some());
+    costs.fold(
+        highest([(!plan.exchanges.is_empty(), level::CLAIM_EXCHANGES), (is_charged, level::QUEUES)]),
+        u32::max,
+    )
 }
 
 /// Returns the highest level among the features that are used.

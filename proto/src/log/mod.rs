@@ -28,6 +28,7 @@ mod field;
 mod jobs;
 mod levels;
 mod objects;
+mod quota;
 mod rules;
 mod sharing;
 mod snapshot;

@@ -41,7 +41,7 @@ durable_structs! {
         controller: controller,
         block_deletion: block_deletion,
     }
-    NamespaceSpec => NamespaceSpec { wait_cost_per_hour: wait_cost_per_hour_micro_usd }
+    NamespaceSpec => NamespaceSpec { wait_cost_per_hour: wait_cost_per_hour_micro_usd, labels: labels }
     JoinTokenSpec => JoinTokenSpec { hash: hash, member: member, expires: expires_ms }
     CredentialSpec => CredentialSpec { hash: hash, user: user, groups: groups }
     EventSpec => EventSpec {
@@ -135,6 +135,8 @@ fn status_form(status: &Status, share: &mut impl Share) -> object::Status {
         Status::BurstPool(pool) => object::Status::BurstPool(pool.form()),
         Status::Fault(fault) => object::Status::Fault(fault.form()),
         Status::ChaosStop(stop) => object::Status::ChaosStop(stop.form()),
+        Status::Quota(quota) => object::Status::Quota(quota.form()),
+        Status::Budget(budget) => object::Status::Budget(budget.form()),
         Status::GameDay(day) => object::Status::GameDay(day.form()),
         Status::Transfer(transfer) => object::Status::Transfer(transfer.form()),
     }
@@ -175,6 +177,8 @@ fn read_status(form: object::Status, shared: &impl Shared) -> Result<Status, Fie
         object::Status::BurstPool(pool) => Status::BurstPool(value("burst_pool", pool)?),
         object::Status::Fault(fault) => Status::Fault(value("fault", fault)?),
         object::Status::ChaosStop(stop) => Status::ChaosStop(value("chaos_stop", stop)?),
+        object::Status::Quota(quota) => Status::Quota(value("quota", quota)?),
+        object::Status::Budget(budget) => Status::Budget(value("budget", budget)?),
         object::Status::GameDay(day) => Status::GameDay(value("game_day", day)?),
         object::Status::Transfer(transfer) => Status::Transfer(value("transfer", transfer)?),
     })

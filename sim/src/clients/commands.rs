@@ -76,6 +76,8 @@ impl std::fmt::Display for CommandText<'_> {
             Command::DeclareLost { member, .. } => write!(f, "declare lost {member}"),
             Command::DeclareJobLost(lost) => write!(f, "declare lost {}", lost.job),
             Command::Tick => f.write_str("tick"),
+            Command::RefreshQueues(_) => f.write_str("refresh queues"),
+            Command::SetActive(change) => write!(f, "active {} {}", change.job, change.is_active),
             Command::Expire { .. } => f.write_str("expire"),
             Command::Collect { .. } => f.write_str("collect"),
             Command::Revoke { member, .. } => write!(f, "revoke {member}"),

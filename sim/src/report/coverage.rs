@@ -117,7 +117,8 @@ names! {
     /// A command's name.
     command_name, COMMANDS, Command {
         Command::Tick => "tick",
-        Command::Put(_) | Command::Authorized { .. } => "put",
+        Command::Put(_) | Command::Authorized { .. } | Command::SetActive(_) => "put",
+        Command::RefreshQueues(_) => "refresh-queues",
         Command::Delete(_) => "delete",
         Command::CommitPlan(_) => "commit-plan",
         Command::ReportAttempts { .. } => "report-attempts",

@@ -19,11 +19,12 @@ pub struct Arrow {
 
 /// Every package of the workspace. The model is the common language, so that all but `consensus` (bytes in, bytes out)
 /// may speak it. The controller renders the report that `placement` computes, hence that arrow.
-pub const ARROWS: [Arrow; 17] = [
+pub const ARROWS: [Arrow; 18] = [
     Arrow { from: "muster-mutant", to: &[] },
     Arrow { from: "muster-model", to: &["muster-mutant"] },
-    Arrow { from: "muster-core", to: &["muster-model"] },
-    Arrow { from: "muster-placement", to: &["muster-model"] },
+    Arrow { from: "muster-quota", to: &["muster-model"] },
+    Arrow { from: "muster-core", to: &["muster-model", "muster-quota"] },
+    Arrow { from: "muster-placement", to: &["muster-model", "muster-quota"] },
     Arrow { from: "muster-kubeapi", to: &["muster-model"] },
     Arrow { from: "muster-proto", to: &["muster-model"] },
     Arrow { from: "muster-chaos-plan", to: &["muster-model"] },
@@ -37,6 +38,7 @@ pub const ARROWS: [Arrow; 17] = [
     Arrow {
         from: "muster-controller",
         to: &[
+            "muster-quota",
             "muster-model",
             "muster-core",
             "muster-placement",

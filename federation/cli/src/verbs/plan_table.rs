@@ -3,9 +3,10 @@
 use comfy_table::{Attribute, Cell, CellAlignment, Color, ContentArrangement, Table};
 use serde_json::{Value, json};
 
-use super::grid::grid;
+use super::grid::{grid, pairs};
 use super::money::dollars;
 use super::screen::{Paint, Tone, harmless};
+use super::standing;
 
 /// Columns with amounts.
 const AMOUNTS: [usize; 2] = [2, 4];
@@ -33,6 +34,11 @@ pub fn render(jobs: &[Value], page: Page) -> String {
 fn one(job: &Value, page: Page) -> String {
     let clusters = job["clusters"].as_array().map(Vec::as_slice).unwrap_or_default();
     let mut out = format!("{}\n", headline(job, clusters, page.paint));
+    let mut facts = standing::facts(&job["queue"]);
+    if !facts.is_empty() {
+        facts.extend(job["smallestFix"].as_str().map(|fix| ("Smallest fix", harmless(fix))));
+        out.push_str(&format!("\n{}{}\n", pairs(&facts), standing::holders(&job["queue"])));
+    }
     out.push_str(&split(&job["split"]).unwrap_or_default());
     if !clusters.is_empty() {
         out.push_str(&table(clusters, job["chosen"].as_str(), page));
@@ -66,7 +72,7 @@ fn headline(job: &Value, clusters: &[Value], paint: Paint) -> String {
     let name = paint.tone(Tone::Strong, &text(&job["job"]));
     let verdict = text(&job["verdict"]);
     let split = &job["split"];
-    if let Some(parts) = split["parts"].as_array().filter(|parts| !parts.is_empty()) {
+    if let Some(parts) = split["parts"].as_array().filter(|parts| !parts.is_empty() && verdict == "now") {
         let place = if let [only] = parts.as_slice() {
             text(&only["cluster"])
         } else {

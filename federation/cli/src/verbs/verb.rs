@@ -5,8 +5,8 @@ use clap::Subcommand;
 use super::access::{auth, team, user};
 use super::{
     apply, audit, backup, burst, ca, cancel, chaos, cluster, completion, cost, dataset, delete, describe,
-    events, exec, gameday, get, inspect, kubeconfig, logs, lost, plan, prices, queue, replicas, restore,
-    secrets, status, top, upgrade, wait, why,
+    events, exec, gameday, get, import, inspect, kubeconfig, logs, lost, plan, prices, queue, replicas,
+    restore, secrets, status, top, upgrade, wait, why,
 };
 use crate::exit::Exit;
 
@@ -40,8 +40,10 @@ pub enum Verb {
     Plan(plan::PlanArgs),
     /// Explain a job's placement, or why it waits and how to fix that
     Why(why::WhyArgs),
-    /// Show waiting jobs in order, with reasons
+    /// Show waiting jobs in order, with reasons; create, show and stop queues
     Queue(queue::QueueArgs),
+    /// Print another system's configuration as objects for the hub
+    Import(import::ImportArgs),
     /// Show members: GPUs by model, jobs, and cost per hour
     Top(top::TopArgs),
     /// Show the total cost of attempts
@@ -108,6 +110,7 @@ pub async fn run(verb: Verb) -> anyhow::Result<Exit> {
         Verb::Plan(args) => plan::run(args).await,
         Verb::Why(args) => why::run(args).await,
         Verb::Queue(args) => queue::run(args).await,
+        Verb::Import(args) => import::run(args).await,
         Verb::Top(args) => top::run(args).await,
         Verb::Cost(args) => cost::run(args).await,
         Verb::Events(args) => events::run(args).await,

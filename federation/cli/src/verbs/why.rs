@@ -9,6 +9,7 @@ use super::hub::HubArgs;
 use super::output::DataFormat;
 use super::pick::JobName;
 use super::screen::{self, Paint, Tone, harmless};
+use super::standing;
 use crate::exit::Exit;
 
 /// Arguments of `muster why`.
@@ -41,7 +42,8 @@ fn render(answer: &Value, paint: Paint) -> String {
     let text = |value: &Value| harmless(value.as_str().unwrap_or_default());
     let name = paint.tone(Tone::Strong, &text(&answer["job"]));
     let mut out = format!("{name}: {}: {}\n", paint.word(&text(&answer["phase"])), text(&answer["summary"]));
-    let mut facts = Vec::new();
+    let mut facts = standing::facts(&answer["queue"]);
+    facts.extend(answer["evicted"].as_str().map(|cause| ("Evicted", harmless(cause))));
     if let Some(position) = answer["position"].as_u64() {
         let ahead = match position {
             0 | 1 => "next in the queue".to_owned(),
@@ -62,6 +64,7 @@ fn render(answer: &Value, paint: Paint) -> String {
     if !facts.is_empty() {
         out.push_str(&format!("\n{}", pairs(&facts)));
     }
+    out.push_str(&standing::holders(&answer["queue"]));
     // Only the clusters of a spread job have a note; the summary names the cluster of any other job.
     let clusters = answer["clusters"].as_array().into_iter().flatten().filter(|one| one["note"].is_string());
     let rows: Vec<_> = clusters.map(cluster_row).collect();

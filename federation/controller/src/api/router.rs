@@ -21,7 +21,7 @@ use super::http::gate::Ticket;
 use super::http::refusal;
 use super::http::respond::{self, Answered};
 use super::http::state::{Api, ApiState};
-use super::objects::{delete, discover, members, read, scale, write};
+use super::objects::{delete, discover, members, read, scale, workloads, write};
 use super::own::{needs, terraform, verbs};
 use super::pods::{nodes, serve};
 use super::users::{signing_requests, token_requests};
@@ -239,6 +239,9 @@ async fn resource(call: &Call, request: &Request, body: &Bytes) -> Answered {
         Verb::List => read::list(call, request).await,
         Verb::Watch => stream::stored(call, request).await,
         Verb::Create => Box::pin(write::create(call, request, body, complete)).await,
+        Verb::Update | Verb::Patch if request.resource.kind == "Workload" => {
+            Box::pin(workloads::update(call, request, body)).await
+        }
         Verb::Update => Box::pin(write::update(call, request, body)).await,
         Verb::Patch => Box::pin(write::patch(call, request, body)).await,
         Verb::Delete => Box::pin(delete::one(call, request, body)).await,

@@ -41,6 +41,16 @@ struct Ring {
 }
 
 impl Ring {
+    fn push(&mut self, change: Arc<Change>) {
+        self.progress_bytes += progress_bytes(&change);
+        self.changes.push_back(change);
+        while self.changes.len() > RING_MAX || self.progress_bytes > PROGRESS_MAX_BYTES {
+            let dropped = self.changes.pop_front().expect("it is not empty");
+            self.complete_after = dropped.revision;
+            self.progress_bytes -= progress_bytes(&dropped);
+        }
+    }
+
     fn new(complete_after: Revision) -> Ring {
         Ring {
             changes: VecDeque::new(),
@@ -69,22 +79,25 @@ impl WatchCache {
     pub fn push(&self, events: &[Event]) {
         let mut rings = self.rings.write();
         let start = *self.start.read();
+        let workloads = Kind::new(kinds::WORKLOAD);
         let mut last: BTreeMap<&Kind, Revision> = BTreeMap::new();
         for event in events {
             let Event::Changed { key, old, new, revision } = event else { continue };
             if key.is(kinds::SHARE) {
                 continue;
             }
-            let change = Change { key: key.clone(), old: old.clone(), new: new.clone(), revision: *revision };
-            let ring = rings.entry(key.kind.clone()).or_insert_with(|| Ring::new(start));
-            ring.progress_bytes += progress_bytes(&change);
-            ring.changes.push_back(Arc::new(change));
-            while ring.changes.len() > RING_MAX || ring.progress_bytes > PROGRESS_MAX_BYTES {
-                let dropped = ring.changes.pop_front().expect("it is not empty");
-                ring.complete_after = dropped.revision;
-                ring.progress_bytes -= progress_bytes(&dropped);
+            let change = Arc::new(Change {
+                key: key.clone(),
+                old: old.clone(),
+                new: new.clone(),
+                revision: *revision,
+            });
+            // The change of a job in a queue is also one of its Workload.
+            let is_queued = old.iter().chain(new).any(|object| object.workload().is_some());
+            for kind in [&key.kind].into_iter().chain(is_queued.then_some(&workloads)) {
+                rings.entry(kind.clone()).or_insert_with(|| Ring::new(start)).push(Arc::clone(&change));
+                last.insert(kind, *revision);
             }
-            last.insert(&key.kind, *revision);
         }
         for (kind, revision) in last {
             if let Some(ring) = rings.get(kind) {

@@ -5,8 +5,10 @@ use std::sync::Arc;
 use muster_model::{Answer, Key, Kind, Object, Propagation, Status, Uid};
 
 use super::Step;
+use super::budgets::Spending;
 use crate::index::{FOREGROUND, is_in_foreground_deletion};
 use crate::state::Garbage;
+use crate::workloads::next_timer;
 
 impl Step<'_> {
     /// Removes expired objects and drops expired reservations.
@@ -24,8 +26,14 @@ impl Step<'_> {
     fn expire_one(&mut self, key: &Key) {
         let Some(object) = self.state.load(key) else { return };
         match &object.status {
-            Status::Job(job) if !job.is_finished() && job.spread.is_some() => self.wake_spread(key),
-            Status::Job(job) if !job.is_finished() => self.release_reservation(&object),
+            Status::Job(job) if !job.is_finished() => match (next_timer(job), job.reservation()) {
+                (Some((at, timer)), _) if at <= self.time => self.fire(&object, timer),
+                (_, Some(reservation)) if reservation.expires <= self.time => {
+                    self.expire_reservation(&object, reservation)
+                }
+                _ => self.wake_spread(key),
+            },
+            Status::Budget(_) => self.spend(key, Spending::default()),
             Status::Job(_) => {
                 self.start_deletion(&object, Propagation::Background, None);
             }

@@ -21,6 +21,7 @@ impl Step<'_> {
         let (given_up, still_closed) =
             split(&attempt.closed, &exchange.claims).ok_or("the attempt misses no such places")?;
         let part = |claims: &[PodClaim]| Assignment { claims: claims.to_vec(), ..assignment.clone() };
+        self.check_flavors(&part(&exchange.claims))?;
         self.take_claims(member, &part(&exchange.claims))?;
         let claims = replaced(&assignment.claims, &given_up, &exchange.claims);
         let object = self.change_job(&object, |job| {

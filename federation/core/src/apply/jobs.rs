@@ -51,7 +51,13 @@ impl Step<'_> {
             JobPhase::Suspended => self.note_created(object, "Suspended", held_because(job)),
             JobPhase::Finished(_) => self.tell_empty(object),
             JobPhase::Queued | JobPhase::Reserved(_) | JobPhase::Active => {
-                self.note_created(object, "Queued", "Waiting for a place in the federation")
+                let message =
+                    job.workload.as_ref().map(|workload| format!("Waiting in LocalQueue {}", workload.queue));
+                self.note_created(
+                    object,
+                    "Queued",
+                    message.as_deref().unwrap_or("Waiting for a place in the federation"),
+                );
             }
         }
     }
@@ -61,6 +67,12 @@ impl Step<'_> {
         let Some(job) = object.job() else { return object };
         let Some(before) = old.job().filter(|_| !job.is_finished()) else { return object };
         let now = self.time;
+        let terms = |job: &Job| {
+            (job.workload.as_ref().map(|it| Arc::clone(&it.queue)), job.spec.constraints.independent)
+        };
+        if terms(before) != terms(job) {
+            self.release_reservation(&object);
+        }
         let object = if before.spec.suspend == job.spec.suspend {
             object
         } else {
@@ -159,6 +171,7 @@ impl Step<'_> {
         let Status::Job(job) = &mut object.status else { return Arc::new(object) };
         let before = job.clone();
         change(job);
+        crate::workloads::track(&before, job, self.time);
         assert_legal(&before, job);
         if **job == *before {
             return Arc::new(object);

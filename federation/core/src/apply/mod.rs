@@ -3,6 +3,7 @@
 
 mod attempts;
 mod authorized;
+mod budgets;
 mod burst;
 mod clock_drift;
 mod collect;
@@ -17,6 +18,7 @@ mod members;
 mod notes;
 mod objects;
 mod plan;
+mod queues;
 mod restore;
 mod runs;
 mod shares;
@@ -57,6 +59,7 @@ impl State {
         step.end_due_faults();
         let answer = step.dispatch(&entry.command).unwrap_or_else(Answer::Rejected);
         step.follow_shares();
+        step.follow_budgets();
         Applied { answer, events: step.events }
     }
 }
@@ -107,6 +110,8 @@ impl Step<'_> {
             Command::ReportData(report) => Ok(self.report_data(report)),
             Command::SetClockDrift { member, ppm } => self.set_clock_drift(member, *ppm),
             Command::Authorized { decision, command } => self.authorized(decision, command),
+            Command::RefreshQueues(refresh) => Ok(self.refresh_queues(refresh)),
+            Command::SetActive(change) => self.set_active(change),
             Command::Adopt(adopt) => self.adopt(adopt),
             Command::RaiseFeatureLevel { level } => {
                 self.state.feature_level = self.state.feature_level.max(*level);

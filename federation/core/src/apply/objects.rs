@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use muster_model::{
-    Answer, AuditVerb, BurstPool, Cluster, ClusterStatus, Dataset, Delete, Deletion, GameDay, GameDayStatus,
-    Key, Meta, Object, Precondition, Propagation, Put, PutMode, Rejection, Revision, Spec, Status,
-    TypedVersion, Uid,
+    Answer, AuditVerb, Budget, BurstPool, Cluster, ClusterStatus, Dataset, Delete, Deletion, GameDay,
+    GameDayStatus, Key, Meta, Object, Precondition, Propagation, Put, PutMode, Quota, Rejection, Revision,
+    Spec, Status, TypedVersion, Uid,
 };
 
 use super::Step;
@@ -45,9 +45,10 @@ impl Step<'_> {
             idempotency: put.idempotency,
             typed_version: TypedVersion(put.typed_version),
         };
-        let status = self.first_status(&put.spec);
-        let object =
-            self.store(Object { key: put.key.clone(), meta, document: put.document.clone(), status });
+        let status = self.first_status(&put.key, &put.spec);
+        let mut object = Object { key: put.key.clone(), meta, document: put.document.clone(), status };
+        self.enroll(None, &mut object)?;
+        let object = self.store(object);
         self.tell_created_job(&object);
         Ok(Answer::Stored(object))
     }
@@ -56,15 +57,15 @@ impl Step<'_> {
         let there = self.find(&put.key)?;
         check_precondition(&there, precondition)?;
         let mut object = Object::clone(&there);
-        let status = self.next_status(&there, &put.spec);
-        if object.document.body != put.document.body || spec_changed(&there.status, &status) {
-            object.meta.generation += 1;
-        }
         object.document = put.document.clone();
         object.meta.owners = put.owners.clone();
         object.meta.finalizers = put.finalizers.clone();
         object.meta.typed_version = TypedVersion(put.typed_version);
-        object.status = status;
+        object.status = self.next_status(&there, &put.spec);
+        self.enroll(Some(&there), &mut object)?;
+        if there.document.body != put.document.body || spec_changed(&there.status, &object.status) {
+            object.meta.generation += 1;
+        }
         // A no-op update stores nothing, as in kube-apiserver.
         if object == *there {
             return Ok(Answer::Stored(there));
@@ -72,6 +73,7 @@ impl Step<'_> {
         let object = self.store(object);
         let object = self.follow_job_spec(&there, object);
         self.follow_dataset(&object.key);
+        self.follow_stop_policy(&object);
         if object.meta.deletion.is_some() {
             return Ok(self.remove_if_free(&object.key));
         }
@@ -140,7 +142,8 @@ impl Step<'_> {
         let held = namespace_goes
             || !object.meta.finalizers.is_empty()
             || (is_live && !muster_model::mutant!(deleted_job_forgets_attempt))
-            || has_members(&object);
+            || has_members(&object)
+            || self.has_holders(&object.key);
         if !held {
             return self.remove(&there.key).map_or(Answer::Done, Answer::Removed);
         }
@@ -170,6 +173,7 @@ impl Step<'_> {
         let held = !object.meta.finalizers.is_empty()
             || object.job().is_some_and(|job| job.is_live())
             || has_members(&object)
+            || self.has_holders(&object.key)
             || matches!(object.status, Status::Namespace(_)) && self.namespace_holds(&object.key.name);
         if object.meta.deletion.is_none() || held {
             return Answer::Stored(object);
@@ -191,9 +195,14 @@ impl Step<'_> {
     }
 
     /// Returns the initial status of a new object.
-    fn first_status(&self, spec: &Spec) -> Status {
+    fn first_status(&self, key: &Key, spec: &Spec) -> Status {
         match spec {
             Spec::Opaque => Status::Opaque,
+            Spec::Quota(spec) => Status::Quota(Arc::new(Quota { spec: spec.clone(), status: None })),
+            Spec::Budget(spec) => Status::Budget(Box::new(Budget {
+                hourly: self.hourly_in(&key.namespace),
+                ..Budget::new(*spec, self.time)
+            })),
             Spec::Namespace(spec) => Status::Namespace(spec.clone()),
             Spec::Job(spec) => Status::Job(Box::new(muster_model::Job::new(spec, self.time))),
             Spec::Cluster(spec) => {
@@ -244,10 +253,16 @@ impl Step<'_> {
                 let status = day.status.clone();
                 Status::GameDay(Box::new(GameDay { spec: Arc::clone(spec), status }))
             }
+            (Status::Quota(quota), Spec::Quota(spec)) => {
+                Status::Quota(Arc::new(Quota { spec: spec.clone(), status: quota.status.clone() }))
+            }
+            (Status::Budget(budget), Spec::Budget(spec)) => {
+                Status::Budget(Box::new(Budget { spec: *spec, ..**budget }))
+            }
             (Status::Event(event), Spec::Opaque) => Status::Event(event.clone()),
             (Status::Run(run), Spec::Opaque) => Status::Run(run.clone()),
             (Status::Transfer(transfer), Spec::Opaque) => Status::Transfer(Arc::clone(transfer)),
-            _ => self.first_status(spec),
+            _ => self.first_status(&there.key, spec),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Commits a placement plan, checking each assignment against the current state. Assignments that no longer fit are
 //! rejected with a reason and replanned.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use muster_model::{
@@ -19,8 +20,19 @@ impl Step<'_> {
             self.evict(eviction);
         }
         let mut answer = PlanAnswer::default();
+        // Decisions in one quota tree build on each other, so only a prefix of them is committed.
+        let mut broken_trees = BTreeSet::new();
         for (key, uid, assignment) in &plan.assignments {
-            match self.assign(key, *uid, assignment) {
+            let tree = self.state.quotas.tree_of(assignment);
+            let result = match tree {
+                Some(tree) if broken_trees.contains(&tree) => {
+                    Err("an earlier decision of its cohort was rejected")
+                }
+                Some(_) | None => {
+                    self.assign(key, *uid, assignment).inspect_err(|_| broken_trees.extend(tree))
+                }
+            };
+            match result {
                 Ok(()) => answer.placed += 1,
                 Err(reason) => answer.rejected.push((key.clone(), reason)),
             }
@@ -66,6 +78,9 @@ impl Step<'_> {
         else {
             return;
         };
+        if job.charge().is_some_and(|charge| charge.is_released) {
+            return;
+        }
         self.release_reservation(&object);
         let object = self.change_job(&object, |job| {
             job.phase = JobPhase::Active;
@@ -84,20 +99,27 @@ impl Step<'_> {
         }
         let is_spread = job.spec.constraints.independent;
         let waits = if is_spread { job.wanted_shares() > 0 } else { job.phase == JobPhase::Queued };
-        if object.meta.deletion.is_some() || !waits {
+        if object.meta.deletion.is_some() || !waits || job.reservation().is_some() {
             return Err("the job does not wait any more");
         }
         if self.state.may_run_unknown(&object) {
             return Err("it may run at a member that has not told what it runs since the hub was restored");
         }
-        if is_spread {
-            return self.assign_shares(&object, job, assignment);
-        }
+
         if object.is_share() && object.attempt().is_none_or(|old| old.assignment.member != assignment.member)
         {
             return Err("a share stays on its member");
         }
-        check_claims(job, assignment)?;
+        if !is_spread {
+            check_claims(job, assignment)?;
+        }
+        if job.workload.is_some() || assignment.charge.is_some() {
+            return self.admit_job(&object, job, assignment);
+        }
+        self.check_budgets(&key.namespace)?;
+        if is_spread {
+            return self.assign_shares(&object, job, assignment);
+        }
         self.check_member(assignment)?;
         self.check_data(key, assignment)?;
         let after = self.attempts_in_the_way(job, key, assignment);
@@ -131,7 +153,12 @@ impl Step<'_> {
     }
 
     /// Attempts that must end first: those the plan named, and the job's own.
-    fn attempts_in_the_way(&self, job: &Job, key: &Key, assignment: &Assignment) -> Vec<(Key, Epoch)> {
+    pub(super) fn attempts_in_the_way(
+        &self,
+        job: &Job,
+        key: &Key,
+        assignment: &Assignment,
+    ) -> Vec<(Key, Epoch)> {
         let own = job.attempt.iter().filter(|_| !muster_model::mutant!(grant_while_live));
         let own = own.map(|attempt| (key.clone(), attempt.epoch));
         let mut after: Vec<_> = assignment.after.iter().cloned().chain(own).collect();
@@ -200,9 +227,12 @@ impl Step<'_> {
 
     fn grant_if_free(&mut self, key: &Key) {
         let Some(object) = self.state.load(key) else { return };
-        let Some(Job { phase: JobPhase::Reserved(reservation), .. }) = object.job() else { return };
+        let Some(reservation) = object.job().and_then(Job::reservation) else { return };
         if reservation.assignment.after.iter().any(|(key, epoch)| self.is_live(key, *epoch)) {
             return;
+        }
+        if reservation.assignment.charge.is_some() {
+            return self.start_reserved(&object, &reservation.assignment);
         }
         let assignment = Assignment { after: Vec::new(), ..reservation.assignment.clone() };
         let takes = !self.state.may_run_unknown(&object)
@@ -219,12 +249,14 @@ impl Step<'_> {
     /// Drops a job's reservation, if any, frees its claims and requeues the job.
     pub(super) fn release_reservation(&mut self, object: &Object) {
         let Some(object) = self.state.load(&object.key) else { return };
-        let Some(Job { phase: JobPhase::Reserved(reservation), .. }) = object.job() else { return };
+        let Some(reservation) = object.job().and_then(Job::reservation) else { return };
         let now = self.time;
         self.change_job(&object, |job| {
-            job.phase = JobPhase::Queued;
-            job.queued_at = now;
+            if job.workload.as_mut().and_then(|workload| workload.reserved_pods.take()).is_none() {
+                (job.phase, job.queued_at) = (JobPhase::Queued, now);
+            }
         });
+        self.count_wasted(&object, &reservation.assignment);
         if reservation.held {
             self.give_claims(&reservation.assignment);
         }

@@ -132,9 +132,10 @@ impl Step<'_> {
         }
         let member = capacity.member.clone();
         let message = format!("Adopted on {member}, where it was placed after the backup");
+        let assignment = Assignment { member, after: Vec::new(), ..held.assignment.clone() };
         let attempt = Attempt {
             epoch: held.epoch,
-            assignment: Assignment { member, after: Vec::new(), ..held.assignment.clone() },
+            assignment: Assignment { charge: self.adopted_charge(&object, &assignment), ..assignment },
             granted_at: now,
             incarnation: Some(capacity.incarnation.clone()),
             state: AttemptState::Accepted,

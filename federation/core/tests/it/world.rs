@@ -163,6 +163,7 @@ impl World {
         let set = &object.job()?.spec.pod_sets[0];
         let claims = (0..set.count).map(|pod| PodClaim { pod_set: 0, node: pod % 2, pods: 1 }).collect();
         let assignment = Assignment {
+            charge: None,
             member: MemberName::new(member),
             claims,
             gpu_model: Some(GpuModel::new("A100")),

@@ -135,7 +135,8 @@ fn view() -> Vec<Rule> {
         Rule::new(READ, "kubeflow.org", "pytorchjobs/status"),
         Rule::new(READ, "ray.io", "rayjobs/status"),
         Rule::new(READ, "trainer.kubeflow.org", "trainjobs/status"),
-        Rule::new(READ, "muster.sh", "runs transfers"),
+        Rule::new(READ, "muster.sh", "budgets runs transfers"),
+        Rule::new(READ, "kueue.x-k8s.io", "localqueues workloads"),
         Rule::new("cost why", "batch", "jobs"),
     ]);
     rules
@@ -147,6 +148,7 @@ fn submit() -> Vec<Rule> {
         Rule::new(&format!("{READ} {WRITE}"), "", "pods/attach pods/exec"),
         Rule::new("create", "", "pods/eviction"),
         Rule::new("plan", "batch", "jobs"),
+        Rule::new("patch update", "kueue.x-k8s.io", "workloads"),
     ]);
     rules
 }
@@ -154,7 +156,9 @@ fn submit() -> Vec<Rule> {
 fn view_fleet() -> Vec<Rule> {
     vec![
         Rule::new(READ, "", "nodes"),
-        Rule::new(READ, "muster.sh", "clusters replicas"),
+        Rule::new(READ, "muster.sh", "clusters replicas schedulingpolicies"),
+        Rule::new(READ, "kueue.x-k8s.io", "clusterqueues cohorts resourceflavors workloadpriorityclasses"),
+        Rule::new(READ, "scheduling.k8s.io", "priorityclasses"),
         Rule::new(READ, "trainer.kubeflow.org", "clustertrainingruntimes"),
     ]
 }

@@ -78,6 +78,12 @@ impl<'a> At<'a> {
         At { value: self.value.get(name).unwrap_or(&NOTHING), path: self.path.then(Step::Field(name)) }
     }
 
+    /// Descends from the root to one of the `labels` or `annotations`.
+    pub(super) fn metadata(&self, map: &'a str, key: &'a str) -> At<'a> {
+        let map = self.down(&["metadata", map]);
+        At { value: &map.value[key], path: map.path.then(Step::Entry(key)) }
+    }
+
     /// The path of a field.
     pub(super) fn child(&self, name: &str) -> String {
         if self.path.0.is_none() { name.to_owned() } else { format!("{}.{name}", self.path) }

@@ -1,4 +1,4 @@
-//! Stores jobs and Placements in the form of the previous release while an upgrade is not finished.
+//! Stores jobs, Placements and Namespaces in the form of the previous release while an upgrade is not finished.
 //!
 //! Older replicas stop at fields that they do not know. The objects get the older typed version, so the leader reads them again
 //! once the feature level has risen.
@@ -21,6 +21,10 @@ pub fn downgrade(put: &mut Put, level: u32) -> Option<String> {
         Spec::Job(job) => without_constraints(Arc::make_mut(job)),
         Spec::Placement(options) => {
             as_released(options);
+            true
+        }
+        Spec::Namespace(spec) if !spec.labels.is_empty() => {
+            spec.labels.clear();
             true
         }
         _ => return None,

@@ -59,7 +59,7 @@ fn the_registry_and_the_model_name_the_same_kinds() {
             StoredKind::of(&muster_model::Kind::new(name)).unwrap_or_else(|| panic!("{name} is not served"));
         assert_eq!(kind.model_kind().as_str(), name);
     }
-    assert_eq!(ALL.len(), STORED.len() + 8, "all but pods, Nodes and reviews are stored");
+    assert_eq!(ALL.len(), STORED.len() + OLDER.len() + 8, "all but pods, Nodes and reviews are stored");
     assert!(ALL.iter().all(|resource| Schemas::embedded().get(resource.schema).is_some()));
 }
 

@@ -4,7 +4,7 @@ use muster_model::{Kind, MemberName, Object, Spec, TimeMs};
 use serde_json::Value;
 
 use super::rows::Rows;
-use super::{STORED, json};
+use super::{OLDER, STORED, json};
 use crate::field::FieldError;
 use crate::resource::Resource;
 
@@ -31,6 +31,11 @@ pub struct Reading {
 }
 
 impl Reading {
+    /// A reading without warnings, or the errors if there are any.
+    pub(super) fn unless(errors: Vec<FieldError>, spec: Spec) -> Result<Reading, Vec<FieldError>> {
+        if errors.is_empty() { Ok(Reading::of(spec)) } else { Err(errors) }
+    }
+
     /// A reading without warnings.
     pub fn of(spec: Spec) -> Reading {
         Reading { spec, warnings: Vec::new() }
@@ -75,8 +80,8 @@ impl StoredKind {
 
     /// The stored kind behind a resource; `None` for mirrors.
     pub fn of_resource(resource: &Resource) -> Option<&'static StoredKind> {
-        STORED.iter().copied().find(|stored| {
-            stored.resource.plural == resource.plural && stored.resource.group == resource.group
+        STORED.iter().copied().chain(OLDER).find(|stored| {
+            stored.resource.plural == resource.plural && stored.resource.schema == resource.schema
         })
     }
 

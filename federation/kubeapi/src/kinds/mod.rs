@@ -12,6 +12,7 @@
 mod admit;
 mod as_job_set;
 mod at;
+mod budget;
 pub mod burst_modules;
 mod burst_pool;
 mod cluster;
@@ -28,6 +29,7 @@ mod job;
 mod job_set;
 mod json;
 mod kind;
+mod kueue;
 mod leader_worker_set;
 mod manager;
 mod namespace;
@@ -50,6 +52,7 @@ mod reviews;
 mod rows;
 mod run;
 mod scalar;
+mod scheduling_policy;
 mod secret;
 mod select;
 mod service;
@@ -78,6 +81,8 @@ pub use downgrade::downgrade;
 pub use fault::fault_json;
 pub use game_day::run_json;
 pub use kind::{Lease, LeaseOf, Live, Reading, StoredKind};
+pub use kueue::labels::{queue_name, resume_for_queue};
+pub use kueue::workload::workload_of;
 pub use leader_worker_set::{GroupStep, group_steps};
 pub use namespace::default_namespace;
 pub use node::{node_cells, node_of};
@@ -100,6 +105,9 @@ pub use train_job::{keep_runtime, named_runtime, take_runtime};
 pub use crate::resource::{
     ALL_VERBS, Column, FieldLabel, NameRule, Origin, READ_VERBS, Registry, Resource, Subresource, Verb,
 };
+
+/// Older versions of stored kinds.
+static OLDER: &[StoredKind] = &kueue::v1beta1::KINDS;
 
 /// Every served kind in the order discovery lists them.
 pub static ALL: &[&Resource] = &[
@@ -143,6 +151,30 @@ pub static ALL: &[&Resource] = &[
     &rbac::ROLE_BINDING.resource,
     &rbac::CLUSTER_ROLE.resource,
     &rbac::CLUSTER_ROLE_BINDING.resource,
+    &budget::KIND.resource,
+    &scheduling_policy::KIND.resource,
+    &kueue::cluster_queue::KIND.resource,
+    &kueue::cluster_queue::COHORT.resource,
+    &kueue::local_queue::KIND.resource,
+    &kueue::workload::KIND.resource,
+    &kueue::others::FLAVOR.resource,
+    &kueue::others::WORKLOAD_CLASS.resource,
+    &kueue::others::POD_CLASS.resource,
+    &kueue::others::TOPOLOGY.resource,
+    &kueue::others::CHECK.resource,
+    &kueue::others::WORKER.resource,
+    &kueue::others::WORKERS.resource,
+    &kueue::others::PROVISIONING.resource,
+    &OLDER[0].resource,
+    &OLDER[1].resource,
+    &OLDER[2].resource,
+    &OLDER[3].resource,
+    &OLDER[4].resource,
+    &OLDER[5].resource,
+    &OLDER[6].resource,
+    &OLDER[7].resource,
+    &OLDER[8].resource,
+    &OLDER[9].resource,
 ];
 
 /// The kinds whose objects the hub stores: all but mirrors and reviews.
@@ -179,6 +211,20 @@ pub static STORED: &[&StoredKind] = &[
     &rbac::ROLE_BINDING,
     &rbac::CLUSTER_ROLE,
     &rbac::CLUSTER_ROLE_BINDING,
+    &budget::KIND,
+    &scheduling_policy::KIND,
+    &kueue::cluster_queue::KIND,
+    &kueue::cluster_queue::COHORT,
+    &kueue::local_queue::KIND,
+    &kueue::workload::KIND,
+    &kueue::others::FLAVOR,
+    &kueue::others::WORKLOAD_CLASS,
+    &kueue::others::POD_CLASS,
+    &kueue::others::TOPOLOGY,
+    &kueue::others::CHECK,
+    &kueue::others::WORKER,
+    &kueue::others::WORKERS,
+    &kueue::others::PROVISIONING,
 ];
 
 /// The registry of every served kind.

@@ -60,7 +60,7 @@ fn default(object: &mut Value) {
     let Some(metadata) = object_in(top, "metadata") else { return };
     let name = metadata.get("name").cloned().unwrap_or_default();
     if let Some(labels) = object_in(metadata, "labels") {
-        labels.insert("kubernetes.io/metadata.name".to_owned(), name);
+        labels.insert(NamespaceSpec::NAME_LABEL.to_owned(), name);
     }
 }
 
@@ -71,11 +71,12 @@ fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
     let mut errors = Vec::new();
     let at = At::root(worth.unwrap_or(&Value::Null), format!("metadata.annotations[{WAIT_COST}]"));
     let wait_cost_per_hour = scalar::money(&at, &mut errors).unwrap_or_default();
-    if errors.is_empty() {
-        Ok(Reading::of(Spec::Namespace(NamespaceSpec { wait_cost_per_hour })))
-    } else {
-        Err(errors)
-    }
+    let labels = At::root(object, "").down(&["metadata", "labels"]);
+    let labels = labels
+        .entries()
+        .filter(|(key, _)| *key != NamespaceSpec::NAME_LABEL)
+        .map(|(key, value)| (key.into(), value.text().into()));
+    Reading::unless(errors, Spec::Namespace(NamespaceSpec { wait_cost_per_hour, labels: labels.collect() }))
 }
 
 fn phase(object: &Object) -> &'static str {

@@ -1,4 +1,4 @@
-//! The common parts of built-in kinds whose documents have no typed part.
+//! The common parts of kinds that need few rules of their own.
 
 use muster_model::Spec;
 use serde_json::json;
@@ -26,6 +26,9 @@ pub(super) const NAMESPACED: Resource = Resource {
     default: |_| {},
     validate: |_, _| Vec::new(),
 };
+
+pub(super) const MUSTER: Resource =
+    Resource { group: "muster.sh", version: "v1alpha1", origin: Origin::Custom, ..NAMESPACED };
 
 pub(super) const fn opaque(resource: Resource) -> StoredKind {
     StoredKind {

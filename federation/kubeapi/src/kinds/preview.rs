@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use muster_model::{
-    BurstPool, Cluster, ClusterStatus, Dataset, GameDay, GameDayStatus, Job, Key, Meta, Object, Revision,
-    Spec, Status, TimeMs, TypedVersion, Uid,
+    Budget, BurstPool, Cluster, ClusterStatus, Dataset, GameDay, GameDayStatus, Job, Key, Meta, Object,
+    Quota, Revision, Spec, Status, TimeMs, TypedVersion, Uid,
 };
 
 use super::admit::Admitted;
@@ -42,6 +42,8 @@ fn status(spec: &Spec, old: Option<&Status>, now: TimeMs) -> Status {
             Status::BurstPool(Box::new(BurstPool { spec: Arc::clone(spec), status: pool.status.clone() }))
         }
         (Spec::BurstPool(spec), _) => Status::BurstPool(Box::new(BurstPool::new(spec))),
+        (Spec::Quota(spec), _) => Status::Quota(Arc::new(Quota { spec: spec.clone(), status: None })),
+        (Spec::Budget(spec), _) => Status::Budget(Box::new(Budget::new(*spec, now))),
         (Spec::Opaque, Some(old)) => old.clone(),
         (Spec::Opaque, None) => Status::Opaque,
         (Spec::Namespace(spec), _) => Status::Namespace(spec.clone()),

@@ -64,12 +64,28 @@ fn whole(out: &mut String, kind: &StoredKind, object: &Object, revision: Revisio
     metadata(out, kind, object, revision, &uid);
     // Objects that apply creates are rendered from typed state only, ignoring any body that a client wrote back.
     let is_typed = matches!(object.status, Status::Event(_) | Status::Run(_));
-    if !is_typed && !object.document.body.is_empty() {
+    if kind.resource.version == "v1beta1" && kind.resource.kind == "ClusterQueue" {
+        show_field(out, "spec").push_str(&older_queue_spec(object).to_string());
+    } else if !is_typed && !object.document.body.is_empty() {
         out.push(',');
         fragment(out, &object.document.body, &object.key.name, &uid);
     }
     (kind.show)(object, live, out);
     out.push('}');
+}
+
+/// Returns a ClusterQueue's spec in `v1beta1`, so that a patch can remove `cohort` or `admissionChecks`.
+fn older_queue_spec(object: &Object) -> Value {
+    let mut spec = body(object)["spec"].take();
+    let checks = spec["admissionChecksStrategy"]["admissionChecks"].as_array();
+    let plain = checks.filter(|checks| checks.iter().all(|check| check["onFlavors"].is_null()));
+    let mut renames = serde_json::json!({"cohortName": null, "cohort": spec["cohortName"]});
+    if let Some(checks) = plain {
+        renames["admissionChecks"] = checks.iter().map(|check| check["name"].clone()).collect();
+        renames["admissionChecksStrategy"] = Value::Null;
+    }
+    json_patch::merge(&mut spec, &renames);
+    spec
 }
 
 fn metadata(out: &mut String, kind: &StoredKind, object: &Object, revision: Revision, uid: &str) {

@@ -48,6 +48,8 @@ fn is_read(status: &Status) -> bool {
         | Status::Dataset(_)
         | Status::PriceBook(_)
         | Status::BurstPool(_)
+        | Status::Quota(_)
+        | Status::Budget(_)
         | Status::GameDay(_) => true,
         Status::Event(_)
         | Status::Run(_)

@@ -326,6 +326,7 @@ pub(super) fn attempt() -> Attempt {
 
 pub(super) fn assignment() -> Assignment {
     Assignment {
+        charge: None,
         member: MemberName::new("onprem-a"),
         claims: Vec::new(),
         gpu_model: None,

@@ -113,6 +113,11 @@ pub(super) fn milli(at: &At<'_>, errors: &mut Vec<FieldError>) -> Option<u64> {
     quantity_by(at, errors, quantity::milli)
 }
 
+/// A quantity field in billionths; `None` if absent or refused.
+pub(super) fn nano(at: &At<'_>, errors: &mut Vec<FieldError>) -> Option<u64> {
+    quantity_by(at, errors, quantity::nano)
+}
+
 fn quantity_by(
     at: &At<'_>,
     errors: &mut Vec<FieldError>,

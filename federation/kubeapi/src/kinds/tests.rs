@@ -19,14 +19,15 @@ fn namespaces() {
         kind,
         "metadata: {name: a, annotations: {muster.sh/wait-cost-per-hour: '0.75'}}",
         &expect![[r#"
-        Namespace(
-            NamespaceSpec {
-                wait_cost_per_hour: MicroUsd(
-                    750000,
-                ),
-            },
-        )
-    "#]],
+            Namespace(
+                NamespaceSpec {
+                    wait_cost_per_hour: MicroUsd(
+                        750000,
+                    ),
+                    labels: {},
+                },
+            )
+        "#]],
     );
     check_read(
         kind,

@@ -187,7 +187,7 @@ fn waiting_is_weighed_against_the_price() {
         ],
     );
     let key = Key::namespace("default");
-    let spec = Spec::Namespace(NamespaceSpec { wait_cost_per_hour: MicroUsd(8_000_000) });
+    let spec = Spec::Namespace(NamespaceSpec { labels: [].into(), wait_cost_per_hour: MicroUsd(8_000_000) });
     let Command::Put(mut put) = create(key, spec) else { unreachable!() };
     put.mode = PutMode::Replace(Precondition::default());
     hub.apply(Command::Put(put));

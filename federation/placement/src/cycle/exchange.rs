@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
-use muster_model::{Attempt, Exchange, Job, JobSpec, Key, PodClaim, Requirement};
+use muster_model::{Attempt, Exchange, JobSpec, Key, PodClaim, Requirement};
 
 use super::{Cycle, MAX_JOBS, Precedence};
 use crate::known::member::{Member, takes_jobs};
-use crate::offer::feasible::{gang, offers, resolve, usage};
-use crate::queue::order::{Bucket, Position};
+use crate::offer::feasible::{gang, offers, resolve_running, usage};
+use crate::queue::order::Bucket;
+use crate::queue::position::Position;
+use crate::request::application::within_charge;
 
 impl Cycle<'_> {
     /// Replaces claims on closed Nodes. Runs before the queue, so that an attempt does not wait twice for its capacity.
@@ -26,8 +28,8 @@ impl Cycle<'_> {
         let attempt = job.attempt.as_deref()?;
         let member = self.view.member(&attempt.assignment.member)?;
         takes_jobs(member).ok()?;
-        let position = Position { queued_at: job.queued_at, job: key.clone() };
-        let mut missing = displaced_pods(job, attempt, member);
+        let position = Position::of(key, job);
+        let mut missing = displaced_pods(&within_charge(self.view, job), attempt, member);
         // These pods need not start together: place some now, and the rest in a later cycle.
         while missing.pod_sets.iter().any(|set| set.count > 0) {
             let bucket = Bucket::of(&missing);
@@ -53,7 +55,7 @@ impl Cycle<'_> {
         let assignment = &attempt.assignment;
         let view = self.view;
         let member = view.member(&assignment.member)?;
-        let mut demand = resolve(view, &precedence.position.job.namespace, spec).ok()?;
+        let mut demand = resolve_running(view, &precedence.position.job.namespace, spec).ok()?;
         // Bounds of the whole job, which were met when it was placed.
         let options = Arc::make_mut(&mut demand.options);
         (options.deadline, options.max_hourly_cost) = (None, None);
@@ -78,8 +80,8 @@ impl Cycle<'_> {
 
 /// Builds a job spec for the displaced pods. If all pods must share a label value, it is pinned to that of the
 /// remaining pods.
-fn displaced_pods(job: &Job, attempt: &Attempt, member: &Member) -> JobSpec {
-    let mut spec = JobSpec::clone(&job.spec);
+fn displaced_pods(spec: &JobSpec, attempt: &Attempt, member: &Member) -> JobSpec {
+    let mut spec = spec.clone();
     for (number, set) in (0..).zip(&mut spec.pod_sets) {
         let of_set = attempt.closed.iter().filter(|claim| claim.pod_set == number);
         set.count = of_set.map(|claim| claim.pods).sum();

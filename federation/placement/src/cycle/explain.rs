@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use muster_model::{Job, JobSpec, Key, MemberName, TimeMs, Uid};
+use muster_quota::Quotas;
 
 use super::spread::Spreading;
 use super::{Cycle, Precedence, rank_of, score};
@@ -14,34 +15,75 @@ use crate::offer::cost::Quote;
 use crate::offer::feasible::{Offer, could_ever_fit, offers, resolve, room, usage};
 use crate::offer::score::{Rank, Score};
 use crate::queue::hold::Hold;
-use crate::queue::order::{Bucket, Position};
+use crate::queue::order::{Bucket, Class};
+use crate::queue::position::Position;
 use crate::queue::turns::Scope;
+use crate::reason::queue::QueueReport;
 use crate::reason::rejected::Rejected;
 use crate::report::{ClusterReport, PlacementReport, Reserved, Verdict};
+use crate::request::application::within_flavors;
 use crate::request::demand::Demand;
 
 /// Says where a job could run, at what price, and why not elsewhere, as if it were next. The job need not be stored.
 pub fn explain(view: &View, job: &Key, spec: &Arc<JobSpec>, now: TimeMs) -> PlacementReport {
-    let mut cycle = Cycle::new(view, now);
-    if spec.constraints.independent { cycle.explain_spread(job, spec) } else { cycle.explain(job, spec) }
+    let stored =
+        view.spread_job(job).and_then(|object| object.job()).filter(|job| Arc::ptr_eq(&job.spec, spec));
+    let mut new = Job::new(spec, now);
+    let refusal = view.quotas().enroll(&job.namespace, &mut new).err();
+    Quotas::keep_whole(&mut new, view.options(&job.namespace, spec).and_then(|options| options.spread));
+    let report = explain_job(view, job, stored.unwrap_or(&new), now);
+    let Some(obstacle) = refusal.map(|refusal| Rejected::Refused(refusal.to_string().into())) else {
+        return report;
+    };
+    PlacementReport {
+        verdict: Verdict::Never,
+        chosen: None,
+        obstacle: Some(obstacle),
+        split: None,
+        clusters: Vec::new(),
+        ..report
+    }
+}
+
+/// Like [`explain`], for a job that already has its priority and queue.
+pub fn explain_job(view: &View, key: &Key, job: &Job, now: TimeMs) -> PlacementReport {
+    let (queue, mut cycle) = (explain_queue(view, key, job, now), Cycle::new(view, now));
+    let flavors = queue.as_ref().map(|queue| queue.flavors.clone()).unwrap_or_default();
+    let spec = within_flavors(view, &queued_spec(job, Uid::default()), &flavors);
+    let mut report = cycle.explain(view.queue().position(key).unwrap_or(&Position::of(key, job)), &spec);
+    if spec.constraints.independent {
+        report =
+            cycle.explain_spread(report, job, &spec, queue.as_ref().map_or(u32::MAX, |queue| queue.pods));
+    }
+    report.with_queue(queue)
+}
+
+/// Explains only a job's standing in its queue. Returns `None` if it has no queue.
+pub fn explain_queue(view: &View, key: &Key, job: &Job, now: TimeMs) -> Option<QueueReport> {
+    job.workload.as_ref()?;
+    let uid = view.queue().uid(key).unwrap_or_default();
+    let class = Class::of(key, uid, job, queued_spec(job, uid));
+    Cycle::new(view, now).explain_queue(&class, job)
 }
 
 impl Cycle<'_> {
-    /// Explains the next pod of a job with independent pods, and adds the split of all that could start now.
-    fn explain_spread(&mut self, key: &Key, spec: &Arc<JobSpec>) -> PlacementReport {
-        let stored = self.view.spread_job(key).and_then(|object| object.job());
-        let new = Job::new(spec, self.now);
-        let job = stored.filter(|job| Arc::ptr_eq(&job.spec, spec)).unwrap_or(&new);
-        let spec = queued_spec(job, Uid::default());
-        let mut report = self.explain(key, &spec);
+    /// Adds the split of all independent pods that could start now to the report on the next one.
+    fn explain_spread(
+        &mut self,
+        mut report: PlacementReport,
+        job: &Job,
+        spec: &Arc<JobSpec>,
+        quota: u32,
+    ) -> PlacementReport {
+        let key = &report.job;
         let may_start = report.hold.is_none() && report.obstacle.is_none();
-        let Some(priced) = self.price(&key.namespace, &spec, Scope::Everywhere).ok().filter(|_| may_start)
+        let Some(priced) = self.price(&key.namespace, spec, Scope::Everywhere).ok().filter(|_| may_start)
         else {
             return report;
         };
-        let position = Position { queued_at: job.queued_at, job: key.clone() };
-        let precedence = Precedence { position: &position, bucket: &Bucket::of(&spec) };
-        let split = Spreading::new(self, &priced, &precedence, job).explain();
+        let position = Position::of(key, job);
+        let precedence = Precedence { position: &position, bucket: &Bucket::of(spec) };
+        let split = Spreading::new(self, &priced, &precedence, job).explain(quota);
         let order = |name: &MemberName| {
             split.parts.iter().position(|part| part.member == *name).unwrap_or(usize::MAX)
         };
@@ -60,7 +102,8 @@ impl Cycle<'_> {
         Quote::new(self.view.prices(), &demand, &member.name(), member.cluster(), &offer.gpus).ok()
     }
 
-    fn explain(&self, job: &Key, spec: &Arc<JobSpec>) -> PlacementReport {
+    fn explain(&self, position: &Position, spec: &Arc<JobSpec>) -> PlacementReport {
+        let job = &position.job;
         let held_by = self.view.queue().held_by(job);
         let demand = match held_by {
             Some(member) if self.view.is_awaited(member) => Err(Rejected::NotTold(Arc::clone(&member.0))),
@@ -70,9 +113,6 @@ impl Cycle<'_> {
             }),
             None => resolve(self.view, &job.namespace, spec),
         };
-        // A job that is not in the queue would come last.
-        let last = Position { queued_at: self.now, job: job.clone() };
-        let position = self.view.queue().position(job).unwrap_or(&last);
         let precedence = Precedence { position, bucket: &Bucket::of(spec) };
         let mut clusters: Vec<(Option<Score>, ClusterReport)> = match &demand {
             Ok(demand) => {
@@ -107,6 +147,7 @@ impl Cycle<'_> {
             unfenced,
             reserved,
             split: None,
+            queue: None,
             clusters,
         }
     }

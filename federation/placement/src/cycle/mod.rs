@@ -1,5 +1,6 @@
 //! The planning cycle, which gives each waiting job in order its best placement.
 
+mod admission;
 mod exchange;
 pub mod explain;
 mod relocate;
@@ -10,9 +11,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use muster_model::{
-    Assignment, JobPhase, JobSpec, MemberName, Nodes, Plan, PodClaim, PriceClass, Resources, TimeMs, Uid,
+    Assignment, JobPhase, JobSpec, Key, MemberName, Nodes, Plan, PodClaim, PriceClass, Resources, TimeMs, Uid,
 };
 
+use self::admission::Rounds;
 use self::reserve::ActiveReservations;
 use self::spread::Spreading;
 use crate::known::member::{Member, takes_jobs};
@@ -24,10 +26,12 @@ use crate::packing::fit::Fit;
 use crate::packing::packer::{Packer, Share};
 use crate::packing::typical::Typical;
 use crate::packing::usage::Usage;
-use crate::queue::order::{Bucket, ClassId, Position};
+use crate::queue::order::Bucket;
+use crate::queue::position::{ClassId, Position};
 use crate::queue::turns::{Head, Scope, Turns};
 use crate::reason::rejected::Rejected;
 use crate::report::because;
+use crate::request::application::specs_with_quota;
 use crate::request::demand::Demand;
 
 /// Maximum number of jobs tried per cycle; the next cycle continues from there.
@@ -45,22 +49,24 @@ pub fn plan(view: &View, now: TimeMs) -> PlacementPlan {
     cycle.exchange_closed();
     cycle.move_stuck();
     let mut turns = Turns::new(view.queue(), view.candidates(now));
-    let (mut looked_at, mut claims) = (0, 0);
-    while let Some(head) = turns.next(view.queue(), |bucket, position| cycle.may_still_hold(bucket, position))
-    {
-        if looked_at == MAX_JOBS || claims >= MAX_CLAIMS || cycle.nodes_seen >= MAX_NODES_SEEN {
+    let mut rounds = Rounds::new(&mut cycle);
+    loop {
+        let head = turns.next(view.queue(), |bucket, position| cycle.may_still_hold(bucket, position));
+        let goes_on = rounds.admit_until(&mut cycle, head.as_ref().map(|head| &head.position));
+        let Some(head) = head else { break };
+        let is_in_lane = view.queue().class(head.class).is_some_and(|class| class.lane.is_some());
+        if !goes_on || cycle.is_full() || is_in_lane && !rounds.offer_room(&mut cycle, &head) {
             cycle.out.resume = Some(head.position);
             break;
         }
-        looked_at += 1;
-        match cycle.place(&head) {
-            Some(assigned) => {
-                claims += assigned;
-                turns.placed(cycle.next_of_class(&head));
-            }
-            None => cycle.give_up(&head),
+        cycle.looked_at += 1;
+        if !is_in_lane && cycle.place(&head).is_some() {
+            turns.placed(cycle.next_of_class(&head));
+        } else if !cycle.placed.contains(&head.position.job) {
+            cycle.give_up(&head);
         }
     }
+    rounds.finish(&mut cycle);
     cycle.finish()
 }
 
@@ -71,7 +77,15 @@ struct Cycle<'a> {
     typical: Typical,
     /// The Nodes of each examined member, minus this cycle's assignments.
     packers: BTreeMap<MemberName, Packer>,
+    /// The most room on one Node of each member that takes jobs, at the start of the cycle.
+    rooms: Option<Vec<(&'a MemberName, Resources)>>,
+    /// The jobs that queues have admitted.
+    placed: BTreeSet<Key>,
+    /// Counters of the work so far.
     nodes_seen: usize,
+    looked_at: usize,
+    claims: usize,
+    nominations: usize,
     priced: BTreeMap<(ClassId, Scope), Option<Arc<Priced>>>,
     reservations: ActiveReservations<'a>,
     out: PlacementPlan,
@@ -107,7 +121,12 @@ impl<'a> Cycle<'a> {
             now,
             typical,
             packers,
+            rooms: None,
+            placed: BTreeSet::new(),
             nodes_seen: 0,
+            looked_at: 0,
+            claims: 0,
+            nominations: 0,
             priced,
             reservations: ActiveReservations::new(view, now),
             out,
@@ -119,9 +138,23 @@ impl<'a> Cycle<'a> {
         self.out
     }
 
-    /// Tries to place a job and returns the number of claims. Members that gained room are checked first, since most
+    fn is_full(&self) -> bool {
+        self.looked_at >= MAX_JOBS || self.claims >= MAX_CLAIMS || self.nodes_seen >= MAX_NODES_SEEN
+    }
+
+    /// Adds a job's assignments to the plan.
+    fn add(&mut self, job: &Key, uid: Uid, assignments: Vec<Assignment>) {
+        self.claims += assignments.iter().map(|assignment| assignment.claims.len()).sum::<usize>();
+        self.placed.extend(assignments.iter().any(|it| it.charge.is_some()).then(|| job.clone()));
+        self.out
+            .plan
+            .assignments
+            .extend(assignments.into_iter().map(|assignment| (job.clone(), uid, assignment)));
+    }
+
+    /// Tries to place a job without a queue. Members that gained room are checked first, since most
     /// jobs fail there. A job that fits is then compared across all members, as its explanation states.
-    fn place(&mut self, head: &Head) -> Option<usize> {
+    fn place(&mut self, head: &Head) -> Option<()> {
         let class = self.view.queue().class(head.class)?;
         let precedence = Precedence { position: &head.position, bucket: &class.bucket };
         match head.scope {
@@ -135,19 +168,13 @@ impl<'a> Cycle<'a> {
         let uid: Uid = *class.jobs.get(&head.position)?;
         let priced = self.priced(head, Scope::Everywhere)?;
         if let Some(job) = self.view.spread_job(&head.position.job).and_then(|object| object.job()) {
-            let parts = Spreading::new(self, &priced, &precedence, job).assign();
-            let claims = parts.iter().map(|part| part.claims.len()).reduce(|sum, more| sum + more);
-            self.out
-                .plan
-                .assignments
-                .extend(parts.into_iter().map(|part| (head.position.job.clone(), uid, part)));
-            return claims;
+            let parts = Spreading::new(self, &priced, &precedence, job).assign(u32::MAX);
+            return (!parts.is_empty()).then(|| self.add(&head.position.job, uid, parts));
         }
         let (index, claims) = self.choose(&priced, &precedence)?;
-        let count = claims.len();
         let assignment = self.assign(&priced, index, claims);
-        self.out.plan.assignments.push((head.position.job.clone(), uid, assignment));
-        Some(count)
+        self.add(&head.position.job, uid, vec![assignment]);
+        Some(())
     }
 
     fn priced(&mut self, head: &Head, scope: Scope) -> Option<Arc<Priced>> {
@@ -162,9 +189,7 @@ impl<'a> Cycle<'a> {
     }
 
     fn next_of_class(&self, head: &Head) -> Option<Head> {
-        use std::ops::Bound::{Excluded, Unbounded};
-        let class = self.view.queue().class(head.class)?;
-        let (position, _) = class.jobs.range((Excluded(&head.position), Unbounded)).next()?;
+        let position = self.view.queue().class(head.class)?.after(&head.position)?;
         Some(Head { position: position.clone(), ..head.clone() })
     }
 
@@ -201,9 +226,17 @@ impl<'a> Cycle<'a> {
         {
             return false;
         }
-        let Some(priced) = self.priced(head, Scope::Everywhere) else { return false };
-        let mut is_behind = false;
-        for place in &priced.places {
+        let Some(class) = self.view.queue().class(head.class) else { return false };
+        let specs = specs_with_quota(self.view, class, self.now);
+        let all: Vec<Priced> = specs
+            .iter()
+            .filter_map(|spec| self.price(&class.namespace, spec, Scope::Everywhere).ok())
+            .collect();
+        // Quota comes and goes, so a class without it is not unplaceable.
+        let mut is_behind = specs.is_empty();
+        for (priced, place) in
+            all.iter().flat_map(|priced| priced.places.iter().map(move |place| (priced, place)))
+        {
             if self.reservations.is_reserved(&place.member) {
                 is_behind = true;
                 continue;
@@ -230,16 +263,22 @@ impl<'a> Cycle<'a> {
 
     /// Prices a job at the members in `scope`. A class that failed before can only fit where room was gained.
     fn price(&self, namespace: &str, spec: &Arc<JobSpec>, scope: Scope) -> Result<Priced, Rejected> {
-        let demand = resolve(self.view, namespace, spec)?;
-        let mut places = Vec::new();
-        let members: Vec<(&MemberName, &Member)> = match scope {
-            Scope::Everywhere => self.view.members().collect(),
-            Scope::Gained | Scope::Nowhere => {
-                let names = self.view.queue().gains().keys();
-                names.filter_map(|name| Some((name, self.view.member(name)?))).collect()
-            }
+        let members = match scope {
+            Scope::Everywhere => self.view.members().map(|(name, _)| name).collect(),
+            Scope::Gained | Scope::Nowhere => self.view.queue().gains().keys().collect(),
         };
-        for (name, member) in members.into_iter().filter(|(_, member)| takes_jobs(member).is_ok()) {
+        self.price_at(namespace, spec, members)
+    }
+
+    fn price_at(
+        &self,
+        namespace: &str,
+        spec: &Arc<JobSpec>,
+        members: Vec<&MemberName>,
+    ) -> Result<Priced, Rejected> {
+        let (demand, mut places) = (resolve(self.view, namespace, spec)?, Vec::new());
+        let members = members.into_iter().filter_map(|name| Some((name, self.view.member(name)?)));
+        for (name, member) in members.filter(|(_, member)| takes_jobs(member).is_ok()) {
             for offer in offers(self.view.prices(), &demand, member, self.now).unwrap_or_default() {
                 places.push(Candidate {
                     rank: rank_of(&demand, member, &offer),
@@ -280,24 +319,8 @@ impl<'a> Cycle<'a> {
 
     fn assign(&mut self, priced: &Priced, index: usize, claims: Vec<PodClaim>) -> Assignment {
         let place = &priced.places[index];
-        let requests = place.offer.gpus.requests.clone();
-        self.take(&place.member, &claims, &requests);
-        let may: BTreeSet<&MemberName> = priced.places.iter().map(|place| &place.member).collect();
-        let is_cheaper = |other: &&Candidate| other.rank < place.rank && other.member != place.member;
-        let cheaper: Vec<_> =
-            priced.places[..index].iter().filter(is_cheaper).map(|other| &other.member).collect();
-        Assignment {
-            member: place.member.clone(),
-            claims,
-            gpu_model: place.offer.gpus.model.clone(),
-            requests,
-            hourly: place.offer.quote.hourly,
-            one_off: place.offer.quote.one_off(),
-            policy: place.offer.policy,
-            after: Vec::new(),
-            because: because(&place.offer.quote, may.len(), &cheaper, priced.demand.unfenced),
-            data: place.offer.quote.data.clone(),
-        }
+        self.take(&place.member, &claims, &place.offer.gpus.requests);
+        priced.assignment(index, claims)
     }
 
     fn packer(&mut self, member: &MemberName) -> Option<&mut Packer> {
@@ -314,6 +337,30 @@ impl<'a> Cycle<'a> {
         for claim in claims {
             let share = Share { request: &requests[usize::from(claim.pod_set)], pods: claim.pods };
             assert!(packer.take(claim.node, share), "a fit claims only what is free");
+        }
+    }
+}
+
+impl Priced {
+    fn assignment(&self, index: usize, claims: Vec<PodClaim>) -> Assignment {
+        let place = &self.places[index];
+        let requests = place.offer.gpus.requests.clone();
+        let may: BTreeSet<&MemberName> = self.places.iter().map(|place| &place.member).collect();
+        let is_cheaper = |other: &&Candidate| other.rank < place.rank && other.member != place.member;
+        let cheaper: Vec<_> =
+            self.places[..index].iter().filter(is_cheaper).map(|other| &other.member).collect();
+        Assignment {
+            member: place.member.clone(),
+            claims,
+            gpu_model: place.offer.gpus.model.clone(),
+            requests,
+            hourly: place.offer.quote.hourly,
+            one_off: place.offer.quote.one_off(),
+            policy: place.offer.policy,
+            after: Vec::new(),
+            charge: None,
+            because: because(&place.offer.quote, may.len(), &cheaper, self.demand.unfenced),
+            data: place.offer.quote.data.clone(),
         }
     }
 }

@@ -2,13 +2,16 @@
 
 use muster_model::{
     Assignment, Attempt, DurationMs, Eviction, GrantPolicy, Key, MemberName, MemberShares, Object,
-    PartitionPolicy,
+    PartitionPolicy, USD_PER_HOUR,
 };
 
 use super::{Cycle, Precedence};
 use crate::known::spread_jobs::queued_spec;
-use crate::queue::order::{Bucket, Position};
+use crate::offer::feasible::Offer;
+use crate::queue::order::Bucket;
+use crate::queue::position::Position;
 use crate::queue::turns::Scope;
+use crate::request::application::within_charge;
 
 /// Maximum number of stuck jobs examined per cycle.
 const MAX_JOBS: usize = 100;
@@ -33,17 +36,18 @@ impl Cycle<'_> {
         if object.is_share() {
             return self.release_share(object, attempt);
         }
-        let mut priced = self.price(&key.namespace, &job.spec, Scope::Everywhere).ok()?;
+        let mut priced = self.price(&key.namespace, &within_charge(view, job), Scope::Everywhere).ok()?;
         let is_new =
             |member: &MemberName| member != from && !view.stuck().failed_recently(key, member, self.now);
-        priced.places.retain(|place| is_new(&place.member));
-        let position = Position { queued_at: job.queued_at, job: key.clone() };
+        priced.places.retain(|place| is_new(&place.member) && is_covered(&attempt.assignment, &place.offer));
+        let position = Position::of(key, job);
         let precedence = Precedence { position: &position, bucket: &Bucket::of(&job.spec) };
         let Some((index, claims)) = self.choose(&priced, &precedence) else {
             self.stay_unfenced(object, attempt);
             return None;
         };
-        let assignment = self.assign(&priced, index, claims);
+        let assignment =
+            Assignment { charge: attempt.assignment.charge.clone(), ..self.assign(&priced, index, claims) };
         let why = attempt.waiting.as_ref().map_or("", |waiting| &*waiting.message);
         let message = format!("{from} does not get it to run, {} may: {why}", assignment.member);
         self.out.plan.evictions.push(Eviction {
@@ -67,7 +71,7 @@ impl Cycle<'_> {
         priced.places.retain(|place| place.member != *from && spread.on(&place.member).is_none_or(works));
         let runs_elsewhere =
             priced.places.iter().any(|place| spread.on(&place.member).is_some_and(|one| one.shares > 0));
-        let position = Position { queued_at: job.queued_at, job: key };
+        let position = Position::of(&key, job);
         let precedence = Precedence { position: &position, bucket: &Bucket::of(&job.spec) };
         if !runs_elsewhere && self.choose(&priced, &precedence).is_none() {
             self.stay_unfenced(share, attempt);
@@ -108,4 +112,12 @@ impl Cycle<'_> {
         self.out.plan.evictions.push(eviction);
         self.out.plan.assignments.push((object.key.clone(), object.meta.uid, assignment));
     }
+}
+
+/// Whether the quota that a job holds is enough for another offer.
+fn is_covered(held: &Assignment, offer: &Offer) -> bool {
+    held.charge.as_ref().is_none_or(|charge| {
+        let counts_money = charge.amounts().any(|amount| *amount.resource == *USD_PER_HOUR);
+        offer.gpus.requests == held.requests && (offer.quote.hourly <= held.hourly || !counts_money)
+    })
 }

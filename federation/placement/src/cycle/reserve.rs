@@ -23,8 +23,10 @@ use crate::packing::fit::{Gang, emptied};
 use crate::packing::packer::Packer;
 use crate::packing::typical::Typical;
 use crate::packing::usage::{NodeUsage, Usage, takes_gpus};
-use crate::queue::order::{Bucket, Position};
+use crate::queue::order::Bucket;
+use crate::queue::position::Position;
 use crate::queue::turns::{Head, Scope};
+use crate::request::application::specs_with_quota;
 use crate::request::demand::Demand;
 
 /// The minimum interval between searches for better Nodes.
@@ -144,7 +146,7 @@ impl<'a> ActiveReservations<'a> {
     /// over later ones.
     pub fn may_reserve(&self, head: &Head) -> bool {
         let is_released = self.changes.iter().any(|(_, reservation)| reservation.is_none());
-        let is_new = self.view.reservations().considered().is_none_or(|until| *until < head.position);
+        let is_new = !self.view.reservations().is_considered(&head.position);
         self.now.since(head.position.queued_at) >= RESERVE_AFTER
             && self.window_end.as_ref().is_some_and(|end| head.position <= *end)
             && self.by_member.len() < MAX_RESERVATIONS
@@ -188,14 +190,15 @@ impl<'a> ActiveReservations<'a> {
         true
     }
 
-    /// Returns the changes, and the last position considered by a cycle that stopped at `resume`.
+    /// Returns the changes, and the jobs considered by a cycle that stopped at `resume`.
     pub fn outcome(self, resume: Option<&Position>) -> ReservationChanges {
         let firsts = self.view.queue().firsts().take(MAX_RESERVATIONS).map(|(position, _)| position);
         let considered = firsts.filter(|position| {
             self.now.since(position.queued_at) >= RESERVE_AFTER
                 && resume.is_none_or(|resume| *position < resume)
+                || self.view.reservations().is_considered(position)
         });
-        ReservationChanges { considered: considered.last().cloned(), changes: self.changes }
+        ReservationChanges { considered: considered.cloned().collect(), changes: self.changes }
     }
 
     /// Renews a reservation, on the same Nodes if they still suit. Returns `None` if the member can no longer hold the
@@ -203,17 +206,29 @@ impl<'a> ActiveReservations<'a> {
     fn refreshed(&self, member: &MemberName, old: &NodeReservation) -> Option<NodeReservation> {
         let class = self.view.queue().class(old.class)?;
         class.jobs.get(&old.position)?;
+        let specs = specs_with_quota(self.view, class, self.now);
+        specs.iter().find_map(|spec| {
+            self.refreshed_for(member, old, &resolve(self.view, &class.namespace, spec).ok()?)
+        })
+    }
+
+    fn refreshed_for(
+        &self,
+        member: &MemberName,
+        old: &NodeReservation,
+        demand: &Demand,
+    ) -> Option<NodeReservation> {
         let there = self.view.member(member)?;
         takes_jobs(there).ok()?;
-        let demand = resolve(self.view, &class.namespace, &class.spec).ok()?;
-        let offers = offers(self.view.prices(), &demand, there, self.now).ok()?;
+
+        let offers = offers(self.view.prices(), demand, there, self.now).ok()?;
         let is_same = |offer: &&Offer| {
             let is_within = offer.nodes.as_ref().is_none_or(|only| old.nodes.is_subset(only));
             offer.gpus == old.gpus && is_within
         };
         let offer = offers.iter().find(is_same)?;
         let has = &there.cluster().status.nodes;
-        let gang = gang(&demand, offer);
+        let gang = gang(demand, offer);
         let (mut nodes, mut needs) = (old.nodes.clone(), old.needs.clone());
         if has.shapes != old.shapes || !offer.by_set.is_empty() && !fits_on(has, gang, &nodes) {
             (nodes, needs) = emptiest(has, gang)?;
@@ -232,7 +247,7 @@ impl<'a> ActiveReservations<'a> {
                 needs,
                 nodes,
                 look_at,
-                lapses_at: lapses_at(&demand, offer),
+                lapses_at: lapses_at(demand, offer),
                 shapes: has.shapes.clone(),
                 ..old.clone()
             },

@@ -49,15 +49,17 @@ impl<'a, 'v> Spreading<'a, 'v> {
         Spreading { cycle, priced, precedence, job, budget, hourly, placed, assignments, limit: None }
     }
 
-    /// Returns the assignments of the pods that can start now.
-    pub(super) fn assign(mut self) -> Vec<Assignment> {
-        self.budget = self.budget.min(MAX_PODS);
+    /// Returns the assignments of the pods that can start now, up to `limit`.
+    pub(super) fn assign(mut self, limit: u32) -> Vec<Assignment> {
+        self.budget = self.budget.min(MAX_PODS).min(limit);
         self.place_all();
         self.assignments
     }
 
-    /// Explains where the next pods would go.
-    pub(super) fn explain(mut self) -> Split {
+    /// Explains where the next pods would go, if their queue admits `quota` of them.
+    pub(super) fn explain(mut self, quota: u32) -> Split {
+        let withheld = self.budget.saturating_sub(quota);
+        self.budget -= withheld;
         let (all, wanted) = (self.unstarted(), self.budget);
         let alone = self.order().into_iter().filter_map(|at| {
             let pods = self.room(at, wanted);
@@ -83,11 +85,12 @@ impl<'a, 'v> Spreading<'a, 'v> {
         let limit = match self.job.spread.as_deref() {
             Some(spread) if spread.adopted > 0 => Some(Limit::Restored),
             _ if self.budget > 0 => self.limit.or(Some(Limit::Capacity)),
+            _ if withheld > 0 => Some(Limit::Queue),
             _ if all <= wanted => None,
             Some(spread) if spread.shares + wanted < parallelism => Some(Limit::Backoff),
             Some(_) | None => Some(Limit::Parallelism(parallelism)),
         };
-        Split { parts, waiting: self.budget, limit, single }
+        Split { parts, waiting: self.budget + withheld, limit, single }
     }
 
     fn part(&self, at: usize, pods: u32, completions: u32) -> Part {
@@ -155,7 +158,7 @@ impl<'a, 'v> Spreading<'a, 'v> {
     }
 
     /// Returns how many of the pods that fit on a member may go there.
-    fn allowed(&mut self, place: &Candidate, room: u32) -> Result<u32, Limit> {
+    pub(super) fn allowed(&mut self, place: &Candidate, room: u32) -> Result<u32, Limit> {
         let (history, options) = (self.history(place), &self.priced.demand.options);
         if history.is_some_and(|one| one.paused_until.is_some()) {
             return Err(Limit::Backoff);

@@ -1,6 +1,7 @@
 //! The planner's knowledge of the fleet, kept current by events.
 
 pub mod closed_claims;
+pub mod handovers;
 pub mod member;
 pub mod member_changes;
 pub mod outcome;

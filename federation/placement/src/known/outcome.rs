@@ -1,11 +1,12 @@
 //! The result of a planning cycle, which the view takes in.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use muster_model::{JobSpec, Key, MemberName, Plan, TimeMs};
+use muster_model::{JobSpec, Key, MemberName, Plan, Revision, TimeMs};
 
 use super::reservations::NodeReservation;
-use crate::queue::order::{ClassId, Position};
+use crate::queue::position::{ClassId, Position};
 
 /// The result of a planning cycle.
 #[derive(Clone, Debug, Default)]
@@ -27,13 +28,26 @@ pub struct PlacementPlan {
     pub(crate) stuck: Vec<(Key, Option<MemberName>)>,
     /// The position at which the next cycle continues, if this one reached a limit.
     pub(crate) resume: Option<Position>,
+    pub(crate) admissions: Admissions,
 }
 
 /// A cycle's changes to reservations.
 #[derive(Clone, Debug, Default)]
 pub struct ReservationChanges {
-    /// All long-waiting jobs up to this position were considered.
-    pub considered: Option<Position>,
+    /// The long-waiting jobs that were considered.
+    pub considered: BTreeSet<Position>,
     /// The new reservation of each affected member; `None` releases it.
     pub changes: Vec<(MemberName, Option<Arc<NodeReservation>>)>,
+}
+
+/// A cycle's findings about jobs in queues.
+#[derive(Clone, Debug, Default)]
+pub struct Admissions {
+    /// The classes that now wait for room (`true`), or no longer do.
+    pub needs_room: BTreeMap<ClassId, bool>,
+    /// ClusterQueues whose tree needs another cycle.
+    pub unfinished: BTreeSet<Arc<str>>,
+    /// The ClusterQueues whose review was due, and those that need one.
+    pub reviewed: BTreeSet<Arc<str>>,
+    pub reviews: BTreeMap<Arc<str>, (TimeMs, Revision)>,
 }

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use muster_model::{DurationMs, Key, MemberName, NodeShape, Resources, TimeMs};
 
 use crate::packing::usage::{GpuUse, NodeUsage};
-use crate::queue::order::{Bucket, ClassId, Position};
+use crate::queue::order::Bucket;
+use crate::queue::position::{ClassId, Position};
 
 /// A job has waited this long before Nodes are reserved for it.
 pub const RESERVE_AFTER: DurationMs = DurationMs::from_secs(300);
@@ -72,8 +73,8 @@ pub struct Reservations {
     by_member: BTreeMap<MemberName, Arc<NodeReservation>>,
     /// Members whose reservation needs a review because its inputs changed.
     changed: BTreeSet<MemberName>,
-    /// All long-waiting jobs up to this position were considered, and nothing has changed for them since.
-    considered: Option<Position>,
+    /// The long-waiting jobs that were considered, and for which nothing has changed since.
+    considered: BTreeSet<Position>,
 }
 
 impl Reservations {
@@ -91,19 +92,18 @@ impl Reservations {
         self.by_member.values().any(|reservation| reservation.class == class)
     }
 
-    /// Returns the position up to which jobs were considered.
-    pub fn considered(&self) -> Option<&Position> {
-        self.considered.as_ref()
+    pub fn is_considered(&self, job: &Position) -> bool {
+        self.considered.contains(job)
     }
 
-    /// Marks the jobs up to `until` as considered.
-    pub fn consider(&mut self, until: Option<Position>) {
-        self.considered = self.considered.take().max(until);
+    /// Marks exactly these jobs as considered.
+    pub fn consider(&mut self, jobs: BTreeSet<Position>) {
+        self.considered = jobs;
     }
 
     /// Marks all jobs as not yet considered.
     pub fn reconsider(&mut self) {
-        self.considered = None;
+        self.considered.clear();
     }
 
     /// Marks a member's reservation for review.

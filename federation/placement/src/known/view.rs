@@ -1,14 +1,18 @@
 //! The planner's input: members, the queue and the objects that jobs reference, kept current by events.
 
+mod queues;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use muster_model::{
-    Dataset, Event, Job, JobPhase, Key, MemberName, MicroUsd, Object, PartitionPolicy, PlacementChoice,
-    PlacementSpec, Revision, Status, TimeMs, Transfer, kinds,
+    Dataset, Event, Job, JobPhase, JobSpec, Key, MemberName, MicroUsd, Object, PartitionPolicy,
+    PlacementChoice, PlacementSpec, Revision, Status, TimeMs, Transfer, kinds,
 };
+use muster_quota::Quotas;
 
 use super::closed_claims::ClosedClaims;
+use super::handovers::guarded;
 use super::member::Member;
 use super::member_changes::{changed_as_a_whole, each_most, gained_room, has_as_before, holds_as_before};
 use super::outcome::PlacementPlan;
@@ -18,13 +22,17 @@ use super::running::{Running, attempt, touches};
 use super::spread_jobs::{SpreadJobs, queued_spec};
 use super::stuck::Stuck;
 use crate::packing::mix::Mix;
-use crate::queue::order::{Class, ClassId, Position, Queue};
+use crate::queue::order::{Class, Queue};
+use crate::queue::position::{ClassId, Position};
 
 /// The planner's view of the state, updated incrementally.
 #[derive(Clone, Debug, Default)]
 pub struct View {
     revision: Revision,
+    /// The members, without the room that is reserved for preemptors.
     members: BTreeMap<MemberName, Member>,
+    stored_members: BTreeMap<MemberName, Arc<Object>>,
+    quotas: Quotas,
     placements: BTreeMap<Key, Arc<PlacementSpec>>,
     datasets: BTreeMap<Key, Arc<Dataset>>,
     /// Transfers that are known, open or not, by dataset.
@@ -50,6 +58,7 @@ impl View {
         // In order of their keys: members come before jobs.
         for object in objects {
             view.count(None, Some(object));
+            view.update_quotas(None, Some(object));
             view.set(&object.key, Some(object));
         }
         view
@@ -60,6 +69,7 @@ impl View {
         if let Event::Changed { key, old, new, revision } = event {
             self.revision = self.revision.max(*revision);
             self.count(old.as_deref(), new.as_deref());
+            self.update_quotas(old.as_ref(), new.as_ref());
             self.set(key, new.as_ref());
         }
     }
@@ -69,6 +79,7 @@ impl View {
         for id in &plan.settled {
             self.queue.settle(*id);
         }
+        self.note_admissions(&plan.admissions);
         self.queue.cycle_done(plan.resume.clone());
         for id in &plan.unplaceable {
             self.queue.mark_unplaceable(*id);
@@ -86,18 +97,20 @@ impl View {
     /// Records that apply rejected this job's placement. It is not retried before a gain or [`View::retry`], and loses
     /// its reservation until then, since it may be unable to start there.
     pub fn refused(&mut self, job: &Key) {
+        self.rest_tree(job);
         if let Some(id) = self.queue.class_of_job(job) {
             self.queue.settle(id);
         }
         if let Some(member) = self.reservations.of_job(job).map(|(member, _)| member.clone()) {
             self.reservations.set(&member, None);
             let oldest = self.queue.firsts().take(MAX_RESERVATIONS).map(|(position, _)| position);
-            self.reservations.consider(oldest.last().cloned());
+            self.reservations.consider(oldest.cloned().collect());
         }
     }
 
     /// Requeues held jobs once no member is awaited after a restore.
     pub fn release<'a>(&mut self, jobs: impl Iterator<Item = &'a Arc<Object>>) {
+        self.queue.lanes.are_all_woken = true;
         jobs.for_each(|job| self.set_job(&job.key, Some(job)));
     }
 
@@ -122,6 +135,7 @@ impl View {
     /// Whether a plan may place something, or reserve Nodes.
     pub fn wants_plan(&self, now: TimeMs) -> bool {
         self.queue.wants_cycle()
+            || self.queue.lanes.wants_cycle(now, self.revision)
             || !self.closed.open().is_empty()
             || self.stuck.any_due(now)
             || self.reservations.any_due(now)
@@ -195,8 +209,8 @@ impl View {
         let there = self.reservations.by_member().len();
         let may_be_more = there < MAX_RESERVATIONS.min(self.members.len());
         let oldest = self.queue.firsts().take(if may_be_more { MAX_RESERVATIONS } else { 0 });
-        let considered = self.reservations.considered();
-        let is_new = move |position: &Position| considered.is_none_or(|until| until < position);
+
+        let is_new = move |position: &Position| !self.reservations.is_considered(position);
         let waits_long = move |position: &Position| now.since(position.queued_at) >= RESERVE_AFTER;
         oldest
             .filter(move |(position, class)| {
@@ -221,6 +235,15 @@ impl View {
 
     pub(crate) fn placement(&self, namespace: &str, name: &str) -> Option<Arc<PlacementSpec>> {
         self.placements.get(&Key::new(kinds::PLACEMENT, namespace, name)).cloned()
+    }
+
+    /// Returns a job's placement options, if it has any.
+    pub(crate) fn options(&self, namespace: &str, spec: &JobSpec) -> Option<Arc<PlacementSpec>> {
+        match &spec.placement {
+            PlacementChoice::Default => None,
+            PlacementChoice::Inline(options) => Some(Arc::clone(options)),
+            PlacementChoice::Named(name) => self.placement(namespace, name),
+        }
     }
 
     pub(crate) fn dataset(&self, key: &Key) -> Option<Arc<Dataset>> {
@@ -325,15 +348,15 @@ impl View {
             if job.spread.is_some() { job.wanted_shares() > 0 } else { job.phase == JobPhase::Queued }
         };
         match wanted.and_then(|object| Some((object, object.job()?))) {
-            Some((object, job)) if waits(job) => {
+            Some((object, job)) if waits(job) && job.reservation().is_none() => {
                 let live = job.attempt.as_ref().filter(|_| !muster_model::mutant!(grant_while_live));
                 let live_at = live.map(|attempt| &attempt.assignment.member);
                 let held_by = live_at.or_else(|| self.awaited_for(object)).cloned();
                 self.queue.insert(
                     key,
                     object.meta.uid,
-                    job.queued_at,
-                    &queued_spec(job, object.meta.uid),
+                    job,
+                    queued_spec(job, object.meta.uid),
                     held_by.as_ref(),
                 );
             }
@@ -369,6 +392,7 @@ impl View {
             Some(until) => drop(self.awaited.insert(name.clone(), until)),
             None => drop(self.awaited.remove(&name)),
         }
+        self.stored_members.remove(&name);
         let Some(object) = object.filter(|object| object.cluster().is_some()) else {
             if self.members.remove(&name).is_some_and(|old| old.cluster().status.can_fence) {
                 self.look_for_fences();
@@ -377,7 +401,8 @@ impl View {
             self.reservations.touch_all();
             return self.reserve(&name, None);
         };
-        let new = Member(Arc::clone(object));
+        self.stored_members.insert(name.clone(), Arc::clone(object));
+        let new = Member(guarded(&self.quotas, &name, object));
         let old = self.members.insert(name.clone(), new);
         let (old, new) = (old.as_ref(), &self.members[&name]);
         // A change in contact adds or removes the member as a data source for all members.
@@ -414,11 +439,7 @@ impl View {
     /// any member.
     fn look_for_fences(&mut self) {
         let asks = |class: &Class| {
-            let options = match &class.spec.placement {
-                PlacementChoice::Default => None,
-                PlacementChoice::Inline(options) => Some(Arc::clone(options)),
-                PlacementChoice::Named(name) => self.placement(&class.namespace, name),
-            };
+            let options = self.options(&class.namespace, &class.spec);
             options.is_some_and(|options| options.partition_policy == Some(PartitionPolicy::Fence))
         };
         if self.queue.classes().any(asks) && !muster_model::mutant!(lost_fence_is_no_gain) {

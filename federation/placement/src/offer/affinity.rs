@@ -6,9 +6,11 @@ use std::collections::BTreeSet;
 
 use muster_model::node_keys::{GPU_PRODUCT, GPU_SOURCE, HOSTNAME, MEMBER, NAME, OS};
 use muster_model::{Cluster, GpuModel, GpuSource, NodeAffinity, Requirement, Selector, mutant};
+use muster_quota::node_label;
 
 use crate::known::member::Member;
 use crate::reason::rejected::Rejected;
+use crate::request::application::FLAVOR_LABEL;
 
 /// Positions of Nodes in a member; `None` stands for all of them.
 pub type NodeSet = Option<BTreeSet<u32>>;
@@ -61,6 +63,16 @@ fn satisfying(member: &Member, requirement: &Requirement) -> NodeSet {
     let all_have = |value: Option<&str>| (!requirement.allows(value)).then(BTreeSet::new);
     let model = |node: u32| status.nodes.shape(node)?.gpu_model.as_ref().map(GpuModel::as_str);
     let name = |node: u32| format!("{}-{node}", member.name());
+    if let Some(key) = requirement.key().strip_prefix(FLAVOR_LABEL) {
+        let value = |node| node_label(&member.name(), member.cluster(), node, key);
+        return match key {
+            _ if labels.has_key(key) => Some(labels.satisfying(key, requirement, count)),
+            GPU_PRODUCT | HOSTNAME => {
+                Some((0..count).filter(|node| requirement.allows(value(*node).as_deref())).collect())
+            }
+            _ => all_have(value(0).as_deref()),
+        };
+    }
     match &**requirement.key() {
         key if !labels.are_told() && spec.labels.contains_key(key) => all_have(Some(&spec.labels[key])),
         MEMBER => all_have(Some(member.name().as_str())),
@@ -80,7 +92,9 @@ fn satisfying(member: &Member, requirement: &Requirement) -> NodeSet {
 }
 
 fn rejection(member: &Member, requirement: &Requirement) -> Rejected {
-    if [MEMBER, NAME, HOSTNAME, GPU_PRODUCT, GPU_SOURCE, OS].contains(&&**requirement.key()) {
+    if requirement.key().starts_with(FLAVOR_LABEL) {
+        Rejected::OutsideFlavor(requirement.to_string()[FLAVOR_LABEL.len()..].into())
+    } else if [MEMBER, NAME, HOSTNAME, GPU_PRODUCT, GPU_SOURCE, OS].contains(&&**requirement.key()) {
         Rejected::NodeAffinity(vec![requirement.clone()])
     } else if member.cluster().status.node_labels.are_told() {
         Rejected::NodeLabels(requirement.clone())

@@ -53,9 +53,18 @@ const FILTERS: [Filter; 10] = [
     can_fence,
 ];
 
+/// Resolves the requirements of a job that wants to start, unless its namespace's budget is used up.
+pub fn resolve(view: &View, namespace: &str, spec: &Arc<JobSpec>) -> Result<Demand, Rejected> {
+    let mut budgets = view.quotas().budgets(namespace).filter(|_| !muster_model::mutant!(budgets_ignored));
+    match budgets.find(|(_, budget)| budget.is_exhausted()) {
+        Some((key, budget)) => Err(Rejected::Budget(Arc::clone(&key.name), *budget)),
+        None => resolve_running(view, namespace, spec),
+    }
+}
+
 /// Resolves a job's requirements. `Fence` falls back to `Keep` if members are suitable but none of them can fence, since
 /// the job would otherwise wait forever.
-pub fn resolve(view: &View, namespace: &str, spec: &Arc<JobSpec>) -> Result<Demand, Rejected> {
+pub fn resolve_running(view: &View, namespace: &str, spec: &Arc<JobSpec>) -> Result<Demand, Rejected> {
     let demand = Demand::new(view, namespace, spec)?;
     let has_home = |demand: &Demand| view.members().any(|(_, member)| is_suitable(demand, member));
     if demand.options.partition_policy != Some(PartitionPolicy::Fence) || has_home(&demand) {

@@ -56,7 +56,8 @@ pub fn takes_gpus(requests: &[Resources]) -> bool {
     requests.iter().any(|request| request.gpu_milli > 0)
 }
 
-fn by_claim(claims: &[PodClaim], requests: &[Resources]) -> impl Iterator<Item = (u32, Usage)> {
+/// Returns each claim's Node and usage.
+pub fn by_claim(claims: &[PodClaim], requests: &[Resources]) -> impl Iterator<Item = (u32, Usage)> {
     claims.iter().filter_map(|claim| {
         Some((claim.node, Usage::of(requests.get(usize::from(claim.pod_set))?, claim.pods)))
     })

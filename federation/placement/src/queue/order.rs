@@ -1,37 +1,26 @@
-//! The queue: waiting jobs, oldest first, grouped by their requirements.
+//! The queue: waiting jobs by priority and age, grouped by their requirements.
 //!
 //! Jobs with the same namespace and spec form a *class*: if one cannot be placed, none can until something is gained.
 //! So a cycle tries one job per class, however many wait. A class is *open* until tried, and is then retried only after
-//! a gain. Classes are bucketed into *buckets* by their smallest pod request, and room gained at a member retries only
-//! buckets whose pod fits a Node there. The cost of a change is thus independent of queue length. Priority and fair share
-//! will go into [`Position`].
+//! a gain. Classes are sorted into *buckets* by their smallest pod request, and room gained at a member retries only
+//! buckets whose pod fits a Node there. The cost of a change is thus independent of queue length.
+//!
+//! Classes of a LocalQueue wait in its *lane*, and enter a bucket only while they have quota but no room.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use muster_model::{
-    DurationMs, GpuChoices, GpuModel, JobSpec, Key, MemberName, PlacementChoice, Resources, TimeMs, Uid,
+    DurationMs, GpuChoices, GpuModel, Job, JobSpec, Key, MemberName, PlacementChoice, Resources, Uid,
 };
-use siphasher::sip128::{Hasher128, SipHasher13};
+
+use super::lanes::Lanes;
+use super::position::{ClassId, Position};
 
 /// The run time bound of a job without a deadline.
 const NEVER: DurationMs = DurationMs(u64::MAX);
 /// Run time bounds above this count as unbounded.
 const LONGEST: DurationMs = DurationMs::from_secs(1 << 30);
-
-/// A job's sort key in the queue; the smallest comes first.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Position {
-    /// When it entered the queue.
-    pub queued_at: TimeMs,
-    /// The job's key, as a tie-breaker.
-    pub job: Key,
-}
-
-/// A class, by a hash of namespace and spec under a fixed key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ClassId(u128);
 
 /// Waiting jobs with the same namespace and spec.
 #[derive(Clone, Debug)]
@@ -41,7 +30,20 @@ pub struct Class {
     pub jobs: BTreeMap<Position, Uid>,
     /// The bucket shared with classes of similar requirements.
     pub bucket: Bucket,
+    /// The LocalQueue of its jobs, if they have one.
+    pub lane: Option<InLane>,
+    /// Whether gained room may help the class. One in a lane needs quota first.
+    pub needs_room: bool,
     is_open: bool,
+}
+
+/// The facts that the jobs of a class share in their LocalQueue.
+#[derive(Clone, Debug, Hash)]
+pub struct InLane {
+    pub queue: Key,
+    pub never_preempts: bool,
+    /// The job's uid if it took part in a preemption. It then has other victims than its peers, and forms a class of its own.
+    pub history_of: Option<Uid>,
 }
 
 /// A coarse summary of a job, used to rule out room without a full fit.
@@ -60,6 +62,7 @@ pub struct Bucket {
 struct Waiting {
     position: Position,
     class: Slot,
+    uid: Uid,
 }
 
 /// The part of the queue that holds a waiting job.
@@ -69,11 +72,14 @@ enum Slot {
     Class(ClassId),
     /// The job is held, because its last attempt may be alive on this member. It is not placed until that has ended.
     Held(MemberName),
+    /// The job is deactivated or backs off.
+    Paused,
 }
 
 /// All jobs that wait.
 #[derive(Clone, Debug, Default)]
 pub struct Queue {
+    pub lanes: Lanes,
     waiting: BTreeMap<Key, Waiting>,
     order: BTreeSet<Position>,
     classes: BTreeMap<ClassId, Class>,
@@ -97,30 +103,27 @@ impl Queue {
         &mut self,
         key: &Key,
         uid: Uid,
-        queued_at: TimeMs,
-        spec: &Arc<JobSpec>,
+        job: &Job,
+        spec: Arc<JobSpec>,
         held_by: Option<&MemberName>,
     ) {
         self.remove(key);
-        let position = Position { queued_at, job: key.clone() };
-        let class = held_by
-            .map_or_else(|| Slot::Class(self.enter_class(&position, uid, spec)), |m| Slot::Held(m.clone()));
+        let class = match held_by {
+            Some(member) => Slot::Held(member.clone()),
+            None if job.workload.as_ref().is_some_and(|workload| workload.is_paused()) => Slot::Paused,
+            None => Slot::Class(self.enter_class(Class::of(key, uid, job, spec))),
+        };
+        let position = Position::of(key, job);
         self.order.insert(position.clone());
-        self.waiting.insert(key.clone(), Waiting { position, class });
+        self.waiting.insert(key.clone(), Waiting { position, class, uid });
     }
 
-    fn enter_class(&mut self, position: &Position, uid: Uid, spec: &Arc<JobSpec>) -> ClassId {
-        let namespace = &position.job.namespace;
-        let id = class_of(namespace, spec);
+    fn enter_class(&mut self, new: Class) -> ClassId {
+        let id = ClassId::of(&(&new.namespace, &new.spec, &new.lane));
         self.change(id, |class| {
-            let mut class = class.unwrap_or_else(|| Class {
-                namespace: Arc::clone(namespace),
-                spec: Arc::clone(spec),
-                jobs: BTreeMap::new(),
-                bucket: Bucket::of(spec),
-                is_open: true,
-            });
-            class.jobs.insert(position.clone(), uid);
+            let Some(mut class) = class else { return Some(new) };
+            class.jobs.extend(new.jobs);
+            class.is_open |= class.lane.is_some();
             Some(class)
         });
         id
@@ -128,7 +131,7 @@ impl Queue {
 
     /// Takes a job out, if it is there.
     pub fn remove(&mut self, key: &Key) {
-        let Some(Waiting { position, class }) = self.waiting.remove(key) else { return };
+        let Some(Waiting { position, class, .. }) = self.waiting.remove(key) else { return };
         self.order.remove(&position);
         let Slot::Class(id) = class else { return };
         self.change(id, |class| {
@@ -143,6 +146,9 @@ impl Queue {
         let old = self.classes.remove(&id);
         let was_first = old.as_ref().and_then(|class| class.first().cloned());
         if let Some((class, first)) = old.as_ref().and_then(|class| Some((class, class.first()?.clone()))) {
+            if let Some(lane) = &class.lane {
+                self.lanes.remove(&lane.queue, &first);
+            }
             self.open.remove(&first);
             self.firsts.remove(&first);
             if let Some(bucket) = self.buckets.get_mut(&class.bucket) {
@@ -159,13 +165,17 @@ impl Queue {
         if let Some(first) = class.first().cloned() {
             // An older job may use Nodes that are reserved for one between the two.
             class.is_open |= was_first.is_some_and(|was| first < was);
-            if !self.unplaceable.contains(&id) {
+            if class.needs_room && !self.unplaceable.contains(&id) {
                 self.firsts.insert(first.clone(), id);
             }
-            if class.is_open {
+            if let Some(lane) = &class.lane {
+                self.lanes.insert(&lane.queue, &first, id, class.is_open);
+            } else if class.is_open {
                 self.open.insert(first.clone(), id);
             }
-            self.buckets.entry(class.bucket.clone()).or_default().insert(first, id);
+            if class.needs_room {
+                self.buckets.entry(class.bucket.clone()).or_default().insert(first, id);
+            }
         }
         self.classes.insert(id, class);
     }
@@ -173,7 +183,7 @@ impl Queue {
     /// Reopens all classes after a change that may help any job: prices, options or data. O(classes)
     pub fn gain(&mut self) {
         self.clear_unplaceable();
-        for (id, class) in &mut self.classes {
+        for (id, class) in self.classes.iter_mut().filter(|(_, class)| class.lane.is_none()) {
             class.is_open = true;
             if let Some(first) = class.first() {
                 self.open.insert(first.clone(), *id);
@@ -204,10 +214,12 @@ impl Queue {
         }
     }
 
-    /// Clears all unplaceable marks, since members may now hold other jobs. O(unplaceable classes)
+    /// Clears all unplaceable marks and wakes all lanes, since members may now hold other jobs. O(unplaceable classes)
     pub fn clear_unplaceable(&mut self) {
+        self.lanes.are_all_woken = true;
         for id in std::mem::take(&mut self.unplaceable) {
-            if let Some(first) = self.classes.get(&id).and_then(Class::first) {
+            if let Some(first) = self.classes.get(&id).filter(|class| class.needs_room).and_then(Class::first)
+            {
                 self.firsts.insert(first.clone(), id);
             }
         }
@@ -228,18 +240,27 @@ impl Queue {
         self.change(id, |class| Some(Class { is_open: false, ..class? }));
     }
 
+    pub fn set_needs_room(&mut self, id: ClassId, needs_room: bool) {
+        self.change(id, |class| Some(Class { needs_room, ..class? }));
+    }
+
+    /// Returns the uid of a waiting job.
+    pub fn uid(&self, key: &Key) -> Option<Uid> {
+        self.waiting.get(key).map(|waiting| waiting.uid)
+    }
+
     /// The class that a job waits in.
     pub fn class_of_job(&self, key: &Key) -> Option<ClassId> {
         match self.waiting.get(key)?.class {
             Slot::Class(id) => Some(id),
-            Slot::Held(_) => None,
+            Slot::Held(_) | Slot::Paused => None,
         }
     }
 
     /// The member on which a waiting job's last attempt may be alive.
     pub fn held_by(&self, key: &Key) -> Option<&MemberName> {
         match &self.waiting.get(key)?.class {
-            Slot::Class(_) => None,
+            Slot::Class(_) | Slot::Paused => None,
             Slot::Held(member) => Some(member),
         }
     }
@@ -335,8 +356,32 @@ impl Bucket {
 }
 
 impl Class {
+    /// Creates the class of one job that waits under `spec`.
+    pub fn of(key: &Key, uid: Uid, job: &Job, spec: Arc<JobSpec>) -> Class {
+        let lane = job.workload.as_ref().map(|workload| InLane {
+            queue: Key::local_queue(&key.namespace, &workload.queue),
+            never_preempts: workload.never_preempts,
+            history_of: workload.history.as_ref().map(|_| uid),
+        });
+        let (namespace, jobs) = (Arc::clone(&key.namespace), BTreeMap::from([(Position::of(key, job), uid)]));
+        Class {
+            namespace,
+            jobs,
+            bucket: Bucket::of(&spec),
+            spec,
+            needs_room: lane.is_none(),
+            lane,
+            is_open: true,
+        }
+    }
+
+    /// Returns the job behind the one at this position.
+    pub fn after(&self, position: &Position) -> Option<&Position> {
+        self.jobs.range(position..).map(|(next, _)| next).find(|next| *next != position)
+    }
+
     /// The next of its jobs.
-    fn first(&self) -> Option<&Position> {
+    pub fn first(&self) -> Option<&Position> {
         self.jobs.keys().next()
     }
 }
@@ -354,20 +399,13 @@ fn least_request(spec: &JobSpec) -> Resources {
         },
     };
     let requests = spec.pod_sets.iter().filter(|set| set.count > 0).map(|set| set.request);
-    let least = requests.reduce(|one, other| Resources {
-        gpu_milli: one.gpu_milli.min(other.gpu_milli),
-        cpu_milli: one.cpu_milli.min(other.cpu_milli),
-        memory_bytes: one.memory_bytes.min(other.memory_bytes),
-    });
-    let least = least.unwrap_or_default();
-    Resources { gpu_milli: if is_as_asked { least.gpu_milli } else { 0 }, ..least }
-}
-
-/// The class of jobs of this namespace with this spec.
-fn class_of(namespace: &Arc<str>, spec: &Arc<JobSpec>) -> ClassId {
-    let mut hasher = SipHasher13::new_with_keys(0x7175_6575, 0x0000_0001);
-    (namespace, spec).hash(&mut hasher);
-    // `finish` of the trait is not meant for 128 bits; the value below is the whole hash.
-    let _ = hasher.finish();
-    ClassId(hasher.finish128().as_u128())
+    let Resources { gpu_milli, cpu_milli, memory_bytes } =
+        requests.reduce(Resources::each_least).unwrap_or_default();
+    // Rounding down to three binary digits keeps the buckets few.
+    let rounded = |amount: u64| amount & (u64::MAX << amount.max(4).ilog2().saturating_sub(2));
+    Resources {
+        gpu_milli: if is_as_asked { gpu_milli } else { 0 },
+        cpu_milli: rounded(cpu_milli),
+        memory_bytes: rounded(memory_bytes),
+    }
 }

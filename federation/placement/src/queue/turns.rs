@@ -4,7 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::order::{Bucket, ClassId, Position, Queue};
+use super::order::{Bucket, Queue};
+use super::position::{ClassId, Position};
 
 /// A job whose turn it is.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

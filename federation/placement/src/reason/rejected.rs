@@ -6,8 +6,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use muster_model::{
-    DurationMs, GpuModel, Key, Location, MemberName, MicroUsd, PriceClass, Requirement, Resources, Taint,
-    TimeMs,
+    Budget, DurationMs, GpuModel, Key, Location, MemberName, MicroUsd, PriceClass, Requirement, Resources,
+    Taint, TimeMs,
 };
 
 use super::basis::class_text;
@@ -16,6 +16,12 @@ use super::text::{Human, Milli, count};
 /// The reason why one member, or every member, cannot run a job. `Display` gives the text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Rejected {
+    /// The namespace's budget of this name is used up.
+    Budget(Arc<str>, Budget),
+    /// The hub would refuse the job, for this reason.
+    Refused(Arc<str>),
+    /// No suitable Node has this label of the job's flavor.
+    OutsideFlavor(Arc<str>),
     /// The job's `Placement` does not exist.
     PlacementMissing(Arc<str>),
     /// A `Dataset` in the job's placement options does not exist.
@@ -199,6 +205,7 @@ impl Rejected {
             self,
             Rejected::AttemptNotOver { .. }
                 | Rejected::NotTold(_)
+                | Rejected::Budget(..)
                 | Rejected::NotJoined
                 | Rejected::Cordoned
                 | Rejected::Drained { .. }
@@ -220,8 +227,10 @@ impl Rejected {
             | Rejected::DatasetMissing(_)
             | Rejected::FenceTooShort { .. }
             | Rejected::AttemptNotOver { .. }
+            | Rejected::Budget(..)
+            | Rejected::Refused(_)
             | Rejected::NotTold(_) => 0,
-            Rejected::BeingDeleted => 1,
+            Rejected::OutsideFlavor(_) | Rejected::BeingDeleted => 1,
             Rejected::NotJoined => 2,
             Rejected::GpuModel { .. } => 3,
             Rejected::NodeTooSmall { .. } | Rejected::GangTooLarge { .. } => 4,
@@ -265,6 +274,9 @@ impl fmt::Display for Rejected {
             Rejected::NotTold(member) => {
                 write!(f, "{member} has not told what it runs since the hub was restored: it may run there")
             }
+            Rejected::Budget(name, budget) => write!(f, "Budget {name} is used up: {}", budget.summary()),
+            Rejected::Refused(reason) => f.write_str(reason),
+            Rejected::OutsideFlavor(label) => write!(f, "no suitable Node has the flavor's label {label}"),
             Rejected::BeingDeleted => f.write_str("is being deleted"),
             Rejected::NotJoined => f.write_str("no agent has joined"),
             Rejected::ClusterSelector(requirement) => {

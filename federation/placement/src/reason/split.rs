@@ -38,6 +38,7 @@ pub struct Part {
 pub enum Limit {
     Parallelism(u32),
     Capacity,
+    Queue,
     HourlyCost(MicroUsd),
     OneCluster,
     Backoff,
@@ -78,6 +79,7 @@ impl fmt::Display for Limit {
         match self {
             Limit::Parallelism(pods) => write!(f, "spec.parallelism is {pods}"),
             Limit::Capacity => f.write_str("no suitable cluster has room for another pod"),
+            Limit::Queue => f.write_str("its queue has no quota or no room for another pod"),
             Limit::HourlyCost(max) => write!(f, "another pod would exceed the maxHourlyCost of ${max}"),
             Limit::OneCluster => f.write_str("`spread: Cluster` keeps the job on one cluster"),
             Limit::Backoff => f.write_str("pods that failed or could not start wait for their retry"),

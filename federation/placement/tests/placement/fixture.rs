@@ -302,7 +302,7 @@ fn part(region: &str, gib: &str) -> PartialReplica {
 
 fn namespace(words: &[&str]) -> Status {
     let wait_cost_per_hour = option(words, "wait=").map(usd).unwrap_or_default();
-    Status::Namespace(NamespaceSpec { wait_cost_per_hour })
+    Status::Namespace(NamespaceSpec { labels: [].into(), wait_cost_per_hour })
 }
 
 fn requirements(words: &[&str], prefix: &str) -> Selector {
@@ -330,6 +330,7 @@ fn constraints(words: &[&str]) -> Constraints {
     let term = |text: &str| Selector(text.split('&').map(requirement).collect());
     let affinity = |text: &str| NodeAffinity { terms: text.split_terminator('|').map(term).collect() };
     Constraints {
+        queueing: None,
         affinities: words.iter().filter_map(|word| word.strip_prefix("on=")).map(affinity).collect(),
         needs_kubernetes: words.contains(&"kubernetes").then(|| "volumes[0] is a volume of type nfs".into()),
         needs_mounts: words.contains(&"mounts").then(|| "volumeMounts[0]".into()),

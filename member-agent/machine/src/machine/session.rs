@@ -81,6 +81,7 @@ impl Machine {
                 one_off: Vec::new(),
                 policy: desired.policy,
                 after: Vec::new(),
+                charge: None,
                 because: "it ran here when the hub was restored".into(),
                 data: desired.data.iter().map(is_here).collect(),
             },

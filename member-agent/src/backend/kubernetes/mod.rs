@@ -45,6 +45,7 @@ mod ownership;
 mod place;
 mod pod_streams;
 mod quantity;
+mod reader;
 mod renewal;
 mod requests;
 mod selector;
@@ -69,6 +70,7 @@ pub use connect::{Access, ConnectError};
 pub use fencing::{FenceConfig, Fencing};
 pub use inventory::Inventory;
 pub(crate) use leader_election::LeaderElection;
+pub use reader::ClusterReader;
 
 /// Converts a Pod in API server JSON to the machine's observation, for cluster simulations. Returns `None` if the value
 /// is not one of our Pods.

@@ -7,6 +7,7 @@ mod cluster_samples;
 mod golden;
 mod job_samples;
 mod names;
+mod quota_samples;
 mod round_trip;
 mod samples;
 mod samples_books;

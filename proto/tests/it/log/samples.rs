@@ -7,7 +7,6 @@ use muster_model::*;
 use muster_proto::log::Header;
 
 use super::attempt_samples::{closed, closed_job, reports, waiting_job, waits};
-use super::burst_samples;
 use super::chaos_samples;
 use super::cluster_samples::{
     awaited, cluster, cluster_spec, drift_commands, drifting, shapes, troubled, troubled_commands,
@@ -17,6 +16,7 @@ use super::job_samples::{job_of_jobs, job_spec, ruled_job};
 use super::names::{command_name, spec_name, status_name};
 use super::samples_books::{denials, price_book};
 use super::transfer_samples;
+use super::{burst_samples, quota_samples};
 
 /// Returns the samples' base time plus `seconds`.
 pub fn at(seconds: u64) -> TimeMs {
@@ -72,9 +72,13 @@ fn adopt() -> Adopt {
 
 /// All commands, by the name of their golden file.
 pub fn entries() -> Vec<(String, Entry)> {
-    let all = commands().into_iter().chain(burst_samples::commands()).chain(chaos_samples::commands());
+    let all = commands()
+        .into_iter()
+        .chain(burst_samples::commands())
+        .chain(chaos_samples::commands())
+        .chain(quota_samples::commands());
     let mut all: Vec<_> = all.map(|c| (command_name(&c).to_owned(), c)).collect();
-    for spec in specs() {
+    for spec in specs().into_iter().chain(quota_samples::specs()) {
         let name = format!("put-{}", spec_name(&spec));
         all.push((name, Command::Put(Box::new(put(spec, PutMode::Create { uid: uid(5) })))));
     }
@@ -123,7 +127,10 @@ fn labelled() -> [(&'static str, Command); 2] {
 /// All statuses, and all phases of jobs, by the name of their golden file.
 pub fn objects() -> Vec<(String, Object)> {
     let jobs = jobs().into_iter().map(|(name, job)| (name.to_owned(), Status::Job(Box::new(job))));
-    let others = statuses().into_iter().map(|status| (status_name(&status).to_owned(), status));
+    let others = statuses()
+        .into_iter()
+        .chain(quota_samples::statuses())
+        .map(|status| (status_name(&status).to_owned(), status));
     let transfers = transfer_samples::transfers().into_iter();
     let transfers = transfers.map(|(name, one)| (name.to_owned(), Status::Transfer(Arc::new(one))));
     let carried = ("dataset-carried".to_owned(), Status::Dataset(Arc::new(transfer_samples::dataset())));
@@ -236,7 +243,7 @@ fn put(spec: Spec, mode: PutMode) -> Put {
 fn specs() -> Vec<Spec> {
     vec![
         Spec::Opaque,
-        Spec::Namespace(NamespaceSpec { wait_cost_per_hour: MicroUsd(2_500_000) }),
+        Spec::Namespace(NamespaceSpec { labels: [].into(), wait_cost_per_hour: MicroUsd(2_500_000) }),
         Spec::Job(Arc::new(job_spec())),
         Spec::Cluster(cluster_spec()),
         Spec::Placement(Arc::new(placement())),
@@ -252,7 +259,7 @@ fn specs() -> Vec<Spec> {
 fn statuses() -> Vec<Status> {
     vec![
         Status::Opaque,
-        Status::Namespace(NamespaceSpec { wait_cost_per_hour: MicroUsd(-1) }),
+        Status::Namespace(NamespaceSpec { labels: [].into(), wait_cost_per_hour: MicroUsd(-1) }),
         Status::Cluster(Box::new(cluster())),
         Status::Placement(Arc::new(placement())),
         Status::Dataset(Arc::new(Dataset::new(&Arc::new(dataset())))),
@@ -300,6 +307,8 @@ pub fn job(phase: JobPhase, state: Option<AttemptState>) -> Job {
         silence: None,
     };
     Job {
+        priority: 0,
+        workload: None,
         spec: Arc::new(job_spec()),
         phase,
         attempt: state.map(attempt).map(Box::new),
@@ -346,6 +355,7 @@ pub fn placement() -> PlacementSpec {
 pub fn assignment() -> Assignment {
     let line = |kind, amount| CostLine { kind, amount: MicroUsd(amount) };
     Assignment {
+        charge: None,
         member: MemberName::new("aws-use1-spot"),
         claims: vec![PodClaim { pod_set: 1, node: 300, pods: 2 }],
         gpu_model: Some(a100()),

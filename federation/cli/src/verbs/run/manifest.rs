@@ -27,6 +27,12 @@ pub struct JobArgs {
     /// Dataset that the job reads; may be repeated
     #[arg(long, value_name = "NAME")]
     data: Vec<String>,
+    /// LocalQueue to wait in [default: the one named default, if any]
+    #[arg(long, value_name = "NAME")]
+    queue: Option<String>,
+    /// WorkloadPriorityClass of the job
+    #[arg(long, value_name = "NAME")]
+    priority: Option<String>,
     /// Run N independent pods, with JOB_COMPLETION_INDEX from 0 to N-1
     #[arg(long, value_name = "N", value_parser = array_size)]
     array: Option<u32>,
@@ -61,6 +67,13 @@ impl JobArgs {
         };
         spec["template"] = json!({"spec": {"restartPolicy": "Never", "containers": [self.container()?]}});
         let mut metadata = json!({"name": name});
+        for (label, value) in
+            [("kueue.x-k8s.io/queue-name", &self.queue), ("kueue.x-k8s.io/priority-class", &self.priority)]
+        {
+            if let Some(value) = value {
+                metadata["labels"][label] = json!(value);
+            }
+        }
         if pods.is_some() {
             metadata["annotations"]["muster.sh/gang"] = json!("false");
         }

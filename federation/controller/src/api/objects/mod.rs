@@ -8,6 +8,8 @@ pub mod lost;
 pub mod members;
 pub mod node_requests;
 pub mod price_checks;
+pub mod queue_checks;
 pub mod read;
 pub mod scale;
+pub mod workloads;
 pub mod write;

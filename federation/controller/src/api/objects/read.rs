@@ -3,16 +3,18 @@
 //! Reads use the newest state, confirmed by a ReadIndex round; `resourceVersion=0` accepts this replica's local state.
 //! All pages of a list come from one frozen state.
 
+use std::sync::Arc;
 use std::time::Instant;
 
 use http::StatusCode;
 use muster_core::{State, Stored};
+use muster_kubeapi::kinds::workload_of;
 use muster_kubeapi::list::{self, ContinueToken, ListMeta, TokenKey};
 use muster_kubeapi::negotiate::Endpoint;
 use muster_kubeapi::options::{Options, VersionMatch};
 use muster_kubeapi::path::Request;
 use muster_kubeapi::status::Status;
-use muster_model::{Key, kinds};
+use muster_model::{Key, Kind, Object, kinds};
 
 use super::{lookup, lost, members};
 use crate::api::http::call::Call;
@@ -123,7 +125,7 @@ fn page(
         items.last().map(|item| (item.namespace().to_owned(), item.name().to_owned())).unwrap_or_default();
     let last = Key::new(&request.resource.qualified(), &last.0, &last.1);
     let selects = Filter::new(None, &request.options).selects();
-    let remaining = (!selects).then(|| {
+    let remaining = (!selects && !last.is(kinds::WORKLOAD)).then(|| {
         let rest = state.list_stored(&last.kind, request.namespace.as_deref(), Some(&last)).count();
         u64::try_from(rest).unwrap_or(u64::MAX)
     });
@@ -152,6 +154,13 @@ pub fn select(
         Stored::Archived(archived) => Ok(Item::Archived(kind, archived.clone())),
     };
     let matches = |item: &Result<Item, Status>| item.as_ref().map_or(true, |item| filter.matches(item));
+    if kind.model_kind().as_str() == kinds::WORKLOAD {
+        return workloads(state, namespace, after)
+            .map(|view| Ok(Item::stored(kind, view)))
+            .filter(matches)
+            .take(limit)
+            .collect();
+    }
     // One name in one namespace is a lookup.
     if let (Some(name), true) = (name, namespace.is_some() || !request.resource.namespaced) {
         let key = Key {
@@ -164,6 +173,21 @@ pub fn select(
     }
     let listed = state.list_stored(&kind.model_kind(), namespace, after);
     listed.map(item).filter(matches).take(limit).collect()
+}
+
+/// Returns the Workloads of the jobs in memory, in the order of the jobs' keys.
+fn workloads<'a>(
+    state: &'a State,
+    namespace: Option<&'a str>,
+    after: Option<&Key>,
+) -> impl Iterator<Item = Arc<Object>> + use<'a> {
+    let after = after.and_then(Key::job_of_workload);
+    let first =
+        after.as_ref().and_then(|job| kinds::WORK.iter().position(|(kind, ..)| job.is(kind))).unwrap_or(0);
+    let jobs = kinds::WORK[first..].iter().flat_map(move |(kind, ..)| {
+        state.list(&Kind::new(*kind), namespace, after.as_ref().filter(|job| job.is(kind)))
+    });
+    jobs.filter_map(|job| workload_of(job))
 }
 
 /// Returns the scope of a continue token: path and selectors, but not the limit.

@@ -20,7 +20,7 @@ use muster_proto::log::level_of;
 use serde_json::{Value, json};
 
 use super::admission::{self, Given};
-use super::{lookup, price_checks};
+use super::{lookup, price_checks, queue_checks};
 use crate::api::access::{escalation, last_admin, secret_use};
 use crate::api::http::call::{Call, check_level};
 use crate::api::http::refusal;
@@ -95,6 +95,7 @@ async fn create_once(
     if kind.resource.kind == admission::TRAIN_JOB {
         with_runtime(call, request.namespace.as_deref().unwrap_or_default(), &mut object).await?;
     }
+    queue_checks::prepare_new(call, request.namespace.as_deref().unwrap_or_default(), &mut object).await?;
     let name = admission::name_of(&object).into();
     let (uid, mut admitted) = admission::admit_new(kind, object)?;
     admission::check_size(&admitted, call.api.limits.object_max_bytes)?;
@@ -175,7 +176,10 @@ pub async fn retried(
         let old = lookup::find(&state, request)?;
         let opened = lookup::open(&call.api.vault, &old)?;
         let shown = render::value(kind, &opened);
-        let mut admitted = admission::admit_changed(kind, change(&old, &shown)?, &shown)?;
+        let mut changed = change(&old, &shown)?;
+        let caveat = queue_checks::prepare_changed(&mut changed, &shown);
+        let mut admitted = admission::admit_changed(kind, changed, &shown)?;
+        admitted.warnings.extend(caveat);
         admission::check_size(&admitted, call.api.limits.object_max_bytes)?;
         let mut warnings = std::mem::take(&mut admitted.warnings);
         let precondition = Precondition { revision: Some(old.meta.revision), uid: Some(old.meta.uid) };
@@ -227,7 +231,7 @@ fn seal(call: &Call, put: &mut Put, uid: Uid) -> Result<(), Status> {
 }
 
 /// Checks the client's uid and resource version against the stored object.
-fn check_given(request: &Request, given: &Given, old: &Object) -> Result<(), Status> {
+pub(super) fn check_given(request: &Request, given: &Given, old: &Object) -> Result<(), Status> {
     let found = old.meta.uid.to_string();
     if !given.uid.is_empty() && given.uid != found {
         return Err(refusal::uid_changed(&old.key, &given.uid, &found));
@@ -283,15 +287,16 @@ fn answer(
 ) -> Answered {
     let item = lookup::item(&call.api.vault, request.resource, &written.object)?;
     warnings.extend(written.warnings);
+    warnings.extend(queue_checks::warning(call.api.hub.view().borrow().state.quotas(), &written.object));
     Ok(respond::with_warnings(respond::object(request.resource, wanted, code, &item)?, &warnings))
 }
 
-fn decoded(call: &Call, request: &Request, body: &Bytes) -> Result<Decoded, Status> {
+pub(super) fn decoded(call: &Call, request: &Request, body: &Bytes) -> Result<Decoded, Status> {
     let encoding = negotiate::content_type(call.header(&CONTENT_TYPE))?;
     decode(request.resource, body, encoding, request.options.field_validation)
 }
 
-fn patch_kind(call: &Call, request: &Request) -> Result<PatchKind, Status> {
+pub(super) fn patch_kind(call: &Call, request: &Request) -> Result<PatchKind, Status> {
     let content_type = call.header(&CONTENT_TYPE).unwrap_or_default();
     if content_type.to_ascii_lowercase().starts_with("application/apply-patch") {
         let message = "server-side apply is not served yet; `kubectl apply` without --server-side works, and so do \

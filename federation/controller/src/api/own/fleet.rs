@@ -7,9 +7,10 @@ use bytes::Bytes;
 use http::StatusCode;
 use muster_core::State;
 use muster_kubeapi::access::Visibility;
-use muster_model::{JobPhase, Key, Kind, MemberName, MicroUsd, Object, Readiness, kinds};
+use muster_model::{Key, Kind, MemberName, MicroUsd, Object, Readiness, kinds};
 use serde_json::{Value, json};
 
+use super::queues;
 use crate::api::access::authz;
 use crate::api::http::call::Call;
 use crate::api::http::query::Query;
@@ -44,6 +45,7 @@ pub async fn queue(call: &Call) -> Answered {
     let waiting = queue.first.iter().filter_map(|job| {
         let object = state.get(&job.key)?;
         Some(shown_job(
+            &state,
             object,
             Some(job.position),
             &lost::about_job(&state, object).unwrap_or_else(|| job.reason.clone()),
@@ -62,17 +64,17 @@ pub async fn queue(call: &Call) -> Answered {
 fn reserved(state: &State, visible: &Visibility) -> Vec<Value> {
     let jobs = state.live_jobs().filter(|key| visible.shows(key)).filter_map(|key| {
         let object = state.get(key)?;
-        let JobPhase::Reserved(reservation) = &object.job()?.phase else { return None };
+        let reservation = object.job()?.reservation()?;
         let reason = format!(
             "has a place on {} once the attempts in the way have ended",
             reservation.assignment.member
         );
-        Some(shown_job(object, None, &reason))
+        Some(shown_job(state, object, None, &reason))
     });
     jobs.take(EXPLAINED_MAX as usize).collect()
 }
 
-fn shown_job(object: &Object, position: Option<u64>, reason: &str) -> Value {
+fn shown_job(state: &State, object: &Object, position: Option<u64>, reason: &str) -> Value {
     let Key { namespace, name, .. } = &object.key;
     let job = object.job();
     let gpus_milli = job.map_or(0, |job| job.spec.total_request().gpu_milli);
@@ -83,6 +85,7 @@ fn shown_job(object: &Object, position: Option<u64>, reason: &str) -> Value {
         "since": job.map(|job| job.queued_at.to_string()),
         "attempts": job.map(|job| job.attempts),
         "reason": reason,
+        "queue": queues::stored_standing(state, object).as_ref().map(queues::standing),
     })
 }
 

@@ -13,6 +13,7 @@ pub mod needs;
 pub mod other_teams;
 pub mod plans;
 pub mod prices;
+pub mod queues;
 pub mod replicas;
 pub mod sealing;
 pub mod terraform;

@@ -1,7 +1,9 @@
 //! The right that each of Muster's own endpoints needs. `docs/access.md` has the same table for users.
 
 use muster_kubeapi::access::Action;
-use muster_model::kinds::{BURST_POOL, CLUSTER, CREDENTIAL, EVENT, FAULT, GAME_DAY, JOB, PRICE_BOOK};
+use muster_model::kinds::{
+    BURST_POOL, CLUSTER, CLUSTER_QUEUE, CREDENTIAL, EVENT, FAULT, GAME_DAY, JOB, PRICE_BOOK,
+};
 
 use super::chaos::ChaosVerb;
 use super::verbs::Verb;
@@ -19,6 +21,7 @@ pub fn of(verb: &Verb) -> Need {
         }
         Verb::Review(namespace) => Action::new("plan", JOB).within(namespace),
         Verb::Why(namespace, name) => Action::new("why", JOB).within(namespace).named(name),
+        Verb::Quotas => Action::new("list", CLUSTER_QUEUE),
         Verb::Backup => Action::new("create", "backups.muster.sh"),
         Verb::JoinToken => Action::new("join", CLUSTER),
         Verb::Revoke(name) => Action::new("revoke", CLUSTER).named(name),

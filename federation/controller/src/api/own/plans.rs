@@ -19,12 +19,12 @@ use muster_model::{
 use muster_placement::{ClusterReport, Hold, PlacementReport, Verdict};
 use serde_json::{Map, Value, json};
 
-use super::evidence;
+use super::{evidence, queues};
 use crate::api::http::call::Call;
 use crate::api::http::query::Query;
 use crate::api::http::respond::{self, Answered};
 use crate::api::http::{proxy_out, refusal};
-use crate::api::objects::admission;
+use crate::api::objects::{admission, queue_checks};
 use crate::clock::now;
 use crate::leading::{Explained, JobQuery};
 
@@ -48,6 +48,7 @@ pub async fn review(call: &Call, namespace: &str, body: &Bytes) -> Answered {
         if job["kind"] == admission::TRAIN_JOB {
             crate::api::objects::write::with_runtime(call, namespace, &mut job).await?;
         }
+        queue_checks::prepare_new(call, namespace, &mut job).await?;
         let (key, spec) = read(call, namespace, job, index)?;
         reviewed.push(plan_of(&explained(call, JobQuery::Planned(key, spec)).await?.report));
     }
@@ -87,12 +88,18 @@ pub async fn why(call: &Call, namespace: &str, name: &str) -> Answered {
         "cost": progress::cost(&state, object).to_string(),
         "clusters": progress::clusters(job),
         "limit": null,
+        "queue": queues::stored_standing(&state, object).as_ref().map(queues::standing),
+        "evicted": object.workload().and_then(|workload| Some(&*workload.evicted.as_ref()?.message)),
         "warning": crate::pricing::cap_warning(&state, &key),
     });
     let is_running =
         job.spread.as_ref().is_some_and(|spread| spread.result.is_none()) && job.phase == JobPhase::Active;
     if is_running {
-        let split = explained(call, JobQuery::Stored(key.clone())).await?.report.split;
+        let PlacementReport { split, queue, .. } =
+            explained(call, JobQuery::Stored(key.clone())).await?.report;
+        if let Some(queue) = queue.filter(|_| job.wanted_shares() > 0 && job.reservation().is_none()) {
+            value["queue"] = queues::standing(&queue);
+        }
         value["limit"] = json!(split.and_then(|split| split.limit).map(|limit| limit.to_string()));
     }
     if let Some(silence) = crate::api::objects::lost::about_job(&state, object) {
@@ -101,7 +108,7 @@ pub async fn why(call: &Call, namespace: &str, name: &str) -> Answered {
         } else {
             (value["phase"], value["summary"], value["pods"]) = (json!("Unknown"), json!(silence), json!([]));
         }
-    } else if job.phase == JobPhase::Queued {
+    } else if job.phase == JobPhase::Queued && job.reservation().is_none() {
         add_wait(&mut value, &explained(call, JobQuery::Stored(key)).await?);
     }
     Ok(respond::json(StatusCode::OK, &value))
@@ -114,6 +121,7 @@ fn add_wait(value: &mut Value, Explained { report, position }: &Explained) {
         .map(|(cluster, reason)| json!({"cluster": cluster.as_str(), "reason": reason.to_string()}))
         .collect();
     value["summary"] = json!(report.summary());
+    value["queue"] = json!(report.queue.as_ref().map(queues::standing));
     value["smallestFix"] = json!(report.smallest_fix());
     // An unplaceable job gets no queue position.
     value["position"] = json!(position.filter(|_| report.verdict != Verdict::Never));
@@ -213,6 +221,8 @@ fn plan_of(report: &PlacementReport) -> Value {
         "chosen": report.chosen.as_ref().map(|name| name.as_str()),
         "revision": report.revision.0.to_string(),
         "clusters": clusters,
+        "queue": report.queue.as_ref().map(queues::standing),
+        "smallestFix": report.smallest_fix(),
         "split": report.split.as_ref().map(progress::split),
     })
 }

@@ -11,6 +11,7 @@
 //!  POST /muster/v1/jointokens {name, ttlSeconds}                  a token for a new member     muster cluster join
 //!  .... /muster/v1/credentials, users, kubeconfig, oidc           see `users::endpoints`
 //!  GET  /muster/v1/queue | top                                    waiting | running jobs       muster queue, top
+//!  GET  /muster/v1/quotas                                         quota trees and their usage  muster queue tree
 //!  GET  /muster/v1/cost, events, audit..., history/... see `history` and `event_history`
 //!  GET  /muster/v1/burstpools/NAME/why | POST .../destroy         explain | destroy members    muster burst
 //!  .... /muster/v1/secrets, authority                             see `sealing`
@@ -30,7 +31,9 @@ use serde_json::json;
 use super::chaos::{self, ChaosVerb};
 use super::other_teams::hide_others;
 use super::replicas::{own_replica, replicas_json};
-use super::{audit, backups, burst, declare_lost, event_history, fleet, history, plans, sealing, upgrades};
+use super::{
+    audit, backups, burst, declare_lost, event_history, fleet, history, plans, queues, sealing, upgrades,
+};
 use crate::api::http::call::{Call, parsed};
 use crate::api::http::refusal;
 use crate::api::http::respond::{self, Answered};
@@ -77,6 +80,8 @@ pub enum Verb {
     DeclareJobLost(String, String),
     /// List waiting jobs.
     Queue,
+    /// List quota trees.
+    Quotas,
     /// Show running jobs by member.
     Top,
     /// The effects of a PriceBook on jobs and members.
@@ -129,6 +134,7 @@ pub fn route(method: &Method, path: &str) -> Option<Result<Verb, Status>> {
         ["muster", "v1", "clusters", name, "revoke"] => (Verb::Revoke(own(name)), Method::POST),
         ["muster", "v1", "clusters", name, "declare-lost"] => (Verb::DeclareLost(own(name)), Method::POST),
         ["muster", "v1", "queue"] => (Verb::Queue, Method::GET),
+        ["muster", "v1", "quotas"] => (Verb::Quotas, Method::GET),
         ["muster", "v1", "top"] => (Verb::Top, Method::GET),
         ["muster", "v1", "prices", "review"] => (Verb::PriceReview, Method::POST),
         ["muster", "v1", "cost"] => (Verb::Cost, Method::GET),
@@ -185,6 +191,7 @@ pub async fn answer(call: &Call, verb: Verb, body: bytes::Bytes) -> Answered {
         Verb::DeclareLost(name) => declare_lost::declare_member(call, MemberName::new(name)).await,
         Verb::DeclareJobLost(namespace, name) => declare_lost::declare_job(call, &namespace, &name).await,
         Verb::Queue => hide_others(call, "", fleet::queue(call).await?).await,
+        Verb::Quotas => queues::trees(call).await,
         Verb::Top => fleet::top(call).await,
         Verb::PriceReview => hide_others(call, "", crate::api::own::prices::review(call, &body).await?).await,
         Verb::Cost => history::cost(call).await,

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use muster_kubeapi::kinds::StoredKind;
+use muster_kubeapi::kinds::{StoredKind, workload_of};
 use muster_kubeapi::status::Status;
-use muster_model::{Kind, Object, Revision};
+use muster_model::{Kind, Object, Revision, kinds};
 use tokio::sync::watch;
 
 use super::change::{Moved, NextChanges};
@@ -121,7 +121,12 @@ fn look_at_ring(
     let seen = hub.view().borrow().state.revision().0;
     let item = |object: &Option<Arc<Object>>| {
         let opened = object.as_ref().map(|object| lookup::open(vault, object)).transpose()?;
-        Ok::<_, Status>(opened.map(|object| Item::stored(kind, object)))
+        let shown = if model_kind.as_str() == kinds::WORKLOAD {
+            opened.as_deref().and_then(workload_of)
+        } else {
+            opened
+        };
+        Ok::<_, Status>(shown.map(|object| Item::stored(kind, object)))
     };
     match hub.changes(model_kind, Revision(after), BATCH) {
         Err(_) => NextChanges::Gone,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use muster_model::{
     Assignment, AttemptOutcome, Completion, DurationMs, EventSeverity, HeldAttempt, IndexFailures, IndexSet,
-    Job, JobRules, Key, MemberName, Meta, Object, PodClaim, PodCounts, Status, level, mutant,
+    Job, JobRules, Key, MemberName, Meta, Object, PodClaim, PodCounts, Status, Workload, level, mutant,
 };
 
 use super::tally::Tally;
@@ -117,6 +117,10 @@ impl Step<'_> {
         let others = if indexed { IndexSet::all(all).without(&batch.indexes) } else { IndexSet::default() };
         let share = Job {
             start_time: job.start_time,
+            priority: job.priority,
+            workload: job.workload.as_ref().map(|it| {
+                Box::new(Workload { queue: Arc::clone(&it.queue), since: it.since, ..Workload::default() })
+            }),
             pods: PodCounts { succeeded: others.len(), failed: spec.backoff_limit, ..PodCounts::default() },
             completed_indexes: others.to_string().into(),
             index_failures: IndexFailures { failed: "".into(), counts: batch.counts },
@@ -176,7 +180,13 @@ impl Tally {
 fn single_pods(all: &Assignment, is_new: bool) -> impl Iterator<Item = Assignment> {
     let pods: i128 = all.claims.iter().map(|claim| i128::from(claim.pods)).sum();
     let pays = is_new || all.data.iter().any(|need| need.fetch.is_some());
+    let mut charge = all.charge.clone();
+    charge
+        .iter_mut()
+        .flat_map(|charge| &mut Arc::make_mut(charge).lines)
+        .for_each(|line| line.amount.units /= pods.max(1) as u64);
     let template = Assignment {
+        charge,
         claims: Vec::new(),
         hourly: all.hourly.scaled(1, pods.max(1)),
         after: Vec::new(),

@@ -147,7 +147,8 @@ impl Step<'_> {
             } else {
                 allowed -= 1;
                 self.change_job(&share, |share| {
-                    Arc::make_mut(&mut share.spec).active_deadline = job.spec.active_deadline
+                    Arc::make_mut(&mut share.spec).active_deadline = job.spec.active_deadline;
+                    share.priority = job.priority;
                 });
             }
         }

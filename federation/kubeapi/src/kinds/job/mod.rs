@@ -25,7 +25,7 @@ pub(super) use columns::{cluster, status};
 pub(super) use default::counts;
 pub(super) use fields::word;
 pub(super) use policies::{GANG_RESTART, failure_rules};
-pub(super) use read::{kueue_warning, placement};
+pub(super) use read::placement;
 pub(super) use show::{Told, standing};
 pub(super) use validate::validate_spec;
 

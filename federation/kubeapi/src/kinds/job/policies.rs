@@ -9,6 +9,7 @@ use muster_model::{
 
 use crate::field::FieldError;
 use crate::kinds::at::{At, Path};
+use crate::kinds::kueue::labels::MIN_PARALLELISM;
 use crate::kinds::manager;
 
 /// The value of `managedBy` that means Kubernetes' own controller.
@@ -107,7 +108,7 @@ pub(super) fn is_independent(
         nodes.0.iter().any(|one| matches!(one, Requirement::Same(_) | Requirement::SameIfPossible(_)));
     let has_names = root.down(&["spec", "template", "spec", "subdomain"]).some_text().is_some();
     let is_gang = match at.text() {
-        "" => completion.gang().is_some() || has_names,
+        "" => completion.gang().is_some() && !annotation(root, MIN_PARALLELISM).is_set() || has_names,
         "true" => true,
         "false" => {
             if annotation(root, GANG_RESTART).text() == "true" {

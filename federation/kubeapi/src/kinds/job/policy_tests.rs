@@ -87,6 +87,7 @@ fn rules_are_read_in_order() {
                         needs_mounts: None,
                         fenced_on_spot: true,
                         independent: true,
+                        queueing: None,
                     },"#]],
     );
     check(
@@ -125,6 +126,7 @@ fn rules_are_read_in_order() {
                         needs_mounts: None,
                         fenced_on_spot: true,
                         independent: true,
+                        queueing: None,
                     },"#]],
     );
     check(
@@ -148,6 +150,7 @@ fn rules_are_read_in_order() {
                         needs_mounts: None,
                         fenced_on_spot: true,
                         independent: false,
+                        queueing: None,
                     },"#]],
     );
 }

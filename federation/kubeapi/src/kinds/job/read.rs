@@ -10,6 +10,7 @@ use super::policies;
 use crate::field::FieldError;
 use crate::kinds::at::{At, Path};
 use crate::kinds::kind::Reading;
+use crate::kinds::kueue::labels;
 use crate::kinds::{placement_spec, template};
 use crate::validate::names;
 
@@ -31,6 +32,7 @@ pub(super) fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
         return Err(errors);
     }
     let completion = completion(&spec);
+    let queueing = labels::request(&root, std::slice::from_ref(&needs), &mut errors);
     let rules = policies::read(&root, &completion, &mut errors);
     let independent = policies::is_independent(&root, &completion, &needs.node_selector, &mut errors);
     if !errors.is_empty() {
@@ -47,22 +49,18 @@ pub(super) fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
         grace: needs.grace,
         suspend: spec.field("suspend").is_true(),
         placement,
-        constraints: Constraints { independent, ..template::constraints(std::slice::from_ref(&needs)) },
+        constraints: Constraints {
+            independent,
+            queueing,
+            ..template::constraints(std::slice::from_ref(&needs))
+        },
         tolerations: needs.tolerations,
         node_selector: needs.node_selector,
         gpu_model: needs.gpu_model,
         rules,
     };
-    let warnings = needs.warnings.into_iter().chain(kueue_warning(&root)).collect();
-    Ok(Reading { spec: Spec::Job(Arc::new(job)), warnings })
-}
 
-/// Files written for Kueue are often suspended, because Kueue resumes them. The hub does not.
-pub(in crate::kinds) fn kueue_warning(root: &At<'_>) -> Option<String> {
-    let has_queue = root.down(&["metadata", "labels", "kueue.x-k8s.io/queue-name"]).is_set();
-    (has_queue && root.down(&["spec", "suspend"]).is_true()).then(|| {
-        "spec.suspend is true: unlike Kueue, the hub does not resume the job; set it to false".to_owned()
-    })
+    Ok(Reading { spec: Spec::Job(Arc::new(job)), warnings: needs.warnings })
 }
 
 fn completion(spec: &At<'_>) -> Completion {

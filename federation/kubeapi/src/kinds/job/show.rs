@@ -6,6 +6,7 @@ use muster_model::{Finish, Job, JobPhase, MemberShares, Object, TimeMs};
 
 use crate::kinds::json::Fields;
 use crate::kinds::kind::Live;
+use crate::kinds::kueue::workload::pending;
 use crate::kinds::render::{Condition, condition, show_field};
 
 /// Muster's condition for whether the job has been placed.
@@ -135,7 +136,30 @@ pub(in crate::kinds) fn standing<'a>(
     object: &Object,
     job: &'a Job,
 ) -> impl Iterator<Item = Told<'a>> + use<'a> {
-    [placed(job)].into_iter().chain(waiting(job)).chain(out_of_contact(object, job))
+    [placed(job)].into_iter().chain(queued(job)).chain(waiting(job)).chain(out_of_contact(object, job))
+}
+
+/// Returns the conditions of a job that waits in a queue: the reason, and its last eviction.
+fn queued(job: &Job) -> Vec<Told<'_>> {
+    let Some(workload) =
+        job.workload.as_ref().filter(|_| matches!(job.phase, JobPhase::Queued | JobPhase::Reserved(_)))
+    else {
+        return Vec::new();
+    };
+    let (reason, message) = pending(job, workload);
+    let waits = Told {
+        kind: "QuotaReserved",
+        holds: false,
+        since: job.queued_at,
+        reason: reason.word(),
+        message: message.into(),
+    };
+    workload
+        .evicted
+        .iter()
+        .map(|it| Told::holding("Evicted", it.at, &it.reason, it.message.to_string()))
+        .chain([waits])
+        .collect()
 }
 
 /// Returns the `InContact` condition while the job's state is unknown.

@@ -124,6 +124,18 @@ fn a_gpu_job_is_read() {
                         needs_mounts: None,
                         fenced_on_spot: true,
                         independent: true,
+                        queueing: Some(
+                            QueueRequest {
+                                queue: Some(
+                                    "night",
+                                ),
+                                workload_class: None,
+                                pod_class: None,
+                                min_pods: None,
+                                max_run_time: None,
+                                others: [],
+                            },
+                        ),
                     },
                 },
             )
@@ -187,6 +199,7 @@ fn a_job_without_parallelism_of_its_own_is_one_pod() {
                         needs_mounts: None,
                         fenced_on_spot: true,
                         independent: false,
+                        queueing: None,
                     },
                 },
             )

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use muster_model::{
-    ChildJobs, ChildSet, ChildSuccess, Completion, DurationMs, GpuModel, JobRules, JobSpec, PodNetwork,
-    PodSet, Requirement, Selector, Spec, StartAfter, Toleration,
+    ChildJobs, ChildSet, ChildSuccess, Completion, Constraints, DurationMs, GpuModel, JobRules, JobSpec,
+    PodNetwork, PodSet, Requirement, Selector, Spec, StartAfter, Toleration,
 };
 use serde_json::Value;
 
@@ -34,6 +34,7 @@ pub(super) fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
         .collect();
     let grace = needs.iter().map(|needs| needs.grace).max().unwrap_or(DurationMs::from_secs(30));
     let placement = job::placement(&root, grace, &mut errors);
+    let queueing = crate::kinds::kueue::labels::request(&root, &needs, &mut errors);
     let gpu_model = gpu_model(&groups, &needs, &mut errors);
     if !errors.is_empty() {
         return Err(errors);
@@ -66,7 +67,7 @@ pub(super) fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
         tolerations: common_tolerations(&needs),
         node_selector: all_selectors(&needs),
         gpu_model,
-        constraints: template::constraints(&needs),
+        constraints: Constraints { queueing, ..template::constraints(&needs) },
         rules: JobRules {
             gang_restart: restarts_whole && completion.gang().is_some(),
             managed_by: manager::managed_by(&spec, CONTROLLER),
@@ -75,7 +76,7 @@ pub(super) fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
         },
     };
     let mut warnings: Vec<String> = needs.into_iter().flat_map(|needs| needs.warnings).collect();
-    warnings.extend(job::kueue_warning(&root));
+
     if object.to_string().contains(EXCLUSIVE) {
         warnings.push(format!("{EXCLUSIVE} is not honoured: jobs may share a rack"));
     }

@@ -65,11 +65,17 @@ pub(super) fn group(object: &Value, index: u32) -> AsJobSet {
     if index >= spec.field("replicas").count().unwrap_or(1) {
         annotations.insert(EXTRA.to_owned(), json!("true"));
     }
+    let mut labels = json!(pods.labels());
+    for (name, value) in
+        meta.field("labels").entries().filter(|(name, _)| name.starts_with("kueue.x-k8s.io/"))
+    {
+        labels[name] = value.value.clone();
+    }
     let set = json!({
         "metadata": {
             "name": name_of(pods.set, index),
             "namespace": meta.field("namespace").text(),
-            "labels": pods.labels(),
+            "labels": labels,
             "annotations": annotations,
             "ownerReferences": [{
                 "apiVersion": "leaderworkerset.x-k8s.io/v1",

@@ -14,6 +14,6 @@ mod tests;
 
 pub(super) use affinity::label_selector;
 pub(super) use default::default;
-pub(super) use needs::{PodNeeds, constraints, needs};
+pub(super) use needs::{PodNeeds, constraints, needs, toleration};
 pub use references::{Reference, SecretUse, references, secret_uses};
 pub(super) use validate::validate;

@@ -1,5 +1,7 @@
 //! Extracts the placement requirements of a pod template.
 
+use std::sync::Arc;
+
 use muster_model::{
     Constraints, DurationMs, GpuModel, NodeAffinity, Resources, Selector, TaintEffect, Toleration,
 };
@@ -23,6 +25,9 @@ pub(in crate::kinds) struct PodNeeds {
     needs_mounts: Option<String>,
     /// The GPU model that the template names.
     pub(in crate::kinds) gpu_model: Option<GpuModel>,
+    pub(in crate::kinds) priority_class: Option<Arc<str>>,
+    /// The requests that only quotas count, in smallest units.
+    pub(in crate::kinds) others: Vec<(Arc<str>, u64)>,
     /// Warnings for the user.
     pub(in crate::kinds) warnings: Vec<String>,
 }
@@ -50,6 +55,8 @@ pub(in crate::kinds) fn needs(template: &At<'_>, errors: &mut Vec<FieldError>) -
         needs_kubernetes: processes::refusal(&spec),
         needs_mounts: processes::first_mount(&spec),
         gpu_model,
+        priority_class: spec.field("priorityClassName").some_text().map(Into::into),
+        others: request::others(&spec),
         warnings,
     }
 }
@@ -63,6 +70,7 @@ pub(in crate::kinds) fn constraints(sets: &[PodNeeds]) -> Constraints {
         needs_mounts: sets.iter().find_map(|set| set.needs_mounts.as_deref()).map(Into::into),
         fenced_on_spot: true,
         independent: false,
+        queueing: None,
     }
 }
 
@@ -78,7 +86,7 @@ fn image_warning(container: &At<'_>) -> Option<String> {
     image.some_text().map(|_| format!("{} is ignored by members with the process backend", image.path))
 }
 
-fn toleration(item: &At<'_>) -> Toleration {
+pub(in crate::kinds) fn toleration(item: &At<'_>) -> Toleration {
     let any_value = item.field("operator").text() == "Exists";
     Toleration {
         key: item.field("key").some_text().map(Into::into),

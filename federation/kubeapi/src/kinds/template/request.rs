@@ -2,8 +2,9 @@
 //! within containers", KEP-753 for sidecars, KEP-2837 for pod-level resources).
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use muster_model::{GPU_RESOURCES, GpuModel, Requirement, Resources, is_extended, is_other_device};
+use muster_model::{Amount, GPU_RESOURCES, GpuModel, Requirement, Resources, is_extended, is_other_device};
 
 use crate::kinds::at::At;
 use crate::kinds::quantity::{self, QuantityError};
@@ -128,6 +129,19 @@ pub(super) fn on_its_node(spec: &At<'_>) -> Vec<Requirement> {
     let names = names(spec).into_iter().filter(|name| is_extended(name) && !is_counted(name));
     let asked = names.map(|name| (name, request_with(spec, &[name]).gpu_milli / 1000));
     asked.filter(|(_, count)| *count > 0).map(|(name, count)| Requirement::has(name, count)).collect()
+}
+
+/// Returns the requests besides CPU, memory and the counted device, in smallest units.
+pub(super) fn others(spec: &At<'_>) -> Vec<(Arc<str>, u64)> {
+    let device = other_device(spec);
+    let is_counted = |name: &str| {
+        matches!(name, "cpu" | "memory")
+            || GPUS.contains(&name)
+            || device.as_ref().is_some_and(|it| it.as_str() == name)
+    };
+    let units =
+        |name: &str| request_with(spec, &[name]).gpu_milli.div_ceil((1_000 / Amount::scale(name)).max(1));
+    names(spec).into_iter().filter(|name| !is_counted(name)).map(|name| (name.into(), units(name))).collect()
 }
 
 /// Warns about resources that placement ignores.

@@ -2,12 +2,20 @@
 
 use std::sync::Arc;
 
-use muster_model::{MemberName, PriceClass};
+use muster_model::{MemberName, PendingReason, PriceClass};
+use muster_quota::Obstacle;
 
 use super::{Rejected, either};
 use crate::reason::text::Human;
 
 impl Rejected {
+    /// Restates a rejection that applies to all clusters as the reason of a job in a queue.
+    pub(crate) fn obstacle(&self) -> Obstacle {
+        let reason =
+            if self.is_temporary() { PendingReason::WaitingForQuota } else { PendingReason::Misconfigured };
+        Obstacle { reason, message: self.to_string(), fix: self.fix() }
+    }
+
     /// The smallest change that would admit the job.
     pub fn fix(&self) -> String {
         match self {
@@ -24,6 +32,11 @@ impl Rejected {
             Rejected::NeedsKubernetes(_) => "change that field, or join a Kubernetes cluster".to_owned(),
             Rejected::CannotMount(_) => "run its agent as root, or remove the mount".to_owned(),
             Rejected::Drained { member, owners } => undrain(member, owners),
+            Rejected::Budget(name, _) => format!("raise spec.monthlyLimit of Budget {name}"),
+            Rejected::Refused(_) => "correct that field".to_owned(),
+            Rejected::OutsideFlavor(label) => {
+                format!("label the cluster or a Node with {label}, or correct the ResourceFlavor")
+            }
             Rejected::BeingDeleted => "use another cluster".to_owned(),
             Rejected::NotJoined => {
                 "run on it the line that `muster cluster join` prints for its name".to_owned()

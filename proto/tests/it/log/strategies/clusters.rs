@@ -9,13 +9,12 @@ use super::Of;
 use super::words::*;
 
 pub fn cluster_spec() -> Of<ClusterSpec> {
-    let taint = each!(Taint { key: text(), value: text(), effect: taint_effect() });
     each!(ClusterSpec {
         location: location(),
         price_class: one_of![PriceClass::OnPrem, PriceClass::OnDemand, PriceClass::Spot],
         backend: one_of![Backend::Process, Backend::Simulated, Backend::Kubernetes],
         labels: proptest::collection::btree_map(text(), text(), 0..4),
-        taints: vec(taint, 0..3),
+        taints: vec(taint(), 0..3),
         unschedulable: any::<bool>(),
         transfer_bytes_per_second: proptest::option::of(any::<u64>()),
     })

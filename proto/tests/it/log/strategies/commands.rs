@@ -25,6 +25,7 @@ pub fn command() -> Of<Command> {
     let limit = any::<u32>;
     prop_oneof![
         Just(Command::Tick),
+        super::quota::command(),
         (any::<u64>(), key(), key(), delete()).prop_map(|(revision, present, absent, delete)| {
             let decision =
                 Decision { revision: Revision(revision), present: vec![present], absent: vec![absent] };
@@ -89,6 +90,7 @@ pub fn put() -> Of<Put> {
 pub fn spec() -> Of<Spec> {
     prop_oneof![
         Just(Spec::Opaque),
+        super::quota::spec(),
         namespace().prop_map(Spec::Namespace),
         job_spec().prop_map(|spec| Spec::Job(Arc::new(spec))),
         cluster_spec().prop_map(Spec::Cluster),

@@ -20,11 +20,6 @@ pub fn job_spec() -> Of<JobSpec> {
         completions: option::of(any::<u32>()),
         indexed: any::<bool>(),
     });
-    let toleration = each!(Toleration {
-        key: option::of(text()),
-        value: option::of(text()),
-        effect: option::of(taint_effect()),
-    });
     let placement = prop_oneof![
         Just(PlacementChoice::Default),
         text().prop_map(PlacementChoice::Named),
@@ -39,7 +34,7 @@ pub fn job_spec() -> Of<JobSpec> {
         grace: duration(),
         suspend: any::<bool>(),
         placement: placement,
-        tolerations: vec(toleration, 0..3),
+        tolerations: vec(toleration(), 0..3),
         node_selector: selector(),
         gpu_model: option::of(gpu_model()),
         rules: rules(),
@@ -54,6 +49,7 @@ fn constraints() -> Of<Constraints> {
         needs_mounts: option::of(text()),
         fenced_on_spot: any::<bool>(),
         independent: any::<bool>(),
+        queueing: option::of(super::quota::request().prop_map(Arc::new)),
     })
 }
 
@@ -180,6 +176,7 @@ pub fn assignment() -> Of<Assignment> {
         after: vec((key(), epoch()), 0..3),
         because: text(),
         data: vec(data_need(), 0..3),
+        charge: option::of(super::quota::charge().prop_map(Arc::new)),
     })
 }
 
@@ -195,7 +192,7 @@ pub fn job() -> Of<Job> {
     let phase = prop_oneof![
         Just(JobPhase::Suspended),
         Just(JobPhase::Queued),
-        reservation.prop_map(|reservation| JobPhase::Reserved(Box::new(reservation))),
+        reservation.clone().prop_map(|reservation| JobPhase::Reserved(Box::new(reservation))),
         Just(JobPhase::Active),
         finish.prop_map(JobPhase::Finished),
     ];
@@ -212,6 +209,8 @@ pub fn job() -> Of<Job> {
         spread: option::of(spread().prop_map(Box::new)),
         index_failures: index_failures(),
         children: child_progress(),
+        priority: any::<i32>(),
+        workload: option::of(super::quota::workload(reservation).prop_map(Box::new)),
     })
 }
 

@@ -4,11 +4,16 @@ use proptest::prelude::*;
 
 type Of<T> = BoxedStrategy<T>;
 
-/// A struct from a strategy for each field. The first one stands apart because tuples of strategies end at twelve.
+/// A struct from a strategy for each field. The fields are nested in pairs, because tuples of strategies end at twelve.
 macro_rules! each {
-    ($name:ident { $first:ident: $of_first:expr $(, $field:ident: $strategy:expr)* $(,)? }) => {
-        ($of_first, ($($strategy,)*)).prop_map(|($first, ($($field,)*))| $name { $first, $($field),* }).boxed()
+    ($name:ident { $($field:ident: $strategy:expr),* $(,)? }) => {
+        pairs!($($strategy),*).prop_map(|pairs!($($field),*)| $name { $($field),* }).boxed()
     };
+}
+
+macro_rules! pairs {
+    ($last:tt) => { $last };
+    ($first:tt, $($rest:tt),*) => { ($first, pairs!($($rest),*)) };
 }
 
 /// One of these values.
@@ -23,6 +28,7 @@ mod commands;
 mod data;
 mod jobs;
 mod objects;
+mod quota;
 mod transfers;
 mod words;
 

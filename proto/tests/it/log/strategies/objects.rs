@@ -70,7 +70,10 @@ pub fn owner() -> Of<Owner> {
 }
 
 pub fn namespace() -> Of<NamespaceSpec> {
-    money().prop_map(|wait_cost_per_hour| NamespaceSpec { wait_cost_per_hour }).boxed()
+    each!(NamespaceSpec {
+        wait_cost_per_hour: money(),
+        labels: proptest::collection::btree_map(text(), text(), 0..3)
+    })
 }
 
 pub fn join_token() -> Of<JoinTokenSpec> {
@@ -84,6 +87,7 @@ pub fn credential() -> Of<CredentialSpec> {
 pub fn status() -> Of<Status> {
     prop_oneof![
         Just(Status::Opaque),
+        super::quota::status(),
         namespace().prop_map(Status::Namespace),
         job().prop_map(|job| Status::Job(Box::new(job))),
         cluster().prop_map(|cluster| Status::Cluster(Box::new(cluster))),

@@ -94,3 +94,15 @@ pub fn document() -> Of<Document> {
 pub fn severity() -> Of<EventSeverity> {
     one_of![EventSeverity::Normal, EventSeverity::Warning]
 }
+
+pub fn taint() -> Of<Taint> {
+    each!(Taint { key: text(), value: text(), effect: taint_effect() })
+}
+
+pub fn toleration() -> Of<Toleration> {
+    each!(Toleration {
+        key: proptest::option::of(text()),
+        value: proptest::option::of(text()),
+        effect: proptest::option::of(taint_effect()),
+    })
+}

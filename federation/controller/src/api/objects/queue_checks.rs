@@ -1,0 +1,71 @@
+//! The part of a write's admission that depends on the hub's queues.
+
+use muster_kubeapi::kinds::{queue_name, resume_for_queue};
+use muster_kubeapi::status::Status;
+use muster_model::{Key, Object};
+use muster_quota::Quotas;
+use serde_json::Value;
+
+use crate::api::http::call::Call;
+
+/// Resumes a new job that was suspended for its queue.
+///
+/// # Errors
+/// 503 without a leader.
+pub async fn prepare_new(call: &Call, namespace: &str, job: &mut Value) -> Result<(), Status> {
+    if job["spec"]["suspend"] != true && job["spec"]["runPolicy"]["suspend"] != true {
+        return Ok(());
+    }
+    // A plan passes documents that were not checked yet.
+    if !job["metadata"].is_object()
+        || job["metadata"].get("annotations").is_some_and(|it| !it.is_object() && !it.is_null())
+    {
+        return Ok(());
+    }
+    let mut state = call.api.hub.stale();
+    // The first queue may have been created a moment ago, at another replica.
+    if queue_name(job).is_some() && !state.quotas().has_queues() {
+        state = call.newest().await?;
+    }
+    if state.quotas().queue_for(namespace, queue_name(job)).is_some() {
+        resume_for_queue(job, None);
+    }
+    Ok(())
+}
+
+/// Adapts a changed object, and returns a warning if the change has less effect than it seems.
+pub fn prepare_changed(new: &mut Value, old: &Value) -> Option<String> {
+    if old["kind"] == "WorkloadPriorityClass" && old["value"] != new["value"] {
+        return Some(format!(
+            "jobs that already have this class keep the priority {}; relabel them to change it",
+            old["value"]
+        ));
+    }
+    resume_for_queue(new, Some(old))
+}
+
+/// Warns if a stored job's queue or class has no effect, or if its queue admits no jobs.
+pub fn warning(quotas: &Quotas, object: &Object) -> Option<String> {
+    if let Some(workload) = object.workload() {
+        let closed = quotas.open_queue(&Key::local_queue(&object.key.namespace, &workload.queue)).err()?;
+        return Some(format!("{}; {}", closed.message, closed.fix));
+    }
+    let spec = &object.job()?.spec;
+    let request = spec.constraints.queueing.as_ref()?;
+    if let Some(queue) = &request.queue {
+        let effect = if spec.suspend {
+            "nothing resumes this suspended job; set suspend to false"
+        } else {
+            "the job runs without quota"
+        };
+        return Some(format!(
+            "queue {queue} has no effect, because the hub had no queues when the job was submitted: {effect}"
+        ));
+    }
+    let class = request
+        .workload_class
+        .as_ref()
+        .or(request.pod_class.as_ref())
+        .filter(|_| quotas.ignores_classes())?;
+    Some(format!("priority class {class} does not order jobs at the hub, which has no priority classes"))
+}

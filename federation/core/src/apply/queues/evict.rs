@@ -1,0 +1,159 @@
+//! Stops jobs on their queue's behalf: for a preemptor, a stopped queue, a deactivation or a timeout.
+
+use std::sync::Arc;
+
+use muster_model::{
+    Answer, Assignment, AttemptState, AuditVerb, DurationMs, EventSeverity, Evicted, JobPhase, Key, Object,
+    Rejection, SetActive, StopReason, Uid, Workload,
+};
+
+use crate::apply::Step;
+use crate::apply::jobs::stop;
+use crate::workloads::Timer;
+
+/// The most victims, and the most preemptors, that a job remembers.
+const HISTORY_MAX: usize = 1_024;
+
+impl Step<'_> {
+    /// Evicts the attempts in an assignment's way, and records who preempted whom.
+    pub(super) fn preempt(&mut self, preemptor: &Object, assignment: &Assignment) {
+        let (Key { namespace, name, .. }, mut history) =
+            (&preemptor.key, self.state.quotas.history(preemptor.meta.uid));
+        let (Some(charge), mut count) = (&assignment.charge, 0) else { return };
+        for (key, _) in &assignment.after {
+            let Some(victim) = self.state.load(key) else { continue };
+            if *key == preemptor.key {
+                self.release_attempt(&victim);
+                continue;
+            }
+            let queue = &charge.cluster_queue;
+            let is_own = victim
+                .job()
+                .and_then(|job| job.charge())
+                .is_some_and(|theirs| theirs.cluster_queue == *queue);
+            let cause = if is_own {
+                format!("comes first in ClusterQueue {queue}")
+            } else {
+                format!("needs the borrowed quota for ClusterQueue {queue}")
+            };
+            self.evict_for_queue(
+                &victim,
+                "Preempted",
+                &format!("Preempted by {namespace}/{name}, which {cause}"),
+            );
+            let mut theirs = self.state.quotas.history(victim.job_uid());
+            remember(&mut theirs.preemptors, preemptor.meta.uid);
+            remember(&mut history.victims, victim.meta.uid);
+            self.change_workload(&victim, |workload| workload.history = Some(Box::new(theirs)));
+            count += 1;
+        }
+        if count > 0 {
+            self.change_workload(preemptor, |workload| workload.history = Some(Box::new(history)));
+            self.change_status(&Key::cluster_queue(&charge.cluster_queue), |status| {
+                status.preempted += count
+            });
+            let message =
+                format!("Starts on {} once its victims have ended: {count} in all", assignment.member);
+            self.note(preemptor, "Preempting", &message, EventSeverity::Normal);
+        }
+    }
+
+    /// Evicts a job or share, and tells the job why.
+    pub(super) fn evict_for_queue(&mut self, holder: &Object, reason: &str, message: &str) {
+        self.release_attempt(holder);
+        let evicted = Evicted { reason: reason.into(), message: message.into(), at: self.time };
+        self.change_workload(holder, |workload| workload.evicted = Some(Box::new(evicted)));
+        self.note(holder, reason, message, EventSeverity::Warning);
+    }
+
+    pub(in crate::apply) fn set_active(&mut self, change: &SetActive) -> Result<Answer, Rejection> {
+        let is_open = |object: &Arc<Object>| {
+            object.job().is_some_and(|job| job.workload.is_some() && !job.is_finished())
+        };
+        let closed = Rejection::Forbidden(change.job.clone(), "the job has finished or is in no queue");
+        let found = self.find(&change.job).and_then(|object| Some(object).filter(is_open).ok_or(closed));
+        let object = self.audit(&change.principal, AuditVerb::Update, &change.job, found)?;
+        match (object.workload().is_some_and(|workload| workload.deactivated.is_none()), change.is_active) {
+            (true, false) => self.deactivate(&object, &format!("{} deactivated the job", change.principal)),
+            (false, true) => self.change_workload(&object, |workload| {
+                (workload.deactivated, workload.not_before, workload.pending) = (None, None, None);
+                (workload.requeues, workload.run_time, workload.admitted_at) = (0, DurationMs(0), None);
+            }),
+            (true, true) | (false, false) => {}
+        }
+        self.find(&change.job).map(Answer::Stored)
+    }
+
+    /// Handles a timer that has passed.
+    pub(in crate::apply) fn fire(&mut self, object: &Object, timer: Timer) {
+        match timer {
+            Timer::Backoff => self
+                .change_workload(object, |workload| (workload.not_before, workload.pending) = (None, None)),
+            Timer::PodsReady => self.requeue_unready(object),
+            Timer::RunTime => self.deactivate(object, "the job exceeded its maximum execution time"),
+            // Members delay evictions for disruption budgets, but not suspensions.
+            Timer::Budgets => drop(self.change_job(object, |job| {
+                if let Some(AttemptState::Stopping { reason, .. }) =
+                    job.attempt.as_mut().map(|attempt| &mut attempt.state)
+                {
+                    *reason = StopReason::Suspended;
+                }
+            })),
+        }
+    }
+
+    /// Changes the queue state of a job, or of a share's job.
+    pub(in crate::apply) fn change_workload(&mut self, holder: &Object, change: impl FnOnce(&mut Workload)) {
+        if let Some(object) = self.state.load(&holder.job_key()) {
+            self.change_job(&object, |job| job.workload.as_deref_mut().map_or((), change));
+        }
+    }
+
+    fn release_attempt(&mut self, holder: &Object) {
+        let now = self.time;
+        self.change_job(holder, |job| {
+            stop(job, StopReason::Evicted, now);
+            if let Some(charge) = job.attempt.as_mut().and_then(|attempt| attempt.assignment.charge.as_mut())
+            {
+                Arc::make_mut(charge).is_released = true;
+            }
+            // `activeDeadlineSeconds` starts anew, as it does when Kueue suspends a Job.
+            if job.phase == JobPhase::Active {
+                (job.phase, job.queued_at, job.start_time) = (JobPhase::Queued, now, None);
+            }
+        });
+    }
+
+    fn deactivate(&mut self, object: &Object, cause: &str) {
+        self.release_reservation(object);
+        self.change_workload(object, |workload| workload.deactivated = Some(cause.into()));
+        let holders: Vec<Object> = self.state.attempts_of(object).map(|(holder, _)| holder.clone()).collect();
+        holders.iter().for_each(|holder| self.evict_for_queue(holder, "Deactivated", cause));
+    }
+
+    fn requeue_unready(&mut self, holder: &Object) {
+        let (now, rule) = (self.time, self.state.quotas.policy().pods_ready.unwrap_or_default());
+        self.evict_for_queue(holder, "PodsReadyTimeout", "The pods were not ready in time");
+        let Some(object) = self.state.load(&holder.job_key()) else { return };
+        // Shares that time out together count once.
+        let Some(requeues) = object.workload().filter(|it| !it.is_paused()).map(|it| it.requeues) else {
+            return;
+        };
+        if rule.backoff_limit.is_some_and(|limit| requeues >= limit) {
+            return self
+                .deactivate(&object, "the pods were not ready in time, and backoffLimitCount is reached");
+        }
+        let backoff =
+            DurationMs(rule.backoff_base.0.saturating_mul(1 << requeues.min(32))).min(rule.backoff_max);
+        self.change_workload(&object, |workload| {
+            (workload.requeues, workload.not_before) = (requeues + 1, Some(now.plus(backoff)));
+            workload.since = if rule.keeps_place { workload.since } else { now };
+        });
+    }
+}
+
+fn remember(jobs: &mut Vec<Uid>, job: Uid) {
+    jobs.retain(|known| *known != job);
+    jobs.push(job);
+    jobs.drain(..jobs.len().saturating_sub(HISTORY_MAX));
+}

@@ -1,0 +1,79 @@
+//! Kueue's labels and annotations on jobs.
+
+use std::sync::Arc;
+
+use muster_model::{DurationMs, OtherRequest, QueueRequest, kinds};
+use serde_json::{Value, json};
+
+use crate::field::FieldError;
+use crate::kinds::at::At;
+use crate::kinds::template::PodNeeds;
+
+const QUEUE: &str = "kueue.x-k8s.io/queue-name";
+const CLASS: &str = "kueue.x-k8s.io/priority-class";
+const MAX_RUN_TIME: &str = "kueue.x-k8s.io/max-exec-time-seconds";
+pub(in crate::kinds) const MIN_PARALLELISM: &str = "kueue.x-k8s.io/job-min-parallelism";
+/// Marks a job that was created suspended, for its queue to resume.
+const RESUMED: &str = "muster.sh/resumed-by-queue";
+
+/// Returns the LocalQueue that a job names. Early versions of Kueue used an annotation.
+pub fn queue_name(job: &Value) -> Option<&str> {
+    ["labels", "annotations"]
+        .into_iter()
+        .find_map(|map| job["metadata"][map][QUEUE].as_str().filter(|name| !name.is_empty()))
+}
+
+/// Clears `suspend` in a job that enters a queue, as files for Kueue expect. A job that was created so stays resumed when its
+/// file is applied again. Returns a warning in that case.
+pub fn resume_for_queue(job: &mut Value, old: Option<&Value>) -> Option<String> {
+    let field = if job["kind"] == "PyTorchJob" { "/spec/runPolicy/suspend" } else { "/spec/suspend" };
+    let is_ours = old.is_none_or(|old| old["metadata"]["annotations"][RESUMED] == "true");
+    let is_job = kinds::WORK.iter().any(|(.., kind)| job["kind"] == *kind);
+    *job.pointer_mut(field).filter(|suspend| **suspend == true && is_ours && is_job)? = json!(false);
+    job["metadata"]["annotations"][RESUMED] = json!("true");
+    old.map(|_| {
+        "suspend is ignored, because the queue resumes this job; `muster queue stop workload/NAME` stops it"
+            .to_owned()
+    })
+}
+
+/// Reads the queue settings of a job with these pod sets.
+pub(in crate::kinds) fn request(
+    root: &At<'_>,
+    sets: &[PodNeeds],
+    errors: &mut Vec<FieldError>,
+) -> Option<Arc<QueueRequest>> {
+    let (queue, annotated) = (queue_name(root.value), root.metadata("annotations", QUEUE));
+    if let Some(label) = queue.filter(|_| annotated.some_text().is_some_and(|other| Some(other) != queue)) {
+        errors.push(
+            annotated.invalid(format!(
+                "a job has one queue, and its label names {label:?}; remove the annotation"
+            )),
+        );
+    }
+    let has_no_gang = root.value["metadata"]["annotations"]["muster.sh/gang"] == "false";
+    let others = (0..).zip(sets).flat_map(|(pod_set, needs)| {
+        needs.others.iter().map(move |(resource, units)| OtherRequest {
+            pod_set,
+            resource: Arc::clone(resource),
+            units: *units,
+        })
+    });
+    let request = QueueRequest {
+        queue: queue.map(Into::into),
+        workload_class: root.metadata("labels", CLASS).some_text().map(Into::into),
+        pod_class: sets.iter().find_map(|needs| needs.priority_class.clone()),
+        min_pods: positive(&root.metadata("annotations", MIN_PARALLELISM), errors)
+            .or(has_no_gang.then_some(1)),
+        max_run_time: positive(&root.metadata("labels", MAX_RUN_TIME), errors)
+            .map(|seconds| DurationMs::from_secs(seconds.into())),
+        others: others.collect(),
+    };
+    (request != QueueRequest::default()).then(|| Arc::new(request))
+}
+
+fn positive(at: &At<'_>, errors: &mut Vec<FieldError>) -> Option<u32> {
+    let number = at.some_text()?.parse().ok().filter(|number| *number > 0);
+    errors.extend(number.is_none().then(|| at.invalid("must be a whole number greater than 0")));
+    number
+}

@@ -1,0 +1,136 @@
+//! Flavors, priority classes, and the kinds that the hub only stores or refuses.
+
+use std::sync::Arc;
+
+use muster_model::{Flavor, PriorityClass, QuotaSpec, Taint, TaintEffect};
+use serde_json::{Value, json};
+
+use super::shape::{KUEUE, reading};
+use crate::field::FieldError;
+use crate::kinds::at::At;
+use crate::kinds::column::{AGE, NAME, integer};
+use crate::kinds::kind::{Reading, StoredKind};
+use crate::kinds::opaque::opaque;
+use crate::kinds::{render, template};
+use crate::resource::{Origin, Resource};
+use crate::validate::names;
+
+/// Builds the resource of one of Kueue's kinds.
+macro_rules! kueue {
+    ($kind:literal, $singular:literal, $plural:literal) => {
+        Resource {
+            kind: $kind,
+            singular: $singular,
+            plural: $plural,
+            schema: concat!("io.x-k8s.kueue.v1beta2.", $kind),
+            ..KUEUE
+        }
+    };
+}
+
+pub(in crate::kinds) static FLAVOR: StoredKind = StoredKind {
+    read: read_flavor,
+    ..opaque(Resource {
+        short_names: &["flavor", "flavors", "rf"],
+        ..kueue!("ResourceFlavor", "resourceflavor", "resourceflavors")
+    })
+};
+pub(in crate::kinds) static WORKLOAD_CLASS: StoredKind =
+    class(&kueue!("WorkloadPriorityClass", "workloadpriorityclass", "workloadpriorityclasses"));
+pub(in crate::kinds) static POD_CLASS: StoredKind = class(&Resource {
+    group: "scheduling.k8s.io",
+    version: "v1",
+    short_names: &["pc"],
+    schema: "io.k8s.api.scheduling.v1.PriorityClass",
+    origin: Origin::BuiltIn,
+    validate: validate_pod_class,
+    ..kueue!("PriorityClass", "priorityclass", "priorityclasses")
+});
+pub(in crate::kinds) static TOPOLOGY: StoredKind = opaque(kueue!("Topology", "topology", "topologies"));
+pub(in crate::kinds) static CHECK: StoredKind =
+    opaque(kueue!("AdmissionCheck", "admissioncheck", "admissionchecks"));
+pub(in crate::kinds) static WORKER: StoredKind =
+    refused(&kueue!("MultiKueueCluster", "multikueuecluster", "multikueueclusters"));
+pub(in crate::kinds) static WORKERS: StoredKind =
+    refused(&kueue!("MultiKueueConfig", "multikueueconfig", "multikueueconfigs"));
+pub(in crate::kinds) static PROVISIONING: StoredKind =
+    refused(&kueue!("ProvisioningRequestConfig", "provisioningrequestconfig", "provisioningrequestconfigs"));
+
+const fn class(resource: &Resource) -> StoredKind {
+    StoredKind {
+        read: read_class,
+        cells: |object, rows| {
+            vec![json!(&*object.key.name), render::body(object)["value"].take(), rows.age(object)]
+        },
+        ..opaque(Resource {
+            columns: const { &[NAME, integer("Value", "Jobs with a higher value come first."), AGE] },
+            ..*resource
+        })
+    }
+}
+
+const fn refused(resource: &Resource) -> StoredKind {
+    opaque(Resource {
+        validate: |object, _| vec![FieldError::forbidden("kind", replacement(object))],
+        ..*resource
+    })
+}
+
+fn replacement(object: &Value) -> &'static str {
+    match object["kind"].as_str() {
+        Some("MultiKueueCluster") => "the hub has members instead; add one with `muster cluster join NAME`",
+        Some("MultiKueueConfig") => {
+            "every queue spans all members; a ResourceFlavor with the label muster.sh/cluster selects one"
+        }
+        _ => "the hub adds machines through a BurstPool instead",
+    }
+}
+
+fn read_flavor(object: &Value) -> Result<Reading, Vec<FieldError>> {
+    let (spec, mut flavor, mut errors) = (At::root(object, "").field("spec"), Flavor::default(), Vec::new());
+    for (key, value) in spec.field("nodeLabels").entries() {
+        errors.extend(
+            names::qualified_name(key)
+                .into_iter()
+                .chain(names::label_value(value.text()))
+                .map(|rule| value.invalid(rule)),
+        );
+        flavor.node_labels.insert(key.into(), value.text().into());
+    }
+    for item in spec.field("nodeTaints").items() {
+        let [key, value, effect] = ["key", "value", "effect"].map(|name| item.field(name).text());
+        match TaintEffect::parse(effect) {
+            Some(effect) => flavor.taints.push(Taint { key: key.into(), value: value.into(), effect }),
+            None => errors.push(FieldError::not_supported(
+                item.child("effect"),
+                effect,
+                &TaintEffect::ALL.map(TaintEffect::as_str),
+            )),
+        }
+    }
+    flavor.tolerations = spec.field("tolerations").items().map(|item| template::toleration(&item)).collect();
+    reading(QuotaSpec::Flavor(Arc::new(flavor)), errors)
+}
+
+fn read_class(object: &Value) -> Result<Reading, Vec<FieldError>> {
+    let value = At::root(object, "").field("value");
+    let value =
+        value.int().unwrap_or(0).try_into().map_err(|_| vec![value.invalid("must fit into 32 bits")])?;
+    let class = PriorityClass {
+        value,
+        is_default: object["globalDefault"] == true,
+        never_preempts: object["preemptionPolicy"] == "Never",
+    };
+    reading(QuotaSpec::PriorityClass(class), Vec::new())
+}
+
+fn validate_pod_class(object: &Value, old: Option<&Value>) -> Vec<FieldError> {
+    let (mut errors, policies) = (Vec::new(), ["Never", "PreemptLowerPriority"]);
+    if old.is_some_and(|old| old["value"] != object["value"]) {
+        errors.push(FieldError::forbidden("value", "may not be changed in an update; create another class"));
+    }
+    if let Some(unknown) = object["preemptionPolicy"].as_str().filter(|policy| !policies.contains(policy)) {
+        errors.push(FieldError::not_supported("preemptionPolicy", unknown, &policies));
+    }
+    errors
+}

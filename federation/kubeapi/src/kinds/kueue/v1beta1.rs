@@ -1,0 +1,56 @@
+//! Kueue's kinds in `v1beta1`. Only a ClusterQueue differs: in the names of its cohort, its checks and two values.
+
+use serde_json::{Value, json};
+
+use super::{cluster_queue, local_queue, others};
+use crate::kinds::kind::StoredKind;
+use crate::resource::Resource;
+
+/// Builds a kind's older version, with a function that converts and defaults its documents.
+macro_rules! older {
+    ($kind:expr, $name:literal, $default:expr) => {
+        StoredKind {
+            resource: Resource {
+                version: "v1beta1",
+                schema: concat!("io.x-k8s.kueue.v1beta1.", $name),
+                default: $default,
+                ..$kind.resource
+            },
+            ..$kind
+        }
+    };
+    ($kind:expr, $name:literal) => {
+        older!($kind, $name, $kind.resource.default)
+    };
+}
+
+pub(in crate::kinds) static KINDS: [StoredKind; 10] = [
+    older!(cluster_queue::KIND, "ClusterQueue", |object| {
+        to_v1beta2(object);
+        cluster_queue::default(object);
+    }),
+    older!(cluster_queue::COHORT, "Cohort"),
+    older!(local_queue::KIND, "LocalQueue"),
+    older!(others::FLAVOR, "ResourceFlavor"),
+    older!(others::WORKLOAD_CLASS, "WorkloadPriorityClass"),
+    older!(others::TOPOLOGY, "Topology"),
+    older!(others::CHECK, "AdmissionCheck"),
+    older!(others::WORKER, "MultiKueueCluster"),
+    older!(others::WORKERS, "MultiKueueConfig"),
+    older!(others::PROVISIONING, "ProvisioningRequestConfig"),
+];
+
+fn to_v1beta2(queue: &mut Value) {
+    let Some(spec) = queue["spec"].as_object_mut() else { return };
+    if let Some(cohort) = spec.remove("cohort") {
+        spec.insert("cohortName".to_owned(), cohort);
+    }
+    if let Some(Value::Array(names)) = spec.remove("admissionChecks") {
+        let checks: Value = names.into_iter().map(|name| json!({"name": name})).collect();
+        spec.insert("admissionChecksStrategy".to_owned(), json!({"admissionChecks": checks}));
+    }
+    let rules = spec.get_mut("flavorFungibility").and_then(Value::as_object_mut).into_iter().flatten();
+    rules
+        .filter(|(_, rule)| *rule == "Borrow" || *rule == "Preempt")
+        .for_each(|(_, rule)| *rule = json!("MayStopSearch"));
+}

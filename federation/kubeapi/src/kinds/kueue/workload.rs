@@ -1,0 +1,168 @@
+//! `Workload`: a view of a job in a queue. It is rendered from the job and shares its `resourceVersion`.
+
+use std::sync::Arc;
+
+use muster_model::{
+    Amount, Attempt, Document, Job, JobPhase, Meta, Object, Owner, PendingReason, Uid, Workload,
+};
+use serde_json::{Value, json};
+
+use super::shape::KUEUE;
+use super::status::condition;
+use crate::kinds::column::{AGE, NAME, integer, text};
+use crate::kinds::kind::{Live, StoredKind};
+use crate::kinds::opaque::opaque;
+use crate::kinds::render::{self, show_field};
+use crate::kinds::rows::Rows;
+use crate::resource::{Resource, Verb};
+
+pub(in crate::kinds) static KIND: StoredKind = StoredKind {
+    show,
+    cells,
+    ..opaque(Resource {
+        kind: "Workload",
+        plural: "workloads",
+        singular: "workload",
+        short_names: &["kwl", "wl"],
+        namespaced: true,
+        verbs: &[Verb::Get, Verb::List, Verb::Patch, Verb::Update, Verb::Watch],
+        columns: &[
+            NAME,
+            text("Queue", "The job's LocalQueue."),
+            integer("Priority", "The value of its priority class."),
+            text("Status", "Admitted, Finished, or the reason why it waits."),
+            AGE,
+        ],
+        schema: "io.x-k8s.kueue.v1beta2.Workload",
+        ..KUEUE
+    })
+};
+
+/// Returns the Workload of a job, if it is in a queue.
+pub fn workload_of(object: &Object) -> Option<Arc<Object>> {
+    let (job, workload, (api_version, kind)) = (object.job()?, object.workload()?, object.key.work()?);
+    let (uid, name) = (object.meta.uid, Arc::clone(&object.key.name));
+    let owner = Owner {
+        api_version: api_version.into(),
+        kind: kind.into(),
+        name,
+        uid,
+        controller: true,
+        block_deletion: true,
+    };
+    let metadata = format!(r#""labels":{{"kueue.x-k8s.io/job-uid":"{uid}"}}"#).into();
+    Some(Arc::new(Object {
+        key: object.key.workload(),
+        meta: Meta {
+            uid: Uid(uid.0 ^ 1),
+            owners: vec![owner],
+            finalizers: Vec::new(),
+            ..object.meta.clone()
+        },
+        document: Document { metadata, ..render::document_of(&json!({"spec": spec(object, job, workload)})) },
+        status: object.status.clone(),
+    }))
+}
+
+/// Returns the reason and the message of a job in a queue that has no attempt.
+pub(in crate::kinds) fn pending(job: &Job, workload: &Workload) -> (PendingReason, String) {
+    let queue = &workload.queue;
+    match (&workload.deactivated, job.reservation(), &workload.pending) {
+        (Some(cause), ..) => (PendingReason::Suspended, cause.to_string()),
+        _ if job.phase == JobPhase::Suspended => {
+            (PendingReason::Suspended, "the job is suspended".to_owned())
+        }
+        (_, Some(held), _) => (
+            PendingReason::WaitingForPreemptedWorkloads,
+            format!("starts on {} once preempted jobs have ended", held.assignment.member),
+        ),
+        (.., Some(pending)) => (pending.reason, pending.message.to_string()),
+        (None, None, None) => (
+            PendingReason::PendingEvaluation,
+            format!("waits in LocalQueue {queue}; `muster why` says for what"),
+        ),
+    }
+}
+
+fn spec(object: &Object, job: &Job, workload: &Workload) -> Value {
+    let (body, request) = (render::body(object), job.spec.constraints.queueing.clone().unwrap_or_default());
+    let sets = job.spec.pod_sets.iter().zip(job.spec.templates());
+    let sets: Value = sets.map(|(set, template)| json!({"name": &*set.name, "count": set.count, "template": body.pointer(template)})).collect();
+    let mut spec = json!({"active": workload.deactivated.is_none(), "queueName": &*workload.queue, "priority": job.priority, "podSets": sets});
+    let classes = [
+        (&request.pod_class, "scheduling.k8s.io", "PriorityClass"),
+        (&request.workload_class, KUEUE.group, "WorkloadPriorityClass"),
+    ];
+    for (name, group, kind) in classes.into_iter().filter(|(name, ..)| name.is_some()) {
+        spec["priorityClassRef"] = json!({"group": group, "kind": kind, "name": name.as_deref()});
+    }
+    if let Some(limit) = request.max_run_time {
+        spec["maximumExecutionTimeSeconds"] = json!(limit.0 / 1_000);
+    }
+    spec
+}
+
+fn show(object: &Object, _: &Live<'_>, out: &mut String) {
+    let Some((job, workload)) = object.job().zip(object.workload()) else { return };
+    let mut status = json!({"conditions": conditions(job, workload)});
+    if let Some((attempt, charge)) = job.attempt.as_deref().zip(job.charge()) {
+        status["admission"] =
+            json!({"clusterQueue": &*charge.cluster_queue, "podSetAssignments": assignments(job, attempt)});
+        status["clusterName"] = json!(attempt.assignment.member.as_str());
+    }
+    if let Some(at) = workload.not_before {
+        status["requeueState"] = json!({"count": workload.requeues, "requeueAt": at.to_string()});
+    }
+    show_field(out, "status").push_str(&status.to_string());
+}
+
+fn conditions(job: &Job, workload: &Workload) -> Vec<Value> {
+    let finish = if let JobPhase::Finished(finish) = &job.phase { Some(finish) } else { None };
+    let (reason, message) = pending(job, workload);
+    let mut all = Vec::from(["QuotaReserved", "Admitted"].map(|kind| {
+        match workload.admitted_at.or(finish.map(|it| it.granted_at)) {
+            Some(at) => condition(kind, true, at, kind, "The job has quota and a cluster"),
+            None => condition(kind, false, job.queued_at, reason.word(), &message),
+        }
+    }));
+    all.extend(workload.evicted.iter().map(|it| condition("Evicted", true, it.at, &it.reason, &it.message)));
+    all.extend(finish.map(|finish| match &finish.failure {
+        Some(why) => condition("Finished", true, finish.at, "Failed", &why.message),
+        None => condition("Finished", true, finish.at, "Succeeded", "The job has completed"),
+    }));
+    all
+}
+
+fn assignments(job: &Job, attempt: &Attempt) -> Vec<Value> {
+    let mut sets: Vec<Value> =
+        job.spec.pod_sets.iter().map(|set| json!({"name": &*set.name, "count": set.count})).collect();
+    for line in attempt.assignment.charge.iter().flat_map(|charge| &charge.lines) {
+        let (Some(set), Amount { flavor, resource, units }) =
+            (sets.get_mut(usize::from(line.pod_set)), &line.amount)
+        else {
+            continue;
+        };
+        set["flavors"][&**resource] = json!(&**flavor);
+        set["resourceUsage"][&**resource] = json!(Amount::text(resource, *units));
+    }
+    sets
+}
+
+fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
+    let Some((job, workload)) = object.job().zip(object.workload()) else { return Vec::new() };
+    let state = match job.phase {
+        JobPhase::Finished(_) => "Finished",
+        JobPhase::Active if job.is_live() => "Admitted",
+        _ if job.is_live() => "Stopping",
+        JobPhase::Active | JobPhase::Queued | JobPhase::Reserved(_) | JobPhase::Suspended => {
+            pending(job, workload).0.word()
+        }
+    };
+    vec![
+        json!(&*object.key.name),
+        json!(&*workload.queue),
+        json!(job.priority),
+        json!(state),
+        rows.age(object),
+    ]
+}

@@ -1,0 +1,35 @@
+//! The keys that order and group waiting jobs.
+
+use std::cmp::Reverse;
+use std::hash::Hash;
+
+use muster_model::{Job, Key, TimeMs};
+use siphasher::sip128::{Hasher128, SipHasher13};
+
+/// A job's sort key in the queue; the smallest comes first.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Position {
+    pub priority: Reverse<i32>,
+    /// When it entered the queue.
+    pub queued_at: TimeMs,
+    /// The job's key, as a tie-breaker.
+    pub job: Key,
+}
+
+/// A class, by a hash of its jobs' common parts under a fixed key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ClassId(u128);
+
+impl Position {
+    pub fn of(key: &Key, job: &Job) -> Position {
+        Position { priority: Reverse(job.priority), queued_at: job.queue_time(), job: key.clone() }
+    }
+}
+
+impl ClassId {
+    pub fn of(common: &impl Hash) -> ClassId {
+        let mut hasher = SipHasher13::new_with_keys(0x7175_6575, 0x0000_0001);
+        common.hash(&mut hasher);
+        ClassId(hasher.finish128().as_u128())
+    }
+}
