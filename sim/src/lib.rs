@@ -15,9 +15,11 @@
 //! ```
 //!
 //! One thread, one clock and no randomness but the seed: the same seed gives the same trace in any process.
+//! [`fleet`] is a smaller world for questions of scheduling alone.
 
 mod base;
 mod clients;
+pub mod fleet;
 pub mod invariants;
 mod members;
 mod mutants;
@@ -35,6 +37,7 @@ mod world;
 mod tests;
 
 pub use base::{Show, splitmix};
+pub use clients::queues;
 pub use mutants::{MUTANT_SEEDS, MUTANTS, Mutant, mutant_table, story_table};
 pub use plan::{Fault, FaultKind, Scenario, Story};
 pub use plan_file::{PlanError, PlanFile, read_plan};

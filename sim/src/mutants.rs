@@ -3,7 +3,7 @@
 //! A bug that is not caught, or is caught by another check than the one that names it, fails `cargo xtask sim --mutants`: then
 //! either the check or the scenario is too weak.
 
-use Scenario::{BufferedStart, BurstPools, LeaderChurn, Mixed, SpreadJobs, ThawedAgent};
+use Scenario::{BufferedStart, BurstPools, LeaderChurn, Mixed, Queues, SpreadJobs, ThawedAgent};
 
 use crate::invariants::PROMISES;
 use crate::plan::{Scenario, Story};
@@ -53,6 +53,12 @@ pub const MUTANTS: &[Mutant] = &[
     story("unfinished_indexes_dropped", Story::LostIndexes, "S25"),
     story("completed_indexes_return", Story::RestoredShares, "S25"),
     mutant("failures_counted_per_share", SpreadJobs, "S12"),
+    // Quotas.
+    mutant("borrowing_limit_ignored", Queues, "S9"),
+    mutant("lending_limit_ignored", Queues, "S9"),
+    mutant("silent_members_free_quota", Queues, "S9"),
+    mutant("victims_free_quota_at_once", Queues, "S9"),
+    story("adopted_jobs_are_free", Story::RestoredQuota, "S9"),
     // Prices.
     mutant("stale_price_taken", Mixed, "S22"),
     mutant("price_jump_taken", Mixed, "S22"),

@@ -8,6 +8,7 @@ use muster_leader::Config;
 use muster_proto::log;
 
 use crate::base::{MEMBERS, REPLICAS, Show};
+use crate::clients::queues::{creation, random_tree};
 use crate::clients::{FIRST_MS, FOUNDER, IMPORTER, declare_lost, founding, probe};
 use crate::invariants::{
     CHAOS_MS, LEADER_MS, LEVEL_MS, MAX_TERMS_AFTER_HEALING, Replay, SERVICE_MS, Violation, check_replay,
@@ -127,6 +128,10 @@ impl World {
         (0..REPLICAS).for_each(|replica| self.start_replica(replica));
         (0..MEMBERS).for_each(|member| self.start_agent(member));
         self.found(founding());
+        if self.scenario == Scenario::Queues {
+            let tree = random_tree(&mut self.random);
+            self.found(tree.into_iter().map(creation).collect());
+        }
         if self.pools.is_some() {
             self.found(vec![pool()]);
         }

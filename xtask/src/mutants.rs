@@ -12,7 +12,7 @@ use crate::mutant_build;
 use crate::workspace::Workspace;
 
 /// Packages with mutant tests.
-const PACKAGES: [&str; 7] = [
+const PACKAGES: [&str; 8] = [
     "muster-controller",
     "muster-core",
     "muster-kubeapi",
@@ -20,6 +20,7 @@ const PACKAGES: [&str; 7] = [
     "muster-member-agent",
     "muster-member-machine",
     "muster-placement",
+    "muster-sim",
 ];
 
 /// Builds and runs the mutant tests. The last line gives the numbers of bugs and passed tests.

@@ -24,7 +24,7 @@ pub enum When {
 }
 
 /// All stages, in execution order.
-pub const STAGES: [Stage; 11] = [
+pub const STAGES: [Stage; 12] = [
     Stage { name: "tidy", when: When::Always, command: &["xtask", "tidy"] },
     Stage { name: "plant", when: When::Full, command: &["xtask", "tidy", "--plant"] },
     Stage { name: "check", when: When::Full, command: &["xtask", "check"] },
@@ -47,8 +47,9 @@ pub const STAGES: [Stage; 11] = [
         when: When::Full,
         command: &["sim", "--scenario", "spread-jobs", "--seeds", "20"],
     },
+    Stage { name: "queues", when: When::Full, command: &["sim", "--scenario", "queues", "--seeds", "20"] },
     // The named histories, twice each, and the mixes.
-    Stage { name: "stories", when: When::Full, command: &["sim", "--scenario", "all", "--seeds", "56"] },
+    Stage { name: "stories", when: When::Full, command: &["sim", "--scenario", "all", "--seeds", "60"] },
     // Each deliberate bug is caught by the check that names it.
     Stage { name: "mutants", when: When::Full, command: &["xtask", "sim", "--mutants"] },
     // Only checks that the benchmarks work; their figures are measured on idle machines.

@@ -4,6 +4,7 @@ mod ask;
 mod client;
 mod commands;
 mod price_feed;
+pub mod queues;
 mod watcher;
 mod workload;
 

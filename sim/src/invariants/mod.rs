@@ -25,6 +25,7 @@ mod s05_fence_before_grant;
 mod s06_stale_epochs;
 mod s07_gpus_conserved;
 mod s08_whole_gangs;
+mod s09_quotas_hold;
 mod s12_legal_transitions;
 mod s13_same_bytes;
 mod s14_raft;
@@ -66,6 +67,7 @@ pub use s05_fence_before_grant::FenceBeforeGrant;
 pub use s06_stale_epochs::StaleEpochs;
 pub use s07_gpus_conserved::{GpusConserved, check_own_gpus};
 pub use s08_whole_gangs::WholeGangs;
+pub(crate) use s09_quotas_hold::check_quotas;
 pub use s13_same_bytes::SameBytes;
 pub use s14_raft::{Raft, RaftPosition};
 pub use s15_snapshots::{Replay, RestoredSnapshot, check_replay, check_restored};
@@ -195,6 +197,7 @@ impl Checks {
         }
         self.indexes.after(command, events, after, found);
         self.gangs.after(command, after, found);
+        check_quotas(command, events, after, found);
         self.histories.after(events, found);
         self.gpus.after(events, after, found);
         self.audit.after(command, events, after, found);

@@ -104,8 +104,8 @@ pub const PROMISES: &[Promise] = &[
     Promise {
         number: "S9",
         title: "Quota, borrowing and lending limits and budgets hold",
-        checks: &[],
-        missing: Some("quotas, cohorts and budgets are not built"),
+        checks: &[Simulator("s09_quotas_hold")],
+        missing: Some("running jobs continue when a quota is cut or a budget is used up"),
     },
     Promise {
         number: "S10",

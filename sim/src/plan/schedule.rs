@@ -61,6 +61,8 @@ pub enum Scenario {
     BurstPools,
     /// The faults of `Mixed`, while many jobs have independent pods and run as shares.
     SpreadJobs,
+    /// The faults of `Mixed`, while jobs compete for the quota of a random tree and preempt each other.
+    Queues,
     /// A named history, without random faults.
     Story(Story),
 }
@@ -79,7 +81,7 @@ pub struct Fault {
 
 impl Scenario {
     /// The scenarios with random faults.
-    pub const ALL: [Scenario; 7] = [
+    pub const ALL: [Scenario; 8] = [
         Scenario::Mixed,
         Scenario::ThawedAgent,
         Scenario::DeposedLeader,
@@ -87,6 +89,7 @@ impl Scenario {
         Scenario::LeaderChurn,
         Scenario::BurstPools,
         Scenario::SpreadJobs,
+        Scenario::Queues,
     ];
 
     /// Returns the name used on the command line.
@@ -99,6 +102,7 @@ impl Scenario {
             Scenario::LeaderChurn => "leader-churn",
             Scenario::BurstPools => "burst-pools",
             Scenario::SpreadJobs => "spread-jobs",
+            Scenario::Queues => "queues",
             Scenario::Story(story) => story.name(),
         }
     }
@@ -140,7 +144,7 @@ impl Scenario {
         use FaultKind::*;
         match self {
             Scenario::Mixed if self.has_pools(seed) => (FaultKind::ALL, 5_100),
-            Scenario::Mixed | Scenario::SpreadJobs | Scenario::Story(_) => {
+            Scenario::Mixed | Scenario::SpreadJobs | Scenario::Queues | Scenario::Story(_) => {
                 (FaultKind::without_pools(), 5_100)
             }
             Scenario::ThawedAgent => (

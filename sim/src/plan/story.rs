@@ -63,6 +63,8 @@ stories! {
     LeaderDiesAssigning = "leader-dies-assigning",
     /// The hub is restored from a backup that is older than the running shares of a spread job.
     RestoredShares = "restored-shares",
+    /// The hub is restored from a backup in which a queue has free quota that a job has taken since.
+    RestoredQuota = "restored-quota",
     /// A user's binding is deleted while one replica is cut off and a permitted write is on its way.
     RevokedRight = "revoked-right",
 }

@@ -22,6 +22,7 @@ mod lost_indexes;
 mod lost_member;
 mod node_cut_off;
 mod older_backup;
+mod restored_quota;
 mod restored_shares;
 mod revoked_member;
 mod revoked_right;

@@ -3,7 +3,7 @@
 use super::{
     certificate_expires, cloned_member, delete_and_recreate, deposed_leader_side, evict_and_assign,
     frozen_start, hub_gone_a_day, late_ack_retry, leader_dies_assigning, leader_dies_mid_apply, lost_indexes,
-    lost_member, node_cut_off, older_backup, restored_shares, revoked_member, revoked_right,
+    lost_member, node_cut_off, older_backup, restored_quota, restored_shares, revoked_member, revoked_right,
     thaw_before_timer, thousand_changes, two_game_days, wiped_folder,
 };
 use crate::plan::Story;
@@ -31,6 +31,7 @@ pub fn stages_of(story: Story) -> &'static [Stage] {
         Story::OlderBackup => older_backup::STAGES,
         Story::LostIndexes => lost_indexes::STAGES,
         Story::LeaderDiesAssigning => leader_dies_assigning::STAGES,
+        Story::RestoredQuota => restored_quota::STAGES,
         Story::RestoredShares => restored_shares::STAGES,
     }
 }

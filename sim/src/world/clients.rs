@@ -11,6 +11,7 @@ use super::World;
 use super::event::Event;
 use super::pools::for_the_pool;
 use crate::base::{REPLICA_NAMES, REPLICAS};
+use crate::clients::queues::in_random_queue;
 use crate::clients::{
     Ask, CHAOS, Client, FOUNDER, IMPORTER, Op, OwnJob, Reply, Request, Response, TryId, book_key, delete,
     edit_job, job_spec, put, random_spread, spread,
@@ -94,6 +95,9 @@ impl World {
         }
         if self.scenario == Scenario::SpreadJobs && self.clients[client].random.chance(SPREAD_JOBS_PERMILLE) {
             spec = random_spread(&mut self.clients[client].random, spec);
+        }
+        if self.scenario == Scenario::Queues {
+            spec = in_random_queue(&mut self.clients[client].random, spec);
         }
         self.checks.submits.submitted(submit);
         Ask::Create { key, submit, spec: Arc::new(spec) }
