@@ -12,7 +12,7 @@ use super::peer::PeerMissing;
 use super::report::{Report, Sample, Summary, Target};
 use super::{
     create, disk, echo, failover, finished, idle_agent, kube, ledger, list, machine, memory, openb,
-    placement, replan, restart_all, spread, submit, table,
+    placement, quota, replan, restart_all, spread, submit, table,
 };
 
 /// Benchmarks Muster against comparable systems (peers).
@@ -32,10 +32,10 @@ struct Arguments {
     /// A few operations of each kind, to see that it works; without peers unless --kube-root is given
     #[arg(long)]
     smoke: bool,
-    /// Folder of traces to replay; the current benchmarks generate their own input
+    /// Folder with philly.csv and openb_pod_list_default.csv (`quota` only)
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
-    /// Only this case (`kube` only)
+    /// Only this case (`kube` and `quota`)
     #[arg(long)]
     case: Option<Case>,
     /// Folder with kube-apiserver, etcd and hey [default: one in the user's cache, built by e2e/kube/build with Go]
@@ -88,6 +88,8 @@ enum Name {
     Replan,
     /// One Job on many members: 200 pods against the ideal schedule, and 100,000 on 100 simulated members
     Spread,
+    /// Queues: the admission rate beside Kueue, a million waiting jobs, fairness, and traces
+    Quota,
     /// Members that are real clusters, beside MultiKueue: one Job, hundreds, and a cluster that is cut off. Not part of `all`
     Kube,
     /// All benchmarks, in sequence
@@ -121,6 +123,7 @@ impl Name {
             Name::Openb => bench("openb", openb::measure, openb::targets),
             Name::Replan => bench("replan", replan::measure, replan::targets),
             Name::Spread => bench("spread", spread::measure, spread::targets),
+            Name::Quota => bench("quota", quota::measure, quota::targets),
             Name::Kube => bench("kube", kube::measure, kube::targets),
             Name::All => {
                 let all = Name::value_variants()
@@ -168,7 +171,9 @@ fn run(arguments: &Arguments) -> anyhow::Result<bool> {
         return replay_trace(arguments, nodes, pods);
     }
     machine::raise_open_files()?;
-    let context = Context::new(arguments.runs, arguments.smoke, arguments.case, arguments.kube_root.clone())?;
+    let mut context =
+        Context::new(arguments.runs, arguments.smoke, arguments.case, arguments.kube_root.clone())?;
+    context.data.clone_from(&arguments.data);
     let reports = arguments
         .name
         .benches()

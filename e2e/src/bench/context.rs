@@ -15,6 +15,8 @@ pub struct Context {
     pub runs: u32,
     /// Run a minimal workload, only to check that the benchmark works.
     pub smoke: bool,
+    /// The folder of traces.
+    pub data: Option<PathBuf>,
     case: Option<Case>,
     kube_root: Option<PathBuf>,
     runtime: Runtime,
@@ -31,6 +33,10 @@ pub enum Case {
     Many,
     /// A cluster of thousands of Nodes
     Large,
+    /// Teams with constant demand
+    Fair,
+    /// Traces on one fleet and on separate clusters
+    Traces,
 }
 
 impl Context {
@@ -42,7 +48,7 @@ impl Context {
         kube_root: Option<PathBuf>,
     ) -> anyhow::Result<Context> {
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-        Ok(Context { runs: if smoke { 1 } else { runs }, smoke, case, kube_root, runtime })
+        Ok(Context { runs: if smoke { 1 } else { runs }, smoke, data: None, case, kube_root, runtime })
     }
 
     /// Whether a case is to be measured.

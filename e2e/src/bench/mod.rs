@@ -34,6 +34,7 @@ mod peer;
 mod placement;
 pub(crate) mod process;
 mod progress;
+mod quota;
 mod replan;
 mod report;
 mod restart_all;

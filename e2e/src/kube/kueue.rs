@@ -24,6 +24,8 @@ const VERSION: &str = "v1beta2";
 pub const OBJECTS: &str = "/apis/kueue.x-k8s.io/v1beta2";
 /// Time without contact after which a MultiKueue worker's Jobs move to another worker.
 const WORKER_LOST_AFTER: &str = "30s";
+/// The request rate in Kueue's manifests.
+pub const DEFAULT_QPS: u32 = 50;
 /// Startup timeout of Kueue.
 const PATIENCE: Duration = Duration::from_secs(120);
 
@@ -45,9 +47,20 @@ fn definitions(folder: &Path) -> anyhow::Result<Vec<Value>> {
 
 /// Starts Kueue for `frameworks`, with its files in `folder`. It stops on drop.
 pub async fn start(cluster: &Handle, frameworks: &[&str], folder: &Path) -> anyhow::Result<Server> {
+    start_at(cluster.api(), &cluster.file("kubeconfig"), frameworks, DEFAULT_QPS, &folder.join(&cluster.name))
+        .await
+}
+
+/// Starts Kueue for any API server, to which it sends at most `qps` requests per second.
+pub async fn start_at(
+    api: Endpoint,
+    kubeconfig: &Path,
+    frameworks: &[&str],
+    qps: u32,
+    folder: &Path,
+) -> anyhow::Result<Server> {
     let program = tools::find(Tool::Kueue)?;
     let definitions = definitions(&program.with_file_name("kueue-crds"))?;
-    let api = cluster.api();
     for definition in &definitions {
         ensure(&api, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition).await?;
     }
@@ -58,21 +71,18 @@ pub async fn start(cluster: &Handle, frameworks: &[&str], folder: &Path) -> anyh
         api.get(&format!("{OBJECTS}/clusterqueues")).await.ok()
     })
     .await;
-    let certificates = folder.join(&cluster.name);
-    std::fs::create_dir_all(&certificates)?;
-    let config = folder.join(format!("{}.json", cluster.name));
-    std::fs::write(&config, configuration(&certificates, frameworks)?.to_string())?;
-    let arguments = [
-        format!("--config={}", config.display()),
-        format!("--kubeconfig={}", cluster.file("kubeconfig").display()),
-    ];
-    let server = Server::start(&program, &arguments, &folder.join(format!("{}.log", cluster.name)))?;
-    mount(&api, &format!("{secrets}/{SECRET}"), &certificates).await?;
+    std::fs::create_dir_all(folder)?;
+    let config = folder.join("config.json");
+    std::fs::write(&config, configuration(folder, frameworks, qps)?.to_string())?;
+    let arguments =
+        [format!("--config={}", config.display()), format!("--kubeconfig={}", kubeconfig.display())];
+    let server = Server::start(&program, &arguments, &folder.join("log"))?;
+    mount(&api, &format!("{secrets}/{SECRET}"), folder).await?;
     Ok(server)
 }
 
 /// Returns the configuration from Kueue's manifests, with free ports.
-fn configuration(certificates: &Path, frameworks: &[&str]) -> anyhow::Result<Value> {
+fn configuration(certificates: &Path, frameworks: &[&str], qps: u32) -> anyhow::Result<Value> {
     let port = || anyhow::Ok(format!("127.0.0.1:{}", free_port()?));
     Ok(json!({
         "apiVersion": "config.kueue.x-k8s.io/v1beta2", "kind": "Configuration",
@@ -81,7 +91,7 @@ fn configuration(certificates: &Path, frameworks: &[&str]) -> anyhow::Result<Val
         "metrics": {"bindAddress": port()?},
         "webhook": {"host": "127.0.0.1", "port": free_port()?, "certDir": certificates},
         "leaderElection": {"leaderElect": false},
-        "clientConnection": {"qps": 50, "burst": 100},
+        "clientConnection": {"qps": qps, "burst": 2 * qps},
         "controller": {"groupKindConcurrency": {
             "Job.batch": 5, "Workload.kueue.x-k8s.io": 5, "LocalQueue.kueue.x-k8s.io": 1,
             "ClusterQueue.kueue.x-k8s.io": 1, "ResourceFlavor.kueue.x-k8s.io": 1,

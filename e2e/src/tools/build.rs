@@ -126,7 +126,7 @@ fn file_of(path: &Path) -> String {
 mod tests {
     use super::*;
 
-    const ALL: [Tool; 18] = [
+    const ALL: [Tool; 19] = [
         Tool::Kubectl134,
         Tool::Kubectl132,
         Tool::KubeApiserver,
@@ -137,6 +137,7 @@ mod tests {
         Tool::Coredns,
         Tool::Kwok,
         Tool::Kueue,
+        Tool::Kueuectl,
         Tool::JobSet,
         Tool::TrainingOperator,
         Tool::Trainer,

@@ -22,6 +22,8 @@ pub enum Tool {
     Kwok,
     /// A job queue for one or several clusters.
     Kueue,
+    /// The plugin `kubectl kueue`.
+    Kueuectl,
     /// The controller that creates Jobs from JobSets.
     JobSet,
     /// The controller that creates Pods from PyTorchJobs.
@@ -56,6 +58,7 @@ impl Tool {
             Tool::Coredns => "coredns",
             Tool::Kwok => "kwok",
             Tool::Kueue => "kueue",
+            Tool::Kueuectl => "kubectl-kueue",
             Tool::JobSet => "jobset",
             Tool::TrainingOperator => "training-operator",
             Tool::Trainer => "trainer",
@@ -79,7 +82,7 @@ impl Tool {
             | Tool::DraDriver => "kubernetes",
             Tool::Coredns => "coredns",
             Tool::Kwok => "kwok",
-            Tool::Kueue => "kueue",
+            Tool::Kueue | Tool::Kueuectl => "kueue",
             Tool::JobSet => "jobset",
             Tool::TrainingOperator => "training-operator",
             Tool::Trainer => "trainer",

@@ -25,6 +25,7 @@ mod partitions;
 mod policies;
 mod power_loss;
 mod price_feed;
+mod queues;
 mod random_kills;
 mod restores;
 mod run;

@@ -1,10 +1,11 @@
 //! kube-apiserver alone, with one etcd: no controller touches the objects.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
 use rcgen::KeyPair;
+use serde_json::json;
 
 use super::{Binaries, Etcd};
 use crate::bench::endpoint::Endpoint;
@@ -23,7 +24,7 @@ pub struct ApiServer {
     server: Server,
     etcd: Etcd,
     endpoint: Endpoint,
-    _folder: Folder,
+    folder: Folder,
 }
 
 impl ApiServer {
@@ -41,11 +42,27 @@ impl ApiServer {
         let mut server =
             Server::start(binaries.path(Tool::KubeApiserver), &arguments, &dir.join("kube-apiserver.log"))?;
         let endpoint = ready(&mut server, port, dir).await?;
-        Ok(ApiServer { server, etcd, endpoint, _folder: folder })
+        Ok(ApiServer { server, etcd, endpoint, folder })
     }
 
     pub fn endpoint(&self) -> Endpoint {
         self.endpoint.clone()
+    }
+
+    /// Writes a kubeconfig for the server, and returns its path.
+    pub fn kubeconfig(&self) -> anyhow::Result<PathBuf> {
+        let (path, cluster) = (
+            self.folder.path().join("kubeconfig"),
+            json!({"server": self.endpoint.url(), "certificate-authority": "apiserver.crt"}),
+        );
+        let config = json!({
+            "clusters": [{"name": "bench", "cluster": cluster}],
+            "users": [{"name": "bench", "user": {"token": TOKEN}}],
+            "contexts": [{"name": "bench", "context": {"cluster": "bench", "user": "bench"}}],
+            "current-context": "bench",
+        });
+        std::fs::write(&path, config.to_string())?;
+        Ok(path)
     }
 
     /// Returns the PIDs of the server and its etcd.

@@ -1,11 +1,12 @@
 //! Kueue on a member cluster: Muster's pods wait for admission like all others, and the wait is reported.
 
 use muster_e2e::kube::kueue;
-use muster_e2e::local::until_within;
+use muster_e2e::local::{muster_exe, until_within};
 use serde_json::json;
 
 use super::layers::{job, told};
 use super::{PATIENCE, World};
+use crate::kubectl::run::Kubectl;
 
 /// The quota fits one of the two jobs. Kueue runs without its webhook here, so the template has the fields that it
 /// would add.
@@ -36,7 +37,19 @@ pub(super) async fn all(world: &World) {
     world.kubectl.ok("wait --for=jsonpath={.status.ready}=1 job/held --timeout=55s").await;
     an_eviction_by_kueue_is_no_failure(world).await;
     world.kubectl.ok("delete job held --timeout=55s").await;
+    the_queues_can_be_imported(world).await;
     drop(running);
+}
+
+async fn the_queues_can_be_imported(world: &World) {
+    let cluster = Kubectl::of(muster_exe(), world.clusters[0].file("kubeconfig"), "");
+    let context = world.on(&world.clusters[0], &["config", "current-context"]).await;
+    let objects = cluster.ok(&format!("import kueue --context {context}")).await;
+    assert!(objects.contains("nominalQuota: 150m"), "{objects}");
+    let applied = world.kubectl.ok_with("apply --dry-run=server -f -", objects).await;
+    for kind in ["resourceflavor", "clusterqueue", "localqueue"] {
+        assert!(applied.contains(&format!("{kind}.kueue.x-k8s.io/one created")), "{applied}");
+    }
 }
 
 /// Kueue evicts the workloads of a stopped queue in the same way as preempted ones. The job has `backoffLimit: 0`.

@@ -51,7 +51,9 @@ impl Kubectl {
     /// Builds the command without starting it.
     pub fn command(&self, words: &[&str]) -> Command {
         let mut command = Command::new(&self.exe);
-        command.args(["--namespace", &self.namespace]).args(words);
+        command
+            .args(["--namespace", &self.namespace].iter().filter(|_| !self.namespace.is_empty()))
+            .args(words);
         command.env("KUBECONFIG", &self.kubeconfig).env("HOME", self.home.path());
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
         command
