@@ -156,7 +156,7 @@ fn objects_of_releases_are_shown_whole() {
 }
 
 /// Kinds that the first release did not serve.
-const KINDS_AFTER_9D9A8E9: [&str; 10] = [
+const KINDS_AFTER_9D9A8E9: [&str; 24] = [
     "CertificateSigningRequest",
     "ServiceAccount",
     "PersistentVolumeClaim",
@@ -167,6 +167,20 @@ const KINDS_AFTER_9D9A8E9: [&str; 10] = [
     "RoleBinding",
     "ClusterRole",
     "ClusterRoleBinding",
+    "Budget",
+    "SchedulingPolicy",
+    "ClusterQueue",
+    "Cohort",
+    "LocalQueue",
+    "Workload",
+    "ResourceFlavor",
+    "WorkloadPriorityClass",
+    "PriorityClass",
+    "Topology",
+    "AdmissionCheck",
+    "MultiKueueCluster",
+    "MultiKueueConfig",
+    "ProvisioningRequestConfig",
 ];
 
 /// After an upgrade stored objects are read again, in the background: none of them may be refused then.
