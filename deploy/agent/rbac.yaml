@@ -39,8 +39,8 @@ metadata: {name: muster-agent-jobs}
 rules:
 - {apiGroups: [""], resources: [pods], verbs: [create, patch, delete]}
 - {apiGroups: [""], resources: [pods/log], verbs: [get]}
-# Exec and attach through the hub, which audits them. API servers before 1.35 ask for get, later ones for create.
-- {apiGroups: [""], resources: [pods/exec, pods/attach], verbs: [get, create]}
+# Exec, attach and port forwarding through the hub, which audits them. API servers before 1.35 ask for get, later ones for create.
+- {apiGroups: [""], resources: [pods/exec, pods/attach, pods/portforward], verbs: [get, create]}
 # Each Pod gets a Job as its owner. That Job and the kubelet's events show the result of a Pod that was deleted while the agent was down.
 - {apiGroups: [batch], resources: [jobs], verbs: [get, create, delete]}
 - {apiGroups: [""], resources: [events], verbs: [list]}
@@ -49,6 +49,11 @@ rules:
 - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [list]}
 # The agent copies the objects that a template names. It accesses them by name and cannot list them.
 - {apiGroups: [""], resources: [configmaps, secrets, serviceaccounts, services], verbs: [get, create, patch, delete]}
+# It also copies a job's claims, which it never deletes, and the budgets and policies that select its pods. Without these rules,
+# jobs run without those objects and get a warning.
+- {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get, create, patch]}
+- {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get, create, patch, delete]}
+- {apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: [get, create, patch, delete]}
 # Namespaces of jobs are made where they are missing. Has no effect in a namespace.
 - {apiGroups: [""], resources: [namespaces], verbs: [create]}
 ---

@@ -65,7 +65,7 @@ spec:
       - name: hub
         image: muster
         command: [muster, controller]
-        args: ["--config=/hub/config.json", "--name=$(POD_NAME)", "--listen=$(POD_IP)"]
+        args: ["--config=/hub/config.json", "--name=$(POD_NAME)", "--listen=$(POD_IP)", "--loopback-api"]
         env:
         - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
         - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}

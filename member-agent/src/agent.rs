@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use muster_member_machine::{Absent, Action, Clock, Input, Machine, Observation, Phase, PodId};
-use muster_model::{DataReport, HeldCopy, MemberName, ToHub, Uid};
+use muster_model::{CapacityChange, DataReport, HeldCopy, MemberName, Notice, ToHub, Uid};
 use muster_proto::federation::{MemberMessage, PodRef, PodUpdates};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
@@ -43,6 +43,7 @@ use crate::nodes::{own_nodes, send_nodes};
 use crate::pods::{Pods, backend_id, observation, watch as watch_pods};
 use crate::session::{GiveUp, Sessions};
 use crate::shim::clock::{Clock as _, SystemClock};
+use crate::spot::report_notices;
 use crate::state_folder::StateFolder;
 use crate::tls::Credentials;
 
@@ -82,7 +83,7 @@ async fn work(config: AgentConfig, shutdown: CancellationToken) -> anyhow::Resul
     let (folder, _lock) = StateFolder::open(&config.state).with_context(unusable)?;
     let member = MemberName::new(config.name.as_str());
     let spec = config.entry.as_ref().map_or_else(|| default_spec(&config.name), |entry| entry.spec.clone());
-    let (shim, access, extras) = (&config.shim, &config.access, &config.extras);
+    let AgentConfig { shim, access, extras, .. } = &config;
     let opening = Opening { member: &config.name, state: folder.path(), shim, access, extras };
     let opened = open_backend(spec.backend, &opening).await?;
     let spec = placed(spec, &opened, &folder, &config).await?;
@@ -90,9 +91,7 @@ async fn work(config: AgentConfig, shutdown: CancellationToken) -> anyhow::Resul
     let credentials = Credentials::new(&folder.key_pem()?, &identity)?;
     let tls = credentials.config()?;
     let addresses = faults::addresses(&config.hub_addresses, &identity);
-    if addresses.is_empty() {
-        return Err(BadFlag(NO_HUB.to_owned()).into());
-    }
+    anyhow::ensure!(!addresses.is_empty(), BadFlag(NO_HUB.to_owned()));
     let (link, backend) = (ControlLink::new(addresses.clone(), tls.clone()), opened.backend());
     let (host, faults) =
         faults::host(folder.path(), link, &config.guard, backend.faults(), &shutdown).await?;
@@ -122,28 +121,23 @@ async fn work(config: AgentConfig, shutdown: CancellationToken) -> anyhow::Resul
     if let Opened::Cluster(cluster) = &opened {
         tasks.spawn(watch_cluster(cluster.clone(), capacity, events.clone()));
     }
+    if let Some(service) = &config.spot_notices {
+        tasks.spawn(report_notices(service, events.clone())?);
+    }
     tasks.spawn(host.run());
     let (seed, gate) = (folder.id(), faults.gate.clone());
-    let sessions = Sessions {
-        addresses: addresses.clone(),
-        tls: tls.clone(),
-        events: events.clone(),
-        give_up: given_up,
-        renew: renew.clone(),
-        seed,
-        faults,
-        datasets,
-    };
-    tasks.spawn(sessions.run());
+    tasks.spawn({
+        let (addresses, tls, events, renew) = (addresses.clone(), tls.clone(), events.clone(), renew.clone());
+        Sessions { addresses, tls, events, give_up: given_up, renew, seed, faults, datasets }.run()
+    });
     tasks.extend(config.entry.clone().map(|entry| declare(entry, addresses.clone(), tls.clone(), seed)));
     let renewal = Renewal { folder, name: member, credentials, tls, addresses, gate, asked: renew, events };
     tasks.spawn(renewal.run(identity));
     let result = match config.on_shutdown {
         OnShutdown::StopPods => agent.run(inbox, shutdown).await,
-        OnShutdown::LeavePods => tokio::select! {
-            result = agent.run(inbox, CancellationToken::new()) => result,
-            () = shutdown.cancelled() => Ok(()),
-        },
+        OnShutdown::LeavePods => {
+            shutdown.run_until_cancelled(agent.run(inbox, CancellationToken::new())).await.unwrap_or(Ok(()))
+        }
     };
     tasks.shutdown().await;
     result
@@ -174,6 +168,9 @@ struct Agent {
     data: DataReport,
     /// Why GPUs of this machine are not offered.
     gpu_faults: Vec<String>,
+    /// The capacity without a notice about this machine.
+    capacity: CapacityChange,
+    notice: Option<Notice>,
     /// The spread job whose start warnings were sent last.
     warned_job: Option<Uid>,
 }
@@ -195,6 +192,8 @@ impl Agent {
         give_up: watch::Sender<GiveUp>,
     ) -> Agent {
         Agent {
+            capacity: machine.capacity().clone(),
+            notice: None,
             machine,
             journal,
             pods,
@@ -348,9 +347,13 @@ impl Agent {
             News::Gpus { failed, capacity, reasons } => {
                 self.gpu_faults = reasons;
                 self.step(Input::GpusFailed { gpus: failed })?;
-                self.step(Input::CapacityChanged(capacity))?;
+                self.change_capacity(Some(capacity))?;
             }
-            News::Capacity(capacity) => self.step(Input::CapacityChanged(capacity))?,
+            News::Capacity(capacity) => self.change_capacity(Some(capacity))?,
+            News::Notice(notice) => {
+                self.notice = notice;
+                self.change_capacity(None)?;
+            }
             News::Data(report) => self.take_data(report),
             News::Renewed => {
                 if let Some(session) = self.outbox.as_ref().map(|outbox| outbox.session) {
@@ -359,6 +362,13 @@ impl Agent {
             }
         }
         Ok(())
+    }
+
+    /// Gives the machine the member's capacity under the current notice.
+    fn change_capacity(&mut self, capacity: Option<CapacityChange>) -> anyhow::Result<()> {
+        self.capacity = capacity.unwrap_or_else(|| self.capacity.clone());
+        let left = self.notice.iter().fold(self.capacity.clone(), CapacityChange::under_notice);
+        self.step(Input::CapacityChanged(left))
     }
 
     /// Releases the worker of an ended pod, and removes the pod if the machine does not know it.
@@ -377,7 +387,8 @@ impl Agent {
         let is_it = |view: &muster_member_machine::PodView<'_>| {
             *view.attempt.job.namespace == *namespace && view.name() == name
         };
-        self.machine.pods().find(is_it).and_then(|view| self.pods.id(view.id))
+        // A Pod that a user created has the same name in each attempt, and the newest one is meant.
+        self.machine.pods().filter(is_it).last().and_then(|view| self.pods.id(view.id))
     }
 
     /// Steps the machine and runs its actions. Records are on disk before the next action, and a failed write stops the

@@ -22,7 +22,9 @@ pub(crate) async fn watch_cluster(cluster: KubernetesBackend, mut known: Capacit
             ..known.clone()
         };
         match tokio::task::block_in_place(|| inventory.nodes()) {
-            Ok(nodes) => (now.shapes, now.node_labels) = nodes,
+            Ok(nodes) => {
+                (now.shapes, now.node_labels, now.notices) = (nodes.shapes, nodes.labels, nodes.notices)
+            }
             Err(error) => tracing::error!(%error, "cannot save the positions of Nodes"),
         }
         if now != known {

@@ -8,6 +8,7 @@ use muster_chaos_inject::GuardCommand;
 use crate::backend::kubernetes::{Access, PodExtras};
 use crate::backend::process::ShimCommand;
 use crate::inventory::MemberEntry;
+use crate::spot::MetadataConfig;
 
 pub struct AgentConfig {
     /// The member's name.
@@ -33,6 +34,8 @@ pub struct AgentConfig {
     pub nvml: Option<PathBuf>,
     /// The command for the guard that freezes this agent during fault injection.
     pub guard: GuardCommand,
+    /// Where to read this machine's spot notices, if it may get any.
+    pub spot_notices: Option<MetadataConfig>,
 }
 
 /// The address and credentials for joining a hub.

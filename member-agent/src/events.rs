@@ -78,6 +78,8 @@ pub(crate) enum News {
     },
     /// The current capacity of the cluster's Nodes.
     Capacity(CapacityChange),
+    /// The spot notice about this machine, or its withdrawal.
+    Notice(Option<muster_model::Notice>),
     Data(DataReport),
     /// The certificate was renewed at the hub's request. A new session must present it.
     Renewed,
@@ -94,6 +96,7 @@ enum Subject {
     Move(Epoch),
     Gpus,
     Capacity,
+    Notice,
     Data,
     Certificate,
 }
@@ -202,6 +205,7 @@ impl News {
             News::MoveAnswered { epoch, .. } => Subject::Move(*epoch),
             News::Gpus { .. } => Subject::Gpus,
             News::Capacity(_) => Subject::Capacity,
+            News::Notice(_) => Subject::Notice,
             News::Data(_) => Subject::Data,
             News::Renewed => Subject::Certificate,
         }

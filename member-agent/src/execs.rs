@@ -89,10 +89,13 @@ async fn carry_out(
             Err(StreamError { code: StreamErrorCode::TooMany, message: why })
         }
         None => Err(not_found(format!("pod {} is not on this member", call.request.pod))),
-        Some(pod) => backend
-            .exec(pod, options(&call.request))
-            .await
-            .map_err(|error| refused(&error, &call.request.pod)),
+        Some(pod) => {
+            let begun = match call.request.port {
+                Some(port) => backend.forward(pod, port),
+                None => backend.exec(pod, options(&call.request)),
+            };
+            begun.await.map_err(|error| refused(&error, &call.request.pod))
+        }
     };
     match begun {
         Ok(exec) => converse(exec, &mut incoming, &out).await?,

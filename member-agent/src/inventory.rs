@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use muster_model::{
-    Backend, CapacityChange, ClusterSpec, GpuSource, Incarnation, Location, MemberName, NodeLabels,
-    NodeShape, PriceClass, Resources,
+    Backend, CapacityChange, ClusterSpec, GpuSource, Incarnation, Location, MemberName, NodeShape,
+    PriceClass, Resources,
 };
 
+use crate::backend::kubernetes::ClusterNodes;
 use crate::gpus::MachineGpus;
 
 /// One entry of a members file, read by the command line.
@@ -40,15 +41,16 @@ pub(crate) fn capacity(
     member: &MemberName,
     incarnation: Incarnation,
     entry: Option<&MemberEntry>,
-    cluster: Option<(Vec<NodeShape>, NodeLabels)>,
+    cluster: Option<ClusterNodes>,
     gpus: &MachineGpus,
     fence_refusal: Option<String>,
 ) -> CapacityChange {
     let declared = entry.map(|entry| entry.nodes.clone()).filter(|nodes| !nodes.is_empty());
-    let ((shapes, node_labels), gpu_source) = match (cluster, declared) {
+    let plain = |shapes| ClusterNodes { shapes, ..ClusterNodes::default() };
+    let (ClusterNodes { shapes, labels: node_labels, notices }, gpu_source) = match (cluster, declared) {
         (Some(nodes), _) => (nodes, GpuSource::Kubernetes),
-        (None, Some(nodes)) => ((nodes, NodeLabels::default()), GpuSource::Simulated),
-        (None, None) => ((vec![this_machine(gpus)], NodeLabels::default()), GpuSource::Nvml),
+        (None, Some(nodes)) => (plain(nodes), GpuSource::Simulated),
+        (None, None) => (plain(vec![this_machine(gpus)]), GpuSource::Nvml),
     };
     CapacityChange {
         member: member.clone(),
@@ -61,6 +63,7 @@ pub(crate) fn capacity(
         node_labels,
         trouble: "".into(),
         data_refusal: "".into(),
+        notices,
     }
 }
 

@@ -144,6 +144,7 @@ mod tests {
             node_labels: muster_model::NodeLabels::default(),
             trouble: "".into(),
             data_refusal: "".into(),
+            notices: muster_model::Notices::default(),
         };
         let nodes = own_nodes(&capacity, &[]);
         let names: Vec<&str> = nodes.iter().filter_map(|node| node["metadata"]["name"].as_str()).collect();

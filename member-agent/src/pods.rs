@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use muster_member_machine::{EndReason, KILL_BUDGET_MS, Observation, PodEnd, PodId, PodStart, PodStop};
-use muster_model::{ContainerExit, DurationMs, Epoch, MemberName, TimeMs, Uid};
+use muster_model::{ContainerExit, DurationMs, Epoch, MemberName, TimeMs, Uid, kinds};
 use muster_proto::federation::AttemptDocuments;
 use tokio::sync::{Notify, mpsc};
 
@@ -21,6 +21,7 @@ use crate::backend::{
     self, Backend, BackendError, ContainerState, ContainerStatus, Documents, ExitReason, ExitRecord,
     FenceGrant, Gang, ObservedPod, PodIdentity, PodSpec, PodState, Stop, StopReason,
 };
+use crate::checkpoints;
 use crate::child_pod::ChildPod;
 use crate::data::DataFolder;
 use crate::events::{Events, News};
@@ -330,7 +331,12 @@ fn spec(
     match (&child, start.index) {
         (Some(child), _) => child.dress(&mut template),
         (None, Some(index)) => pod_names::dress(&start.attempt, index, &mut template),
+        (None, None) if start.attempt.job.is(kinds::POD) => drop_queue_label(&mut template),
         (None, None) => {}
+    }
+    if let Some(checkpoint) = &start.attempt.checkpoint {
+        let folder = checkpoints::folder(&start.attempt.job, &start.attempt.spec, start.index);
+        checkpoints::add_variables(&mut template, checkpoint, folder.as_deref());
     }
     let identity = PodIdentity {
         name: start.name.clone(),
@@ -354,6 +360,13 @@ fn spec(
     let service = pod_names::service(&start.attempt, &template);
     let given_labels = child.map_or_else(Vec::new, |child| child.given_labels());
     Ok(PodSpec { id, identity, node, template, gang, documents, fence, data, service, given_labels })
+}
+
+/// A Pod's label names its queue at the hub. A cluster's own Kueue would hold the Pod back for it.
+fn drop_queue_label(template: &mut serde_json::Value) {
+    if let Some(labels) = template.pointer_mut("/metadata/labels").and_then(|labels| labels.as_object_mut()) {
+        labels.remove("kueue.x-k8s.io/queue-name");
+    }
 }
 
 fn grant(base: muster_member_machine::Clock, fence_after: DurationMs) -> FenceGrant {

@@ -15,7 +15,7 @@
 //! ```
 //!
 //! One thread, one clock and no randomness but the seed: the same seed gives the same trace in any process.
-//! [`fleet`] is a smaller world for questions of scheduling alone.
+//! [`fleet`] is a smaller world for questions of scheduling alone, and [`spot`] replays traces of spot machines on it.
 
 mod base;
 mod clients;
@@ -31,6 +31,7 @@ mod report;
 mod run;
 mod scenario;
 mod shrink;
+pub mod spot;
 mod world;
 
 #[cfg(test)]

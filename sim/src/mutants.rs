@@ -48,6 +48,10 @@ pub const MUTANTS: &[Mutant] = &[
     mutant("gpu_counted_twice", Mixed, "S7"),
     mutant("partial_gang_kept", Mixed, "S8"),
     mutant("place_ignores_selector", Mixed, "S21"),
+    // Spot notices.
+    story("notices_signal_nobody", Story::SpotNotice, "L5"),
+    story("notices_reserve_nothing", Story::SpotNotice, "L5"),
+    story("grace_outlasts_notice", Story::SpotNotice, "L5"),
     // Shares.
     story("index_assigned_twice", Story::LeaderDiesAssigning, "S25"),
     story("unfinished_indexes_dropped", Story::LostIndexes, "S25"),

@@ -24,7 +24,7 @@ pub enum When {
 }
 
 /// All stages, in execution order.
-pub const STAGES: [Stage; 12] = [
+pub const STAGES: [Stage; 13] = [
     Stage { name: "tidy", when: When::Always, command: &["xtask", "tidy"] },
     Stage { name: "plant", when: When::Full, command: &["xtask", "tidy", "--plant"] },
     Stage { name: "check", when: When::Full, command: &["xtask", "check"] },
@@ -41,6 +41,12 @@ pub const STAGES: [Stage; 12] = [
     },
     // Real API servers and kubelets; skipped, with the reason, where they are unavailable.
     Stage { name: "kube", when: When::Full, command: &["kube"] },
+    // The manual installs and removes Muster, so it gets clusters of its own.
+    Stage {
+        name: "manual",
+        when: When::Full,
+        command: &["kube", "--", "cargo", "test", "--workspace", "--frozen", "--test", "it", "on_clusters::"],
+    },
     Stage { name: "sim", when: When::Full, command: &["sim", "--seeds", "200"] },
     Stage {
         name: "spread",

@@ -26,8 +26,8 @@ function rotate(alg) {
   provider = new Provider(issuer, {
     jwks: { keys: [privateKey.export({ format: "jwk" })] },
     clients: ["hub", "other"].map((client_id) => ({ ...client, client_id })),
-    claims: { openid: ["sub", "groups"] },
-    findAccount: (_, sub) => ({ accountId: sub, claims: () => ({ sub, groups: ["ml"] }) }),
+    claims: { openid: ["sub", "groups", "email", "email_verified"] },
+    findAccount: (_, sub) => ({ accountId: sub, claims: () => ({ sub, groups: ["ml"], email: `${sub}@example.com`, email_verified: true }) }),
     features: { devInteractions: { enabled: false } },
     pkce: { required: () => false },
   });

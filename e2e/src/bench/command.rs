@@ -12,7 +12,7 @@ use super::peer::PeerMissing;
 use super::report::{Report, Sample, Summary, Target};
 use super::{
     create, disk, echo, failover, finished, idle_agent, kube, ledger, list, machine, memory, openb,
-    placement, quota, replan, restart_all, spread, submit, table,
+    placement, quota, replan, restart_all, spot, spread, submit, table,
 };
 
 /// Benchmarks Muster against comparable systems (peers).
@@ -32,7 +32,7 @@ struct Arguments {
     /// A few operations of each kind, to see that it works; without peers unless --kube-root is given
     #[arg(long)]
     smoke: bool,
-    /// Folder with philly.csv and openb_pod_list_default.csv (`quota` only)
+    /// Folder with philly.csv and openb_pod_list_default.csv (`quota`), or v100_9zones_2023_avail_price.csv (`spot`)
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
     /// Only this case (`kube` and `quota`)
@@ -90,6 +90,8 @@ enum Name {
     Spread,
     /// Queues: the admission rate beside Kueue, a million waiting jobs, fairness, and traces
     Quota,
+    /// The bill of a job with a deadline on spot traces, beside Uniform Progress, greedy and the optimum
+    Spot,
     /// Members that are real clusters, beside MultiKueue: one Job, hundreds, and a cluster that is cut off. Not part of `all`
     Kube,
     /// All benchmarks, in sequence
@@ -124,6 +126,7 @@ impl Name {
             Name::Replan => bench("replan", replan::measure, replan::targets),
             Name::Spread => bench("spread", spread::measure, spread::targets),
             Name::Quota => bench("quota", quota::measure, quota::targets),
+            Name::Spot => bench("spot", spot::measure, spot::targets),
             Name::Kube => bench("kube", kube::measure, kube::targets),
             Name::All => {
                 let all = Name::value_variants()

@@ -38,6 +38,7 @@ mod quota;
 mod replan;
 mod report;
 mod restart_all;
+mod spot;
 mod spread;
 mod stopwatch;
 mod subject;

@@ -49,6 +49,10 @@ pub fn pod(image: &str, container: &str) -> anyhow::Result<Value> {
         "env": [
             {"name": "PATH", "value": format!("{}/bin:/usr/bin:/bin", environment.display())},
             {"name": "HOME", "value": "/tmp"},
+            // Ray gives its parts 30 to 60 s to start, which a busy machine exceeds.
+            {"name": "RAY_DASHBOARD_SUBPROCESS_MODULE_WAIT_READY_TIMEOUT", "value": "200"},
+            {"name": "RAY_DASHBOARD_STARTUP_TIMEOUT_S", "value": "200"},
+            {"name": "RAY_agent_register_timeout_ms", "value": "200000"},
         ],
         "resources": {"requests": {"cpu": "100m", "memory": "500Mi"}},
         "volumeMounts": mounts.iter().map(mount).collect::<Vec<_>>(),

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::federation::{Federation, muster_exe};
 use super::jobs::condition;
-use super::test_network::Namespace;
+use super::test_network::{Namespace, TestNetwork};
 use super::wait::until;
 
 /// An agent process, killed on drop.
@@ -18,6 +18,7 @@ pub struct MemberAgent {
     pub name: String,
     /// The agent's state folder.
     pub dir: PathBuf,
+    flags: Vec<String>,
     place: Namespace,
     process: Child,
 }
@@ -25,6 +26,21 @@ pub struct MemberAgent {
 impl MemberAgent {
     /// Joins a member by its entry, from a network namespace, and waits until it is ready.
     pub async fn join(federation: &Federation, place: Namespace, entry: &Value) -> MemberAgent {
+        MemberAgent::join_from(federation, place, entry, &[]).await
+    }
+
+    /// Joins a member from this network namespace, with more flags for its agent.
+    pub async fn join_with(federation: &Federation, entry: &Value, flags: &[&str]) -> MemberAgent {
+        MemberAgent::join_from(federation, TestNetwork::here().hub, entry, flags).await
+    }
+
+    async fn join_from(
+        federation: &Federation,
+        place: Namespace,
+        entry: &Value,
+        flags: &[&str],
+    ) -> MemberAgent {
+        let flags: Vec<String> = flags.iter().map(ToString::to_string).collect();
         let name = entry["name"].as_str().expect("a name").to_owned();
         let dir = federation.dir.join(&name);
         std::fs::create_dir_all(&dir).expect("a folder");
@@ -32,8 +48,8 @@ impl MemberAgent {
         let body = json!({"name": name, "ttlSeconds": 60});
         let token = federation.api().request(Method::POST, "/muster/v1/jointokens", Some(&body)).await;
         let token = token.expect("an answer").json().expect("a token");
-        let process = place.inside(|| spawn(&name, &dir, Some(&token)));
-        let agent = MemberAgent { name, dir, place, process };
+        let process = place.inside(|| spawn(&name, &dir, &flags, Some(&token)));
+        let agent = MemberAgent { name, dir, flags, place, process };
         agent.until_ready(federation).await;
         agent
     }
@@ -66,7 +82,7 @@ impl MemberAgent {
 
     /// Restarts the agent.
     pub fn start(&mut self) {
-        self.process = self.place.inside(|| spawn(&self.name, &self.dir, None));
+        self.process = self.place.inside(|| spawn(&self.name, &self.dir, &self.flags, None));
     }
 }
 
@@ -80,10 +96,10 @@ impl Drop for MemberAgent {
     }
 }
 
-fn spawn(name: &str, dir: &std::path::Path, token: Option<&Value>) -> Child {
+fn spawn(name: &str, dir: &std::path::Path, flags: &[String], token: Option<&Value>) -> Child {
     let log = File::options().create(true).append(true).open(dir.join("agent.log")).expect("a log");
     let mut command = Command::new(muster_exe());
-    command.args(["agent", "--with-parent", "--name", name, "--state"]).arg(dir);
+    command.args(["agent", "--with-parent", "--name", name, "--state"]).arg(dir).args(flags);
     command.arg("--members-entry").arg(dir.join("entry.json"));
     if let Some(token) = token {
         let text = |field: &str| token[field].as_str().expect("a text").to_owned();

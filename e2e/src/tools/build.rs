@@ -81,7 +81,11 @@ fn versions(tool: Tool) -> io::Result<Vec<u8>> {
     let counts = |line: &&str| !line.starts_with('#') && !line.starts_with("all=") && !of_others(line);
     let mut all: Vec<u8> =
         script.lines().filter(counts).flat_map(|line| line.bytes().chain([b'\n'])).collect();
-    let files = if tool == Tool::Ray { &["requirements.txt"][..] } else { &["go.mod", "go.sum"] };
+    let files: &[&str] = match tool {
+        Tool::Ray | Tool::Moto | Tool::PythonClient => &["requirements.txt"],
+        Tool::Clients => &["go.mod", "go.sum", "main.go", "informer.go", "flux.go", "openapi.go"],
+        _ => &["go.mod", "go.sum"],
+    };
     for file in files {
         all.extend(fs::read(module.join(file))?);
     }
@@ -90,7 +94,7 @@ fn versions(tool: Tool) -> io::Result<Vec<u8>> {
 
 /// Whether a line of the script says how one program is built.
 fn is_component(line: &str) -> bool {
-    line.contains(") go_build ") || line.starts_with("    ray) ")
+    line.contains(") go_build ") || line.contains("requirements.txt")
 }
 
 fn kube_folder() -> PathBuf {
@@ -126,7 +130,8 @@ fn file_of(path: &Path) -> String {
 mod tests {
     use super::*;
 
-    const ALL: [Tool; 19] = [
+    const ALL: [Tool; 20] = [
+        Tool::Ec2MetadataMock,
         Tool::Kubectl134,
         Tool::Kubectl132,
         Tool::KubeApiserver,

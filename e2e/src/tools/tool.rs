@@ -36,8 +36,16 @@ pub enum Tool {
     KubeRay,
     /// The runtime in RayJob Pods. Its Python environment is in a folder next to it.
     Ray,
+    /// An S3 server, in a Python environment like Ray's.
+    Moto,
     /// The API server's store.
     Etcd,
+    /// Amazon's imitation of the EC2 metadata service.
+    Ec2MetadataMock,
+    /// Checks of the API with client-go and Flux's library.
+    Clients,
+    /// Python with the official Kubernetes client.
+    PythonClient,
     /// A load generator.
     Hey,
     /// The chart installer.
@@ -65,7 +73,11 @@ impl Tool {
             Tool::LeaderWorkerSet => "lws",
             Tool::KubeRay => "kuberay",
             Tool::Ray => "ray",
+            Tool::Moto => "moto",
+            Tool::Clients => "clients",
+            Tool::PythonClient => "python-client",
             Tool::Etcd => "etcd",
+            Tool::Ec2MetadataMock => "ec2-metadata-mock",
             Tool::Hey => "hey",
             Tool::Helm => "helm",
         }
@@ -89,8 +101,12 @@ impl Tool {
             Tool::LeaderWorkerSet => "lws",
             Tool::KubeRay => "kuberay",
             Tool::Ray => "ray",
+            Tool::Moto => "moto",
+            Tool::Clients => "clients",
+            Tool::PythonClient => "python",
             Tool::Kubectl132 => "kubectl-1.32",
             Tool::Etcd => "etcd",
+            Tool::Ec2MetadataMock => "ec2-metadata-mock",
             Tool::Hey => "hey",
             Tool::Helm => "helm",
         }

@@ -1,6 +1,7 @@
 //! Members created by Terraform: a job that fits nowhere else gets one and runs there, and the member is destroyed when
 //! idle. The leader is killed midway. Uses the real `terraform`, whose built-in `terraform_data` needs no download.
 
+mod custom;
 pub mod pool;
 mod states;
 

@@ -162,8 +162,7 @@ async fn another_runs_it(kubectl: &Kubectl) {
     let mut job = kubectl.job("theirs", "echo never");
     job["spec"]["managedBy"] = json!("kueue.x-k8s.io/multikueue");
     kubectl.ok_with("apply -f -", job).await;
-    let told = kubectl.get("job theirs").await["status"]["conditions"].take();
-    assert_eq!(told[0]["reason"], "ManagedBy", "{told}");
+    assert_eq!(kubectl.get("job theirs").await["status"], json!({}));
     assert_eq!(kubectl.get("pods -l job-name=theirs").await["items"], json!([]));
 }
 

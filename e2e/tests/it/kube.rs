@@ -4,7 +4,9 @@
 
 mod by_hand;
 mod capacity;
+mod checkpoints;
 mod commands;
+mod companions;
 mod contexts;
 mod controllers;
 mod datasets;
@@ -27,6 +29,7 @@ mod logs;
 mod modes;
 mod names;
 mod nodes;
+mod notices;
 mod rights;
 mod second_node;
 mod told;
@@ -43,7 +46,7 @@ use crate::kubectl::run::Kubectl;
 /// Timeout for a pod to reach an expected state on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(90);
 /// The image on the clusters' Nodes.
-const IMAGE: &str = "docker.io/local/busybox:1";
+pub const IMAGE: &str = "docker.io/local/busybox:1";
 
 /// A script that runs until [`World::finish`], however long the test takes.
 const LASTS: &str = "echo began; until test -e /tmp/over; do sleep 0.2; done; echo done";
@@ -68,6 +71,13 @@ async fn jobs_run_on_real_clusters() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn pods_and_their_companions_reach_real_clusters() {
+    let _alone = TURN.lock().await;
+    let Some(world) = World::new().await else { return };
+    companions::all(&world).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn pods_are_shown_as_on_their_cluster() {
     let _alone = TURN.lock().await;
     let Some(world) = World::new().await else { return };
@@ -82,6 +92,20 @@ async fn what_people_train_and_serve_with_runs_on_real_clusters() {
     controllers::all(&world).await;
     drivers::all(&world).await;
     kinds::all(&world).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ray_jobs_run_as_under_kuberay() {
+    let _alone = TURN.lock().await;
+    let Some(world) = World::new().await else { return };
+    controllers::ray_job::all(&world).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn jobs_resume_from_checkpoints_on_another_cluster() {
+    let _alone = TURN.lock().await;
+    let Some(world) = World::new().await else { return };
+    checkpoints::a_drained_job_resumes(&world).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -101,6 +125,13 @@ async fn jobs_outlive_what_happens_to_clusters() {
     drains::independent_pods_leave_as_far_as_their_budget_allows(&world).await;
     nodes::all(&world).await;
     faults::all(&world).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn jobs_leave_spot_nodes() {
+    let _alone = TURN.lock().await;
+    let Some(world) = World::new().await else { return };
+    notices::a_job_leaves_a_node_under_notice(&world).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -191,6 +222,15 @@ impl World {
         let said = self.on(cluster, &["get", "pods", "-n", "team", "-l", &of_job, "-o", "json"]).await;
         let list: Value = serde_json::from_str(&said).unwrap_or_default();
         list["items"].as_array().cloned().unwrap_or_default()
+    }
+
+    /// Returns the test namespace's Pods on a cluster and the ends of their logs, for a failure message.
+    async fn describe_pods(&self, cluster: &Handle) -> String {
+        let mut text = self.on(cluster, &["get", "pods", "-n", "team", "-o", "wide"]).await;
+        for pod in self.on(cluster, &["get", "pods", "-n", "team", "-o", "name"]).await.lines() {
+            text += &self.on(cluster, &["logs", "-n", "team", "--tail=20", "--prefix", pod]).await;
+        }
+        text
     }
 
     /// The Pods of a job on all clusters, with the cluster each is on.

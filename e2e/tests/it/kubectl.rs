@@ -7,6 +7,7 @@ mod reading;
 mod resuming;
 pub mod run;
 mod running;
+mod server_side;
 mod writing;
 
 use muster_e2e::local::{Federation, Options};
@@ -26,5 +27,6 @@ async fn everything(kubectl: &Kubectl) {
     kubectl.ok(&format!("create namespace {}", kubectl.namespace)).await;
     tokio::join!(running::all(kubectl), Box::pin(writing::all(kubectl)));
     reading::all(kubectl).await;
+    server_side::all(kubectl).await;
     writing::namespace_takes_its_jobs_along(kubectl).await;
 }

@@ -1,9 +1,13 @@
 //! Tests on real processes: `muster up`, real certificates, real disks, and fault injection.
 
 mod bad_input;
+mod bare_pods;
 mod books;
 mod burst;
 mod chaos;
+mod charts;
+mod checkpoints;
+mod clients;
 mod clocks;
 mod containers;
 mod disk;
@@ -33,5 +37,7 @@ mod sandbox;
 mod sealed;
 mod security;
 mod simulate;
+mod spot;
 mod stopping;
+mod terminal;
 mod transfers;

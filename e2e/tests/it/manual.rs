@@ -1,5 +1,6 @@
 //! Runs the commands of the manual, and checks the flags and paths that it names. CONTRIBUTING.md lists the markers.
 
+mod on_clusters;
 mod script;
 
 use std::process::Command;
@@ -24,6 +25,18 @@ fn pages() -> Vec<String> {
 
 fn read(path: &str) -> String {
     std::fs::read_to_string(checkout().join(path)).expect(path)
+}
+
+/// Returns the commands of the block marked `tested by` that contains `words`, with its example names replaced.
+pub fn block(page: &str, words: &str, names: &[(&str, &str)]) -> String {
+    let text = read(page);
+    let mut blocks = script::delegated(&text).map(|(_, commands)| commands.join("\n"));
+    let found =
+        blocks.find(|block| block.contains(words)).unwrap_or_else(|| panic!("{page} lacks {words:?}"));
+    names.iter().fold(found, |block, (example, name)| {
+        assert!(block.contains(example), "{page}: the block with {words:?} lacks {example:?}");
+        block.replace(example, name)
+    })
 }
 
 /// Returns the lines of code blocks and the code spans of the text.
@@ -56,6 +69,17 @@ fn documented_commands_succeed() {
         eprintln!("{page}: {:.1?}", started.elapsed());
     }
     assert!(failures.is_empty(), "{failures}");
+}
+
+#[test]
+fn skipped_blocks_are_read_by_their_tests() {
+    for page in pages() {
+        for (test, commands) in script::delegated(&read(&page)) {
+            // These blocks start the tests.
+            let is_runner = commands.iter().all(|command| command.starts_with("cargo xtask"));
+            assert!(read(test).contains(&page) || is_runner, "{test} does not run its block of {page}");
+        }
+    }
 }
 
 #[test]

@@ -9,6 +9,8 @@ use serde_json::{Value, json};
 
 use crate::chaos::verbs::{self, muster};
 use crate::kubectl::run::Kubectl;
+use crate::manual::block;
+use crate::terminal::Terminal;
 
 /// Standard output and standard error of `muster`.
 fn output_of(federation: &Federation, line: &str) -> String {
@@ -82,6 +84,26 @@ async fn a_silent_member_shows_in_every_view_and_one_of_its_jobs_is_released() {
     wait_for_pods(&kubectl, "kept", &["Running"]).await;
     assert_eq!(condition(&federation.get(&job_path("kept")).await.expect("the job"), "InContact"), None);
     assert_eq!(runs_of(&federation, "kept").await.len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_job_and_then_its_member_are_declared_lost_at_a_terminal() {
+    let federation = Federation::start(&Options::default());
+    let Some(shell) = Terminal::new(&federation).await else { return };
+    for name in ["train", "other"] {
+        federation.create(&jobs_path(), &job(name, "exec sleep 600", 1)).await;
+        shell.wait_for("admin", &format!("muster get pods -l job-name={name}"), "Running").await;
+    }
+    let member = runs_of(&federation, "other").await.remove(0).cluster;
+    let _frozen = Frozen::freeze(&federation, &member);
+    shell.wait_for("admin", "muster get job other", "Unknown").await;
+    shell.write("block", &block("docs/placement.md", "muster declare-lost", &[("berlin", &member)]));
+    // `script` provides the terminal at which both questions are answered.
+    shell.ok("admin", "printf 'y\\ny\\n' | script -qec 'bash -e block' /dev/null", "declared lost").await;
+    for name in ["train", "other"] {
+        until("a second attempt", || async { (runs_of(&federation, name).await.len() == 2).then_some(()) })
+            .await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

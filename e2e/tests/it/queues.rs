@@ -25,6 +25,10 @@ async fn shows(program: &Kubectl, line: &str, text: &str) {
 async fn a_preemption_outlasts_its_leader() {
     let hub = Federation::start(&Options::default());
     let muster = Kubectl::new(muster_exe(), &hub, "");
+    let refused = muster.refused("queue create owners --gpus 2 --usd-per-hour x", "").await;
+    assert!(refused.contains("'--usd-per-hour <USD>': must be a decimal amount"), "{refused}");
+    let refused = muster.refused("queue stop owners", "").await;
+    assert!(refused.ends_with("not found; `muster get clusterqueues` lists them\n"), "{refused}");
     muster.ok("queue create owners --gpus 2 --borrow").await;
     muster.ok("queue create guests --gpus 0 --borrow").await;
     let saved = hub.dir.join("saved").display().to_string();
@@ -74,5 +78,62 @@ async fn kueues_plugin_lists_stops_and_resumes() {
             plugin.ok(&format!("{verb} {target}")).await;
             kubectl.ok(&format!("wait --for=condition=QuotaReserved={is_admitted} workload/job-first")).await;
         }
+    }
+}
+
+/// Returns one job of each kind that asks for two GPUs, and the `kubectl wait` condition of its goal.
+fn every_kind() -> [(Value, &'static str); 7] {
+    let gpus = json!({"limits": {"nvidia.com/gpu": 2}});
+    let pod = |container: &str, script: &str, resources: &Value| {
+        let container = json!({"name": container, "image": "any", "command": ["sh", "-c", script], "resources": resources});
+        json!({"spec": {"restartPolicy": "Never", "terminationGracePeriodSeconds": 1, "containers": [container]}})
+    };
+    let object = |version: &str, kind: &str, spec: Value| {
+        let metadata = json!({
+            "name": kind.to_lowercase(), "labels": {"kueue.x-k8s.io/queue-name": "team"},
+            "annotations": {"ray.io/overwrite-container-cmd": "true"},
+        });
+        json!({"apiVersion": version, "kind": kind, "metadata": metadata, "spec": spec})
+    };
+    let (short, mut long) = (pod("pytorch", "true", &gpus), pod("main", "sleep 600", &gpus));
+    long["spec"]["restartPolicy"] = json!("Always");
+    let job = json!({"template": short});
+    let set = json!({"replicatedJobs": [{"name": "main", "template": {"spec": job}}]});
+    let pytorch = json!({"pytorchReplicaSpecs": {"Master": {"template": short}}});
+    let trainer = json!({"numNodes": 1, "command": ["true"], "resourcesPerNode": gpus});
+    let train = json!({"runtimeRef": {"name": "torch-distributed"}, "trainer": trainer});
+    let ray = json!({
+        "entrypoint": "true", "submitterPodTemplate": pod("submitter", "true", &json!({})),
+        "rayClusterSpec": {"headGroupSpec": {"template": long}},
+    });
+    let serve = json!({"replicas": 1, "leaderWorkerTemplate": {"size": 1, "workerTemplate": long}});
+    [
+        (object("v1", "Pod", short["spec"].clone()), "jsonpath={.status.phase}=Succeeded"),
+        (object("batch/v1", "Job", job), "condition=Complete"),
+        (object("jobset.x-k8s.io/v1alpha2", "JobSet", set), "condition=Completed"),
+        (object("kubeflow.org/v1", "PyTorchJob", pytorch), "condition=Succeeded"),
+        (object("trainer.kubeflow.org/v1alpha1", "TrainJob", train), "condition=Complete"),
+        (object("ray.io/v1", "RayJob", ray), "jsonpath={.status.jobDeploymentStatus}=Complete"),
+        (object("leaderworkerset.x-k8s.io/v1", "LeaderWorkerSet", serve), "condition=Available"),
+    ]
+}
+
+/// Each holder starts only if the job before it has returned its quota.
+#[tokio::test]
+async fn every_kind_waits_for_quota_runs_and_returns_it() {
+    let Some([kubectl]) = or_skip([Tool::Kubectl134]) else { return };
+    let hub = Federation::start(&Options::default());
+    let [muster, kubectl] = [muster_exe(), kubectl].map(|exe| Kubectl::new(exe, &hub, ""));
+    muster.ok("queue create team --gpus 2").await;
+    for (object, goal) in every_kind() {
+        let name = object["metadata"]["name"].as_str().unwrap().to_owned();
+        kubectl.ok_with("apply -f -", queued(&format!("before-{name}"), "team", "sleep 600")).await;
+        kubectl
+            .ok(&format!("wait --for=condition=QuotaReserved workload/job-before-{name} --timeout=60s"))
+            .await;
+        kubectl.ok_with("apply -f -", object).await;
+        shows(&kubectl, "get workloads -o yaml", &format!("held by default/before-{name}")).await;
+        kubectl.ok(&format!("delete job before-{name}")).await;
+        kubectl.ok(&format!("wait --for={goal} {name}/{name} --timeout=60s")).await;
     }
 }

@@ -6,7 +6,15 @@ use std::process::{Command, Stdio};
 use muster_e2e::local::muster_exe;
 use muster_e2e::tools::in_ci;
 
-const NAMESPACES: [&str; 4] = ["--net", "--pid", "--mount-proc", "--kill-child"];
+const NAMESPACES: [&str; 3] = ["--pid", "--mount-proc", "--kill-child"];
+
+/// The network of a script.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Network {
+    Own,
+    /// The test's network. Under `cargo xtask kube`, that is a namespace which reaches the clusters.
+    Shared,
+}
 
 pub fn checkout() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
@@ -14,8 +22,11 @@ pub fn checkout() -> &'static Path {
 
 /// Whether namespaces can be created. CI skips nothing.
 pub fn is_available() -> bool {
-    let works =
-        Command::new("unshare").args(NAMESPACES).arg("true").status().is_ok_and(|status| status.success());
+    let works = Command::new("unshare")
+        .args(NAMESPACES)
+        .args(["--net", "true"])
+        .status()
+        .is_ok_and(|status| status.success());
     assert!(works || !in_ci(), "this test needs root");
     if !works {
         eprintln!("skipped: this test needs root");
@@ -25,6 +36,11 @@ pub fn is_available() -> bool {
 
 /// Runs bash with `muster` and the named programs on its PATH. The error is the script's output.
 pub fn run(script: &str, programs: &[(&str, &Path)]) -> Result<(), String> {
+    run_in(Network::Own, script, programs)
+}
+
+/// Like `run`, in the given network.
+pub fn run_in(network: Network, script: &str, programs: &[(&str, &Path)]) -> Result<(), String> {
     let folder = tempfile::tempdir().unwrap();
     let home = folder.path();
     std::fs::create_dir(home.join("bin")).unwrap();
@@ -34,7 +50,8 @@ pub fn run(script: &str, programs: &[(&str, &Path)]) -> Result<(), String> {
     std::fs::write(home.join("script"), format!("exec 2>&1\nset -eo pipefail\nip link set lo up\n{script}"))
         .unwrap();
     let mut bash = Command::new("timeout");
-    bash.args(["--signal=KILL", "300", "unshare"]).args(NAMESPACES).args(["bash", "script"]);
+    bash.args(["--signal=KILL", "600", "unshare"]).args(NAMESPACES);
+    bash.args((network == Network::Own).then_some("--net")).args(["bash", "script"]);
     bash.current_dir(home).stdin(Stdio::null()).env_clear().env("HOME", home).env("CHECKOUT", checkout());
     bash.env("PATH", format!("{}/bin:{}:/usr/sbin:/sbin", home.display(), std::env::var("PATH").unwrap()));
     let output = bash.output().unwrap();

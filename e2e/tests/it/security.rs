@@ -2,7 +2,6 @@
 
 mod certificates;
 mod oidc;
-mod terminal;
 mod users;
 pub use certificates::authorities;
 mod connect;

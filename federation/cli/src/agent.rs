@@ -6,21 +6,37 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Context;
-use clap::Args;
+use clap::{Args, Subcommand};
 use muster_member_agent::backend::PodId;
 use muster_member_agent::fence::{self, PodKey, Sidecar};
 use muster_member_agent::{
-    Access, AgentConfig, BadFlag, ConnectError, GuardCommand, JoinInfo, OnShutdown, PodExtras, Refused,
-    ShimCommand, UnusableFolder,
+    Access, AgentConfig, BadFlag, Cloud, ConnectError, GuardCommand, JoinInfo, MetadataConfig, OnShutdown,
+    PodExtras, Refused, ShimCommand, UnusableFolder,
 };
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
 use crate::exit::{Exit, Failure};
+use crate::notices::{self, NoticesArgs};
 use crate::parent;
 use crate::up::MemberEntry;
 use crate::verbs::{parse_duration, screen, typed_yaml};
+
+#[derive(Args)]
+#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+pub struct AgentCommand {
+    #[command(subcommand)]
+    part: Option<Part>,
+    #[command(flatten)]
+    agent: Option<AgentArgs>,
+}
+
+#[derive(Subcommand)]
+enum Part {
+    /// Taint this machine's Node when its cloud announces the end of the spot machine
+    Notices(NoticesArgs),
+}
 
 /// Run the agent of one member cluster
 #[derive(Args, Clone)]
@@ -60,6 +76,12 @@ pub struct AgentArgs {
     /// one
     #[arg(long, value_name = "POD", conflicts_with = "detach")]
     replica: Option<String>,
+    /// Read this machine's spot notices from its cloud: aws, gcp or azure
+    #[arg(long, value_name = "CLOUD")]
+    spot_notices: Option<Cloud>,
+    /// Address of the metadata service that has the notices [default: the cloud's]
+    #[arg(long, value_name = "URL", env = "MUSTER_METADATA_URL")]
+    metadata_url: Option<reqwest::Url>,
     /// Run in the background
     #[arg(long)]
     detach: bool,
@@ -136,8 +158,16 @@ pub fn fence(args: FenceArgs) -> ExitCode {
     }
 }
 
-/// Runs the agent until shutdown.
-pub async fn run(args: AgentArgs) -> anyhow::Result<Exit> {
+/// Runs the agent, or the part that the command names, until shutdown.
+pub async fn run(command: AgentCommand) -> anyhow::Result<Exit> {
+    match (command.part, command.agent) {
+        (Some(Part::Notices(args)), _) => notices::run(args).await,
+        (None, Some(args)) => run_agent(args).await,
+        (None, None) => Err(Failure::usage("--name is needed").into()),
+    }
+}
+
+async fn run_agent(args: AgentArgs) -> anyhow::Result<Exit> {
     if args.detach {
         return detach(&args);
     }
@@ -225,6 +255,10 @@ fn config(args: &AgentArgs) -> anyhow::Result<AgentConfig> {
     }
     let context = entry.as_ref().and_then(|entry| entry.context.clone());
     let is_cluster = entry.as_ref().is_some_and(|entry| entry.backend == "kubernetes");
+    if is_cluster && args.spot_notices.is_some() {
+        let advice = "a cluster has many machines; run `muster agent notices` on each of its spot Nodes";
+        return Err(Failure::usage(format!("--spot-notices: {advice}")).into());
+    }
     // A cluster's Pods outlive its agent, which may be replaced at any time. Stopping a whole federation stops its jobs
     // too.
     let on_shutdown =
@@ -243,6 +277,7 @@ fn config(args: &AgentArgs) -> anyhow::Result<AgentConfig> {
         join,
         hub_addresses: args.hub.clone(),
         nvml: None,
+        spot_notices: args.spot_notices.map(|cloud| MetadataConfig { cloud, url: args.metadata_url.clone() }),
         guard: GuardCommand { program: exe.clone(), args: guard },
         shim: ShimCommand { program: exe, args: vec!["shim".into()] },
     })

@@ -16,6 +16,9 @@ use crate::parent;
 pub struct ControllerArgs {
     #[command(flatten)]
     replica: ReplicaArgs,
+    /// Serve the API on 127.0.0.1 as well as on the --listen address, for `kubectl port-forward`
+    #[arg(long, requires = "listen")]
+    loopback_api: bool,
     /// Exit when standard input closes
     #[arg(long, hide = true)]
     with_parent: bool,
@@ -82,7 +85,7 @@ impl ReplicaArgs {
 /// Runs the replica until shutdown.
 pub async fn run(args: ControllerArgs) -> anyhow::Result<Exit> {
     parent::start_log();
-    let config = args.replica.read()?;
+    let config = ControllerConfig { loopback_api: args.loopback_api, ..args.replica.read()? };
     let cancel = parent::shutdown_token()?;
     let stop = cancel.clone();
     tokio::spawn(async move {

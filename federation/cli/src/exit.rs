@@ -89,7 +89,8 @@ pub fn report(error: &anyhow::Error) -> ExitCode {
     let text = causes.join(": ");
     // Match on the message, because some causes were already converted to strings.
     let full = std::io::Error::from(Errno::ENOSPC).to_string();
-    let advice = if text.contains(&full) { "; free some space and try again" } else { "" };
+    let lacks_advice = text.split_once(&full).is_some_and(|(_, rest)| !rest.contains("; "));
+    let advice = if lacks_advice { "; free some space and try again" } else { "" };
     warn(&format!("muster: {text}{advice}"));
     ExitCode::from(code)
 }

@@ -3,12 +3,14 @@
 //! A library only so that tests and benchmarks can use the client.
 
 mod agent;
+mod checkpoint;
 pub mod client;
 mod controller;
 pub mod exit;
 mod guard;
 mod install;
 mod manual;
+mod notices;
 mod parent;
 mod up;
 mod verbs;
@@ -36,7 +38,7 @@ enum Command {
     /// Print the manifests of a hub inside of a Kubernetes cluster, for `kubectl apply -f -`
     Install(install::InstallArgs),
     /// Run the agent of one member cluster
-    Agent(agent::AgentArgs),
+    Agent(agent::AgentCommand),
     /// Supervise one pod (started by the agent)
     #[command(hide = true)]
     Shim(agent::ShimArgs),

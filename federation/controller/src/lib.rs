@@ -48,4 +48,4 @@ pub use muster_kubeapi::{access, prices};
 pub use muster_leader::CLOCK_LIMIT_MS;
 pub use random::random_id;
 pub use replica::run;
-pub use terraform::{LockRecord, Sealed, StateRecord};
+pub use terraform::{Check, LockRecord, ModuleTrial, Sealed, StateRecord, TrialReport};

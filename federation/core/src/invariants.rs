@@ -45,6 +45,7 @@ pub fn check_jobs(state: &State) -> Vec<Violation> {
     }
     check_gpus(state, &mut fail);
     check_faults(state, &mut fail);
+    check_lifted_drains(state, &mut fail);
     check_epochs(state, &mut fail);
     check_transfers(state, &mut fail);
     violations
@@ -185,6 +186,18 @@ fn check_faults(state: &State, fail: &mut impl FnMut(&'static str, String)) {
     }
     if silenced.len() > spare {
         fail("S24", format!("{silenced:?} are down on purpose, and {spare} may be"));
+    }
+}
+
+/// S23: no member stays drained in the name of a fault that has ended.
+fn check_lifted_drains(state: &State, fail: &mut impl FnMut(&'static str, String)) {
+    for member in state.list(&Key::cluster("").kind, None, None) {
+        for owner in member.cluster().into_iter().flat_map(|cluster| &cluster.status.drains) {
+            let fault = state.get(&Key::fault(owner)).and_then(|object| object.fault());
+            if fault.is_some_and(|fault| !fault.is_open()) {
+                fail("S23", format!("{owner} has ended and {} is still drained for it", member.key.name));
+            }
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! Cron schedules: the five fields of crontab(5), in an IANA time zone.
 //!
-//! A time in an hour that the zone skips never fires. A time in a repeated hour fires only on its first occurrence.
+//! A time in an hour that the zone skips never fires. [`Dialect`] says what happens in a repeated hour.
 
 use jiff::civil::DateTime;
 use jiff::tz::{AmbiguousOffset, TimeZone};
@@ -13,6 +13,15 @@ const MONTHS: [&str; 12] =
     ["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"];
 const WEEKDAYS: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
 
+/// The rules in which schedules differ.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Dialect {
+    /// As crontab(5). A time in a repeated hour fires only on its first occurrence.
+    Crontab,
+    /// As CronJobs. A time in a repeated hour fires twice, Sunday is only 0, and `*/2` restricts a day.
+    Kubernetes,
+}
+
 /// A parsed cron schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Schedule {
@@ -24,6 +33,7 @@ pub struct Schedule {
     /// Whether both day-of-month and day-of-week are restricted. Matching either is then enough.
     either_day: bool,
     zone: TimeZone,
+    dialect: Dialect,
 }
 
 impl Schedule {
@@ -32,15 +42,31 @@ impl Schedule {
     /// # Errors
     /// The zone or a field is invalid, or the schedule never fires.
     pub fn parse(cron: &str, zone: &str) -> Result<Schedule, String> {
+        let schedule = Schedule::parse_as(Dialect::Crontab, cron, zone)?;
+        match schedule.next_after(TimeMs(0)) {
+            Some(_) => Ok(schedule),
+            None => Err("means no time at all, such as the 30th of February".to_owned()),
+        }
+    }
+
+    /// Like [`Schedule::parse`], but accepts a schedule that never fires.
+    ///
+    /// # Errors
+    /// The zone or a field is invalid.
+    pub fn parse_as(dialect: Dialect, cron: &str, zone: &str) -> Result<Schedule, String> {
         let zone = TimeZone::get(zone)
             .map_err(|_| format!("{zone:?} is not an IANA time zone such as Europe/Berlin or UTC"))?;
         let fields: Vec<&str> = expanded(cron).split_whitespace().collect();
         let [minute, hour, day, month, weekday] = fields[..] else {
             return Err("must have five fields: minute hour day-of-month month day-of-week".to_owned());
         };
-        let weekdays = field(weekday, "day-of-week", 0..=7, &WEEKDAYS)?;
-        let is_open = |text: &str| text.starts_with('*') || text == "?";
-        let schedule = Schedule {
+        let weekdays =
+            field(weekday, "day-of-week", 0..=if dialect == Dialect::Crontab { 7 } else { 6 }, &WEEKDAYS)?;
+        let is_open = |text: &str| match dialect {
+            Dialect::Crontab => text.starts_with('*') || text == "?",
+            Dialect::Kubernetes => text.split(',').any(|part| ["*", "?", "*/1", "?/1"].contains(&part)),
+        };
+        Ok(Schedule {
             minutes: field(minute, "minute", 0..=59, &[])?,
             hours: field(hour, "hour", 0..=23, &[])?,
             days: field(day, "day-of-month", 1..=31, &[])?,
@@ -49,29 +75,33 @@ impl Schedule {
             weekdays: (weekdays | weekdays >> 7) & 0x7f,
             either_day: !is_open(day) && !is_open(weekday),
             zone,
-        };
-        match schedule.next_after(TimeMs(0)) {
-            Some(_) => Ok(schedule),
-            None => Err("means no time at all, such as the 30th of February".to_owned()),
-        }
+            dialect,
+        })
     }
 
     /// Returns the first scheduled time after `after`.
     pub fn next_after(&self, after: TimeMs) -> Option<TimeMs> {
-        let now = Timestamp::from_millisecond(i64::try_from(after.0).ok()?).ok()?;
-        let start = now.to_zoned(self.zone.clone()).datetime();
-        let mut date = start.date();
-        let last = date.year().saturating_add(YEARS_AHEAD);
-        while date.year() <= last {
-            if has(self.months, i64::from(date.month())) && self.is_on(date) {
-                let found = self.times(date).find(|time| *time > now);
-                if let Some(found) = found {
-                    return u64::try_from(found.as_millisecond()).ok().map(TimeMs);
-                }
-            }
-            date = date.checked_add(1.day()).ok()?;
-        }
-        None
+        let after = timestamp(after)?;
+        self.days(after, 1)
+            .find_map(|date| self.times(date).filter(|time| *time > after).min())
+            .and_then(time_ms)
+    }
+
+    /// Returns the last scheduled time that is not after `now`.
+    pub fn last_until(&self, now: TimeMs) -> Option<TimeMs> {
+        let now = timestamp(now)?;
+        self.days(now, -1)
+            .find_map(|date| self.times(date).filter(|time| *time <= now).max())
+            .and_then(time_ms)
+    }
+
+    /// Returns the scheduled days from that of `start` on, forwards or backwards.
+    fn days(&self, start: Timestamp, step: i32) -> impl Iterator<Item = jiff::civil::Date> + '_ {
+        let start = start.to_zoned(self.zone.clone()).date();
+        let near = start
+            .series(step.days())
+            .take_while(move |date| (date.year() - start.year()).abs() <= YEARS_AHEAD);
+        near.filter(|date| has(self.months, i64::from(date.month())) && self.is_on(*date))
     }
 
     fn is_on(&self, date: jiff::civil::Date) -> bool {
@@ -80,23 +110,36 @@ impl Schedule {
         if self.either_day { day || weekday } else { day && weekday }
     }
 
-    /// Returns the scheduled times of a day in the schedule's zone, in order.
+    /// Returns the scheduled times of a day in the schedule's zone.
     fn times(&self, date: jiff::civil::Date) -> impl Iterator<Item = Timestamp> + '_ {
         let hours = (0..24_i8).filter(|hour| has(self.hours, i64::from(*hour)));
         let minutes = move |hour| {
             let all = (0..60_i8).filter(|minute| has(self.minutes, i64::from(*minute)));
             all.map(move |minute| date.at(hour, minute, 0, 0))
         };
-        hours.flat_map(minutes).filter_map(|civil| self.on_the_clock(civil))
+        hours.flat_map(minutes).flat_map(|civil| self.on_the_clock(civil)).flatten()
     }
 
-    fn on_the_clock(&self, civil: DateTime) -> Option<Timestamp> {
+    fn on_the_clock(&self, civil: DateTime) -> [Option<Timestamp>; 2] {
         let found = self.zone.to_ambiguous_timestamp(civil);
         match found.offset() {
-            AmbiguousOffset::Gap { .. } => None,
-            AmbiguousOffset::Unambiguous { .. } | AmbiguousOffset::Fold { .. } => found.earlier().ok(),
+            AmbiguousOffset::Gap { .. } => [None, None],
+            AmbiguousOffset::Fold { .. } if self.dialect == Dialect::Kubernetes => {
+                [found.earlier().ok(), found.later().ok()]
+            }
+            AmbiguousOffset::Unambiguous { .. } | AmbiguousOffset::Fold { .. } => {
+                [found.earlier().ok(), None]
+            }
         }
     }
+}
+
+fn timestamp(time: TimeMs) -> Option<Timestamp> {
+    Timestamp::from_millisecond(i64::try_from(time.0).ok()?).ok()
+}
+
+fn time_ms(time: Timestamp) -> Option<TimeMs> {
+    u64::try_from(time.as_millisecond()).ok().map(TimeMs)
 }
 
 fn expanded(cron: &str) -> &str {

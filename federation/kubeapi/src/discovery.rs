@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::resource::{Registry, Resource, Subresource, Verb};
+use crate::resource::{Origin, Registry, Resource, Subresource, Verb};
 
 /// The Kubernetes API version whose conventions are served; clients compare it with their own.
 pub const KUBERNETES_MINOR: u32 = 34;
@@ -12,6 +12,10 @@ pub fn version(build: &str) -> Value {
     json!({
         "major": "1",
         "minor": KUBERNETES_MINOR.to_string(),
+        "emulationMajor": "1",
+        "emulationMinor": KUBERNETES_MINOR.to_string(),
+        "minCompatibilityMajor": "1",
+        "minCompatibilityMinor": (KUBERNETES_MINOR - 1).to_string(),
         "gitVersion": format!("v1.{KUBERNETES_MINOR}.0+muster-{build}"),
         "gitCommit": "",
         "gitTreeState": "clean",
@@ -54,12 +58,11 @@ pub fn resource_list(registry: &Registry, group: &str, version: &str) -> Option<
         return None;
     }
     let group_version = if group.is_empty() { version.to_owned() } else { format!("{group}/{version}") };
-    Some(json!({
-        "kind": "APIResourceList",
-        "apiVersion": "v1",
-        "groupVersion": group_version,
-        "resources": resources,
-    }))
+    let mut list = json!({"kind": "APIResourceList", "groupVersion": group_version, "resources": resources});
+    if !group.is_empty() {
+        list["apiVersion"] = json!("v1");
+    }
+    Some(list)
 }
 
 /// The aggregated form of `/api` (`core: true`) or `/apis`, of `apidiscovery.k8s.io/VERSION`.
@@ -180,7 +183,10 @@ fn aggregated_subresource(resource: &Resource, sub: &Subresource) -> Value {
 }
 
 fn kind_of(resource: &Resource, kind: &str) -> Value {
-    json!({"group": resource.group, "version": resource.version, "kind": kind})
+    // For built-in kinds, Kubernetes leaves out the group and version that the document already names.
+    let [group, version] =
+        if resource.origin == Origin::BuiltIn { [""; 2] } else { [resource.group, resource.version] };
+    json!({"group": group, "version": version, "kind": kind})
 }
 
 fn verbs(verbs: &[Verb]) -> Vec<&'static str> {

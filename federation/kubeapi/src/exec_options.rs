@@ -1,4 +1,4 @@
-//! Query parameters of `pods/NAME/exec` and `pods/NAME/attach`.
+//! Query parameters of `pods/NAME/exec`, `attach` and `portforward`.
 
 use crate::options::Query;
 use crate::status::Status;
@@ -23,6 +23,8 @@ pub struct ExecOptions {
     pub stderr: bool,
     /// Allocate a terminal.
     pub tty: bool,
+    /// The pod's TCP port that standard input and output are connected to, instead of a process.
+    pub port: Option<u16>,
 }
 
 impl ExecOptions {
@@ -58,6 +60,17 @@ impl ExecOptions {
         Self::streams(query, Vec::new())
     }
 
+    /// Returns the options of one forwarded connection.
+    ///
+    /// # Errors
+    /// 400 if the text is no port number.
+    pub fn forward(port: &str) -> Result<Self, Status> {
+        let number = port.parse().ok().filter(|number| *number > 0);
+        let number = number
+            .ok_or_else(|| Status::bad_request(format!("port: {port:?} must be between 1 and 65535")))?;
+        Ok(Self { stdin: true, stdout: true, port: Some(number), ..Self::default() })
+    }
+
     fn streams(query: &Query, command: Vec<String>) -> Result<Self, Status> {
         let options = Self {
             container: query.text("container"),
@@ -66,6 +79,7 @@ impl ExecOptions {
             stdout: query.flag("stdout"),
             stderr: query.flag("stderr"),
             tty: query.flag("tty"),
+            port: None,
         };
         if !options.stdin && !options.stdout && !options.stderr {
             return Err(Status::bad_request("you must specify at least 1 of stdin, stdout, stderr"));
@@ -85,6 +99,7 @@ mod tests {
     fn reads_what_kubectl_exec_sends() {
         let parse = |text: &str| ExecOptions::exec(&Query::parse(text));
         let want = ExecOptions {
+            port: None,
             container: "main".to_owned(),
             command: vec!["sh".to_owned(), "-c".to_owned(), "echo a b".to_owned()],
             stdin: true,

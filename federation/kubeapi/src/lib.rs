@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! path + query --path--> Request --negotiate--> formats
-//! body --document--> Value --validate, patch--> Value (stored by the caller)
+//! body --document--> Value --validate, patch, managed--> Value (stored by the caller)
 //! stored bytes --list, table, watch--> response bytes
 //! anything wrong --> Status
 //! ```
@@ -11,6 +11,7 @@
 //! kind (schema, columns, defaults) is defined by one file in [`kinds`].
 
 pub mod access;
+pub mod canonical;
 pub mod cron;
 pub mod discovery;
 pub mod document;
@@ -19,6 +20,7 @@ pub mod field;
 pub mod kinds;
 pub mod list;
 pub mod log_options;
+pub mod managed;
 pub mod negotiate;
 pub mod openapi;
 pub mod options;

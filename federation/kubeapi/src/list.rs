@@ -7,7 +7,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::{Value, json};
 use siphasher::sip::SipHasher24;
 
-use crate::resource::Resource;
+use crate::resource::{Origin, Resource};
 use crate::status::Status;
 
 const TAG_BYTES: usize = 8;
@@ -56,6 +56,13 @@ pub fn head_of(kind: &str, api_version: &str, meta: &ListMeta) -> Vec<u8> {
         meta.to_value()
     )
     .into_bytes()
+}
+
+/// Returns the `apiVersion` and `kind` with which a rendered object begins, if lists of its kind leave them out.
+pub fn omitted_identity(resource: &Resource) -> Option<String> {
+    let identity =
+        || format!("\"apiVersion\":\"{}\",\"kind\":\"{}\",", resource.api_version(), resource.kind);
+    (resource.origin == Origin::BuiltIn).then(identity)
 }
 
 /// The JSON between two items.

@@ -111,7 +111,11 @@ pub fn accept(header: Option<&str>, endpoint: Endpoint) -> Result<Accepted, Stat
         let shape = endpoint.shape(clause.kind, clause.group, clause.version)?;
         (clause.quality > 0).then_some(Accepted { encoding, shape })
     };
-    clauses.iter().find_map(served).ok_or_else(|| Status::not_acceptable(&SERVED))
+    clauses.iter().find_map(served).ok_or_else(|| {
+        let refusal = Status::not_acceptable(&SERVED);
+        let knows_type = clauses.iter().any(|clause| clause.encoding.is_some());
+        if knows_type { refusal } else { Status::generic(refusal.reason, &refusal.message) }
+    })
 }
 
 /// The encoding of a body; none means JSON.

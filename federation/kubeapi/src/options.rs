@@ -12,7 +12,7 @@ use crate::status::Status;
 use crate::validate::FieldValidation;
 
 const DELETE_OPTIONS: &str = "io.k8s.apimachinery.pkg.apis.meta.v1.DeleteOptions";
-const FIELD_MANAGER_MAX_BYTES: usize = 128;
+pub(crate) const FIELD_MANAGER_MAX_BYTES: usize = 128;
 
 /// Decoded pairs of a query string, in order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -199,6 +199,12 @@ impl Options {
             _ => None,
         };
         self.resource_version = resource_version(query.get("resourceVersion"))?;
+        // Without a match, revision 0 means a whole list from the cache, and a page of another revision is exact.
+        match self.resource_version.filter(|_| self.resource_version_match.is_none()) {
+            Some(0) if self.continue_token.is_empty() => self.limit = None,
+            Some(1..) if self.limit.is_some() => self.resource_version_match = Some(VersionMatch::Exact),
+            _ => {}
+        }
         if !self.continue_token.is_empty() && self.resource_version.is_some_and(|revision| revision > 0) {
             return Err(Status::bad_request(
                 "specifying resource version is not allowed when using continue",
@@ -247,11 +253,26 @@ impl Options {
         let mut errors = Vec::new();
         self.dry_run = dry_run(query, &mut errors);
         self.propagation = propagation(query.get("propagationPolicy").unwrap_or_default(), &mut errors);
-        if query.flag("orphanDependents") {
-            self.propagation = Some(Propagation::Orphan);
-        }
+        self.read_orphan_dependents(
+            query.maybe_flag("orphanDependents"),
+            query.get("propagationPolicy"),
+            &mut errors,
+        );
         self.grace_period_seconds = query.number("gracePeriodSeconds")?.map(grace);
         if errors.is_empty() { Ok(()) } else { Err(Status::invalid_options("DeleteOptions", &errors)) }
+    }
+
+    /// Reads the deprecated form of `propagationPolicy`.
+    fn read_orphan_dependents(
+        &mut self,
+        orphan: Option<bool>,
+        policy: Option<&str>,
+        errors: &mut Vec<FieldError>,
+    ) {
+        let Some(orphan) = orphan else { return };
+        let both = "orphanDependents and deletionPropagation cannot be both set";
+        errors.extend(policy.map(|policy| FieldError::invalid_text("propagationPolicy", policy, both)));
+        self.propagation = Some(if orphan { Propagation::Orphan } else { Propagation::Background });
     }
 
     /// Overlays the `DeleteOptions` that a DELETE may carry in its body; an empty body changes nothing.
@@ -279,9 +300,11 @@ impl Options {
         if let Some(policy) = map.get("propagationPolicy").and_then(Value::as_str) {
             self.propagation = propagation(policy, &mut errors);
         }
-        if map.get("orphanDependents") == Some(&Value::Bool(true)) {
-            self.propagation = Some(Propagation::Orphan);
-        }
+        self.read_orphan_dependents(
+            body["orphanDependents"].as_bool(),
+            body["propagationPolicy"].as_str(),
+            &mut errors,
+        );
         if let Some(seconds) = map.get("gracePeriodSeconds").filter(|value| !value.is_null()) {
             let seconds = seconds.as_i64().ok_or_else(|| {
                 Status::bad_request("DeleteOptions.gracePeriodSeconds must be a whole number of seconds")

@@ -102,18 +102,27 @@ fn below(
         let (group, version) = (group.to_owned(), version.to_owned());
         return Ok(Route::Discovery(DiscoveryPath::Resources { group, version }));
     }
-    let place = place(registry, group, version, rest).ok_or_else(Status::path_not_found)?;
+    // The deprecated form of a watch has `watch` before the collection's path.
+    let watched = rest.strip_prefix(&["watch"]);
+    let place =
+        place(registry, group, version, watched.unwrap_or(rest)).ok_or_else(Status::path_not_found)?;
     let query = Query::parse(query);
-    let verb =
-        verb(method, place.name.is_some(), query.flag("watch")).ok_or_else(Status::method_not_allowed)?;
+    let verb = verb(method, place.name.is_some(), watched.is_some() || query.flag("watch"))
+        .ok_or_else(Status::method_not_allowed)?;
+    if watched.is_some() && verb != Verb::Watch {
+        return Err(Status::path_not_found());
+    }
     let served = place.subresource.map_or(place.resource.verbs, |sub| sub.verbs);
-    if place.subresource.is_some_and(|sub| sub.name == "status") && !served.contains(&verb) {
+    if place.subresource.is_some_and(|sub| sub.name == "status" && sub.verbs.len() == 1) && verb != Verb::Get
+    {
         return Err(Status::status_is_read_only(place.resource));
     }
     let everywhere = place.resource.namespaced && place.namespace.is_none();
     let create_on_object = verb == Verb::Create && place.name.is_some() && place.subresource.is_none();
     let not_here = everywhere && !matches!(verb, Verb::List | Verb::Watch);
-    if !served.contains(&verb) || not_here || create_on_object {
+    // Kubernetes cannot delete several Namespaces at once, so discovery omits the verb. The first release served it.
+    let is_unlisted = verb == Verb::DeleteCollection && place.resource.kind == "Namespace";
+    if !(served.contains(&verb) || is_unlisted) || not_here || create_on_object {
         return Err(Status::method_not_allowed());
     }
     let options = Options::parse(place.resource, verb, &query)?;

@@ -62,6 +62,13 @@ pub fn decode(body: &[u8], schemas: &Schemas, definition: &str) -> Result<Value,
     Ok(Value::Object(object))
 }
 
+/// Whether a zero in this field means that it is not set.
+pub(crate) fn omits_zero(definition: &str, field: &str) -> bool {
+    SLOTS
+        .get(definition)
+        .is_some_and(|slots| slots.values().any(|slot| slot.strip_suffix('?') == Some(field)))
+}
+
 fn known_fields<'a>(
     schemas: &'a Schemas,
     definition: &str,

@@ -73,6 +73,11 @@ impl Subresource {
         Subresource { name: "status", kind, verbs: &[Verb::Get] }
     }
 
+    /// Creates a `status` subresource that also takes writes.
+    pub const fn writable_status(kind: &'static str) -> Subresource {
+        Subresource { verbs: &[Verb::Get, Verb::Patch, Verb::Update], ..Subresource::status(kind) }
+    }
+
     /// Returns the group and version of the subresource's kind, if they differ from the parent's.
     pub fn group_version(&self) -> Option<(&'static str, &'static str)> {
         match self.kind {
@@ -213,7 +218,7 @@ impl Resource {
 
     /// Whether `status` is stored in the document. Other kinds render it from typed state.
     pub fn stores_status(&self) -> bool {
-        self.subresource("approval").is_some()
+        self.subresource("approval").is_some() || self.kind == "CronJob"
     }
 
     /// The subresource of this name.

@@ -184,6 +184,11 @@ impl Status {
         Self { code: reason.code(), reason, message: message.into(), details: None }
     }
 
+    /// A failure with empty details, as Kubernetes' router answers.
+    pub(crate) fn generic(reason: Reason, message: &str) -> Self {
+        Self::with(reason, message, Details::default())
+    }
+
     fn with(reason: Reason, message: impl Into<String>, details: Details) -> Self {
         Self { details: Some(Box::new(details)), ..Self::new(reason, message) }
     }

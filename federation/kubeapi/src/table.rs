@@ -3,7 +3,7 @@
 //! Rows are concatenated from already rendered bytes, so a Table of 30,000 objects never becomes one tree of values.
 
 use jiff::Timestamp;
-use serde::Deserialize;
+use serde::{Deserialize, Serializer};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
@@ -51,6 +51,7 @@ pub struct TableWriter {
     api_version: String,
     include: IncludeObject,
     rows: usize,
+    hidden: Option<usize>,
 }
 
 #[derive(Deserialize)]
@@ -64,17 +65,17 @@ impl TableWriter {
     /// leaves them out by `with_columns: false`.
     pub fn new(resource: &Resource, version: &str, meta: &ListMeta, table: TableStyle) -> Self {
         let api_version = format!("meta.k8s.io/{version}");
-        let columns: Vec<Value> =
-            if table.with_columns { resource.columns.iter().map(column).collect() } else { Vec::new() };
+        let columns: Option<Vec<Value>> =
+            table.with_columns.then(|| shown(resource.columns, table.hidden).map(column).collect());
         let mut out = Vec::with_capacity(4096);
         out.extend_from_slice(b"{\"kind\":\"Table\",\"apiVersion\":");
         push_json(&mut out, &json!(api_version));
         out.extend_from_slice(b",\"metadata\":");
         push_json(&mut out, &meta.to_value());
         out.extend_from_slice(b",\"columnDefinitions\":");
-        push_json(&mut out, &Value::Array(columns));
+        push_json(&mut out, &json!(columns));
         out.extend_from_slice(b",\"rows\":[");
-        Self { out, api_version, include: table.include, rows: 0 }
+        Self { out, api_version, include: table.include, rows: 0, hidden: table.hidden }
     }
 
     /// Adds a row: cells, and the rendered JSON of the object they are about.
@@ -84,9 +85,10 @@ impl TableWriter {
         }
         self.rows += 1;
         self.out.extend_from_slice(b"{\"cells\":");
-        serde_json::to_writer(&mut self.out, cells).expect("values are written to memory");
+        let mut writer = serde_json::Serializer::new(&mut self.out);
+        writer.collect_seq(shown(cells, self.hidden)).expect("values are written to memory");
         match self.include {
-            IncludeObject::None => {}
+            IncludeObject::None => self.out.extend_from_slice(b",\"object\":null"),
             IncludeObject::Object => {
                 self.out.extend_from_slice(b",\"object\":");
                 self.out.extend_from_slice(object);
@@ -128,6 +130,12 @@ pub struct TableStyle {
     pub include: IncludeObject,
     /// Whether column definitions are written.
     pub with_columns: bool,
+    /// The position of a column that is left out.
+    pub hidden: Option<usize>,
+}
+
+fn shown<T>(all: &[T], hidden: Option<usize>) -> impl Iterator<Item = &T> {
+    all.iter().enumerate().filter(move |(at, _)| Some(*at) != hidden).map(|(_, one)| one)
 }
 
 /// A `PartialObjectMetadata` of an object's rendered JSON, for `as=PartialObjectMetadata`.
@@ -229,7 +237,7 @@ mod tests {
         let object = br#"{"kind":"ConfigMap","metadata":{"name":"a","creationTimestamp":"2026-01-01T00:00:00Z"},"data":{"k":"v"}}"#;
         let now: Timestamp = "2026-01-01T00:05:32Z".parse().unwrap();
         let value: Value = serde_json::from_slice(object).unwrap();
-        let style = TableStyle { include: IncludeObject::Metadata, with_columns: true };
+        let style = TableStyle { include: IncludeObject::Metadata, with_columns: true, hidden: None };
         let mut table = TableWriter::new(&CONFIG_MAP, "v1", &ListMeta::at(7), style);
         table.row(&[value["metadata"]["name"].clone(), age(&value, now)], object);
         let table: Value = serde_json::from_slice(&table.finish()).unwrap();

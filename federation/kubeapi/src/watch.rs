@@ -67,7 +67,7 @@ pub fn error(status: &Status) -> Vec<u8> {
 /// Renders a bookmark's object, before conversion to the requested shape. `ends_initial` marks the bookmark after the
 /// last initial event of a `sendInitialEvents` watch.
 pub fn bookmark(resource: &Resource, revision: u64, ends_initial: bool) -> Vec<u8> {
-    let mut metadata = json!({"resourceVersion": revision.to_string(), "creationTimestamp": null});
+    let mut metadata = json!({"resourceVersion": revision.to_string()});
     if ends_initial {
         metadata["annotations"] = json!({ INITIAL_EVENTS_END: "true" });
     }
@@ -104,7 +104,7 @@ mod tests {
         assert_eq!(
             line,
             "{\"type\":\"BOOKMARK\",\"object\":{\"apiVersion\":\"batch/v1\",\"kind\":\"Job\",\"metadata\":{\"annotations\":\
-             {\"k8s.io/initial-events-end\":\"true\"},\"creationTimestamp\":null,\"resourceVersion\":\"5\"}}}\n"
+             {\"k8s.io/initial-events-end\":\"true\"},\"resourceVersion\":\"5\"}}}\n"
         );
         let gone = String::from_utf8(error(&Status::too_old_resource_version(1, 9))).unwrap();
         assert!(gone.starts_with("{\"type\":\"ERROR\"") && gone.contains("\"code\":410"), "{gone}");

@@ -8,13 +8,16 @@
 //! Every decision is a proposal that apply checks again. The leader's edge runs and completes the Terraform phases
 //! (`Applying`, `Destroying`). Each pool has at most one proposal in flight. Timers restart with each leader.
 
+mod host;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use muster_core::State;
 use muster_model::{
-    Answer, BurstCommand, BurstPool, Command, DurationMs, Intent, IntentId, IntentPhase, IntentStep, Key,
-    MemberName, MicroUsd, Object, PoolCondition, PoolConditionKind, Readiness, TimeMs,
+    Answer, BurstCommand, BurstPool, ClusterStatus, Command, DurationMs, Intent, IntentId, IntentPhase,
+    IntentStep, Key, MemberName, MicroUsd, NodeShape, Object, PoolCondition, PoolConditionKind, Readiness,
+    TimeMs,
 };
 use muster_placement::{PoolDemand, Rejected, View, pool_demand, pool_price};
 
@@ -22,6 +25,9 @@ use crate::config::Config;
 use crate::input::Outcome;
 use crate::outbox::{Outbox, Purpose};
 use crate::planner::Planner;
+
+/// The reason of the condition `Price` while a member costs more than the cap.
+const OVER_CAP: &str = "OverCap";
 
 /// The leader's tracking state for all burst pools.
 #[derive(Clone, Debug, Default)]
@@ -50,6 +56,8 @@ struct PoolTracker {
 enum Watched {
     Joining,
     Idle,
+    /// Idle, and without a Node that could run jobs.
+    Lost,
 }
 
 /// A pool's current price, demand and scale-up decision.
@@ -127,9 +135,19 @@ impl BurstTracker {
     }
 
     /// Returns a pool's current price, demand and scale-up decision.
-    pub fn outlook(&self, object: &Object, view: &View, now: TimeMs, config: &Config) -> PoolOutlook {
+    pub fn outlook(
+        &self,
+        object: &Object,
+        state: &State,
+        view: &View,
+        now: TimeMs,
+        config: &Config,
+    ) -> PoolOutlook {
         match object.burst_pool() {
-            Some(pool) => outlook(object, pool, view, now, config),
+            Some(pool) => {
+                let look = Look { key: &object.key, object, pool, state, used: &self.used, now, config };
+                outlook(&look, view)
+            }
             None => PoolOutlook {
                 hourly: Ok(MicroUsd(0)),
                 demand: PoolDemand::default(),
@@ -166,13 +184,47 @@ impl Look<'_> {
         })
     }
 
-    fn readiness(&self, intent: &Intent) -> Option<Readiness> {
-        let key = Key::cluster(intent.member.as_str());
-        self.state.get(&key)?.cluster().map(|cluster| cluster.status.ready)
+    /// Returns the status of the intent's member, or of the member that gets its Nodes.
+    fn status(&self, intent: &Intent) -> Option<&ClusterStatus> {
+        let member = self.pool.spec.host.0.as_ref().unwrap_or(&intent.member);
+        Some(&self.state.get(&Key::cluster(member.as_str()))?.cluster()?.status)
+    }
+
+    fn is_in_contact(&self, intent: &Intent) -> bool {
+        self.status(intent).is_some_and(|status| matches!(status.ready, Readiness::Ready { .. }))
+    }
+
+    /// Counts the intent's Nodes that take pods, and have GPUs if the pool's Nodes should.
+    fn working_nodes(&self, intent: &Intent) -> u32 {
+        let Some(status) = self.status(intent).filter(|_| self.is_in_contact(intent)) else { return 0 };
+        let gpus_needed = self.pool.spec.shapes.iter().all(|shape| shape.gpu_model.is_some());
+        let works =
+            |shape: &&NodeShape| shape.takes_pods() && (!gpus_needed || shape.allocatable.gpu_milli > 0);
+        if self.pool.spec.host.0.is_none() {
+            return status.nodes.shapes.iter().filter(works).map(|shape| shape.nodes).sum();
+        }
+        let nodes = status.group_nodes(&intent.member).into_iter();
+        nodes.filter_map(|node| status.nodes.shape(node)).filter(works).count() as u32
+    }
+
+    /// Returns the unmet condition of a joining intent, if any.
+    fn missing(&self, intent: &Intent) -> Option<String> {
+        let Some(host) = &self.pool.spec.host.0 else {
+            return (!self.is_in_contact(intent)).then(|| "its agent did not join".to_owned());
+        };
+        let wanted: u32 = self.pool.spec.shapes.iter().map(|shape| shape.nodes).sum();
+        let lacking = wanted.saturating_sub(self.working_nodes(intent));
+        (lacking > 0).then(|| format!("{lacking} of its {wanted} Nodes did not become ready in {host}"))
+    }
+
+    /// Returns the committed message that the price is above the cap.
+    fn over_cap(&self) -> Option<&str> {
+        let price = self.pool.condition(PoolConditionKind::Price)?;
+        (&*price.reason == OVER_CAP).then_some(&*price.message)
     }
 
     fn is_busy(&self, intent: &Intent) -> bool {
-        let has_jobs = self.state.jobs_on(&intent.member).next().is_some();
+        let has_jobs = self.state.is_intent_busy(&self.pool.spec, &intent.member);
         has_jobs && !(intent.phase == IntentPhase::Draining && muster_model::mutant!(burst_removes_busy))
     }
 }
@@ -188,9 +240,13 @@ impl PoolTracker {
             let is_busy = look.is_busy(intent);
             if intent.phase.is_coming() {
                 self.fresh.insert(id);
+            } else if is_busy {
+                self.fresh.remove(&id);
             }
             self.time((id, Watched::Joining), intent.phase == IntentPhase::Joining, look.now);
-            self.time((id, Watched::Idle), intent.phase == IntentPhase::Ready && !is_busy, look.now);
+            let is_idle = intent.phase == IntentPhase::Ready && !is_busy;
+            self.time((id, Watched::Idle), is_idle, look.now);
+            self.time((id, Watched::Lost), is_idle && look.working_nodes(intent) == 0, look.now);
         }
     }
 
@@ -209,7 +265,7 @@ impl PoolTracker {
     /// Returns the first intent transition that is due.
     fn next_step(&self, look: &Look<'_>) -> Option<BurstCommand> {
         look.pool.active().find_map(|intent| match intent.phase {
-            IntentPhase::Requested if look.is_unwanted(intent) => {
+            IntentPhase::Requested if look.is_unwanted(intent) || look.over_cap().is_some() => {
                 Some(look.step(intent, IntentPhase::Gone, None))
             }
             IntentPhase::Requested => {
@@ -225,15 +281,18 @@ impl PoolTracker {
     }
 
     fn joined_or_late(&self, look: &Look<'_>, intent: &Intent) -> Option<BurstCommand> {
-        if look.is_unwanted(intent) && !look.is_busy(intent) {
-            return Some(look.step(intent, IntentPhase::Destroying, None));
-        }
-        if matches!(look.readiness(intent), Some(Readiness::Ready { .. })) || look.is_busy(intent) {
+        if look.is_busy(intent) {
             return Some(look.step(intent, IntentPhase::Ready, None));
         }
+        if look.is_unwanted(intent) || look.over_cap().is_some() {
+            return Some(look.step(intent, IntentPhase::Destroying, look.over_cap().map(str::to_owned)));
+        }
+        let Some(missing) = look.missing(intent) else {
+            return Some(look.step(intent, IntentPhase::Ready, None));
+        };
         let timeout = look.pool.spec.join_timeout;
         let late = self.lasted(intent, Watched::Joining, look.now) >= timeout;
-        let why = || format!("its agent did not join within {} s (spec.joinTimeout)", timeout.0 / 1000);
+        let why = || format!("{missing} within {} s (spec.joinTimeout)", timeout.0 / 1000);
         late.then(|| look.step(intent, IntentPhase::Destroying, Some(why())))
     }
 
@@ -243,8 +302,12 @@ impl PoolTracker {
         if look.is_unwanted(intent) {
             return drain(None);
         }
-        if look.readiness(intent).is_none() {
+        if look.status(intent).is_none() {
             return drain(Some("its Cluster object was deleted".to_owned()));
+        }
+        // Otherwise interrupted machines would count towards `min` forever.
+        if self.lasted(intent, Watched::Lost, look.now) >= look.pool.spec.join_timeout {
+            return drain(Some("none of its Nodes works any more".to_owned()));
         }
         let ready = look.pool.active().filter(|intent| intent.phase == IntentPhase::Ready).count();
         let spec = &look.pool.spec;
@@ -262,7 +325,7 @@ impl PoolTracker {
         if !planner.is_settled(look.now) {
             return None;
         }
-        let outlook = outlook(look.object, look.pool, &planner.view, look.now, look.config);
+        let outlook = outlook(look, &planner.view);
         if let Some(news) = price_news(look.pool, &outlook.hourly, look.now) {
             return Some(BurstCommand::Tell { pool: look.key.clone(), condition: news });
         }
@@ -289,11 +352,13 @@ fn not_wanted(reason: impl Into<String>, fix: Option<&str>) -> Verdict {
     Verdict::NotWanted { reason: reason.into(), fix: fix.map(str::to_owned) }
 }
 
-fn outlook(object: &Object, pool: &BurstPool, view: &View, now: TimeMs, config: &Config) -> PoolOutlook {
+fn outlook(look: &Look<'_>, view: &View) -> PoolOutlook {
+    let Look { object, pool, state, now, config, .. } = *look;
     let coming = pool.active().filter(|intent| intent.phase.is_coming()).count();
     let demand = pool_demand(view, &pool.spec, coming, now);
     let hourly = pool_price(view, &pool.spec);
-    let refused = refusal(object, pool, &hourly, now, config);
+    let refused =
+        refusal(object, pool, &hourly, now, config).or_else(|| host::host_refusal(&pool.spec, state));
     let verdict = refused.unwrap_or_else(|| judge(pool, &demand, hourly.clone().unwrap_or_default()));
     PoolOutlook { hourly, demand, verdict }
 }
@@ -388,7 +453,7 @@ fn price_news(pool: &BurstPool, hourly: &Result<MicroUsd, Rejected>, now: TimeMs
             let message = format!(
                 "a member costs ${hourly}/h, more than spec.priceCap, ${cap}/h: raise it, or choose smaller nodes or another place"
             );
-            (false, "OverCap", message)
+            (false, OVER_CAP, message)
         }
         Ok(hourly) => (true, "UnderCap", format!("a member costs ${hourly}/h, at most ${cap}/h is allowed")),
     };

@@ -1,8 +1,8 @@
 //! Commits changes of a member's capacity: at most once a second, but losses immediately.
 
 use muster_model::{
-    CapacityChange, ClusterStatus, Command, NodeLabels, NodeRun, NodeShape, NodesChange, NodesDiff, PodRoom,
-    Resources, TimeMs, level, mutant,
+    CapacityChange, ClusterStatus, Command, NodeLabels, NodeRun, NodeShape, NodesChange, NodesDiff, Notices,
+    PodRoom, Resources, TimeMs, level, mutant,
 };
 
 use crate::config::Config;
@@ -51,6 +51,9 @@ impl CapacityTracker {
         }
         if level < level::DATA_REFUSAL {
             change.data_refusal = "".into();
+        }
+        if level < level::SPOT {
+            change.notices = Notices::default();
         }
         if level < level::POD_LIMITS {
             forget_pod_room(&mut change.shapes);
@@ -109,10 +112,13 @@ fn is_committed_but_for_nodes(wanted: &CapacityChange, committed: &ClusterStatus
         && committed.node_labels == wanted.node_labels
         && committed.trouble.message() == &*wanted.trouble
         && committed.data_refusal.0 == wanted.data_refusal
+        && committed.notices == wanted.notices
 }
 
 /// Whether the member lost a committed capability, Nodes aside. Losses are urgent because placement may still rely on
 /// them. A new incarnation counts as loss of the old one.
 fn is_loss(wanted: &CapacityChange, committed: &ClusterStatus) -> bool {
-    committed.incarnation.as_ref() != Some(&wanted.incarnation) || (committed.can_fence && !wanted.can_fence)
+    committed.incarnation.as_ref() != Some(&wanted.incarnation)
+        || (committed.can_fence && !wanted.can_fence)
+        || wanted.notices.newly_final(&committed.notices).next().is_some()
 }

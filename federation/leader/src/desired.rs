@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use muster_model::{
-    Attempt, AttemptState, DesiredAttempt, DurationMs, Epoch, Job, JobSpec, Object, PodClaim, PodCounts,
-    StopReason, TimeMs,
+    Attempt, AttemptState, DesiredAttempt, DurationMs, Epoch, Job, JobSpec, Key, Object, PodClaim, PodCounts,
+    StopReason, TimeMs, kinds,
 };
 
 /// The attempts already sent to a session.
@@ -67,7 +67,7 @@ fn desired(object: &Object, job: &Job, attempt: &Attempt, now: TimeMs) -> Desire
         uid: object.meta.uid,
         epoch: attempt.epoch,
         spec,
-        body: object.document.body_text(&key.name, &object.job_uid().to_string()).into(),
+        body: body_of(object, &key).into(),
         claims: attempt.assignment.claims.clone(),
         gpu_model: attempt.assignment.gpu_model.clone(),
         requests: attempt.assignment.requests.clone(),
@@ -80,8 +80,20 @@ fn desired(object: &Object, job: &Job, attempt: &Attempt, now: TimeMs) -> Desire
         index_failures: job.index_failures.clone(),
         children: job.children.clone(),
         active_deadline_left: job.spec.active_deadline.map(left),
+        checkpoint: attempt.checkpoint.clone(),
         data: attempt.assignment.data.iter().map(|need| need.data.clone()).collect(),
     }
+}
+
+/// Returns the job's document for the member. A Pod is sent as the template of a Job, so that members need not know the kind.
+fn body_of(object: &Object, job: &Key) -> String {
+    let uid = object.job_uid().to_string();
+    let body = object.document.body_text(&job.name, &uid);
+    if !job.is(kinds::POD) {
+        return body;
+    }
+    let metadata = object.document.metadata_text(&job.name, &uid);
+    format!(r#""spec":{{"template":{{"metadata":{{{metadata}}},{body}}}}}"#)
 }
 
 fn stop_of(attempt: &Attempt) -> Option<StopReason> {

@@ -3,10 +3,7 @@
 use std::collections::BTreeMap;
 
 use muster_core::State;
-use muster_model::{
-    AttemptState, Cluster, Command, Eviction, Job, Key, MemberName, Object, PlacementChoice, Plan, Status,
-    TimeMs,
-};
+use muster_model::{AttemptState, Cluster, Command, Eviction, MemberName, Plan, TimeMs};
 
 use crate::config::Config;
 use crate::outbox::{Outbox, Purpose};
@@ -110,21 +107,9 @@ fn evictions(state: &State, member: &MemberName) -> Vec<Eviction> {
             let eviction =
                 Eviction { job: object.key.clone(), epoch: attempt.epoch, message: message.as_str().into() };
             (goes_on && attempt.assignment.member == *member)
-                .then(|| (!writes_checkpoints(state, object, job), eviction))
+                .then(|| (state.checkpoint_of(object).is_none(), eviction))
         })
         .collect();
     found.sort_by_key(|(is_last, _)| *is_last);
     found.into_iter().map(|(_, eviction)| eviction).collect()
-}
-
-fn writes_checkpoints(state: &State, object: &Object, job: &Job) -> bool {
-    match &job.spec.placement {
-        PlacementChoice::Default => false,
-        PlacementChoice::Inline(options) => options.checkpoint.is_some(),
-        PlacementChoice::Named(name) => {
-            let key = Key::new(muster_model::kinds::PLACEMENT, &object.key.namespace, name);
-            let options = state.get(&key).map(|found| &found.status);
-            matches!(options, Some(Status::Placement(options)) if options.checkpoint.is_some())
-        }
-    }
 }

@@ -179,7 +179,7 @@ impl Leader {
     /// Returns a burst pool's price, demand and scale-up decision. `None` if it does not exist.
     pub fn pool_outlook(&self, pool: &Key) -> Option<PoolOutlook> {
         let object = self.state.get(pool)?;
-        Some(self.burst.outlook(object, &self.planner.view, self.now, &self.config))
+        Some(self.burst.outlook(object, &self.state, &self.planner.view, self.now, &self.config))
     }
 
     /// A member's lease, if it holds one.

@@ -41,6 +41,7 @@ impl Planner {
         if self.retry_at.take_if(|at| *at <= now).is_some() {
             self.view.retry();
         }
+        self.view.wake(now);
         if !self.view.wants_plan(now) {
             return;
         }

@@ -127,16 +127,24 @@ pub fn strays(state: &State, pool: &Key, tagged: &[IntentId]) -> Vec<IntentId> {
 /// An intent, or the sweep of a pool: one run at a time.
 type Slot = (Key, Option<IntentId>);
 
+/// The consecutive failed runs of one slot.
+#[derive(Clone, Debug)]
+struct Failures {
+    count: u32,
+    retry_at: TimeMs,
+    /// The error of the last run.
+    reason: String,
+}
+
 /// Tracks the Terraform runs of one leadership.
 #[derive(Clone, Debug, Default)]
 pub struct RunTracker {
     /// Folder of the run logs, for messages to users.
     logs: Arc<str>,
     busy: BTreeSet<Slot>,
-    /// Pools that were swept.
+    /// Pools whose sweep succeeded, which shows that their module and its credentials work.
     swept: BTreeSet<Key>,
-    /// Number of failures and earliest retry time, by intent.
-    tries: BTreeMap<IntentId, (u32, TimeMs)>,
+    failures: BTreeMap<Slot, Failures>,
     last_run: u64,
     found: Option<Result<String, String>>,
     looked_at: Option<TimeMs>,
@@ -175,6 +183,8 @@ impl RunTracker {
     }
 
     fn look(&mut self, state: &State, now: TimeMs) {
+        self.swept.retain(|key| state.get(key).is_some());
+        self.failures.retain(|(key, _), _| state.get(key).is_some());
         let pools = state.list(&Kind::new(kinds::BURST_POOL), None, None);
         let mut pools =
             pools.filter_map(|object| object.burst_pool().map(|pool| (&object.key, pool))).peekable();
@@ -194,20 +204,31 @@ impl RunTracker {
 
     /// Proposes the pool's Terraform condition if it changed.
     fn tell(&mut self, key: &Key, pool: &BurstPool) {
-        let is_stuck = |intent: &&Intent| {
-            intent.phase == IntentPhase::Destroying
-                && self.tries.get(&intent.id).is_some_and(|(tries, _)| *tries > 0)
-        };
-        let stuck = pool.active().find(is_stuck);
-        let (holds, reason, message) = match (&self.found, stuck) {
-            (Some(Err(missing)), _) => (false, "TerraformMissing", missing.clone()),
-            (_, Some(intent)) => {
-                let log = format!("{}/{}/{}.log", self.logs, key.name, intent.member);
-                let message = format!("{} cannot be removed and is tried again; see {log}", intent.member);
-                (false, "DestroyFails", message)
+        let failure = |intent: Option<IntentId>| Some(&self.failures.get(&(key.clone(), intent))?.reason);
+        let mut leaving = pool.active().filter(|intent| intent.phase == IntentPhase::Destroying);
+        let stuck = leaving.find_map(|intent| Some((&intent.member, failure(Some(intent.id))?)));
+        let (holds, reason, message) = match (&self.found, stuck, failure(None)) {
+            (Some(Err(missing)), ..) => (false, "TerraformMissing", missing.clone()),
+            (_, Some((member, why)), _) => {
+                let log = format!("{}/{}/{member}.log", self.logs, key.name);
+                (
+                    false,
+                    "DestroyFails",
+                    format!("{member} cannot be removed and is tried again: {why}; see {log}"),
+                )
             }
-            (Some(Ok(version)), None) => (true, "Found", format!("terraform {version}")),
-            (None, None) => return,
+            (_, None, Some(why)) => {
+                let advice = "check the pool's variables and the replicas' cloud credentials";
+                (
+                    false,
+                    "SweepFails",
+                    format!("the pool's resources cannot be listed or removed: {why}; {advice}"),
+                )
+            }
+            (Some(Ok(version)), None, None) if self.swept.contains(key) => {
+                (true, "Found", format!("terraform {version}"))
+            }
+            (_, None, None) => return,
         };
         let told = pool.condition(PoolConditionKind::Terraform);
         let is_told = told.is_some_and(|told| {
@@ -227,7 +248,7 @@ impl RunTracker {
 
     /// Starts due runs: first one sweep of the pool, then a run per intent.
     fn start_runs(&mut self, key: &Key, pool: &BurstPool, now: TimeMs) {
-        if self.swept.insert(key.clone()) {
+        if !self.swept.contains(key) && self.is_due(&(key.clone(), None), now) {
             return self.start(key, pool, RunWork::Sweep);
         }
         if self.busy.contains(&(key.clone(), None)) || !matches!(self.found, Some(Ok(_))) {
@@ -244,12 +265,14 @@ impl RunTracker {
                 | IntentPhase::Gone
                 | IntentPhase::Failed => continue,
             };
-            let is_due = !self.busy.contains(&(key.clone(), Some(intent.id)))
-                && self.tries.get(&intent.id).is_none_or(|(_, next)| *next <= now);
-            if is_due {
+            if self.is_due(&(key.clone(), Some(intent.id)), now) {
                 self.start(key, pool, work);
             }
         }
+    }
+
+    fn is_due(&self, slot: &Slot, now: TimeMs) -> bool {
+        !self.busy.contains(slot) && self.failures.get(slot).is_none_or(|failures| failures.retry_at <= now)
     }
 
     fn start(&mut self, key: &Key, pool: &BurstPool, work: RunWork) {
@@ -259,23 +282,30 @@ impl RunTracker {
         self.out.push(RunAction::Start(Box::new(order)));
     }
 
-    /// Handles a finished run: advances the intent or schedules a retry. A failed sweep is left to the next leader.
+    /// Handles a finished run: advances the intent or schedules a retry.
     fn ended(&mut self, order: &RunOrder, end: RunEnd, now: TimeMs) {
-        self.busy.remove(&order.slot());
-        let Some(intent) = order.work.intent() else { return };
+        let slot = order.slot();
+        self.busy.remove(&slot);
         let reason = match end {
-            RunEnd::Done => return self.take_step(&order.key, intent, None),
             RunEnd::Cancelled => return,
-            RunEnd::Failed(_) if muster_model::mutant!(burst_failed_run_counts) => {
-                return self.take_step(&order.key, intent, None);
-            }
-            RunEnd::Failed(reason) => reason,
+            RunEnd::Failed(reason) if !muster_model::mutant!(burst_failed_run_counts) => reason,
+            RunEnd::Done | RunEnd::Failed(_) => return self.succeeded(order),
         };
-        let (tries, next) = self.tries.entry(intent.id).or_insert((0, now));
-        *tries += 1;
-        *next = TimeMs(now.0 + (RETRY_MS << (*tries - 1).min(6)).min(RETRY_MAX_MS));
-        if intent.phase == IntentPhase::Applying && *tries >= APPLY_TRIES {
-            self.take_step(&order.key, intent, Some(reason));
+        let count = self.failures.get(&slot).map_or(1, |failures| failures.count.saturating_add(1));
+        let retry_at = TimeMs(now.0 + (RETRY_MS << (count - 1).min(6)).min(RETRY_MAX_MS));
+        match &order.work {
+            RunWork::Make(intent) if count >= APPLY_TRIES => self.take_step(&order.key, intent, Some(reason)),
+            _ => drop(self.failures.insert(slot, Failures { count, retry_at, reason })),
+        }
+    }
+
+    fn succeeded(&mut self, order: &RunOrder) {
+        match order.work.intent() {
+            Some(intent) => self.take_step(&order.key, intent, None),
+            None => {
+                self.failures.remove(&order.slot());
+                self.swept.insert(order.key.clone());
+            }
         }
     }
 
@@ -286,7 +316,7 @@ impl RunTracker {
             (_, _) if intent.failure.is_some() => IntentPhase::Failed,
             (_, _) => IntentPhase::Gone,
         };
-        self.tries.remove(&intent.id);
+        self.failures.remove(&(pool.clone(), Some(intent.id)));
         let (from, failure) = (intent.phase, failure.map(Into::into));
         let step = IntentStep { pool: pool.clone(), intent: intent.id, from, to, failure };
         self.out.push(RunAction::Propose(BurstCommand::Step(step)));

@@ -4,7 +4,8 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use crate::{
-    Assignment, ChildProgress, Epoch, FinishReason, Incarnation, Key, PodClaim, Silence, TimeMs, Uid,
+    Assignment, Checkpoint, ChildProgress, DurationMs, Epoch, FinishReason, Incarnation, Key, PlacementSpec,
+    PodClaim, Silence, TimeMs, Uid,
 };
 
 /// An attempt that may be alive.
@@ -16,6 +17,8 @@ pub struct Attempt {
     pub assignment: Assignment,
     /// When it was granted.
     pub granted_at: TimeMs,
+    /// The job's checkpoint settings at the grant, so that all pods use one path even if the `Placement` changes.
+    pub checkpoint: Option<Arc<Checkpoint>>,
     /// The agent's incarnation that it was granted to: only that one may run it and report on it. `None` only if the
     /// member had none, then it is the first that reports.
     pub incarnation: Option<Incarnation>,
@@ -36,11 +39,39 @@ impl Attempt {
     }
 }
 
+impl PlacementSpec {
+    /// Returns the work that an attempt's checkpoints hold at `at`. Only whole intervals count, because the hub cannot know
+    /// whether a job saves its work when it is signalled.
+    pub fn saved_by(&self, attempt: &Attempt, at: TimeMs) -> DurationMs {
+        let Some((checkpoint, started)) = self.checkpoint.as_ref().zip(attempt.state.started()) else {
+            return DurationMs(0);
+        };
+        let stopped = if let AttemptState::Stopping { since, .. } = attempt.state { since } else { at };
+        let last_seen = attempt.silence.map_or(at, |silence| silence.since);
+        let worked =
+            at.min(stopped).min(last_seen).since(started.max(attempt.granted_at.plus(self.restart())));
+        DurationMs(worked.0 - worked.0 % checkpoint.interval.0.max(1))
+    }
+}
+
 /// Skips unset fields, so that state digests of older versions stay valid.
 impl Hash for Attempt {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        let Attempt { epoch, assignment, granted_at, incarnation, state, waiting, closed, silence } = self;
+        let Attempt {
+            epoch,
+            assignment,
+            granted_at,
+            checkpoint,
+            incarnation,
+            state,
+            waiting,
+            closed,
+            silence,
+        } = self;
         (epoch, assignment, granted_at, incarnation, state).hash(hasher);
+        if let Some(checkpoint) = checkpoint {
+            checkpoint.hash(hasher);
+        }
         if let Some(waiting) = waiting {
             waiting.hash(hasher);
         }

@@ -13,7 +13,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use crate::{ClusterSpec, DurationMs, Key, MemberName, MicroUsd, NodeShape, Principal, TimeMs, Uid};
+use crate::{
+    ClusterSpec, DurationMs, Key, MemberName, MicroUsd, NodeShape, PoolHost, Principal, TimeMs, Uid,
+};
+
+/// The module that starts members as processes of the leader's machine.
+pub const PROCESS_MODULE: &str = "process-cluster";
 
 /// A burst pool's spec and status.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -33,6 +38,8 @@ pub struct BurstPoolSpec {
     pub variables: BTreeMap<Arc<str>, Arc<str>>,
     /// The `Cluster` spec of each member.
     pub member: ClusterSpec,
+    /// The member that gets the Nodes, if the pool creates no members of its own.
+    pub host: PoolHost,
     /// The Nodes each member has.
     pub shapes: Vec<NodeShape>,
     /// The number of members that are kept even when idle, once created.
@@ -77,7 +84,7 @@ impl fmt::Display for IntentId {
 pub struct Intent {
     /// The intent's ID.
     pub id: IntentId,
-    /// The name the member has.
+    /// The name of the member, or of the Node group.
     pub member: MemberName,
     /// The current phase.
     pub phase: IntentPhase,

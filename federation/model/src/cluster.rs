@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::{Location, NodeLabels, Nodes, Taint, TimeMs};
+use crate::{Location, NodeLabels, Nodes, Notices, Taint, TimeMs};
 
 /// A member as the hub knows it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -92,6 +92,8 @@ pub struct ClusterStatus {
     pub fence_refusal: Arc<str>,
     /// Whether its burst pool is about to remove it, so that it gets no new jobs.
     pub draining: bool,
+    /// The Node groups of burst pools that take jobs.
+    pub open_groups: crate::OpenGroups,
     /// The drain owners, sorted and unique: fault names and owners given by users.
     pub drains: Vec<Arc<str>>,
     /// The deadlines after which disruption budgets no longer delay evictions.
@@ -107,6 +109,8 @@ pub struct ClusterStatus {
     pub trouble: Trouble,
     /// The reason, if any, why the member's pods cannot read datasets.
     pub data_refusal: DataRefusal,
+    /// The Nodes that their cloud is taking back.
+    pub notices: Notices,
 }
 
 /// A member's drain deadlines, sorted by owner. After the earliest one, disruption budgets no longer delay evictions.

@@ -6,8 +6,9 @@ use crate::decision::Decision;
 use crate::{
     AbortFaults, ApproveGameDay, Assignment, AttemptReport, BurstCommand, Document, DocumentHash, Drain,
     DurationMs, Epoch, EventSeverity, GpuSource, HeldAttempt, Incarnation, Key, MemberName, NodeLabels,
-    NodeRun, NodeShape, Owner, PodClaim, Principal, ProbeGameDay, RefreshQueues, ReportData, ReportFault,
-    ResumeChaos, Revision, SetActive, SkipGameDay, Spec, StartFault, StartGameDay, StopGameDay, TimeMs, Uid,
+    NodeRun, NodeShape, Notice, Notices, Owner, PodClaim, PodRoom, Principal, ProbeGameDay, RefreshQueues,
+    ReportData, ReportFault, Resources, ResumeChaos, Revision, SetActive, SkipGameDay, Spec, StartFault,
+    StartGameDay, StopGameDay, TimeMs, Uid,
 };
 
 /// One log entry: a command and the time the leader stamped on it.
@@ -346,6 +347,26 @@ pub struct CapacityChange {
     pub fence_refusal: Arc<str>,
     /// A sentence on why the member cannot run jobs now. Empty if it can.
     pub trouble: Arc<str>,
+    /// The Nodes that their cloud is taking back. Their shapes are closed.
+    pub notices: Notices,
+}
+
+impl CapacityChange {
+    /// Gives every Node the same notice and closes it, for a member that is one machine.
+    #[must_use]
+    pub fn under_notice(mut self, notice: &Notice) -> CapacityChange {
+        let mut closed = Vec::new();
+        for shape in &self.shapes {
+            let first = closed.last().map_or(0, |last: &NodeRun| last.first + last.shape.nodes);
+            let shape =
+                NodeShape { allocatable: Resources::default(), pods: PodRoom::default(), ..shape.clone() };
+            closed.push(NodeRun { first, shape });
+        }
+        let nodes = self.shapes.iter().map(|shape| shape.nodes).sum();
+        self.notices = Notices((0..nodes).map(|node| Notice { node, ..notice.clone() }).collect());
+        self.shapes = NodeRun::over(&self.shapes, &closed).expect("the runs cover the same Nodes");
+        self
+    }
 }
 
 /// Some Nodes of a member changed.

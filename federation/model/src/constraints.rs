@@ -3,7 +3,7 @@
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use crate::{QueueRequest, Requirement, Selector};
+use crate::{Location, QueueRequest, Requirement, Selector};
 
 /// Keys of Node labels that the hub interprets itself.
 pub mod node_keys {
@@ -34,8 +34,12 @@ pub struct Constraints {
     pub fenced_on_spot: bool,
     /// Whether the pods do not need each other, so that they are placed one by one. See [`crate::Spread`].
     pub independent: bool,
+    /// The PersistentVolumeClaims that the pods name. A bound one keeps the job on its member.
+    pub volume_claims: Vec<Arc<str>>,
     /// The queue settings, if the document has any.
     pub queueing: Option<Arc<QueueRequest>>,
+    /// The region in which the job first ran with a checkpoint. Apply sets it, and the planner then prices a restore.
+    pub checkpointed_in: Option<Arc<Location>>,
 }
 
 /// A pod's `nodeSelector`, `nodeName` and required node affinity, combined.
@@ -60,13 +64,25 @@ impl Constraints {
 /// Empty constraints are skipped, so that state digests of older versions stay valid.
 impl Hash for Constraints {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        let Constraints { affinities, needs_kubernetes, needs_mounts, fenced_on_spot, independent, queueing } =
-            self;
+        let Constraints {
+            affinities,
+            needs_kubernetes,
+            needs_mounts,
+            fenced_on_spot,
+            independent,
+            volume_claims,
+            queueing,
+            checkpointed_in,
+        } = self;
         if !self.is_empty() {
             (affinities, needs_kubernetes, needs_mounts, fenced_on_spot, independent).hash(state);
         }
+        volume_claims.iter().for_each(|claim| claim.hash(state));
         if let Some(queueing) = queueing {
             queueing.hash(state);
+        }
+        if let Some(region) = checkpointed_in {
+            region.hash(state);
         }
     }
 }

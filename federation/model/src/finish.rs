@@ -28,6 +28,17 @@ pub struct FinishReason {
     pub message: Arc<str>,
 }
 
+/// The status that the controller named by `spec.managedBy` wrote last.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct WrittenStatus {
+    /// The status as JSON, which apply never parses.
+    pub text: Arc<str>,
+    /// Whether it has a terminal condition.
+    pub is_finished: bool,
+    /// The reason of that condition, if the job failed.
+    pub failure: Option<FinishReason>,
+}
+
 /// The reasons and messages of Kubernetes' job controller.
 impl FinishReason {
     fn new(reason: &str, message: &str) -> FinishReason {

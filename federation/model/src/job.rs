@@ -11,8 +11,8 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use crate::{
-    Assignment, Attempt, Charge, ChildProgress, Finish, IndexFailures, IndexSet, JobSpec, MemberName,
-    PodCounts, Spread, TimeMs, Workload,
+    Assignment, Attempt, Charge, ChildProgress, DurationMs, Finish, FinishReason, IndexFailures, IndexSet,
+    JobSpec, MemberName, PodCounts, Spread, TimeMs, Workload,
 };
 
 /// A job: spec and status.
@@ -46,6 +46,8 @@ pub struct Job {
     pub priority: i32,
     /// The job's state in its queue, if it has one.
     pub workload: Option<Box<Workload>>,
+    /// The run time that the checkpoints of ended attempts hold. Set only for jobs with a deadline, once an attempt has ended.
+    pub saved_work: Option<DurationMs>,
 }
 
 /// Skips empty newer fields, so that state digests of older versions stay valid.
@@ -66,6 +68,7 @@ impl Hash for Job {
             spread,
             priority,
             workload,
+            saved_work,
         } = self;
         (spec, phase, attempt, start_time, pods, completed_indexes, index_failures, children).hash(state);
         (attempts, queued_at, suspension_changed).hash(state);
@@ -74,6 +77,9 @@ impl Hash for Job {
         }
         if *priority != 0 || workload.is_some() {
             (priority, workload).hash(state);
+        }
+        if let Some(saved_work) = saved_work {
+            saved_work.hash(state);
         }
     }
 }
@@ -97,6 +103,7 @@ impl Job {
             spread: None,
             priority: 0,
             workload: None,
+            saved_work: None,
         };
         job.complete_if_empty(now);
         job
@@ -107,10 +114,22 @@ impl Job {
         if self.phase != JobPhase::Queued || self.is_live() || self.spec.completion.completions != Some(0) {
             return;
         }
+        self.finish_unplaced(None, now);
+    }
+
+    /// Finishes a job whose controller has written a terminal status.
+    pub fn finish_if_written(&mut self, now: TimeMs) {
+        let written = self.spec.rules.written.as_ref().filter(|written| written.is_finished);
+        if let Some(written) = written.filter(|_| !self.is_finished() && !self.is_live()) {
+            self.finish_unplaced(written.failure.clone(), now);
+        }
+    }
+
+    fn finish_unplaced(&mut self, failure: Option<FinishReason>, now: TimeMs) {
         self.start_time.get_or_insert(now);
         self.phase = JobPhase::Finished(Finish {
             at: now,
-            failure: None,
+            failure,
             member: MemberName::new(""),
             because: "".into(),
             granted_at: now,

@@ -6,7 +6,7 @@
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use crate::{ChildJobs, DurationMs, IndexSet, Uid};
+use crate::{ChildJobs, DurationMs, IndexSet, Uid, WrittenStatus};
 
 /// The condition of a pod that was ended from outside: evicted, fenced, or lost with its machine.
 pub const DISRUPTION: &str = "DisruptionTarget";
@@ -30,6 +30,8 @@ pub struct JobRules {
     pub child_jobs: Option<Arc<ChildJobs>>,
     /// The controller that runs it instead of the hub, which leaves it alone.
     pub managed_by: Option<Arc<str>>,
+    /// The status that this controller wrote.
+    pub written: Option<Arc<WrittenStatus>>,
     /// In the spec of a share: the uid of its job.
     pub share_of: Option<Uid>,
 }
@@ -46,12 +48,16 @@ impl Hash for JobRules {
             containers,
             child_jobs,
             managed_by,
+            written,
             share_of,
         } = self;
         (backoff_limit_per_index, max_failed_indexes, on_failure, on_success).hash(state);
         (gang_restart, containers).hash(state);
         if child_jobs.is_some() || managed_by.is_some() {
             (child_jobs, managed_by).hash(state);
+        }
+        if let Some(written) = written {
+            written.hash(state);
         }
         if let Some(job) = share_of {
             job.hash(state);

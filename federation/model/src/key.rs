@@ -29,13 +29,16 @@ pub mod kinds {
     pub const RAY_JOB: &str = "rayjobs.ray.io";
     /// `trainer.kubeflow.org TrainJob`: a training by a runtime.
     pub const TRAIN_JOB: &str = "trainjobs.trainer.kubeflow.org";
+    /// `v1 Pod` that a user created: a job with one pod. The pods of other jobs are not stored.
+    pub const POD: &str = "pods";
     /// The kinds whose objects are jobs to the hub, with their `apiVersion` and `kind`.
-    pub const WORK: [(&str, &str, &str); 5] = [
+    pub const WORK: [(&str, &str, &str); 6] = [
         (JOB, "batch/v1", "Job"),
         (JOB_SET, "jobset.x-k8s.io/v1alpha2", "JobSet"),
         (PYTORCH_JOB, "kubeflow.org/v1", "PyTorchJob"),
         (RAY_JOB, "ray.io/v1", "RayJob"),
         (TRAIN_JOB, "trainer.kubeflow.org/v1alpha1", "TrainJob"),
+        (POD, "v1", "Pod"),
     ];
 
     /// Whether objects of this kind are jobs to the hub.
@@ -43,6 +46,10 @@ pub mod kinds {
         WORK.iter().any(|(work, ..)| *work == kind)
     }
 
+    /// `batch/v1 CronJob`: creates Jobs on a schedule.
+    pub const CRON_JOB: &str = "cronjobs.batch";
+    /// `v1 PersistentVolumeClaim`: a volume that exists on one member.
+    pub const VOLUME_CLAIM: &str = "persistentvolumeclaims";
     /// `leaderworkerset.x-k8s.io LeaderWorkerSet`: groups of pods that serve, each a JobSet.
     pub const LEADER_WORKER_SET: &str = "leaderworkersets.leaderworkerset.x-k8s.io";
     /// `muster.sh Cluster`: a member.
@@ -65,6 +72,8 @@ pub mod kinds {
     pub const GAME_DAY: &str = "gamedays.muster.sh";
     /// The chaos emergency stop: no fault may be injected while it exists. Never served.
     pub const CHAOS_STOP: &str = "chaosstops.muster.sh";
+    /// The observed interruptions of one GPU model at one location; never served.
+    pub const INTERRUPTIONS: &str = "interruptions.muster.sh";
     /// `muster.sh Transfer`: bytes of a dataset on their way to a member.
     pub const TRANSFER: &str = "transfers.muster.sh";
     /// A part of a spread job, named `JOB:UID`; never served.

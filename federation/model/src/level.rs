@@ -37,6 +37,8 @@ pub const WHOLE_GANGS: u32 = 12;
 pub const POD_LIMITS: u32 = 12;
 /// Finished jobs without a TTL are kept until they are deleted.
 pub const KEPT_JOBS: u32 = 12;
+/// Burst pools use cloud or custom modules, and may add Node groups to a member.
+pub const BURST_MODULES: u32 = 12;
 /// Price books have feeds, zone ids, and separate dates for spot prices.
 pub const PRICE_DETAILS: u32 = 12;
 /// Jobs have [`crate::Constraints`], and may leave their partition policy to the member.
@@ -45,7 +47,19 @@ pub const CONSTRAINTS: u32 = 12;
 pub const SILENCE: u32 = 12;
 /// Independent pods run as shares, on several members.
 pub const SHARES: u32 = 12;
+/// Attempts record their checkpoint settings, and checkpoints have a region.
+pub const CHECKPOINTS: u32 = 12;
 /// Roles grant rights, credentials expire, entries carry their authorization, and denials name their object.
 pub const ACCESS: u32 = 12;
+/// Objects record their field managers, and a write that removes the last finalizer only deletes.
+pub const API_PARITY: u32 = 12;
+/// The controller that `spec.managedBy` names writes its job's status, and the hub records nothing for that job.
+pub const WRITTEN_STATUS: u32 = 12;
+/// Pods that users create are stored as jobs.
+pub const BARE_PODS: u32 = 12;
+/// CronJobs start Jobs.
+pub const CRON_JOBS: u32 = 12;
 /// Queues limit and order jobs, budgets limit spending, and namespaces store their labels.
 pub const QUEUES: u32 = 12;
+/// Members report spot notices, interruption rates are learned from them, and jobs with a deadline store their progress.
+pub const SPOT: u32 = 12;

@@ -41,6 +41,7 @@ pub mod level;
 mod locality;
 mod meta;
 mod money;
+mod node_groups;
 mod node_labels;
 mod nodes;
 mod object;
@@ -53,6 +54,7 @@ mod selector;
 mod session;
 mod silence;
 pub mod snapshot;
+mod spot;
 mod spread;
 mod taint;
 mod time;
@@ -69,7 +71,7 @@ pub use attempt::{
 pub use budget::{Budget, BudgetSpec};
 pub use burst::{
     BurstCommand, BurstPool, BurstPoolSpec, BurstPoolStatus, Intent, IntentId, IntentPhase, IntentStep,
-    PoolCondition, PoolConditionKind,
+    PROCESS_MODULE, PoolCondition, PoolConditionKind,
 };
 pub use child_jobs::{
     ChildFailureAction, ChildFailurePolicy, ChildFailureRule, ChildJob, ChildJobs, ChildProgress, ChildSet,
@@ -97,7 +99,7 @@ pub use fault::{
     AbortFaults, Drain, Fault, FaultEnd, FaultEndCause, FaultKind, FaultNews, FaultOrder, FaultOwner,
     FaultPhase, FaultSpec, FaultTarget, ReportFault, ResumeChaos, StartFault,
 };
-pub use finish::{Finish, FinishReason};
+pub use finish::{Finish, FinishReason, WrittenStatus};
 pub use game_day::{
     Approval, ApproveGameDay, FaultPlan, FaultStep, GameDay, GameDayFault, GameDayLimits, GameDayPhase,
     GameDayRun, GameDaySchedule, GameDaySpec, GameDayStatus, ProbeGameDay, ProbeKind, ProbeSample,
@@ -121,6 +123,7 @@ pub use money::{MicroUsd, ParseMoneyError};
 pub use muster_mutant::mutant;
 #[cfg(mutants)]
 pub use muster_mutant::mutants;
+pub use node_groups::{GROUP_LABEL, OpenGroups, PoolHost};
 pub use node_labels::{NodeLabel, NodeLabels};
 pub use nodes::{NodeFree, NodeRun, NodeShape, Nodes, NodesDiff, PodClaim, PodRoom};
 pub use object::{
@@ -141,6 +144,7 @@ pub use resources::{GpuModel, Resources};
 pub use selector::{Requirement, Selector, resource_label};
 pub use session::{AckHeard, BeatClock, DesiredAttempt, Hello, ToHub, ToMember};
 pub use silence::{Silence, SilenceCause};
+pub use spot::{Interruptions, Notice, Notices};
 pub use spread::{MemberShares, Retry, Spread};
 pub use taint::{Taint, TaintEffect, Toleration};
 pub use time::{DurationMs, TimeMs};

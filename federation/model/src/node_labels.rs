@@ -116,7 +116,7 @@ impl NodeLabels {
         fitting
     }
 
-    fn of_key(&self, key: &str) -> impl Iterator<Item = &NodeLabel> {
+    pub(crate) fn of_key(&self, key: &str) -> impl Iterator<Item = &NodeLabel> {
         let first = self.0.partition_point(|label| *label.key < *key);
         self.0[first..].iter().take_while(move |label| *label.key == *key)
     }

@@ -94,6 +94,10 @@ pub enum Status {
     Quota(Arc<Quota>),
     /// A monthly spending limit and its account.
     Budget(Box<Budget>),
+    /// The observed interruptions of spot Nodes.
+    Interruptions(Arc<crate::Interruptions>),
+    /// A PersistentVolumeClaim that is bound to this member. An unbound one is opaque.
+    VolumeClaim(MemberName),
 }
 
 impl Object {
@@ -152,6 +156,11 @@ impl Object {
             Status::Transfer(transfer) => Some(transfer),
             _ => None,
         }
+    }
+
+    /// The member that has the volume, if this is a bound PersistentVolumeClaim.
+    pub fn volume_member(&self) -> Option<&MemberName> {
+        if let Status::VolumeClaim(member) = &self.status { Some(member) } else { None }
     }
 
     /// The burst pool, if it is one.

@@ -3,7 +3,7 @@
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use crate::{DurationMs, GpuModel, MicroUsd, Selector, TimeMs};
+use crate::{DurationMs, GpuModel, Location, MicroUsd, Selector, TimeMs};
 
 /// The source of a job's placement options.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -42,6 +42,8 @@ pub struct PlacementSpec {
     pub fence_after: Option<DurationMs>,
     /// The clusters that independent pods may use; absent: those that are worth their cost.
     pub spread: Option<SpreadOver>,
+    /// The time from a decision to start the job until it does useful work; see [`PlacementSpec::restart`].
+    pub restart_time: Option<DurationMs>,
 }
 
 /// The policy is hashed without its `Option`, so that state digests of older versions stay valid.
@@ -59,6 +61,7 @@ impl Hash for PlacementSpec {
             partition_policy,
             fence_after,
             spread,
+            restart_time,
         } = self;
         (cluster_selector, gpus, datasets, spot, max_hourly_cost, expected_duration, deadline, checkpoint)
             .hash(state);
@@ -68,6 +71,9 @@ impl Hash for PlacementSpec {
         fence_after.hash(state);
         if let Some(spread) = spread {
             spread.hash(state);
+        }
+        if let Some(restart_time) = restart_time {
+            restart_time.hash(state);
         }
     }
 }
@@ -115,14 +121,34 @@ pub enum SpotUse {
 }
 
 /// Where and how often a job saves its progress.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Checkpoint {
-    /// Path or object store URL.
+    /// A folder or an object store URL. Empty if the program chooses its own.
     pub path: Arc<str>,
     /// The time between checkpoints.
     pub interval: DurationMs,
     /// The size of one checkpoint.
     pub size_bytes: u64,
+    /// The region of `path`; absent: see [`crate::Constraints::checkpointed_in`].
+    pub location: Option<Location>,
+}
+
+/// Skips an absent location, so that state digests of older versions stay valid.
+impl Hash for Checkpoint {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let Checkpoint { path, interval, size_bytes, location } = self;
+        (path, interval, size_bytes).hash(state);
+        if let Some(location) = location {
+            location.hash(state);
+        }
+    }
+}
+
+impl Checkpoint {
+    /// Returns the part of a run time that ended with a checkpoint, if the program keeps to its interval.
+    pub fn saved(&self, ran: DurationMs) -> DurationMs {
+        DurationMs(ran.0 - ran.0 % self.interval.0.max(1))
+    }
 }
 
 /// The policy for an attempt whose member is out of contact.
@@ -140,6 +166,11 @@ pub enum PartitionPolicy {
 impl PlacementSpec {
     /// The default for `fence_after`.
     pub const DEFAULT_FENCE_AFTER: DurationMs = DurationMs(600_000);
+
+    /// Returns the time that a start takes, including reading the last checkpoint: three minutes unless the job says otherwise.
+    pub fn restart(&self) -> DurationMs {
+        self.restart_time.unwrap_or(DurationMs::from_secs(180))
+    }
 
     /// `fence_after` of jobs without a policy on spot members: one hour. Pods get SIGTERM one grace period before the deadline,
     /// so a grace period above 15 minutes extends it, and a hub outage of half an hour ends no job.

@@ -12,9 +12,9 @@
 use std::sync::Arc;
 
 use crate::{
-    AttemptReport, CapacityChange, ChildProgress, DataReport, DataUse, DurationMs, Epoch, GpuModel,
-    GrantPolicy, HeldAttempt, Incarnation, IndexFailures, JobSpec, Key, PodClaim, PodCounts, Resources,
-    Revision, StopReason, TransferOrder, Uid,
+    AttemptReport, CapacityChange, Checkpoint, ChildProgress, DataReport, DataUse, DurationMs, Epoch,
+    GpuModel, GrantPolicy, HeldAttempt, Incarnation, IndexFailures, JobSpec, Key, PodClaim, PodCounts,
+    Resources, Revision, StopReason, TransferOrder, Uid,
 };
 
 /// Member to hub.
@@ -155,6 +155,8 @@ pub struct DesiredAttempt {
     pub children: ChildProgress,
     /// The time left until the active deadline, if any. The member counts it from receipt.
     pub active_deadline_left: Option<DurationMs>,
+    /// Where and how often the pods save their progress.
+    pub checkpoint: Option<Arc<Checkpoint>>,
     /// Datasets that the pods read. No pod starts until full copies are present.
     pub data: Vec<DataUse>,
 }

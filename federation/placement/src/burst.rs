@@ -6,8 +6,7 @@
 use std::collections::BTreeMap;
 
 use muster_model::{
-    BurstPoolSpec, Cluster, ClusterStatus, Job, Key, MicroUsd, Nodes, PriceClass, Readiness, SpreadOver,
-    TimeMs,
+    BurstPoolSpec, Cluster, ClusterStatus, Job, Key, MicroUsd, Nodes, PriceClass, SpreadOver, TimeMs,
 };
 use muster_quota::{Choice, Usage};
 
@@ -34,7 +33,7 @@ const MAX_PODS: u32 = 1_000;
 pub struct PoolDemand {
     /// Waiting jobs that would fit the member together, excluding those that pending members will take.
     pub jobs: u64,
-    /// The number of those jobs that no existing member could ever hold.
+    /// The number of those jobs that no existing member could ever hold, or that have a deadline to meet.
     pub homeless: u64,
     /// The jobs' total cost per hour of waiting.
     pub wait_cost_per_hour: MicroUsd,
@@ -69,14 +68,7 @@ pub fn pool_price(view: &View, pool: &BurstPoolSpec) -> Result<MicroUsd, Rejecte
 /// Computes the demand for one more member while `coming` others are being provisioned. Counts only jobs that the
 /// planner has tried and failed to place. O(classes x members + jobs that fit).
 pub fn pool_demand(view: &View, pool: &BurstPoolSpec, coming: usize, now: TimeMs) -> PoolDemand {
-    let status = ClusterStatus {
-        joined_at: Some(now),
-        ready: Readiness::Ready { since: now },
-        nodes: Nodes::new(pool.shapes.clone()),
-        can_fence: true,
-        ..ClusterStatus::default()
-    };
-    let candidate = Member::imagined(Cluster { spec: pool.member.clone(), status });
+    let candidate = Member::of_pool(pool, pool.host.0.as_ref().and_then(|host| view.member(host)), now);
     let room = vec![Nodes::new(pool.shapes.clone()); coming.saturating_add(1)];
     let mut packing = Packing {
         view,
@@ -121,7 +113,8 @@ impl Packing<'_> {
         else {
             return;
         };
-        let homeless = !self.has_home(&demand);
+        // A job with a deadline cannot wait for a busy member. Its offer shows that the pool's price is due.
+        let homeless = demand.is_paced() || !self.has_home(&demand);
         for position in class.jobs.keys() {
             let spread = self.view.spread_job(&position.job).and_then(|object| object.job());
             if spread.is_some_and(Job::is_live) && demand.options.spread == Some(SpreadOver::Cluster) {

@@ -41,6 +41,7 @@ pub use packing::typical::{Ask, Typical};
 pub use price_review::{MovedJob, OverCap, moved_jobs, over_cap, unpriced};
 pub use queue::hold::Hold;
 pub use reason::basis::{Basis, DurationSource};
+pub use reason::deadline::DeadlineOutlook;
 pub use reason::queue::{Holder, QueueReport, Shortage};
 pub use reason::rejected::Rejected;
 pub use reason::split::{Limit, Part, Split};

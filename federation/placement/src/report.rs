@@ -8,6 +8,7 @@ use muster_model::{GpuModel, GrantPolicy, Key, MemberName, PendingReason, Revisi
 
 use crate::offer::cost::Quote;
 use crate::queue::hold::Hold;
+use crate::reason::deadline::DeadlineOutlook;
 use crate::reason::queue::QueueReport;
 use crate::reason::rejected::Rejected;
 use crate::reason::split::Split;
@@ -56,6 +57,8 @@ pub struct PlacementReport {
     pub unfenced: bool,
     /// The Nodes reserved for the job after a long wait.
     pub reserved: Option<Reserved>,
+    /// The prospects of meeting the deadline, if the job has one and an expected duration.
+    pub deadline: Option<DeadlineOutlook>,
     /// The division among clusters, if the pods are independent.
     pub split: Option<Split>,
     /// The job's standing in its queue, if it has one.
@@ -225,6 +228,9 @@ impl fmt::Display for PlacementReport {
     /// A price table for people.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{}/{}: {}", self.job.namespace, self.job.name, self.summary())?;
+        if let Some(deadline) = &self.deadline {
+            writeln!(f, "  deadline: {deadline}")?;
+        }
         for cluster in &self.clusters {
             let model = cluster.gpu_model.as_ref().map(|m| format!(" on {m}")).unwrap_or_default();
             let total = cluster.quote.as_ref().map(|q| format!(" ${}{model}", q.total)).unwrap_or_default();

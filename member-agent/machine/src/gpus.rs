@@ -87,6 +87,7 @@ mod tests {
             node_labels: muster_model::NodeLabels::default(),
             trouble: "".into(),
             data_refusal: "".into(),
+            notices: muster_model::Notices::default(),
         };
         let left = |failed: &[(u32, u32)]| capacity_without(&whole, &failed.iter().copied().collect()).shapes;
         assert_eq!(left(&[]), whole.shapes);

@@ -2,6 +2,7 @@
 
 mod desired;
 mod leftovers;
+mod notices;
 mod places;
 mod reconcile;
 mod recover;
@@ -165,7 +166,7 @@ impl Machine {
                     self.dirty.insert(epoch);
                 }
             }
-            Input::CapacityChanged(capacity) => self.change_capacity(capacity, out),
+            Input::CapacityChanged(capacity) => self.change_capacity(capacity, now, out),
             Input::GpusFailed { gpus } => {
                 self.dirty.extend(self.attempts.keys());
                 self.failed_gpus = gpus;
@@ -191,11 +192,12 @@ impl Machine {
         }
     }
 
-    fn change_capacity(&mut self, capacity: CapacityChange, out: &mut Out) {
+    fn change_capacity(&mut self, capacity: CapacityChange, now: Clock, out: &mut Out) {
         if self.capacity == capacity {
             return;
         }
         self.capacity = capacity;
+        self.hurry_endings(now);
         self.dirty.extend(self.attempts.keys());
         if let Some(session) = self.session.as_ref().filter(|_| self.life != Life::Recovering) {
             let message = ToHub::Capacity(self.capacity.clone());

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use muster_model::{ContainerExit, DesiredAttempt, Epoch, Layer, TimeMs, Uid, Waiting};
+use muster_model::{ContainerExit, DesiredAttempt, Epoch, Layer, TimeMs, Uid, Waiting, kinds};
 
 use crate::clock::Clock;
 
@@ -317,9 +317,12 @@ const SUFFIXES: u64 = 27 * 27 * 27 * 27 * 27;
 const MAX_NAME_BYTES: usize = 63;
 
 /// Returns the user-visible name of an attempt's pod. A pod of a child job uses the child job's name and its index
-/// within that child job.
+/// within that child job. A Pod that a user created keeps its name.
 pub(crate) fn name_in(attempt: &DesiredAttempt, id: PodId, index: Option<u32>) -> String {
     let job = &attempt.job.name;
+    if attempt.job.is(kinds::POD) {
+        return job.to_string();
+    }
     if let Some(number) =
         attempt.spec.rules.share_of.and_then(|job| attempt.uid.number_in(job)).filter(|_| index.is_none())
     {

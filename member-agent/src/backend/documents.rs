@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 pub use muster_proto::federation::{DocumentKind, PodDocument};
 
-/// ConfigMaps, Secrets and Services of one attempt. Clones share them; `Debug` shows no value.
+/// The objects that travel with one attempt. Clones share them; `Debug` shows no value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Documents(Arc<Vec<PodDocument>>);
 
@@ -34,21 +34,17 @@ impl Documents {
     /// Returns a copy that is safe to persist: Secrets keep their keys but have empty values.
     pub(crate) fn without_secrets(&self) -> Documents {
         let blank = |document: &PodDocument| match document.kind {
-            DocumentKind::ConfigMap | DocumentKind::Service => document.clone(),
             DocumentKind::Secret => PodDocument {
                 data: document.data.keys().map(|key| (key.clone(), Bytes::new())).collect(),
                 ..document.clone()
             },
+            _ => document.clone(),
         };
         Documents(Arc::new(self.0.iter().map(blank).collect()))
     }
 }
 
 /// Returns the kind as spelled in Kubernetes messages.
-pub(crate) fn word(kind: DocumentKind) -> &'static str {
-    match kind {
-        DocumentKind::ConfigMap => "configmap",
-        DocumentKind::Secret => "secret",
-        DocumentKind::Service => "service",
-    }
+pub(crate) fn word(kind: DocumentKind) -> String {
+    kind.name().to_lowercase()
 }

@@ -73,12 +73,27 @@ impl PodFolders {
 
     /// Removes the folder, atomically from the viewpoint of `list`.
     pub(crate) fn remove(&self, pod: &PodId) -> Result<(), BackendError> {
-        let removed = self.root.join(format!("{REMOVED_PREFIX}{pod}"));
-        match fs::rename(self.of(pod), &removed) {
-            Ok(()) => fs::remove_dir_all(removed).map_err(system("remove the pod's folder")),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        self.hide(pod)?.map_or(Ok(()), Hidden::delete)
+    }
+
+    /// Does the quick first half of a removal. Returns `None` if the folder does not exist.
+    pub(crate) fn hide(&self, pod: &PodId) -> Result<Option<Hidden>, BackendError> {
+        let hidden = self.root.join(format!("{REMOVED_PREFIX}{pod}"));
+        match fs::rename(self.of(pod), &hidden) {
+            Ok(()) => Ok(Some(Hidden(hidden))),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(BackendError::System("remove the pod's folder", error)),
         }
+    }
+}
+
+/// The folder of a removed pod.
+pub(crate) struct Hidden(PathBuf);
+
+impl Hidden {
+    /// Frees the folder's files. This takes milliseconds on a disk that discards freed blocks at once.
+    pub(crate) fn delete(self) -> Result<(), BackendError> {
+        fs::remove_dir_all(self.0).map_err(system("remove the pod's folder"))
     }
 }
 

@@ -102,6 +102,11 @@ pub trait Backend: Send + Sync {
     /// in.
     fn exec(&self, pod: PodId, options: ExecOptions) -> BoxFuture<'_, Result<Exec, BackendError>>;
 
+    /// Connects to a TCP port of a pod. The session's standard input and output carry the bytes.
+    fn forward(&self, _pod: PodId, _port: u16) -> BoxFuture<'_, Result<Exec, BackendError>> {
+        Box::pin(async { Err(BackendError::NoExec("the pods of this member have no ports".to_owned())) })
+    }
+
     /// Delivers new or changed documents to a started pod.
     fn documents(&self, _pod: PodId, _documents: Documents) -> BoxFuture<'_, Result<(), BackendError>> {
         Box::pin(async { Ok(()) })

@@ -72,6 +72,13 @@ pub struct PodSpec {
     pub given_labels: Vec<String>,
 }
 
+impl PodSpec {
+    /// Whether a user created it as a Pod. The pods of other jobs have a suffix after the job's name.
+    pub(crate) fn is_bare(&self) -> bool {
+        self.identity.name == self.identity.job
+    }
+}
+
 /// A headless Service, which gives DNS names to the pods that use it as their subdomain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HeadlessService {

@@ -96,8 +96,9 @@ impl Lifecycle {
         }
         let again = match container.role {
             ContainerRole::Sidecar => true,
+            ContainerRole::Main if restart == RestartPolicy::Always => true,
             ContainerRole::Init | ContainerRole::Main => {
-                restart == RestartPolicy::OnFailure && end.code != Some(0)
+                restart != RestartPolicy::Never && end.code != Some(0)
             }
         };
         if !(again && may_restart) {

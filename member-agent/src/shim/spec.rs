@@ -107,6 +107,8 @@ pub enum RestartPolicy {
     Never,
     /// The container is restarted in place, with a backoff.
     OnFailure,
+    /// Like `OnFailure`, and a main container is also restarted after it has completed.
+    Always,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use muster_model::{
     CapacityChange, GpuModel, GpuSource, Incarnation, MemberName, NodeLabel, NodeLabels, NodeRun, NodeShape,
-    PodRoom, Resources,
+    Notice, Notices, PodRoom, Resources, TimeMs,
 };
 
 use super::field::{FieldError, UNKNOWN_VALUE, convert, convert_all, id_bytes, id128, nonempty, required};
@@ -14,6 +14,8 @@ use super::pb;
 const MOST_NODES: u64 = u16::MAX as u64;
 /// Maximum amount of any resource that a Node may report: 64 TiB for memory.
 const MOST_OF_A_NODE: u64 = 1 << 46;
+/// Maximum length of the cause of a notice, in bytes.
+const CAUSE_MAX: usize = 200;
 
 impl From<&CapacityChange> for pb::Capacity {
     fn from(capacity: &CapacityChange) -> Self {
@@ -32,6 +34,7 @@ impl From<&CapacityChange> for pb::Capacity {
             fence_refusal: capacity.fence_refusal.to_string(),
             trouble: capacity.trouble.to_string(),
             data_refusal: capacity.data_refusal.to_string(),
+            notices: capacity.notices.0.iter().map(Into::into).collect(),
             node_labels: capacity.node_labels.0.iter().map(Into::into).collect(),
         }
     }
@@ -49,6 +52,7 @@ impl TryFrom<pb::Capacity> for CapacityChange {
         };
         let shapes: Vec<NodeShape> = convert_all(capacity.shapes, "shapes")?;
         check(&shapes)?;
+        let notices = notices(capacity.notices, &shapes)?;
         Ok(Self {
             member: MemberName::new(nonempty(capacity.member, "member")?),
             incarnation: convert(capacity.incarnation, "incarnation")?,
@@ -59,9 +63,31 @@ impl TryFrom<pb::Capacity> for CapacityChange {
             fence_refusal: capacity.fence_refusal.into(),
             trouble: capacity.trouble.into(),
             data_refusal: capacity.data_refusal.into(),
+            notices,
             node_labels: NodeLabels(Arc::new(capacity.node_labels.into_iter().map(Into::into).collect())),
         })
     }
+}
+
+impl From<&Notice> for pb::Notice {
+    fn from(notice: &Notice) -> Self {
+        let Notice { node, is_final, until, cause } = notice;
+        Self { node: *node, is_final: *is_final, until_ms: until.map(|at| at.0), cause: cause.to_string() }
+    }
+}
+
+fn notices(sent: Vec<pb::Notice>, shapes: &[NodeShape]) -> Result<Notices, FieldError> {
+    let nodes: u32 = shapes.iter().map(|shape| shape.nodes).sum();
+    if !sent.is_sorted_by(|a, b| a.node < b.node) || sent.last().is_some_and(|last| last.node >= nodes) {
+        return Err(FieldError::new("notices", "must name Nodes of the member, in order and once each"));
+    }
+    let read = |notice: pb::Notice| Notice {
+        node: notice.node,
+        is_final: notice.is_final,
+        until: notice.until_ms.map(TimeMs),
+        cause: notice.cause[..notice.cause.floor_char_boundary(CAUSE_MAX)].into(),
+    };
+    Ok(Notices(sent.into_iter().map(read).collect()))
 }
 
 impl From<&NodeRun> for pb::NodeRun {

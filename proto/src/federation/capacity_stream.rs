@@ -100,6 +100,7 @@ mod tests {
             node_labels: NodeLabels::default(),
             trouble: "".into(),
             data_refusal: "".into(),
+            notices: muster_model::Notices::default(),
         }))
     }
 

@@ -8,7 +8,9 @@ use muster_model::{
 
 use super::field::{FieldError, UNKNOWN_VALUE, convert, convert_all, id_bytes, log_forms, required, uid};
 use super::pb;
-use crate::log::{child_progress_form, forms, index_failures_form, read_child_progress, read_index_failures};
+use crate::log::{
+    LogForm, child_progress_form, forms, index_failures_form, read_child_progress, read_index_failures,
+};
 
 impl From<&DesiredAttempt> for pb::DesiredAttempt {
     fn from(attempt: &DesiredAttempt) -> Self {
@@ -28,6 +30,7 @@ impl From<&DesiredAttempt> for pb::DesiredAttempt {
             before: Some(attempt.before.into()),
             completed_indexes: attempt.completed_indexes.to_string(),
             active_deadline_left_ms: attempt.active_deadline_left.map(|d| d.0),
+            checkpoint: attempt.checkpoint.form(),
             index_failures: index_failures_form(&attempt.index_failures),
             children: child_progress_form(&attempt.children),
             data: forms(&attempt.data),
@@ -57,6 +60,7 @@ impl TryFrom<pb::DesiredAttempt> for DesiredAttempt {
             index_failures: read_index_failures(attempt.index_failures),
             children: read_child_progress(attempt.children),
             active_deadline_left: attempt.active_deadline_left_ms.map(DurationMs),
+            checkpoint: log_forms(Vec::from_iter(attempt.checkpoint), "checkpoint")?.pop(),
             data: log_forms(attempt.data, "data")?,
         })
     }

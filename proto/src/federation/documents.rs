@@ -1,4 +1,4 @@
-//! Data of the ConfigMaps and Secrets that pod templates reference, as sent to the member that runs the pods.
+//! Data of the objects that travel with a job, as sent to the member that runs the pods.
 //!
 //! Values never show in `Debug`: these messages hold secrets.
 
@@ -20,22 +20,42 @@ pub struct AttemptDocuments {
     pub documents: Vec<PodDocument>,
 }
 
-/// One ConfigMap, Secret or Service.
+/// One object that travels with a job.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PodDocument {
     pub kind: DocumentKind,
     /// The document's name in the job's namespace.
     pub name: String,
-    /// Values by key. A Secret's are in plain text; a Service has its `spec` as JSON.
+    /// Values by key. A Secret's are in plain text; a ServiceAccount has its annotations; the other kinds but
+    /// ConfigMap have their `spec` as JSON.
     pub data: BTreeMap<String, Bytes>,
 }
 
-/// The kinds of object that a template can reference.
+/// The kinds of object that travel with a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum DocumentKind {
     ConfigMap,
     Secret,
     Service,
+    ServiceAccount,
+    VolumeClaim,
+    DisruptionBudget,
+    NetworkPolicy,
+}
+
+impl DocumentKind {
+    /// Returns the kind's name in the Kubernetes API.
+    pub fn name(self) -> &'static str {
+        match self {
+            DocumentKind::ConfigMap => "ConfigMap",
+            DocumentKind::Secret => "Secret",
+            DocumentKind::Service => "Service",
+            DocumentKind::ServiceAccount => "ServiceAccount",
+            DocumentKind::VolumeClaim => "PersistentVolumeClaim",
+            DocumentKind::DisruptionBudget => "PodDisruptionBudget",
+            DocumentKind::NetworkPolicy => "NetworkPolicy",
+        }
+    }
 }
 
 impl fmt::Debug for PodDocument {
@@ -52,12 +72,19 @@ impl fmt::Debug for PodDocument {
 
 impl From<&AttemptDocuments> for pb::AttemptDocuments {
     fn from(attempt: &AttemptDocuments) -> Self {
-        let (services, documents) = attempt
-            .documents
-            .iter()
-            .partition::<Vec<_>, _>(|document| document.kind == DocumentKind::Service);
-        let on_wire = |documents: Vec<&PodDocument>| documents.into_iter().map(Into::into).collect();
-        Self { epoch: attempt.epoch.0, documents: on_wire(documents), services: on_wire(services) }
+        let mut wire = Self { epoch: attempt.epoch.0, ..Self::default() };
+        for document in &attempt.documents {
+            let field = match document.kind {
+                DocumentKind::ConfigMap | DocumentKind::Secret => &mut wire.documents,
+                DocumentKind::Service => &mut wire.services,
+                DocumentKind::ServiceAccount
+                | DocumentKind::VolumeClaim
+                | DocumentKind::DisruptionBudget
+                | DocumentKind::NetworkPolicy => &mut wire.companions,
+            };
+            field.push(document.into());
+        }
+        wire
     }
 }
 
@@ -67,6 +94,7 @@ impl TryFrom<pb::AttemptDocuments> for AttemptDocuments {
     fn try_from(attempt: pb::AttemptDocuments) -> Result<Self, FieldError> {
         let mut documents: Vec<PodDocument> = convert_all(attempt.documents, "documents")?;
         documents.extend(convert_all::<_, PodDocument>(attempt.services, "services")?);
+        documents.extend(convert_all::<_, PodDocument>(attempt.companions, "companions")?);
         Ok(Self { epoch: Epoch(attempt.epoch), documents })
     }
 }
@@ -77,6 +105,10 @@ impl From<&PodDocument> for pb::PodDocument {
             DocumentKind::ConfigMap => pb::DocumentKind::ConfigMap,
             DocumentKind::Secret => pb::DocumentKind::Secret,
             DocumentKind::Service => pb::DocumentKind::Service,
+            DocumentKind::ServiceAccount => pb::DocumentKind::ServiceAccount,
+            DocumentKind::VolumeClaim => pb::DocumentKind::VolumeClaim,
+            DocumentKind::DisruptionBudget => pb::DocumentKind::DisruptionBudget,
+            DocumentKind::NetworkPolicy => pb::DocumentKind::NetworkPolicy,
         };
         let data = document.data.iter().map(|(key, value)| (key.clone(), value.clone())).collect();
         Self { kind: kind.into(), name: document.name.clone(), data }
@@ -91,6 +123,10 @@ impl TryFrom<pb::PodDocument> for PodDocument {
             pb::DocumentKind::ConfigMap => DocumentKind::ConfigMap,
             pb::DocumentKind::Secret => DocumentKind::Secret,
             pb::DocumentKind::Service => DocumentKind::Service,
+            pb::DocumentKind::ServiceAccount => DocumentKind::ServiceAccount,
+            pb::DocumentKind::VolumeClaim => DocumentKind::VolumeClaim,
+            pb::DocumentKind::DisruptionBudget => DocumentKind::DisruptionBudget,
+            pb::DocumentKind::NetworkPolicy => DocumentKind::NetworkPolicy,
             pb::DocumentKind::Unspecified => return Err(FieldError::new("kind", UNKNOWN_VALUE)),
         };
         let data = document.data.into_iter().collect();

@@ -2,12 +2,16 @@
 
 use bytes::Bytes;
 
-use super::field::{FieldError, id_bytes, nonempty, required, uid};
+use super::field::{FieldError, UNKNOWN_VALUE, id_bytes, nonempty, required, uid};
 use super::member_message::StreamError;
 use super::pb;
 use super::pb::exec_frame::Body;
 
-/// A request to run a command in a pod or attach to a running container.
+/// The container that a request with a port names. An agent without port forwarding would take the request for an attach;
+/// this makes it refuse, with the name in its message.
+const NO_CONTAINER: &str = "(port forwarding needs a newer agent)";
+
+/// A request to run a command in a pod, attach to a running container, or connect to a port.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExecRequest {
     /// Chosen by the hub, unique in a session.
@@ -24,6 +28,8 @@ pub struct ExecRequest {
     pub command: Vec<String>,
     /// The streams to connect.
     pub streams: ExecStreams,
+    /// A TCP port of the pod, to which standard input and output are connected instead of to a process.
+    pub port: Option<u16>,
 }
 
 /// Which streams of a command are connected.
@@ -75,7 +81,8 @@ impl From<&ExecRequest> for pb::ExecRequest {
             ticket: id_bytes(ask.ticket),
             namespace: ask.namespace.clone(),
             pod: ask.pod.clone(),
-            container: ask.container.clone(),
+            container: ask.port.map(|_| NO_CONTAINER.to_owned()).or_else(|| ask.container.clone()),
+            port: ask.port.map(u32::from),
             command: ask.command.clone(),
             stdin: ask.streams.stdin,
             stdout: ask.streams.stdout,
@@ -94,7 +101,12 @@ impl TryFrom<pb::ExecRequest> for ExecRequest {
             ticket: uid(&ask.ticket, "ticket")?.0,
             namespace: nonempty(ask.namespace, "namespace")?,
             pod: nonempty(ask.pod, "pod")?,
-            container: ask.container,
+            container: ask.container.filter(|_| ask.port.is_none()),
+            port: ask
+                .port
+                .map(u16::try_from)
+                .transpose()
+                .map_err(|_| FieldError::new("port", UNKNOWN_VALUE))?,
             command: ask.command,
             streams: ExecStreams { stdin: ask.stdin, stdout: ask.stdout, stderr: ask.stderr, tty: ask.tty },
         })

@@ -30,6 +30,12 @@ fn capacity() -> CapacityChange {
         }])),
         trouble: "its cluster refuses the agent's credentials".into(),
         data_refusal: "it has no volume for them".into(),
+        notices: muster_model::Notices(vec![muster_model::Notice {
+            node: 0,
+            is_final: true,
+            until: Some(muster_model::TimeMs(7)),
+            cause: "preempted".into(),
+        }]),
     }
 }
 
@@ -107,6 +113,12 @@ fn desired(epoch: u64, body_bytes: usize) -> DesiredAttempt {
         index_failures: IndexFailures { failed: "2".into(), counts: "".into() },
         children: muster_model::ChildProgress::default(),
         active_deadline_left: Some(DurationMs(99)),
+        checkpoint: Some(Arc::new(muster_model::Checkpoint {
+            path: "s3://runs".into(),
+            interval: DurationMs(600),
+            size_bytes: 7,
+            location: None,
+        })),
         data: vec![data_use()],
     }
 }
@@ -189,6 +201,10 @@ fn documents() -> AttemptDocuments {
         document(DocumentKind::ConfigMap),
         document(DocumentKind::Secret),
         document(DocumentKind::Service),
+        document(DocumentKind::ServiceAccount),
+        document(DocumentKind::VolumeClaim),
+        document(DocumentKind::DisruptionBudget),
+        document(DocumentKind::NetworkPolicy),
     ];
     AttemptDocuments { epoch: Epoch(7), documents }
 }
@@ -327,6 +343,7 @@ fn hub_messages() -> impl Strategy<Value = HubMessage> {
 
 fn exec_request(request: u64, ticket: u128, tty: bool) -> ExecRequest {
     ExecRequest {
+        port: None,
         request,
         ticket,
         namespace: "default".into(),

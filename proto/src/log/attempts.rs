@@ -78,6 +78,7 @@ pub(super) fn job_form(job: &Job, share: &mut impl Share) -> pb::Job {
         spread: job.spread.form(),
         priority: job.priority,
         workload: job.workload.form(),
+        saved_work_ms: job.saved_work.form(),
         phase: Some(phase),
     }
 }
@@ -104,6 +105,7 @@ pub(super) fn read_job(form: pb::Job, shared: &impl Shared) -> Result<Job, Field
         spread: value("spread", form.spread)?,
         priority: form.priority,
         workload: value("workload", form.workload)?,
+        saved_work: value("saved_work_ms", form.saved_work_ms)?,
         index_failures: value("index_failures", form.index_failures)?,
         children: value("children", form.children)?,
     })
@@ -131,6 +133,7 @@ impl Durable for Attempt {
             epoch: self.epoch.form(),
             assignment: Some(self.assignment.form()),
             granted_at_ms: self.granted_at.form(),
+            checkpoint: self.checkpoint.form(),
             incarnation: self.incarnation.form(),
             waiting: self.waiting.form(),
             closed: self.closed.form(),
@@ -154,6 +157,7 @@ impl Durable for Attempt {
             epoch: Epoch(form.epoch),
             assignment: message("assignment", form.assignment)?,
             granted_at: TimeMs(form.granted_at_ms),
+            checkpoint: value("checkpoint", form.checkpoint)?,
             incarnation: value("incarnation", form.incarnation)?,
             state,
             waiting: value("waiting", form.waiting)?,

@@ -2,7 +2,7 @@
 
 use muster_model::{
     BurstCommand, BurstPool, BurstPoolSpec, BurstPoolStatus, Intent, IntentId, IntentPhase, IntentStep,
-    PoolCondition, PoolConditionKind,
+    MemberName, OpenGroups, PoolCondition, PoolConditionKind, PoolHost,
 };
 
 use super::FieldError;
@@ -14,7 +14,7 @@ durable_enums! {
     PoolConditionKind { Terraform, Price }
 }
 
-durable_newtypes!(IntentId(u64));
+durable_newtypes!(IntentId(u64), PoolHost(Option<MemberName>), OpenGroups(Vec<MemberName>));
 
 durable_structs! {
     BurstPool => BurstPool { spec: spec required, status: status required }
@@ -22,6 +22,7 @@ durable_structs! {
         module: module,
         variables: variables,
         member: member required,
+        host: host,
         shapes: shapes,
         min: min,
         max: max,

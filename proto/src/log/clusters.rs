@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use muster_model::{
     Awaited, Backend, ClockDrift, Cluster, ClusterSpec, ClusterStatus, DataRefusal, DrainDeadline,
-    DrainDeadlines, GpuSource, Incarnation, NodeFree, NodeLabel, NodeLabels, NodeShape, Nodes, PodRoom,
-    PriceClass, Readiness, TimeMs, ToldTrouble, Trouble,
+    DrainDeadlines, GpuSource, Incarnation, Interruptions, NodeFree, NodeLabel, NodeLabels, NodeShape, Nodes,
+    Notice, Notices, PodRoom, PriceClass, Readiness, TimeMs, ToldTrouble, Trouble,
 };
 
 use super::FieldError;
@@ -24,6 +24,7 @@ durable_newtypes!(
     DrainDeadlines(Vec<DrainDeadline>),
     Trouble(Option<ToldTrouble>),
     DataRefusal(Arc<str>),
+    Notices(Vec<Notice>),
     PodRoom(Option<u32>),
 );
 
@@ -50,6 +51,7 @@ durable_structs! {
         can_fence: can_fence,
         fence_refusal: fence_refusal,
         draining: draining,
+        open_groups: open_groups,
         drains: drains,
         clock_drift: clock_drift,
         awaited: awaited_ms,
@@ -57,6 +59,15 @@ durable_structs! {
         drain_deadlines: drain_deadlines,
         trouble: trouble,
         data_refusal: data_refusal,
+        notices: notices,
+    }
+    Notice => Notice { node: node, is_final: is_final, until: until_ms, cause: cause }
+    Interruptions => Interruptions {
+        location: location required,
+        gpu_model: gpu_model,
+        notices_milli: notices_milli,
+        exposure: exposure_ms,
+        as_of: as_of_ms,
     }
     DrainDeadline => DrainDeadline { owner: owner, at: at_ms }
     ToldTrouble => ToldTrouble { since: since_ms, message: message }

@@ -59,6 +59,7 @@ durable_structs! {
         fence_refusal: fence_refusal,
         trouble: trouble,
         data_refusal: data_refusal,
+        notices: notices,
         node_labels: node_labels,
     }
 }

@@ -46,9 +46,10 @@ durable_structs! {
         partition_policy: partition_policy or_zero,
         fence_after: fence_after_ms,
         spread: spread or_zero,
+        restart_time: restart_time_ms,
     }
     GpuChoice => GpuChoice { model: model, count: count }
-    Checkpoint => Checkpoint { path: path, interval: interval_ms, size_bytes: size_bytes }
+    Checkpoint => Checkpoint { path: path, interval: interval_ms, size_bytes: size_bytes, location: location }
 }
 
 /// Empty constraints are left out, so that older versions can read the job.
@@ -62,7 +63,9 @@ impl Durable for Constraints {
             needs_mounts: self.needs_mounts.form(),
             fenced_on_spot: self.fenced_on_spot,
             independent: self.independent,
+            volume_claims: self.volume_claims.form(),
             queueing: self.queueing.form(),
+            checkpointed_in: self.checkpointed_in.form(),
         })
     }
 
@@ -74,7 +77,9 @@ impl Durable for Constraints {
             needs_mounts: value("needs_mounts", form.needs_mounts)?,
             fenced_on_spot: form.fenced_on_spot,
             independent: form.independent,
+            volume_claims: value("volume_claims", form.volume_claims)?,
             queueing: value("queueing", form.queueing)?,
+            checkpointed_in: value("checkpointed_in", form.checkpointed_in)?,
         })
     }
 }

@@ -21,6 +21,7 @@ pub fn level_of(command: &Command) -> u32 {
         {
             level::ACCESS
         }
+        Command::Put(put) if put.key.is(muster_model::kinds::POD) => level::BARE_PODS,
         Command::Put(put) => level_of_spec(&put.spec),
         Command::ReportAttempts { reports, .. } => {
             let level = |report: &AttemptReport| match (&report.waiting, &report.state) {
@@ -38,6 +39,7 @@ pub fn level_of(command: &Command) -> u32 {
         Command::ChangeNodes(_) => level::NODE_CHANGES,
         Command::RefreshQueues(_) | Command::SetActive(_) => level::QUEUES,
         Command::DeclareJobLost(_) => level::SILENCE,
+        Command::ChangeCapacity(change) if !change.notices.0.is_empty() => level::SPOT,
         Command::ChangeCapacity(change) if change.shapes.iter().any(|shape| shape.pods.0.is_some()) => {
             level::POD_LIMITS
         }
@@ -107,6 +109,9 @@ fn level_of_spec(spec: &Spec) -> u32 {
         Spec::Quota(_) | Spec::Budget(_) => level::QUEUES,
         Spec::Namespace(spec) if !spec.labels.is_empty() => level::QUEUES,
         Spec::PriceBook(book) if book.has_details() => level::PRICE_DETAILS,
+        Spec::BurstPool(pool) if pool.host.0.is_some() || &*pool.module != muster_model::PROCESS_MODULE => {
+            level::BURST_MODULES
+        }
         Spec::GameDay(spec) => spec.faults.iter().map(|fault| level_of_fault(fault.kind)).max().unwrap_or(0),
         Spec::Opaque
         | Spec::Namespace(_)
@@ -122,6 +127,7 @@ fn level_of_spec(spec: &Spec) -> u32 {
 fn level_of_job(spec: &JobSpec) -> u32 {
     highest([
         (!spec.constraints.is_empty(), level::CONSTRAINTS),
+        (spec.rules.written.is_some(), level::WRITTEN_STATUS),
         (spec.node_selector.0.iter().any(is_about_nodes), level::NODE_LABELS),
         (spec.rules.child_jobs.is_some() || spec.rules.managed_by.is_some(), level::CHILD_JOBS),
     ])
@@ -137,12 +143,18 @@ fn level_of_placement(spec: &PlacementSpec) -> u32 {
         max_hourly_cost: _,
         expected_duration: _,
         deadline: _,
-        checkpoint: _,
+        checkpoint,
         fence_after: _,
         partition_policy,
         spread,
+        restart_time,
     } = spec;
-    highest([(partition_policy.is_none(), level::CONSTRAINTS), (spread.is_some(), level::SHARES)])
+    highest([
+        (partition_policy.is_none(), level::CONSTRAINTS),
+        (spread.is_some(), level::SHARES),
+        (restart_time.is_some(), level::SPOT),
+        (checkpoint.as_ref().is_some_and(|it| it.location.is_some()), level::CHECKPOINTS),
+    ])
 }
 
 fn level_of_plan(plan: &Plan) -> u32 {

@@ -135,8 +135,10 @@ fn status_form(status: &Status, share: &mut impl Share) -> object::Status {
         Status::BurstPool(pool) => object::Status::BurstPool(pool.form()),
         Status::Fault(fault) => object::Status::Fault(fault.form()),
         Status::ChaosStop(stop) => object::Status::ChaosStop(stop.form()),
+        Status::VolumeClaim(member) => object::Status::VolumeClaim(member.form()),
         Status::Quota(quota) => object::Status::Quota(quota.form()),
         Status::Budget(budget) => object::Status::Budget(budget.form()),
+        Status::Interruptions(seen) => object::Status::Interruptions(seen.form()),
         Status::GameDay(day) => object::Status::GameDay(day.form()),
         Status::Transfer(transfer) => object::Status::Transfer(transfer.form()),
     }
@@ -177,8 +179,10 @@ fn read_status(form: object::Status, shared: &impl Shared) -> Result<Status, Fie
         object::Status::BurstPool(pool) => Status::BurstPool(value("burst_pool", pool)?),
         object::Status::Fault(fault) => Status::Fault(value("fault", fault)?),
         object::Status::ChaosStop(stop) => Status::ChaosStop(value("chaos_stop", stop)?),
+        object::Status::VolumeClaim(member) => Status::VolumeClaim(value("volume_claim", member)?),
         object::Status::Quota(quota) => Status::Quota(value("quota", quota)?),
         object::Status::Budget(budget) => Status::Budget(value("budget", budget)?),
+        object::Status::Interruptions(seen) => Status::Interruptions(value("interruptions", seen)?),
         object::Status::GameDay(day) => Status::GameDay(value("game_day", day)?),
         object::Status::Transfer(transfer) => Status::Transfer(value("transfer", transfer)?),
     })

@@ -2,7 +2,7 @@
 
 use muster_model::{
     ConditionPattern, ExitCodes, FailureAction, FailurePattern, FailureRule, IndexFailures, JobRules,
-    SuccessRule,
+    SuccessRule, WrittenStatus,
 };
 
 use super::FieldError;
@@ -15,6 +15,7 @@ durable_enums! {
 
 durable_structs! {
     ExitCodes => ExitCodes { container: container, negated: negated, values: values }
+    WrittenStatus => WrittenStatus { text: text, is_finished: is_finished, failure: failure }
     ConditionPattern => ConditionPattern { kind: kind, status: status }
     SuccessRule => SuccessRule { indexes: indexes, count: count }
 }
@@ -59,6 +60,7 @@ impl Durable for JobRules {
             containers: self.containers.form(),
             child_jobs: self.child_jobs.form(),
             managed_by: self.managed_by.form(),
+            written: self.written.form(),
             share_of: self.share_of.form(),
         })
     }
@@ -74,6 +76,7 @@ impl Durable for JobRules {
             containers: value("containers", form.containers)?,
             child_jobs: value("child_jobs", form.child_jobs)?,
             managed_by: value("managed_by", form.managed_by)?,
+            written: value("written", form.written)?,
             share_of: value("share_of", form.share_of)?,
         })
     }

@@ -16,6 +16,4 @@ pub(crate) use commands::{delete, edit_job, put};
 pub(crate) use price_feed::{OWN, import_command, whole_seconds};
 pub use price_feed::{PriceFeed, PublishedPrices, Trouble, book_key};
 pub use watcher::{WATCHED, Watcher};
-pub use workload::{
-    PROVIDER, SITES, declare_lost, drain, founding, job_spec, joining, probe, random_spread, revoke, spread,
-};
+pub use workload::{SITES, declare_lost, founding, job_spec, joining, probe, random_spread, revoke, spread};

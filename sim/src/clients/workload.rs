@@ -125,21 +125,6 @@ pub fn declare_lost(member: usize) -> Command {
     Command::DeclareLost { member: MemberName::new(MEMBER_NAMES[member]), principal }
 }
 
-/// The drain owner for a member with a termination notice.
-pub const PROVIDER: &str = "provider";
-
-/// Builds the command that starts or lifts the provider's drain of a member.
-pub fn drain(member: usize, on: bool) -> Command {
-    let (member, owner) = (MemberName::new(MEMBER_NAMES[member]), PROVIDER.into());
-    Command::Drain(muster_model::Drain {
-        member,
-        owner,
-        on,
-        deadline: None,
-        principal: Principal::new("petra"),
-    })
-}
-
 /// Builds the command that revokes all certificates of a member.
 pub fn revoke(member: usize) -> Command {
     Command::Revoke { member: MemberName::new(MEMBER_NAMES[member]), principal: Principal::new("petra") }

@@ -6,6 +6,9 @@
 mod history_tests;
 #[cfg(test)]
 mod kueue_tests;
+mod spot;
+#[cfg(test)]
+mod spot_tests;
 #[cfg(test)]
 mod tests;
 
@@ -23,6 +26,7 @@ use crate::clients::queues::{GPU, object, uid_of, validated};
 use crate::invariants::{check_quotas, job_change, moves_attempts};
 
 const AGENT: Incarnation = Incarnation { folder: 1, boot: 1 };
+const NODE: Resources = Resources { gpu_milli: 8_000, cpu_milli: 96_000, memory_bytes: 1 << 40 };
 /// The most cycles and victims that one change may cause.
 const CYCLES_MAX: usize = 100_000;
 const VICTIMS_MAX: usize = 10_000;
@@ -61,6 +65,11 @@ impl Default for Fleet {
 impl Fleet {
     /// Adds a ready member with Nodes of eight GPUs. Its name is also its region, and its labels `site` and `pool`.
     pub fn join(&mut self, name: &str, nodes: u32, usd_per_gpu_hour: u64) {
+        self.join_at(name, Location::region("onprem", name), PriceClass::OnPrem, nodes);
+        self.set_price(name, usd_per_gpu_hour);
+    }
+
+    fn join_at(&mut self, name: &str, location: Location, price_class: PriceClass, nodes: u32) {
         let (member, uid) = (MemberName::new(name), uid_of(&Key::cluster(name)));
         let token = JoinTokenSpec {
             hash: DocumentHash(uid.0),
@@ -69,8 +78,8 @@ impl Fleet {
         };
         self.create(&Key::new(kinds::JOIN_TOKEN, "", &format!("{:032x}", uid.0)), Spec::JoinToken(token));
         let spec = ClusterSpec {
-            location: Location::region("onprem", name),
-            price_class: PriceClass::OnPrem,
+            location,
+            price_class,
             backend: Backend::Simulated,
             labels: ["site", "pool"].map(|key| (key.into(), name.into())).into(),
             taints: Vec::new(),
@@ -87,7 +96,6 @@ impl Fleet {
         }));
         self.resize(name, nodes);
         self.commit(Command::SetReady { member, ready: true });
-        self.set_price(name, usd_per_gpu_hour);
     }
 
     /// Creates or replaces objects. Panics if one is invalid.
@@ -110,6 +118,7 @@ impl Fleet {
     pub fn settle(&mut self) {
         for _ in 0..CYCLES_MAX {
             self.start_granted();
+            self.view.wake(self.now);
             if !self.view.wants_plan(self.now) {
                 return;
             }
@@ -169,28 +178,11 @@ impl Fleet {
     }
 
     fn resize(&mut self, member: &str, nodes: u32) {
-        let allocatable = Resources { gpu_milli: 8_000, cpu_milli: 96_000, memory_bytes: 1 << 40 };
-        self.reshape(member, allocatable, nodes);
+        self.reshape(member, NODE, nodes);
     }
 
     fn reshape(&mut self, member: &str, allocatable: Resources, nodes: u32) {
-        self.commit(Command::ChangeCapacity(CapacityChange {
-            member: MemberName::new(member),
-            incarnation: AGENT,
-            shapes: vec![NodeShape {
-                gpu_model: Some(GpuModel::new("A100")),
-                allocatable,
-                nodes,
-                pods: PodRoom::default(),
-            }],
-            agent_version: "0.1.0".into(),
-            gpu_source: GpuSource::Simulated,
-            can_fence: true,
-            fence_refusal: "".into(),
-            node_labels: NodeLabels::default(),
-            trouble: "".into(),
-            data_refusal: "".into(),
-        }));
+        self.commit(Command::ChangeCapacity(capacity(member, allocatable, nodes)));
     }
 
     fn set_price(&mut self, member: &str, usd: u64) {
@@ -255,6 +247,27 @@ impl Fleet {
         let moved = applied.events.iter().filter(|event| moves_attempts(event)).filter_map(job_change);
         self.granted.extend(moved.filter(|change| change.has_attempt()).map(|change| change.key.clone()));
         applied.answer
+    }
+}
+
+fn capacity(member: &str, allocatable: Resources, nodes: u32) -> CapacityChange {
+    CapacityChange {
+        member: MemberName::new(member),
+        incarnation: AGENT,
+        shapes: vec![NodeShape {
+            gpu_model: Some(GpuModel::new("A100")),
+            allocatable,
+            nodes,
+            pods: PodRoom::default(),
+        }],
+        agent_version: "0.1.0".into(),
+        gpu_source: GpuSource::Simulated,
+        can_fence: true,
+        fence_refusal: "".into(),
+        node_labels: NodeLabels::default(),
+        trouble: "".into(),
+        data_refusal: "".into(),
+        notices: Notices::default(),
     }
 }
 

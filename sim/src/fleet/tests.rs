@@ -2,7 +2,7 @@
 
 use expect_test::expect;
 use muster_model::*;
-use muster_placement::{PlacementReport, explain_job};
+use muster_placement::{PlacementReport, explain_job, pool_demand};
 use serde_json::{Value, json};
 
 use super::{Fleet, job};
@@ -207,6 +207,46 @@ fn no_job_preempts_the_same_victim_twice() {
     fleet.finish("high");
     fleet.end_victims();
     assert_eq!(["low", "middle"].map(|name| fleet.place(name)), ["cheap", ""]);
+    let rule = "it may not repeat or reverse an earlier preemption; held by default/low";
+    assert!(fleet.reason("middle").contains(rule), "{}", fleet.reason("middle"));
+    fleet.play([job("peer", "a", 1, 3, 0)]);
+    assert!(!fleet.reason("peer").contains("preemption"), "{}", fleet.reason("peer"));
+}
+
+/// Members honour disruption budgets only for the reason `Evicted`.
+#[test]
+fn disruption_budgets_delay_a_preemption_for_five_minutes() {
+    let mut fleet = one_queue(1, preempts());
+    fleet.play([job("low", "a", 1, 1, 0), job("high", "a", 1, 1, 1)]);
+    for (seconds, expected) in [(298, StopReason::Evicted), (1, StopReason::Suspended)] {
+        fleet.wait(seconds);
+        let state = &fleet.attempt(&key("low")).unwrap().state;
+        assert!(matches!(state, AttemptState::Stopping { reason, .. } if *reason == expected), "{state:?}");
+    }
+    fleet.end_victims();
+    assert_eq!(["low", "high"].map(|name| fleet.place(name)), ["", "cheap"]);
+}
+
+#[test]
+fn burst_pools_grow_only_for_jobs_with_quota() {
+    let gpu = json!({"model": "A100", "count": 8});
+    let pool = json!({
+        "module": "process-cluster", "location": {"provider": "onprem", "region": "cheap"}, "priceClass": "onPrem",
+        "nodes": [{"count": 2, "cpu": "96", "memory": "1Ti", "gpu": gpu}], "max": 1, "priceCap": "99",
+    });
+    let Spec::BurstPool(mut pool) = validated(object("BurstPool", "extra", &pool)).unwrap().spec else {
+        panic!("not a pool")
+    };
+    // The jobs have no command, which a process member needs.
+    std::sync::Arc::make_mut(&mut pool).member.backend = Backend::Simulated;
+    for (quota, jobs) in [(16, 0), (20, 1), (99, 3)] {
+        let mut fleet = one_queue(quota, json!({}));
+        fleet.play(
+            [("one", 8), ("two", 8), ("a", 4), ("b", 4), ("c", 4)]
+                .map(|(name, gpus)| job(name, "a", 1, gpus, 0)),
+        );
+        assert_eq!(pool_demand(&fleet.view, &pool, 0, fleet.now).jobs, jobs, "{quota} GPUs of quota");
+    }
 }
 
 #[test]

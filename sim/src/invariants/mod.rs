@@ -11,6 +11,7 @@ mod l01_service_returns;
 mod l02_hub_gone;
 mod l03_jobs_end;
 mod l04_granted_again;
+mod l05_spot_notices;
 mod l07_replicas_level;
 mod l08_chaos_heals;
 mod ledger;
@@ -54,6 +55,7 @@ pub use l02_hub_gone::{
 };
 pub use l03_jobs_end::{unfinished_jobs, unready_members};
 pub use l04_granted_again::{GrantedAgain, check_granted_again};
+pub use l05_spot_notices::{NoticedJob, check_noticed};
 pub use l07_replicas_level::{LEVEL_MS, MAX_TERMS_AFTER_HEALING};
 pub use l08_chaos_heals::CHAOS_MS;
 pub use ledger::Ledger;

@@ -86,8 +86,12 @@ pub const PROMISES: &[Promise] = &[
     Promise {
         number: "S6",
         title: "Reports and starts of an old attempt are refused",
-        checks: &[Simulator("s06_stale_epochs"), State],
-        missing: Some("the checkpoint gate is not built"),
+        checks: &[
+            Simulator("s06_stale_epochs"),
+            State,
+            Test("federation/cli/src/checkpoint/tests.rs", "no_commit_slips_past_a_takeover"),
+        ],
+        missing: None,
     },
     Promise {
         number: "S7",
@@ -271,8 +275,11 @@ pub const PROMISES: &[Promise] = &[
     Promise {
         number: "L5",
         title: "On a spot notice the checkpoint and the replacement fit the notice",
-        checks: &[],
-        missing: Some("spot notices are not built"),
+        checks: &[
+            Simulator("l05_spot_notices"),
+            Test("e2e/tests/it/spot.rs", "a_job_follows_the_notices_of_three_clouds"),
+        ],
+        missing: None,
     },
     Promise {
         number: "L6",

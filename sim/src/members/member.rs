@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use muster_member_machine::{Machine, PodId, Record, capacity_without};
-use muster_model::{CapacityChange, DesiredAttempt, GpuSource, Incarnation, MemberName, TimeMs};
+use muster_model::{CapacityChange, DesiredAttempt, GpuSource, Incarnation, MemberName, Notice, TimeMs};
 
 use super::hardware::Hardware;
 use super::pod::Pod;
@@ -40,8 +40,8 @@ pub struct Member {
     pub(crate) dies_at_record: Option<usize>,
     /// Deadline and downtime of a graceful shutdown in progress.
     pub(crate) leaves: Option<(u64, u64)>,
-    /// The provider has sent a termination notice.
-    pub(crate) has_notice: bool,
+    /// The cloud's notice about the member's machine.
+    pub(crate) notice: Option<Notice>,
     /// The fault that waits for the agent's next heartbeat.
     pub(crate) stops_at_beat: Option<usize>,
     /// Whether an operator has declared the member lost.
@@ -86,7 +86,7 @@ impl Member {
             dies_at_action: None,
             dies_at_record: None,
             leaves: None,
-            has_notice: false,
+            notice: None,
             stops_at_beat: None,
             is_declared_lost: false,
             orders: Vec::new(),
@@ -143,10 +143,12 @@ impl Member {
             node_labels: muster_model::NodeLabels::default(),
             trouble: "".into(),
             data_refusal: "".into(),
+            notices: muster_model::Notices::default(),
         }
     }
 
     pub(crate) fn capacity(&self) -> CapacityChange {
-        capacity_without(&self.whole_capacity(), &self.hardware.failed_gpus())
+        let working = capacity_without(&self.whole_capacity(), &self.hardware.failed_gpus());
+        self.notice.iter().fold(working, CapacityChange::under_notice)
     }
 }

@@ -91,6 +91,11 @@ impl Pod {
         matches!(self.life, PodLife::Running { .. })
     }
 
+    /// Whether it was told to stop.
+    pub(crate) fn is_signalled(&self) -> bool {
+        self.demand.is_some()
+    }
+
     /// Whether it takes GPUs of this Node.
     pub(crate) fn is_on(&self, node: u32) -> bool {
         self.start.node == node
@@ -115,7 +120,7 @@ impl Pod {
             PodStop::DeadlineExceeded => EndReason::DeadlineExceeded,
             PodStop::Fenced => EndReason::Fenced,
         };
-        let kill_at = now + grace_ms;
+        let kill_at = now + grace_ms.max(1);
         let demand = self.demand.get_or_insert(Demand { at: now, kill_at, reason });
         demand.kill_at = demand.kill_at.min(kill_at);
     }

@@ -67,4 +67,6 @@ stories! {
     RestoredQuota = "restored-quota",
     /// A user's binding is deleted while one replica is cut off and a permitted write is on its way.
     RevokedRight = "revoked-right",
+    /// A spot machine is taken back after a notice of 120 s, 30 s or 0 s, or without one.
+    SpotNotice = "spot-notice",
 }

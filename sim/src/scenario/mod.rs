@@ -26,6 +26,7 @@ mod restored_quota;
 mod restored_shares;
 mod revoked_member;
 mod revoked_right;
+mod spot_notice;
 mod stage_actions;
 mod stages;
 mod thaw_before_timer;

@@ -4,7 +4,7 @@ use super::{
     certificate_expires, cloned_member, delete_and_recreate, deposed_leader_side, evict_and_assign,
     frozen_start, hub_gone_a_day, late_ack_retry, leader_dies_assigning, leader_dies_mid_apply, lost_indexes,
     lost_member, node_cut_off, older_backup, restored_quota, restored_shares, revoked_member, revoked_right,
-    thaw_before_timer, thousand_changes, two_game_days, wiped_folder,
+    spot_notice, thaw_before_timer, thousand_changes, two_game_days, wiped_folder,
 };
 use crate::plan::Story;
 use crate::world::Stage;
@@ -28,6 +28,7 @@ pub fn stages_of(story: Story) -> &'static [Stage] {
         Story::NodeCutOff => node_cut_off::STAGES,
         Story::LeaderDiesMidApply => leader_dies_mid_apply::STAGES,
         Story::RevokedRight => revoked_right::STAGES,
+        Story::SpotNotice => spot_notice::STAGES,
         Story::OlderBackup => older_backup::STAGES,
         Story::LostIndexes => lost_indexes::STAGES,
         Story::LeaderDiesAssigning => leader_dies_assigning::STAGES,

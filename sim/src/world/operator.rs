@@ -14,7 +14,7 @@ use muster_model::{ClusterStatus, Key, TimeMs};
 use super::World;
 use super::event::Event;
 use crate::base::{Life, MEMBER_NAMES, MEMBERS, REPLICA_NAMES, REPLICAS};
-use crate::clients::{FOUNDER, PROVIDER, drain, joining};
+use crate::clients::{FOUNDER, joining};
 use crate::members::Certificate;
 use crate::replicas::Repair;
 
@@ -24,20 +24,16 @@ const LOOKS_EVERY_MS: u64 = 300;
 const LOOKS_AT_MEMBERS_MS: u64 = 5_000;
 
 impl World {
-    /// Lifts the drains of members without a termination notice, and rejoins members that are locked out.
+    /// Rejoins members that are locked out.
     pub(crate) fn look_after_members(&mut self) {
         self.queue.push(self.now + LOOKS_AT_MEMBERS_MS, Event::LookAfterMembers);
         // A request in flight may already be the fix.
         let Some(leader) = self.leader().filter(|_| self.clients[FOUNDER].is_idle()) else { return };
         for member in 0..MEMBERS {
             let Some(status) = self.status_at(leader, member) else { continue };
-            let is_drained = status.drains.iter().any(|owner| **owner == *PROVIDER);
             let here = &self.members[member];
             let is_out = !status.admits_certificate(here.certificate.from);
             let may_rejoin = !here.rejoins && here.agent.is_some();
-            if is_drained && !here.has_notice {
-                self.found(vec![drain(member, false)]);
-            }
             if is_out && may_rejoin {
                 self.members[member].rejoins = true;
                 self.rejoin(member);

@@ -7,6 +7,7 @@ use super::World;
 use super::restore::Backup;
 use super::sign::Sign;
 use crate::base::{MEMBERS, Random};
+use crate::invariants::NoticedJob;
 use crate::members::Behaviour;
 use crate::plan::Story;
 
@@ -39,6 +40,8 @@ pub struct Memory {
     pub(crate) pods: Vec<(usize, PodId)>,
     /// A backup of the hub taken by the story.
     pub(crate) backup: Option<Backup>,
+    /// The steps of a move after a spot notice.
+    pub(crate) noticed: NoticedJob,
     /// Which of the story's variants the seed chose.
     pub(crate) variant: u64,
 }
@@ -73,6 +76,7 @@ impl Script {
             pod: None,
             epoch: Epoch(0),
             at: 0,
+            noticed: NoticedJob::default(),
             until: 0,
             marks: [0; MEMBERS],
             pods: Vec::new(),

@@ -20,6 +20,9 @@ const PACKAGES: &[(&str, &str, &str)] = &[
     ("io.k8s.api.rbac.v1.", "api", "rbac/v1/types.go"),
     ("io.k8s.api.core.v1.", "api", "core/v1/types.go"),
     ("io.k8s.api.batch.v1.", "api", "batch/v1/types.go"),
+    ("io.k8s.api.coordination.v1.", "api", "coordination/v1/types.go"),
+    ("io.k8s.api.networking.v1.", "api", "networking/v1/types.go"),
+    ("io.k8s.api.policy.v1.", "api", "policy/v1/types.go"),
     ("io.k8s.apimachinery.pkg.apis.meta.v1.", "apimachinery", "pkg/apis/meta/v1/types.go"),
 ];
 

@@ -51,7 +51,7 @@ async fn of_kueue(binaries: &Binaries, qps: u32, jobs: u64) -> anyhow::Result<Fi
     let kueue =
         kueue::start_at(server.endpoint(), &server.kubeconfig()?, &["batch/job"], qps, folder.path()).await?;
     fill(&server.endpoint(), jobs).await?;
-    admit(&server.endpoint(), &[server.processes(), vec![kueue.pid()]].concat(), jobs).await
+    Ok(admit(&server.endpoint(), &[server.processes(), vec![kueue.pid()]].concat(), jobs).await)
 }
 
 fn of_muster(context: &Context) -> anyhow::Result<Figures> {
@@ -63,7 +63,7 @@ fn of_muster(context: &Context) -> anyhow::Result<Figures> {
     signal_agents(Signal::SIGSTOP);
     let figures = context.wait(admit(&api, &replicas_of(&hub), jobs));
     signal_agents(Signal::SIGCONT);
-    figures
+    Ok(figures)
 }
 
 /// Creates stopped queues in one cohort, and Jobs that wait in them.
@@ -98,7 +98,7 @@ async fn fill(api: &Endpoint, jobs: u64) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn admit(api: &Endpoint, processes: &[i32], jobs: u64) -> anyhow::Result<Figures> {
+async fn admit(api: &Endpoint, processes: &[i32], jobs: u64) -> Figures {
     let (cpu_before, start) = (cpu_ms(processes), Instant::now());
     for path in (0..QUEUES).map(|number| format!("{OBJECTS}/clusterqueues/q{number}")) {
         // The update conflicts if the queue's status changes meanwhile.
@@ -110,7 +110,7 @@ async fn admit(api: &Endpoint, processes: &[i32], jobs: u64) -> anyhow::Result<F
         .await;
     }
     count_reaches(api, "admittedWorkloads", jobs).await;
-    Ok((jobs as f64 / start.elapsed().as_secs_f64(), (cpu_ms(processes) - cpu_before) / jobs as f64))
+    (jobs as f64 / start.elapsed().as_secs_f64(), (cpu_ms(processes) - cpu_before) / jobs as f64)
 }
 
 async fn count_reaches(api: &Endpoint, field: &str, jobs: u64) {

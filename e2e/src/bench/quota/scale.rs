@@ -15,12 +15,15 @@ use crate::bench::progress;
 use crate::bench::report::{Role, Sample};
 
 const PREEMPTING: &str = "the same with preemption";
-pub const CASES: [&str; 2] = ["1,000,000 waiting jobs", PREEMPTING];
+const IDENTICAL: &str = "identical jobs in one cohort";
+pub const CASES: [&str; 3] = ["1,000,000 waiting jobs", PREEMPTING, IDENTICAL];
 pub const ADD: &str = "add a job, p99";
 pub const FREE: &str = "free a Node, p99";
 
 pub fn measure(context: &Context, case: &str, seed: u64) -> Vec<Sample> {
-    let (queues, jobs, changes) = context.amount((1_000, 1_000_000, 1_000), (10, 500, 5));
+    let (queues, changes) =
+        context.amount(if case == IDENTICAL { (10, 100) } else { (1_000, 1_000) }, (10, 5));
+    let (jobs, different) = (context.amount(1_000_000, 500), if case == IDENTICAL { 1 } else { queues * 50 });
     let (mut fleet, mut random) = (empty_fleet(queues, case), SplitMix64(seed));
     let sizes = [1, 2, 4, 8].map(|gpus| spec_of(job("any", "any", 1, gpus, 0)));
     // Deadlines make the specs differ.
@@ -34,7 +37,7 @@ pub fn measure(context: &Context, case: &str, seed: u64) -> Vec<Sample> {
     (0..queues * 25 / 2).for_each(|number| fleet.submit(&format!("node-{number}"), spec(number, 3)));
     fleet.settle();
     let (mut on_whole_nodes, bar) = (std::mem::take(&mut fleet.started), progress::bar("jobs", jobs));
-    let specs: Vec<_> = (0..queues * 50).map(|number| spec(number, random.bits() % 4)).collect();
+    let specs: Vec<_> = (0..different).map(|number| spec(number, random.bits() % 4)).collect();
     for (number, spec) in bar.wrap_iter(0..jobs).zip(specs.iter().cycle()) {
         fleet.submit(&format!("job-{number}"), Arc::clone(spec));
     }

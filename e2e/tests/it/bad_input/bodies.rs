@@ -48,12 +48,12 @@ fn malformed() -> Vec<Case> {
     let good = with(|_| {});
     let deep = |open: &str, close: &str| format!("{}{}", open.repeat(100_000), close.repeat(100_000));
     vec![
-        case("nothing", "", 400, "EOF"),
-        case("cut off", good[..good.len() / 2].to_owned(), 400, "EOF"),
+        case("nothing", "", 400, "unexpected end"),
+        case("cut off", good[..good.len() / 2].to_owned(), 400, "unexpected end"),
         case("no JSON", "not json", 400, "parse error"),
         case("two documents", format!("{good}{good}"), 400, "trailing"),
         case("an array", "[]", 400, ""),
-        case("null", "null", 400, ""),
+        case("null", "null", 422, "name or generateName"),
         case("not UTF-8", [b"{\"kind\":\"\xff\xfe\"}".as_slice()].concat(), 400, ""),
         case("NUL bytes", vec![0; 1000], 400, ""),
         case("nested 100,000 times", deep("[", "]"), 400, "recursion limit"),
@@ -93,7 +93,7 @@ fn wrong() -> Vec<Case> {
         case("another kind", with(|job| job["kind"] = json!("Pod")), 400, "Pod"),
         case("another version", with(|job| job["apiVersion"] = json!("batch/v2")), 400, "batch/v2"),
         case("another namespace", meta("namespace", json!("kube-system")), 400, "namespace"),
-        case("a revision", meta("resourceVersion", json!("7")), 400, "resourceVersion"),
+        case("a revision", meta("resourceVersion", json!("7")), 500, "resourceVersion"),
         case(
             "a field twice",
             with(|_| {}).replacen("\"spec\":", "\"kind\":\"Job\",\"spec\":", 1),

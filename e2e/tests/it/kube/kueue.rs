@@ -1,12 +1,13 @@
 //! Kueue on a member cluster: Muster's pods wait for admission like all others, and the wait is reported.
 
 use muster_e2e::kube::kueue;
-use muster_e2e::local::{muster_exe, until_within};
+use muster_e2e::local::until_within;
 use serde_json::json;
 
 use super::layers::{job, told};
 use super::{PATIENCE, World};
-use crate::kubectl::run::Kubectl;
+use crate::manual::block;
+use crate::terminal::Terminal;
 
 /// The quota fits one of the two jobs. Kueue runs without its webhook here, so the template has the fields that it
 /// would add.
@@ -42,14 +43,28 @@ pub(super) async fn all(world: &World) {
 }
 
 async fn the_queues_can_be_imported(world: &World) {
-    let cluster = Kubectl::of(muster_exe(), world.clusters[0].file("kubeconfig"), "");
-    let context = world.on(&world.clusters[0], &["config", "current-context"]).await;
-    let objects = cluster.ok(&format!("import kueue --context {context}")).await;
-    assert!(objects.contains("nominalQuota: 150m"), "{objects}");
-    let applied = world.kubectl.ok_with("apply --dry-run=server -f -", objects).await;
-    for kind in ["resourceflavor", "clusterqueue", "localqueue"] {
+    let api = world.clusters[0].api();
+    kueue::make(&api, "Cohort", None, "one", json!({"parentName": "all"})).await.expect("a cohort");
+    let class = json!({"apiVersion": "kueue.x-k8s.io/v1beta2", "kind": "WorkloadPriorityClass", "metadata": {"name": "one"}, "value": 7});
+    api.post("/apis/kueue.x-k8s.io/v1beta2/workloadpriorityclasses", &class).await.expect("a class");
+    let settings =
+        "waitForPodsReady: {timeout: 7m, recoveryTimeout: 1m}\nleaderElection: {leaderElect: true}";
+    let settings = json!({"metadata": {"name": "kueue-manager-config"}, "data": {"controller_manager_config.yaml": settings}});
+    api.post("/api/v1/namespaces/kueue-system/configmaps", &settings).await.expect("settings");
+
+    let shell = Terminal::new(&world.federation).await.expect("kubectl is there");
+    let both = format!("admin:{}", world.clusters[0].file("kubeconfig").display());
+    let import = block("docs/queues.md", "muster import kueue", &[("gpu-oregon", &world.clusters[0].name)]);
+    let applied = shell.ok(&both, &import, "").await;
+    for setting in ["nominalQuota: 150m", "parentName: all", "value: 7", "timeout: 7m"] {
+        shell.ok("admin", "cat queues.yaml", setting).await;
+    }
+    let notes: Vec<&str> = applied.lines().filter(|line| line.starts_with("not imported")).collect();
+    assert_eq!(notes, ["not imported: the manager's setting waitForPodsReady.recoveryTimeout"]);
+    for kind in ["resourceflavor", "clusterqueue", "localqueue", "cohort", "workloadpriorityclass"] {
         assert!(applied.contains(&format!("{kind}.kueue.x-k8s.io/one created")), "{applied}");
     }
+    assert!(applied.contains("schedulingpolicy.muster.sh/default created"), "{applied}");
 }
 
 /// Kueue evicts the workloads of a stopped queue in the same way as preempted ones. The job has `backoffLimit: 0`.

@@ -31,13 +31,16 @@ pub(super) async fn nothing_else_is_allowed(world: &World) {
         jobs.batch create delete get
         leases.coordination.k8s.io create get update
         namespaces create get
+        networkpolicies.networking.k8s.io create delete get patch
         nodes list patch watch
-        poddisruptionbudgets.policy list
+        persistentvolumeclaims create get patch
+        poddisruptionbudgets.policy create delete get list patch
         pods create delete get list patch watch
         pods/attach create get
         pods/eviction create
         pods/exec create get
         pods/log get
+        pods/portforward create get
         resourceclaims.resource.k8s.io list watch
         resourceslices.resource.k8s.io list watch
         secrets create delete get patch

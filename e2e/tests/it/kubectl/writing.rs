@@ -19,11 +19,17 @@ pub async fn all(kubectl: &Kubectl) {
 /// The objects that a chart has beside its job, with a value that an upgrade changes.
 fn companions(value: &str) -> Value {
     let (rbac, selector) = ("rbac.authorization.k8s.io/v1", json!({"matchLabels": {"app": value}}));
-    let pod = json!({"spec": {"containers": [{"name": "main", "image": value}]}});
+    let pod = json!({"spec": {"restartPolicy": "Never", "containers": [{"name": "main", "image": value}]}});
+    let size = json!({"requests": {"storage": "1Gi"}});
     let items = [
         ("v1", "ServiceAccount", "secrets", json!([{"name": value}])),
-        ("v1", "PersistentVolumeClaim", "spec", json!({"storageClassName": value})),
-        ("batch/v1", "CronJob", "spec", json!({"jobTemplate": {"spec": {"template": pod}}})),
+        ("v1", "PersistentVolumeClaim", "spec", json!({"accessModes": ["ReadWriteOnce"], "resources": size})),
+        (
+            "batch/v1",
+            "CronJob",
+            "spec",
+            json!({"schedule": "0 0 30 2 *", "jobTemplate": {"spec": {"template": pod}}}),
+        ),
         ("policy/v1", "PodDisruptionBudget", "spec", json!({"minAvailable": 1, "selector": selector})),
         ("networking.k8s.io/v1", "NetworkPolicy", "spec", json!({"podSelector": selector})),
         (rbac, "Role", "rules", json!([{"apiGroups": [""], "resources": [value], "verbs": ["get"]}])),
@@ -40,7 +46,7 @@ async fn chart(kubectl: &Kubectl) {
     for value in ["installed", "upgraded"] {
         let said = kubectl.run(&["apply", "-f", "-"], &companions(value).to_string()).await;
         assert_eq!(said.code, Some(0), "{}", said.err);
-        assert_eq!(said.err.matches("is stored but has no effect").count(), 4, "{}", said.err);
+        assert_eq!(said.err.matches(r#""chart" is ignored by members"#).count(), 2, "{}", said.err);
     }
     let stored = kubectl.ok_with("get -o json -f -", companions("")).await;
     assert!(stored.contains("upgraded") && !stored.contains("installed"), "{stored}");
@@ -112,8 +118,6 @@ async fn change(kubectl: &Kubectl) {
         .refused(r#"patch job applied --type=json -p [{"op":"test","path":"/kind","value":"Pod"}]"#, "")
         .await;
     assert!(!said.is_empty());
-    let said = kubectl.refused("apply --server-side -f -", kubectl.held_job("applied")).await;
-    assert!(said.contains("server-side apply is not served yet"), "it says what to do instead: {said}");
 }
 
 /// Mimics a `kubectl edit` that conflicts with a concurrent write.

@@ -1,8 +1,6 @@
 //! Turns a Markdown page into a shell script.
 
-use crate::sandbox::checkout;
-
-const PRELUDE: &str = r#". "$CHECKOUT/e2e/tests/it/manual/prelude.sh""#;
+pub const PRELUDE: &str = r#". "$CHECKOUT/e2e/tests/it/manual/prelude.sh""#;
 /// A block without language and prompts is a script if a line starts with one of these programs.
 const PROGRAMS: [&str; 6] = ["muster ", "kubectl ", "cargo ", "helm ", "terraform ", "curl "];
 
@@ -25,11 +23,7 @@ pub fn of_page(page: &str) -> Option<String> {
                 ("test", command) => steps.push(step(command, "0")),
                 ("file", file) => marker = Marker::Save { file },
                 ("exit code", allowed_code) => marker = Marker::Run { allowed_code },
-                ("needs a cloud account", _) => marker = Marker::Skip,
-                ("tested by", test) => {
-                    assert!(checkout().join(test).is_file(), "{line}: no such file");
-                    marker = Marker::Skip;
-                }
+                ("needs a cloud account" | "tested by", _) => marker = Marker::Skip,
                 _ => {}
             }
         } else if let Some(language) = line.trim().strip_prefix("```") {
@@ -49,6 +43,15 @@ pub fn of_page(page: &str) -> Option<String> {
     let needs_hub = steps.iter().any(|step| step.contains("muster") || step.contains("kubectl"));
     let start = if needs_hub && !starts_hub { "muster up --controllers 1" } else { "" };
     (!steps.is_empty()).then(|| format!("{PRELUDE}\n{start}\n{}\nexit 0\n", steps.join("\n")))
+}
+
+/// Returns the blocks that are left to other tests: the path of each test, and the block's commands.
+pub fn delegated(page: &str) -> impl Iterator<Item = (&str, Vec<String>)> {
+    page.split("<!-- tested by: ").skip(1).map(|rest| {
+        let (test, rest) = rest.split_once(" -->\n```").expect("a block follows the marker");
+        let (language, rest) = rest.split_once('\n').expect("the block has lines");
+        (test, commands(language, rest.split_once("\n```").expect("the block ends").0))
+    })
 }
 
 fn commands(language: &str, block: &str) -> Vec<String> {

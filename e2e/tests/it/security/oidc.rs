@@ -6,7 +6,8 @@ use muster_e2e::local::{Federation, Options};
 use muster_e2e::tools::in_ci;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
-use super::terminal::{PATIENCE, Terminal};
+use crate::manual::block;
+use crate::terminal::{PATIENCE, Terminal};
 
 const PROVIDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/access/provider");
 
@@ -27,13 +28,21 @@ async fn id_tokens_survive_an_outage_and_follow_key_rotation() {
         let line = tokio::time::timeout(PATIENCE, output.next_line()).await.expect(order).unwrap();
         line.unwrap_or_else(|| panic!("{:?}", std::fs::read_to_string(shell.0.path().join("provider.log"))))
     };
-    let set = format!(
-        "muster auth oidc set --issuer {} --audience hub --ca-file tls.crt",
-        provider("rotate RS256").await
-    );
+    let issuer = format!("{} --ca-file tls.crt", provider("rotate RS256").await);
     // Each replica has its own copy of the keys, so all requests go to one.
-    let setup = "kubectl create rolebinding ml --clusterrole view --group oidc:ml; muster user add x --token --context muster-2 > sso";
-    shell.ok("admin", &format!("{set}; {setup}"), "").await;
+    shell
+        .ok("admin", "kubectl create namespace cv; muster user add x --token --context muster-2 > sso", "")
+        .await;
+    let names = [("https://id.example.com", &*issuer), ("--audience muster", "--audience hub")];
+    shell.ok("admin", &block("docs/access.md", "muster auth oidc set", &names), "").await;
+    let by_email = format!("kubectl --token {}", provider("login hub").await);
+    shell.wait_for("sso", &format!("{by_email} auth can-i create jobs -n cv"), "yes").await;
+    shell.ok("sso", &format!("{by_email} auth whoami"), "ada@example.com").await;
+
+    let set = format!("muster auth oidc set --issuer {issuer} --audience hub");
+    shell
+        .ok("admin", &format!("{set}; kubectl create rolebinding ml --clusterrole view --group oidc:ml"), "")
+        .await;
     let list =
         |token: &str| format!("kubectl --token {token} get --raw /apis/batch/v1/namespaces/default/jobs");
     let first = provider("login hub").await;

@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Child;
 
-use super::terminal::{PATIENCE, Terminal};
+use crate::manual::block;
+use crate::terminal::{PATIENCE, Terminal};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn teams_share_a_hub() {
@@ -173,8 +174,8 @@ async fn the_initial_administrator_is_replaced(shell: &Terminal) {
     ] {
         shell.refused("ada", line, "muster user recover").await;
     }
-    let recover = "muster user recover --config hub/controllers/controller-1/config.json --out rescue";
-    shell.ok("rescue", &format!("{recover}; muster user enable muster-admin"), "enabled").await;
+    let recover = block("docs/access.md", "muster user recover", &[("DIR", "hub")]);
+    shell.ok("rescue.kubeconfig", &format!("{recover}; muster user enable muster-admin"), "enabled").await;
     shell.ok("admin", "muster get namespaces", "speech").await;
 }
 

@@ -60,7 +60,7 @@ pub async fn run(args: ApplyArgs) -> anyhow::Result<Exit> {
     let api = args.hub.api()?;
     let kinds = Kinds::ask(&api).await?;
     for object in &objects {
-        kinds.of(object).map_err(|failure| about(failure, object).about("nothing was applied"))?;
+        kinds.to_apply(object).map_err(|failure| about(failure, object).about("nothing was applied"))?;
     }
     let mut done = Vec::new();
     let mut failed: Option<Failure> = None;

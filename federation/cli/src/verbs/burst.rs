@@ -1,4 +1,6 @@
-//! `muster burst`: lists, explains and destroys members created by Terraform.
+//! `muster burst`: lists, explains and destroys members created by Terraform, and tests modules.
+
+mod test;
 
 use clap::{Args, Subcommand};
 use http::{Method, StatusCode};
@@ -32,6 +34,8 @@ enum BurstVerb {
     Why(WhyArgs),
     /// Drain and remove members of a pool
     Destroy(DestroyArgs),
+    /// Check a Terraform module against the contract of burst pools; needs no hub
+    Test(test::TestArgs),
 }
 
 #[derive(Args)]
@@ -79,6 +83,7 @@ pub async fn run(args: BurstArgs) -> anyhow::Result<Exit> {
         BurstVerb::List(args) => list(&args).await,
         BurstVerb::Why(args) => why(&args).await,
         BurstVerb::Destroy(args) => destroy(&args).await,
+        BurstVerb::Test(args) => test::run(&args).await,
     }
 }
 

@@ -216,6 +216,12 @@ async fn objects(api: &Api, listings: &[Listing]) -> anyhow::Result<Exit> {
         }
         format => {
             let mut objects: Vec<Value> = found.into_iter().map(|(_, item)| item).collect();
+            // Like kubectl, leave out the long list of field owners.
+            for metadata in
+                objects.iter_mut().filter_map(|object| object.get_mut("metadata")?.as_object_mut())
+            {
+                metadata.remove("managedFields");
+            }
             let object = if is_single { objects.remove(0) } else { output::list_of(objects) };
             let is_yaml = format == Some(Format::Yaml);
             screen::print(&if is_yaml { output::to_yaml(&object)? } else { output::to_json(&object) })?;

@@ -127,6 +127,15 @@ impl Kinds {
         })
     }
 
+    /// The kind of an object to apply. A kind that can only be listed is refused.
+    pub fn to_apply(&self, object: &Value) -> Result<&ServedKind, Failure> {
+        let kind = self.of(object)?;
+        if kind.verbs.iter().any(|verb| verb == "create" || verb == "get") {
+            return Ok(kind);
+        }
+        Err(Failure::input(format!("kind: the hub takes no {}; remove it from the file", kind.plural)))
+    }
+
     fn unknown(&self, word: &str) -> Failure {
         let lower = word.to_lowercase();
         let limit = (lower.chars().count() / 3).max(1);

@@ -17,6 +17,7 @@ mod burst;
 mod ca;
 mod cancel;
 mod chaos;
+mod checkpoint;
 mod cluster;
 mod completion;
 mod conversation;

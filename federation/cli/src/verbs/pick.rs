@@ -47,7 +47,7 @@ pub struct WorkKind {
 }
 
 /// All work kinds, with Job first.
-pub const WORK: [WorkKind; 5] = [
+pub const WORK: [WorkKind; 6] = [
     WorkKind {
         kind: "Job",
         api: "/apis/batch/v1",
@@ -82,6 +82,13 @@ pub const WORK: [WorkKind; 5] = [
         plural: "trainjobs",
         pods_label: "jobset.sigs.k8s.io/jobset-name",
         words: ["trainjob", "trainjobs", "trainjob.trainer.kubeflow.org", "trainjobs.trainer.kubeflow.org"],
+    },
+    WorkKind {
+        kind: "Pod",
+        api: "/api/v1",
+        plural: "pods",
+        pods_label: "",
+        words: ["pod", "po", "pod", "pods"],
     },
 ];
 

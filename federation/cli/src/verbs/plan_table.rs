@@ -34,6 +34,9 @@ pub fn render(jobs: &[Value], page: Page) -> String {
 fn one(job: &Value, page: Page) -> String {
     let clusters = job["clusters"].as_array().map(Vec::as_slice).unwrap_or_default();
     let mut out = format!("{}\n", headline(job, clusters, page.paint));
+    if let Some(outlook) = job["deadline"]["summary"].as_str() {
+        out.push_str(&format!("Deadline {}\n", harmless(outlook)));
+    }
     let mut facts = standing::facts(&job["queue"]);
     if !facts.is_empty() {
         facts.extend(job["smallestFix"].as_str().map(|fix| ("Smallest fix", harmless(fix))));

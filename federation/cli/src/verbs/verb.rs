@@ -4,9 +4,9 @@ use clap::Subcommand;
 
 use super::access::{auth, team, user};
 use super::{
-    apply, audit, backup, burst, ca, cancel, chaos, cluster, completion, cost, dataset, delete, describe,
-    events, exec, gameday, get, import, inspect, kubeconfig, logs, lost, plan, prices, queue, replicas,
-    restore, secrets, status, top, upgrade, wait, why,
+    apply, audit, backup, burst, ca, cancel, chaos, checkpoint, cluster, completion, cost, dataset, delete,
+    describe, events, exec, gameday, get, import, inspect, kubeconfig, logs, lost, plan, prices, queue,
+    replicas, restore, secrets, status, top, upgrade, wait, why,
 };
 use crate::exit::Exit;
 
@@ -56,6 +56,8 @@ pub enum Verb {
     Prices(prices::PricesArgs),
     /// Inspect the files of a dataset
     Dataset(dataset::DatasetArgs),
+    /// Store and restore a job's checkpoints
+    Checkpoint(checkpoint::CheckpointArgs),
     /// Show the hub's replicas
     Replicas(replicas::ReplicasArgs),
     /// Finish an upgrade of the hub, or show its progress
@@ -117,6 +119,7 @@ pub async fn run(verb: Verb) -> anyhow::Result<Exit> {
         Verb::Audit(args) => audit::run(args).await,
         Verb::Prices(args) => prices::run(args).await,
         Verb::Dataset(args) => dataset::run(args).await,
+        Verb::Checkpoint(args) => checkpoint::run(args).await,
         Verb::Replicas(args) => replicas::run(args).await,
         Verb::Upgrade(args) => upgrade::run(args).await,
         Verb::Backup(args) => backup::run(args).await,

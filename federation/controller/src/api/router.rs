@@ -21,7 +21,7 @@ use super::http::gate::Ticket;
 use super::http::refusal;
 use super::http::respond::{self, Answered};
 use super::http::state::{Api, ApiState};
-use super::objects::{delete, discover, members, read, scale, workloads, write};
+use super::objects::{apply, delete, discover, members, read, scale, workloads, write};
 use super::own::{needs, terraform, verbs};
 use super::pods::{nodes, serve};
 use super::users::{signing_requests, token_requests};
@@ -33,6 +33,7 @@ use crate::upkeep::health;
 
 /// Maximum decisions for one request while its user's rights keep changing.
 const DECISIONS_MAX: u32 = 4;
+const DEFINITIONS: &str = "customresourcedefinitions";
 
 /// The API's router: every path goes to one handler. Must be called inside a Tokio runtime.
 pub fn router(state: ApiState) -> Router {
@@ -66,8 +67,9 @@ fn without_identity(api: &Api, method: &Method, path: &str) -> Option<Response<B
             Some(respond::text(code, text))
         }
         "/readyz" => {
+            // Clients of Kubernetes compare the text. The operations port also names the replica's role.
             let (code, text) = health::ready(&api.hub);
-            Some(respond::text(code, text))
+            Some(respond::text(code, if code == StatusCode::OK { "ok" } else { text }))
         }
         "/version" => Some(discover::version()),
         _ => None,
@@ -92,11 +94,15 @@ impl Target {
             return verb.map(Target::Own);
         }
         let route = path::route(&api.registry, method, path, parts.uri.query().unwrap_or_default());
-        route.map(Target::Api).map_err(|status| of_mirrors(&status, path).unwrap_or(status))
+        route.map(Target::Api).map_err(|status| with_advice(status, path))
     }
 
     fn need(&self, parts: &Parts) -> Need {
         match self {
+            // The list is always empty, and clients need it to use any other kind.
+            Target::Api(Route::Resource(request)) if request.resource.plural == DEFINITIONS => {
+                Need::Login(Action::of_request(request))
+            }
             Target::Api(Route::Resource(request)) => Need::Right(Action::of_request(request)),
             Target::Api(Route::Other) => Need::Right(on_path(parts)),
             Target::Api(
@@ -116,7 +122,7 @@ impl Target {
         let Target::Api(Route::Resource(request)) = self else { return false };
         let streams = match request.subresource.map_or("", |sub| sub.name) {
             "log" => request.query.flag("follow"),
-            "exec" | "attach" => true,
+            "exec" | "attach" | "portforward" => true,
             _ => false,
         };
         request.verb == Verb::Watch || streams
@@ -182,13 +188,15 @@ async fn serve(mut call: Call, target: &Target, need: Need, body: Body) -> Answe
     Err(refusal::outdated())
 }
 
-/// Adds advice to a 405 for mirrored Pods or Nodes.
-fn of_mirrors(status: &Status, path: &str) -> Option<Status> {
-    let below = path.strip_prefix("/api/v1/").filter(|_| status.reason == Reason::MethodNotAllowed)?;
-    match (below.starts_with("nodes"), below.contains("/pods")) {
-        (true, _) => Some(nodes::read_only()),
-        (false, true) => Some(serve::read_only()),
-        (false, false) => None,
+/// Adds the next step to a 405 for Nodes or CustomResourceDefinitions.
+fn with_advice(status: Status, path: &str) -> Status {
+    match status.reason {
+        Reason::MethodNotAllowed if path.starts_with("/api/v1/nodes") => nodes::read_only(),
+        Reason::MethodNotAllowed if path.starts_with("/apis/apiextensions.k8s.io/") => Status::new(
+            Reason::MethodNotAllowed,
+            "the hub has no CustomResourceDefinitions and takes none, because its kinds are built in; `kubectl api-resources` lists them",
+        ),
+        _ => status,
     }
 }
 
@@ -201,7 +209,7 @@ async fn dispatch(call: &Call, target: &Target, body: &Bytes) -> Answered {
     match route {
         Route::Resource(request) => resource(call, request, body).await,
         Route::Discovery(path) => discover::document(call, path),
-        Route::OpenApiV2 => Ok(discover::openapi_v2(call)),
+        Route::OpenApiV2 => discover::openapi_v2(call),
         Route::OpenApiIndex => discover::openapi(call, Some(call.api.openapi.index())),
         Route::OpenApiDocument(path) => discover::openapi(call, call.api.openapi.document(path)),
         Route::Version => Ok(discover::version()),
@@ -243,6 +251,9 @@ async fn resource(call: &Call, request: &Request, body: &Bytes) -> Answered {
             Box::pin(workloads::update(call, request, body)).await
         }
         Verb::Update => Box::pin(write::update(call, request, body)).await,
+        Verb::Patch if apply::is_asked(call, request) => {
+            Box::pin(apply::answer(call, request, body, complete)).await
+        }
         Verb::Patch => Box::pin(write::patch(call, request, body)).await,
         Verb::Delete => Box::pin(delete::one(call, request, body)).await,
         Verb::DeleteCollection => Box::pin(delete::collection(call, request, body)).await,

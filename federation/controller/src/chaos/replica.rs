@@ -175,13 +175,7 @@ pub fn start_host(hub: &Hub, config: &ControllerConfig, guard: &GuardCommand) ->
 /// Publishes this replica's fault orders whenever a fault changes.
 async fn follow(hub: Hub, own: FaultTarget, orders: watch::Sender<Vec<FaultOrder>>) {
     let mut moved = hub.moved(&Kind::new(kinds::FAULT));
-    let mut view = hub.view();
     loop {
-        // The view is published after the change notification.
-        let revision = *moved.borrow_and_update();
-        if view.wait_for(|view| view.state.revision() >= revision).await.is_err() {
-            return;
-        }
         let wanted = hub.stale().fault_orders(&own, now());
         if !wanted.is_empty() {
             orders.send_replace(wanted);

@@ -33,6 +33,9 @@ pub struct ControllerConfig {
     /// The local address to listen on, if peers reach this replica by name or through a proxy's address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub listen: Option<IpAddr>,
+    /// Whether the API also listens on 127.0.0.1, where `kubectl port-forward` reaches a Pod. Only a flag sets it.
+    #[serde(skip)]
+    pub loopback_api: bool,
     /// Additional names and addresses that clients use for the hub, included in its certificates.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub names: Vec<String>,
@@ -67,6 +70,35 @@ pub struct TerraformConfig {
     /// data folder.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub root: Option<PathBuf>,
+    /// Folder with one subfolder per custom module; without it `MUSTER_TERRAFORM_MODULES`, or none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub modules: Option<PathBuf>,
+    /// A filesystem mirror of providers; without it `MUSTER_TERRAFORM_PROVIDERS`, or the registry.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub providers: Option<PathBuf>,
+}
+
+impl TerraformConfig {
+    /// The program, or its name on PATH.
+    pub fn program(&self) -> PathBuf {
+        let given = self.program.clone().or_else(|| std::env::var_os("MUSTER_TERRAFORM").map(PathBuf::from));
+        given.unwrap_or_else(|| PathBuf::from("terraform"))
+    }
+
+    /// The folder of custom modules.
+    pub fn modules(&self) -> Option<PathBuf> {
+        folder(self.modules.as_ref(), "MUSTER_TERRAFORM_MODULES")
+    }
+
+    /// The mirror of providers.
+    pub fn providers(&self) -> Option<PathBuf> {
+        folder(self.providers.as_ref(), "MUSTER_TERRAFORM_PROVIDERS")
+    }
+}
+
+/// Returns the absolute path of a folder from the configuration or the environment.
+fn folder(given: Option<&PathBuf>, variable: &str) -> Option<PathBuf> {
+    std::path::absolute(given.cloned().or_else(|| std::env::var_os(variable).map(PathBuf::from))?).ok()
 }
 
 /// One replica as the others see it.

@@ -297,8 +297,8 @@ impl Hub {
         self.inner.watch_cache.since(kind, after, limit)
     }
 
-    /// Subscribes to changes of a kind.
-    pub fn moved(&self, kind: &Kind) -> watch::Receiver<Revision> {
+    /// Subscribes to changes of a kind. A woken subscriber finds the change in [`Hub::stale`].
+    pub fn moved(&self, kind: &Kind) -> watch::Receiver<()> {
         self.inner.watch_cache.moved(kind)
     }
 

@@ -121,7 +121,11 @@ impl HubMachine {
     }
 
     fn publish(&self, applied: u64, events: Option<Arc<Vec<Event>>>) {
+        if muster_model::mutant!(woken_before_the_view) {
+            self.watch_cache.wake();
+        }
         self.view.send_replace(View { state: self.state.clone(), applied });
+        self.watch_cache.wake();
         self.batches.send(AppliedBatch { applied, state: Arc::new(self.state.clone()), events });
     }
 }
@@ -193,8 +197,48 @@ impl FrozenState for Frozen {
 
 #[cfg(test)]
 mod tests {
+    use std::task::{Context, Poll, Wake, Waker};
+
+    use muster_model::{Key, Kind, Revision, kinds};
+
     use super::*;
     use crate::history::HistoryConfig;
+
+    /// A subscriber that reads the view at the moment it is woken, as one on another core can.
+    struct Reader {
+        view: watch::Receiver<View>,
+        applied: Mutex<Vec<u64>>,
+    }
+
+    impl Wake for Reader {
+        fn wake(self: Arc<Self>) {
+            self.applied.lock().push(self.view.borrow().applied);
+        }
+    }
+
+    #[test]
+    fn a_woken_subscriber_reads_the_new_state() {
+        let folder = tempfile::TempDir::new().expect("a folder");
+        let history = History::start(folder.path(), HistoryConfig::default()).expect("a thread");
+        let (mut machine, published) = HubMachine::new(history, Archive::new(folder.path(), u64::MAX));
+        let reader = Arc::new(Reader { view: published.view, applied: Mutex::default() });
+        let waker = Waker::from(Arc::clone(&reader));
+        let mut moved = published.watch_cache.moved(&Kind::new(kinds::JOB_SET));
+        let mut wait_during = |change: &mut dyn FnMut()| {
+            let (mut changed, mut context) = (std::pin::pin!(moved.changed()), Context::from_waker(&waker));
+            assert!(changed.as_mut().poll(&mut context).is_pending());
+            change();
+            assert!(matches!(changed.poll(&mut context), Poll::Ready(Ok(()))));
+        };
+        let mut snapshot = Vec::new();
+        machine.freeze().write_to(&mut snapshot).expect("a snapshot");
+
+        wait_during(&mut || machine.restore(7, &mut &snapshot[..]).expect("it is restored"));
+        let key = Key::new(kinds::JOB_SET, "team", "x");
+        machine.events.push(Event::Changed { key, old: None, new: None, revision: Revision(1) });
+        wait_during(&mut || machine.applied_batch(8));
+        assert_eq!(*reader.applied.lock(), [7, 8]);
+    }
 
     /// The log is truncated after a snapshot, so no snapshot is written if history has failed.
     #[test]
@@ -212,8 +256,11 @@ mod tests {
     /// Run alone, since a bug is switched on for the whole process: `cargo xtask mutants`.
     #[cfg(mutants)]
     #[test]
-    fn mutants_are_caught_by_the_rule_above() {
-        let caught_by: (&str, fn()) = ("snapshot_before_history", no_snapshot_without_its_history);
-        muster_model::mutants::assert_each_is_caught(&[caught_by]);
+    fn mutants_are_caught_by_the_rules_above() {
+        let caught_by: [(&str, fn()); 2] = [
+            ("snapshot_before_history", no_snapshot_without_its_history),
+            ("woken_before_the_view", a_woken_subscriber_reads_the_new_state),
+        ];
+        muster_model::mutants::assert_each_is_caught(&caught_by);
     }
 }

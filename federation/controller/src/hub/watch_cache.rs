@@ -36,14 +36,17 @@ struct Ring {
     progress_bytes: usize,
     /// Every change after this revision is in the ring.
     complete_after: Revision,
-    /// The latest change's revision. Watches of this kind wait on it, so other kinds do not wake them.
-    moved: watch::Sender<Revision>,
+    /// Subscribers of this kind wait here, so that other kinds do not wake them.
+    moved: watch::Sender<()>,
+    /// Whether the next [`WatchCache::wake`] notifies the subscribers.
+    is_due: bool,
 }
 
 impl Ring {
     fn push(&mut self, change: Arc<Change>) {
         self.progress_bytes += progress_bytes(&change);
         self.changes.push_back(change);
+        self.is_due = true;
         while self.changes.len() > RING_MAX || self.progress_bytes > PROGRESS_MAX_BYTES {
             let dropped = self.changes.pop_front().expect("it is not empty");
             self.complete_after = dropped.revision;
@@ -51,13 +54,9 @@ impl Ring {
         }
     }
 
-    fn new(complete_after: Revision) -> Ring {
-        Ring {
-            changes: VecDeque::new(),
-            progress_bytes: 0,
-            complete_after,
-            moved: watch::channel(complete_after).0,
-        }
+    /// A new ring is due, because it may be created between a reset and the publication of its state.
+    fn new(complete_after: Revision, moved: watch::Sender<()>) -> Ring {
+        Ring { changes: VecDeque::new(), progress_bytes: 0, complete_after, moved, is_due: true }
     }
 }
 
@@ -75,12 +74,11 @@ pub struct WatchCache {
 }
 
 impl WatchCache {
-    /// Records the changes of one batch of entries.
+    /// Records the changes of one batch of entries. Subscribers learn of them at the next [`WatchCache::wake`].
     pub fn push(&self, events: &[Event]) {
         let mut rings = self.rings.write();
         let start = *self.start.read();
         let workloads = Kind::new(kinds::WORKLOAD);
-        let mut last: BTreeMap<&Kind, Revision> = BTreeMap::new();
         for event in events {
             let Event::Changed { key, old, new, revision } = event else { continue };
             if key.is(kinds::SHARE) {
@@ -95,33 +93,37 @@ impl WatchCache {
             // The change of a job in a queue is also one of its Workload.
             let is_queued = old.iter().chain(new).any(|object| object.workload().is_some());
             for kind in [&key.kind].into_iter().chain(is_queued.then_some(&workloads)) {
-                rings.entry(kind.clone()).or_insert_with(|| Ring::new(start)).push(Arc::clone(&change));
-                last.insert(kind, *revision);
-            }
-        }
-        for (kind, revision) in last {
-            if let Some(ring) = rings.get(kind) {
-                ring.moved.send_replace(revision);
+                ring_of(&mut rings, kind, start).push(Arc::clone(&change));
             }
         }
     }
 
-    /// Subscribes to batches that change this kind. The channel closes on reset; callers must then reread and
-    /// resubscribe.
-    pub fn moved(&self, kind: &Kind) -> watch::Receiver<Revision> {
+    /// Notifies the subscribers of the kinds that have changed. The state must be published first: a subscriber that
+    /// is woken earlier reads the old state and then waits for a change that it has missed.
+    pub fn wake(&self) {
+        for ring in self.rings.write().values_mut().filter(|ring| ring.is_due) {
+            ring.is_due = false;
+            ring.moved.send_replace(());
+        }
+    }
+
+    /// Subscribes to batches that may change this kind, including resets.
+    pub fn moved(&self, kind: &Kind) -> watch::Receiver<()> {
         if let Some(ring) = self.rings.read().get(kind) {
             return ring.moved.subscribe();
         }
         let mut rings = self.rings.write();
         let start = *self.start.read();
-        rings.entry(kind.clone()).or_insert_with(|| Ring::new(start)).moved.subscribe()
+        ring_of(&mut rings, kind, start).moved.subscribe()
     }
 
-    /// Forgets everything: the state was replaced by a snapshot of this revision.
+    /// Forgets all changes: the state was replaced by a snapshot of this revision.
     pub fn reset(&self, revision: Revision) {
         // The lock is held until `start` is set, so that no new ring claims to be complete since the old start.
         let mut rings = self.rings.write();
-        rings.clear();
+        for ring in rings.values_mut() {
+            *ring = Ring::new(revision, ring.moved.clone());
+        }
         *self.start.write() = revision;
     }
 
@@ -137,6 +139,10 @@ impl WatchCache {
         let first = ring.changes.partition_point(|change| change.revision <= after);
         Ok(ring.changes.range(first..).take(limit).cloned().collect())
     }
+}
+
+fn ring_of<'a>(rings: &'a mut BTreeMap<Kind, Ring>, kind: &Kind, start: Revision) -> &'a mut Ring {
+    rings.entry(kind.clone()).or_insert_with(|| Ring::new(start, watch::Sender::new(())))
 }
 
 #[cfg(test)]

@@ -48,7 +48,7 @@ pub struct Explained {
 /// A message to the leader task.
 pub(super) enum Message {
     Open { opened: Opened, reply: oneshot::Sender<Option<Taken>> },
-    From { session: SessionId, message: ToHub, place: Option<HandshakeSlot> },
+    From { session: SessionId, message: Box<ToHub>, place: Option<HandshakeSlot> },
     Close { session: SessionId },
     Explain { query: JobQuery, reply: oneshot::Sender<Option<Explained>> },
     Pool { pool: Key, reply: oneshot::Sender<Option<PoolOutlook>> },
@@ -72,7 +72,7 @@ impl LeaderInbox {
     /// Sends a session's message to the leader. A hello carries its handshake slot, released once the member has its
     /// full set.
     pub async fn message(&self, session: SessionId, message: ToHub, place: Option<HandshakeSlot>) {
-        let _ = self.0.send(Message::From { session, message, place }).await;
+        let _ = self.0.send(Message::From { session, message: Box::new(message), place }).await;
     }
 
     /// Reports that a session has ended.

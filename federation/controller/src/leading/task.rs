@@ -277,7 +277,7 @@ impl Task {
             Message::From { session, message, place } => {
                 if let Some(held) = self.held.get_mut(&session) {
                     held.place = place.or(held.place.take());
-                    self.step(Input::FromMember { session, message });
+                    self.step(Input::FromMember { session, message: *message });
                 }
             }
             Message::Close { session } => {

@@ -1,4 +1,5 @@
-//! Resolves the objects that pod templates reference, at the leader, and sends them to the member with the job.
+//! Resolves the objects that pod templates reference, and those that select their pods, at the leader, and sends them to the
+//! member with the job.
 //!
 //! ```text
 //!  Full, Delta --references of each attempt--> state --open--> Documents, before the message itself
@@ -16,26 +17,34 @@ use bytes::Bytes;
 use muster_core::State;
 use muster_kubeapi::kinds::{self, Reference};
 use muster_leader::SessionId;
-use muster_model::{DesiredAttempt, Epoch, Event, Key, Kind, ToMember};
+use muster_model::{DesiredAttempt, Epoch, Event, Key, ToMember};
 use muster_proto::federation::{AttemptDocuments, DocumentKind, HubMessage, PodDocument};
 
+use super::selecting::{self, Selectors};
 use crate::secrets::{KeyId, SealError, Vault};
 
-/// The model's name of ConfigMaps.
-const CONFIG_MAPS: &str = "configmaps";
-/// The model's name of Secrets.
-const SECRETS: &str = "secrets";
-/// The model's name of Services.
-const SERVICES: &str = "services";
+/// The kinds that travel, by the model's names.
+const KINDS: [(&str, DocumentKind); 7] = [
+    ("configmaps", DocumentKind::ConfigMap),
+    (muster_model::kinds::SECRET, DocumentKind::Secret),
+    ("serviceaccounts", DocumentKind::ServiceAccount),
+    (muster_model::kinds::VOLUME_CLAIM, DocumentKind::VolumeClaim),
+    (selecting::SERVICES, DocumentKind::Service),
+    (selecting::BUDGETS, DocumentKind::DisruptionBudget),
+    (selecting::POLICIES, DocumentKind::NetworkPolicy),
+];
 /// Maximum bytes of values per attempt. Documents over the limit are omitted, and the pod reports them as missing.
 const ATTEMPT_MAX_BYTES: usize = 16 << 20;
 /// Bytes of values per message; an attempt is never split across messages.
 const MESSAGE_BYTES: usize = 16 << 20;
 
-/// The objects that an attempt's template references.
+/// The objects that travel with an attempt.
 struct Named {
-    namespace: Arc<str>,
-    references: BTreeSet<Reference>,
+    attempt: Arc<DesiredAttempt>,
+    /// Those that its templates reference, whether they exist or not.
+    references: BTreeSet<Key>,
+    /// Those that select its pods.
+    selecting: BTreeSet<Key>,
 }
 
 /// Tracks, by name, the documents sent to each session.
@@ -43,12 +52,18 @@ pub struct TravellingDocuments {
     vault: Vault,
     /// The vault's key ids at the last check.
     keys: Vec<KeyId>,
+    selectors: Selectors,
     told: BTreeMap<SessionId, BTreeMap<Epoch, Named>>,
 }
 
 impl TravellingDocuments {
     pub fn new(vault: Vault) -> TravellingDocuments {
-        TravellingDocuments { keys: vault.ids(), vault, told: BTreeMap::new() }
+        TravellingDocuments {
+            keys: vault.ids(),
+            vault,
+            selectors: Selectors::default(),
+            told: BTreeMap::new(),
+        }
     }
 
     /// Returns the documents that must be sent on the session before `message`.
@@ -73,25 +88,26 @@ impl TravellingDocuments {
 
     /// Returns messages that resend changed objects to the attempts that reference them, since a pod may be waiting for
     /// one.
-    pub fn changed(&self, events: &[Event], state: &State) -> Vec<(SessionId, HubMessage)> {
+    pub fn changed(&mut self, events: &[Event], state: &State) -> Vec<(SessionId, HubMessage)> {
         let keys = events.iter().filter_map(|event| match event {
             Event::Changed { key, .. } => Some(key),
             _ => None,
         });
-        keys.flat_map(|key| self.object_changed(key, state)).collect()
+        keys.filter(|key| kind_of(key).is_some()).flat_map(|key| self.object_changed(key, state)).collect()
     }
 
-    fn object_changed(&self, key: &Key, state: &State) -> Vec<(SessionId, HubMessage)> {
-        let name = key.name.to_string();
-        let reference = match key.kind.as_str() {
-            CONFIG_MAPS => Reference::ConfigMap(name),
-            SECRETS => Reference::Secret(name),
-            SERVICES => Reference::Service(name),
-            _ => return Vec::new(),
-        };
-        let names_it =
-            |named: &Named| named.namespace == key.namespace && named.references.contains(&reference);
-        self.again(names_it, state)
+    fn object_changed(&mut self, key: &Key, state: &State) -> Vec<(SessionId, HubMessage)> {
+        let mut deselected = BTreeSet::new();
+        if self.selectors.forget(key) {
+            let attempts = self.told.values_mut().flat_map(BTreeMap::values_mut);
+            for named in attempts.filter(|named| named.attempt.job.namespace == key.namespace) {
+                let now = self.selectors.selecting(&named.attempt, state);
+                let before = std::mem::replace(&mut named.selecting, now);
+                deselected.extend(before.contains(key).then_some(named.attempt.epoch));
+            }
+        }
+        let has_it = |named: &Named| named.references.contains(key) || named.selecting.contains(key);
+        self.again(|named| has_it(named) || deselected.contains(&named.attempt.epoch), state)
     }
 
     /// Returns messages that resend Secrets to the attempts that reference them, if this replica's keys have changed.
@@ -100,7 +116,7 @@ impl TravellingDocuments {
         if std::mem::replace(&mut self.keys, keys) == self.keys {
             return Vec::new();
         }
-        let is_secret = |reference: &Reference| matches!(reference, Reference::Secret(_));
+        let is_secret = |key: &Key| kind_of(key) == Some(DocumentKind::Secret);
         self.again(|named| named.references.iter().any(is_secret), state)
     }
 
@@ -128,11 +144,13 @@ impl TravellingDocuments {
         let mut all = Vec::new();
         for attempt in attempts {
             let references = kinds::references(&attempt.body, &attempt.spec.templates());
-            if references.is_empty() {
-                continue;
+            let references =
+                references.iter().map(|reference| key_of(&attempt.job.namespace, reference)).collect();
+            let selecting = self.selectors.selecting(attempt, state);
+            let named = Named { attempt: Arc::clone(attempt), references, selecting };
+            if !named.references.is_empty() || !named.selecting.is_empty() {
+                all.push(self.documents(attempt.epoch, &named, state));
             }
-            let named = Named { namespace: Arc::clone(&attempt.job.namespace), references };
-            all.push(self.documents(attempt.epoch, &named, state));
             self.told.entry(session).or_default().insert(attempt.epoch, named);
         }
         in_messages(all)
@@ -141,8 +159,8 @@ impl TravellingDocuments {
     fn documents(&self, epoch: Epoch, named: &Named, state: &State) -> AttemptDocuments {
         let mut left = ATTEMPT_MAX_BYTES;
         let mut documents = Vec::new();
-        for reference in &named.references {
-            let found = open(&self.vault, state, &named.namespace, reference).unwrap_or_else(|error| {
+        for key in named.references.union(&named.selecting) {
+            let found = open(&self.vault, state, key).unwrap_or_else(|error| {
                 tracing::error!(epoch = epoch.0, %error, "a Secret was not sent with its attempt");
                 None
             });
@@ -156,26 +174,38 @@ impl TravellingDocuments {
 }
 
 /// Reads the values of a referenced object, if it exists. No other code reads them.
-fn open(
-    vault: &Vault,
-    state: &State,
-    namespace: &str,
-    reference: &Reference,
-) -> Result<Option<PodDocument>, SealError> {
-    let (kind, of, name) = match reference {
-        Reference::ConfigMap(name) => (CONFIG_MAPS, DocumentKind::ConfigMap, name),
-        Reference::Secret(name) => (SECRETS, DocumentKind::Secret, name),
-        Reference::Service(name) => (SERVICES, DocumentKind::Service, name),
-    };
-    let key = Key { kind: Kind::new(kind), namespace: namespace.into(), name: name.as_str().into() };
-    let Some(object) = state.get(&key) else { return Ok(None) };
-    let data = match of {
+fn open(vault: &Vault, state: &State, key: &Key) -> Result<Option<PodDocument>, SealError> {
+    let Some((object, kind)) = state.get(key).zip(kind_of(key)) else { return Ok(None) };
+    let data = match kind {
         DocumentKind::ConfigMap => kinds::config_map_data(object),
         DocumentKind::Secret => kinds::secret_data(&*vault.open_object(object)?),
         DocumentKind::Service => kinds::service_data(object),
+        DocumentKind::ServiceAccount => kinds::account_data(object),
+        DocumentKind::VolumeClaim | DocumentKind::DisruptionBudget | DocumentKind::NetworkPolicy => {
+            BTreeMap::from([(
+                "spec".to_owned(),
+                kinds::render::body(object)["spec"].to_string().into_bytes(),
+            )])
+        }
     };
     let data = data.into_iter().map(|(key, value)| (key, Bytes::from(value))).collect();
-    Ok(Some(PodDocument { kind: of, name: name.clone(), data }))
+    Ok(Some(PodDocument { kind, name: key.name.to_string(), data }))
+}
+
+fn kind_of(key: &Key) -> Option<DocumentKind> {
+    KINDS.into_iter().find(|(name, _)| key.is(name)).map(|(_, kind)| kind)
+}
+
+fn key_of(namespace: &str, reference: &Reference) -> Key {
+    let (kind, name) = match reference {
+        Reference::ConfigMap(name) => (DocumentKind::ConfigMap, name),
+        Reference::Secret(name) => (DocumentKind::Secret, name),
+        Reference::Service(name) => (DocumentKind::Service, name),
+        Reference::ServiceAccount(name) => (DocumentKind::ServiceAccount, name),
+        Reference::VolumeClaim(name) => (DocumentKind::VolumeClaim, name),
+    };
+    let (kind, _) = KINDS.into_iter().find(|(_, known)| *known == kind).expect("all kinds are listed");
+    Key::new(kind, namespace, name)
 }
 
 fn bytes_of(document: &PodDocument) -> usize {

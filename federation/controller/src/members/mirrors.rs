@@ -1,15 +1,17 @@
 //! Mirrors of the pods that members report. The leader serves them to users; they are not stored in the log.
 //!
 //! A mirror's resource version is `term << 40 | sequence`, so all versions change with the leader, and a watch that
-//! resumes from an older term gets 410.
+//! resumes from an older term gets 410. The Pods that users create are stored, and listed here too (`bare_pods`), so that
+//! all Pods share one order of versions.
 
+mod bare_pods;
 mod job_pods;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use muster_core::State;
-use muster_model::{Event, MemberName, Uid, mutant};
+use muster_model::{Event, MemberName, Object, Revision, Uid, kinds, mutant};
 use muster_proto::federation::{PodMirror, PodPhase, PodRef, PodUpdates};
 use parking_lot::RwLock;
 use tokio::sync::watch;
@@ -37,6 +39,15 @@ pub struct MirroredPod {
     pub holder: Uid,
     /// The pod's resource version.
     pub version: u64,
+    /// The stored object, if a user created this Pod. Its `member` is empty while it has no place.
+    pub stored: Option<Arc<Object>>,
+}
+
+impl MirroredPod {
+    /// Returns the name that users see. Older agents add a suffix to that of a stored Pod.
+    pub fn name(&self) -> &str {
+        self.stored.as_ref().map_or(&self.pod.name, |stored| &stored.key.name)
+    }
 }
 
 /// One change of one mirror.
@@ -60,6 +71,8 @@ struct Inner {
     pods: BTreeMap<PodKey, Arc<MirroredPod>>,
     /// The last reports of pods that are shown differently because their member is silent.
     reported: BTreeMap<PodKey, PodMirror>,
+    /// The newest report of each stored Pod.
+    bare_reports: BTreeMap<PodKey, bare_pods::Report>,
     /// The hub's newest state, which says which members are silent.
     state: Arc<State>,
     ring: VecDeque<MirrorChange>,
@@ -78,11 +91,13 @@ struct Inner {
 pub struct Mirrors {
     inner: RwLock<Inner>,
     version: watch::Sender<u64>,
+    /// The revision of the newest state that the mirrors have taken in; 0 while this replica does not lead.
+    followed: watch::Sender<Revision>,
 }
 
 impl Default for Mirrors {
     fn default() -> Self {
-        Mirrors { inner: RwLock::default(), version: watch::channel(0).0 }
+        Mirrors { inner: RwLock::default(), version: watch::channel(0).0, followed: watch::Sender::default() }
     }
 }
 
@@ -116,13 +131,28 @@ impl Mirrors {
         }
     }
 
+    /// Whether the stored Pods are listed, as they are from shortly after this replica begins to lead.
+    pub fn is_following(&self) -> bool {
+        *self.followed.borrow() != Revision::default()
+    }
+
+    /// Waits briefly until the stored Pods are listed as of this revision. Returns whether they are.
+    pub async fn wait_for_revision(&self, revision: Revision) -> bool {
+        let mut followed = self.followed.subscribe();
+        tokio::time::timeout(CONTACT, followed.wait_for(|followed| *followed >= revision)).await.is_ok()
+    }
+
     /// Applies a member's pod updates, and returns the old shares that it should forget.
     pub fn update(&self, member: &MemberName, updates: PodUpdates) -> Vec<Uid> {
         let mut inner = self.inner.write();
         if updates.resync {
             inner.shown.insert(member.clone());
             let shown: BTreeSet<PodKey> = updates.pods.iter().map(key_of).collect();
-            let mine = inner.pods.iter().filter(|(_, pod)| pod.member == *member).map(|(key, _)| key.clone());
+            let mine = inner
+                .pods
+                .iter()
+                .filter(|(_, pod)| pod.member == *member && pod.stored.is_none())
+                .map(|(key, _)| key.clone());
             let gone: Vec<PodKey> = mine.filter(|key| !shown.contains(key)).collect();
             gone.iter().for_each(|key| inner.remove(key));
         }
@@ -144,20 +174,21 @@ impl Mirrors {
             .collect()
     }
 
-    /// Takes in a new state of the hub, and corrects the pods of members that fell silent or came back.
+    /// Takes in a new state of the hub: updates the stored Pods, and corrects the pods of members that fell silent or came
+    /// back. Without events, it is the first state of a term.
     pub fn follow(&self, state: &Arc<State>, events: &[Event]) {
         let members = silent_pods::affected(state, events);
         let mut inner = self.inner.write();
+        let before = inner.version();
         inner.state = Arc::clone(state);
-        if members.is_empty() {
-            return;
+        inner.follow_bare_pods(events);
+        if !members.is_empty() {
+            inner.correct_pods_on(&members);
         }
-        let pods: Vec<_> = inner.pods.values().filter(|pod| members.contains(&pod.member)).cloned().collect();
-        for shown in pods {
-            let reported = inner.reported.get(&key_of(&shown.pod)).unwrap_or(&shown.pod).clone();
-            inner.put(&shown.member, PodMirror { job_uid: shown.holder, ..reported });
+        if inner.version() != before {
+            self.version.send_replace(inner.version());
         }
-        self.version.send_replace(inner.version());
+        self.followed.send_replace(state.revision());
     }
 
     /// Forgets a deleted job, and returns the uids under which each member knows it.
@@ -234,11 +265,34 @@ impl Inner {
         };
         let firsts = std::iter::successors(self.pods.keys().next(), next);
         let mut keys = firsts.map(|(namespace, _)| (Arc::clone(namespace), pod.name.clone()));
-        keys.find(|key| self.pods.get(key).is_some_and(|it| it.member == *member && it.holder == pod.job_uid))
+        keys.find(|key| {
+            self.pods
+                .get(key)
+                .is_some_and(|it| it.member == *member && it.holder == pod.job_uid && it.stored.is_none())
+        })
+    }
+
+    fn correct_pods_on(&mut self, members: &BTreeSet<MemberName>) {
+        let pods: Vec<_> = self.pods.values().filter(|pod| members.contains(&pod.member)).cloned().collect();
+        for shown in pods {
+            if let Some(stored) = &shown.stored {
+                self.show_bare(stored);
+                continue;
+            }
+            let reported = self.reported.get(&key_of(&shown.pod)).unwrap_or(&shown.pod).clone();
+            self.put(&shown.member, PodMirror { job_uid: shown.holder, ..reported });
+        }
     }
 
     fn put(&mut self, member: &MemberName, mut pod: PodMirror) {
+        if pod.job.is(kinds::POD) {
+            return self.take_bare_report(member, pod);
+        }
         let (key, holder) = (key_of(&pod), pod.job_uid);
+        // A stored Pod keeps its name.
+        if self.pods.get(&key).is_some_and(|old| old.stored.is_some()) {
+            return;
+        }
         let corrected = silent_pods::corrected(&self.state, member, &pod);
         let job_uid = self.job_uid(&pod);
         pod.job_uid = job_uid;
@@ -261,15 +315,21 @@ impl Inner {
         }
         let job = self.jobs.entry(job_uid).or_insert_with(|| JobPods::new(pod.job.clone(), job_uid));
         job.count(member, holder, old.is_none(), pod.phase == PodPhase::Failed);
+        self.insert(key, MirroredPod { member: member.clone(), pod, holder, version: 0, stored: None });
+    }
+
+    /// Lists a pod at the next version.
+    fn insert(&mut self, key: PodKey, pod: MirroredPod) {
         self.sequence += 1;
         let version = self.version();
-        let new = Arc::new(MirroredPod { member: member.clone(), pod, holder, version });
-        self.pods.insert(key, Arc::clone(&new));
+        let new = Arc::new(MirroredPod { version, ..pod });
+        let old = self.pods.insert(key, Arc::clone(&new));
         self.tell(MirrorChange { old, new: Some(new), version });
     }
 
     fn remove(&mut self, key: &PodKey) {
         self.reported.remove(key);
+        self.bare_reports.remove(key);
         let Some(old) = self.pods.remove(key) else { return };
         self.sequence += 1;
         let version = self.version();

@@ -12,6 +12,7 @@ mod documents;
 pub mod exec_relay;
 mod execs;
 mod mirrors;
+mod selecting;
 mod sessions;
 mod silent_pods;
 mod streams;

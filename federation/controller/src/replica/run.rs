@@ -1,7 +1,6 @@
 //! Starts, runs and shuts down one replica.
 
-use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,6 +36,7 @@ use crate::terraform::{Runner, RunnerParts, StateStore};
 use crate::upkeep::access::maintain_access;
 use crate::upkeep::clocks::compare_clocks;
 use crate::upkeep::credential_refresh::CredentialRefresh;
+use crate::upkeep::cron_jobs::keep_cron_jobs;
 use crate::upkeep::groups::keep_groups;
 use crate::upkeep::history_fetch::keep_whole;
 use crate::upkeep::rotation::{Rotation, RotationParts};
@@ -93,6 +93,7 @@ pub async fn run(
     tokio::spawn(upgrade(hub.clone(), others.clone(), cancel.clone()));
     tokio::spawn(cancel.clone().run_until_cancelled_owned(maintain_access(hub.clone())));
     tokio::spawn(keep_groups(hub.clone(), cancel.clone()));
+    tokio::spawn(keep_cron_jobs(hub.clone(), cancel.clone()));
     crate::pricing::start(&hub, &config, &cancel);
     let watched = history.clone();
     tokio::spawn(keep_whole(history, hub.clone(), others, cancel.clone()));
@@ -134,7 +135,7 @@ fn open_driver(
 
 /// The ports of a replica, all bound before anything else starts.
 struct Ports {
-    api: TcpListener,
+    api: Vec<TcpListener>,
     agents: TcpListener,
     raft: TcpListener,
     ops: TcpListener,
@@ -146,8 +147,12 @@ impl Ports {
             let address = address.context("listen: no local address is given")?;
             TcpListener::bind(address).await.context(StartError::Port { what, address })
         };
+        let mut api = vec![bind("API", config.listens_at(&own.api)).await?];
+        if config.loopback_api {
+            api.push(bind("API", Some((Ipv4Addr::LOCALHOST, own.api.port).into())).await?);
+        }
         Ok(Ports {
-            api: bind("API", config.listens_at(&own.api)).await?,
+            api,
             agents: bind("agents", config.listens_at(&own.agents)).await?,
             raft: bind("raft", config.listens_at(&own.raft)).await?,
             ops: bind("ops", Some(config.ops)).await?,
@@ -286,7 +291,9 @@ impl Edges {
             |port, auth, router| listen::serve(port, certificates.clone(), auth, router, cancel.clone());
         tokio::spawn(serve(ports.raft, ClientAuth::Required, raft));
         tokio::spawn(serve(ports.agents, ClientAuth::Members, agents));
-        tokio::spawn(serve(ports.api, ClientAuth::Optional, self.api));
+        for port in ports.api {
+            tokio::spawn(serve(port, ClientAuth::Optional, self.api.clone()));
+        }
         tokio::spawn(ops::serve(ports.ops, self.hub, self.denials, cancel.clone()));
     }
 }
@@ -299,15 +306,14 @@ fn runner(
     store: &StateStore,
 ) -> Runner {
     let urls = agent_addresses(config, own).into_iter().map(|address| format!("https://{address}"));
-    let program = config.terraform.program.clone();
-    let program = program.or_else(|| std::env::var_os("MUSTER_TERRAFORM").map(PathBuf::from));
     Runner::new(RunnerParts {
         hub: hub.clone(),
         store: store.clone(),
         api: format!("https://{}", own.api),
         join_urls: urls.collect::<Vec<_>>().join(","),
         certificates: certificates.clone(),
-        terraform: program.unwrap_or_else(|| PathBuf::from("terraform")),
+        cluster_id: config.cluster(),
+        terraform: config.terraform.clone(),
         folders: config.data_dir.join("terraform"),
         root: config.terraform.root.clone().unwrap_or_else(|| config.data_dir.join("burst")),
     })

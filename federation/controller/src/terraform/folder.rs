@@ -6,30 +6,27 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use muster_model::{BurstPoolSpec, IntentId, MemberName, NodeShape, Taint};
-use serde_json::{Map, Value, json};
+use serde_json::json;
 
-use super::modules;
+use super::modules::File;
+use super::values::Values;
 
 /// Size at which a member's log is rotated.
 const LOG_MAX_BYTES: u64 = 4 << 20;
+/// Holds downloaded providers, beside the pools' folders. No pool has this name.
+const PROVIDER_CACHE: &str = ".providers";
+/// Terraform's configuration. It keeps the user's own from taking effect.
+pub const RC_FILE: &str = "terraformrc";
 
-/// The inputs for a module's variables.
-pub struct Values<'a> {
-    /// The pool's name.
-    pub pool: &'a str,
-    pub spec: &'a BurstPoolSpec,
-    pub member: &'a MemberName,
-    /// The intent with which all resources are tagged.
-    pub tag: IntentId,
-    /// Where the member joins.
-    pub join_urls: &'a str,
-    /// The pin of the hub's authority.
-    pub ca_pin: &'a str,
-    /// Path of the `muster` executable.
-    pub muster: &'a Path,
-    /// Default root folder for members, unless the pool overrides it.
-    pub root: &'a Path,
+/// The parts of a working folder that do not depend on the member.
+pub struct Workplace<'a> {
+    /// Parent of the pools' folders.
+    pub base: &'a Path,
+    pub module: &'a [File],
+    /// Type of the Terraform backend that holds the state.
+    pub backend: &'static str,
+    /// A filesystem mirror that replaces the registry.
+    pub providers: Option<&'a Path>,
 }
 
 /// Logs of members that are kept for each pool: those that ended last.
@@ -39,26 +36,44 @@ const LOGS_MAX: usize = 32;
 pub struct Folder(PathBuf);
 
 impl Folder {
-    /// Creates the folder and Terraform's input files.
+    /// Creates the folder anew, with Terraform's input files.
     ///
     /// # Errors
-    /// If file I/O fails or the module is unknown.
-    pub fn prepare(base: &Path, values: &Values<'_>) -> io::Result<Folder> {
-        let path = base.join(values.pool).join(values.member.as_str());
-        fs::DirBuilder::new().recursive(true).mode(0o700).create(&path)?;
-        let folder = Folder(path);
-        let module = &values.spec.module;
-        let files = modules::files(module)
-            .ok_or_else(|| io::Error::other(format!("there is no module {module} in this version")))?;
-        for file in files {
-            folder.write(file.name, file.text)?;
+    /// If file I/O fails.
+    pub fn prepare(place: &Workplace<'_>, values: &Values<'_>) -> io::Result<Folder> {
+        let folder = Folder(place.base.join(values.pool).join(values.member.as_str()));
+        // A custom module may have lost files since the last run.
+        let _ = fs::remove_dir_all(&folder.0);
+        for file in place.module {
+            folder.write(&file.name, &file.content)?;
         }
-        folder.write("backend.tf.json", &json!({"terraform": {"backend": {"http": {}}}}).to_string())?;
-        // Values in this file are literals; expressions are not evaluated.
-        folder.write("terraform.tfvars.json", &variables(values).to_string())?;
-        // Keep the user's configuration and plugin cache from taking effect.
-        folder.write("terraformrc", "disable_checkpoint = true\n")?;
+        folder
+            .write("backend.tf.json", json!({"terraform": {"backend": {place.backend: {}}}}).to_string())?;
+        folder.set(values)?;
+        let providers = match place.providers {
+            Some(mirror) => {
+                format!("provider_installation {{\n  filesystem_mirror {{ path = {} }}\n}}", json!(mirror))
+            }
+            None => {
+                let cache = place.base.join(PROVIDER_CACHE);
+                fs::create_dir_all(&cache)?;
+                // Otherwise a module without a lock file downloads its providers in every run.
+                format!(
+                    "plugin_cache_dir = {}\nplugin_cache_may_break_dependency_lock_file = true",
+                    json!(cache)
+                )
+            }
+        };
+        folder.write(RC_FILE, format!("disable_checkpoint = true\n{providers}\n"))?;
         Ok(folder)
+    }
+
+    /// Writes the variables. Values in this file are literals; expressions are not evaluated.
+    ///
+    /// # Errors
+    /// If file I/O fails.
+    pub fn set(&self, values: &Values<'_>) -> io::Result<()> {
+        self.write("terraform.tfvars.json", values.variables().to_string())
     }
 
     pub fn path(&self) -> &Path {
@@ -92,73 +107,12 @@ impl Folder {
         }
     }
 
-    fn write(&self, name: &str, text: &str) -> io::Result<()> {
+    fn write(&self, name: impl AsRef<Path>, content: impl AsRef<[u8]>) -> io::Result<()> {
         let path = self.0.join(name);
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(path.parent().unwrap_or(&self.0))?;
+        // Provisioners may execute the module's scripts.
         let mut file =
-            fs::OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(path)?;
-        file.write_all(text.as_bytes())
+            fs::OpenOptions::new().create(true).truncate(true).write(true).mode(0o700).open(path)?;
+        file.write_all(content.as_ref())
     }
-}
-
-/// Returns all variable values; the hub's override the pool's.
-fn variables(values: &Values<'_>) -> Value {
-    let mut all = Map::new();
-    all.insert("root".to_owned(), json!(values.root));
-    for (name, text) in &values.spec.variables {
-        all.insert(name.to_string(), serde_json::from_str(text).unwrap_or_default());
-    }
-    let own = json!({
-        "intent": values.tag.to_string(),
-        "pool": values.pool,
-        "member": values.member.as_str(),
-        "join_url": values.join_urls,
-        "ca_pin": values.ca_pin,
-        "members_entry": member_entry(values.member.as_str(), values.spec).to_string(),
-        "muster": values.muster,
-    });
-    all.extend(own.as_object().cloned().unwrap_or_default());
-    Value::Object(all)
-}
-
-/// Returns the root folder of this pool's members.
-pub fn root_of(spec: &BurstPoolSpec, default: &Path) -> PathBuf {
-    let given = spec.variables.get("root").and_then(|text| serde_json::from_str::<String>(text).ok());
-    given.map_or_else(|| default.to_owned(), PathBuf::from)
-}
-
-/// One entry of a members file.
-fn member_entry(name: &str, spec: &BurstPoolSpec) -> Value {
-    let member = &spec.member;
-    let mut location = json!({"provider": &*member.location.provider, "region": &*member.location.region});
-    if let Some(zone) = &member.location.zone {
-        location["zone"] = json!(&**zone);
-    }
-    let labels: Map<String, Value> =
-        member.labels.iter().map(|(key, value)| (key.to_string(), json!(&**value))).collect();
-    json!({
-        "name": name,
-        "location": location,
-        "priceClass": member.price_class.word(),
-        "backend": "process",
-        "labels": labels,
-        "taints": member.taints.iter().map(taint).collect::<Vec<_>>(),
-        "nodes": spec.shapes.iter().map(node).collect::<Vec<_>>(),
-    })
-}
-
-fn taint(taint: &Taint) -> Value {
-    json!({"key": &*taint.key, "value": &*taint.value, "effect": taint.effect.as_str()})
-}
-
-fn node(shape: &NodeShape) -> Value {
-    let has = &shape.allocatable;
-    let mut node = json!({
-        "count": shape.nodes,
-        "cpu": format!("{}m", has.cpu_milli),
-        "memory": has.memory_bytes.to_string(),
-    });
-    if let Some(model) = &shape.gpu_model {
-        node["gpu"] = json!({"model": model.as_str(), "count": has.gpu_milli / 1000});
-    }
-    node
 }

@@ -21,9 +21,13 @@ mod reseal;
 mod run;
 mod runner;
 mod store;
+mod trial;
+mod values;
 mod version;
 
 pub use error::{STATE_MAX_BYTES, StoreError};
+pub use modules::files as module_files;
 pub use record::{LockRecord, Locked, Sealed, StateRecord};
 pub use runner::{Runner, RunnerParts};
 pub use store::{PREFIX, StateStore, sealed_with};
+pub use trial::{Check, ModuleTrial, TrialReport};

@@ -4,25 +4,31 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use muster_model::IntentId;
+use muster_model::{BurstPoolSpec, IntentId};
+use serde_json::Value;
+use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::child::{self, ChildError, ChildSpec, Ended};
-use super::folder::Folder;
-use super::plan_limits;
+use super::folder::{Folder, RC_FILE};
+use super::plan_limits::{self, OverLimits};
+use super::values::Values;
 
 /// How long each part may take.
-const INIT_LIMIT: Duration = Duration::from_secs(120);
+const INIT_LIMIT: Duration = Duration::from_secs(600);
 const PLAN_LIMIT: Duration = Duration::from_secs(300);
 const APPLY_LIMIT: Duration = Duration::from_secs(1800);
-const SWEEP_LIMIT: Duration = Duration::from_secs(300);
+const SWEEP_LIMIT: Duration = Duration::from_secs(1800);
 /// Bytes of a plan as JSON that are read.
 const PLAN_MAX_BYTES: usize = 16 << 20;
 /// Bytes of a list of intents that are read.
 const LIST_MAX_BYTES: usize = 1 << 20;
-/// Lines of a failure that are reported; the log has all of them.
+/// The part of a failure that is reported; the log has all of it.
 const TOLD_LINES: usize = 3;
-const TOLD_CHARS: usize = 400;
+const TOLD_CHARS: usize = 500;
+
+/// Held during `init`, because Terraform's provider cache allows only one writer.
+static PROVIDER_CACHE: Mutex<()> = Mutex::const_new(());
 
 /// The reason that a run failed.
 #[derive(Debug, thiserror::Error)]
@@ -39,6 +45,12 @@ pub enum RunError {
     },
 }
 
+impl From<OverLimits> for RunError {
+    fn from(error: OverLimits) -> RunError {
+        RunError::Failed { part: "plan", reason: error.to_string() }
+    }
+}
+
 /// One Terraform run.
 pub struct Run {
     /// The Terraform executable.
@@ -51,29 +63,51 @@ pub struct Run {
 }
 
 impl Run {
-    /// Makes the member: init, plan, check the plan, apply.
+    /// Creates a run in a prepared folder. The caller adds the settings of the backend to `env`.
+    pub fn new(terraform: PathBuf, folder: Folder, values: &Values<'_>, cancel: CancellationToken) -> Run {
+        let mut env = values.environment();
+        env.push(("BURST_SCRIPT".to_owned(), folder.path().join("member.sh").into()));
+        env.push(("TF_CLI_CONFIG_FILE".to_owned(), folder.path().join(RC_FILE).into()));
+        let switches = [("TF_IN_AUTOMATION", "1"), ("TF_INPUT", "0"), ("CHECKPOINT_DISABLE", "1")];
+        env.extend(switches.map(|(name, value)| (name.to_owned(), value.into())));
+        Run { terraform, folder, env, cancel }
+    }
+
+    /// Plans the member's creation, checks the plan, and returns it as JSON.
     ///
     /// # Errors
     /// Returns [`RunError`] if a step fails or is cancelled.
-    pub async fn apply(&self) -> Result<(), RunError> {
+    pub async fn plan(&self, pool: &BurstPoolSpec) -> Result<Value, RunError> {
         self.init().await?;
         self.terraform("plan", &["plan", "-input=false", "-no-color", "-out=plan.bin"], PLAN_LIMIT).await?;
         let shown = self.child("show", &["show", "-json", "plan.bin"], PLAN_LIMIT, PLAN_MAX_BYTES).await?;
-        plan_limits::check(&shown.stdout)
-            .map_err(|error| RunError::Failed { part: "plan", reason: error.to_string() })?;
-        self.terraform("apply", &["apply", "-input=false", "-no-color", "plan.bin"], APPLY_LIMIT).await?;
-        Ok(())
+        let plan = plan_limits::parse(&shown.stdout)?;
+        plan_limits::check_variables(&plan, pool)?;
+        plan_limits::check(&plan)?;
+        Ok(plan)
     }
 
-    /// Destroys the member: first the resources in the state, then tagged ones that the state lacks.
+    /// Applies the last plan.
+    ///
+    /// # Errors
+    /// Returns [`RunError`] if Terraform fails or is cancelled.
+    pub async fn apply(&self) -> Result<(), RunError> {
+        self.terraform("apply", &["apply", "-input=false", "-no-color", "plan.bin"], APPLY_LIMIT).await
+    }
+
+    /// Destroys the resources in the state.
     ///
     /// # Errors
     /// Returns [`RunError`] if a step fails or is cancelled.
     pub async fn destroy(&self) -> Result<(), RunError> {
         self.init().await?;
-        self.terraform("destroy", &["destroy", "-auto-approve", "-input=false", "-no-color"], APPLY_LIMIT)
-            .await?;
-        self.script("destroy", None, 0).await.map(drop)
+        let args = ["destroy", "-auto-approve", "-input=false", "-no-color", "-refresh=false"];
+        // The refresh finds machines that the cloud took back. It also evaluates the module's conditions, which must not
+        // prevent a removal: the price may have passed the cap.
+        match self.terraform("destroy", &args[..4], APPLY_LIMIT).await {
+            Err(RunError::Failed { .. }) => self.terraform("destroy", &args, APPLY_LIMIT).await,
+            ended => ended,
+        }
     }
 
     /// Lists the intents of existing resources with the pool's tag.
@@ -94,15 +128,15 @@ impl Run {
         self.script("destroy", Some(intent), 0).await.map(drop)
     }
 
-    /// Runs the module's own script, for this run's intent or for another one.
+    /// Runs the module's own script.
     async fn script(
         &self,
         verb: &'static str,
-        other: Option<IntentId>,
+        intent: Option<IntentId>,
         stdout_max_bytes: usize,
     ) -> Result<Ended, RunError> {
         let mut env = self.env.clone();
-        env.extend(other.map(|intent| ("BURST_INTENT".to_owned(), intent.to_string().into())));
+        env.extend(intent.map(|intent| ("BURST_INTENT".to_owned(), intent.to_string().into())));
         let spec = ChildSpec {
             program: "/bin/sh".into(),
             args: vec!["member.sh".into(), verb.into()],
@@ -115,6 +149,7 @@ impl Run {
     }
 
     async fn init(&self) -> Result<(), RunError> {
+        let _writer = PROVIDER_CACHE.lock().await;
         self.terraform("init", &["init", "-input=false", "-no-color", "-reconfigure"], INIT_LIMIT).await
     }
 
@@ -156,14 +191,26 @@ impl Run {
     }
 }
 
-/// Extracts the error from a failed child's output, without box drawing and empty lines.
+/// Extracts the error from a failed child's output: Terraform's first error without the quoted source, or else the last lines.
 fn told(output: &str) -> String {
-    let bare = |line: &str| line.trim_start_matches(['│', '╷', '╵', ' ']).trim().to_owned();
-    let lines: Vec<String> = output.lines().map(bare).filter(|line| !line.is_empty()).collect();
-    let first_error = lines.iter().position(|line| line.starts_with("Error:"));
-    let from = first_error.unwrap_or(lines.len().saturating_sub(TOLD_LINES));
-    let text = lines.get(from..).unwrap_or_default().iter().take(TOLD_LINES).map(String::as_str);
-    let text = text.collect::<Vec<_>>().join("; ");
+    let bare =
+        |line: &'_ str| line.trim_start_matches(['╷', '╵']).trim_start_matches("│ ").trim_end().to_owned();
+    let lines: Vec<String> = output.lines().map(bare).collect();
+    let is_title = |line: &String| line.starts_with("Error:") || line.starts_with("Warning:");
+    let text = match lines.iter().position(|line| line.starts_with("Error:")) {
+        Some(first) => {
+            let detail = lines[first + 1..].iter().take_while(|line| !is_title(line));
+            let detail: Vec<&str> =
+                detail.map(String::as_str).filter(|line| !line.starts_with(' ')).collect();
+            let detail = detail.join(" ").split_whitespace().collect::<Vec<_>>().join(" ");
+            format!("{}; {detail}", lines[first]).trim_end_matches("; ").to_owned()
+        }
+        None => {
+            let filled: Vec<&str> =
+                lines.iter().map(|line| line.trim()).filter(|line| !line.is_empty()).collect();
+            filled[filled.len().saturating_sub(TOLD_LINES)..].join("; ")
+        }
+    };
     if text.is_empty() {
         "it failed and said nothing".to_owned()
     } else {
@@ -180,8 +227,10 @@ mod tests {
         let output = "Initializing...\n╷\n│ Error: Error acquiring the state lock\n│ \n│ Error message: HTTP remote state already locked\n│ Lock Info:\n│   ID: 1\n╵\n";
         assert_eq!(
             told(output),
-            "Error: Error acquiring the state lock; Error message: HTTP remote state already locked; Lock Info:"
+            "Error: Error acquiring the state lock; Error message: HTTP remote state already locked Lock Info:"
         );
+        let output = "\nError: Resource precondition failed\n\n  on main.tf line 3:\n   3:  condition = false\n\nThe zone has no\nsuch GPU.\n\nError: another\n";
+        assert_eq!(told(output), "Error: Resource precondition failed; The zone has no such GPU.");
         assert_eq!(told("a\nb\nc\nd\n"), "b; c; d");
         assert_eq!(told(""), "it failed and said nothing");
     }

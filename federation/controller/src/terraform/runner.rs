@@ -15,11 +15,15 @@ use muster_model::{
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::folder::{Folder, Values, root_of};
+use super::error::StoreError;
+use super::folder::{Folder, Workplace};
+use super::modules;
 use super::run::{Run, RunError};
 use super::store::StateStore;
+use super::values::Values;
 use super::version::version_of;
 use crate::clock::now;
+use crate::config::TerraformConfig;
 use crate::hub::{Hub, HubError};
 use crate::identity::certificates::Certificates;
 use crate::identity::pki::ca_pin;
@@ -41,8 +45,9 @@ pub struct RunnerParts {
     pub join_urls: String,
     /// The certificates by which joining agents and Terraform verify the hub.
     pub certificates: Certificates,
-    /// The program, or its name on PATH.
-    pub terraform: PathBuf,
+    /// The federation's id.
+    pub cluster_id: u128,
+    pub terraform: TerraformConfig,
     /// Parent of the working folders.
     pub folders: PathBuf,
     /// Default root folder for members, unless their pool overrides it.
@@ -126,7 +131,7 @@ impl Reign {
                 match action {
                     RunAction::DropCredential(key) => self.parts.delete(key).await,
                     RunAction::LookForTerraform => {
-                        let found = version_of(&self.parts.terraform, &self.cancel).await;
+                        let found = version_of(&self.parts.terraform.program(), &self.cancel).await;
                         inputs.push(RunInput::Found(found));
                     }
                     RunAction::Start(order) => self.start(order),
@@ -183,30 +188,32 @@ impl Job {
     }
 
     async fn with_state(&self, intent: &Intent, holder: &Holder, password: String) -> Result<(), RunError> {
-        let mut env = self.script_env();
-        env.extend(self.parts.state_env(holder, password));
+        let spec = &self.order.pool.spec;
         let is_made = matches!(self.order.work, RunWork::Make(_));
+        let is_joining = is_made && spec.host.0.is_none();
+        let token = if is_joining { self.make_token(intent).await? } else { String::new() };
+        let mut run = self.prepare(&intent.member, &token)?;
+        run.env.extend(self.parts.state_env(holder, password));
         if is_made {
-            env.push(("MUSTER_JOIN_TOKEN".to_owned(), self.make_token(intent).await?.into()));
-        }
-        let run = self.prepare(&intent.member, env)?;
-        if is_made {
+            run.plan(spec).await?;
             return run.apply().await;
         }
-        run.destroy().await?;
-        let by = Principal::new(holder.to_string());
-        self.parts
-            .store
-            .remove(&holder.member, &by)
-            .await
-            .map_err(|error| failed("state", error.to_string()))?;
+        let store = &self.parts.store;
+        let of_store = |error: StoreError| failed("state", error.to_string());
+        // A module that could not even be planned has no state, and its `destroy` would fail forever.
+        let has_state = store.read(&holder.member).await.map_err(of_store)?.is_some();
+        let destroyed = if has_state { run.destroy().await } else { Ok(()) };
+        // Machines must stop costing money even if Terraform keeps failing.
+        let swept = run.remove_tagged(self.order.tag()).await;
+        destroyed.and(swept)?;
+        store.remove(&holder.member, &Principal::new(holder.to_string())).await.map_err(of_store)?;
         run.folder.remove();
         Ok(())
     }
 
     /// Removes resources that have this pool's tag but belong to no intent.
     async fn sweep(&self) -> Result<(), RunError> {
-        let run = self.prepare(&MemberName::new("sweep"), self.script_env())?;
+        let run = self.prepare(&MemberName::new("sweep"), "")?;
         let swept = self.remove_strays(&run).await;
         run.folder.remove();
         swept
@@ -223,42 +230,33 @@ impl Job {
         Ok(())
     }
 
-    fn prepare(&self, member: &MemberName, env: Vec<(String, OsString)>) -> Result<Run, RunError> {
+    fn prepare(&self, member: &MemberName, join_token: &str) -> Result<Run, RunError> {
+        let (parts, spec) = (&self.parts, &self.order.pool.spec);
         let muster = std::env::current_exe().map_err(|error| failed("prepare", error.to_string()))?;
-        let pin = ca_pin(self.parts.certificates.authority().certificate());
         let values = Values {
+            hub: parts.cluster_id,
             pool: &self.order.key.name,
-            spec: &self.order.pool.spec,
+            spec,
             member,
             tag: self.order.tag(),
-            join_urls: &self.parts.join_urls,
-            ca_pin: &pin,
+            join_urls: &parts.join_urls,
+            ca_pin: &ca_pin(parts.certificates.authority().certificate()),
+            join_token,
             muster: &muster,
-            root: &self.parts.root,
+            root: &parts.root,
         };
-        let folder = Folder::prepare(&self.parts.folders, &values)
-            .map_err(|error| failed("prepare", format!("{}: {error}", self.parts.folders.display())))?;
-        let script = folder.path().join("member.sh").into();
-        let rc = folder.path().join("terraformrc").into();
-        let mut all = env;
-        all.extend([("BURST_SCRIPT".to_owned(), script), ("TF_CLI_CONFIG_FILE".to_owned(), rc)]);
-        let terraform = self.parts.terraform.clone();
-        Ok(Run { terraform, folder, env: all, cancel: self.cancel.clone() })
-    }
-
-    /// Returns the environment that the module's script needs outside Terraform.
-    fn script_env(&self) -> Vec<(String, OsString)> {
-        let spec = &self.order.pool.spec;
-        let root = root_of(spec, &self.parts.root);
-        let mut env = vec![
-            ("BURST_ROOT".to_owned(), root.into()),
-            ("BURST_POOL".to_owned(), self.order.key.name.to_string().into()),
-            ("BURST_INTENT".to_owned(), self.order.tag().to_string().into()),
-        ];
-        if let Some(seconds) = spec.variables.get("stop_seconds") {
-            env.push(("BURST_SECONDS".to_owned(), seconds.to_string().into()));
-        }
-        env
+        let module = modules::files(&spec.module, parts.terraform.modules().as_deref())
+            .map_err(|error| failed("module", error.to_string()))?;
+        let providers = parts.terraform.providers();
+        let place = Workplace {
+            base: &parts.folders,
+            module: &module,
+            backend: "http",
+            providers: providers.as_deref(),
+        };
+        let folder = Folder::prepare(&place, &values)
+            .map_err(|error| failed("prepare", format!("{}: {error}", parts.folders.display())))?;
+        Ok(Run::new(parts.terraform.program(), folder, &values, self.cancel.clone()))
     }
 
     /// Creates a join token for the member, since an earlier run's token cannot be recovered.
@@ -299,9 +297,6 @@ impl RunnerParts {
             ("TF_HTTP_PASSWORD", password),
             ("TF_HTTP_CLIENT_CA_CERTIFICATE_PEM", self.certificates.set().bundle()),
             ("TF_HTTP_RETRY_MAX", "4".to_owned()),
-            ("TF_IN_AUTOMATION", "1".to_owned()),
-            ("TF_INPUT", "0".to_owned()),
-            ("CHECKPOINT_DISABLE", "1".to_owned()),
         ];
         pairs.into_iter().map(|(name, value)| (name.to_owned(), value.into())).collect()
     }

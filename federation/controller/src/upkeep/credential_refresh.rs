@@ -62,9 +62,7 @@ impl CredentialRefresh {
         loop {
             tokio::select! {
                 () = cancel.cancelled() => return,
-                changed = moved.changed() => if changed.is_err() {
-                    moved = self.hub.moved(&Kind::new(kinds::AUTHORITY));
-                },
+                Ok(()) = moved.changed() => {}
                 _ = ticks.tick() => self.look().await,
             }
             adopted = self.adopt(adopted).unwrap_or_else(|error| {

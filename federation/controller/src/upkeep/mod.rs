@@ -3,6 +3,7 @@
 pub mod access;
 pub mod clocks;
 pub mod credential_refresh;
+pub mod cron_jobs;
 pub mod groups;
 pub mod health;
 pub mod history_fetch;

@@ -25,7 +25,8 @@ use serde_json::{Map, Value};
 use tempfile::TempDir;
 
 /// Kinds that the hub stores and does not serve as Kubernetes objects.
-const INTERNAL: [&str; 6] = [
+const INTERNAL: [&str; 7] = [
+    kinds::INTERRUPTIONS,
     kinds::TERRAFORM_STATE,
     kinds::CHAOS_STOP,
     kinds::JOIN_TOKEN,
@@ -149,14 +150,18 @@ fn objects_of_releases_are_shown_whole() {
             .iter()
             .filter(|kind| !is_newer(kind.resource.kind))
             .map(|kind| kind.model_kind().to_string());
-        let missing: Vec<String> =
-            served.chain(INTERNAL.map(str::to_owned)).filter(|kind| !has(kind)).collect();
+        let internal = INTERNAL.into_iter().filter(|kind| !is_newer(kind)).map(str::to_owned);
+        let missing: Vec<String> = served.chain(internal).filter(|kind| !has(kind)).collect();
         assert_eq!(missing, Vec::<String>::new(), "{}: kinds without an object", release.name);
     }
 }
 
-/// Kinds that the first release did not serve.
-const KINDS_AFTER_9D9A8E9: [&str; 24] = [
+/// Kinds that the first release did not have.
+const KINDS_AFTER_9D9A8E9: [&str; 28] = [
+    "CustomResourceDefinition",
+    kinds::INTERRUPTIONS,
+    "Lease",
+    "Pod",
     "CertificateSigningRequest",
     "ServiceAccount",
     "PersistentVolumeClaim",

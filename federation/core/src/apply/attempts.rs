@@ -63,8 +63,12 @@ impl Step<'_> {
     fn running(&mut self, object: &Object, incarnation: &Incarnation, report: &AttemptReport, since: TimeMs) {
         let attempt = object.attempt();
         let is_new = attempt.is_some_and(|attempt| attempt.state.is_to_begin());
+        let region = self.first_checkpoint_region(object);
         let object = self.change_job(object, |job| {
             take_counts(job, report);
+            if region.is_some() {
+                Arc::make_mut(&mut job.spec).constraints.checkpointed_in = region;
+            }
             let Some(attempt) = &mut job.attempt else { return };
             attempt.incarnation = Some(incarnation.clone());
             attempt.waiting.clone_from(&report.waiting);
@@ -95,12 +99,19 @@ impl Step<'_> {
     /// Ends an attempt: frees its Nodes, closes its run, and finishes, requeues or removes the job.
     pub(super) fn end(&mut self, object: &Object, ending: &Ending) {
         let Some(attempt) = object.job().and_then(|job| job.attempt.as_deref().cloned()) else { return };
+        let run_end = RunEnd::of(ending, self.time);
+        let pod_failure = super::bare_pods::failure(object, &attempt, ending);
+        let ending = pod_failure.as_ref().unwrap_or(ending);
         if object.job().is_some_and(|job| needs_no_other_place(job, &attempt, ending)) {
             self.release_reservation(object);
         }
-        self.close_run(object, &attempt, &RunEnd::of(ending, self.time));
+        self.close_run(object, &attempt, &run_end);
         let now = self.time;
-        let object = self.change_job(object, |job| settle(job, &attempt, ending, now));
+        let saved_work = self.saved_work(object, &attempt, ending.at.min(now));
+        let object = self.change_job(object, |job| {
+            job.saved_work = saved_work;
+            settle(job, &attempt, ending, now);
+        });
         self.give_claims(&attempt.assignment);
         if object.is_share() {
             self.note_lost_share(&object, &attempt, ending);

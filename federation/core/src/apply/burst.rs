@@ -3,16 +3,30 @@
 use std::sync::Arc;
 
 use muster_model::{
-    Answer, AuditVerb, BurstCommand, BurstPool, EventSeverity, Intent, IntentId, IntentPhase, IntentStep,
-    Key, Kind, MemberName, MicroUsd, Object, PoolCondition, Principal, Propagation, Rejection, Status, Uid,
-    kinds,
+    Answer, AuditVerb, BurstCommand, BurstPool, BurstPoolSpec, EventSeverity, Intent, IntentId, IntentPhase,
+    IntentStep, Key, Kind, MemberName, MicroUsd, Object, PoolCondition, Principal, Propagation, Rejection,
+    Status, Uid, kinds,
 };
 
 use super::Step;
+use super::plan::held_assignments;
+use crate::State;
 use crate::digest::hash128;
 
 /// Maximum number of finished intents kept in a pool's status.
 const OVER_MAX: usize = 16;
+
+impl State {
+    /// Whether jobs hold the member or Node group of this name. O(jobs of the host) for a group.
+    pub fn is_intent_busy(&self, pool: &BurstPoolSpec, name: &MemberName) -> bool {
+        let Some(host) = &pool.host.0 else { return self.jobs_on(name).next().is_some() };
+        let cluster = self.get(&Key::cluster(host.as_str())).and_then(|object| object.cluster());
+        let nodes = cluster.map(|cluster| cluster.status.group_nodes(name)).unwrap_or_default();
+        let jobs = self.jobs_on(host).filter_map(|key| self.get(key)?.job());
+        let mut claims = jobs.flat_map(|job| held_assignments(job, host)).flat_map(|held| &held.claims);
+        !nodes.is_empty() && claims.any(|claim| nodes.contains(&claim.node))
+    }
+}
 
 impl Step<'_> {
     pub(super) fn burst(&mut self, command: &BurstCommand) -> Result<Answer, Rejection> {
@@ -90,12 +104,15 @@ impl Step<'_> {
             return Err(Rejection::Invalid { field: "phase", reason: reason.into() });
         }
         let member = intent.member.clone();
-        let is_busy = self.state.jobs_on(&member).next().is_some();
+        let is_busy = self.state.is_intent_busy(&pool.spec, &member);
         if step.to == IntentPhase::Destroying && is_busy && !muster_model::mutant!(burst_removes_busy) {
             let reason = format!("{member} has jobs: it is removed when they are over");
             return Err(Rejection::Invalid { field: "phase", reason: reason.into() });
         }
-        self.follow_member(&member, step.to);
+        match &pool.spec.host.0 {
+            Some(host) => self.follow_group(host, &member, step.to),
+            None => self.follow_member(&member, step.to),
+        }
         let now = self.time;
         let object = self.change_pool(&there, |pool| advance(pool, step, now));
         self.tell_step(&object, step, &member);
@@ -121,6 +138,17 @@ impl Step<'_> {
         }
     }
 
+    /// Opens a Node group to jobs while its intent is ready.
+    fn follow_group(&mut self, host: &MemberName, group: &MemberName, to: IntentPhase) {
+        if matches!(to, IntentPhase::Ready | IntentPhase::Draining) {
+            self.change_member(host, |cluster| {
+                let open = &mut cluster.status.open_groups.0;
+                open.retain(|other| other != group);
+                open.extend((to == IntentPhase::Ready).then(|| group.clone()));
+            });
+        }
+    }
+
     /// Deletes the join tokens of a member that is being removed, so that it cannot join.
     fn drop_join_tokens(&mut self, member: &MemberName) {
         let is_its = |object: &&Arc<Object>| match &object.status {
@@ -139,6 +167,9 @@ impl Step<'_> {
         let (reason, message) = match step.to {
             IntentPhase::Requested => return,
             IntentPhase::Applying => ("Applying", format!("Terraform makes {member}")),
+            IntentPhase::Joining if object.burst_pool().is_some_and(|pool| pool.spec.host.0.is_some()) => {
+                ("Joining", format!("{member} was made; its Nodes are to join"))
+            }
             IntentPhase::Joining => ("Joining", format!("{member} was made; its agent is to join")),
             IntentPhase::Ready => ("MemberReady", format!("{member} takes jobs")),
             IntentPhase::Draining => ("Draining", format!("{member} gets no new jobs{failure}")),

@@ -73,8 +73,10 @@ impl Step<'_> {
                 let live = listed.filter(|object| !name.is_empty() && !object.is_being_deleted());
                 live.take(limit).map(|object| object.key().clone()).collect()
             }
-            Garbage::Dependents(uid) => self.dependents(*uid).filter(stays).take(limit).cloned().collect(),
-            Garbage::Orphans(uid) => self.dependents(*uid).take(limit).cloned().collect(),
+            Garbage::Dependents(uid) => {
+                self.state.dependents(*uid).filter(stays).take(limit).cloned().collect()
+            }
+            Garbage::Orphans(uid) => self.state.dependents(*uid).take(limit).cloned().collect(),
         }
     }
 
@@ -142,18 +144,8 @@ impl Step<'_> {
         }
     }
 
-    fn dependents(&self, uid: Uid) -> impl Iterator<Item = &Key> {
-        let start = (uid, Key::new("", "", ""));
-        self.state
-            .indexes
-            .dependents
-            .range(start..)
-            .take_while(move |(owner, _)| *owner == uid)
-            .map(|(_, key)| key)
-    }
-
     pub(super) fn has_dependents(&self, uid: Uid) -> bool {
-        self.dependents(uid).next().is_some()
+        self.state.dependents(uid).next().is_some()
     }
 
     pub(super) fn has_blocking_dependents(&self, uid: Uid) -> bool {
@@ -161,7 +153,7 @@ impl Step<'_> {
             object.meta.owners.iter().any(|owner| owner.uid == uid && owner.block_deletion)
                 && !is_in_foreground_deletion(object)
         };
-        self.dependents(uid).any(|key| self.state.get(key).is_some_and(blocks))
+        self.state.dependents(uid).any(|key| self.state.get(key).is_some_and(blocks))
     }
 
     pub(super) fn namespace_holds(&self, name: &Arc<str>) -> bool {

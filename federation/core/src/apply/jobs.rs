@@ -46,7 +46,7 @@ pub(super) fn stop_for_deletion(object: &mut Object, now: TimeMs) {
 impl Step<'_> {
     /// Records the first Event of a new job.
     pub(super) fn tell_created_job(&mut self, object: &Object) {
-        let Some(job) = object.job() else { return };
+        let Some(job) = object.job().filter(|job| !self.leaves_alone(job)) else { return };
         match job.phase {
             JobPhase::Suspended => self.note_created(object, "Suspended", held_because(job)),
             JobPhase::Finished(_) => self.tell_empty(object),
@@ -65,7 +65,9 @@ impl Step<'_> {
     /// Updates a job's phase to match its replaced spec.
     pub(super) fn follow_job_spec(&mut self, old: &Object, object: Arc<Object>) -> Arc<Object> {
         let Some(job) = object.job() else { return object };
-        let Some(before) = old.job().filter(|_| !job.is_finished()) else { return object };
+        let Some(before) = old.job().filter(|_| !job.is_finished() && !self.leaves_alone(job)) else {
+            return object;
+        };
         let now = self.time;
         let terms = |job: &Job| {
             (job.workload.as_ref().map(|it| Arc::clone(&it.queue)), job.spec.constraints.independent)
@@ -88,6 +90,11 @@ impl Step<'_> {
                 self.follow_size(before.spec.completion, object)
             }
         }
+    }
+
+    /// Whether only another controller changes this job's status and records Events for it.
+    fn leaves_alone(&self, job: &Job) -> bool {
+        job.spec.rules.managed_by.is_some() && self.state.feature_level >= level::WRITTEN_STATUS
     }
 
     /// Releases the reservation of a resized job. Interdependent ranks all restart, because they were started with the

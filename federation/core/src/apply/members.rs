@@ -83,6 +83,7 @@ impl Step<'_> {
         let contact =
             |object: &Object| object.cluster().map(|it| (it.status.silence(), it.status.incarnation.clone()));
         let before = contact(&object);
+        self.record_notices(&object, change);
         let (held, now) = (self.held_on(&change.member), self.time);
         let object = self.change_member(&change.member, |cluster| {
             let status = &mut cluster.status;
@@ -93,6 +94,7 @@ impl Step<'_> {
             status.fence_refusal = Arc::clone(&change.fence_refusal);
             status.node_labels = change.node_labels.clone();
             status.trouble.tell(&change.trouble, now);
+            status.notices.clone_from(&change.notices);
             status.data_refusal = DataRefusal(Arc::clone(&change.data_refusal));
             if status.nodes.shapes != change.shapes {
                 status.nodes = Nodes::new(change.shapes.clone());

@@ -3,8 +3,10 @@
 
 mod attempts;
 mod authorized;
+mod bare_pods;
 mod budgets;
 mod burst;
+mod checkpoints;
 mod clock_drift;
 mod collect;
 mod connects;
@@ -23,7 +25,9 @@ mod restore;
 mod runs;
 mod shares;
 mod silence;
+mod spot;
 mod transfers;
+mod volumes;
 
 pub(crate) use plan::claimed;
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use muster_model::{
     Answer, AuditVerb, Budget, BurstPool, Cluster, ClusterStatus, Dataset, Delete, Deletion, GameDay,
-    GameDayStatus, Key, Meta, Object, Precondition, Propagation, Put, PutMode, Quota, Rejection, Revision,
-    Spec, Status, TypedVersion, Uid,
+    GameDayStatus, JobSpec, Key, Meta, Object, Precondition, Propagation, Put, PutMode, Quota, Rejection,
+    Revision, Spec, Status, TypedVersion, Uid, level,
 };
 
 use super::Step;
@@ -50,7 +50,7 @@ impl Step<'_> {
         self.enroll(None, &mut object)?;
         let object = self.store(object);
         self.tell_created_job(&object);
-        Ok(Answer::Stored(object))
+        Ok(Answer::Stored(self.bind_new_claim(object)))
     }
 
     fn replace(&mut self, put: &Put, precondition: Precondition) -> Result<Answer, Rejection> {
@@ -69,6 +69,11 @@ impl Step<'_> {
         // A no-op update stores nothing, as in kube-apiserver.
         if object == *there {
             return Ok(Answer::Stored(there));
+        }
+        // Watchers see only the deletion when the last finalizer is removed, as in kube-apiserver.
+        if self.state.feature_level >= level::API_PARITY && self.is_free(&object) {
+            self.remove(&object.key);
+            return Ok(Answer::Removed(Arc::new(object)));
         }
         let object = self.store(object);
         let object = self.follow_job_spec(&there, object);
@@ -170,15 +175,23 @@ impl Step<'_> {
     /// Removes an object that is being deleted if nothing holds it any more.
     pub(super) fn remove_if_free(&mut self, key: &Key) -> Answer {
         let Some(object) = self.state.load(key) else { return Answer::Done };
-        let held = !object.meta.finalizers.is_empty()
-            || object.job().is_some_and(|job| job.is_live())
-            || has_members(&object)
-            || self.has_holders(&object.key)
-            || matches!(object.status, Status::Namespace(_)) && self.namespace_holds(&object.key.name);
-        if object.meta.deletion.is_none() || held {
+        if !self.is_free(&object) {
             return Answer::Stored(object);
         }
         self.remove(key).map_or(Answer::Done, Answer::Removed)
+    }
+
+    /// Whether the object is being deleted and nothing holds it.
+    fn is_free(&self, object: &Object) -> bool {
+        if object.meta.deletion.is_none() {
+            return false;
+        }
+        let held = !object.meta.finalizers.is_empty()
+            || object.job().is_some_and(|job| job.is_live())
+            || has_members(object)
+            || self.has_holders(&object.key)
+            || matches!(object.status, Status::Namespace(_)) && self.namespace_holds(&object.key.name);
+        !held
     }
 
     fn namespace_takes(&self, key: &Key) -> Result<(), Rejection> {
@@ -227,7 +240,11 @@ impl Step<'_> {
             (Status::Job(job), Spec::Job(spec)) => {
                 let mut job = job.clone();
                 let fenced_on_spot = job.spec.constraints.fenced_on_spot;
+                let checkpointed_in = job.spec.constraints.checkpointed_in.clone();
                 job.spec = Arc::clone(spec);
+                if checkpointed_in.is_some() {
+                    Arc::make_mut(&mut job.spec).constraints.checkpointed_in = checkpointed_in;
+                }
                 // Jobs of older versions stay under `Keep`, however often they are changed or read again.
                 if spec.constraints.fenced_on_spot != fenced_on_spot
                     && !muster_model::mutant!(old_jobs_get_fenced)
@@ -238,6 +255,7 @@ impl Step<'_> {
                 if job.spread.is_some() {
                     Arc::make_mut(&mut job.spec).constraints.independent = true;
                 }
+                job.finish_if_written(self.time);
                 Status::Job(job)
             }
             (Status::Cluster(cluster), Spec::Cluster(spec)) => {
@@ -260,6 +278,7 @@ impl Step<'_> {
                 Status::Budget(Box::new(Budget { spec: *spec, ..**budget }))
             }
             (Status::Event(event), Spec::Opaque) => Status::Event(event.clone()),
+            (Status::VolumeClaim(member), Spec::Opaque) => Status::VolumeClaim(member.clone()),
             (Status::Run(run), Spec::Opaque) => Status::Run(run.clone()),
             (Status::Transfer(transfer), Spec::Opaque) => Status::Transfer(Arc::clone(transfer)),
             _ => self.first_status(&there.key, spec),
@@ -282,13 +301,19 @@ fn check_precondition(object: &Object, precondition: Precondition) -> Result<(),
 
 fn spec_changed(old: &Status, new: &Status) -> bool {
     match (old, new) {
-        (Status::Job(old), Status::Job(new)) => old.spec != new.spec,
+        (Status::Job(old), Status::Job(new)) => without_status(&old.spec) != without_status(&new.spec),
         (Status::Cluster(old), Status::Cluster(new)) => old.spec != new.spec,
         (Status::BurstPool(old), Status::BurstPool(new)) => old.spec != new.spec,
         (Status::GameDay(old), Status::GameDay(new)) => old.spec != new.spec,
         (Status::Dataset(old), Status::Dataset(new)) => old.spec != new.spec,
         (old, new) => old != new,
     }
+}
+
+fn without_status(spec: &JobSpec) -> JobSpec {
+    let mut spec = spec.clone();
+    spec.rules.written = None;
+    spec
 }
 
 /// Whether this is a burst pool with members left. It must outlive them, since only it records their resources.

@@ -181,6 +181,7 @@ impl Step<'_> {
         let member = assignment.member.clone();
         let because = Arc::clone(&assignment.because);
         let holder = self.holder_of(&member);
+        let checkpoint = self.checkpoint_for(object);
         let restarts_gangs = self.state.feature_level >= level::WHOLE_GANGS;
         let object = self.change_job(object, |job| {
             if restarts_gangs {
@@ -194,6 +195,7 @@ impl Step<'_> {
                 epoch,
                 assignment,
                 granted_at: now,
+                checkpoint,
                 incarnation: holder,
                 state: AttemptState::Granted,
                 waiting: None,
@@ -205,6 +207,7 @@ impl Step<'_> {
             job.start_time.get_or_insert(now);
         });
         self.open_run(&object);
+        self.bind_volumes(&object);
         self.open_transfers(&object.job_key(), epoch, fetches);
         if !object.is_share() {
             self.note(&object, "Placed", &format!("Placed on {member}: {because}"), EventSeverity::Normal);
@@ -268,7 +271,13 @@ impl Step<'_> {
         assignment: &Assignment,
     ) -> Result<(), &'static str> {
         let mut fits = Ok(());
+        let has_groups = self.state.feature_level >= level::BURST_MODULES;
         self.change_member(member, |cluster| {
+            let closed = cluster.status.closed_group_nodes();
+            if has_groups && assignment.claims.iter().any(|claim| closed.contains(&claim.node)) {
+                fits = Err("the group of the claimed Node takes no jobs");
+                return;
+            }
             let mut nodes = cluster.status.nodes.clone();
             for taken in claimed(assignment) {
                 if !nodes.take_pods(taken.node, taken.pods, &taken.amount) {
@@ -327,7 +336,10 @@ fn stop(job: &mut Job, now: muster_model::TimeMs) {
 }
 
 /// The assignments of a job that hold claims on this member.
-fn held_assignments<'a>(job: &'a Job, member: &'a MemberName) -> impl Iterator<Item = &'a Assignment> {
+pub(super) fn held_assignments<'a>(
+    job: &'a Job,
+    member: &'a MemberName,
+) -> impl Iterator<Item = &'a Assignment> {
     let attempt = job.attempt.as_ref().map(|attempt| &attempt.assignment);
     let reserved = match &job.phase {
         JobPhase::Reserved(reservation) if reservation.held => Some(&reservation.assignment),

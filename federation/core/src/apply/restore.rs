@@ -137,6 +137,7 @@ impl Step<'_> {
             epoch: held.epoch,
             assignment: Assignment { charge: self.adopted_charge(&object, &assignment), ..assignment },
             granted_at: now,
+            checkpoint: self.checkpoint_for(&object),
             incarnation: Some(capacity.incarnation.clone()),
             state: AttemptState::Accepted,
             waiting: None,

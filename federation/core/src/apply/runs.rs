@@ -8,6 +8,7 @@ use muster_model::{
 };
 
 use super::Step;
+use super::checkpoints::saved_gpu_ms;
 use crate::digest::hash128;
 use crate::ledger::{self, Bill};
 
@@ -108,7 +109,7 @@ impl Step<'_> {
             end: Some(end.at.max(attempt.granted_at)),
             exit_code: end.exit_code,
             cost: bill.lines,
-            lost_gpu_ms: if cut { bill.gpu_ms } else { 0 },
+            lost_gpu_ms: if cut { bill.gpu_ms - saved_gpu_ms(attempt, end.at) } else { 0 },
         };
         let stored = run.clone();
         self.change_run(&Key::run(&object.key, attempt.epoch), |there| *there = stored);

@@ -30,6 +30,7 @@ pub(super) struct Fetch {
 impl Step<'_> {
     /// Checks that an assignment's data is still available, and rechecks the allowed regions (S21).
     pub(super) fn check_data(&self, job: &Key, assignment: &Assignment) -> Result<(), &'static str> {
+        self.check_volumes(job, &assignment.member)?;
         for need in &assignment.data {
             let dataset = self.dataset(&job.namespace, &need.data.dataset).ok_or("a dataset is gone")?;
             if !dataset.offers(&need.data) {

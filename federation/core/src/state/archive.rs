@@ -13,7 +13,7 @@ use std::cmp::Ordering;
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use muster_model::{Key, Kind, Object, level, mutant};
+use muster_model::{Key, Kind, Object, Revision, Uid, level, mutant};
 
 use super::{State, is_listed, list_start};
 use crate::by_key::ByKey;
@@ -106,6 +106,30 @@ impl State {
         let (resident, kind) = (self.list(kind, namespace, after), kind.clone());
         let archived = self.archived.range(list_start(&kind, namespace, after));
         merged(resident, archived.take_while(move |one| is_listed(one.key(), &kind, namespace)))
+    }
+
+    /// Returns a view for listing one kind at an earlier revision. `undone` has that kind's later changes, newest first,
+    /// each with the object before it. Indexes and other kinds stay as they are now.
+    pub fn rewound<'a>(
+        &self,
+        revision: Revision,
+        undone: impl Iterator<Item = (&'a Key, Option<&'a Arc<Object>>)>,
+    ) -> State {
+        let mut view = State { revision, ..self.clone() };
+        for (key, before) in undone {
+            view.archived.remove(key);
+            match before {
+                Some(object) => view.objects.insert(ByKey(Arc::clone(object))),
+                None => view.objects.remove(key),
+            };
+        }
+        view
+    }
+
+    /// The keys of the objects with this owner, in memory or archived.
+    pub fn dependents(&self, owner: Uid) -> impl Iterator<Item = &Key> {
+        let from_owner = self.indexes.dependents.range((owner, Key::new("", "", ""))..);
+        from_owner.take_while(move |(uid, _)| *uid == owner).map(|(_, key)| key)
     }
 
     /// An upper estimate of the memory that finished jobs and runs take, without the archived ones.

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use muster_model::{Attempt, Epoch, Key, MicroUsd, Object, Status, Uid, kinds, mutant};
+use muster_model::{
+    Attempt, Checkpoint, Epoch, Key, MicroUsd, Object, PlacementChoice, Status, Uid, kinds, mutant,
+};
 
 use super::State;
 
@@ -23,6 +25,19 @@ impl State {
     pub fn attempts_of<'a>(&'a self, job: &'a Object) -> impl Iterator<Item = (&'a Object, &'a Attempt)> {
         let shares = job.spread().into_iter().flat_map(|_| self.shares_of(&job.key)).map(|share| &**share);
         std::iter::once(job).chain(shares).filter_map(|holder| Some((holder, holder.attempt()?)))
+    }
+
+    /// Returns the checkpoint settings that the next attempt of a job would get.
+    pub fn checkpoint_of<'a>(&'a self, job: &'a Object) -> Option<&'a Checkpoint> {
+        match &job.job()?.spec.placement {
+            PlacementChoice::Default => None,
+            PlacementChoice::Inline(options) => options.checkpoint.as_ref(),
+            PlacementChoice::Named(name) => {
+                let placement = self.get(&Key::new(kinds::PLACEMENT, &job.key.namespace, name))?;
+                let Status::Placement(options) = &placement.status else { return None };
+                options.checkpoint.as_ref()
+            }
+        }
     }
 
     /// Returns the cost of a job's ended attempts. For a job that runs whole it covers the runs that are kept.

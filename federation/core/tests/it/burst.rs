@@ -40,6 +40,7 @@ fn pool_spec(max: u32) -> Spec {
             unschedulable: false,
             transfer_bytes_per_second: None,
         },
+        host: PoolHost(None),
         shapes: shapes(1),
         min: 0,
         max,

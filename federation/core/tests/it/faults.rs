@@ -165,6 +165,19 @@ fn drain(world: &mut World, owner: &str, on: bool) {
 }
 
 #[test]
+fn the_invariants_find_a_drain_that_outlives_its_fault() {
+    let mut world = World::new();
+    start(&mut world, "d", 0, 0, &expect!["active"]);
+    world.now += 10_000;
+    world.ok(Command::Tick);
+    assert_eq!(muster_core::check_invariants(&world.state), []);
+    drain(&mut world, "d", true);
+    let seen: Vec<String> =
+        muster_core::check_invariants(&world.state).into_iter().map(|it| it.seen).collect();
+    assert_eq!(seen, ["d has ended and a is still drained for it"]);
+}
+
+#[test]
 fn deadlines_of_drains_compose() {
     let mut world = World::new();
     let mut drain = |owner: &str, on: bool, seconds: Option<u64>| {

@@ -2,7 +2,9 @@
 //! deletion, leases and reservations one by one.
 
 mod archive;
+mod bare_pods;
 mod burst;
+mod checkpoints;
 mod decisions;
 mod exchanges;
 mod faults;
@@ -17,4 +19,5 @@ mod rules;
 mod shares;
 mod silence;
 mod transfers;
+mod volumes;
 mod world;

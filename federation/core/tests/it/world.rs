@@ -49,6 +49,12 @@ pub fn create_job(name: &str, uid: u128, pods: u32, gpus: u64) -> Command {
     create(Key::job("default", name), uid, Spec::Job(job_spec(pods, gpus, false)))
 }
 
+/// The key of a Job, or of a Pod for `pod/NAME`.
+pub fn job_key(name: &str) -> Key {
+    name.strip_prefix("pod/")
+        .map_or_else(|| Key::job("default", name), |pod| Key::new(kinds::POD, "default", pod))
+}
+
 pub fn delete(key: Key, propagation: Propagation) -> Command {
     let principal = Principal::new("dana");
     Command::Delete(Delete {
@@ -86,6 +92,7 @@ pub fn capacity(member: &str, nodes: u32) -> Command {
         node_labels: muster_model::NodeLabels::default(),
         trouble: "".into(),
         data_refusal: "".into(),
+        notices: muster_model::Notices::default(),
     })
 }
 
@@ -153,12 +160,12 @@ impl World {
     }
 
     pub fn job(&self, name: &str) -> Option<&Job> {
-        self.state.get(&Key::job("default", name))?.job()
+        self.state.get(&job_key(name))?.job()
     }
 
     /// A place for the job that claims the first Nodes of the member with room, or Nodes without room if there are none.
     pub fn place(&self, name: &str, member: &str) -> Option<(Key, Uid, Assignment)> {
-        let key = Key::job("default", name);
+        let key = job_key(name);
         let object = self.state.get(&key)?;
         let set = &object.job()?.spec.pod_sets[0];
         let claims = (0..set.count).map(|pod| PodClaim { pod_set: 0, node: pod % 2, pods: 1 }).collect();
@@ -189,7 +196,7 @@ impl World {
 
     /// A report of the job's attempt, if it has one, by its member.
     pub fn report(&mut self, name: &str, state: ReportedState) {
-        let key = Key::job("default", name);
+        let key = job_key(name);
         let Some(object) = self.state.get(&key) else { return };
         let Some(attempt) = object.job().and_then(|job| job.attempt.as_deref()) else { return };
         let report = AttemptReport {

@@ -55,7 +55,11 @@ impl Action {
     pub fn of_request(request: &Request) -> Action {
         let subresource = request.subresource.map_or("", |sub| sub.name);
         // A WebSocket opens with GET, but a right to read must not run commands.
-        let verb = if matches!(subresource, "exec" | "attach") { Verb::Create } else { request.verb };
+        let verb = if matches!(subresource, "exec" | "attach" | "portforward") {
+            Verb::Create
+        } else {
+            request.verb
+        };
         let selected =
             request.options.field_selector.single_name().filter(|_| matches!(verb, Verb::List | Verb::Watch));
         let namespace = if request.resource.kind == "Namespace" { &request.name } else { &request.namespace };

@@ -100,6 +100,7 @@ fn defaults() -> Vec<Value> {
     let secrets = vec![
         Rule::new(READ, "", "secrets"),
         Rule::new(WRITE, "", "secrets serviceaccounts"),
+        Rule::new(&format!("{READ} {WRITE}"), "coordination.k8s.io", "leases"),
         Rule::new("create", "", "serviceaccounts/token"),
         Rule::new("impersonate", "", "serviceaccounts"),
     ];
@@ -128,8 +129,12 @@ fn defaults() -> Vec<Value> {
 fn view() -> Vec<Rule> {
     let mut rules = Vec::from(WORK.map(|(group, resources)| Rule::new(READ, group, resources)));
     rules.extend([
-        Rule::new(READ, "", "namespaces namespaces/status pods/log pods/status serviceaccounts"),
-        Rule::new(READ, "batch", "jobs/status"),
+        Rule::new(
+            READ,
+            "",
+            "namespaces namespaces/status persistentvolumeclaims/status pods/log pods/status serviceaccounts",
+        ),
+        Rule::new(READ, "batch", "cronjobs/status jobs/status"),
         Rule::new(READ, "jobset.x-k8s.io", "jobsets/status"),
         Rule::new(READ, "leaderworkerset.x-k8s.io", "leaderworkersets/status"),
         Rule::new(READ, "kubeflow.org", "pytorchjobs/status"),
@@ -145,7 +150,7 @@ fn view() -> Vec<Rule> {
 fn submit() -> Vec<Rule> {
     let mut rules = Vec::from(WORK.map(|(group, resources)| Rule::new(WRITE, group, resources)));
     rules.extend([
-        Rule::new(&format!("{READ} {WRITE}"), "", "pods/attach pods/exec"),
+        Rule::new(&format!("{READ} {WRITE}"), "", "pods/attach pods/exec pods/portforward"),
         Rule::new("create", "", "pods/eviction"),
         Rule::new("plan", "batch", "jobs"),
         Rule::new("patch update", "kueue.x-k8s.io", "workloads"),

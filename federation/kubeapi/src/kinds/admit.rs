@@ -8,6 +8,7 @@ use serde_json::{Map, Value};
 
 use super::at::At;
 use super::kind::{Reading, StoredKind};
+use super::{managers, written_status};
 use crate::field::FieldError;
 use crate::validate;
 
@@ -36,6 +37,10 @@ const SERVER_OWNED: [&str; 12] = [
     "ownerReferences",
 ];
 
+/// Kubernetes' warning about the name of a new Job.
+const DOTTED_NAME: &str = "metadata.name: this is used in Pod names and hostnames, which can result in surprising behavior; \
+                           a DNS label is recommended: [must not contain dots]";
+
 /// An object that may be stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Admitted {
@@ -52,7 +57,8 @@ pub struct Admitted {
 }
 
 /// Defaults, validates and splits an object. `object` has the right types (see [`crate::validate::decode`]), and the
-/// caller has set `metadata.name`, `namespace` and `uid`. On update, `old` is the stored object as clients see it.
+/// caller has set `metadata.name`, `namespace` and `uid`. On update, `old` is the stored object as clients see it, and its
+/// managers are kept.
 ///
 /// # Errors
 /// All field errors, for a 422.
@@ -68,12 +74,24 @@ pub fn admit(kind: &StoredKind, mut object: Value, old: Option<&Value>) -> Resul
     if !errors.is_empty() {
         return Err(errors);
     }
-    let Reading { spec, warnings } = (kind.read)(&object)?;
+    let Reading { mut spec, mut warnings } = (kind.read)(&object)?;
+    if let Some(old) = old {
+        written_status::read(&mut spec, &object, old).map_err(|error| vec![error])?;
+    }
+    if matches!(&spec, Spec::Job(job) if job.rules.managed_by.is_some()) {
+        warnings.clear();
+    }
+    let has_dots = object["metadata"]["name"].as_str().is_some_and(|name| name.contains('.'));
+    warnings.extend((resource.kind == "Job" && has_dots && old.is_none()).then(|| DOTTED_NAME.to_owned()));
     let finalizers = finalizers(&object);
     if let Some(top) = object.as_object_mut().filter(|_| !resource.stores_status()) {
         top.remove("status");
     }
-    Ok(Admitted { spec, document: split(object), finalizers, owners, warnings })
+    let mut document = split(object);
+    if let Some(entries) = old.and_then(|old| old["metadata"].get("managedFields")) {
+        managers::store(&mut document, Some(&entries.to_string()));
+    }
+    Ok(Admitted { spec, document, finalizers, owners, warnings })
 }
 
 impl Admitted {

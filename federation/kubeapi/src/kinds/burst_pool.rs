@@ -4,19 +4,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use muster_model::{
-    BurstPool, BurstPoolSpec, DurationMs, GpuModel, Intent, NodeShape, Object, PoolCondition,
-    PoolConditionKind, Resources, Spec, TimeMs,
+    BurstPool, BurstPoolSpec, DurationMs, GpuModel, Intent, MemberName, NodeShape, Object, PoolCondition,
+    PoolConditionKind, PoolHost, Resources, Spec, TimeMs,
 };
 use serde_json::{Value, json};
 
 use super::at::{At, set_default};
-use super::burst_modules::{self, MODULES, Module, Takes};
 use super::column::{AGE, NAME, or_none, text, wide};
 use super::json::Fields;
 use super::kind::{Live, Reading, StoredKind};
 use super::render::{Condition, condition, show_field};
 use super::rows::Rows;
-use super::{cluster, scalar};
+use super::{burst_modules, burst_rules, cluster, scalar};
 use crate::field::FieldError;
 use crate::resource::{ALL_VERBS, Column, NameRule, Origin, Resource, Subresource};
 
@@ -30,6 +29,8 @@ const NODES_MAX: u64 = 10_000;
 const NAME_MAX: usize = 54;
 /// Default for a member's idle timeout and join timeout.
 const DEFAULT_TIME: DurationMs = DurationMs::from_secs(300);
+/// Default join timeout of the cloud modules, whose machines boot and download first.
+const CLOUD_JOIN_TIME: DurationMs = DurationMs::from_secs(900);
 
 const COLUMNS: &[Column] = &[
     NAME,
@@ -70,6 +71,10 @@ pub(super) static KIND: StoredKind = StoredKind {
 
 fn default(object: &mut Value) {
     let Some(spec) = object.get_mut("spec").and_then(Value::as_object_mut) else { return };
+    let module = spec.get("module").and_then(Value::as_str).and_then(burst_modules::find);
+    if module.is_some_and(|module| module.provider.is_some()) {
+        set_default(spec, "joinTimeout", scalar::duration_text(CLOUD_JOIN_TIME));
+    }
     set_default(spec, "min", 0);
     set_default(spec, "max", 1);
     set_default(spec, "idleTTL", scalar::duration_text(DEFAULT_TIME));
@@ -85,8 +90,10 @@ fn default(object: &mut Value) {
 
 /// Builds the `Cluster` of a pool member. Its fields have the same paths and rules as in the pool.
 fn member_document(pool: &Value) -> Value {
-    let mut spec = json!({"backend": "process"});
-    for field in ["location", "priceClass", "labels", "taints", "nodes"] {
+    let backend =
+        if pool["spec"]["module"] == muster_model::PROCESS_MODULE { "process" } else { "kubernetes" };
+    let mut spec = json!({"backend": backend});
+    for field in ["backend", "location", "priceClass", "labels", "taints", "nodes"] {
         if let Some(value) = pool["spec"].get(field) {
             spec[field] = value.clone();
         }
@@ -107,49 +114,12 @@ fn validate(object: &Value, old: Option<&Value>) -> Vec<FieldError> {
             "must have at most {NAME_MAX} characters and no dot: members are named after it"
         )));
     }
-    check_module(&spec, &mut errors);
+    burst_rules::check(&spec, &mut errors);
     check_counts(&spec, &mut errors);
-    if let Some(old) = old
-        && old["spec"]["module"] != object["spec"]["module"]
-    {
-        errors.push(spec.field("module").invalid("is immutable: make another pool, and delete this one"));
+    if let Some(old) = old {
+        burst_rules::check_update(&spec, &old["spec"], &mut errors);
     }
     errors
-}
-
-fn check_module(spec: &At<'_>, errors: &mut Vec<FieldError>) {
-    let module = spec.field("module");
-    let Some(known) = burst_modules::find(module.text()) else {
-        let names: Vec<&str> = MODULES.iter().map(|module| module.name).collect();
-        errors.push(module.invalid(format!("there is no such module; there is {}", names.join(", "))));
-        return;
-    };
-    for (name, value) in spec.field("variables").entries() {
-        check_variable(known, name, &value, errors);
-    }
-}
-
-fn check_variable(module: &Module, name: &str, value: &At<'_>, errors: &mut Vec<FieldError>) {
-    if module.of_the_hub.contains(&name) {
-        errors.push(value.invalid("is set by the hub: leave it out"));
-        return;
-    }
-    let Some(variable) = module.variables.iter().find(|variable| variable.name == name) else {
-        let names: Vec<&str> = module.variables.iter().map(|variable| variable.name).collect();
-        let known = names.join(", ");
-        errors.push(value.invalid(format!("module {} has no such variable; it has {known}", module.name)));
-        return;
-    };
-    let fits = match variable.takes {
-        Takes::Text => value.value.as_str().is_some_and(|text| !text.contains('\0')),
-        Takes::Number => value.value.as_u64().is_some(),
-    };
-    if !fits {
-        errors.push(value.invalid(match variable.takes {
-            Takes::Text => "must be text",
-            Takes::Number => "must be a whole number, 0 or more",
-        }));
-    }
 }
 
 fn check_counts(spec: &At<'_>, errors: &mut Vec<FieldError>) {
@@ -184,6 +154,7 @@ fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
         module: spec.field("module").text().into(),
         variables: variables(&spec),
         member,
+        host: PoolHost(spec.field("cluster").some_text().map(MemberName::new)),
         shapes: spec.field("nodes").items().map(|node| shape(&node, &mut errors)).collect(),
         min: spec.field("min").count().unwrap_or_default(),
         max: spec.field("max").count().unwrap_or(1),

@@ -8,7 +8,7 @@ use muster_model::{Object, Spec};
 use serde_json::{Value, json};
 
 use super::at::At;
-use super::column::{AGE, NAME, integer};
+use super::column::{AGE, NAME, text};
 use super::kind::{Reading, StoredKind};
 use super::rows::Rows;
 use crate::field::FieldError;
@@ -30,7 +30,7 @@ pub(super) static KIND: StoredKind = StoredKind {
         namespaced: true,
         verbs: ALL_VERBS,
         subresources: &[],
-        columns: &[NAME, integer("Data", "How many entries it has."), AGE],
+        columns: &[NAME, text("Data", "How many entries it has."), AGE],
         schema: "io.k8s.api.core.v1.ConfigMap",
         origin: Origin::BuiltIn,
         name_rule: NameRule::Subdomain,
@@ -72,10 +72,7 @@ fn validate(object: &Value, old: Option<&Value>) -> Vec<FieldError> {
     }
     for (key, value) in binary.entries() {
         check_key(key, &value, &mut errors);
-        match STANDARD.decode(value.text()) {
-            Ok(bytes) => size += bytes.len(),
-            Err(error) => errors.push(value.invalid(format!("must be base64: {error}"))),
-        }
+        size += STANDARD.decode(value.text()).map_or(0, |bytes| bytes.len());
     }
     if size > MAX_BYTES {
         errors.push(FieldError::too_long("[]", MAX_BYTES));

@@ -53,6 +53,9 @@ fn without_constraints(job: &mut JobSpec) -> bool {
 }
 
 fn as_released(options: &mut Arc<PlacementSpec>) {
+    if let Some(checkpoint) = &mut Arc::make_mut(options).checkpoint {
+        checkpoint.location = None;
+    }
     Arc::make_mut(options).spread = None;
     Arc::make_mut(options).partition_policy.get_or_insert(PartitionPolicy::Keep);
 }

@@ -6,7 +6,7 @@ use muster_model::{EventSeverity, EventSpec, Key, Object, Spec, Status};
 use serde_json::{Value, json};
 
 use super::at::At;
-use super::column::{integer, text, wide};
+use super::column::{text, wide};
 use super::json::{Fields, push_text};
 use super::kind::{Live, Reading, StoredKind};
 use super::rows::Rows;
@@ -37,7 +37,7 @@ const COLUMNS: &[Column] = &[
     wide("Source", "Who says so."),
     text("Message", "One sentence."),
     wide("First Seen", "Time since it happened first."),
-    Column { priority: 1, ..integer("Count", "How often it happened.") },
+    wide("Count", "How often it happened."),
     Column { format: "name", priority: 1, ..text("Name", "Name of the event.") },
 ];
 

@@ -59,7 +59,7 @@ fn the_registry_and_the_model_name_the_same_kinds() {
             StoredKind::of(&muster_model::Kind::new(name)).unwrap_or_else(|| panic!("{name} is not served"));
         assert_eq!(kind.model_kind().as_str(), name);
     }
-    assert_eq!(ALL.len(), STORED.len() + OLDER.len() + 8, "all but pods, Nodes and reviews are stored");
+    assert_eq!(ALL.len(), STORED.len() + OLDER.len() + 7, "all but Nodes and reviews are stored");
     assert!(ALL.iter().all(|resource| Schemas::embedded().get(resource.schema).is_some()));
 }
 
@@ -107,6 +107,30 @@ fn selectors_look_at_no_more_than_they_need() {
     }
     for (fields, want) in [("spec.job=train,status.phase=Failed", true), ("spec.cluster=x", false)] {
         assert_eq!(selects(&run::KIND, &samples::run(), "", fields), want, "{fields}");
+    }
+}
+
+#[test]
+fn a_reused_entry_of_the_creator_equals_a_derived_one() {
+    let (mut last, mut previous) = (render::LastCreator::default(), Document::default());
+    for (name, label, later_ms, is_reused) in [
+        ("job-1", "x", 0, false),
+        ("job-2", "x", 0, true),
+        ("job-3", "x", 1_000, false),
+        // These two have one document, with a mark in place of the label's key.
+        ("job-4", "job-4", 0, false),
+        ("job-5", "job-5", 0, false),
+    ] {
+        let spec = "{template: {spec: {restartPolicy: Never, containers: [{name: m, image: i}]}}}";
+        let text = format!("metadata: {{name: {name}, namespace: a, labels: {{{label}: b}}}}\nspec: {spec}");
+        // The answer to a create has no status.
+        let mut job = Object { status: State::Opaque, ..object(&job::KIND, &text) };
+        job.meta.created.0 += later_ms;
+        Managed::Creator("test".to_owned()).store(&mut job.document);
+        let shown = last.complete(&job::KIND, &job).unwrap();
+        assert_eq!(Some(&shown), render::with_creator(&job::KIND, &job).as_ref(), "{name}");
+        assert_eq!(std::sync::Arc::ptr_eq(&shown.document.metadata, &previous.metadata), is_reused, "{name}");
+        previous = shown.document;
     }
 }
 

@@ -28,7 +28,7 @@ fn taken(kind: &StoredKind) -> Value {
     render::value(kind, &object)
 }
 
-fn proposed(kind: &StoredKind, golden: &Value) -> Result<(Value, Option<Value>), Status> {
+fn proposed(kind: &'static StoredKind, golden: &Value) -> Result<(Value, Option<Value>), Status> {
     let body = golden["request"]["body"].to_string();
     let resource = &kind.resource;
     if golden["request"]["method"] == "PATCH" {

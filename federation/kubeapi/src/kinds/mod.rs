@@ -12,14 +12,18 @@
 mod admit;
 mod as_job_set;
 mod at;
+mod bare_pod;
 mod budget;
 pub mod burst_modules;
 mod burst_pool;
+mod burst_rules;
 mod cluster;
 mod column;
-mod companions;
 mod config_map;
+mod cron_job;
+mod custom_definition;
 mod dataset;
+mod disruption_budget;
 mod downgrade;
 mod event;
 mod fault;
@@ -31,13 +35,17 @@ mod json;
 mod kind;
 mod kueue;
 mod leader_worker_set;
+mod lease;
 mod manager;
+mod managers;
 mod namespace;
+mod network_policy;
 mod node;
 mod opaque;
 mod placement;
 mod placement_spec;
 mod pod;
+mod pod_labels;
 mod pod_mirror;
 mod pod_settings;
 mod preview;
@@ -62,7 +70,11 @@ mod template;
 mod train_job;
 mod training_runtime;
 mod transfer;
+mod volume_claim;
+mod written_status;
 
+#[cfg(test)]
+mod companion_tests;
 #[cfg(test)]
 mod every_kind_tests;
 #[cfg(test)]
@@ -75,18 +87,23 @@ mod samples;
 mod tests;
 
 pub use admit::{Admitted, READING_LEVEL, TYPED_VERSION, admit};
+pub use bare_pod::{bare_pod_cells, bare_pod_into};
 pub use cluster::{Occasion, cluster_document, complete_labels, joined_document, redeclare};
 pub use config_map::config_map_data;
+pub use cron_job::{CronPlan, CronStep, cron_plan};
 pub use downgrade::downgrade;
 pub use fault::fault_json;
 pub use game_day::run_json;
+pub use job::unused_column;
 pub use kind::{Lease, LeaseOf, Live, Reading, StoredKind};
 pub use kueue::labels::{queue_name, resume_for_queue};
 pub use kueue::workload::workload_of;
 pub use leader_worker_set::{GroupStep, group_steps};
+pub use managers::{Managed, same_content};
 pub use namespace::default_namespace;
 pub use node::{node_cells, node_of};
 pub use pod::{pod_cells, pod_into};
+pub use pod_labels::{PodLabels, pod_selector};
 pub use pod_mirror::{
     ContainerEnd, ContainerMirror, ContainerState, ContainerStreams, PodAsks, PodMirror, PodPhase,
 };
@@ -98,9 +115,11 @@ pub use scalar::{duration_text, exact_time, parse_duration, parse_time};
 pub use secret::secret_data;
 pub use select::{annotation, labels, selects};
 pub use service::service_data;
+pub use service_account::account_data;
 pub use signing_request::{CLIENT_SIGNER, SIGNING_REQUESTS};
-pub use template::{Reference, SecretUse, references, secret_uses};
+pub use template::{PROCESS_MEMBERS, Reference, SecretUse, references, secret_uses};
 pub use train_job::{keep_runtime, named_runtime, take_runtime};
+pub use written_status::written_status;
 
 pub use crate::resource::{
     ALL_VERBS, Column, FieldLabel, NameRule, Origin, READ_VERBS, Registry, Resource, Subresource, Verb,
@@ -117,7 +136,7 @@ pub static ALL: &[&Resource] = &[
     &service::KIND.resource,
     &event::KIND.resource,
     &node::RESOURCE,
-    &pod::RESOURCE,
+    &bare_pod::KIND.resource,
     &job::KIND.resource,
     &job_set::KIND.resource,
     &leader_worker_set::KIND.resource,
@@ -143,10 +162,12 @@ pub static ALL: &[&Resource] = &[
     &reviews::OWN_RULES,
     &reviews::OWN_USER,
     &reviews::TOKEN,
-    &companions::CLAIM.resource,
-    &companions::CRON_JOB.resource,
-    &companions::BUDGET.resource,
-    &companions::NETWORK_POLICY.resource,
+    &volume_claim::KIND.resource,
+    &cron_job::KIND.resource,
+    &disruption_budget::KIND.resource,
+    &network_policy::KIND.resource,
+    &lease::KIND.resource,
+    &custom_definition::KIND.resource,
     &rbac::ROLE.resource,
     &rbac::ROLE_BINDING.resource,
     &rbac::CLUSTER_ROLE.resource,
@@ -177,7 +198,7 @@ pub static ALL: &[&Resource] = &[
     &OLDER[9].resource,
 ];
 
-/// The kinds whose objects the hub stores: all but mirrors and reviews.
+/// The kinds whose objects the hub stores: all but Nodes and reviews.
 pub static STORED: &[&StoredKind] = &[
     &namespace::KIND,
     &config_map::KIND,
@@ -203,10 +224,13 @@ pub static STORED: &[&StoredKind] = &[
     &transfer::KIND,
     &service_account::KIND,
     &signing_request::KIND,
-    &companions::CLAIM,
-    &companions::CRON_JOB,
-    &companions::BUDGET,
-    &companions::NETWORK_POLICY,
+    &volume_claim::KIND,
+    &cron_job::KIND,
+    &disruption_budget::KIND,
+    &network_policy::KIND,
+    &lease::KIND,
+    &custom_definition::KIND,
+    &bare_pod::KIND,
     &rbac::ROLE,
     &rbac::ROLE_BINDING,
     &rbac::CLUSTER_ROLE,

@@ -83,6 +83,7 @@ fn placements() {
                                 600000,
                             ),
                             size_bytes: 42949672960,
+                            location: None,
                         },
                     ),
                     partition_policy: Some(
@@ -94,6 +95,7 @@ fn placements() {
                         ),
                     ),
                     spread: None,
+                    restart_time: None,
                 },
             )
         "#]],
@@ -120,7 +122,7 @@ spec:
   datasets: [a, a, 'B b']
   maxHourlyCost: free
   expectedDuration: 0s
-  checkpoint: {interval: '10', size: 99Ei}
+  checkpoint: {interval: '10', size: 99Ei, location: {provider: aws}}
   fenceAfter: 10m
 ",
         &expect![[r#"
@@ -133,6 +135,7 @@ spec:
             spec.maxHourlyCost: Invalid value: "free": must be a decimal amount in USD such as "12.34"
             spec.expectedDuration: Invalid value: "0s": must be greater than 0
             spec.checkpoint.size: Invalid value: "99Ei": is too large
+            spec.checkpoint.location.region: Required value
             spec.checkpoint.interval: Invalid value: "10": must be a duration such as 90s, 10m or 1h30m
             spec.fenceAfter: Forbidden: may only be set when partitionPolicy is Fence"#]],
     );

@@ -11,7 +11,7 @@ use super::render::show_field;
 use super::rows::Rows;
 use super::scalar;
 use crate::field::FieldError;
-use crate::resource::{ALL_VERBS, FieldLabel, NameRule, Origin, Resource, Subresource};
+use crate::resource::{FieldLabel, NameRule, Origin, Resource, Subresource, Verb};
 
 /// Annotation with the tenant's cost of one hour of waiting.
 const WAIT_COST: &str = "muster.sh/wait-cost-per-hour";
@@ -29,8 +29,8 @@ pub(super) static KIND: StoredKind = StoredKind {
         short_names: &["ns"],
         categories: &[],
         namespaced: false,
-        verbs: ALL_VERBS,
-        subresources: &[Subresource::status("Namespace")],
+        verbs: &[Verb::Create, Verb::Delete, Verb::Get, Verb::List, Verb::Patch, Verb::Update, Verb::Watch],
+        subresources: &[Subresource::writable_status("Namespace")],
         columns: &[NAME, text("Status", "Active, or Terminating while its objects are being deleted."), AGE],
         schema: "io.k8s.api.core.v1.Namespace",
         origin: Origin::BuiltIn,

@@ -1,10 +1,12 @@
 //! The common parts of kinds that need few rules of their own.
 
 use muster_model::Spec;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::column::{AGE, NAME};
 use super::kind::{Reading, StoredKind};
+use super::template::PROCESS_MEMBERS;
+use crate::field::FieldError;
 use crate::resource::{ALL_VERBS, NameRule, Origin, Resource};
 
 pub(super) const NAMESPACED: Resource = Resource {
@@ -37,4 +39,11 @@ pub(super) const fn opaque(resource: Resource) -> StoredKind {
         show: |_, _, _| {},
         cells: |object, rows| vec![json!(&*object.key.name), rows.age(object)],
     }
+}
+
+/// Reads an object that has an effect only on members that are Kubernetes clusters.
+pub(super) fn for_clusters(object: &Value) -> Result<Reading, Vec<FieldError>> {
+    let kind = object["kind"].as_str().unwrap_or_default();
+    let warning = format!("{kind} {} is ignored by {PROCESS_MEMBERS}", object["metadata"]["name"]);
+    Ok(Reading { spec: Spec::Opaque, warnings: vec![warning] })
 }

@@ -9,7 +9,7 @@ use muster_model::{
 use serde_json::Value;
 
 use super::at::At;
-use super::{scalar, template};
+use super::{dataset, scalar, template};
 use crate::document::{self, Encoding};
 use crate::field::FieldError;
 use crate::schema::Schemas;
@@ -27,6 +27,7 @@ pub(super) fn read(at: &At<'_>, grace: DurationMs) -> Result<PlacementSpec, Vec<
         spot: variant(&at.field("spot"), &SpotUse::ALL, SpotUse::word, &mut errors).unwrap_or_default(),
         max_hourly_cost: scalar::money(&at.field("maxHourlyCost"), &mut errors),
         expected_duration: scalar::positive_duration(&at.field("expectedDuration"), &mut errors),
+        restart_time: scalar::positive_duration(&at.field("restartTime"), &mut errors),
         deadline: scalar::time(&at.field("deadline"), &mut errors),
         checkpoint: checkpoint(&at.field("checkpoint"), &mut errors),
         partition_policy: variant(
@@ -141,8 +142,9 @@ fn checkpoint(at: &At<'_>, errors: &mut Vec<FieldError>) -> Option<Checkpoint> {
         errors.push(interval.required("the time between two checkpoints, such as 10m"));
     }
     let size_bytes = scalar::units(&at.field("size"), errors).unwrap_or_default();
+    let location = Some(at.field("location")).filter(At::is_set).map(|at| dataset::region(&at, errors));
     let interval = scalar::positive_duration(&interval, errors)?;
-    Some(Checkpoint { path: at.field("path").text().into(), interval, size_bytes })
+    Some(Checkpoint { path: at.field("path").text().into(), interval, size_bytes, location })
 }
 
 /// Checks `fenceAfter`. Pods must be dead at the deadline, so the grace period and the kill must fit before it

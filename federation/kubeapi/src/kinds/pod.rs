@@ -1,4 +1,5 @@
-//! `v1 Pod`: a mirror of a member's pod. Never stored; the leader serves it from the agents' reports.
+//! `v1 Pod` as a mirror of a job's pod. Never stored; the leader serves it from the agents' reports. `bare_pod` has the
+//! Pods that users create.
 
 use std::hash::Hasher;
 
@@ -12,7 +13,7 @@ use super::pod_mirror::{
     ContainerEnd, ContainerMirror, ContainerState, ContainerStreams, PodMirror, PodPhase,
 };
 use super::pod_settings::FIELD_LABELS;
-use crate::resource::{Column, NameRule, Origin, READ_VERBS, Resource, Subresource, Verb};
+use crate::resource::{ALL_VERBS, Column, NameRule, Origin, Resource, Subresource, Verb};
 use crate::table::human_duration;
 
 const COLUMNS: &[Column] = &[
@@ -28,7 +29,7 @@ const COLUMNS: &[Column] = &[
 ];
 
 /// Discovery of pods.
-pub(super) static RESOURCE: Resource = Resource {
+pub(super) const RESOURCE: Resource = Resource {
     group: "",
     version: "v1",
     kind: "Pod",
@@ -37,12 +38,14 @@ pub(super) static RESOURCE: Resource = Resource {
     short_names: &["po"],
     categories: &["all"],
     namespaced: true,
-    verbs: READ_VERBS,
+    verbs: ALL_VERBS,
     subresources: &[
         Subresource { name: "attach", kind: "PodAttachOptions", verbs: &[Verb::Create, Verb::Get] },
         Subresource { name: "eviction", kind: "Eviction", verbs: &[Verb::Create] },
         Subresource { name: "exec", kind: "PodExecOptions", verbs: &[Verb::Create, Verb::Get] },
         Subresource { name: "log", kind: "Pod", verbs: &[Verb::Get] },
+        Subresource { name: "portforward", kind: "PodPortForwardOptions", verbs: &[Verb::Create, Verb::Get] },
+        Subresource::status("Pod"),
     ],
     columns: COLUMNS,
     schema: "io.k8s.api.core.v1.Pod",
@@ -198,7 +201,7 @@ fn spec(out: &mut String, pod: &PodMirror) {
     fields.close();
 }
 
-fn status(out: &mut String, pod: &PodMirror) {
+pub(super) fn status(out: &mut String, pod: &PodMirror) {
     let mut fields = Fields::open(out);
     fields.text("phase", pod.phase.as_str());
     fields.filled("reason", status_reason(pod));
@@ -362,7 +365,7 @@ pub fn pod_cells(pod: &PodMirror, now: TimeMs) -> Vec<Value> {
         json!(age),
         json!(NONE),
         or_none(&pod.node),
-        json!(pod.cluster),
+        or_none(&pod.cluster),
         or_none(&pod.gpus.join(",")),
     ]
 }

@@ -59,6 +59,27 @@ pub fn bytes_text(bytes: u64) -> String {
     fits.map_or_else(|| bytes.to_string(), |(unit, bits)| format!("{}{unit}", bytes >> bits))
 }
 
+/// Returns the spelling in which Kubernetes stores a quantity: `0.5` is `500m`, and `1024Mi` is `1Gi`. `None` if it is invalid.
+pub fn canonical(text: &str) -> Option<String> {
+    const NANO: u128 = 1_000_000_000;
+    const SUFFIXES: [&str; 10] = ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"];
+    let (mut amount, mut thousands) = (Parts::parse(text).ok()?.scaled(NANO).ok()?, 0);
+    if amount == 0 {
+        return Some("0".to_owned());
+    }
+    if text.ends_with('i') && amount.is_multiple_of(NANO) && amount >= 1024 * NANO {
+        return u64::try_from(amount / NANO).ok().map(bytes_text);
+    }
+    while amount.is_multiple_of(1000) && thousands + 1 < SUFFIXES.len() {
+        (amount, thousands) = (amount / 1000, thousands + 1);
+    }
+    let has_exponent = text.contains(['e', 'E']) && text.ends_with(|c: char| c.is_ascii_digit());
+    Some(match 3 * thousands as i64 - 9 {
+        exponent if has_exponent && exponent != 0 => format!("{amount}e{exponent}"),
+        _ => format!("{amount}{}", SUFFIXES[thousands]),
+    })
+}
+
 /// `mantissa x multiplier x 10^exponent`.
 struct Parts {
     mantissa: u128,
@@ -95,6 +116,10 @@ impl Parts {
     }
 
     fn times(&self, unit: u128) -> Result<u64, QuantityError> {
+        u64::try_from(self.scaled(unit)?).map_err(|_| QuantityError::TooLarge)
+    }
+
+    fn scaled(&self, unit: u128) -> Result<u128, QuantityError> {
         if self.mantissa == 0 {
             return Ok(0);
         }
@@ -102,14 +127,13 @@ impl Parts {
         let amount = self.mantissa.checked_mul(self.multiplier).and_then(|n| n.checked_mul(unit));
         let amount = amount.ok_or_else(too_large)?;
         let power = u32::try_from(self.exponent.unsigned_abs()).ok().and_then(|e| 10_u128.checked_pow(e));
-        let scaled = match (self.exponent >= 0, power) {
+        Ok(match (self.exponent >= 0, power) {
             (true, Some(power)) => amount.checked_mul(power).ok_or_else(too_large)?,
             (true, None) => return Err(QuantityError::TooLarge),
             (false, Some(power)) => amount.div_ceil(power),
             // The amount is less than one unit, so it rounds up to 1.
             (false, None) => 1,
-        };
-        u64::try_from(scaled).map_err(|_| QuantityError::TooLarge)
+        })
     }
 }
 

@@ -17,6 +17,8 @@ const GROUP: &str = "rbac.authorization.k8s.io";
 const RBAC: Resource =
     Resource { group: GROUP, name_rule: NameRule::PathSegment, validate: validate_role, ..NAMESPACED };
 const CLUSTER_RBAC: Resource = Resource { namespaced: false, ..RBAC };
+const ROLE_COLUMNS: &[Column] =
+    &[NAME, Column { kind: "date", ..text("Created At", "The time of creation.") }];
 const BINDING_COLUMNS: &[Column] = &[
     NAME,
     text("Role", "The bound role."),
@@ -26,7 +28,7 @@ const BINDING_COLUMNS: &[Column] = &[
     wide("ServiceAccounts", "The bound ServiceAccounts."),
 ];
 
-pub(super) static ROLE: StoredKind = opaque(Resource {
+pub(super) static ROLE: StoredKind = role(&Resource {
     kind: "Role",
     plural: "roles",
     singular: "role",
@@ -40,7 +42,7 @@ pub(super) static ROLE_BINDING: StoredKind = binding(&Resource {
     schema: "io.k8s.api.rbac.v1.RoleBinding",
     ..RBAC
 });
-pub(super) static CLUSTER_ROLE: StoredKind = opaque(Resource {
+pub(super) static CLUSTER_ROLE: StoredKind = role(&Resource {
     kind: "ClusterRole",
     plural: "clusterroles",
     singular: "clusterrole",
@@ -54,6 +56,13 @@ pub(super) static CLUSTER_ROLE_BINDING: StoredKind = binding(&Resource {
     schema: "io.k8s.api.rbac.v1.ClusterRoleBinding",
     ..CLUSTER_RBAC
 });
+
+const fn role(resource: &Resource) -> StoredKind {
+    StoredKind {
+        cells: |object, _| vec![json!(&*object.key.name), json!(object.meta.created.to_string())],
+        ..opaque(Resource { columns: ROLE_COLUMNS, ..*resource })
+    }
+}
 
 const fn binding(resource: &Resource) -> StoredKind {
     let resource = Resource {
@@ -129,7 +138,9 @@ fn validate_binding(object: &Value, old: Option<&Value>) -> Vec<FieldError> {
         let (name, is_account) = (subject.field("name"), subject.field("kind").text() == "ServiceAccount");
         errors.extend(filled(&name));
         errors.extend(one_of(&subject.field("kind"), &["ServiceAccount", "User", "Group"]));
-        errors.extend(one_of(&subject.field("apiGroup"), &[if is_account { "" } else { GROUP }]));
+        if is_account || matches!(subject.field("kind").text(), "User" | "Group") {
+            errors.extend(one_of(&subject.field("apiGroup"), &[if is_account { "" } else { GROUP }]));
+        }
         if is_account {
             errors.extend(names::dns_subdomain(name.text()).into_iter().map(|rule| name.invalid(rule)));
             errors.extend(filled(&subject.field("namespace")).filter(|_| !is_namespaced(&root)));
@@ -152,7 +163,12 @@ fn binding_cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
     let (role, subjects) = (root.field("roleRef"), root.field("subjects"));
     let named = |kind: &str| {
         let of_kind = subjects.items().filter(|subject| subject.field("kind").text() == kind);
-        json!(of_kind.map(|subject| subject.field("name").text()).collect::<Vec<_>>().join(", "))
+        let names =
+            of_kind.map(|subject| match (subject.field("namespace").text(), subject.field("name").text()) {
+                (namespace, name) if kind == "ServiceAccount" => format!("{namespace}/{name}"),
+                (_, name) => name.to_owned(),
+            });
+        json!(names.collect::<Vec<_>>().join(", "))
     };
     let role = format!("{}/{}", role.field("kind").text(), role.field("name").text());
     vec![

@@ -4,11 +4,16 @@
 //! {"apiVersion":..,"kind":..,"metadata":{ <from Meta>, <document.metadata> }, <document.body> <show: ,"status":{..}> }
 //! ```
 
-use muster_model::{Document, Object, Owner, Revision, Status};
+use muster_model::{Document, Object, Owner, Revision, Status, kinds};
 use serde_json::Value;
 
 use super::json::{Fields, fragment, push_display, push_text, push_time};
 use super::kind::{Live, StoredKind};
+use super::managers;
+use super::written_status::written_status;
+
+/// The API groups whose served kinds have no `metadata.generation`.
+const WITHOUT_GENERATION: [&str; 3] = ["", "coordination.k8s.io", "rbac.authorization.k8s.io"];
 
 /// Appends the object.
 pub fn object_into(out: &mut String, kind: &StoredKind, object: &Object, live: &Live<'_>) {
@@ -34,8 +39,44 @@ pub fn metadata_into(out: &mut String, kind: &StoredKind, object: &Object) {
     metadata(out, kind, object, object.meta.revision, &object.meta.uid.to_string());
 }
 
+/// Returns a copy that also renders the `managedFields` of its creator; `None` if the object needs none.
+pub fn with_creator(kind: &StoredKind, object: &Object) -> Option<Object> {
+    LastCreator::default().complete(kind, object)
+}
+
+/// The last Job whose creator's entry was derived. The Jobs of a sweep share their document, and so the entry.
+#[derive(Debug, Default)]
+pub struct LastCreator(Option<(Object, Document)>);
+
+impl LastCreator {
+    /// Returns the same as [`with_creator`].
+    pub fn complete(&mut self, kind: &StoredKind, object: &Object) -> Option<Object> {
+        if let Some((_, document)) = self.0.as_ref().filter(|(last, _)| have_one_entry(last, object)) {
+            return Some(Object { document: document.clone(), ..object.clone() });
+        }
+        let entries = managers::derived(kind, object, || listed_value(kind, object))?;
+        let mut copy = object.clone();
+        managers::store(&mut copy.document, Some(&entries));
+        // A document has marks in place of its object's name and uid, which differ in the next job.
+        let is_own = entries.contains(&*object.key.name) || entries.contains(&object.meta.uid.to_string());
+        self.0 = (object.key.is(kinds::JOB) && !is_own).then(|| (object.clone(), copy.document.clone()));
+        Some(copy)
+    }
+}
+
+fn have_one_entry(one: &Object, two: &Object) -> bool {
+    (&one.key.kind, &one.document, one.meta.created.0 / 1000)
+        == (&two.key.kind, &two.document, two.meta.created.0 / 1000)
+        && (&one.meta.finalizers, &one.meta.owners) == (&two.meta.finalizers, &two.meta.owners)
+}
+
 /// The object as a tree, for patches and updates.
 pub fn value(kind: &StoredKind, object: &Object) -> Value {
+    listed_value(kind, with_creator(kind, object).as_ref().unwrap_or(object))
+}
+
+/// The object as a tree, without derived `managedFields`.
+pub(super) fn listed_value(kind: &StoredKind, object: &Object) -> Value {
     let text = self::object(kind, object, &Live::default());
     serde_json::from_str(&text).expect("rendered objects are JSON")
 }
@@ -70,7 +111,10 @@ fn whole(out: &mut String, kind: &StoredKind, object: &Object, revision: Revisio
         out.push(',');
         fragment(out, &object.document.body, &object.key.name, &uid);
     }
-    (kind.show)(object, live, out);
+    match written_status(object) {
+        Some(status) => show_field(out, "status").push_str(status),
+        None => (kind.show)(object, live, out),
+    }
     out.push('}');
 }
 
@@ -94,15 +138,20 @@ fn metadata(out: &mut String, kind: &StoredKind, object: &Object, revision: Revi
     fields.text("name", &object.key.name);
     fields.filled("namespace", &object.key.namespace);
     fields.text("uid", uid);
-    fields.plain("resourceVersion", &revision.0);
-    // Kinds of the core group that are served here have no generation.
-    if meta.generation > 0 && !kind.resource.group.is_empty() {
-        fields.literal("generation", &meta.generation);
+    // An object that a dry run created has no revision.
+    if revision.0 > 0 {
+        fields.plain("resourceVersion", &revision.0);
+    }
+    if meta.generation > 0 && !WITHOUT_GENERATION.contains(&kind.resource.group) {
+        // Kubernetes counts the start of a deletion as a new generation.
+        fields.literal("generation", &(meta.generation + u64::from(meta.deletion.is_some())));
     }
     fields.time("creationTimestamp", meta.created);
     if let Some(deletion) = meta.deletion {
         fields.time("deletionTimestamp", deletion.at);
-        fields.literal("deletionGracePeriodSeconds", &deletion.grace_s);
+        if kind.resource.kind != "Namespace" {
+            fields.literal("deletionGracePeriodSeconds", &deletion.grace_s);
+        }
     }
     if !meta.finalizers.is_empty() {
         fields.list("finalizers", &meta.finalizers, |out, text| push_text(out, text));
@@ -111,9 +160,14 @@ fn metadata(out: &mut String, kind: &StoredKind, object: &Object, revision: Revi
         fields.list("ownerReferences", &meta.owners, owner);
     }
     let out = fields.unclosed();
-    if !object.document.metadata.is_empty() {
+    let (own, managers) = managers::split(&object.document);
+    if !own.is_empty() {
         out.push(',');
-        fragment(out, &object.document.metadata, &object.key.name, uid);
+        fragment(out, own, &object.key.name, uid);
+    }
+    if let Some(entries) = managers.filter(|text| text.starts_with('[')) {
+        out.push_str(",\"managedFields\":");
+        out.push_str(entries);
     }
     out.push('}');
 }

@@ -4,7 +4,7 @@ use muster_model::{Object, Precondition, Principal, Put, PutMode, Spec, Status};
 
 use super::admit::{TYPED_VERSION, admit};
 use super::kind::StoredKind;
-use super::render;
+use super::{managers, render};
 use crate::field::FieldError;
 
 /// Returns a conditional write that stores the object as this version reads it. `None` if this or a later version has
@@ -33,7 +33,8 @@ pub fn reread(kind: &StoredKind, object: &Object, by: Principal) -> Result<Optio
         }));
     }
     let shown = render::value(kind, object);
-    let admitted = admit(kind, shown.clone(), Some(&shown))?;
+    let mut admitted = admit(kind, shown.clone(), Some(&shown))?;
+    managers::store(&mut admitted.document, managers::split(&object.document).1);
     Ok(Some(admitted.put(object.key.clone(), mode, by, None)))
 }
 
@@ -57,6 +58,8 @@ fn is_read(status: &Status) -> bool {
         | Status::Credential(_)
         | Status::Fault(_)
         | Status::ChaosStop(_)
+        | Status::Interruptions(_)
+        | Status::VolumeClaim(_)
         | Status::Transfer(_) => false,
     }
 }

@@ -83,10 +83,7 @@ fn validate(object: &Value, old: Option<&Value>) -> Vec<FieldError> {
     for (key, value) in data.entries() {
         let broken = names::config_key(key);
         errors.extend(broken.into_iter().map(|rule| FieldError::invalid_text(value.path.clone(), key, rule)));
-        match STANDARD.decode(value.text()) {
-            Ok(bytes) => size += bytes.len(),
-            Err(_) => errors.push(FieldError::invalid_text(value.path.clone(), REDACTED, "must be base64")),
-        }
+        size += STANDARD.decode(value.text()).map_or(0, |bytes| bytes.len());
     }
     if size > MAX_BYTES {
         errors.push(FieldError::too_long("data", MAX_BYTES));
@@ -158,8 +155,8 @@ fn check_update(old: &At<'_>, new: &At<'_>, errors: &mut Vec<FieldError>) {
 
 fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
     let mut read = rows.texts(object, type_and_count).into_iter();
-    let mut next = || json!(read.next().unwrap_or_default());
-    vec![json!(&*object.key.name), next(), next(), rows.age(object)]
+    let (kind, count) = (read.next(), read.next().and_then(|count| count.parse::<usize>().ok()));
+    vec![json!(&*object.key.name), json!(kind), json!(count), rows.age(object)]
 }
 
 fn type_and_count(body: &Value) -> Vec<String> {
@@ -175,6 +172,8 @@ mod tests {
     use super::super::samples::{NOW, decoded, lines, object, row, shown};
     use super::super::{admit, render};
     use super::*;
+    use crate::document::Encoding;
+    use crate::validate::{FieldValidation, decode};
 
     const META: &str = "metadata: {name: c, namespace: a}\n";
 
@@ -193,7 +192,7 @@ mod tests {
         expect![[r#"
             Name: "c"
             Type: "Opaque"
-            Data: "2"
+            Data: 2
             Age: "0s""#]]
         .assert_eq(&row(&KIND, &object, NOW));
     }
@@ -201,10 +200,8 @@ mod tests {
     #[test]
     fn each_type_has_its_rules_and_no_message_tells_a_value() {
         check("data: {'..': AA==}\n", &expect![[r#"data[..]: Invalid value: "..": must not be '..'"#]]);
-        check(
-            "data: {k: hunter2!}\n",
-            &expect![[r#"data[k]: Invalid value: "<secret contents redacted>": must be base64"#]],
-        );
+        let refused = decode(&KIND.resource, b"data: {k: hunter2!}", Encoding::Yaml, FieldValidation::Strict);
+        assert!(refused.unwrap_err().message.ends_with("a Secret: illegal base64 data in data[k]"));
         check(
             "type: kubernetes.io/basic-auth\n",
             &expect![[r#"

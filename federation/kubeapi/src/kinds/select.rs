@@ -71,6 +71,6 @@ fn selects_fields(kind: &StoredKind, object: &Object, selector: &FieldSelector) 
         ("/metadata/name", _) => Some(Cow::Borrowed(&*object.key.name)),
         ("/metadata/namespace", _) => Some(Cow::Borrowed(&*object.key.namespace)),
         (_, Status::Event(spec)) => event::field(spec, pointer, &made).map(Cow::Borrowed),
-        _ => text_at(tree.get_or_init(|| render::value(kind, object)), pointer),
+        _ => text_at(tree.get_or_init(|| render::listed_value(kind, object)), pointer),
     })
 }

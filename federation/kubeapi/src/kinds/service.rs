@@ -1,17 +1,18 @@
-//! `v1 Service`: headless Services, through which pods find each other. The Service that a template names as its
-//! subdomain is sent to the member with the job.
+//! `v1 Service`: travels with the jobs whose pods it selects, or that name it as their subdomain.
 //!
-//! Other Services are not supported, because the hub has no pod network.
+//! The hub has no pod network. Each cluster gives the Service its own address, and none exposes it to the outside.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
 
-use muster_model::{Object, Spec};
+use muster_model::{Object, Spec, Uid};
 use serde_json::{Value, json};
 
 use super::at::{At, object_in, objects_in, set_default};
 use super::column::{AGE, NAME, NONE, or_none, text, wide};
 use super::job::word;
 use super::kind::{Reading, StoredKind};
+use super::render;
 use super::rows::Rows;
 use crate::field::FieldError;
 use crate::resource::{ALL_VERBS, FieldLabel, NameRule, Origin, Resource};
@@ -19,6 +20,17 @@ use crate::validate::names;
 
 /// The `clusterIP` of a headless Service.
 const HEADLESS: &str = "None";
+const TYPES: [&str; 4] = ["ClusterIP", "ExternalName", "LoadBalancer", "NodePort"];
+/// The fields that would expose a Service outside its cluster.
+const EXPOSING: [&str; 7] = [
+    "allocateLoadBalancerNodePorts",
+    "externalIPs",
+    "externalTrafficPolicy",
+    "healthCheckNodePort",
+    "loadBalancerClass",
+    "loadBalancerIP",
+    "loadBalancerSourceRanges",
+];
 const PROTOCOLS: [&str; 3] = ["SCTP", "TCP", "UDP"];
 const PORTS: std::ops::RangeInclusive<i64> = 1..=65_535;
 
@@ -36,8 +48,8 @@ pub(super) static KIND: StoredKind = StoredKind {
         subresources: &[],
         columns: &[
             NAME,
-            text("Type", "ClusterIP: the only one that a hub takes."),
-            text("Cluster-IP", "None: names stand for the pods themselves."),
+            text("Type", "Requested type; clusters get NodePort and LoadBalancer as ClusterIP."),
+            text("Cluster-IP", "None, or a placeholder: each cluster assigns its own address."),
             text("External-IP", "Nothing reaches it from outside."),
             text("Port(s)", "Ports that programs listen on, with their protocols."),
             AGE,
@@ -53,24 +65,49 @@ pub(super) static KIND: StoredKind = StoredKind {
         default,
         validate,
     },
-    read: |_| Ok(Reading::of(Spec::Opaque)),
+    read: |object| Ok(Reading { spec: Spec::Opaque, warnings: Vec::from_iter(warning(&object["spec"])) }),
     show: |_, _, _| {},
     cells,
 };
 
 /// Returns the `spec` as JSON, from which a member creates the Service.
 pub fn service_data(object: &Object) -> BTreeMap<String, Vec<u8>> {
-    let body = object.document.body_text(&object.key.name, &object.meta.uid.to_string());
-    let document: Value = serde_json::from_str(&format!("{{{body}}}")).unwrap_or_default();
-    BTreeMap::from([("spec".to_owned(), document["spec"].to_string().into_bytes())])
+    let mut spec = render::body(object)["spec"].as_object().cloned().unwrap_or_default();
+    spec.retain(|field, value| match field.as_str() {
+        "clusterIP" => value == HEADLESS,
+        "clusterIPs" => false,
+        "type" => value == "ClusterIP" || value == "ExternalName",
+        field => !EXPOSING.contains(&field),
+    });
+    objects_in(&mut spec, "ports").for_each(|port| drop(port.remove("nodePort")));
+    BTreeMap::from([("spec".to_owned(), Value::Object(spec).to_string().into_bytes())])
+}
+
+fn warning(spec: &Value) -> Option<String> {
+    let is_exposed =
+        spec["type"] == "NodePort" || spec["type"] == "LoadBalancer" || spec["externalIPs"][0].is_string();
+    let text =
+        "the Service is not exposed outside the clusters of its jobs; `kubectl port-forward` reaches it";
+    is_exposed.then(|| text.to_owned())
+}
+
+/// Returns an address of the reserved range 240.0.0.0/4. Clients such as `helm --wait` wait until a Service has one.
+fn placeholder_address(uid: &Value) -> String {
+    let bytes = uid.as_str().and_then(|uid| uid.parse::<Uid>().ok()).map_or(0, |uid| uid.0).to_le_bytes();
+    Ipv4Addr::new(240, bytes[2], bytes[1], bytes[0]).to_string()
 }
 
 /// Applies Kubernetes' defaults to a Service.
 fn default(object: &mut Value) {
+    let address = placeholder_address(&object["metadata"]["uid"]);
     let Some(spec) = object.as_object_mut().and_then(|top| object_in(top, "spec")) else { return };
     set_default(spec, "type", "ClusterIP");
     set_default(spec, "sessionAffinity", "None");
-    set_default(spec, "internalTrafficPolicy", "Cluster");
+    if spec["type"] != "ExternalName" {
+        spec.retain(|field, value| field != "clusterIP" || value != "");
+        set_default(spec, "clusterIP", address);
+        set_default(spec, "internalTrafficPolicy", "Cluster");
+    }
     for port in objects_in(spec, "ports") {
         set_default(port, "protocol", "TCP");
         let number = port.get("port").cloned().unwrap_or_default();
@@ -78,16 +115,22 @@ fn default(object: &mut Value) {
     }
 }
 
-fn validate(object: &Value, _old: Option<&Value>) -> Vec<FieldError> {
+fn validate(object: &Value, old: Option<&Value>) -> Vec<FieldError> {
     let root = At::root(object, "");
     let spec = root.field("spec");
     let mut errors = Vec::new();
-    word(&spec.field("type"), &["ClusterIP"], &mut errors);
-    let address = spec.field("clusterIP");
-    if address.text() != HEADLESS {
-        errors.push(address.invalid(
-            "must be None: pods find each other by a headless Service; one with an address belongs on the cluster itself",
-        ));
+    word(&spec.field("type"), &TYPES, &mut errors);
+    let (address, name) = (spec.field("clusterIP"), spec.field("externalName"));
+    let is_headless = address.text() == HEADLESS;
+    if old.is_some_and(|old| (old["spec"]["clusterIP"] == HEADLESS) != is_headless) {
+        errors.push(address.invalid("may not change once set"));
+    }
+    match spec.field("type").text() {
+        "ExternalName" => errors.extend(name.text().is_empty().then(|| name.required(""))),
+        _ if !is_headless && spec.field("ports").items().next().is_none() => {
+            errors.push(spec.field("ports").required(""))
+        }
+        _ => {}
     }
     word(&spec.field("sessionAffinity"), &["ClientIP", "None"], &mut errors);
     for (key, value) in spec.field("selector").entries() {
@@ -121,12 +164,12 @@ fn ports(ports: &At<'_>, errors: &mut Vec<FieldError>) {
 }
 
 fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
-    let mut texts = rows.texts(object, |body| vec![port_list(body), selector(body)]).into_iter();
-    let (ports, selector) = (texts.next().unwrap_or_default(), texts.next().unwrap_or_default());
+    let body = render::body(object);
+    let (ports, selector) = (port_list(&body), selector(&body));
     vec![
         json!(&*object.key.name),
-        json!("ClusterIP"),
-        json!(HEADLESS),
+        body["spec"]["type"].clone(),
+        or_none(body["spec"]["clusterIP"].as_str().unwrap_or_default()),
         json!(NONE),
         or_none(&ports),
         rows.age(object),

@@ -1,15 +1,27 @@
-//! `v1 ServiceAccount`: the identity of a program that uses the hub's API.
+//! `v1 ServiceAccount`: the identity of a program that uses the hub's API. Its annotations travel with the jobs that name
+//! it, because clouds grant their rights by them.
 
-use muster_model::Spec;
-use serde_json::Value;
+use std::collections::BTreeMap;
 
-use super::kind::{Reading, StoredKind};
+use muster_model::Object;
+use serde_json::json;
+
+use super::column::{AGE, NAME, text};
+use super::kind::StoredKind;
 use super::opaque::{NAMESPACED, opaque};
+use super::render;
 use crate::resource::{Resource, Subresource, Verb};
 
+/// Prefixes of the annotations that describe the hub's own object.
+const LOCAL: [&str; 4] = ["kubectl.kubernetes.io/", "kubernetes.io/", "meta.helm.sh/", "helm.sh/"];
+
 pub(super) static KIND: StoredKind = StoredKind {
-    read: |object| Ok(Reading { spec: Spec::Opaque, warnings: Vec::from_iter(warning(object)) }),
+    cells: |object, rows| {
+        let secrets = render::body(object)["secrets"].as_array().map_or(0, Vec::len);
+        vec![json!(&*object.key.name), json!(secrets), rows.age(object)]
+    },
     ..opaque(Resource {
+        columns: &[NAME, text("Secrets", "How many Secrets it names."), AGE],
         kind: "ServiceAccount",
         plural: "serviceaccounts",
         singular: "serviceaccount",
@@ -20,16 +32,11 @@ pub(super) static KIND: StoredKind = StoredKind {
     })
 };
 
-/// Warns of settings that were probably meant for the pods' account on a member.
-fn warning(object: &Value) -> Option<String> {
-    let mut annotations = object["metadata"]["annotations"].as_object().into_iter().flatten();
-    let is_for_pods =
-        annotations.any(|(key, _)| !key.contains("kubernetes.io/") && !key.contains("helm.sh/"));
-    (is_for_pods || !object["imagePullSecrets"].is_null()).then(|| {
-        format!(
-            "ServiceAccount {} exists only at the hub: pods get their cluster's account of this name, or an empty one; for \
-             annotations or pull secrets, apply it on each cluster",
-            object["metadata"]["name"]
-        )
-    })
+/// Returns the annotations that the account gets on a member.
+pub fn account_data(object: &Object) -> BTreeMap<String, Vec<u8>> {
+    let metadata =
+        render::tree(&object.document.metadata_text(&object.key.name, &object.meta.uid.to_string()));
+    let annotations = metadata["annotations"].as_object().into_iter().flatten();
+    let travelling = annotations.filter(|(key, _)| !LOCAL.iter().any(|prefix| key.starts_with(prefix)));
+    travelling.map(|(key, value)| (key.clone(), value.as_str().unwrap_or_default().into())).collect()
 }

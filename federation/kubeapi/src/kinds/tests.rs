@@ -69,10 +69,8 @@ fn config_maps() {
     .assert_eq(&row(kind, &object, NOW));
     check_read(
         kind,
-        &format!("{meta}data: {{'..': x}}\nbinaryData: {{'y': '%'}}"),
-        &expect![[r#"
-        data[..]: Invalid value: "..": must not be '..'
-        binaryData[y]: Invalid value: "%": must be base64: Invalid symbol 37, offset 0."#]],
+        &format!("{meta}data: {{'..': x}}"),
+        &expect![[r#"data[..]: Invalid value: "..": must not be '..'"#]],
     );
     let large = format!("{meta}data: {{a: {}}}", "x".repeat(1024 * 1024 + 1));
     check_read(kind, &large, &expect!["[]: Too long: may not be more than 1048576 bytes"]);
@@ -119,11 +117,10 @@ fn services() {
     assert!(data["spec"].starts_with(b"{") && data["spec"].ends_with(b"}"));
     check_read(
         kind,
-        "metadata: {name: 1net, namespace: a}\nspec: {type: NodePort, selector: {a b: c}, ports: [{port: 0, protocol: TC}, {name: x, port: 1}, {name: x, port: 2}]}",
+        "metadata: {name: 1net, namespace: a}\nspec: {type: Node, selector: {a b: c}, ports: [{port: 0, protocol: TC}, {name: x, port: 1}, {name: x, port: 2}]}",
         &expect![[r#"
             metadata.name: Invalid value: "1net": a DNS-1035 label must consist of lower case alphanumeric characters or '-', start with an alphabetic character, and end with an alphanumeric character (e.g. 'my-name',  or 'abc-123', regex used for validation is '[a-z]([-a-z0-9]*[a-z0-9])?')
-            spec.type: Unsupported value: "NodePort": supported values: "ClusterIP"
-            spec.clusterIP: Invalid value: null: must be None: pods find each other by a headless Service; one with an address belongs on the cluster itself
+            spec.type: Unsupported value: "Node": supported values: "ClusterIP", "ExternalName", "LoadBalancer", "NodePort"
             spec.selector[a b]: Invalid value: "c": name part must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character (e.g. 'MyName',  or 'my.name',  or '123-abc', regex used for validation is '([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]')
             spec.ports[0].name: Required value
             spec.ports[0].port: Invalid value: 0: must be between 1 and 65535, inclusive

@@ -1,11 +1,13 @@
-//! `/openapi/v3`: an index, and one document per group and version, each rendered once.
+//! `/openapi/v3`, an index and one document per group and version, and `/openapi/v2`. Each is rendered once.
 
+mod gnostic;
 mod paths;
 mod schemas;
 pub mod v2;
 
 use std::collections::BTreeMap;
 use std::hash::Hasher;
+use std::sync::OnceLock;
 
 use bytes::Bytes;
 use serde_json::{Value, json};
@@ -19,12 +21,22 @@ use crate::schema::Schemas;
 pub struct OpenApi {
     index: Document,
     documents: BTreeMap<String, Document>,
+    registry: Registry,
+    /// Rendered on first use, because few clients read it.
+    v2: OnceLock<Encodings>,
 }
 
-/// One JSON document and the hash that its `ETag` and its URL carry.
+/// `/openapi/v2` in its two encodings.
+#[derive(Debug, Clone)]
+pub struct Encodings {
+    pub json: Document,
+    pub protobuf: Document,
+}
+
+/// One document and the hash that its `ETag` and its URL carry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Document {
-    /// The JSON text.
+    /// The encoded document.
     pub body: Bytes,
     /// Hash of the text, upper-case hexadecimal.
     pub hash: String,
@@ -32,11 +44,14 @@ pub struct Document {
 
 impl Document {
     fn new(value: &Value) -> Self {
-        let body = value.to_string();
+        Document::of_bytes(value.to_string().into_bytes())
+    }
+
+    fn of_bytes(body: Vec<u8>) -> Self {
         // Two passes with different keys make 128 bits, so that a change always shows.
         let half = |key: u64| {
             let mut hasher = SipHasher24::new_with_keys(key, 0);
-            hasher.write(body.as_bytes());
+            hasher.write(&body);
             hasher.finish()
         };
         let hash = format!("{:016X}{:016X}", half(1), half(2));
@@ -69,7 +84,15 @@ impl OpenApi {
         let paths: BTreeMap<_, _> =
             documents.iter().map(|(path, document)| (path, entry(path, document))).collect();
         let index = Document::new(&json!({ "paths": paths }));
-        Self { index, documents }
+        Self { index, documents, registry: *registry, v2: OnceLock::new() }
+    }
+
+    /// Returns the document for `/openapi/v2`.
+    pub fn v2(&self) -> &Encodings {
+        self.v2.get_or_init(|| {
+            let value = v2::of(document(Schemas::embedded(), &self.registry.resources().collect::<Vec<_>>()));
+            Encodings { json: Document::new(&value), protobuf: Document::of_bytes(gnostic::encode(&value)) }
+        })
     }
 
     /// Returns the document for `/openapi/v3`.

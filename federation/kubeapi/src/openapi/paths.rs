@@ -178,7 +178,12 @@ fn parameters(verb: Verb) -> Vec<Value> {
     match verb {
         Verb::Get => Vec::new(),
         Verb::List | Verb::Watch => list.to_vec(),
-        Verb::Create | Verb::Update | Verb::Patch => write.to_vec(),
+        Verb::Create | Verb::Update => write.to_vec(),
+        Verb::Patch => {
+            let force =
+                query("force", "boolean", "Let a server-side apply take over the fields of other managers.");
+            write.into_iter().chain([force]).collect()
+        }
         Verb::Delete => delete.to_vec(),
         Verb::DeleteCollection => list.into_iter().chain(delete).collect(),
     }

@@ -1,7 +1,6 @@
-//! `/openapi/v2`, without definitions. kubectl reads it before it splits a `kind: List`. Without a definition it leaves
-//! validation to the server, which validates anyway. The full schemas are in version 3.
+//! `/openapi/v2`: the document of version 3, converted. Helm, Terraform and kubectl's own validation read it.
 
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 /// The protobuf media type in kubectl's `Accept` header, and its spelling in the response, where `@` is not allowed.
 pub const PROTOBUF: [&str; 2] = [
@@ -9,37 +8,81 @@ pub const PROTOBUF: [&str; 2] = [
     "application/com.github.proto-openapi.spec.v2.v1.0+protobuf",
 ];
 
-const TITLE: &str = "Muster";
-const VERSION: &str = "unversioned";
-
-/// The document as JSON.
-pub fn json() -> Value {
-    json!({"swagger": "2.0", "info": {"title": TITLE, "version": VERSION}, "paths": {}, "definitions": {}})
-}
-
-/// The document in protobuf: `swagger` is field 1, `info` 2 with `title` 1 and `version` 2, `paths` 8.
-pub fn protobuf() -> Vec<u8> {
-    let info = [text(1, TITLE), text(2, VERSION)].concat();
-    [text(1, "2.0"), field(2, &info), field(8, &[])].concat()
-}
-
-fn text(number: u8, text: &str) -> Vec<u8> {
-    field(number, text.as_bytes())
-}
-
-/// Encodes a length-delimited field whose length fits in one byte.
-fn field(number: u8, bytes: &[u8]) -> Vec<u8> {
-    let length = u8::try_from(bytes.len()).expect("everything in this document is short");
-    [&[number << 3 | 2, length], bytes].concat()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_document_is_what_clients_take_apart() {
-        assert_eq!(json()["swagger"], "2.0");
-        assert_eq!(protobuf(), b"\x0a\x032.0\x12\x15\x0a\x06Muster\x12\x0bunversioned\x42\x00");
+/// Converts a document of version 3.
+pub(super) fn of(mut v3: Value) -> Value {
+    let (mut paths, mut definitions) = (v3["paths"].take(), v3["components"]["schemas"].take());
+    values(&mut definitions).for_each(schema);
+    for item in values(&mut paths) {
+        for part in values(item) {
+            if part.is_array() { values(part).for_each(parameter) } else { operation(part) }
+        }
     }
+    json!({"swagger": "2.0", "info": v3["info"], "paths": paths, "definitions": definitions})
+}
+
+fn values(value: &mut Value) -> Box<dyn Iterator<Item = &mut Value> + '_> {
+    match value {
+        Value::Object(map) => Box::new(map.values_mut()),
+        Value::Array(items) => Box::new(items.iter_mut()),
+        _ => Box::new(std::iter::empty()),
+    }
+}
+
+fn schema(value: &mut Value) {
+    let Value::Object(map) = value else { return };
+    if let Some(mut wrapped) = map.remove("allOf") {
+        map.insert("$ref".to_owned(), wrapped[0]["$ref"].take());
+    }
+    if let Some(Value::String(target)) = map.get_mut("$ref") {
+        *target = target.replace("/components/schemas/", "/definitions/");
+    }
+    // Version 2 has no alternatives. Clients accept a number where it names a string.
+    if map.remove("oneOf").is_some() {
+        map.insert("type".to_owned(), json!("string"));
+    }
+    map.remove("enum");
+    for (key, below) in map {
+        match key.as_str() {
+            "properties" => values(below).for_each(schema),
+            "items" | "additionalProperties" => schema(below),
+            _ => {}
+        }
+    }
+}
+
+fn parameter(value: &mut Value) {
+    let Value::Object(map) = value else { return };
+    if let Some(Value::Object(schema)) = map.remove("schema") {
+        map.extend(schema);
+    }
+}
+
+fn operation(value: &mut Value) {
+    let Value::Object(map) = value else { return };
+    let mut parameters = map.remove("parameters").unwrap_or_default();
+    values(&mut parameters).for_each(parameter);
+    if let (Some(mut body), Value::Array(parameters)) = (map.remove("requestBody"), &mut parameters) {
+        let (types, schema) = content(&mut body);
+        parameters
+            .push(json!({"name": "body", "in": "body", "required": body["required"], "schema": schema}));
+        map.insert("consumes".to_owned(), json!(types));
+    }
+    map.insert("parameters".to_owned(), parameters);
+    map.insert("produces".to_owned(), json!(crate::negotiate::SERVED));
+    for response in map.get_mut("responses").into_iter().flat_map(values) {
+        if let (_, Some(schema)) = content(response) {
+            response["schema"] = schema;
+        }
+    }
+}
+
+/// Removes the `content` of a body or response, and returns its media types and their schema.
+fn content(holder: &mut Value) -> (Vec<String>, Option<Value>) {
+    let mut by_type = match holder.as_object_mut().and_then(|holder| holder.remove("content")) {
+        Some(Value::Object(by_type)) => by_type,
+        _ => Map::new(),
+    };
+    let mut first = by_type.values_mut().next().map(|media| media["schema"].take());
+    first.iter_mut().for_each(schema);
+    (by_type.keys().cloned().collect(), first)
 }

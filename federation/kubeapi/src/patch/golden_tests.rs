@@ -133,18 +133,21 @@ fn fields_that_were_unknown_before_are_not_held_against_a_patch() {
 }
 
 #[test]
-fn a_refused_patch_names_the_field_first_and_does_not_repeat_the_object() {
+fn a_refused_patch_names_the_field_and_does_not_repeat_the_object() {
     let current = serde_json::json!({"metadata": {"name": "train"}, "spec": {"note": "x".repeat(5_000)}});
     let run = |kind, body: &[u8]| {
         apply(&samples::JOB, kind, &current, body, FieldValidation::Strict).unwrap_err().message
     };
-    let unknown = r#"Job.batch "train" is invalid: spec.paralelism: Invalid value: strict decoding error: unknown field "spec.paralelism""#;
+    let unknown = r#"Job.batch "train" is invalid: patch: Invalid value: strict decoding error: unknown field "spec.paralelism""#;
     for kind in [PatchKind::Merge, PatchKind::Strategic] {
         assert_eq!(run(kind, br#"{"spec":{"paralelism":2}}"#), unknown);
     }
     let add = br#"[{"op":"add","path":"/spec/paralelism","value":2}]"#;
     assert_eq!(run(PatchKind::Json, add), unknown);
     let wrong_type = run(PatchKind::Merge, br#"{"spec":{"parallelism":"two"}}"#);
-    assert!(wrong_type.starts_with(r#"Job.batch "train" is invalid: spec.parallelism: "#), "{wrong_type}");
+    assert!(
+        wrong_type.starts_with(r#"Job.batch "train" is invalid: patch: Invalid value: spec.parallelism: "#),
+        "{wrong_type}"
+    );
     assert!(wrong_type.len() < 300, "{wrong_type}");
 }

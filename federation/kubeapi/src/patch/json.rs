@@ -55,5 +55,5 @@ fn lenient(object: &Value, operation: PatchOperation) -> Option<PatchOperation> 
 }
 
 fn rejected() -> Status {
-    Status::new(Reason::Invalid, REJECTED)
+    Status::generic(Reason::Invalid, REJECTED)
 }

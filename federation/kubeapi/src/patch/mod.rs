@@ -13,8 +13,9 @@ mod strategic;
 
 use serde_json::Value;
 
-use crate::document::{self, Encoding};
+use crate::document::{self, Document, Encoding};
 use crate::field::FieldError;
+use crate::managed::Configuration;
 use crate::options::Options;
 use crate::resource::{Origin, Resource};
 use crate::schema::Schemas;
@@ -34,20 +35,27 @@ pub enum PatchKind {
     Merge,
     /// `application/strategic-merge-patch+json`, built-in kinds only.
     Strategic,
+    /// Server-side apply: `application/apply-patch+yaml`.
+    Apply,
 }
 
 impl PatchKind {
     /// The kind that a `Content-Type` names for this resource.
     ///
     /// # Errors
-    /// 415 with the types that this resource accepts; 422 for `force` on a non-apply patch.
+    /// 415 for another type; 422 for `force` on a non-apply patch, or an apply without a manager.
     pub fn of(content_type: &str, resource: &Resource, options: &Options) -> Result<Self, Status> {
         let kind = Self::by_type(content_type, resource)?;
-        if options.force.is_some() {
-            let error = FieldError::forbidden("force", "may not be specified for non-apply patch");
-            return Err(Status::invalid_options("PatchOptions", &[error]));
-        }
-        Ok(kind)
+        let error = match kind {
+            PatchKind::Apply => options
+                .field_manager
+                .is_empty()
+                .then(|| FieldError::required("fieldManager", "is required for apply patch")),
+            PatchKind::Json | PatchKind::Merge | PatchKind::Strategic => options
+                .force
+                .map(|_| FieldError::forbidden("force", "may not be specified for non-apply patch")),
+        };
+        error.map_or(Ok(kind), |error| Err(Status::invalid_options("PatchOptions", &[error])))
     }
 
     fn by_type(content_type: &str, resource: &Resource) -> Result<Self, Status> {
@@ -55,24 +63,24 @@ impl PatchKind {
         match essence.as_str() {
             "application/json-patch+json" => Ok(PatchKind::Json),
             "application/merge-patch+json" => Ok(PatchKind::Merge),
+            "application/apply-patch+yaml" => Ok(PatchKind::Apply),
             "application/strategic-merge-patch+json" if resource.origin == Origin::BuiltIn => {
                 Ok(PatchKind::Strategic)
             }
-            _ => Err(Status::unsupported_media_type(accepted(resource))),
+            _ if resource.origin == Origin::Custom => Err(Status::unsupported_media_type(accepted(resource))),
+            _ => Err(Status::generic(Reason::UnsupportedMediaType, "415: Unsupported Media Type")),
         }
     }
 }
 
 /// The patch types a resource takes, for `Accept-Patch` and the OpenAPI document.
 pub fn accepted(resource: &Resource) -> &'static [&'static str] {
-    let all = &[
-        "application/json-patch+json",
-        "application/merge-patch+json",
-        "application/strategic-merge-patch+json",
-    ];
+    const JSON: &str = "application/json-patch+json";
+    const MERGE: &str = "application/merge-patch+json";
+    const APPLY: &str = "application/apply-patch+yaml";
     match resource.origin {
-        Origin::BuiltIn => all,
-        Origin::Custom => &all[..2],
+        Origin::BuiltIn => &[JSON, MERGE, "application/strategic-merge-patch+json", APPLY],
+        Origin::Custom => &[JSON, MERGE, APPLY],
     }
 }
 
@@ -85,36 +93,59 @@ pub struct Patched {
     pub warnings: Vec<String>,
 }
 
-/// Applies the body of a PATCH to the stored object.
+/// Applies the body of a PATCH to the stored object. An apply patch is only merged; [`crate::managed`] tracks its fields.
 ///
 /// # Errors
 /// 400 for a malformed patch, 413 for too many operations, 422 if the patch does not apply or the result does not fit
 /// the kind, 500 for an unknown directive (as in Kubernetes).
 pub fn apply(
-    resource: &Resource,
+    resource: &'static Resource,
     kind: PatchKind,
     current: &Value,
     body: &[u8],
     mode: FieldValidation,
 ) -> Result<Patched, Status> {
-    let document =
-        document::parse(body, Encoding::Json, None).map_err(|error| bad_body(kind, &error.to_string()))?;
-    let duplicates = match kind {
-        PatchKind::Json => document.findings.iter().map(|finding| format!("json patch {finding}")).collect(),
-        PatchKind::Merge | PatchKind::Strategic => document.findings,
+    let parse = |failure: &str| {
+        document::parse(body, Encoding::Json, None)
+            .map_err(|error| Status::bad_request(format!("{failure}: {error}")))
     };
-    let object = match kind {
-        PatchKind::Json => json::apply(current, document.value)?,
-        PatchKind::Merge => {
-            let mut object = current.clone();
-            json_patch::merge(&mut object, &document.value);
-            object
+    let (object, duplicates) = match kind {
+        PatchKind::Json => {
+            let Document { value, findings } = parse("error decoding patch")?;
+            (
+                json::apply(current, value)?,
+                findings.iter().map(|finding| format!("json patch {finding}")).collect(),
+            )
         }
-        PatchKind::Strategic => strategic(resource, current, document.value)?,
+        PatchKind::Merge => {
+            let (patch, mut object) = (parse("Invalid JSON Patch")?, current.clone());
+            // As in Kubernetes, only field validation reads the patch itself. Without it the result is refused.
+            if !patch.value.is_object() && mode != FieldValidation::Ignore {
+                return Err(Status::bad_request("error decoding patch: a merge patch must be an object"));
+            }
+            json_patch::merge(&mut object, &patch.value);
+            (object, patch.findings)
+        }
+        PatchKind::Strategic => {
+            let Document { value, findings } = parse("error decoding patch")?;
+            (strategic(resource, current, value)?, findings)
+        }
+        PatchKind::Apply => {
+            let configuration = Configuration::parse(resource, body, mode)?;
+            (configuration.merged_into(current), configuration.warnings)
+        }
     };
     let warnings = check_patched(resource, current, &object, mode, duplicates)?;
     keep_identity(current, &object)?;
     Ok(Patched { object, warnings })
+}
+
+/// Checks the result of a server-side apply against the schema. The configuration alone may lack required fields.
+///
+/// # Errors
+/// 422 with one cause for each field that is wrong.
+pub fn check_applied(resource: &Resource, object: &Value) -> Result<(), Status> {
+    check_patched(resource, object, object, FieldValidation::Ignore, Vec::new()).map(drop)
 }
 
 fn strategic(resource: &Resource, current: &Value, patch: Value) -> Result<Value, Status> {
@@ -125,13 +156,6 @@ fn strategic(resource: &Resource, current: &Value, patch: Value) -> Result<Value
         )));
     };
     strategic_merge(Schemas::embedded(), resource.schema, current.clone(), patch).map_err(Status::from)
-}
-
-fn bad_body(kind: PatchKind, why: &str) -> Status {
-    Status::bad_request(match kind {
-        PatchKind::Merge => format!("Invalid JSON Patch: {why}"),
-        PatchKind::Json | PatchKind::Strategic => format!("error decoding patch: {why}"),
-    })
 }
 
 /// A patch cannot rename an object, or move it.

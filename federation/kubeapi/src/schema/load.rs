@@ -10,7 +10,6 @@ use serde_json::Value;
 use super::table::{Definition, Field, Gvk, Schemas, Shape, Type};
 
 const BUILTIN: &str = include_str!("builtin.json");
-const COMPANIONS: &str = include_str!("companions.json");
 const MUSTER: &str = include_str!("muster.json");
 const QUEUES: &str = include_str!("queues.json");
 const WORK: &str = include_str!("work.json");
@@ -70,7 +69,7 @@ struct RawFull {
 /// Loads and merges all embedded tables.
 fn embedded() -> Schemas {
     let mut schemas = Schemas::default();
-    for text in [BUILTIN, COMPANIONS, MUSTER, QUEUES, WORK] {
+    for text in [BUILTIN, MUSTER, QUEUES, WORK] {
         let table: RawTable = serde_json::from_str(text).expect("the embedded schema table parses");
         schemas.definitions.extend(table.definitions.into_iter().map(|(name, raw)| (name, definition(raw))));
     }

@@ -79,7 +79,15 @@ pub(crate) fn text_at<'a>(object: &'a Value, pointer: &str) -> Option<Cow<'a, st
 fn find(resource: &Resource, label: &str) -> Result<FieldLabel, Status> {
     let mut known = [NAME, NAMESPACE].into_iter().chain(resource.field_labels.iter().copied());
     known.find(|field| field.label == label).ok_or_else(|| {
-        Status::bad_request(format!("field label {label:?} not supported for {}", resource.kind))
+        Status::bad_request(match resource.kind {
+            "Job" => format!("field label {label:?} not supported for Job"),
+            _ if resource.field_labels.is_empty() => {
+                format!(
+                    "{label:?} is not a known field selector: only \"metadata.name\", \"metadata.namespace\""
+                )
+            }
+            _ => format!("field label not supported: {label}"),
+        })
     })
 }
 
@@ -192,6 +200,6 @@ mod tests {
     #[test]
     fn a_field_nobody_selects_by_is_refused() {
         let status = FieldSelector::parse(&EVENT, "message=x").unwrap_err();
-        assert_eq!(status.message, "field label \"message\" not supported for Event");
+        assert_eq!(status.message, "field label not supported: message");
     }
 }

@@ -9,7 +9,7 @@ use crate::field::FieldError;
 use crate::quote::go_quote;
 use crate::resource::{Origin, Resource};
 use crate::schema::Schemas;
-use crate::status::Status;
+use crate::status::{Cause, Details, Status};
 use crate::validate::structure::{StructureError, structure};
 
 /// Placeholder for a Secret's contents in messages, as in Kubernetes.
@@ -54,7 +54,10 @@ pub fn decode(
 ) -> Result<Decoded, Status> {
     let schemas = Schemas::embedded();
     let parsed = document::parse(body, encoding, Some((schemas, resource.schema)));
-    let mut document = parsed.map_err(|error| unrecognized(resource, &error.to_string()))?;
+    let mut document = parsed.map_err(|error| unrecognized(resource, &syntax_error(&error, body)))?;
+    if document.value.is_null() {
+        document.value = json!({});
+    }
     name_kind(resource, &mut document.value)?;
     let errors = structure(schemas, resource.schema, &document.value);
     refuse_structure(resource, &document.value, &errors)?;
@@ -73,7 +76,7 @@ pub fn decode(
 /// already stored are not reported.
 ///
 /// # Errors
-/// 422 with one cause for each field that is wrong. Unlike the real server's, it names the field and does not repeat the object.
+/// 422. Unlike the real server's message, it names the field and does not repeat the object.
 pub fn check_patched(
     resource: &Resource,
     before: &Value,
@@ -86,12 +89,17 @@ pub fn check_patched(
     if resource.origin == Origin::Custom {
         refuse_structure(resource, after, &errors)?;
     }
-    let refuse = |errors: &[FieldError]| {
+    let refuse = |why: &str| {
+        let error = FieldError::undecodable("patch", why);
+        let details = Details { causes: vec![Cause::from(&error)], ..Details::default() };
         let name = before.pointer("/metadata/name").and_then(Value::as_str).unwrap_or_default();
-        Status::invalid(resource, name, errors)
+        Status { details: Some(Box::new(details)), ..Status::invalid(resource, name, &[error]) }
     };
+    if after["kind"].as_str().is_some_and(|kind| kind != resource.kind) {
+        return Err(refuse("kind: cannot be changed"));
+    }
     if let Some(StructureError::WrongType { decoding, field }) = first_wrong_type(&errors) {
-        return Err(refuse(&[FieldError::undecodable(&field.field, decoding)]));
+        return Err(refuse(&format!("{}: {decoding}", field.field)));
     }
     if mode == FieldValidation::Ignore {
         return Ok(Vec::new());
@@ -101,17 +109,40 @@ pub fn check_patched(
     let unknown = document::unknown_fields(after, schemas, resource.schema);
     findings.extend(unknown.into_iter().filter(|finding| !known.contains(finding)));
     if mode == FieldValidation::Strict && !findings.is_empty() {
-        let strict = |finding: &String| {
-            FieldError::undecodable(field_of(finding), &format!("strict decoding error: {finding}"))
-        };
-        return Err(refuse(&findings.iter().map(strict).collect::<Vec<_>>()));
+        return Err(refuse(&format!("strict decoding error: {}", findings.join(", "))));
     }
     Ok(findings)
 }
 
-/// The field that a finding such as `unknown field "spec.colour"` names.
-fn field_of(finding: &str) -> &str {
-    finding.split('"').nth(1).unwrap_or("patch")
+/// Words a body that is cut off or is no JSON at all as Kubernetes does. Other errors keep their line and column.
+fn syntax_error(error: &ParseError, body: &[u8]) -> String {
+    const SHOWN_BYTES: usize = 30;
+    let ParseError::Json(text) = error else { return error.to_string() };
+    let literal = ["true", "false", "null"].into_iter().find(|word| body.first() == word.as_bytes().first());
+    let mismatch =
+        literal.and_then(|word| Some((word, word.bytes().zip(body).find(|pair| pair.0 != *pair.1)?)));
+    let why = match (mismatch, body.first()) {
+        _ if text.starts_with("EOF") => "unexpected end of JSON input".to_owned(),
+        (Some((word, (expected, found))), _) => {
+            format!(
+                "invalid character {:?} in literal {word} (expecting {:?})",
+                char::from(*found),
+                char::from(expected)
+            )
+        }
+        (None, Some(first)) if first.is_ascii_alphabetic() || *first == b'<' => {
+            format!("invalid character {:?} looking for beginning of value", char::from(*first))
+        }
+        _ => return error.to_string(),
+    };
+    let (start, more) =
+        (&body[..body.len().min(SHOWN_BYTES)], if body.len() > SHOWN_BYTES { " ..." } else { "" });
+    let shown = match start {
+        [] => "<empty>".to_owned(),
+        [b'{', ..] => String::from_utf8_lossy(start).into_owned(),
+        _ => start.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat(),
+    };
+    format!("json parse error: {why} ({shown}{more})")
 }
 
 fn unrecognized(resource: &Resource, why: &str) -> Status {

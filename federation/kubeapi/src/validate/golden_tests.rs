@@ -41,7 +41,6 @@ const OWN_WORDS: &[&str] = &[
     "list-continue-bad",
     "list-continue-with-rv",
     "not-acceptable",
-    "field-selector-unknown",
     "strict-yaml",
     // The original prints the owners' fields in the order of a Go struct.
     "invalid-owner-two-controllers",

@@ -38,7 +38,10 @@ pub fn identity(object: &mut Value, namespace: Option<&str>, name: Option<&str>)
 fn check_namespace(meta: &mut Map<String, Value>, namespace: Option<&str>) -> Result<(), Status> {
     let given = meta.get("namespace").and_then(Value::as_str).unwrap_or_default();
     match namespace {
-        None => Ok(()),
+        None => {
+            meta.remove("namespace");
+            Ok(())
+        }
         Some(namespace) if given.is_empty() => {
             meta.insert("namespace".to_owned(), json!(namespace));
             Ok(())

@@ -3,6 +3,8 @@
 //! One walk finds all errors. Built-in kinds report the first wrong type as a decoding error (400); custom kinds report
 //! everything as field errors (422).
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
 use serde_json::{Map, Value};
 
@@ -68,6 +70,7 @@ impl<'a> Walk<'a> {
             (Type::Map(inner), Value::Object(map)) => self.entries(inner, map),
             (Type::Quantity, _) => self.quantity(value),
             (Type::String(format), Value::String(text)) if format == "date-time" => self.time(text),
+            (Type::String(format), Value::String(text)) if format == "byte" => self.base64(text),
             (scalar, _) if fits(scalar, value) => {}
             (expected, _) => self.wrong_type(expected, value),
         }
@@ -161,6 +164,14 @@ impl<'a> Walk<'a> {
             let decoding = format!("parsing time {quoted} as {layout}: cannot parse {quoted} as \"2006\"");
             let detail = "must be an RFC 3339 time such as 2026-01-31T09:30:00Z";
             self.push_wrong(decoding, FieldError::invalid_text(self.path.clone(), text, detail));
+        }
+    }
+
+    /// Never quotes the value, which may be a Secret's.
+    fn base64(&mut self, text: &str) {
+        if STANDARD.decode(text).is_err() {
+            let decoding = format!("illegal base64 data in {}", self.path);
+            self.push_wrong(decoding, FieldError::undecodable(&self.path, "must be base64"));
         }
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use muster_model::{
     Adopt, Answer, AttemptReport, CapacityChange, Cluster, Command, DesiredAttempt, Epoch, Hello,
-    Incarnation, Key, MemberName, NodeLabels, Readiness, TimeMs, ToHub, ToMember,
+    Incarnation, Key, MemberName, NodeLabels, Notices, Readiness, TimeMs, ToHub, ToMember,
 };
 
 use super::Leader;
@@ -96,8 +96,13 @@ impl Leader {
             true => {
                 // Omit fields that an older replica may not know; they follow as an ordinary capacity change.
                 let (node_labels, trouble, data_refusal) = (NodeLabels::default(), "".into(), "".into());
-                let mut capacity =
-                    CapacityChange { node_labels, trouble, data_refusal, ..hello.capacity.clone() };
+                let mut capacity = CapacityChange {
+                    node_labels,
+                    trouble,
+                    data_refusal,
+                    notices: Notices::default(),
+                    ..hello.capacity.clone()
+                };
                 forget_pod_room(&mut capacity.shapes);
                 Adoption::Wanted(Box::new(Adopt { capacity, held: hello.held }))
             }

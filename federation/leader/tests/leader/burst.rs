@@ -29,6 +29,7 @@ pub fn pool(change: impl FnOnce(&mut BurstPoolSpec)) -> Command {
             unschedulable: false,
             transfer_bytes_per_second: None,
         },
+        host: PoolHost(None),
         shapes: vec![NodeShape {
             gpu_model: Some(GpuModel::new("A100")),
             allocatable,
@@ -45,7 +46,7 @@ pub fn pool(change: impl FnOnce(&mut BurstPoolSpec)) -> Command {
     create(pool_key(), Spec::BurstPool(Arc::new(spec)))
 }
 
-fn prices(spot: i128) -> Command {
+pub fn prices(spot: i128) -> Command {
     let price = GpuPrice {
         place: Location::region("aws", "us-east-1"),
         gpu_model: GpuModel::new("A100"),
@@ -61,13 +62,13 @@ fn prices(spot: i128) -> Command {
     create(Key::new(kinds::PRICE_BOOK, "", "list"), Spec::PriceBook(Arc::new(book)))
 }
 
-fn big_job(name: &str, gpus: u64) -> Command {
+pub fn big_job(name: &str, gpus: u64) -> Command {
     let mut spec = job_spec(PartitionPolicy::Keep);
     spec.pod_sets[0].request.gpu_milli = gpus * 1000;
     create(Key::job("default", name), Spec::Job(spec.into()))
 }
 
-fn terraform(holds: bool) -> Command {
+pub fn terraform(holds: bool) -> Command {
     let condition = PoolCondition {
         kind: PoolConditionKind::Terraform,
         holds,
@@ -90,16 +91,16 @@ fn hub(spot: i128, change: impl FnOnce(&mut BurstPoolSpec)) -> Hub {
 }
 
 impl Hub {
-    fn burst_pool(&self) -> &BurstPool {
+    pub fn burst_pool(&self) -> &BurstPool {
         self.state.get(&pool_key()).and_then(|object| object.burst_pool()).expect("the pool")
     }
 
-    fn phase(&self) -> Option<IntentPhase> {
+    pub fn phase(&self) -> Option<IntentPhase> {
         self.burst_pool().status.intents.last().map(|intent| intent.phase)
     }
 
     /// Simulates the edge reporting a finished Terraform run.
-    fn edge(&mut self, to: IntentPhase) {
+    pub fn edge(&mut self, to: IntentPhase) {
         let intent = self.burst_pool().status.intents.last().cloned().expect("an intent");
         let step = IntentStep { pool: pool_key(), intent: intent.id, from: intent.phase, to, failure: None };
         let (answer, _) = self.apply(Command::Burst(Box::new(BurstCommand::Step(step))));
@@ -115,7 +116,7 @@ impl Hub {
         }
     }
 
-    fn verdict(&self) -> String {
+    pub fn verdict(&self) -> String {
         match self.leader.pool_outlook(&pool_key()).expect("the pool").verdict {
             PoolVerdict::Wanted(because) => format!("wanted: {because}"),
             PoolVerdict::NotWanted { reason, fix } => format!("{reason} | {}", fix.unwrap_or_default()),
@@ -269,4 +270,21 @@ fn min_members_are_there_whatever_the_queue_says() {
     hub.run(3_000);
     assert_eq!(hub.phase(), Some(IntentPhase::Applying));
     check(&hub, &expect!["no job waits that would fit a member and finds no place | "]);
+}
+
+#[test]
+fn a_member_is_given_up_when_the_price_passes_the_cap_before_it_is_ready() {
+    let mut hub = hub(1_000_000, |spec| spec.min = 1);
+    hub.run(3_000);
+    let Command::Put(mut put) = prices(3_000_000) else { unreachable!() };
+    put.mode = PutMode::Replace(Precondition::default());
+    hub.apply(Command::Put(put));
+    hub.run(1_000);
+    hub.edge(IntentPhase::Joining);
+    hub.run(1_000);
+    assert_eq!(hub.phase(), Some(IntentPhase::Destroying));
+    hub.edge(IntentPhase::Failed);
+    let status = &hub.burst_pool().status;
+    assert!(status.intents[0].failure.as_ref().is_some_and(|why| why.contains("more than spec.priceCap")));
+    assert!(status.booked > MicroUsd(0));
 }

@@ -71,7 +71,7 @@ fn jobs_that_write_checkpoints_are_told_first() {
     let mut hub = Hub::new(&["a"]);
     hub.connect(1, "a");
     let interval = DurationMs::from_secs(600);
-    let checkpoint = Checkpoint { path: "/data/run".into(), interval, size_bytes: 1 << 30 };
+    let checkpoint = Checkpoint { path: "/data/run".into(), interval, size_bytes: 1 << 30, location: None };
     let options = PlacementSpec { checkpoint: Some(checkpoint), ..PlacementSpec::default() };
     for (name, placement) in
         [("a", PlacementChoice::Default), ("b", PlacementChoice::Inline(Arc::new(options)))]

@@ -266,6 +266,7 @@ pub fn capacity(member: &str, incarnation_folder: u128, nodes: u32) -> CapacityC
         node_labels: muster_model::NodeLabels::default(),
         trouble: "".into(),
         data_refusal: "".into(),
+        notices: muster_model::Notices::default(),
     }
 }
 

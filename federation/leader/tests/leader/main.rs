@@ -16,6 +16,7 @@ mod game_days;
 mod housekeeping;
 mod hub;
 mod incarnations;
+mod node_groups;
 mod properties;
 mod reports;
 mod restores;

@@ -77,6 +77,7 @@ impl Edge {
         edge.step(RunInput::Begin);
         edge.step(RunInput::Found(Ok("1.11.4".to_owned())));
         edge.ends(RunEnd::Done);
+        edge.later(0);
         let uid = edge.state.get(&pool_key()).expect("the pool").meta.uid;
         let because = "a job waits".into();
         let request = BurstCommand::Request { pool: pool_key(), uid, hourly: MicroUsd(1), because };
@@ -129,7 +130,9 @@ fn a_leader_takes_old_access_back_looks_for_terraform_and_sweeps_once() {
     );
     check(&edge.later(9_000), &expect![""]);
     check(&edge.later(1_000), &expect!["look for terraform"]);
-    check(&edge.step(RunInput::Found(Ok("1.11.4".to_owned()))), &expect!["Found: true"]);
+    check(&edge.step(RunInput::Found(Ok("1.11.4".to_owned()))), &expect![""]);
+    edge.ends(RunEnd::Done);
+    check(&edge.later(0), &expect!["Found: true"]);
     check(&edge.later(1_000), &expect![""]);
 }
 
@@ -165,6 +168,19 @@ fn making_is_given_up_after_three_tries_and_removing_never() {
     check(&edge.later(59_999), &expect![""]);
     check(&edge.later(1), &expect!["run 13: remove"]);
     check(&edge.ends(RunEnd::Done), &expect!["Destroying to Failed: None"]);
+}
+
+#[test]
+fn a_pool_is_not_ready_until_a_sweep_succeeds() {
+    let mut edge = Edge::new();
+    edge.step(RunInput::Begin);
+    check(&edge.step(RunInput::Found(Ok("1.11.4".to_owned()))), &expect!["run 1: sweep"]);
+    edge.ends(RunEnd::Failed("the token has expired".to_owned()));
+    check(&edge.later(999), &expect!["SweepFails: false"]);
+    check(&edge.later(1), &expect!["run 2: sweep"]);
+    edge.ends(RunEnd::Done);
+    check(&edge.later(0), &expect!["Found: true"]);
+    check(&edge.later(60_000), &expect![""]);
 }
 
 #[test]

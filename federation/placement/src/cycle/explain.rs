@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use muster_model::{Job, JobSpec, Key, MemberName, TimeMs, Uid};
+use muster_model::{DurationMs, Job, JobSpec, Key, MemberName, PriceClass, TimeMs};
 use muster_quota::Quotas;
 
 use super::spread::Spreading;
@@ -12,17 +12,19 @@ use crate::known::member::{Member, takes_jobs};
 use crate::known::spread_jobs::queued_spec;
 use crate::known::view::View;
 use crate::offer::cost::Quote;
+use crate::offer::deadline::Pace;
 use crate::offer::feasible::{Offer, could_ever_fit, offers, resolve, room, usage};
 use crate::offer::score::{Rank, Score};
 use crate::queue::hold::Hold;
 use crate::queue::order::{Bucket, Class};
 use crate::queue::position::Position;
 use crate::queue::turns::Scope;
+use crate::reason::deadline::DeadlineOutlook;
 use crate::reason::queue::QueueReport;
 use crate::reason::rejected::Rejected;
 use crate::report::{ClusterReport, PlacementReport, Reserved, Verdict};
 use crate::request::application::within_flavors;
-use crate::request::demand::Demand;
+use crate::request::demand::{Demand, LowestPrices};
 
 /// Says where a job could run, at what price, and why not elsewhere, as if it were next. The job need not be stored.
 pub fn explain(view: &View, job: &Key, spec: &Arc<JobSpec>, now: TimeMs) -> PlacementReport {
@@ -49,7 +51,7 @@ pub fn explain(view: &View, job: &Key, spec: &Arc<JobSpec>, now: TimeMs) -> Plac
 pub fn explain_job(view: &View, key: &Key, job: &Job, now: TimeMs) -> PlacementReport {
     let (queue, mut cycle) = (explain_queue(view, key, job, now), Cycle::new(view, now));
     let flavors = queue.as_ref().map(|queue| queue.flavors.clone()).unwrap_or_default();
-    let spec = within_flavors(view, &queued_spec(job, Uid::default()), &flavors);
+    let spec = within_flavors(view, &queued_spec(job, view.queue().uid(key).unwrap_or_default()), &flavors);
     let mut report = cycle.explain(view.queue().position(key).unwrap_or(&Position::of(key, job)), &spec);
     if spec.constraints.independent {
         report =
@@ -99,7 +101,7 @@ impl Cycle<'_> {
     fn whole_quote(&self, demand: &Demand, member: &Member, offer: &Offer) -> Option<Quote> {
         let all = demand.spec.completion.completions.filter(|_| demand.spec.constraints.independent)?;
         let demand = Demand { spec: Arc::new(demand.spec.with_pods(all)), ..demand.clone() };
-        Quote::new(self.view.prices(), &demand, &member.name(), member.cluster(), &offer.gpus).ok()
+        Quote::new(self.view.prices(), &demand, member, &offer.gpus, self.now).ok()
     }
 
     fn explain(&self, position: &Position, spec: &Arc<JobSpec>) -> PlacementReport {
@@ -121,6 +123,7 @@ impl Cycle<'_> {
             }
             Err(obstacle) => self.view.members().map(|(name, _)| refused(name, obstacle.clone())).collect(),
         };
+        hold_for_ramp(&mut clusters);
         // A score is absent where the cluster does not take the job: those go last, by name.
         clusters.sort_by(|(a, x), (b, y)| (a.is_none(), a, &x.name).cmp(&(b.is_none(), b, &y.name)));
         let clusters: Vec<ClusterReport> = clusters.into_iter().map(|(_, report)| report).collect();
@@ -137,6 +140,7 @@ impl Cycle<'_> {
         };
         let (job, revision, reserved) = (job.clone(), self.view.revision(), self.reserved(job));
         let unfenced = demand.as_ref().is_ok_and(|demand| demand.unfenced);
+        let deadline = demand.as_ref().ok().and_then(|demand| self.outlook(demand, &clusters));
         PlacementReport {
             job,
             verdict,
@@ -146,10 +150,30 @@ impl Cycle<'_> {
             hold,
             unfenced,
             reserved,
+            deadline,
             split: None,
             queue: None,
             clusters,
         }
+    }
+
+    /// `clusters` are sorted, best first.
+    fn outlook(&self, demand: &Demand, clusters: &[ClusterReport]) -> Option<DeadlineOutlook> {
+        let (pace, LowestPrices { spot, steady }) = (Pace::of(demand)?, demand.hourly);
+        let quotes = clusters.iter().filter_map(|cluster| cluster.quote.as_ref());
+        let transfer = quotes.map(|quote| quote.transfer).min();
+        let is_late = |cluster: &ClusterReport| matches!(cluster.rejected, Some(Rejected::TooLate { .. }));
+        let may_run = transfer.is_some() || (spot.or(steady).is_some() && !clusters.iter().any(is_late));
+        let slack = pace.slack(transfer.unwrap_or_default(), self.now).filter(|_| may_run);
+        let [on_spot, without_spot] = [spot, steady].map(|hourly| Some(hourly?.for_duration(pace.work)));
+        let chosen = clusters.first().filter(|best| best.is_feasible()).and_then(|best| best.quote.as_ref());
+        Some(DeadlineOutlook {
+            deadline: pace.deadline,
+            spare: slack.and_then(|slack| slack.0.checked_sub(pace.restart.0)).map(DurationMs),
+            expected: chosen.map(|quote| quote.total).or(without_spot).or(on_spot),
+            on_spot,
+            without_spot,
+        })
     }
 
     /// Returns a job's reservation and the running jobs that it waits for.
@@ -211,7 +235,7 @@ impl Cycle<'_> {
             usage(demand, &offer),
         );
         let fit = match room(demand, &offer, nodes, &self.typical, &blocked) {
-            Ok(fit) => takes_jobs(member).map(|()| fit),
+            Ok(fit) => takes_jobs(member).and_then(|()| self.check_ramp(name)).map(|()| fit),
             Err(busy) => {
                 could_ever_fit(demand, &offer, nodes).and_then(|()| takes_jobs(member)).and(Err(busy))
             }
@@ -245,6 +269,21 @@ struct Judged {
 impl Judged {
     fn rank(&self) -> (Option<bool>, Option<&Score>, &Rank) {
         (self.rejected.as_ref().map(|reason| !reason.is_temporary()), self.score.as_ref(), &self.rank)
+    }
+}
+
+/// Rejects the on-demand clusters that cost more than a spot zone which will soon take the job, as [`Cycle::choose`] does.
+fn hold_for_ramp(clusters: &mut [(Option<Score>, ClusterReport)]) {
+    let ramped = clusters.iter().filter(|(_, it)| matches!(it.rejected, Some(Rejected::ZoneLost { .. })));
+    let ramped = ramped.filter_map(|(_, it)| Some((it.quote.as_ref()?.total, it.rejected.clone())));
+    let Some((total, reason)) = ramped.min_by_key(|(total, _)| *total) else { return };
+    for (score, report) in clusters {
+        if score
+            .take_if(|score| score.rank.class == PriceClass::OnDemand && score.rank.total > total)
+            .is_some()
+        {
+            report.rejected.clone_from(&reason);
+        }
     }
 }
 

@@ -5,8 +5,10 @@ mod exchange;
 pub mod explain;
 mod relocate;
 mod reserve;
+mod spot;
 mod spread;
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -46,6 +48,7 @@ const MAX_CLAIMS: usize = 10_000;
 pub fn plan(view: &View, now: TimeMs) -> PlacementPlan {
     let mut cycle = Cycle::new(view, now);
     cycle.reservations.refresh();
+    cycle.move_running();
     cycle.exchange_closed();
     cycle.move_stuck();
     let mut turns = Turns::new(view.queue(), view.candidates(now));
@@ -88,6 +91,8 @@ struct Cycle<'a> {
     nominations: usize,
     priced: BTreeMap<(ClassId, Scope), Option<Arc<Priced>>>,
     reservations: ActiveReservations<'a>,
+    /// The earliest time at which a job that was held back may be placed.
+    wake: Cell<Option<TimeMs>>,
     out: PlacementPlan,
 }
 
@@ -113,7 +118,7 @@ struct Candidate {
 impl<'a> Cycle<'a> {
     fn new(view: &'a View, now: TimeMs) -> Cycle<'a> {
         let plan = Plan { based_on: view.revision(), ..Plan::default() };
-        let out = PlacementPlan { plan, at: now, ..PlacementPlan::default() };
+        let out = PlacementPlan { plan, at: now, ramp: view.ramp().cloned(), ..PlacementPlan::default() };
         let typical = view.mix().typical();
         let (packers, priced) = (BTreeMap::new(), BTreeMap::new());
         Cycle {
@@ -129,12 +134,14 @@ impl<'a> Cycle<'a> {
             nominations: 0,
             priced,
             reservations: ActiveReservations::new(view, now),
+            wake: Cell::new(None),
             out,
         }
     }
 
     fn finish(mut self) -> PlacementPlan {
         self.out.reserved = self.reservations.outcome(self.out.resume.as_ref());
+        self.out.wake_at = self.wake.get();
         self.out
     }
 
@@ -276,10 +283,18 @@ impl<'a> Cycle<'a> {
         spec: &Arc<JobSpec>,
         members: Vec<&MemberName>,
     ) -> Result<Priced, Rejected> {
-        let (demand, mut places) = (resolve(self.view, namespace, spec)?, Vec::new());
+        Ok(self.price_demand(resolve(self.view, namespace, spec)?, members))
+    }
+
+    fn price_demand(&self, demand: Demand, members: Vec<&MemberName>) -> Priced {
+        let mut places = Vec::new();
         let members = members.into_iter().filter_map(|name| Some((name, self.view.member(name)?)));
         for (name, member) in members.filter(|(_, member)| takes_jobs(member).is_ok()) {
-            for offer in offers(self.view.prices(), &demand, member, self.now).unwrap_or_default() {
+            let offers = offers(self.view.prices(), &demand, member, self.now);
+            if let Err(Rejected::WaitsForSpot(until)) = offers {
+                self.wake_at(until);
+            }
+            for offer in offers.unwrap_or_default() {
                 places.push(Candidate {
                     rank: rank_of(&demand, member, &offer),
                     member: name.clone(),
@@ -288,13 +303,18 @@ impl<'a> Cycle<'a> {
             }
         }
         places.sort_by(|a, b| (&a.rank, &a.member).cmp(&(&b.rank, &b.member)));
-        Ok(Priced { demand, places })
+        Priced { demand, places }
     }
 
-    /// Returns the best place with room. Nodes are examined only for places whose rank can still win.
+    /// Returns the best place with room. Nodes are examined only for places whose rank can still win. A job that a
+    /// spot zone will soon take does not start on demand meanwhile.
     fn choose(&mut self, priced: &Priced, precedence: &Precedence<'_>) -> Option<(usize, Vec<PodClaim>)> {
         let mut best: Option<(Score, usize, Vec<PodClaim>)> = None;
+        let mut awaits_step = false;
         for (index, place) in priced.places.iter().enumerate() {
+            if awaits_step && place.rank.class == PriceClass::OnDemand {
+                continue;
+            }
             if best.as_ref().is_some_and(|(score, ..)| place.rank > score.rank) {
                 break;
             }
@@ -309,6 +329,10 @@ impl<'a> Cycle<'a> {
             let fit = packer.fit(gang(&priced.demand, &place.offer), &blocked);
             self.nodes_seen += place.offer.nodes.as_ref().map_or(nodes, |only| only.len());
             let Some(fit) = fit else { continue };
+            if self.check_ramp(&place.member).is_err() {
+                awaits_step = true;
+                continue;
+            }
             let score = score(place.rank.clone(), &place.member, &fit);
             if best.as_ref().is_none_or(|(least, ..)| score < *least) {
                 best = Some((score, index, fit.claims));
@@ -320,6 +344,7 @@ impl<'a> Cycle<'a> {
     fn assign(&mut self, priced: &Priced, index: usize, claims: Vec<PodClaim>) -> Assignment {
         let place = &priced.places[index];
         self.take(&place.member, &claims, &place.offer.gpus.requests);
+        self.count_arrival(&place.member);
         priced.assignment(index, claims)
     }
 
@@ -367,6 +392,7 @@ impl Priced {
 
 fn rank_of(demand: &Demand, member: &Member, offer: &Offer) -> Rank {
     Rank {
+        risks_deadline: offer.risks_deadline,
         choice: offer.gpus.rank,
         estimated: offer.quote.is_estimated(),
         total: offer.quote.total,

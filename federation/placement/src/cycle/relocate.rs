@@ -21,7 +21,7 @@ impl Cycle<'_> {
     pub(super) fn move_stuck(&mut self) {
         let due: Vec<Key> = self.view.stuck().due(self.now).take(MAX_JOBS).cloned().collect();
         for key in due {
-            let left = self.move_on(&key);
+            let left = if self.out.moves.contains(&key) { None } else { self.move_on(&key) };
             self.out.stuck.push((key, left));
         }
     }
@@ -115,7 +115,7 @@ impl Cycle<'_> {
 }
 
 /// Whether the quota that a job holds is enough for another offer.
-fn is_covered(held: &Assignment, offer: &Offer) -> bool {
+pub(super) fn is_covered(held: &Assignment, offer: &Offer) -> bool {
     held.charge.as_ref().is_none_or(|charge| {
         let counts_money = charge.amounts().any(|amount| *amount.resource == *USD_PER_HOUR);
         offer.gpus.requests == held.requests && (offer.quote.hourly <= held.hourly || !counts_money)

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use muster_model::{
-    Cluster, Document, Key, MemberName, Meta, Object, Readiness, Revision, Status, TimeMs, TypedVersion, Uid,
+    BurstPoolSpec, Cluster, ClusterStatus, Document, Key, MemberName, Meta, Nodes, Object, Readiness,
+    Revision, Status, TimeMs, TypedVersion, Uid,
 };
 
 use crate::reason::rejected::Rejected;
@@ -13,8 +14,17 @@ use crate::reason::rejected::Rejected;
 pub struct Member(pub(super) Arc<Object>);
 
 impl Member {
-    /// Creates a hypothetical member.
-    pub(crate) fn imagined(cluster: Cluster) -> Member {
+    /// Creates the empty member that a burst pool would add. Added Nodes have the labels and taints of their `host`.
+    pub(crate) fn of_pool(pool: &BurstPoolSpec, host: Option<&Member>, now: TimeMs) -> Member {
+        let status = ClusterStatus {
+            joined_at: Some(now),
+            ready: Readiness::Ready { since: now },
+            nodes: Nodes::new(pool.shapes.clone()),
+            can_fence: true,
+            ..ClusterStatus::default()
+        };
+        let cluster =
+            Cluster { spec: host.map_or(&pool.member, |host| &host.cluster().spec).clone(), status };
         let meta = Meta {
             uid: Uid(0),
             created: TimeMs(0),

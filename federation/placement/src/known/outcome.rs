@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use muster_model::{JobSpec, Key, MemberName, Plan, Revision, TimeMs};
 
+use super::ramp::Ramp;
 use super::reservations::NodeReservation;
 use crate::queue::position::{ClassId, Position};
 
@@ -28,6 +29,12 @@ pub struct PlacementPlan {
     pub(crate) stuck: Vec<(Key, Option<MemberName>)>,
     /// The position at which the next cycle continues, if this one reached a limit.
     pub(crate) resume: Option<Position>,
+    /// The running jobs that were examined for a move.
+    pub(crate) moves: Vec<Key>,
+    /// The limit after the loss of a zone, with this cycle's assignments.
+    pub(crate) ramp: Option<Ramp>,
+    /// The earliest time at which a job that was held back may be placed.
+    pub(crate) wake_at: Option<TimeMs>,
     pub(crate) admissions: Admissions,
 }
 

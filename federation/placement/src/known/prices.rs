@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use muster_model::{
-    Cluster, DurationMs, EgressPrice, GpuModel, GpuPrice, Key, Location, MicroUsd, PriceBookSpec, PriceClass,
-    TimeMs,
+    Cluster, DurationMs, EgressPrice, GpuModel, GpuPrice, Interruptions, Key, Location, MicroUsd,
+    PriceBookSpec, PriceClass, TimeMs,
 };
 
 use crate::reason::basis::{Estimate, Provenance};
@@ -47,6 +47,8 @@ pub struct Prices {
     egress: BTreeMap<(Location, Location), Route>,
     /// The id for each zone name, and the name for each id.
     zone_aliases: BTreeMap<Arc<str>, Arc<str>>,
+    /// The interruptions that members have reported.
+    observed: BTreeMap<(Location, GpuModel), Arc<Interruptions>>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -70,7 +72,7 @@ impl Prices {
         if self.books.get(key) == book.as_ref() {
             return false;
         }
-        let mut books = std::mem::take(self).books;
+        let Prices { mut books, observed, .. } = std::mem::take(self);
         match book {
             Some(book) => books.insert(key.clone(), book),
             None => books.remove(key),
@@ -80,8 +82,18 @@ impl Prices {
             let all = rates.on_demand.values().chain(rates.spot.values());
             rates.highest = all.filter_map(|rate| rate.price).max().unwrap_or_default();
         }
-        self.books = books;
+        (self.books, self.observed) = (books, observed);
         true
+    }
+
+    /// Records the observed interruptions of one location and model.
+    pub fn observe(&mut self, seen: &Arc<Interruptions>) {
+        self.observed.insert((seen.location.clone(), seen.gpu_model.clone()), Arc::clone(seen));
+    }
+
+    /// Returns the observed interruptions of one spot Node per hour, in billionths.
+    pub fn observed_rate(&self, place: &Location, model: &GpuModel, now: TimeMs) -> u64 {
+        self.observed.get(&(place.clone(), model.clone())).map_or(0, |seen| seen.nano_per_hour(now))
     }
 
     /// The price that a cluster pays for a model: its zone's, by name or id, else its region's.

@@ -37,6 +37,16 @@ impl Running {
         self.by_member.get(self.members.get(key)?)?.get(key)
     }
 
+    /// The jobs that have an attempt.
+    pub fn keys(&self) -> impl Iterator<Item = &Key> {
+        self.members.keys()
+    }
+
+    /// The jobs that have an attempt on this member.
+    pub fn keys_on(&self, member: &MemberName) -> impl Iterator<Item = &Key> {
+        self.by_member.get(member).into_iter().flat_map(BTreeMap::keys)
+    }
+
     /// The jobs that run on some of these Nodes of a member. O(attempts there)
     pub fn on<'a>(
         &'a self,

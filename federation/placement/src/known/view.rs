@@ -1,6 +1,7 @@
 //! The planner's input: members, the queue and the objects that jobs reference, kept current by events.
 
 mod queues;
+mod spot;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,6 +12,7 @@ use muster_model::{
 };
 use muster_quota::Quotas;
 
+use self::spot::Spot;
 use super::closed_claims::ClosedClaims;
 use super::handovers::guarded;
 use super::member::Member;
@@ -35,6 +37,8 @@ pub struct View {
     quotas: Quotas,
     placements: BTreeMap<Key, Arc<PlacementSpec>>,
     datasets: BTreeMap<Key, Arc<Dataset>>,
+    /// The member of each bound PersistentVolumeClaim.
+    volumes: BTreeMap<Key, MemberName>,
     /// Transfers that are known, open or not, by dataset.
     transfers: BTreeMap<Key, BTreeMap<MemberName, Arc<Transfer>>>,
     wait_costs: BTreeMap<Arc<str>, MicroUsd>,
@@ -46,6 +50,7 @@ pub struct View {
     closed: ClosedClaims,
     stuck: Stuck,
     spread: SpreadJobs,
+    spot: Spot,
     /// Members that have not reported their attempts since a restore, with the latest creation time of jobs that may
     /// run there.
     awaited: BTreeMap<MemberName, TimeMs>,
@@ -58,6 +63,7 @@ impl View {
         // In order of their keys: members come before jobs.
         for object in objects {
             view.count(None, Some(object));
+            view.update_saved_work(None, Some(object));
             view.update_quotas(None, Some(object));
             view.set(&object.key, Some(object));
         }
@@ -69,6 +75,7 @@ impl View {
         if let Event::Changed { key, old, new, revision } = event {
             self.revision = self.revision.max(*revision);
             self.count(old.as_deref(), new.as_deref());
+            self.update_saved_work(old.as_deref(), new.as_deref());
             self.update_quotas(old.as_ref(), new.as_ref());
             self.set(key, new.as_ref());
         }
@@ -86,6 +93,7 @@ impl View {
         }
         self.reservations.consider(plan.reserved.considered.clone());
         self.closed.settle(&plan.exchanged);
+        self.note_spot(plan);
         for (job, left) in &plan.stuck {
             self.stuck.looked(job, left.as_ref(), plan.at);
         }
@@ -130,6 +138,7 @@ impl View {
         self.queue.gain();
         self.reservations.reconsider();
         self.closed.retry();
+        self.spot.moves.gained();
     }
 
     /// Whether a plan may place something, or reserve Nodes.
@@ -138,6 +147,7 @@ impl View {
             || self.queue.lanes.wants_cycle(now, self.revision)
             || !self.closed.open().is_empty()
             || self.stuck.any_due(now)
+            || self.moves().open().next().is_some()
             || self.reservations.any_due(now)
             || self.candidates(now).next().is_some()
     }
@@ -250,6 +260,11 @@ impl View {
         self.datasets.get(key).cloned()
     }
 
+    /// The member that a PersistentVolumeClaim is bound to.
+    pub(crate) fn volume_member(&self, namespace: &str, claim: &str) -> Option<MemberName> {
+        self.volumes.get(&Key::new(kinds::VOLUME_CLAIM, namespace, claim)).cloned()
+    }
+
     /// The transfers of a dataset, by their targets.
     pub(crate) fn transfers(&self, dataset: &Key) -> Option<&BTreeMap<MemberName, Arc<Transfer>>> {
         self.transfers.get(dataset)
@@ -268,9 +283,20 @@ impl View {
                 let spec =
                     status.and_then(|s| if let Status::Placement(spec) = s { Some(spec) } else { None });
                 self.gained_if(|view| replace(&mut view.placements, key, spec.cloned()));
+                self.track_all_moves();
             }
             kinds::DATASET => {
                 self.set_dataset(key, object.and_then(|object| object.dataset()));
+            }
+            kinds::BURST_POOL => self.set_pool(key, object),
+            kinds::INTERRUPTIONS => {
+                if let Some(Status::Interruptions(seen)) = status {
+                    self.prices.observe(seen);
+                }
+            }
+            kinds::VOLUME_CLAIM => {
+                let member = object.and_then(|claim| claim.volume_member());
+                self.gained_if(|view| replace(&mut view.volumes, key, member.cloned()));
             }
             kinds::TRANSFER => self.set_transfer(key, object.and_then(|object| object.transfer())),
             kinds::PRICE_BOOK => {
@@ -335,6 +361,7 @@ impl View {
         if change(self) {
             self.queue.gain();
             self.reservations.touch_all();
+            self.spot.moves.gained();
         }
     }
 
@@ -372,6 +399,7 @@ impl View {
                 self.reservations.touch(member);
             }
         }
+        self.track_move(key);
         self.release_of(key);
     }
 
@@ -397,6 +425,7 @@ impl View {
             if self.members.remove(&name).is_some_and(|old| old.cluster().status.can_fence) {
                 self.look_for_fences();
             }
+            self.retry_waiting_for_spot(true);
             // The member is no longer a data source.
             self.reservations.touch_all();
             return self.reserve(&name, None);
@@ -404,6 +433,7 @@ impl View {
         self.stored_members.insert(name.clone(), Arc::clone(object));
         let new = Member(guarded(&self.quotas, &name, object));
         let old = self.members.insert(name.clone(), new);
+        self.follow_notices(&name, old.as_ref().map(Member::cluster));
         let (old, new) = (old.as_ref(), &self.members[&name]);
         // A change in contact adds or removes the member as a data source for all members.
         let was_in_contact = old.is_some_and(Member::is_in_contact);
@@ -429,6 +459,7 @@ impl View {
         if let Some(most) = gained_room(old, new) {
             self.queue.gain_room(&name, most);
             self.closed.gained(&name);
+            self.spot.moves.gained();
         }
         if fences_otherwise {
             self.look_for_fences();

@@ -3,19 +3,17 @@
 use std::sync::Arc;
 
 use muster_model::{
-    Cluster, CostKind, CostLine, DataNeed, DatasetSpec, DurationMs, GpuModel, Location, MemberName, MicroUsd,
-    PriceClass,
+    Cluster, CostKind, CostLine, DataNeed, DatasetSpec, DurationMs, GpuModel, Location, MicroUsd, PriceClass,
+    TimeMs,
 };
 
+use crate::known::member::Member;
 use crate::known::prices::{Prices, Route};
 use crate::packing::usage::GpuUse;
 use crate::reason::basis::Basis;
 use crate::reason::rejected::Rejected;
 use crate::request::datasets::{Carriage, NeededData};
 use crate::request::demand::Demand;
-
-/// The assumed restart time after an interruption, including reading the last checkpoint.
-pub const RESTART: DurationMs = DurationMs::from_secs(180);
 
 /// A job's itemized cost at one member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,6 +27,8 @@ pub struct Quote {
     pub transfer: DurationMs,
     /// Datasets that must be present at the member before a pod starts.
     pub data: Vec<DataNeed>,
+    /// The expected interruptions per hour, in billionths.
+    pub interruptions_nano_per_hour: u64,
 }
 
 /// One line of a quote.
@@ -44,13 +44,19 @@ impl Quote {
     pub fn new(
         prices: &Prices,
         demand: &Demand,
-        member: &MemberName,
-        cluster: &Cluster,
+        member: &Member,
         gpus: &GpuUse,
+        now: TimeMs,
     ) -> Result<Quote, Rejected> {
+        let (member, cluster) = (&member.name(), member.cluster());
         let (mut quote, spec) = (Quote::default(), &cluster.spec);
         match &gpus.model {
-            Some(model) => quote.add_compute(prices, demand, cluster, model, gpus.gpu_milli(&demand.spec)),
+            Some(model) => {
+                let listed = quote.add_compute(prices, demand, cluster, model, gpus.gpu_milli(&demand.spec));
+                if let Some(listed) = listed.filter(|_| spec.price_class == PriceClass::Spot) {
+                    quote.add_waste(demand, listed, prices.observed_rate(&spec.location, model, now));
+                }
+            }
             None => quote.add(CostKind::Compute, MicroUsd(0), Basis::NoGpu),
         }
         for needed in &demand.datasets {
@@ -61,6 +67,7 @@ impl Quote {
                 None => quote.add_data(prices, demand, needed, &spec.location)?,
             }
         }
+        quote.add_checkpoints(prices, demand, &spec.location);
         Ok(quote)
     }
 
@@ -76,7 +83,7 @@ impl Quote {
             CostKind::Egress | CostKind::TransferWait => true,
             CostKind::Compute | CostKind::Waste | CostKind::QueueWait => false,
         };
-        self.lines.iter().filter(is_data).map(|line| line.amount).sum()
+        self.lines_at_start().filter(is_data).map(|line| line.amount).sum()
     }
 
     /// Returns the costs booked once when the job starts at this member.
@@ -87,7 +94,7 @@ impl Quote {
         };
         let sum = |kind| CostLine {
             kind,
-            amount: self.lines.iter().filter(|line| line.kind == kind).map(|line| line.amount).sum(),
+            amount: self.lines_at_start().filter(|line| line.kind == kind).map(|line| line.amount).sum(),
         };
         CostKind::ALL
             .into_iter()
@@ -97,12 +104,12 @@ impl Quote {
             .collect()
     }
 
-    fn add(&mut self, kind: CostKind, amount: MicroUsd, basis: Basis) {
+    pub(super) fn add(&mut self, kind: CostKind, amount: MicroUsd, basis: Basis) {
         self.total += amount;
         self.lines.push(PricedLine { kind, amount, basis });
     }
 
-    /// GPUs without a price count at an estimate.
+    /// GPUs without a price count at an estimate. Returns the price book's interruption rate if there is a price.
     fn add_compute(
         &mut self,
         prices: &Prices,
@@ -110,14 +117,15 @@ impl Quote {
         cluster: &Cluster,
         model: &GpuModel,
         gpu_milli: u64,
-    ) {
+    ) -> Option<u64> {
         let spec = &cluster.spec;
         let Some((per_gpu, rate)) = prices.compute(cluster, model) else {
             let (estimate, class, duration) = (prices.estimate(model), spec.price_class, demand.duration);
             self.hourly = estimate.price.scaled(i128::from(gpu_milli), 1000);
             let (model, place) = (model.clone(), spec.location.clone());
             let basis = Basis::Estimate { gpu_milli, estimate, class, duration, model, place };
-            return self.add(CostKind::Compute, self.hourly.for_duration(duration), basis);
+            self.add(CostKind::Compute, self.hourly.for_duration(duration), basis);
+            return None;
         };
         self.hourly = per_gpu.scaled(i128::from(gpu_milli), 1000);
         let basis = Basis::Compute {
@@ -130,16 +138,17 @@ impl Quote {
             from_book: rate.provenance.clone(),
         };
         self.add(CostKind::Compute, self.hourly.for_duration(demand.duration), basis);
-        if spec.price_class == PriceClass::Spot {
-            self.add_waste(demand, rate.interruptions_nano_per_hour);
-        }
+        Some(rate.interruptions_nano_per_hour)
     }
 
-    /// interruptions per hour x T x (min(T, checkpoint interval or T) / 2 + restart), priced per hour.
-    fn add_waste(&mut self, demand: &Demand, interruptions_nano_per_hour: u64) {
+    /// interruptions per hour x T x (min(T, checkpoint interval or T) / 2 + restart), priced per hour. The
+    /// higher of the listed and the observed rate counts.
+    fn add_waste(&mut self, demand: &Demand, listed: u64, observed: u64) {
+        let (interruptions_nano_per_hour, restart) = (listed.max(observed), demand.options.restart());
+        self.interruptions_nano_per_hour = interruptions_nano_per_hour;
         let interval = demand.options.checkpoint.as_ref().map_or(demand.duration, |c| c.interval);
         let exposed = interval.min(demand.duration);
-        let twice_lost = exposed.0.saturating_add(2 * RESTART.0);
+        let twice_lost = exposed.0.saturating_add(restart.0.saturating_mul(2));
         let numerator = i128::from(interruptions_nano_per_hour)
             .saturating_mul(i128::from(demand.duration.0))
             .saturating_mul(i128::from(twice_lost));
@@ -149,7 +158,8 @@ impl Quote {
             interruptions_nano_per_hour,
             duration: demand.duration,
             lost: DurationMs(exposed.0 / 2),
-            restart: RESTART,
+            restart,
+            is_observed: observed > listed,
             hourly: self.hourly,
         };
         self.add(CostKind::Waste, amount, basis);
@@ -231,7 +241,7 @@ fn cheapest_route<'a>(
 }
 
 /// A megabit per second is a thousand bits per millisecond.
-fn transfer_time(bytes: u64, mbps: u64) -> DurationMs {
+pub(super) fn transfer_time(bytes: u64, mbps: u64) -> DurationMs {
     let bits = u128::from(bytes) * 8;
     let ms = bits.div_ceil(u128::from(mbps) * 1000);
     DurationMs(u64::try_from(ms).unwrap_or(u64::MAX))

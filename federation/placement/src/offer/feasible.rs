@@ -10,6 +10,7 @@ use muster_model::{
 };
 
 use super::cost::Quote;
+use super::deadline;
 use super::node_subsets::{NodeSubset, one_value, subsets, taint_on_gpus};
 use crate::known::member::Member;
 use crate::known::prices::Prices;
@@ -19,7 +20,7 @@ use crate::packing::packer::Packer;
 use crate::packing::typical::Typical;
 use crate::packing::usage::{GpuUse, Usage};
 use crate::reason::rejected::Rejected;
-use crate::request::demand::{Demand, pods};
+use crate::request::demand::{Demand, LowestPrices, pods};
 
 /// One way to run a job at a member, priced.
 #[derive(Clone, Debug)]
@@ -33,6 +34,8 @@ pub struct Offer {
     pub policy: GrantPolicy,
     /// Whether pods that prefer one topology domain may be spread over several.
     pub apart: bool,
+    /// Whether an interruption could make the job miss its deadline.
+    pub risks_deadline: bool,
     pub quote: Quote,
 }
 
@@ -40,11 +43,12 @@ pub struct Offer {
 type Filter = fn(&Demand, &Member) -> Result<(), Rejected>;
 
 /// Filters that waiting does not change, except for a member that has yet to join.
-const FILTERS: [Filter; 10] = [
+const FILTERS: [Filter; 11] = [
     is_wanted,
     has_joined,
     may_use_namespace,
     runs_template,
+    has_volumes,
     matches_cluster_selector,
     tolerates_taints,
     may_use_spot,
@@ -65,7 +69,10 @@ pub fn resolve(view: &View, namespace: &str, spec: &Arc<JobSpec>) -> Result<Dema
 /// Resolves a job's requirements. `Fence` falls back to `Keep` if members are suitable but none of them can fence, since
 /// the job would otherwise wait forever.
 pub fn resolve_running(view: &View, namespace: &str, spec: &Arc<JobSpec>) -> Result<Demand, Rejected> {
-    let demand = Demand::new(view, namespace, spec)?;
+    let mut demand = Demand::new(view, namespace, spec)?;
+    if demand.is_paced() {
+        demand.hourly = lowest_prices(view, &demand);
+    }
     let has_home = |demand: &Demand| view.members().any(|(_, member)| is_suitable(demand, member));
     if demand.options.partition_policy != Some(PartitionPolicy::Fence) || has_home(&demand) {
         return Ok(demand);
@@ -100,6 +107,21 @@ pub fn offers(
         Some(refusal) if offers.is_empty() => Err(refusal),
         _ => Ok(offers),
     }
+}
+
+fn lowest_prices(view: &View, demand: &Demand) -> LowestPrices {
+    let mut lowest = LowestPrices::default();
+    for member in view.possible_members().filter(|member| is_suitable(demand, member)) {
+        let prices = ways(demand, member).into_iter().flat_map(|(uses, _)| uses).filter_map(|gpus| {
+            let (price, _) = view.prices().compute(member.cluster(), gpus.model.as_ref()?)?;
+            Some(price.scaled(gpus.gpu_milli(&demand.spec).into(), 1000))
+        });
+        let is_spot = member.cluster().spec.price_class == PriceClass::Spot;
+        let known = if is_spot { &mut lowest.spot } else { &mut lowest.steady };
+        let allowed = prices.filter(|price| demand.options.max_hourly_cost.is_none_or(|max| *price <= max));
+        *known = allowed.chain(*known).min();
+    }
+    lowest
 }
 
 /// Whether a member meets a job's requirements, ignoring cost and current usage.
@@ -176,22 +198,13 @@ fn offer(
     now: TimeMs,
 ) -> Result<Offer, Rejected> {
     let cluster = member.cluster();
-    let quote = Quote::new(prices, demand, &member.name(), cluster, &gpus)?;
+    let quote = Quote::new(prices, demand, member, &gpus, now)?;
     if let Some(max) = demand.options.max_hourly_cost.filter(|max| quote.hourly > *max) {
         return Err(Rejected::TooExpensive { hourly: quote.hourly, max });
     }
-    let done = now.plus(quote.transfer).plus(demand.duration);
-    match demand.options.deadline {
-        Some(deadline) if done > deadline => Err(Rejected::TooLate { done, deadline }),
-        _ => Ok(Offer {
-            gpus,
-            nodes: None,
-            by_set: Vec::new(),
-            policy: demand.policy(cluster),
-            apart: false,
-            quote,
-        }),
-    }
+    let risks_deadline = deadline::check(demand, cluster.spec.price_class, &quote, now)?;
+    let policy = demand.policy(cluster);
+    Ok(Offer { gpus, nodes: None, by_set: Vec::new(), policy, apart: false, risks_deadline, quote })
 }
 
 fn is_wanted(_: &Demand, member: &Member) -> Result<(), Rejected> {
@@ -234,6 +247,15 @@ fn runs_template(demand: &Demand, member: &Member) -> Result<(), Rejected> {
         (Some(why), _) => Err(Rejected::NeedsKubernetes(Arc::clone(why))),
         (None, Some(field)) if !cluster.status.can_fence => Err(Rejected::CannotMount(Arc::clone(field))),
         (None, _) => Ok(()),
+    }
+}
+
+fn has_volumes(demand: &Demand, member: &Member) -> Result<(), Rejected> {
+    match demand.volumes.iter().find(|(_, bound)| *bound != member.name()) {
+        Some((claim, bound)) => {
+            Err(Rejected::VolumeElsewhere { claim: Arc::clone(claim), member: bound.clone() })
+        }
+        None => Ok(()),
     }
 }
 

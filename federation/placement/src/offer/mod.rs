@@ -1,7 +1,9 @@
 //! The ways to run a job on a member: filters, prices and ranks.
 
 pub mod affinity;
+mod checkpoint;
 pub mod cost;
+pub mod deadline;
 pub mod feasible;
 pub mod node_subsets;
 pub mod score;

@@ -44,7 +44,7 @@ pub fn subsets(demand: &Demand, member: &Member) -> Result<Vec<NodeSubset>, Reje
 fn allowed_nodes(demand: &Demand, member: &Member) -> Result<NodeSubset, Rejected> {
     let ClusterStatus { nodes, node_labels, .. } = &member.cluster().status;
     let (spec, count) = (&demand.spec, nodes.free.len() as u32);
-    let common = selected(member, &spec.node_selector)?;
+    let common = without_closed_groups(member, selected(member, &spec.node_selector)?)?;
     let mut by_set = Vec::new();
     for (set, affinity) in spec.pod_sets.iter().zip(&spec.constraints.affinities) {
         let nodes = if set.count == 0 { common.clone() } else { allowed(member, affinity, &common)? };
@@ -58,6 +58,17 @@ fn allowed_nodes(demand: &Demand, member: &Member) -> Result<NodeSubset, Rejecte
     let by_set: Vec<_> = by_set.into_iter().map(listed).collect();
     let all = by_set.iter().flat_map(|nodes| nodes.iter().copied()).collect();
     Ok(NodeSubset { nodes: Some(Arc::new(all)), by_set, apart: false })
+}
+
+/// Removes the Nodes that a burst pool is still adding or already removing.
+fn without_closed_groups(member: &Member, nodes: NodeSet) -> Result<NodeSet, Rejected> {
+    let status = &member.cluster().status;
+    let closed = status.closed_group_nodes();
+    if closed.is_empty() {
+        return Ok(nodes);
+    }
+    let left = &nodes.unwrap_or_else(|| (0..status.nodes.free.len() as u32).collect()) - &closed;
+    if left.is_empty() { Err(Rejected::NodesClosed) } else { Ok(Some(left)) }
 }
 
 /// Removes the Nodes with untolerated taints from `nodes`, where `None` means all Nodes.

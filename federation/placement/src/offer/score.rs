@@ -5,6 +5,8 @@ use muster_model::{MemberName, MicroUsd, PriceClass};
 /// The rank of a placement before its Nodes are examined. Lower is better.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Rank {
+    /// Whether an interruption could make the job miss its deadline.
+    pub risks_deadline: bool,
     /// Position among the job's ordered GPU choices.
     pub choice: u16,
     /// Whether the GPUs have no price there. Such places come after all places with a price.

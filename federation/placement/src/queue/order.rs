@@ -28,6 +28,10 @@ pub struct Class {
     pub namespace: Arc<str>,
     pub spec: Arc<JobSpec>,
     pub jobs: BTreeMap<Position, Uid>,
+    /// A hash of the namespace and of the parts of the spec that decide about quota and room. With it and `is_independent`, a round
+    /// skips a class without loading its spec from memory.
+    pub request: ClassId,
+    pub is_independent: bool,
     /// The bucket shared with classes of similar requirements.
     pub bucket: Bucket,
     /// The LocalQueue of its jobs, if they have one.
@@ -364,7 +368,10 @@ impl Class {
             history_of: workload.history.as_ref().map(|_| uid),
         });
         let (namespace, jobs) = (Arc::clone(&key.namespace), BTreeMap::from([(Position::of(key, job), uid)]));
+        let JobSpec { pod_sets, gpu_model, placement, tolerations, constraints, .. } = &*spec;
         Class {
+            request: ClassId::of(&(&namespace, pod_sets, gpu_model, placement, tolerations, constraints)),
+            is_independent: constraints.independent,
             namespace,
             jobs,
             bucket: Bucket::of(&spec),

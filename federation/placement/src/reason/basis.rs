@@ -18,6 +18,8 @@ pub enum DurationSource {
     Default,
     /// One pod's part of the job's expected duration.
     OnePod,
+    /// The expected duration without the work that checkpoints hold.
+    Rest,
 }
 
 impl fmt::Display for DurationSource {
@@ -27,6 +29,7 @@ impl fmt::Display for DurationSource {
             DurationSource::ActiveDeadline => "activeDeadlineSeconds",
             DurationSource::Default => "expected duration by default",
             DurationSource::OnePod => "one pod's part of the expected duration",
+            DurationSource::Rest => "expectedDuration less saved work",
         })
     }
 }
@@ -121,6 +124,8 @@ pub enum Basis {
     Waste {
         /// Interruptions per hour, in billionths.
         interruptions_nano_per_hour: u64,
+        /// Whether the rate comes from spot notices rather than from a price book.
+        is_observed: bool,
         /// The time exposed to interruptions.
         duration: DurationMs,
         /// The average work lost per interruption.
@@ -162,6 +167,19 @@ pub enum Basis {
         /// The namespace's cost per hour of waiting.
         per_hour: MicroUsd,
     },
+    /// Checkpoints that are written to another region.
+    CheckpointWrites {
+        /// The expected number of checkpoints.
+        writes: u64,
+        /// The size of one checkpoint.
+        bytes: u64,
+        to: Location,
+        per_gib: MicroUsd,
+        /// The source of the price.
+        from_book: Provenance,
+    },
+    /// Checkpoints that take a route without a price.
+    UnpricedCheckpoints { from: Location, to: Location },
     /// The member has a whole copy.
     AtMember {
         dataset: Arc<str>,
@@ -225,6 +243,7 @@ impl Basis {
         match self {
             Basis::Compute { from_book, .. }
             | Basis::Egress { from_book, .. }
+            | Basis::CheckpointWrites { from_book, .. }
             | Basis::Fetch { price: Some((_, from_book)), .. } => {
                 format!("{self}{}", from_book.age(now))
             }
@@ -255,14 +274,17 @@ impl fmt::Display for Basis {
                     class_text(*class)
                 )
             }
-            Basis::Waste { interruptions_nano_per_hour, duration, lost, restart, hourly } => write!(
-                f,
-                "{} interruptions/h x {} x ({} lost + {} restart) x ${hourly}/h",
-                billionths(*interruptions_nano_per_hour),
-                Human(*duration),
-                Human(*lost),
-                Human(*restart)
-            ),
+            Basis::Waste { interruptions_nano_per_hour, is_observed, duration, lost, restart, hourly } => {
+                write!(
+                    f,
+                    "{} {}interruptions/h x {} x ({} lost + {} restart) x ${hourly}/h",
+                    billionths(*interruptions_nano_per_hour),
+                    if *is_observed { "observed " } else { "" },
+                    Human(*duration),
+                    Human(*lost),
+                    Human(*restart)
+                )
+            }
             Basis::InPlace { dataset, place } => write!(f, "{dataset} is in {place} already"),
             Basis::Egress { dataset, bytes, size, from, to, per_gib, from_book } => {
                 write!(
@@ -278,6 +300,14 @@ impl fmt::Display for Basis {
                 Speed(*mbps),
                 Human(*wait)
             ),
+            Basis::CheckpointWrites { writes, bytes, to, per_gib, from_book } => {
+                write!(
+                    f,
+                    "new checkpoints: {writes} x {} x ${per_gib}/GiB to {to}, {from_book}",
+                    Bytes(*bytes)
+                )
+            }
+            Basis::UnpricedCheckpoints { from, to } => write!(f, "checkpoints: no price from {from} to {to}"),
             Basis::AtMember { .. }
             | Basis::InFlight { .. }
             | Basis::Fetch { .. }

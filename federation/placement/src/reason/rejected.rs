@@ -51,6 +51,13 @@ pub enum Rejected {
     NeedsKubernetes(Arc<str>),
     /// The machine permits no mount namespaces, which this field needs.
     CannotMount(Arc<str>),
+    /// A PersistentVolumeClaim of the job is bound to another member.
+    VolumeElsewhere {
+        /// The claim's name.
+        claim: Arc<str>,
+        /// The member that has the volume.
+        member: MemberName,
+    },
     /// A taint that the job does not tolerate.
     Taint(Taint),
     /// All otherwise suitable Nodes have a taint that the job does not tolerate.
@@ -147,6 +154,14 @@ pub enum Rejected {
         done: TimeMs,
         deadline: TimeMs,
     },
+    /// The job's deadline lets it wait for cheaper spot machines until this time.
+    WaitsForSpot(TimeMs),
+    /// A spot zone was just lost, and other zones take its jobs step by step.
+    ZoneLost {
+        zone: Location,
+        /// The time of the next step.
+        until: TimeMs,
+    },
     /// The member is cordoned.
     Cordoned,
     /// The member is drained.
@@ -209,6 +224,8 @@ impl Rejected {
                 | Rejected::NotJoined
                 | Rejected::Cordoned
                 | Rejected::Drained { .. }
+                | Rejected::WaitsForSpot(_)
+                | Rejected::ZoneLost { .. }
                 | Rejected::NodesClosed
                 | Rejected::NotReady(_)
                 | Rejected::NoCopy { .. }
@@ -242,6 +259,7 @@ impl Rejected {
             | Rejected::NodeAffinity(_)
             | Rejected::NeedsKubernetes(_)
             | Rejected::CannotMount(_)
+            | Rejected::VolumeElsewhere { .. }
             | Rejected::Taint(_)
             | Rejected::NodeTaint(_) => 6,
             Rejected::SpotForbidden
@@ -259,6 +277,7 @@ impl Rejected {
             | Rejected::NotReady(_)
             | Rejected::TransferFailed { .. } => 10,
             Rejected::Busy { .. } | Rejected::PodLimit { .. } | Rejected::Reserved { .. } => 11,
+            Rejected::WaitsForSpot(_) | Rejected::ZoneLost { .. } => 12,
         }
     }
 }
@@ -285,10 +304,7 @@ impl fmt::Display for Rejected {
             Rejected::NodeSelector(requirement) => {
                 write!(f, "its labels do not match nodeSelector {requirement}")
             }
-            Rejected::NodeLabels(requirement) => match requirement.resource() {
-                Some((resource, count)) => write!(f, "no Node of it that would do has {count} {resource}"),
-                None => write!(f, "no Node of it has labels that match nodeSelector {requirement}"),
-            },
+            Rejected::NodeLabels(requirement) => node_labels(f, requirement),
             Rejected::Taint(taint) => write!(f, "has taint {taint}, which the job does not tolerate"),
             Rejected::NodeTaint(taint) => {
                 write!(f, "its Nodes that would do have taint {taint}, which the job does not tolerate")
@@ -299,12 +315,7 @@ impl fmt::Display for Rejected {
             }
             Rejected::CannotFence(why) => cannot_fence(f, why),
             Rejected::CannotReadData(why) => write!(f, "its pods cannot read datasets: {why}"),
-            Rejected::FenceTooShort { after, needed } => write!(
-                f,
-                "fenceAfter {} is not above {}: the job's grace, the kill budget and three heartbeats",
-                Human(*after),
-                Human(*needed)
-            ),
+            Rejected::FenceTooShort { after, needed } => fence_too_short(f, *after, *needed),
             Rejected::Sovereignty { dataset, place, allowed } => {
                 write!(f, "dataset {dataset} may not be read in {place}, only in {}", allowed.join(", "))
             }
@@ -313,10 +324,10 @@ impl fmt::Display for Rejected {
                 node_too_small(f, request, largest, model.as_ref())
             }
             Rejected::GangTooLarge { .. } => self.gang_too_large(f),
-            Rejected::NoPrice { model, place, class } => {
-                let kind = if *class == PriceClass::Spot { "spot price" } else { "price" };
-                write!(f, "no {kind} for {model} in {place}")
+            Rejected::NoPrice { model, place, class: PriceClass::Spot } => {
+                write!(f, "no spot price for {model} in {place}")
             }
+            Rejected::NoPrice { model, place, .. } => write!(f, "no price for {model} in {place}"),
             Rejected::NoReplica(dataset) => write!(f, "dataset {dataset} has no replica to copy from"),
             Rejected::NoRoute { dataset, from, to } => {
                 write!(f, "no egress price for dataset {dataset} from {from} to {to}")
@@ -331,12 +342,20 @@ impl fmt::Display for Rejected {
                 write!(f, "costs ${hourly} an hour, more than maxHourlyCost ${max}")
             }
             Rejected::TooLate { done, deadline } => {
-                let late = Human(DurationMs(done.since(*deadline).0));
-                write!(f, "would be done {late} after the deadline {deadline}")
+                write!(f, "would be done {} after the deadline {deadline}", Human(done.since(*deadline)))
+            }
+            Rejected::WaitsForSpot(until) => {
+                write!(f, "is on demand, and the deadline lets the job wait for spot until {until}")
+            }
+            Rejected::ZoneLost { zone, .. } => {
+                write!(f, "{zone} was just lost, and other spot zones fill step by step")
             }
             Rejected::NodeAffinity(unmet) => write!(f, "no Node of it matches {}", either(unmet)),
             Rejected::NeedsKubernetes(why) => write!(f, "runs processes, not containers, and {why}"),
             Rejected::CannotMount(field) => write!(f, "permits no mount namespaces, which {field} needs"),
+            Rejected::VolumeElsewhere { claim, member } => {
+                write!(f, "lacks the volume of claim {claim}, which is on {member}")
+            }
             Rejected::Drained { .. } => f.write_str("is drained"),
             Rejected::Cordoned => f.write_str("is cordoned"),
             Rejected::NodesClosed => f.write_str("none of its Nodes that would do takes pods now"),
@@ -389,6 +408,21 @@ impl Rejected {
         let pods = count(u64::from(*pods), "pod");
         write!(f, "{pods} with {request} together do not fit what is free on its Nodes now ({free})")
     }
+}
+
+fn node_labels(f: &mut fmt::Formatter<'_>, requirement: &Requirement) -> fmt::Result {
+    match requirement.resource() {
+        Some((resource, count)) => write!(f, "no Node of it that would do has {count} {resource}"),
+        None => write!(f, "no Node of it has labels that match nodeSelector {requirement}"),
+    }
+}
+
+fn fence_too_short(f: &mut fmt::Formatter<'_>, after: DurationMs, needed: DurationMs) -> fmt::Result {
+    let (after, needed) = (Human(after), Human(needed));
+    write!(
+        f,
+        "fenceAfter {after} is not above {needed}: the job's grace, the kill budget and three heartbeats"
+    )
 }
 
 fn cannot_fence(f: &mut fmt::Formatter<'_>, why: &str) -> fmt::Result {

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use muster_model::{
-    Backend, DurationMs, GpuChoices, Job, JobSpec, MicroUsd, NodeAffinity, Object, Preemption, Requirement,
-    Resources, Selector, TimeMs,
+    Backend, DurationMs, GpuChoices, Job, JobSpec, MicroUsd, NodeAffinity, Object, Preemption,
+    PreemptionPolicy, Requirement, Resources, Selector, TimeMs, Uid,
 };
 use muster_quota::{Applicant, Choice, Flavors, Memo, Mode, Needs, Obstacle, Queue, Usage};
 
 use super::demand::Demand;
 use crate::known::view::View;
 use crate::queue::order::{Bucket, Class, InLane};
-use crate::queue::position::Position;
+use crate::queue::position::{ClassId, Position};
 
 /// The key prefix that marks a requirement as a flavor's. No real label has it.
 pub const FLAVOR_LABEL: &str = "flavor:";
@@ -22,8 +22,11 @@ pub struct Application<'a> {
     pub queue: Queue<'a>,
     pub position: &'a Position,
     pub spec: &'a Arc<JobSpec>,
+    pub request: ClassId,
     pub bucket: &'a Bucket,
     pub lane: &'a InLane,
+    /// The job whose earlier preemptions limit the choice of victims.
+    pub history_of: Option<Uid>,
     /// The job, if its pods are admitted one by one.
     pub elastic: Option<&'a Job>,
     pub now: TimeMs,
@@ -37,15 +40,16 @@ impl<'a> Application<'a> {
         position: &'a Position,
         now: TimeMs,
     ) -> Option<Self> {
-        let elastic =
-            class.spec.constraints.independent.then(|| view.spread_job(&position.job)?.job()).flatten();
+        let elastic = class.is_independent.then(|| view.spread_job(&position.job)?.job()).flatten();
         Some(Application {
             view,
             queue,
             position,
             spec: &class.spec,
+            request: class.request,
             bucket: &class.bucket,
             lane: class.lane.as_ref()?,
+            history_of: class.lane.as_ref()?.history_of,
             elastic,
             now,
         })
@@ -68,6 +72,17 @@ impl<'a> Application<'a> {
         if self.lane.never_preempts { Preemption::default() } else { self.queue.spec.preemption }
     }
 
+    /// Whether two jobs of one ClusterQueue get the same choices of flavors, and need the same room.
+    pub fn asks_like(&self, other: &Application<'_>) -> bool {
+        let is_plain = |job: &Application<'_>| job.elastic.is_none() && job.lane.history_of.is_none();
+        self.request == other.request
+            && is_plain(self)
+            && is_plain(other)
+            && self.preemption() == other.preemption()
+            && self.preemption().within_queue != PreemptionPolicy::LowerOrNewerEqualPriority
+            && self.position.priority == other.position.priority
+    }
+
     /// Puts a question to the quota rules, given the tree's planned usage.
     pub fn ask<T>(&self, usage: &Usage, question: impl FnOnce(&Applicant<'_>) -> T) -> T {
         let Application { view, queue, position, now, .. } = *self;
@@ -78,7 +93,7 @@ impl<'a> Application<'a> {
             priority: position.priority.0,
             queue_time: position.queued_at,
             preemption: self.preemption(),
-            spared: self.lane.history_of.map(|job| view.quotas().spared(job)).unwrap_or_default(),
+            spared: self.history_of.map(|job| view.quotas().spared(job)).unwrap_or_default(),
             lost_work: &|victim| lost_work(view, victim, now).unwrap_or_default(),
             now,
         })
@@ -163,8 +178,7 @@ pub fn specs_with_quota(view: &View, class: &Class, now: TimeMs) -> Vec<Arc<JobS
 fn lost_work(view: &View, victim: &Object, now: TimeMs) -> Option<DurationMs> {
     let attempt = victim.attempt()?;
     let options = view.options(&victim.key.namespace, &victim.job()?.spec).filter(|_| !victim.is_share());
-    let interval = options.and_then(|options| Some(options.checkpoint.as_ref()?.interval));
-    let ran = attempt.state.started().map_or(0, |since| now.since(since).0);
-    let saved = interval.map_or(0, |interval| ran - ran % interval.0.max(1));
+    let ran = attempt.state.started().map_or(DurationMs(0), |since| now.since(since));
+    let saved = options.and_then(|options| Some(options.checkpoint.as_ref()?.saved(ran).0)).unwrap_or(0);
     Some(DurationMs(now.since(attempt.granted_at).0.saturating_sub(saved)))
 }

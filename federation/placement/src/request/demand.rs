@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use muster_model::node_keys::GPU_PRODUCT;
 use muster_model::{
-    Backend, Cluster, DurationMs, GpuChoice, GpuChoices, GpuModel, GrantPolicy, JobSpec, MicroUsd,
-    PartitionPolicy, PlacementChoice, PlacementSpec, PriceClass, Requirement, Resources, TimeMs,
+    Backend, Cluster, DurationMs, GpuChoice, GpuChoices, GpuModel, GrantPolicy, JobSpec, MemberName,
+    MicroUsd, PartitionPolicy, PlacementChoice, PlacementSpec, PriceClass, Requirement, Resources, TimeMs,
 };
 
 use super::datasets::NeededData;
@@ -25,7 +25,9 @@ pub struct Demand {
     pub options: Arc<PlacementSpec>,
     /// The datasets it reads.
     pub datasets: Vec<NeededData>,
-    /// The expected run time.
+    /// Its bound PersistentVolumeClaims, each with the member that has the volume.
+    pub volumes: Vec<(Arc<str>, MemberName)>,
+    /// The expected run time, without saved work.
     pub duration: DurationMs,
     /// The source of `duration`.
     pub duration_source: DurationSource,
@@ -33,6 +35,18 @@ pub struct Demand {
     pub wait_cost_per_hour: MicroUsd,
     /// Whether the job requests `Fence` but cannot get it, and so runs under `Keep`.
     pub unfenced: bool,
+    /// The run time that checkpoints hold, if the job has a deadline and has run before.
+    pub saved_work: Option<DurationMs>,
+    /// The prices that a job with a deadline chooses between.
+    pub hourly: LowestPrices,
+}
+
+/// A job's lowest hourly prices among all members and burst pools that could hold it, with room or not.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LowestPrices {
+    pub spot: Option<MicroUsd>,
+    /// The price on owned or on-demand machines.
+    pub steady: Option<MicroUsd>,
 }
 
 impl Demand {
@@ -48,19 +62,43 @@ impl Demand {
         check_fence(spec, &options)?;
         let dataset = |name: &Arc<str>| NeededData::new(view, namespace, name);
         let datasets = options.datasets.iter().map(dataset).collect::<Result<_, Rejected>>()?;
+        let bound = |claim: &Arc<str>| Some((Arc::clone(claim), view.volume_member(namespace, claim)?));
         let (duration, duration_source) = expected_duration(spec, &options);
         let wait_cost_per_hour = view.wait_cost_per_hour(namespace);
-        let demand = Demand {
+        let mut demand = Demand {
             namespace: namespace.into(),
             spec: Arc::clone(spec),
             options,
             datasets,
+            volumes: spec.constraints.volume_claims.iter().filter_map(bound).collect(),
             duration,
             duration_source,
             wait_cost_per_hour,
             unfenced: false,
+            saved_work: None,
+            hourly: LowestPrices::default(),
         };
+        if let Some(saved) = spec.rules.share_of.and_then(|job| view.saved_work(job)) {
+            demand.resume_after(saved);
+        }
         Ok(if spec.constraints.independent { demand.of_one_pod() } else { demand })
+    }
+
+    /// Whether the hub chooses the job's machines over time to meet its deadline.
+    pub fn is_paced(&self) -> bool {
+        self.options.deadline.and(self.options.expected_duration).is_some()
+            && !self.spec.constraints.independent
+    }
+
+    /// Counts only the work after the last checkpoint. A job that outlasts its expected duration has one interval left.
+    pub fn resume_after(&mut self, saved: DurationMs) {
+        self.saved_work = Some(saved);
+        let (whole, checkpoint) = (self.options.expected_duration, self.options.checkpoint.as_ref());
+        if let Some((whole, checkpoint)) = whole.zip(checkpoint).filter(|_| self.is_paced() && saved.0 > 0) {
+            let left = whole.0.checked_sub(saved.0).filter(|left| *left > 0);
+            (self.duration, self.duration_source) =
+                (left.map_or(checkpoint.interval, DurationMs), DurationSource::Rest);
+        }
     }
 
     /// Narrows a job with independent pods to one of them. The expected duration is that of the job at full parallelism.

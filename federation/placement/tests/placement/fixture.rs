@@ -12,7 +12,9 @@
 //!  job NAME PODSxGPUS [PODSxGPUS] [cpu=CORES] [model=M] [node:K=V] [above:K=N] [same:K] [near:K] [tol=KEY] [active=S] [place=NAME] OPTIONS..
 //!           [on=TERM|TERM].. [kubernetes mounts old suspend] [grace=MINUTES]    TERM = K=V,V&K!=V; one `on=` for each pod set
 //!           [of=COMPLETIONS] [spread=Cluster|Clusters]    independent pods
-//!  OPTIONS = spot=U max=USD for=MINUTES deadline=MINUTES ckpt=MINUTES policy=P fence=S data=NAME,.. sel:K=V gpus=any|ordered:M[:N],..
+//!  OPTIONS = spot=U max=USD for=MINUTES deadline=MINUTES ckpt=MINUTES restart=MINUTES
+//!            policy=P fence=S data=NAME,.. sel:K=V gpus=any|ordered:M[:N],..
+//!            ckptGiB=N store=REGION ran=REGION    size and region of the checkpoint; the region of the first run
 //! ```
 
 use std::collections::BTreeMap;
@@ -54,6 +56,10 @@ impl World {
             "placement" => (
                 Key::new(kinds::PLACEMENT, "default", words[1]),
                 Status::Placement(Arc::new(options(&words[2..]))),
+            ),
+            "claim" => (
+                Key::new(kinds::VOLUME_CLAIM, "default", words[1]),
+                Status::VolumeClaim(MemberName::new(words[2])),
             ),
             "job" => (Key::job("default", words[1]), job(&words, self.revision)),
             other => panic!("no line starts with {other}"),
@@ -121,6 +127,7 @@ impl World {
                 epoch: Epoch(self.revision),
                 assignment: assignment.clone(),
                 granted_at: now,
+                checkpoint: None,
                 incarnation: None,
                 state: AttemptState::Granted,
                 waiting: None,
@@ -331,11 +338,13 @@ fn constraints(words: &[&str]) -> Constraints {
     let affinity = |text: &str| NodeAffinity { terms: text.split_terminator('|').map(term).collect() };
     Constraints {
         queueing: None,
+        checkpointed_in: option(words, "ran=").map(|text| Arc::new(place(text))),
         affinities: words.iter().filter_map(|word| word.strip_prefix("on=")).map(affinity).collect(),
         needs_kubernetes: words.contains(&"kubernetes").then(|| "volumes[0] is a volume of type nfs".into()),
         needs_mounts: words.contains(&"mounts").then(|| "volumeMounts[0]".into()),
         fenced_on_spot: !words.contains(&"old"),
         independent: option(words, "of=").is_some(),
+        volume_claims: option(words, "pvc=").map(list).unwrap_or_default(),
     }
 }
 
@@ -350,13 +359,15 @@ fn options(words: &[&str]) -> PlacementSpec {
             _ => SpotUse::Prefer,
         },
         spread: option(words, "spread=").and_then(SpreadOver::of_word),
+        restart_time: option(words, "restart=").map(minutes),
         max_hourly_cost: option(words, "max=").map(usd),
         expected_duration: option(words, "for=").map(minutes),
         deadline: option(words, "deadline=").map(|text| NOW.plus(minutes(text))),
         checkpoint: option(words, "ckpt=").map(|text| Checkpoint {
             path: "ckpt".into(),
             interval: minutes(text),
-            size_bytes: 0,
+            size_bytes: option(words, "ckptGiB=").map_or(0, |text| text.parse::<u64>().expect("GiB") << 30),
+            location: option(words, "store=").map(place),
         }),
         partition_policy: option(words, "policy=").map(|word| match word {
             "Fence" => PartitionPolicy::Fence,

@@ -1,6 +1,7 @@
 //! Placement tests: golden explanations, and properties over random fleets.
 
 mod carried;
+mod checkpoints;
 mod constraints;
 mod costs;
 mod exchanges;
@@ -14,3 +15,4 @@ mod replan;
 mod reservations;
 mod spread;
 mod stuck;
+mod volumes;

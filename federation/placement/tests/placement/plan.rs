@@ -171,6 +171,7 @@ fn a_job_whose_attempt_may_be_alive_gets_no_second_one() {
         epoch: Epoch(7),
         assignment,
         granted_at: NOW,
+        checkpoint: None,
         incarnation: None,
         state: AttemptState::Stopping { reason: StopReason::Suspended, since: NOW, started: None },
         waiting: None,

@@ -192,6 +192,7 @@ fn a_share_that_cannot_start_is_evicted_after_a_minute() {
         epoch: Epoch(9),
         assignment,
         granted_at: NOW,
+        checkpoint: None,
         incarnation: None,
         state: AttemptState::Accepted,
         waiting,

@@ -18,7 +18,7 @@ const MAX_REMEMBERED_JOBS: usize = 65_536;
 
 impl Ending {
     /// Replaces the reason `Moved` with `stop`: a move can be blocked, but a stop for another reason cannot.
-    fn insist(&mut self, stop: PodStop) {
+    pub(super) fn insist(&mut self, stop: PodStop) {
         if self.stop == PodStop::Moved {
             self.stop = stop;
         }
@@ -198,6 +198,6 @@ impl Machine {
 }
 
 /// Strips the document for the journal; the next full set delivers it again.
-fn without_body(desired: &DesiredAttempt) -> Arc<DesiredAttempt> {
+pub(super) fn without_body(desired: &DesiredAttempt) -> Arc<DesiredAttempt> {
     Arc::new(DesiredAttempt { body: "".into(), ..desired.clone() })
 }

@@ -91,7 +91,14 @@ impl Machine {
     fn reconcile_active(&mut self, epoch: Epoch, now: Clock, out: &mut Out) {
         self.fail_overdue_children(epoch, now, out);
         let Some(attempt) = self.attempts.get(&epoch) else { return };
-        if let Some(ending) = attempt.verdict(now) {
+        let verdict = attempt.verdict(now);
+        // A notice overrides the hub's stop, whose grace period may be too long.
+        if verdict.as_ref().is_none_or(|ending| ending.outcome == AttemptOutcome::Stopped)
+            && self.obey_notice(epoch, now, out).is_some()
+        {
+            return;
+        }
+        if let Some(ending) = verdict {
             return self.end(epoch, ending, now, out);
         }
         self.ask_to_accept(epoch, now, out);

@@ -7,6 +7,7 @@ mod fetch;
 mod gangs;
 mod leftovers;
 mod moves;
+mod notices;
 mod places;
 mod policies;
 mod random;

@@ -48,6 +48,7 @@ pub fn capacity(boot: u128) -> CapacityChange {
         node_labels: muster_model::NodeLabels::default(),
         trouble: "".into(),
         data_refusal: "".into(),
+        notices: muster_model::Notices::default(),
     }
 }
 
@@ -87,6 +88,7 @@ pub fn desired(epoch: u64, pods: u32, completions: Option<u32>) -> DesiredAttemp
         index_failures: IndexFailures::default(),
         children: ChildProgress::default(),
         active_deadline_left: None,
+        checkpoint: None,
         data: vec![],
     }
 }

@@ -238,6 +238,10 @@ impl Backend for KubernetesBackend {
         self.inner.exec(pod, options).boxed()
     }
 
+    fn forward(&self, pod: PodId, port: u16) -> BoxFuture<'_, Result<Exec, BackendError>> {
+        self.inner.forward(pod, port).boxed()
+    }
+
     fn documents(&self, pod: PodId, documents: Documents) -> BoxFuture<'_, Result<(), BackendError>> {
         async move { self.inner.take_documents(&pod, &documents).await }.boxed()
     }

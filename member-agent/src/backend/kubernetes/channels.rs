@@ -124,7 +124,7 @@ fn read(mut bytes: Bytes) -> Said {
     }
 }
 
-fn parts(mut bytes: Bytes, part: fn(Bytes) -> ExecOutput) -> Vec<ExecOutput> {
+pub(super) fn parts(mut bytes: Bytes, part: fn(Bytes) -> ExecOutput) -> Vec<ExecOutput> {
     let mut parts = Vec::new();
     while !bytes.is_empty() {
         parts.push(part(bytes.split_to(PART_BYTES.min(bytes.len()))));
@@ -159,7 +159,7 @@ fn message(part: ExecInput) -> Message {
     }
 }
 
-fn channel(channel: u8, bytes: &[u8]) -> Message {
+pub(super) fn channel(channel: u8, bytes: &[u8]) -> Message {
     let mut message = BytesMut::with_capacity(1 + bytes.len());
     message.put_u8(channel);
     message.put_slice(bytes);

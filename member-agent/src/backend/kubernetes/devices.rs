@@ -25,6 +25,8 @@ pub(super) struct Devices {
     pub(super) slices: BTreeMap<String, ResourceSlice>,
     pub(super) claimed: BTreeMap<String, Vec<DeviceId>>,
     by_node: BTreeMap<String, Offer>,
+    /// The first selector error of each class in the last count. Only changes are logged.
+    errors: BTreeMap<String, String>,
     pub(super) support: Support,
 }
 
@@ -75,7 +77,7 @@ impl Devices {
 
     /// Recounts the devices and returns whether anything changed.
     pub(super) fn count(&mut self) -> bool {
-        let resources = self.resources();
+        let (resources, mut errors) = (self.resources(), BTreeMap::new());
         let held: BTreeSet<&DeviceId> = self.claimed.values().flatten().collect();
         let newest = |driver: &str, pool: &str| {
             let of_pool =
@@ -93,7 +95,12 @@ impl Devices {
                 let is_tainted = device.taints.iter().flatten().any(|taint| taint.effect != "None");
                 let id = (spec.driver.clone(), pool.name.clone(), device.name.clone());
                 let is_free = !is_tainted && !held.contains(&id);
-                let selects = |name: &&str| self.classes[*name].selectors.select(&spec.driver, device);
+                let mut selects = |name: &&str| {
+                    self.classes[*name].selectors.select(&spec.driver, device).unwrap_or_else(|error| {
+                        errors.entry((*name).to_owned()).or_insert(format!("{}: {error}", device.name));
+                        false
+                    })
+                };
                 for resource in
                     resources.iter().filter(|(name, _)| selects(name)).map(|(_, resource)| resource)
                 {
@@ -117,6 +124,14 @@ impl Devices {
         }
         let is_new = self.by_node != by_node;
         self.by_node = by_node;
+        self.log_new(errors);
         is_new
+    }
+
+    fn log_new(&mut self, errors: BTreeMap<String, String>) {
+        for (class, error) in errors.iter().filter(|(class, error)| self.errors.get(*class) != Some(error)) {
+            tracing::warn!(class, error, "a selector of the DeviceClass fails, so the device is not counted");
+        }
+        self.errors = errors;
     }
 }

@@ -1,5 +1,5 @@
-//! ConfigMaps, Secrets, Services and service accounts that templates reference, and jobs' headless Services. They are
-//! sent with the job and deleted with the last Pod that references them.
+//! The objects that travel with a job, and jobs' headless Services. They are deleted with the last Pod that references them,
+//! except for claims, whose volumes hold data.
 //!
 //! ```text
 //!  start, or a document changed --apply--> object with our label      (objects of other owners are never touched)
@@ -18,7 +18,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use k8s_openapi::NamespaceResourceScope;
-use k8s_openapi::api::core::v1::{ConfigMap, Secret, Service, ServiceAccount};
+use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Secret, Service, ServiceAccount};
+use k8s_openapi::api::networking::v1::NetworkPolicy;
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::{Api, DeleteParams, Patch, PatchParams};
 use kube::{Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
@@ -48,6 +50,16 @@ pub(super) enum ObjectKind {
     Secret,
     ServiceAccount,
     Service,
+    VolumeClaim,
+    DisruptionBudget,
+    NetworkPolicy,
+}
+
+impl ObjectName {
+    /// Whether it restricts all Pods that it selects. Such an object must not stay for the sake of a Pod that has ended.
+    pub(super) fn is_restriction(&self) -> bool {
+        matches!(self.kind, ObjectKind::DisruptionBudget | ObjectKind::NetworkPolicy)
+    }
 }
 
 /// Manages the supporting objects that the agent created.
@@ -76,17 +88,17 @@ impl ClusterDocuments {
         })
     }
 
-    /// Creates the objects that the template references and that were sent with the job.
-    pub(super) async fn apply(&self, pod: &PodSpec) -> Result<(), BackendError> {
-        self.apply_documents(&pod.identity.namespace, &pod.documents).await?;
+    /// Creates the objects that the template references and that were sent with the job. Returns a warning for each that the
+    /// pod must do without.
+    pub(super) async fn apply(&self, pod: &PodSpec) -> Result<Vec<String>, BackendError> {
+        let warnings = self.apply_documents(&pod.identity.namespace, &pod.documents).await?;
         self.apply_service(pod).await?;
-        let Some(account) = account(&pod.template) else { return Ok(()) };
-        let name = object(&pod.identity.namespace, ObjectKind::ServiceAccount, account);
-        match self.put::<ServiceAccount>(&name, json!({})).await {
-            // An existing service account of the cluster is used unchanged.
-            Err(BackendError::Unavailable { reason: NAME_TAKEN, .. }) => Ok(()),
-            done => done,
+        let is_unsent = |name: &&str| pod.documents.get(DocumentKind::ServiceAccount, name).is_none();
+        if let Some(account) = account(&pod.template).filter(is_unsent) {
+            let name = object(&pod.identity.namespace, ObjectKind::ServiceAccount, account);
+            unless_taken(self.put::<ServiceAccount>(&name, json!({})).await)?;
         }
+        Ok(warnings)
     }
 
     /// Makes the Service by which pods of a job find each other, unless the user has one for them.
@@ -98,40 +110,38 @@ impl ClusterDocuments {
             "selector": {"batch.kubernetes.io/controller-uid": pod.identity.job_uid},
             "publishNotReadyAddresses": service.publish_not_ready,
         }});
-        self.put_service(&name, content).await
+        unless_taken(self.put::<Service>(&name, content).await)
     }
 
-    /// Creates a Service. Another owner's Service of that name is used unchanged, as JobSet's controller does.
-    async fn put_service(&self, name: &ObjectName, content: Value) -> Result<(), BackendError> {
-        match self.put::<Service>(name, content).await {
-            Err(BackendError::Unavailable { reason: NAME_TAKEN, .. }) => Ok(()),
-            done => done,
-        }
-    }
-
-    /// Makes ConfigMaps, Secrets and Services, or brings them up to date.
+    /// Creates the objects, or brings them up to date. Returns a warning for each that the cluster does not take.
     pub(super) async fn apply_documents(
         &self,
         namespace: &str,
         documents: &Documents,
-    ) -> Result<(), BackendError> {
-        for document in documents.iter() {
-            match document.kind {
-                DocumentKind::ConfigMap => {
-                    let name = object(namespace, ObjectKind::ConfigMap, &document.name);
-                    self.put::<ConfigMap>(&name, config_map(document)).await?;
+    ) -> Result<Vec<String>, BackendError> {
+        let mut warnings = Vec::new();
+        let named: Vec<_> = documents.iter().zip(objects(namespace, documents)).collect();
+        for (document, name) in named {
+            let applied = match document.kind {
+                DocumentKind::ConfigMap => self.put::<ConfigMap>(&name, config_map(document)).await,
+                DocumentKind::Secret => self.put::<Secret>(&name, secret(document)).await,
+                DocumentKind::Service => self.put::<Service>(&name, with_spec(document)).await,
+                DocumentKind::ServiceAccount => {
+                    self.put::<ServiceAccount>(&name, service_account(document)).await
                 }
-                DocumentKind::Secret => {
-                    let name = object(namespace, ObjectKind::Secret, &document.name);
-                    self.put::<Secret>(&name, secret(document)).await?;
+                DocumentKind::VolumeClaim => {
+                    self.put::<PersistentVolumeClaim>(&name, with_spec(document)).await
                 }
-                DocumentKind::Service => {
-                    let name = object(namespace, ObjectKind::Service, &document.name);
-                    self.put_service(&name, service(document)).await?;
+                DocumentKind::DisruptionBudget => {
+                    self.put::<PodDisruptionBudget>(&name, with_spec(document)).await
                 }
+                DocumentKind::NetworkPolicy => self.put::<NetworkPolicy>(&name, with_spec(document)).await,
+            };
+            if let Err(error) = applied {
+                warnings.extend(warning(document, error)?);
             }
         }
-        Ok(())
+        Ok(warnings)
     }
 
     /// Schedules garbage collection after a Pod's removal.
@@ -153,6 +163,9 @@ impl ClusterDocuments {
                 ObjectKind::Secret => self.remove::<Secret>(&name).await,
                 ObjectKind::ServiceAccount => self.remove::<ServiceAccount>(&name).await,
                 ObjectKind::Service => self.remove::<Service>(&name).await,
+                ObjectKind::DisruptionBudget => self.remove::<PodDisruptionBudget>(&name).await,
+                ObjectKind::NetworkPolicy => self.remove::<NetworkPolicy>(&name).await,
+                ObjectKind::VolumeClaim => self.remember(|ours| ours.remove(&name)),
             };
             if let Err(error) = removed {
                 tracing::debug!(?name, %error, "not removed yet");
@@ -180,7 +193,8 @@ impl ClusterDocuments {
         let mut wanted = content;
         wanted["apiVersion"] = json!(K::api_version(&()));
         wanted["kind"] = json!(K::kind(&()));
-        wanted["metadata"] = json!({"name": name.name, "labels": {OWNER: self.owner}});
+        wanted["metadata"]["name"] = json!(name.name);
+        wanted["metadata"]["labels"] = json!({OWNER: self.owner});
         let params = PatchParams::apply(MANAGER).force();
         let applied = within(api.patch(&name.name, &params, &Patch::Apply(wanted))).await;
         applied.map(drop).map_err(CallError::of_start)
@@ -223,6 +237,36 @@ impl Document for ConfigMap {}
 impl Document for Secret {}
 impl Document for Service {}
 impl Document for ServiceAccount {}
+impl Document for PersistentVolumeClaim {}
+impl Document for PodDisruptionBudget {}
+impl Document for NetworkPolicy {}
+
+/// Accepts an object of another owner in place of ours.
+fn unless_taken(applied: Result<(), BackendError>) -> Result<(), BackendError> {
+    match applied {
+        Err(BackendError::Unavailable { reason: NAME_TAKEN, .. }) => Ok(()),
+        done => done,
+    }
+}
+
+/// Turns the cluster's refusal of an object into a warning. The error remains if a retry may help, or if the pod needs the data.
+fn warning(document: &PodDocument, error: BackendError) -> Result<Option<String>, BackendError> {
+    let why = match error {
+        _ if matches!(document.kind, DocumentKind::ConfigMap | DocumentKind::Secret) => return Err(error),
+        // An account without annotations is as good as any other.
+        BackendError::Unavailable { reason: NAME_TAKEN, .. } if document.data.is_empty() => return Ok(None),
+        BackendError::Unavailable { reason: NAME_TAKEN, .. } => {
+            "the cluster has its own of that name, which is used instead".to_owned()
+        }
+        BackendError::Unavailable {
+            reason: "Forbidden" | "PolicyDenied" | "WebhookDenied" | "QuotaExceeded",
+            message,
+        }
+        | BackendError::Refused { message, .. } => message,
+        _ => return Err(error),
+    };
+    Ok(Some(format!("{} {} is not applied on this cluster: {why}", document.kind.name(), document.name)))
+}
 
 fn api<K: Document>(client: &Client, name: &ObjectName) -> Api<K> {
     Api::namespaced(client.clone(), &name.namespace)
@@ -247,6 +291,10 @@ pub(super) fn objects(namespace: &str, documents: &Documents) -> impl Iterator<I
             DocumentKind::ConfigMap => ObjectKind::ConfigMap,
             DocumentKind::Secret => ObjectKind::Secret,
             DocumentKind::Service => ObjectKind::Service,
+            DocumentKind::ServiceAccount => ObjectKind::ServiceAccount,
+            DocumentKind::VolumeClaim => ObjectKind::VolumeClaim,
+            DocumentKind::DisruptionBudget => ObjectKind::DisruptionBudget,
+            DocumentKind::NetworkPolicy => ObjectKind::NetworkPolicy,
         };
         object(namespace, kind, &document.name)
     })
@@ -284,7 +332,13 @@ fn secret(document: &PodDocument) -> Value {
     json!({"type": kind, "data": document.data.iter().map(encode).collect::<Map<_, _>>()})
 }
 
-fn service(document: &PodDocument) -> Value {
+fn service_account(document: &PodDocument) -> Value {
+    let annotations =
+        document.data.iter().map(|(key, value)| (key.clone(), json!(String::from_utf8_lossy(value))));
+    json!({"metadata": {"annotations": annotations.collect::<Map<_, _>>()}})
+}
+
+fn with_spec(document: &PodDocument) -> Value {
     let spec = document.data.get("spec").and_then(|spec| serde_json::from_slice::<Value>(spec).ok());
     json!({"spec": spec.unwrap_or_default()})
 }

@@ -54,7 +54,17 @@ pub(super) async fn open(
     options: &ExecOptions,
 ) -> Result<Exec, BackendError> {
     let (id, target) = pod;
-    let opened = upgrade(calls, &path(target, container, options), options.streams).await;
+    Ok(converse(socket(calls, id, &path(target, container, options), options.streams).await?))
+}
+
+/// Opens a WebSocket to a subresource of a Pod.
+pub(super) async fn socket(
+    calls: &Calls,
+    id: &PodId,
+    path: &str,
+    streams: ExecStreams,
+) -> Result<WebSocketStream<TokioIo<Upgraded>>, BackendError> {
+    let opened = upgrade(calls, path, streams).await;
     let upgraded = opened.map_err(|error| match error {
         error if error.is_gone() => BackendError::NotFound(id.clone()),
         CallError::Said(status) => BackendError::NoExec(format!("the cluster refused: {}", status.message)),
@@ -62,8 +72,7 @@ pub(super) async fn open(
     })?;
     let config =
         WebSocketConfig::default().max_message_size(Some(MESSAGE_MAX)).max_frame_size(Some(MESSAGE_MAX));
-    let socket = WebSocketStream::from_raw_socket(TokioIo::new(upgraded), Role::Client, Some(config)).await;
-    Ok(converse(socket))
+    Ok(WebSocketStream::from_raw_socket(TokioIo::new(upgraded), Role::Client, Some(config)).await)
 }
 
 fn path(pod: Target<'_>, container: &str, options: &ExecOptions) -> String {

@@ -161,13 +161,18 @@ impl Inner {
     pub(super) async fn take_documents(&self, id: &PodId, documents: &Documents) -> Result<(), BackendError> {
         let Some(seen) = self.view.pod(id) else { return Err(self.not_in_view(id)) };
         let namespace = &seen.identity.namespace;
-        let mut named: BTreeSet<ObjectName> = seen.documents.iter().cloned().collect();
+        let mut named: BTreeSet<ObjectName> =
+            seen.documents.iter().filter(|name| !name.is_restriction()).cloned().collect();
         named.extend(objects(namespace, documents));
         let _turn = self.documents.turn.lock().await;
-        self.documents.apply_documents(namespace, documents).await?;
-        if named.len() > seen.documents.len() {
+        for warning in self.documents.apply_documents(namespace, documents).await? {
+            tracing::warn!(pod = %id, warning, "a changed object did not reach the cluster");
+        }
+        if !named.iter().eq(&seen.documents) {
             let noted = self.calls.annotate(target(&seen), DOCUMENTS, &named).await;
             self.view.apply_pod(&noted.map_err(|error| not_done(id, &error))?);
+            self.documents.pod_went();
+            self.view.to_sweep.notify_one();
         }
         Ok(())
     }

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use muster_model::node_keys::{HOSTNAME, NAME};
-use muster_model::{IndexSet, NodeLabel, NodeLabels, NodeShape, PodRoom, Resources, Taint};
+use muster_model::{IndexSet, NodeLabel, NodeLabels, NodeShape, Notice, Notices, PodRoom, Resources, Taint};
 use tokio::sync::watch;
 
 use super::node::NodeView;
@@ -36,6 +36,14 @@ pub struct Inventory {
     changes: watch::Receiver<()>,
 }
 
+/// The Nodes as the hub sees them.
+#[derive(Clone, Debug, Default)]
+pub struct ClusterNodes {
+    pub shapes: Vec<NodeShape>,
+    pub labels: NodeLabels,
+    pub notices: Notices,
+}
+
 /// The positions and labels of the Nodes.
 #[derive(Default)]
 struct Places {
@@ -56,11 +64,11 @@ impl Inventory {
         Inventory { view, places, namespaces, state: state.to_owned(), changes }
     }
 
-    /// Returns the Nodes' current capacity and labels, after persisting the positions of new Nodes.
+    /// Returns the Nodes' current capacity, labels and notices, after persisting the positions of new Nodes.
     ///
     /// # Errors
     /// The state folder cannot be written.
-    pub fn nodes(&self) -> std::io::Result<(Vec<NodeShape>, NodeLabels)> {
+    pub fn nodes(&self) -> std::io::Result<ClusterNodes> {
         // Read the version first, so that a concurrent change is picked up next time.
         let relabelled = self.view.relabelled();
         let nodes = self.view.nodes();
@@ -74,7 +82,8 @@ impl Inventory {
             let labels = labels(&places.names, &nodes).with_namespaces(&self.namespaces);
             places.labels = (relabelled, labels);
         }
-        Ok((shapes(&places.names, &nodes), places.labels.1.clone()))
+        let (shapes, notices) = (shapes(&places.names, &nodes), notices(&places.names, &nodes));
+        Ok(ClusterNodes { shapes, labels: places.labels.1.clone(), notices })
     }
 
     /// Returns why no Node can start pods, or an empty string if there is no problem.
@@ -131,6 +140,11 @@ fn shapes(places: &[String], nodes: &BTreeMap<String, NodeView>) -> Vec<NodeShap
         }
     }
     shapes
+}
+
+fn notices(places: &[String], nodes: &BTreeMap<String, NodeView>) -> Notices {
+    let of_place = |(node, name)| Some(Notice { node, ..nodes.get::<String>(name)?.notice.clone()? });
+    Notices((0..).zip(places).filter_map(of_place).collect())
 }
 
 /// The labels of the Nodes at these places.
@@ -190,6 +204,7 @@ mod tests {
             failed: 0,
             closed: closed.map(str::to_owned),
             is_down: false,
+            notice: None,
             labels: Arc::new([]),
         }
     }

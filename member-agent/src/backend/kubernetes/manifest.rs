@@ -128,7 +128,7 @@ fn own_labels(pod: &PodSpec, owner: &str, given: Map<String, Value>) -> Map<Stri
         .extend(identity.index.map(|index| ("batch.kubernetes.io/job-completion-index", index.to_string())));
     let own = labels.into_iter().map(|(name, value)| (name.to_owned(), Value::String(value))).collect();
     let mut all = with(given, own);
-    for name in ["batch.kubernetes.io/job-name", "job-name"] {
+    for name in ["batch.kubernetes.io/job-name", "job-name"].into_iter().filter(|_| !pod.is_bare()) {
         all.entry(name).or_insert_with(|| Value::String(identity.job.clone()));
     }
     all

@@ -28,6 +28,7 @@ mod fake_cluster;
 mod features;
 mod fenced;
 mod fencing;
+mod forward;
 mod gang;
 mod inner;
 mod inventory;
@@ -38,6 +39,7 @@ mod logs;
 mod manifest;
 mod marks;
 mod node;
+mod notices;
 mod orphans;
 mod outage;
 mod owner_job;
@@ -68,8 +70,9 @@ use serde_json::Value;
 pub use backend::{KubernetesBackend, PodExtras};
 pub use connect::{Access, ConnectError};
 pub use fencing::{FenceConfig, Fencing};
-pub use inventory::Inventory;
+pub use inventory::{ClusterNodes, Inventory};
 pub(crate) use leader_election::LeaderElection;
+pub use notices::taint_node;
 pub use reader::ClusterReader;
 
 /// Converts a Pod in API server JSON to the machine's observation, for cluster simulations. Returns `None` if the value

@@ -6,10 +6,12 @@ use std::sync::Arc;
 use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use muster_model::{
-    GPU_RESOURCES, GpuModel, PodRoom, Resources, Taint, TaintEffect, is_device, is_extended, resource_label,
+    GPU_RESOURCES, GpuModel, Notice, PodRoom, Resources, Taint, TaintEffect, is_device, is_extended,
+    resource_label,
 };
 
 use super::devices::Offer;
+use super::notices;
 use super::quantity::units;
 use super::requests::of_list;
 
@@ -55,6 +57,8 @@ pub(super) struct NodeView {
     pub(super) closed: Option<String>,
     /// Whether the Node is tainted out-of-service and is not ready.
     pub(super) is_down: bool,
+    /// The announcement that the machine will be taken back.
+    pub(super) notice: Option<Notice>,
     /// The Node's labels, followed by its tolerable taints and uncounted resources encoded as labels.
     pub(super) labels: Labels,
 }
@@ -90,6 +94,7 @@ impl NodeView {
     pub(super) fn of(node: &Node) -> NodeView {
         let allocatable = node.status.as_ref().and_then(|status| status.allocatable.as_ref());
         let device = device(node);
+        let notice = notices::of_node(node);
         let capacity = node.status.as_ref().and_then(|status| status.capacity.as_ref());
         let devices = |list: Option<&BTreeMap<String, Quantity>>| {
             let list = list.map(of_list).unwrap_or_default();
@@ -102,7 +107,8 @@ impl NodeView {
             pods: PodRoom(allocatable.and_then(pods)),
             labels: labels(node).chain(other_resources(node, device.as_deref())).collect(),
             device,
-            closed: closed(node),
+            closed: closed(node).or_else(|| notice.as_ref().map(|notice| notice.cause.to_string())),
+            notice,
             is_down: ready(node) != Some("True") && taints(node).any(|taint| *taint.key == *OUT_OF_SERVICE),
         }
     }
@@ -146,7 +152,7 @@ fn taints(node: &Node) -> impl Iterator<Item = Taint> {
 
 fn is_passing(taint: &Taint) -> bool {
     let domain = taint.key.split_once('/').map_or(&*taint.key, |(domain, _)| domain);
-    PASSING.contains(&domain)
+    PASSING.contains(&domain) || notices::is_notice_taint(&taint.key)
 }
 
 impl NodeView {

@@ -1,7 +1,7 @@
 //! Evaluates the CEL selectors of DeviceClasses.
 //!
 //! Source: the Kubernetes API's documentation of `CELDeviceSelector`. Quantities are compared in whole units. Version
-//! comparisons are unsupported, so a selector that uses them selects nothing.
+//! comparisons are unsupported, so a selector that uses them fails.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,12 +40,22 @@ impl Selectors {
         expressions.map(compile).collect::<Result<_, _>>().map(Selectors)
     }
 
-    /// Returns whether a driver's device matches. A device that lacks a referenced attribute does not.
-    pub(super) fn select(&self, driver: &str, device: &Device) -> bool {
+    /// Returns whether a driver's device matches.
+    ///
+    /// # Errors
+    /// A selector cannot be evaluated, for example because the device lacks an attribute that it reads.
+    pub(super) fn select(&self, driver: &str, device: &Device) -> Result<bool, String> {
         let mut context = Context::default();
-        let has_context = functions(&mut context).is_ok()
-            && context.add_variable("device", Seen::of(driver, device)).is_ok();
-        has_context && self.0.iter().all(|program| matches!(program.execute(&context), Ok(Value::Bool(true))))
+        functions(&mut context).map_err(|error| error.to_string())?;
+        context.add_variable("device", Seen::of(driver, device)).map_err(|error| error.to_string())?;
+        for program in &self.0 {
+            match program.execute(&context).map_err(|error| error.to_string())? {
+                Value::Bool(true) => {}
+                Value::Bool(false) => return Ok(false),
+                _ => return Err("the selector's result is not a boolean".to_owned()),
+            }
+        }
+        Ok(true)
     }
 }
 
@@ -115,17 +125,22 @@ mod tests {
             "device.capacity['gpu.example'].memory.compareTo(quantity('40Gi')) >= 0",
             "device.capacity['gpu.example'].memory.isGreaterThan(quantity('79Gi'))",
         ] {
-            assert!(selects(text), "{text}");
+            assert_eq!(selects(text), Ok(true), "{text}");
         }
         for text in [
             "device.driver == 'other'",
             "device.attributes['gpu.example'].type == 'mig'",
-            "device.attributes['none'].type == 'gpu'",
-            "device.attributes['gpu.example'].none == 'gpu'",
             "device.capacity['gpu.example'].memory.isLessThan(quantity('40Gi'))",
-            "device.driver",
         ] {
-            assert!(!selects(text), "{text}");
+            assert_eq!(selects(text), Ok(false), "{text}");
+        }
+        for (text, cause) in [
+            ("device.attributes['none'].type == 'gpu'", "none"),
+            ("device.attributes['gpu.example'].none == 'gpu'", "none"),
+            ("semver('1.0.0') == 1", "semver"),
+            ("device.driver", "not a boolean"),
+        ] {
+            assert!(selects(text).is_err_and(|error| error.contains(cause)), "{text}");
         }
         assert!(Selectors::compile(["device.driver =="].into_iter()).is_err());
     }

@@ -30,6 +30,7 @@ impl Inner {
         // A Node with a device taint is assigned to jobs that need the device, so all of their pods must tolerate it.
         let tainted = self.view.tainted_devices(&pod.node);
         let manifest = manifest(&pod, &self.owner, &tainted, fence.as_ref(), self.dataset_volume.as_ref())?;
+        let mut started = Started::default();
         let object = match mark {
             Some(mark) => self.marked(&pod, &mark).await?,
             None => {
@@ -39,7 +40,11 @@ impl Inner {
                     true => None,
                     false => Some(self.documents.turn.lock().await),
                 };
-                let created = self.create(&pod, &manifest).await;
+                let created = async {
+                    started.warnings = self.create_documents(&pod).await?;
+                    self.create(&pod, &manifest).await
+                };
+                let created = created.await;
                 created.map_err(|error| if fence.is_some() { forbidden(error) } else { error })?
             }
         };
@@ -63,7 +68,7 @@ impl Inner {
         let released =
             self.calls.release(target(&seen), late_labels(&pod)).await.map_err(CallError::of_start)?;
         self.view.apply_pod(&released);
-        Ok(Started::default())
+        Ok(started)
     }
 
     /// Fetches the object of a pod that may have run, accepting only the recorded UID.
@@ -103,14 +108,21 @@ impl Inner {
         }
     }
 
-    /// Creates the Pod after the objects it references, or finds the Pod from an earlier try.
+    /// Creates the objects that travel with a pod, and returns the warnings about them.
+    async fn create_documents(&self, pod: &PodSpec) -> Result<Vec<String>, BackendError> {
+        if names(pod).is_empty() {
+            return Ok(Vec::new());
+        }
+        self.calls
+            .ensure_namespace(&pod.identity.namespace, &self.owner)
+            .await
+            .map_err(CallError::of_start)?;
+        self.documents.apply(pod).await
+    }
+
+    /// Creates the Pod, or finds the Pod from an earlier try.
     async fn find_or_create(&self, pod: &PodSpec, manifest: &Value) -> Result<Pod, BackendError> {
         let namespace = &pod.identity.namespace;
-        if !names(pod).is_empty() {
-            let made = self.calls.ensure_namespace(namespace, &self.owner).await;
-            made.map_err(CallError::of_start)?;
-            self.documents.apply(pod).await?;
-        }
         let mut created = self.calls.create(namespace, manifest).await;
         if created.as_ref().is_err_and(CallError::lacks_namespace) {
             let made = self.calls.ensure_namespace(namespace, &self.owner).await;

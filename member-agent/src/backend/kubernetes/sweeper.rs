@@ -16,6 +16,7 @@ use muster_model::mutant;
 use tokio::time::Instant;
 
 use super::calls::{CallError, NO_GRACE_SECONDS};
+use super::documents::ObjectName;
 use super::inner::{Inner, target};
 use super::status::Seen;
 use crate::backend::{BackendError, ExitRecord, PodId, PodState};
@@ -53,6 +54,9 @@ impl Inner {
     /// The end of a pod is in the journal.
     pub(super) fn end_recorded(&self, id: &PodId) {
         self.lock_recorded().insert(id.clone());
+        if self.view.pod(id).is_some_and(|seen| seen.documents.iter().any(ObjectName::is_restriction)) {
+            self.documents.pod_went();
+        }
         self.view.unswept.add(id);
         self.view.to_sweep.notify_one();
     }
@@ -73,7 +77,11 @@ impl Inner {
             }
         };
         futures::stream::iter(unswept.list()).for_each_concurrent(AT_ONCE, sweep).await;
-        let named = || self.view.own().into_iter().flat_map(|seen| seen.documents).collect();
+        let needed = |seen: Seen| {
+            let has_ended = matches!(seen.state, PodState::Ended(_));
+            seen.documents.into_iter().filter(move |name| !(has_ended && name.is_restriction()))
+        };
+        let named = || self.view.own().into_iter().flat_map(needed).collect();
         self.documents.collect(named).await;
     }
 

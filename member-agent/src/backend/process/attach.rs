@@ -22,7 +22,7 @@ use tokio::sync::mpsc;
 
 use super::backend::{ANSWER_PATIENCE, ProcessBackend};
 use super::exec::Writer;
-use super::observation::{containers, exit_record, observe};
+use super::observation::{LAST_OUTPUT_MS, containers, pod_has_ended};
 use super::terminal::Terminal;
 use crate::backend::exec::{ExecInput, listen};
 use crate::backend::folder::system;
@@ -35,8 +35,6 @@ use crate::shim::spec::{ContainerSpec, InputSpec};
 
 /// Time to wait for final output when the client's stdin closes but the container's stays open.
 const LAST_ANSWER: Duration = Duration::from_millis(500);
-/// How long the log may lag behind the container's end.
-const LAST_OUTPUT_MS: u64 = 1_000;
 /// Log poll interval for terminal sessions.
 const TERMINAL_LOOK_AGAIN: Duration = Duration::from_millis(20);
 
@@ -137,12 +135,6 @@ fn output_from_now(pod: &PodId, dir: &Path, container: &ContainerSpec, output: L
         following.look_again = TERMINAL_LOOK_AGAIN;
     }
     stream_log(dir.join(&container.log), options, following)
-}
-
-fn pod_has_ended(pod: &PodId, dir: &Path) -> bool {
-    // The exit record is cheap to check; `observe` also detects a killed shim.
-    exit_record(dir).is_ok_and(|exit| exit.is_some())
-        || observe(pod, dir).is_ok_and(|found| matches!(found.state, PodState::Ended(_)))
 }
 
 /// When the run that is attached to began, if that is known.

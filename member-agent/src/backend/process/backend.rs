@@ -20,7 +20,7 @@ use super::disk::{self, DiskWatch};
 use super::environment::inherited;
 use super::gang_ports::{GangPorts, Port};
 use super::leftovers;
-use super::observation::{exit_record, observe, settle};
+use super::observation::{exit_record, has_ended_for_good, observe, pod_has_ended, settle};
 use super::template::{self, ContainerPlan, Machine, PodPlan};
 use crate::backend::folder::{PodFolders, system};
 use crate::backend::log_stream::{Following, stream_log};
@@ -372,10 +372,9 @@ impl ProcessBackend {
     pub(super) fn open_log(&self, pod: PodId, options: LogOptions) -> Result<LogStream, BackendError> {
         let dir = self.folders.existing(&pod)?;
         let spec = ShimSpec::read(&dir)?;
-        let log = dir.join(&named_container(&pod, &spec, options.container.as_deref())?.log);
-        let has_ended = move || {
-            !dir.exists() || observe(&pod, &dir).is_ok_and(|found| matches!(found.state, PodState::Ended(_)))
-        };
+        let container = named_container(&pod, &spec, options.container.as_deref())?;
+        let (log, name) = (dir.join(&container.log), container.name.clone());
+        let has_ended = move || !dir.exists() || pod_has_ended(&pod, &dir) || has_ended_for_good(&dir, &name);
         Ok(stream_log(log, options, Following::new(Box::new(has_ended))))
     }
 }
@@ -419,6 +418,10 @@ impl Backend for ProcessBackend {
 
     fn exec(&self, pod: PodId, options: ExecOptions) -> BoxFuture<'_, Result<Exec, BackendError>> {
         self.blocking(move |backend| backend.exec_in(pod, options)).boxed()
+    }
+
+    fn forward(&self, _pod: PodId, port: u16) -> BoxFuture<'_, Result<Exec, BackendError>> {
+        super::forward::connect(port).boxed()
     }
 }
 

@@ -54,7 +54,7 @@ impl ProcessBackend {
                 let containers = containers(&self.folders.of(&id), &state);
                 let restarts = match spec.restart {
                     RestartPolicy::OnFailure => containers.iter().map(|container| container.restarts).sum(),
-                    RestartPolicy::Never => 0,
+                    RestartPolicy::Never | RestartPolicy::Always => 0,
                 };
                 Some((ObservedPod { containers, restarts, ..ObservedPod::new(id, spec.pod, state) }, shim))
             }

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use super::leftovers;
+use crate::backend::ContainerState;
 use crate::backend::error::BackendError;
 use crate::backend::folder::system;
 use crate::backend::pod::{PodId, PodState};
@@ -15,11 +16,31 @@ use crate::shim::launch::take_lock;
 use crate::shim::record::{ContainerStatus, ExitReason, ExitRecord, ShimRecord};
 use crate::shim::spec::{CONTAINERS_FILE, EXIT_FILE, SHIM_FILE, ShimSpec};
 
+/// How long the log may lag behind the container's end.
+pub(super) const LAST_OUTPUT_MS: u64 = 1_000;
+
 /// A pod's state, with the spec and shim record needed to act on it.
 pub(crate) struct Observation {
     pub(crate) spec: ShimSpec,
     pub(crate) shim: Option<ShimRecord>,
     pub(crate) state: PodState,
+}
+
+pub(super) fn pod_has_ended(pod: &PodId, dir: &Path) -> bool {
+    // The exit record is cheap to check; `observe` also detects a killed shim.
+    exit_record(dir).is_ok_and(|exit| exit.is_some())
+        || observe(pod, dir).is_ok_and(|found| matches!(found.state, PodState::Ended(_)))
+}
+
+/// Returns whether a container will not restart, and all its output is in the log.
+pub(super) fn has_ended_for_good(dir: &Path, name: &str) -> bool {
+    let now_ms = SystemClock.now().real_ms;
+    containers(dir, &PodState::Running { started_at_ms: 0 }).iter().any(|status| match &status.state {
+        ContainerState::Ended(end) => {
+            status.name == name && now_ms.saturating_sub(end.finished_at_ms) >= LAST_OUTPUT_MS
+        }
+        ContainerState::Running { .. } | ContainerState::Waiting { .. } => false,
+    })
 }
 
 /// Observes `pod` from its folder `dir`. Records an end that is certain but not yet recorded.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::fields::Fields;
+use crate::backend::PodSpec;
 use crate::backend::documents::{DocumentKind, Documents, word};
 use crate::backend::error::BackendError;
 
@@ -40,4 +41,21 @@ pub(crate) fn key<'d>(
 /// Returns the error that makes a pod wait for a missing object.
 pub(crate) fn waits(message: String) -> BackendError {
     BackendError::Missing { message }
+}
+
+/// Returns a warning for each travelling object that needs a cluster.
+pub(super) fn ignored(pod: &PodSpec) -> impl Iterator<Item = String> {
+    let ignored = pod.documents.iter().filter(|document| match document.kind {
+        DocumentKind::ConfigMap | DocumentKind::Secret => false,
+        DocumentKind::Service => pod.service.as_ref().is_none_or(|names| names.name != document.name),
+        DocumentKind::ServiceAccount => !document.data.is_empty(),
+        DocumentKind::VolumeClaim | DocumentKind::DisruptionBudget | DocumentKind::NetworkPolicy => true,
+    });
+    ignored.map(|document| {
+        format!(
+            "{} {} has no effect: this member runs processes, not containers",
+            document.kind.name(),
+            document.name
+        )
+    })
 }

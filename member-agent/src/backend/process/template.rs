@@ -100,6 +100,7 @@ fn whole(
     documents: &Documents,
 ) -> Result<PodPlan, BackendError> {
     let mut warnings = spec_warnings(spec)?;
+    warnings.extend(super::references::ignored(pod));
     let mut containers = Vec::new();
     for (role, container) in fields {
         warnings.extend(container_warnings(container)?);
@@ -178,7 +179,7 @@ fn container_plan(
     Ok(ContainerPlan {
         name: container.required_text("name")?.to_owned(),
         role,
-        argv: argv(container, &env)?,
+        argv: argv(pod, container, &env)?,
         working_dir: working_dir(container, machine.work, &mounts, warnings)?,
         env,
         mounts,
@@ -198,6 +199,7 @@ fn input(container: &Fields<'_>) -> InputSpec {
 fn restart_policy(spec: &Fields<'_>) -> Result<RestartPolicy, BackendError> {
     Ok(match spec.text("restartPolicy")? {
         Some("OnFailure") => RestartPolicy::OnFailure,
+        Some("Always") => RestartPolicy::Always,
         _ => RestartPolicy::Never,
     })
 }
@@ -216,14 +218,18 @@ fn pod_limit(fields: &[(ContainerRole, Fields<'_>)]) -> Result<Option<u64>, Back
     Ok(sum)
 }
 
-fn argv(container: &Fields<'_>, env: &BTreeMap<String, String>) -> Result<Vec<String>, BackendError> {
-    let command = container.texts("command")?;
-    if command.is_empty() {
+/// The `args` of a user's Pod may hold its program, as those of `kubectl run` do. The hub has checked that.
+fn argv(
+    pod: &PodSpec,
+    container: &Fields<'_>,
+    env: &BTreeMap<String, String>,
+) -> Result<Vec<String>, BackendError> {
+    let (command, arguments) = (container.texts("command")?, container.texts("args")?);
+    if command.is_empty() && (arguments.is_empty() || !pod.is_bare()) {
         let message =
             "images are not run by the process backend, so their entrypoint is unknown; give a command";
         return Err(refuse(RefusalReason::NoCommand, &format!("{}.command", container.path()), message));
     }
-    let arguments = container.texts("args")?;
     Ok(command.iter().chain(&arguments).map(|text| expand(text, env)).collect())
 }
 

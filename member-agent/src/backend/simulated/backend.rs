@@ -13,7 +13,7 @@ use jiff::Timestamp;
 use serde::de::IgnoredAny;
 
 use super::play::{Demand, Play, Script};
-use crate::backend::folder::{PodFolders, system};
+use crate::backend::folder::{Hidden, PodFolders, system};
 use crate::backend::log_stream::{Following, stream_log};
 use crate::backend::open_pods::OpenPods;
 use crate::backend::{
@@ -63,11 +63,11 @@ impl SimulatedBackend {
     }
 
     /// Runs `work`, which changes the record of `pod`.
-    fn change(
+    fn change<T>(
         &self,
         pod: &PodId,
-        work: impl FnOnce() -> Result<(), BackendError>,
-    ) -> Result<(), BackendError> {
+        work: impl FnOnce() -> Result<T, BackendError>,
+    ) -> Result<T, BackendError> {
         self.alone(|running| {
             running.remove(pod);
             work()
@@ -164,12 +164,12 @@ impl SimulatedBackend {
         pods.into_iter().map(observe).collect()
     }
 
-    fn remove_pod(&self, pod: &PodId) -> Result<(), BackendError> {
+    fn remove_pod(&self, pod: &PodId) -> Result<Option<Hidden>, BackendError> {
         match self.play(pod) {
             Ok((dir, play)) if self.end(&dir, &play)?.is_none() => Err(BackendError::NotEnded(pod.clone())),
             Ok(_) | Err(BackendError::NotFound(_)) => {
                 self.open.close(pod);
-                self.folders.remove(pod)
+                self.folders.hide(pod)
             }
             Err(error) => Err(error),
         }
@@ -267,7 +267,14 @@ impl Backend for SimulatedBackend {
     }
 
     fn remove(&self, pod: PodId) -> BoxFuture<'_, Result<(), BackendError>> {
-        ready(self.change(&pod, || self.remove_pod(&pod))).boxed()
+        let hidden = self.change(&pod, || self.remove_pod(&pod));
+        async move {
+            let Some(hidden) = hidden? else { return Ok(()) };
+            // On the runtime's threads, a slow disk would delay the heartbeats of all simulated members.
+            let done = tokio::task::spawn_blocking(|| hidden.delete()).await;
+            done.unwrap_or_else(|error| Err(BackendError::System("run on a blocking thread", error.into())))
+        }
+        .boxed()
     }
 
     fn logs(&self, pod: PodId, options: LogOptions) -> BoxFuture<'_, Result<LogStream, BackendError>> {

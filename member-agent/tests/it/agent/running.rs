@@ -55,7 +55,9 @@ async fn a_killed_agent_disturbs_nothing_and_its_successor_tells_the_end() {
     let agent = Agent::start(config(&dir.path().join("state"), &hub, Backend::Process));
     let script = format!("until [ -e {} ]; do sleep 0.05; done; exit 3", gate.display());
     hub.want(vec![job(7, &shell(&script))]).await;
-    hub.until("running", |seen| seen.reports.contains_key(&EPOCH)).await;
+    // An aborted task, unlike a killed process, finishes a start that is under way. So the pod must run first.
+    let runs = |report: &AttemptReport| matches!(report.state, ReportedState::Running { .. });
+    hub.until("running", |seen| seen.reports.get(&EPOCH).is_some_and(runs)).await;
     agent.kill().await;
     std::fs::write(&gate, "").unwrap();
     let agent = Agent::start(config(&dir.path().join("state"), &hub, Backend::Process));

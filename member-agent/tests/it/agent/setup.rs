@@ -34,6 +34,7 @@ pub fn config(state: &Path, hub: &TestHub, backend: Backend) -> AgentConfig {
         pods: muster_model::PodRoom::default(),
     }];
     AgentConfig {
+        spot_notices: None,
         replica: None,
         extras: PodExtras::default(),
         access: muster_member_agent::Access::default(),
@@ -130,6 +131,7 @@ pub fn job(epoch: u64, template: &str) -> DesiredAttempt {
         index_failures: IndexFailures::default(),
         children: ChildProgress::default(),
         active_deadline_left: None,
+        checkpoint: None,
         data: vec![],
     }
 }

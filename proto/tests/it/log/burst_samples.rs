@@ -73,6 +73,7 @@ pub fn pool_spec() -> BurstPoolSpec {
         module: "process-cluster".into(),
         variables: [("root".into(), "\"/srv/burst\"".into())].into(),
         member: cluster_spec(),
+        host: PoolHost(None),
         shapes: shapes(),
         min: 1,
         max: 4,

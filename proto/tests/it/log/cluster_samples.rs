@@ -29,6 +29,7 @@ pub fn cluster() -> Cluster {
             can_fence: true,
             fence_refusal: "".into(),
             draining: false,
+            open_groups: muster_model::OpenGroups::default(),
             drains: Vec::new(),
             clock_drift: None,
             awaited: Awaited::default(),
@@ -36,6 +37,7 @@ pub fn cluster() -> Cluster {
             drain_deadlines: DrainDeadlines::default(),
             trouble: Trouble::default(),
             data_refusal: DataRefusal::default(),
+            notices: Notices::default(),
         },
     }
 }
@@ -67,7 +69,7 @@ pub fn without_data() -> Cluster {
     Cluster { status: ClusterStatus { data_refusal, ..cluster().status }, spec: cluster_spec() }
 }
 
-pub fn troubled_commands(capacity: CapacityChange) -> [(&'static str, Command); 4] {
+pub fn troubled_commands(capacity: CapacityChange) -> [(&'static str, Command); 5] {
     let drain = Drain {
         member: MemberName::new("onprem-a"),
         owner: "upgrade".into(),
@@ -78,13 +80,22 @@ pub fn troubled_commands(capacity: CapacityChange) -> [(&'static str, Command); 
     let without_data = CapacityChange { data_refusal: "no volume".into(), ..capacity.clone() };
     let shapes = shapes().into_iter().map(|shape| NodeShape { pods: PodRoom(Some(110)), ..shape });
     let with_pod_room = CapacityChange { shapes: shapes.collect(), ..capacity.clone() };
+    let notice =
+        Notice { node: 0, is_final: true, until: Some(at(120)), cause: "AWS spot interruption".into() };
+    let under_notice = capacity.clone().under_notice(&notice);
     let change = CapacityChange { trouble: "Unauthorized".into(), ..capacity };
     [
         ("carried-deadline-drain", Command::Drain(drain)),
         ("carried-troubled-change-capacity", Command::ChangeCapacity(change)),
         ("carried-without-data-change-capacity", Command::ChangeCapacity(without_data)),
+        ("carried-noticed-change-capacity", Command::ChangeCapacity(under_notice)),
         ("carried-pod-room-change-capacity", Command::ChangeCapacity(with_pod_room)),
     ]
+}
+
+pub fn interruptions() -> Interruptions {
+    let (location, exposure) = (cluster_spec().location, DurationMs::HOUR);
+    Interruptions { location, gpu_model: a100(), notices_milli: 1_500, exposure, as_of: at(90) }
 }
 
 pub fn drift_commands() -> [(&'static str, Command); 2] {

@@ -72,6 +72,18 @@ pub fn job_of_jobs() -> Job {
     }
 }
 
+/// A job whose controller has written that it failed.
+pub fn external_job() -> Job {
+    let failure = Some(FinishReason::deadline());
+    let written = WrittenStatus { text: r#"{"failed":1}"#.into(), is_finished: true, failure };
+    let rules = JobRules {
+        managed_by: Some("acme.io/other".into()),
+        written: Some(Arc::new(written)),
+        ..JobRules::default()
+    };
+    Job { spec: Arc::new(JobSpec { rules, ..job_spec() }), ..job(JobPhase::Suspended, None) }
+}
+
 /// A job with everything that rules about single pods add.
 pub fn ruled_job() -> Job {
     let plain = job(JobPhase::Queued, None);

@@ -71,6 +71,7 @@ pub fn status_name(status: &Status) -> &'static str {
         Status::Job(_) => "job",
         Status::Quota(_) => "quota",
         Status::Budget(_) => "budget",
+        Status::Interruptions(_) => "interruptions",
         Status::Cluster(_) => "cluster",
         Status::Placement(_) => "placement",
         Status::Dataset(_) => "dataset",
@@ -82,6 +83,7 @@ pub fn status_name(status: &Status) -> &'static str {
         Status::Credential(_) => "credential",
         Status::Fault(_) => "fault",
         Status::ChaosStop(_) => "chaos-stop",
+        Status::VolumeClaim(_) => "volume-claim",
         Status::GameDay(_) => "game-day",
         Status::BurstPool(_) => "burst-pool",
     }

@@ -12,7 +12,7 @@ use super::cluster_samples::{
     awaited, cluster, cluster_spec, drift_commands, drifting, shapes, troubled, troubled_commands,
     without_data,
 };
-use super::job_samples::{job_of_jobs, job_spec, ruled_job};
+use super::job_samples::{external_job, job_of_jobs, job_spec, ruled_job};
 use super::names::{command_name, spec_name, status_name};
 use super::samples_books::{denials, price_book};
 use super::transfer_samples;
@@ -66,6 +66,7 @@ fn adopt() -> Adopt {
         node_labels: NodeLabels::default(),
         trouble: "".into(),
         data_refusal: "".into(),
+        notices: muster_model::Notices::default(),
     };
     Adopt { capacity, held: vec![held] }
 }
@@ -84,6 +85,11 @@ pub fn entries() -> Vec<(String, Entry)> {
     }
     let carried = Spec::Dataset(Arc::new(transfer_samples::spec()));
     let limited = Spec::Cluster(transfer_samples::limited());
+    let host = muster_model::PoolHost(Some(MemberName::new("iowa")));
+    let node_pool =
+        Spec::BurstPool(Arc::new(muster_model::BurstPoolSpec { host, ..burst_samples::pool_spec() }));
+    let node_pool = put(node_pool, PutMode::Create { uid: uid(5) });
+    all.push(("carried-put-node-pool".to_owned(), Command::Put(Box::new(node_pool))));
     for (name, spec) in [("carried-put-dataset", carried), ("carried-put-cluster", limited)] {
         let put = put(spec, PutMode::Create { uid: uid(5) });
         all.push((name.to_owned(), Command::Put(Box::new(put))));
@@ -198,6 +204,7 @@ fn commands() -> Vec<Command> {
             node_labels: NodeLabels::default(),
             trouble: "".into(),
             data_refusal: "".into(),
+            notices: muster_model::Notices::default(),
         }),
         Command::ChangeNodes(NodesChange {
             member: member.clone(),
@@ -271,6 +278,8 @@ fn statuses() -> Vec<Status> {
         Status::BurstPool(Box::new(burst_samples::pool())),
         Status::Fault(Box::new(chaos_samples::fault())),
         Status::ChaosStop(chaos_samples::stop()),
+        Status::Interruptions(Arc::new(super::cluster_samples::interruptions())),
+        Status::VolumeClaim(MemberName::new("onprem-a")),
         Status::GameDay(Box::new(chaos_samples::day())),
     ]
 }
@@ -292,6 +301,7 @@ fn jobs() -> Vec<(&'static str, Job)> {
         ("job-failed", job(JobPhase::Finished(finish(Some(failure))), None)),
         ("job-ruled", ruled_job()),
         ("job-of-jobs", job_of_jobs()),
+        ("job-external", external_job()),
     ]
 }
 
@@ -300,6 +310,7 @@ pub fn job(phase: JobPhase, state: Option<AttemptState>) -> Job {
         epoch: Epoch::new(2, Revision(4711)),
         assignment: assignment(),
         granted_at: at(10),
+        checkpoint: None,
         incarnation: Some(incarnation()),
         state,
         waiting: None,
@@ -309,6 +320,7 @@ pub fn job(phase: JobPhase, state: Option<AttemptState>) -> Job {
     Job {
         priority: 0,
         workload: None,
+        saved_work: None,
         spec: Arc::new(job_spec()),
         phase,
         attempt: state.map(attempt).map(Box::new),
@@ -340,12 +352,14 @@ pub fn placement() -> PlacementSpec {
         spot: SpotUse::Require,
         max_hourly_cost: Some(MicroUsd(40_000_000)),
         spread: None,
+        restart_time: None,
         expected_duration: Some(DurationMs::from_secs(5400)),
         deadline: Some(at(86_400)),
         checkpoint: Some(Checkpoint {
             path: "s3://runs/train".into(),
             interval: DurationMs::from_secs(600),
             size_bytes: 12 << 30,
+            location: None,
         }),
         partition_policy: Some(PartitionPolicy::Fence),
         fence_after: Some(DurationMs::from_secs(300)),

@@ -1,10 +1,11 @@
 //! Faults of GPUs, Nodes and whole machines, which temporarily reduce a member's capacity.
 
 use muster_member_machine::{EndReason, PodId};
+use muster_model::{Notice, TimeMs};
 
 use super::target::Target;
 use super::undo::Undo;
-use crate::clients::drain;
+use crate::base::member_host;
 use crate::members::{GPUS, NODES};
 use crate::plan::{Fault, FaultKind};
 use crate::world::World;
@@ -17,8 +18,8 @@ impl World {
         match fault.kind {
             GpuFails => self.break_gpu(&mut target),
             NodeLost => self.lose_node(&mut target),
-            SpotNotice120 => self.give_notice(member, 120_000),
-            SpotNotice30 => self.give_notice(member, 30_000),
+            SpotNotice120 => self.give_notice(member, 120_000, 120_000),
+            SpotNotice30 => self.give_notice(member, 30_000, 30_000),
             SpotNotice0 => self.lose_member(member),
             PodKilled => self.hurt_pod(&mut target, EndReason::Error),
             ShimKilled => self.hurt_pod(&mut target, EndReason::Lost),
@@ -71,25 +72,25 @@ impl World {
         self.queue.push(self.now + late, Event::Inventory { member });
     }
 
-    /// Simulates a provider's termination notice. The product does not handle notices, so an operator drains the
-    /// member. The machine then disappears and returns after it was declared lost.
-    fn give_notice(&mut self, member: usize, in_ms: u64) -> Option<Undo> {
-        if self.members[member].agent.is_none() || self.members[member].has_notice {
+    /// Announces the end of a machine in `announced_ms`, which its agent finds at the next poll. The machine disappears after
+    /// `gone_ms`, and returns after it was declared lost.
+    pub(crate) fn give_notice(&mut self, member: usize, announced_ms: u64, gone_ms: u64) -> Option<Undo> {
+        if self.members[member].agent.is_none() || self.members[member].notice.is_some() {
             return None;
         }
-        self.members[member].has_notice = true;
-        self.found(vec![drain(member, true)]);
-        self.queue.push(self.now + in_ms, Event::Vanish { member });
+        let until = Some(TimeMs(self.hosts[member_host(member)].clock.real(self.now) + announced_ms));
+        self.members[member].notice =
+            Some(Notice { node: 0, is_final: true, until, cause: "Spot notice".into() });
+        self.queue.push(self.now + self.random.between(1, 400), Event::Inventory { member });
+        self.queue.push(self.now + gone_ms, Event::Vanish { member });
         Some(Undo::Nothing)
     }
 
     /// Removes a machine whose notice period has expired.
     pub(crate) fn vanish(&mut self, member: usize) {
-        if !std::mem::take(&mut self.members[member].has_notice) {
-            return;
+        if self.members[member].notice.take().is_some() && self.lose_member(member).is_none() {
+            self.inventory_changes(member);
         }
-        self.found(vec![drain(member, false)]);
-        self.lose_member(member);
     }
 
     fn hurt_pod(&mut self, target: &mut Target, reason: EndReason) -> Option<Undo> {

@@ -92,7 +92,7 @@ impl World {
 
     /// Keeps a machine down until the hub has accepted `declare-lost`. The operator first waits for the hub to notice
     /// the loss, so that nothing is granted to the lost machine.
-    pub(super) fn lose_member(&mut self, member: usize) -> Option<Undo> {
+    pub(crate) fn lose_member(&mut self, member: usize) -> Option<Undo> {
         if self.members[member].agent.is_none() || self.members[member].rejoins {
             return None;
         }

@@ -5,7 +5,6 @@ use muster_member_machine::PodId;
 
 use super::links::around;
 use crate::base::{MEMBERS, REPLICAS};
-use crate::clients::drain;
 use crate::world::World;
 use crate::world::event::Event;
 
@@ -162,8 +161,8 @@ impl World {
             }
         }
         for member in 0..MEMBERS {
-            if std::mem::take(&mut self.members[member].has_notice) {
-                self.found(vec![drain(member, false)]);
+            if self.members[member].notice.take().is_some() {
+                self.inventory_changes(member);
             }
             let here = &mut self.members[member];
             here.dies_at_action = None;

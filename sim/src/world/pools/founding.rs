@@ -35,6 +35,7 @@ pub fn pool() -> Command {
             unschedulable: false,
             transfer_bytes_per_second: None,
         },
+        host: muster_model::PoolHost(None),
         shapes: Hardware::default().shapes(),
         min: 0,
         max: MOST,

@@ -32,14 +32,15 @@ pub(super) async fn all(world: &World) {
         json!({"spec": set["spec"], "conditions": conditions(status), "counts": counts, "pods": pods})
     };
     assert_same(&looks(ours, here).await, &looks(theirs, there).await);
-    a_change_replaces_all_groups_of_both(world).await;
+    a_change_replaces_all_groups_of_both(&twins).await;
     twins.delete().await;
     a_cluster_that_has_it_runs_groups_of_the_hub(world, there).await;
     controller::stop(running, there).await.expect("it ends");
 }
 
 /// A new group is created before an old one is deleted.
-async fn a_change_replaces_all_groups_of_both(world: &World) {
+async fn a_change_replaces_all_groups_of_both(twins: &Twins<'_>) {
+    let world = twins.world;
     let change = json!({"spec": {"leaderWorkerTemplate": {"workerTemplate": {"metadata": {"labels": {"version": "2"}}}}}});
     let (change, [here, there]) = (change.to_string(), sides(world));
     let patch = ["patch", "lws", "twin", "--type=merge", "-p", &change];
@@ -54,15 +55,8 @@ async fn a_change_replaces_all_groups_of_both(world: &World) {
         })
         .await;
     }
-    let is_done = |set: &Value| {
-        let status = &set["status"];
-        ["replicas", "readyReplicas", "updatedReplicas"].iter().all(|count| status[count] == 2)
-    };
-    until_within(PATIENCE, "both to say that they are as before", || async {
-        let theirs = there.api().get(&format!("{}/twin", controller::path("team"))).await.ok()?;
-        (is_done(&theirs) && is_done(&world.kubectl.get("lws twin").await)).then_some(())
-    })
-    .await;
+    let counts = ["replicas", "readyReplicas", "updatedReplicas"];
+    twins.wait_for(|status| counts.iter().all(|count| status[count] == 2)).await;
 }
 
 /// Two groups whose workers find their leaders.

@@ -3,23 +3,23 @@
 
 mod job_set;
 mod leader_worker_set;
-mod ray_job;
+pub(super) mod ray_job;
 mod trainer;
 mod training_operator;
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use http::Method;
 use muster_e2e::bench::Endpoint;
 use muster_e2e::kube::{Handle, job_set as job_set_controller};
-use muster_e2e::local::until_within;
 use serde_json::{Value, json};
 
 use super::{World, held_to};
 
-/// How long both may take together: two Ray clusters begin with a minute of work for two cores.
-const TWO_AT_ONCE: Duration = Duration::from_secs(240);
+/// Time limit for one side. A Ray cluster needs half a minute of two cores to start.
+const TIME_LIMIT: Duration = Duration::from_secs(240);
+const POLL: Duration = Duration::from_millis(200);
 
 pub(super) async fn all(world: &World) {
     let (folder, [_, there]) = (tempfile::tempdir().expect("a folder"), sides(world));
@@ -30,7 +30,6 @@ pub(super) async fn all(world: &World) {
     drop(running);
     training_operator::all(world).await;
     leader_worker_set::all(world).await;
-    ray_job::all(world).await;
 }
 
 /// Returns the cluster that runs the hub's jobs and the one with the upstream controllers.
@@ -57,27 +56,60 @@ impl Twins<'_> {
 
     /// Submits to both sides and waits until both statuses match. Returns the hub's object, then upstream's.
     async fn come_to(&self, is_there: impl Fn(&Value) -> bool) -> [Value; 2] {
-        let (kubectl, [here, there]) = (&self.world.kubectl, sides(self.world));
-        there.api().post(self.path, &self.document).await.expect("its own controller's cluster takes it");
-        kubectl.ok_with("apply -f -", held_to(here, self.document.clone())).await;
+        self.submit_upstream().await;
+        self.submit_to_hub().await;
         self.wait_for(is_there).await
     }
 
     /// Waits until both statuses match. Returns the hub's object, then upstream's.
     async fn wait_for(&self, is_there: impl Fn(&Value) -> bool) -> [Value; 2] {
-        let (kubectl, [_, there]) = (&self.world.kubectl, sides(self.world));
-        let (api, name) = (there.api(), self.name());
-        let ours = until_within(TWO_AT_ONCE, "it to end at the hub", || async {
-            let object = kubectl.get(&format!("{} {name}", self.kind())).await;
-            is_there(&object["status"]).then_some(object)
-        })
-        .await;
-        let theirs = until_within(TWO_AT_ONCE, "it to end with its own controller", || async {
-            let object = api.get(&format!("{}/{name}", self.path)).await.ok()?;
-            is_there(&object["status"]).then_some(object)
-        })
-        .await;
-        [ours, theirs]
+        [self.wait_at_hub(&is_there).await, self.wait_upstream(&is_there).await]
+    }
+
+    async fn submit_to_hub(&self) {
+        let pinned = held_to(sides(self.world)[0], self.document.clone());
+        self.world.kubectl.ok_with("apply -f -", pinned).await;
+    }
+
+    async fn submit_upstream(&self) {
+        let api = sides(self.world)[1].api();
+        api.post(self.path, &self.document).await.expect("its own controller's cluster takes it");
+    }
+
+    async fn wait_at_hub(&self, is_there: impl Fn(&Value) -> bool) -> Value {
+        let path = format!("{}/{}", self.path, self.name());
+        self.wait_on(sides(self.world)[0], || self.world.federation.get(&path), is_there).await
+    }
+
+    async fn wait_upstream(&self, is_there: impl Fn(&Value) -> bool) -> Value {
+        let cluster = sides(self.world)[1];
+        let (api, path) = (cluster.api(), format!("{}/{}", self.path, self.name()));
+        self.wait_on(cluster, || async { api.get(&path).await.ok() }, is_there).await
+    }
+
+    /// Polls the object until its status matches. A timeout shows the status, and the Pods on `cluster` with their logs.
+    async fn wait_on<F: Future<Output = Option<Value>>>(
+        &self,
+        cluster: &Handle,
+        read: impl Fn() -> F,
+        is_there: impl Fn(&Value) -> bool,
+    ) -> Value {
+        let (start, mut polls) = (Instant::now(), tokio::time::interval(POLL));
+        let mut object = Value::Null;
+        while start.elapsed() < TIME_LIMIT {
+            polls.tick().await;
+            object = read().await.unwrap_or(object);
+            if is_there(&object["status"]) {
+                return object;
+            }
+        }
+        let pods = self.world.describe_pods(cluster).await;
+        panic!(
+            "waited {TIME_LIMIT:?} for the {} on {}: {:#}\n{pods}",
+            self.kind(),
+            cluster.name,
+            object["status"]
+        );
     }
 
     async fn delete(&self) {

@@ -10,19 +10,25 @@ use super::super::{IMAGE, PATIENCE, World};
 use super::{Twins, assert_same, sides};
 
 const JOBS: &str = "/apis/ray.io/v1/namespaces/team/rayjobs";
-/// Runs a task on the head and one on the worker.
-const PROGRAM: &str = "import ray, time; ray.init(log_to_driver=False); \
-    where = ray.remote(num_cpus=1)(lambda: (time.sleep(1), ray.util.get_node_ip_address())[1]); \
-    print('ran on', len(set(ray.get([where.remote(), where.remote()]))))";
+/// Starts two actors. Each holds its node's only CPU, so one runs on the head and one on the worker.
+const PROGRAM: &str = "import ray; ray.init(log_to_driver=False); \
+    Actor = ray.remote(num_cpus=1)(type('Actor', (), {'where': lambda self: ray.util.get_node_ip_address()})); \
+    actors = [Actor.remote(), Actor.remote()]; \
+    print('ran on', len(set(ray.get([actor.where.remote() for actor in actors]))))";
 /// Variables that Muster may omit: Ray's usage telemetry and a dashboard setting.
 const NOT_READ: [&str; 3] =
     ["RAY_USAGE_STATS_KUBERAY_IN_USE", "RAY_USAGE_STATS_EXTRA_TAGS", "RAY_DASHBOARD_ENABLE_K8S_DISK_USAGE"];
 
-pub(super) async fn all(world: &World) {
+pub async fn all(world: &World) {
     let (folder, [_, there]) = (tempfile::tempdir().expect("a folder"), sides(world));
     let running = ray::start_operator(there, "team", folder.path()).await.expect("it starts");
     let twins = Twins { world, document: training(), path: JOBS };
-    let [ours, theirs] = twins.come_to(|status| status["jobDeploymentStatus"] == "Complete").await;
+    // One after the other: two Ray clusters that start at once overload a small machine.
+    let is_complete = |status: &Value| status["jobDeploymentStatus"] == "Complete";
+    twins.submit_to_hub().await;
+    let ours = twins.wait_at_hub(is_complete).await;
+    twins.submit_upstream().await;
+    let theirs = twins.wait_upstream(is_complete).await;
     let said = world.kubectl.ok("logs --tail=-1 -l job-name=twin-submitter-0").await;
     assert!(said.contains("\nran on 2\n"), "{said}");
     let pods = there.api().get("/api/v1/namespaces/team/pods").await.expect("Pods are listed");
@@ -43,6 +49,20 @@ pub(super) async fn all(world: &World) {
     })
     .await;
     drop(running);
+    a_head_without_its_dashboard_fails_the_job(world).await;
+}
+
+async fn a_head_without_its_dashboard_fails_the_job(world: &World) {
+    let mut document = training();
+    document["metadata"]["name"] = json!("no-dashboard");
+    let cluster = &mut document["spec"]["rayClusterSpec"];
+    cluster["workerGroupSpecs"] = json!([]);
+    // An address of no interface, on which the dashboard cannot listen.
+    cluster["headGroupSpec"]["rayStartParams"]["dashboard-host"] = json!("192.0.2.1");
+    let job = Twins { world, document, path: JOBS };
+    job.submit_to_hub().await;
+    job.wait_at_hub(|status| status["jobDeploymentStatus"] == "Failed").await;
+    world.kubectl.ok("delete rayjob no-dashboard --timeout=60s").await;
 }
 
 fn training() -> Value {

@@ -91,7 +91,7 @@ async fn can_i(args: CanIArgs) -> anyhow::Result<Exit> {
         let Identity { name, groups } = account.unwrap_or(given).authenticated();
         (spec["user"], spec["groups"]) = (json!(name), json!(groups));
     }
-    let status = review(&api, kind, spec).await?;
+    let status = review(&api, &format!("{kind}?advice=true"), spec).await?;
     screen::print(if status["allowed"] == true { "yes\n" } else { "no\n" })?;
     if let Some(advice) = status["advice"].as_str() {
         screen::warn(&harmless(advice));

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use http::{Method, StatusCode};
-use muster_model::{GPU_RESOURCES, USD_PER_HOUR};
+use muster_model::{GPU_RESOURCES, MicroUsd, USD_PER_HOUR};
 use serde_json::{Value, json};
 
 use crate::exit::Failure;
@@ -29,7 +29,7 @@ pub struct CreateArgs {
     #[arg(long, value_name = "NAME")]
     cohort: Option<String>,
     /// Most that the running jobs may cost together
-    #[arg(long, value_name = "USD")]
+    #[arg(long, value_name = "USD", value_parser = dollars)]
     usd_per_hour: Option<String>,
     /// Also use the queue for the namespace's jobs that name none
     #[arg(long)]
@@ -67,6 +67,14 @@ pub async fn run(args: CreateArgs) -> anyhow::Result<()> {
         api.namespace, args.name
     ));
     Ok(())
+}
+
+fn dollars(text: &str) -> Result<String, String> {
+    match text.parse::<MicroUsd>() {
+        Ok(amount) if amount.0 < 0 => Err("must not be negative".to_owned()),
+        Ok(_) => Ok(text.to_owned()),
+        Err(error) => Err(error.to_string()),
+    }
 }
 
 fn objects(args: &CreateArgs, namespace: &str) -> Vec<Value> {

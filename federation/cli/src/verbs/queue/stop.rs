@@ -1,7 +1,7 @@
 //! `muster queue stop` and `resume`, for queues and for single jobs.
 
 use clap::Args;
-use http::Method;
+use http::{Method, StatusCode};
 use serde_json::json;
 
 use crate::exit::Failure;
@@ -35,14 +35,19 @@ pub async fn set(args: TargetArgs, policy: muster_model::StopPolicy) -> anyhow::
         }
     };
     let patch = json!({"spec": spec});
-    api.request_as(
-        Method::PATCH,
-        &kind.object(&api.namespace, name),
-        "application/json",
-        Some(("application/merge-patch+json", patch.to_string().into())),
-    )
-    .await?
-    .json()?;
+    let reply = api
+        .request_as(
+            Method::PATCH,
+            &kind.object(&api.namespace, name),
+            "application/json",
+            Some(("application/merge-patch+json", patch.to_string().into())),
+        )
+        .await?;
+    if reply.status == StatusCode::NOT_FOUND {
+        let (failure, kinds) = (reply.failure(), kind.kind.to_lowercase() + "s");
+        return Err(Failure::negative(format!("{failure}; `muster get {kinds}` lists them")).into());
+    }
+    reply.json()?;
     Ok(screen::print(&format!(
         "{}/{name} {}\n",
         kind.qualified(),

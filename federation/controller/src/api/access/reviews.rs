@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use super::{authn, authz};
 use crate::api::http::call::Call;
 use crate::api::http::respond::{self, Answered};
+use crate::clock::now;
 
 /// Maximum audiences of a TokenReview.
 const AUDIENCES_MAX: usize = 16;
@@ -32,18 +33,33 @@ pub async fn answer(call: &Call, request: &Request, body: &[u8]) -> Answered {
         "SelfSubjectRulesReview" => rules(call, spec).await?,
         "TokenReview" => token(call, &call.newest().await?, spec).await,
         _ => {
-            let (identity, action) =
-                question(call, request, spec).map_err(|error| Status::invalid(resource, "", &[error]))?;
-            access(call, &call.newest().await?, &identity, &action)
+            let (identity, action) = question(call, request, spec)
+                .map_err(|error| Status::invalid(&Resource { kind: "", ..*resource }, "", &[error]))?;
+            let mut status = access(call, &call.newest().await?, &identity, &action);
+            // kubectl prints a reason after its "no", and scripts compare that line. The advice has a field of its own.
+            if status["allowed"] == false && request.query.flag("advice") {
+                status["advice"] = json!(authz::advice(&call.api, &identity, &action));
+            }
+            status
         }
+    };
+    review["metadata"] = if resource.kind == "SelfSubjectReview" {
+        json!({"creationTimestamp": now().to_string()})
+    } else {
+        json!({})
     };
     (review["apiVersion"], review["kind"]) = (json!(resource.api_version()), json!(resource.kind));
     Ok(respond::json(StatusCode::CREATED, &review))
 }
 
 fn question(call: &Call, request: &Request, spec: &Value) -> Result<(Identity, Action), FieldError> {
-    let unclear =
-        || FieldError::required("spec.resourceAttributes", "give either this or nonResourceAttributes");
+    let unclear = || {
+        FieldError::invalid(
+            "spec.resourceAttributes",
+            &spec["resourceAttributes"],
+            "exactly one of nonResourceAttributes or resourceAttributes must be specified",
+        )
+    };
     let action = Action::of_review(spec).ok_or_else(unclear)?;
     if request.resource.kind == "SelfSubjectAccessReview" {
         return Ok((call.user.identity.clone(), action));
@@ -67,8 +83,7 @@ fn question(call: &Call, request: &Request, spec: &Value) -> Result<(Identity, A
 
 fn access(call: &Call, state: &State, identity: &Identity, action: &Action) -> Value {
     let Some(grant) = call.api.rights.with(state, |policy| policy.decide(identity, action)) else {
-        // kubectl prints a reason after its "no", and scripts compare that line. The advice has a field of its own.
-        return json!({"allowed": false, "advice": authz::advice(&call.api, identity, action)});
+        return json!({"allowed": false});
     };
     let source = grant.binding.map(|binding| format!("{binding} of {}", binding.role_text()));
     json!({"allowed": true, "reason": format!("RBAC: allowed by {}", source.as_deref().unwrap_or("a built-in group"))})

@@ -62,7 +62,7 @@ struct Chunks {
 }
 
 enum Writer {
-    Items { out: String, first: bool },
+    Items { out: String, first: bool, omitted: Option<String> },
     Metadata { out: Vec<u8>, first: bool, version: &'static str },
     Table(Box<TableWriter>),
 }
@@ -71,7 +71,8 @@ impl Chunks {
     fn new(resource: &'static Resource, wanted: &Wanted, page: Page, ticket: Ticket) -> Chunks {
         let writer = match wanted.accepted.shape {
             Shape::Table(version) => {
-                let style = TableStyle { include: wanted.include, with_columns: true };
+                let hidden = respond::unused_column(resource, &page.items);
+                let style = TableStyle { include: wanted.include, with_columns: true, hidden };
                 Writer::Table(Box::new(TableWriter::new(resource, version, &page.meta, style)))
             }
             Shape::PartialMetadata(version) | Shape::PartialMetadataList(version) => {
@@ -81,7 +82,8 @@ impl Chunks {
             }
             Shape::Full | Shape::Discovery(_) => {
                 let head = list::head(resource, &page.meta);
-                Writer::Items { out: String::from_utf8(head).unwrap_or_default(), first: true }
+                let omitted = list::omitted_identity(resource);
+                Writer::Items { out: String::from_utf8(head).unwrap_or_default(), first: true, omitted }
             }
         };
         let now = now();
@@ -122,11 +124,17 @@ impl Writer {
 
     fn add(&mut self, item: &Item, include: IncludeObject, rows: &mut Rows, now: TimeMs) {
         match self {
-            Writer::Items { out, first } => {
+            Writer::Items { out, first, omitted } => {
                 if !std::mem::take(first) {
                     out.push(',');
                 }
+                let inside = out.len() + 1;
                 item.render_into(out);
+                if let Some(identity) =
+                    omitted.as_ref().filter(|identity| out[inside..].starts_with(*identity))
+                {
+                    out.drain(inside..inside + identity.len());
+                }
             }
             Writer::Metadata { out, first, version } => {
                 if !std::mem::take(first) {

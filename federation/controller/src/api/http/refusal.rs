@@ -83,6 +83,32 @@ pub fn of_apply(rejection: &Rejection) -> Status {
     }
 }
 
+/// Converts the rejection of a create, and names the object if its namespace refused it.
+pub fn of_create(resource: &Resource, name: &str, rejection: &Rejection) -> Status {
+    let status = of_apply(rejection);
+    let (Rejection::NamespaceTerminating(_), Some(details)) = (rejection, &status.details) else {
+        return status;
+    };
+    detailed(forbidden(resource, name, &status.message), details.causes.clone())
+}
+
+/// Converts the rejection of a delete. Kubernetes words its failed preconditions differently from those of an update.
+pub fn of_delete(resource: &Resource, rejection: &Rejection) -> Status {
+    let (key, field, expected, found, guess) = match rejection {
+        Rejection::UidChanged { key, expected, found } => {
+            (key, "UID", expected.to_string(), found.to_string(), "deleted and then recreated")
+        }
+        Rejection::Conflict { key, expected, found } => {
+            (key, "ResourceVersion", expected.0.to_string(), found.0.to_string(), "modified")
+        }
+        other => return of_apply(other),
+    };
+    let why = format!(
+        "the {field} in the precondition ({expected}) does not match the {field} in record ({found}). The object might have been {guess}"
+    );
+    Status::conflict_because(&Resource { plural: resource.kind, ..*resource }, &key.name, &why)
+}
+
 /// Returns 422 for one field.
 pub fn invalid(field: &'static str, reason: &str) -> Status {
     of_apply(&Rejection::Invalid { field, reason: reason.into() })

@@ -1,11 +1,14 @@
 //! Renders objects, lists and failures in the format that the client requested.
 
+use std::cell::RefCell;
+use std::sync::Arc;
+
 use axum::body::Body;
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, RETRY_AFTER, WARNING};
 use http::{HeaderValue, Response, StatusCode};
 use muster_kubeapi::document::Encoding;
-use muster_kubeapi::kinds::Rows;
+use muster_kubeapi::kinds::{self, Rows, render};
 use muster_kubeapi::list::ListMeta;
 use muster_kubeapi::negotiate::{self, Accepted, Endpoint, Shape};
 use muster_kubeapi::options::Query;
@@ -60,9 +63,12 @@ impl Wanted {
 /// # Errors
 /// 500 if the rendered object is not JSON, which should not happen.
 pub fn object(resource: &Resource, wanted: &Wanted, code: StatusCode, item: &Item) -> Answered {
+    let complete = with_creator(item);
+    let item = complete.as_ref().unwrap_or(item);
     let bytes = match wanted.accepted.shape {
         Shape::Table(version) => {
-            let style = TableStyle { include: wanted.include, with_columns: true };
+            let hidden = unused_column(resource, std::slice::from_ref(item));
+            let style = TableStyle { include: wanted.include, with_columns: true, hidden };
             table(resource, version, style, item)
         }
         Shape::PartialMetadata(version) | Shape::PartialMetadataList(version) => {
@@ -71,6 +77,20 @@ pub fn object(resource: &Resource, wanted: &Wanted, code: StatusCode, item: &Ite
         Shape::Full | Shape::Discovery(_) => item.render().into_bytes(),
     };
     finish(wanted, code, bytes)
+}
+
+/// Adds the derived `managedFields`, which only responses with one object have.
+fn with_creator(item: &Item) -> Option<Item> {
+    thread_local!(static LAST: RefCell<render::LastCreator> = RefCell::default());
+    let Item::Stored(kind, object, lease) = item else { return None };
+    Some(Item::Stored(kind, Arc::new(LAST.with_borrow_mut(|last| last.complete(kind, object))?), *lease))
+}
+
+/// Returns the position of a column that a Table of these items leaves out.
+pub fn unused_column(resource: &Resource, items: &[Item]) -> Option<usize> {
+    let objects =
+        items.iter().map(|item| if let Item::Stored(_, object, _) = item { Some(&**object) } else { None });
+    kinds::unused_column(resource, objects)
 }
 
 /// A Table with one row.

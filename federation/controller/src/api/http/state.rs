@@ -66,6 +66,8 @@ pub struct Api {
     pub leader: LeaderInbox,
     /// The store of Terraform states.
     pub states: StateStore,
+    /// The folder of custom Terraform modules.
+    pub modules: Option<std::path::PathBuf>,
     /// The federation's id.
     pub cluster_id: u128,
     /// All replicas by number.
@@ -129,6 +131,7 @@ impl Api {
             execs,
             leader,
             states,
+            modules: config.terraform.modules(),
             cluster_id: config.cluster(),
             replicas: config.names(),
             vault,

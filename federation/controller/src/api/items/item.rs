@@ -48,7 +48,7 @@ impl Item {
         match self {
             Item::Stored(_, object, _) => &object.key.name,
             Item::Archived(_, archived) => &archived.key().name,
-            Item::Pod(pod, _) => &pod.pod.name,
+            Item::Pod(pod, _) => pod.name(),
             Item::Node(node) => &node.name,
         }
     }
@@ -199,7 +199,11 @@ impl Templates {
         let state = self.hub.stale();
         let object = state.load(&pod.pod.job);
         let job = object.as_ref().and_then(|object| object.job());
-        let place = job.map(|job| job.spec.template_of(pod.pod.index).to_owned()).unwrap_or_default();
+        // A stored Pod is its own template.
+        let place = job
+            .filter(|_| pod.stored.is_none())
+            .map(|job| job.spec.template_of(pod.pod.index).to_owned())
+            .unwrap_or_default();
         let key = (pod.pod.job_uid, pod.pod.epoch, place);
         if self.read.len() >= KEPT_MAX {
             self.read.clear();

@@ -10,19 +10,25 @@ use crate::members::MirroredPod;
 
 /// Appends a Pod as JSON.
 pub fn render_into(out: &mut String, pod: &MirroredPod, template: &Template) {
-    kinds::pod_into(out, &shown(pod, template));
+    match &pod.stored {
+        Some(stored) => kinds::bare_pod_into(out, stored, &shown(pod, template)),
+        None => kinds::pod_into(out, &shown(pod, template)),
+    }
 }
 
 /// A Pod's cells in a Table.
 pub fn cells(pod: &MirroredPod, template: &Template, now: TimeMs) -> Vec<Value> {
-    kinds::pod_cells(&shown(pod, template), now)
+    match &pod.stored {
+        Some(stored) => kinds::bare_pod_cells(stored, &shown(pod, template), now),
+        None => kinds::pod_cells(&shown(pod, template), now),
+    }
 }
 
 pub fn shown(mirrored: &MirroredPod, template: &Template) -> kinds::PodMirror {
     let pod = &mirrored.pod;
     kinds::PodMirror {
         namespace: pod.job.namespace.to_string(),
-        name: pod.name.clone(),
+        name: mirrored.name().to_owned(),
         job: pod.job.name.to_string(),
         job_kind: pod.job.work().unwrap_or_default(),
         job_uid: pod.job_uid,

@@ -1,8 +1,10 @@
 //! Admission of a request body before it is proposed: strips server-owned fields and runs the kind's own admission.
 
 use aws_lc_rs::digest;
+use muster_kubeapi::canonical::canonicalize;
 use muster_kubeapi::kinds::{self, Admitted, StoredKind};
 use muster_kubeapi::status::Status;
+use muster_kubeapi::validate::repeated;
 use muster_model::{DocumentHash, Principal, Uid};
 use serde_json::{Map, Value, json};
 
@@ -58,36 +60,42 @@ pub fn admit_new(kind: &StoredKind, mut object: Value) -> Result<(Uid, Admitted)
     if let Some(meta) = meta_of(&mut object) {
         meta.insert("uid".to_owned(), json!(uid.to_string()));
     }
+    canonicalize(&kind.resource, &mut object);
     Ok((uid, admitted(kind, object, None)?))
 }
 
-/// Completes a changed object and checks it against the stored one.
-///
-/// # Errors
-/// 422 with every field that is wrong.
-pub fn admit_changed(kind: &StoredKind, mut object: Value, old: &Value) -> Result<Admitted, Status> {
+/// Adds the defaults to a changed object, and the stored fields that an update keeps.
+pub fn complete_changed(kind: &StoredKind, object: &mut Value, old: &Value) {
     if let (true, Some(top), Some(status)) =
         (kind.resource.stores_status(), object.as_object_mut(), old.get("status"))
     {
         top.entry("status").or_insert_with(|| status.clone());
     }
     if kind.resource.kind == TRAIN_JOB {
-        kinds::keep_runtime(&mut object, old);
+        kinds::keep_runtime(object, old);
     }
-    if let Some(meta) = meta_of(&mut object) {
+    if let Some(meta) = meta_of(object) {
         for field in KEPT {
             if let Some(value) = old["metadata"].get(field) {
                 meta.insert(field.to_owned(), value.clone());
             }
         }
     }
-    admitted(kind, object, Some(old))
+    canonicalize(&kind.resource, object);
+    (kind.resource.default)(object);
 }
 
-fn admitted(kind: &StoredKind, object: Value, old: Option<&Value>) -> Result<Admitted, Status> {
+/// Defaults and validates an object. `old` is the stored object of an update.
+///
+/// # Errors
+/// 422 with every field that is wrong.
+pub fn admitted(kind: &StoredKind, object: Value, old: Option<&Value>) -> Result<Admitted, Status> {
     // Taken before, since admission consumes the object.
     let name = name_of(&object).to_owned();
-    kinds::admit(kind, object, old).map_err(|errors| Status::invalid(&kind.resource, &name, &errors))
+    kinds::admit(kind, object, old).map_err(|errors| {
+        let errors = if old.is_some() { repeated(&kind.resource, errors) } else { errors };
+        Status::invalid(&kind.resource, &name, &errors)
+    })
 }
 
 /// Refuses a document that is too large to be stored.

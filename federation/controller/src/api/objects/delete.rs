@@ -1,14 +1,20 @@
 //! DELETE of one object and of collections.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
+use muster_kubeapi::kinds::written_status;
 use muster_kubeapi::list::ListMeta;
 use muster_kubeapi::negotiate::{self, Endpoint};
 use muster_kubeapi::options::{Options, Propagation as Asked};
 use muster_kubeapi::path::Request;
 use muster_kubeapi::status::{self, Status};
-use muster_model::{Answer, Command, Delete, Key, Precondition, Propagation, Rejection, Revision, Uid};
+use muster_model::{
+    Answer, Command, Delete, Deletion, Key, Object, Precondition, Propagation, Rejection, Revision, Uid,
+    kinds,
+};
 
 use super::{lookup, read};
 use crate::api::access::last_admin;
@@ -17,9 +23,13 @@ use crate::api::http::lists::{self, Page};
 use crate::api::http::refusal;
 use crate::api::http::respond::{self, Answered, Wanted};
 use crate::api::items::item::Item;
+use crate::clock::now;
 
 /// Maximum concurrent deletes per collection.
 const CONCURRENT: usize = 64;
+/// Kubernetes' warning about its default for Jobs.
+const PODS_STAY: &str = "child pods are preserved by default when jobs are deleted; set propagationPolicy=Background to \
+                         remove them or set propagationPolicy=Orphan to suppress this warning";
 
 /// DELETE of one object.
 ///
@@ -27,23 +37,59 @@ const CONCURRENT: usize = 64;
 /// 400 or 422 for options that make no sense, 404, 409 for a precondition that does not hold.
 pub async fn one(call: &Call, request: &Request, body: &Bytes) -> Answered {
     let wanted = Wanted::of(call, Endpoint::Object, &request.query)?;
-    let options = options(call, request, body)?;
-    let key = lookup::key_of(request);
+    let (mut options, key) = (options(call, request, body)?, lookup::key_of(request));
     let precondition = precondition(&options, &key)?;
-    match propose(call, &options, key, precondition).await? {
-        Ok(Answer::Removed(object)) => {
-            let body = status::deleted(request.resource, &object.key.name, &object.meta.uid.to_string());
-            respond::finish(&wanted, StatusCode::OK, body.to_string().into_bytes())
-        }
-        Ok(Answer::Deleting(object) | Answer::Stored(object)) => respond::object(
-            request.resource,
-            &wanted,
-            StatusCode::OK,
-            &lookup::item(&call.api.vault, request.resource, &object)?,
-        ),
-        Ok(_) => Err(Status::internal("the deletion returned no object")),
-        Err(rejection) => Err(refusal::of_apply(&rejection)),
+    let job = match call.api.hub.stale().load(&key) {
+        None if key.is(kinds::JOB) => call.newest().await?.load(&key),
+        found => found,
+    };
+    let warning = job.and_then(|job| default_for_others(&job, &mut options));
+    let object = match propose(call, &options, key, precondition).await? {
+        Ok(Answer::Removed(object)) => match last_state(call, &options, &object) {
+            Some(last) => Arc::new(last),
+            None => {
+                let body = status::deleted(request.resource, &object.key.name, &object.meta.uid.to_string());
+                return respond::finish(&wanted, StatusCode::OK, body.to_string().into_bytes());
+            }
+        },
+        Ok(Answer::Deleting(object) | Answer::Stored(object)) => object,
+        Ok(_) => return Err(Status::internal("the deletion returned no object")),
+        Err(rejection) => return Err(refusal::of_delete(request.resource, &rejection)),
+    };
+    let item = lookup::item(&call.api.vault, request.resource, &object)?;
+    Ok(respond::with_warnings(
+        respond::object(request.resource, &wanted, StatusCode::OK, &item)?,
+        warning.as_slice(),
+    ))
+}
+
+/// Applies Kubernetes' defaults to the deletion of a job that another controller manages. Returns a warning, if any.
+fn default_for_others(job: &Object, options: &mut Options) -> Option<String> {
+    written_status(job)?;
+    options.grace_period_seconds = Some(0);
+    if !job.key.is(kinds::JOB) || options.propagation.is_some() {
+        return None;
     }
+    options.propagation = Some(Asked::Orphan);
+    Some(PODS_STAY.to_owned())
+}
+
+/// Returns the object with which Kubernetes answers a deletion that the hub has completed at once; `None` for a `Status`.
+/// There, the garbage collector still has to remove the finalizer of a propagation policy.
+fn last_state(call: &Call, options: &Options, removed: &Object) -> Option<Object> {
+    let finalizer = match options.propagation {
+        Some(Asked::Orphan) => Some("orphan"),
+        Some(Asked::Foreground) => Some("foregroundDeletion"),
+        Some(Asked::Background) | None if removed.key.is("serviceaccounts") => None,
+        Some(Asked::Background) | None => return None,
+    };
+    let mut object = removed.clone();
+    object.meta.finalizers.extend(finalizer.map(Arc::from));
+    object.meta.deletion = finalizer.map(|_| Deletion { at: now(), grace_s: 0 });
+    if !options.dry_run {
+        object.meta.revision = call.api.hub.stale().revision();
+    }
+    Some(object)
 }
 
 /// Handles DELETE of a collection, object by object. Skips objects that were deleted or recreated meanwhile.
@@ -57,6 +103,10 @@ pub async fn collection(call: &Call, request: &Request, body: &Bytes) -> Answere
     let limit = options.limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
     let items = read::select(call, &state, request, None, limit)?;
     let mut deleted = Vec::new();
+    let warning = items.iter().find_map(|item| {
+        let Item::Stored(_, job, _) = item else { return None };
+        default_for_others(job, &mut options.clone())
+    });
     for together in items.chunks(CONCURRENT) {
         let deletes = together.iter().map(|item| delete_item(call, &options, item));
         for result in futures::future::join_all(deletes).await {
@@ -64,7 +114,10 @@ pub async fn collection(call: &Call, request: &Request, body: &Bytes) -> Answere
         }
     }
     let page = Page { meta: ListMeta::at(call.api.hub.stale().revision().0), items: deleted };
-    lists::respond(request.resource, &wanted, page, &call.ticket)
+    Ok(respond::with_warnings(
+        lists::respond(request.resource, &wanted, page, &call.ticket)?,
+        warning.as_slice(),
+    ))
 }
 
 /// Deletes one item of a collection. Returns `None` if it was already deleted or recreated.
@@ -72,7 +125,9 @@ async fn delete_item(call: &Call, options: &Options, item: &Item) -> Result<Opti
     let loaded = item.loaded();
     let Item::Stored(_, object, _) = &*loaded else { return Ok(None) };
     let precondition = Precondition { uid: Some(object.meta.uid), revision: None };
-    match propose(call, options, object.key.clone(), precondition).await? {
+    let mut options = options.clone();
+    default_for_others(object, &mut options);
+    match propose(call, &options, object.key.clone(), precondition).await? {
         Ok(_) => Ok(Some(item.clone())),
         Err(Rejection::NotFound(_) | Rejection::UidChanged { .. }) => Ok(None),
         Err(rejection) => Err(refusal::of_apply(&rejection)),

@@ -60,6 +60,25 @@ pub fn document(call: &Call, path: &DiscoveryPath) -> Answered {
 pub fn openapi(call: &Call, document: Option<&Document>) -> Answered {
     let document = document.ok_or_else(Status::path_not_found)?;
     negotiate::accept(call.header(&ACCEPT), Endpoint::Plain)?;
+    Ok(unless_known(call, document))
+}
+
+/// Serves `/openapi/v2`, in protobuf if the client accepts it.
+///
+/// # Errors
+/// 406 if the client accepts neither protobuf nor JSON.
+pub fn openapi_v2(call: &Call) -> Answered {
+    let (accepted, documents) = (call.header(&ACCEPT).unwrap_or_default(), call.api.openapi.v2());
+    if !v2::PROTOBUF.iter().any(|media_type| accepted.contains(media_type)) {
+        return openapi(call, Some(&documents.json));
+    }
+    let mut response = unless_known(call, &documents.protobuf);
+    let [_, media_type] = v2::PROTOBUF;
+    response.headers_mut().insert(http::header::CONTENT_TYPE, HeaderValue::from_static(media_type));
+    Ok(response)
+}
+
+fn unless_known(call: &Call, document: &Document) -> Response<Body> {
     let known = call.header(&IF_NONE_MATCH).is_some_and(|known| document.matches(known));
     let mut response = match known {
         true => respond::json_bytes(StatusCode::NOT_MODIFIED, Vec::new()),
@@ -68,17 +87,5 @@ pub fn openapi(call: &Call, document: Option<&Document>) -> Answered {
     if let Ok(etag) = HeaderValue::from_str(&document.etag()) {
         response.headers_mut().insert(ETAG, etag);
     }
-    Ok(response)
-}
-
-/// Serves `/openapi/v2`, in protobuf if the client accepts it.
-pub fn openapi_v2(call: &Call) -> Response<Body> {
-    let accepted = call.header(&ACCEPT).unwrap_or_default();
-    if !v2::PROTOBUF.iter().any(|media_type| accepted.contains(media_type)) {
-        return respond::json(StatusCode::OK, &v2::json());
-    }
-    let mut response = respond::json_bytes(StatusCode::OK, v2::protobuf());
-    let [_, media_type] = v2::PROTOBUF;
-    response.headers_mut().insert(http::header::CONTENT_TYPE, HeaderValue::from_static(media_type));
     response
 }

@@ -1,6 +1,8 @@
 //! Reads and writes of stored objects.
 
 pub mod admission;
+pub mod apply;
+pub mod change;
 pub mod delete;
 pub mod discover;
 pub mod lookup;

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use muster_kubeapi::field::FieldError;
 use muster_kubeapi::kinds::StoredKind;
 use muster_kubeapi::status::Status;
-use muster_model::{BurstPoolSpec, Kind, Put, Spec, kinds, level};
+use muster_model::{BurstPoolSpec, Key, Kind, Put, Spec, kinds, level};
 use muster_placement::{View, pool_price};
 
 use crate::api::http::call::Call;
 use crate::api::http::refusal;
 
 /// Rejects a pool whose cap is below its member price in the current price books. Later price changes are reported in
-/// the pool's condition.
+/// the pool's condition. Also rejects a new pool whose module this replica cannot read.
 ///
 /// # Errors
 /// 422 with the field.
@@ -22,7 +22,14 @@ pub async fn check_price(call: &Call, name: &str, spec: &Spec) -> Result<(), Sta
     let books = state.list(&Kind::new(kinds::PRICE_BOOK), None, None);
     let view = View::new(books, state.revision());
     let kind = StoredKind::of(&Kind::new(kinds::BURST_POOL)).ok_or_else(Status::path_not_found)?;
-    over_cap(&view, pool).map_or(Ok(()), |error| Err(Status::invalid(&kind.resource, name, &[error])))
+    let is_new = state.get(&Key::new(kinds::BURST_POOL, "", name)).is_none();
+    let error = over_cap(&view, pool).or_else(|| is_new.then(|| missing_module(call, pool))?);
+    error.map_or(Ok(()), |error| Err(Status::invalid(&kind.resource, name, &[error])))
+}
+
+fn missing_module(call: &Call, pool: &BurstPoolSpec) -> Option<FieldError> {
+    let error = crate::terraform::module_files(&pool.module, call.api.modules.as_deref()).err()?;
+    Some(FieldError::invalid_text("spec.module", &pool.module, error.to_string()))
 }
 
 /// Returns an error if the member price exceeds the pool's cap. A missing price is not an error here.

@@ -51,7 +51,7 @@ pub fn warning(quotas: &Quotas, object: &Object) -> Option<String> {
         return Some(format!("{}; {}", closed.message, closed.fix));
     }
     let spec = &object.job()?.spec;
-    let request = spec.constraints.queueing.as_ref()?;
+    let request = spec.constraints.queueing.as_ref().filter(|_| spec.rules.managed_by.is_none())?;
     if let Some(queue) = &request.queue {
         let effect = if spec.suspend {
             "nothing resumes this suspended job; set suspend to false"

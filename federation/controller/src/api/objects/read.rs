@@ -1,7 +1,8 @@
 //! GET of one object and of collections.
 //!
 //! Reads use the newest state, confirmed by a ReadIndex round; `resourceVersion=0` accepts this replica's local state.
-//! All pages of a list come from one frozen state.
+//! All pages of a list show one revision. The replica that served the first page keeps that state, and the others rebuild
+//! it from their watch cache.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -14,7 +15,7 @@ use muster_kubeapi::negotiate::Endpoint;
 use muster_kubeapi::options::{Options, VersionMatch};
 use muster_kubeapi::path::Request;
 use muster_kubeapi::status::Status;
-use muster_model::{Key, Kind, Object, kinds};
+use muster_model::{Key, Kind, Object, Revision, kinds};
 
 use super::{lookup, lost, members};
 use crate::api::http::call::Call;
@@ -43,11 +44,19 @@ pub async fn get(call: &Call, request: &Request) -> Answered {
 pub async fn list(call: &Call, request: &Request) -> Answered {
     let wanted = Wanted::of(call, Endpoint::Collection, &request.query)?;
     let scope = scope(call, request);
-    let (state, after) = match request.options.continue_token.as_str() {
-        "" => (list_state(call, &request.options).await?, None),
-        token => continued(call, token, &scope)?,
+    let (revision, after) = match request.options.continue_token.as_str() {
+        "" => (exact_revision(&request.options), None),
+        token => continued(call, token, &scope).map(|(revision, last)| (Some(revision), Some(last)))?,
+    };
+    let state = match revision {
+        Some(revision) => state_at(call, request, revision).await?,
+        None => state_for(call, &request.options).await?,
     };
     let mut page = page(call, request, &state, after.as_ref(), &scope)?;
+    // A rewound state is right for one kind only, so only current states are kept.
+    if page.meta.continue_token.is_some() && revision.is_none() {
+        call.api.snapshots.keep(&state, Instant::now());
+    }
     if request.resource.qualified() == kinds::CLUSTER {
         members::with_leases(call, &mut page.items).await;
     }
@@ -77,34 +86,36 @@ async fn state_from(call: &Call, revision: u64) -> Result<State, Status> {
     if current >= revision { Ok(state) } else { Err(Status::too_large_resource_version(revision, current)) }
 }
 
-async fn list_state(call: &Call, options: &Options) -> Result<State, Status> {
-    let Some(revision) =
-        options.resource_version.filter(|_| options.resource_version_match == Some(VersionMatch::Exact))
-    else {
-        return state_for(call, options).await;
-    };
-    let state = state_from(call, revision).await?;
-    let kept = || call.api.snapshots.at(revision, Instant::now());
-    let exact = if state.revision().0 == revision { Some(state) } else { kept() };
-    exact.ok_or_else(|| {
-        Status::expired(format!(
-            "resourceVersion {revision} is no longer kept; list without resourceVersionMatch=Exact"
-        ))
-    })
+fn exact_revision(options: &Options) -> Option<u64> {
+    options.resource_version.filter(|_| options.resource_version_match == Some(VersionMatch::Exact))
 }
 
-/// Resolves a continue token to its frozen state and the last key returned.
-fn continued(call: &Call, token: &str, scope: &str) -> Result<(State, Option<Key>), Status> {
+/// Returns a state in which the request's kind is as it was at this revision.
+async fn state_at(call: &Call, request: &Request, revision: u64) -> Result<State, Status> {
+    if let Some(kept) = call.api.snapshots.at(revision, Instant::now()) {
+        call.api.snapshots.keep(&kept, Instant::now());
+        return Ok(kept);
+    }
+    let (state, revision) = (state_from(call, revision).await?, Revision(revision));
+    let kind = lookup::kind_of(request.resource)?.model_kind();
+    let later = call.api.hub.changes(&kind, revision, usize::MAX).map_err(|_| {
+        if request.options.continue_token.is_empty() {
+            Status::expired("The resourceVersion for the provided list is too old.")
+        } else {
+            list::expired_token()
+        }
+    })?;
+    Ok(state.rewound(revision, later.iter().rev().map(|change| (&change.key, change.old.as_ref()))))
+}
+
+/// Resolves a continue token to its revision and the last key returned.
+fn continued(call: &Call, token: &str, scope: &str) -> Result<(u64, Key), Status> {
     let token = ContinueToken::open(token, &token_key(call), scope)?;
-    let now = call.api.hub.stale();
-    let kept = || call.api.snapshots.at(token.revision, Instant::now());
-    let state = if now.revision().0 == token.revision { Some(now) } else { kept() };
-    let state = state.ok_or_else(list::expired_token)?;
     let text = String::from_utf8(token.last_key).unwrap_or_default();
     let mut parts = text.splitn(3, '/');
     let mut part = || parts.next().unwrap_or_default().to_owned();
     let (kind, namespace, name) = (part(), part(), part());
-    Ok((state, Some(Key::new(&kind, &namespace, &name))))
+    Ok((token.revision, Key::new(&kind, &namespace, &name)))
 }
 
 fn page(
@@ -129,7 +140,6 @@ fn page(
         let rest = state.list_stored(&last.kind, request.namespace.as_deref(), Some(&last)).count();
         u64::try_from(rest).unwrap_or(u64::MAX)
     });
-    call.api.snapshots.keep(state, Instant::now());
     let last_key = format!("{}/{}/{}", last.kind, last.namespace, last.name).into_bytes();
     let token = ContinueToken { revision, last_key }.seal(&token_key(call), scope);
     Ok(Page { meta: ListMeta { revision, continue_token: Some(token), remaining }, items })

@@ -11,7 +11,7 @@ use muster_kubeapi::resource::Verb;
 use muster_kubeapi::status::Status;
 use muster_model::{Answer, Command, SetActive};
 
-use super::{admission, lookup, write};
+use super::{admission, change, lookup, write};
 use crate::api::http::call::Call;
 use crate::api::http::refusal;
 use crate::api::http::respond::{self, Answered, Wanted};
@@ -38,7 +38,7 @@ pub async fn update(call: &Call, request: &Request, body: &Bytes) -> Answered {
     } else {
         write::decoded(call, request, body)?.object
     };
-    write::check_given(request, &admission::take_system_fields(&mut new), &old)?;
+    change::check_given(request, &admission::take_system_fields(&mut new), &old)?;
     let is_active = std::mem::replace(&mut new["spec"]["active"], shown["spec"]["active"].clone()) != false;
     if ["/spec", "/metadata/labels", "/metadata/annotations"]
         .iter()

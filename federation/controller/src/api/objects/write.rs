@@ -8,20 +8,27 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::StatusCode;
 use http::header::{CONTENT_TYPE, HeaderName};
+use muster_core::State;
 use muster_kubeapi::access::{Action, POLICY_KINDS};
-use muster_kubeapi::kinds::{self, render};
-use muster_kubeapi::negotiate::{self, Endpoint};
+use muster_kubeapi::kinds::{self, Managed, render};
+use muster_kubeapi::managed::Managers;
+use muster_kubeapi::negotiate::{self, Endpoint, Shape};
 use muster_kubeapi::patch::{self, PatchKind};
 use muster_kubeapi::path::Request;
+use muster_kubeapi::resource::Verb;
 use muster_kubeapi::status::{Reason, Status};
 use muster_kubeapi::validate::{Decoded, decode, identity, names};
-use muster_model::{Answer, Command, DocumentHash, Key, Object, Precondition, Put, PutMode, Rejection, Uid};
+use muster_model::{
+    Answer, Backend, Command, DocumentHash, Key, Kind, Object, Precondition, Put, PutMode, Rejection,
+    Revision, Uid, level,
+};
 use muster_proto::log::level_of;
 use serde_json::{Value, json};
 
-use super::admission::{self, Given};
+use super::admission;
+use super::change::{self, Change};
 use super::{lookup, price_checks, queue_checks};
-use crate::api::access::{escalation, last_admin, secret_use};
+use crate::api::access::{authz, escalation, last_admin, secret_use};
 use crate::api::http::call::{Call, check_level};
 use crate::api::http::refusal;
 use crate::api::http::respond::{self, Answered, Wanted};
@@ -33,7 +40,10 @@ const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 /// Maximum length of an idempotency key.
 const IDEMPOTENCY_KEY_MAX_BYTES: usize = 256;
 /// Tries at generating a name or recomputing a change before the client gets a conflict.
-const TRIES: u32 = 5;
+pub(super) const TRIES: u32 = 5;
+/// The kinds for which a PUT creates a missing object, as in Kubernetes.
+const CREATED_BY_PUT: [&str; 7] =
+    ["ClusterRole", "ClusterRoleBinding", "Event", "Lease", "Role", "RoleBinding", "Service"];
 
 /// POST to a collection. `complete` adds the fields that depend on the request.
 ///
@@ -52,7 +62,10 @@ pub async fn create(
     complete(&mut object)?;
     let given = admission::take_system_fields(&mut object);
     if !given.resource_version.is_empty() {
-        return Err(Status::bad_request("resourceVersion should not be set on objects to be created"));
+        return Err(Status::new(
+            Reason::Unknown,
+            "resourceVersion should not be set on objects to be created",
+        ));
     }
     let key = idempotency_key(call)?;
     let written = create_named(call, request, object, key).await?;
@@ -68,7 +81,7 @@ async fn create_named(
 ) -> Result<Written, Status> {
     let prefix = match (admission::name_of(&object), object.pointer("/metadata/generateName")) {
         ("", Some(Value::String(prefix))) if !prefix.is_empty() => prefix.clone(),
-        _ => return create_once(call, request, object, key).await,
+        _ => return create_once(call, request, object, key, None).await,
     };
     for attempt in 0..TRIES {
         // A retry with the same idempotency key must generate the same name.
@@ -77,7 +90,7 @@ async fn create_named(
         if let Some(meta) = admission::meta_of(&mut object) {
             meta.insert("name".to_owned(), json!(name));
         }
-        match create_once(call, request, object.clone(), key).await {
+        match create_once(call, request, object.clone(), key, None).await {
             Err(status) if status.reason == Reason::AlreadyExists && attempt + 1 < TRIES => {}
             result => return result,
         }
@@ -85,11 +98,25 @@ async fn create_named(
     Err(Status::internal("no free name was found"))
 }
 
+/// Creates the object that a PUT or an apply did not find. This also needs the right to create.
+pub(super) async fn create_missing(
+    call: &Call,
+    request: &Request,
+    object: Value,
+    applied: Option<Managers>,
+) -> Result<Written, Status> {
+    let request = Request { verb: Verb::Create, ..request.clone() };
+    authz::require(call, &Action::of_request(&request))?;
+    create_once(call, &request, object, None, applied).await
+}
+
+/// Creates a named object. `applied` has its managers if it comes from an apply.
 async fn create_once(
     call: &Call,
     request: &Request,
     mut object: Value,
     key: Option<DocumentHash>,
+    applied: Option<Managers>,
 ) -> Result<Written, Status> {
     let kind = lookup::kind_of(request.resource)?;
     if kind.resource.kind == admission::TRAIN_JOB {
@@ -98,6 +125,13 @@ async fn create_once(
     queue_checks::prepare_new(call, request.namespace.as_deref().unwrap_or_default(), &mut object).await?;
     let name = admission::name_of(&object).into();
     let (uid, mut admitted) = admission::admit_new(kind, object)?;
+    let creator = || {
+        (call.api.hub.feature_level() >= level::API_PARITY)
+            .then(|| Managed::Creator(change::manager(call, request)))
+    };
+    if let Some(managed) = applied.map(Managed::Entries).or_else(creator) {
+        managed.store(&mut admitted.document);
+    }
     admission::check_size(&admitted, call.api.limits.object_max_bytes)?;
     let mut warnings = std::mem::take(&mut admitted.warnings);
     let namespace = request.namespace.as_deref().unwrap_or_default().into();
@@ -106,7 +140,10 @@ async fn create_once(
     warnings.extend(kinds::downgrade(&mut put, call.api.hub.stale().feature_level()));
     warnings.extend(check_rights(call, request, &put, uid).await?);
     seal(call, &mut put, uid)?;
-    let object = propose(call, request, put).await?.map_err(|rejection| refusal::of_apply(&rejection))?;
+    let name = Arc::clone(&put.key.name);
+    let object = propose(call, request, put)
+        .await?
+        .map_err(|rejection| refusal::of_create(request.resource, &name, &rejection))?;
     Ok(Written { object, warnings })
 }
 
@@ -131,13 +168,21 @@ pub async fn update(call: &Call, request: &Request, body: &Bytes) -> Answered {
     let decoded = decoded(call, request, body)?;
     let mut object = decoded.object;
     identity(&mut object, request.namespace.as_deref(), request.name.as_deref())?;
-    let given = admission::take_system_fields(&mut object);
-    let written = retried(call, request, given.resource_version.is_empty(), |old, _| {
-        check_given(request, &given, old)?;
-        Ok(object.clone())
-    })
-    .await?;
-    answer(call, request, &wanted, StatusCode::OK, written, decoded.warnings)
+    let again = object["metadata"]["resourceVersion"].as_str().is_none_or(str::is_empty);
+    let written =
+        rewrite(call, request, again, |old, shown| Change::sent(request, object.clone(), old, shown)).await;
+    let (code, written) = match written {
+        Err(status) if status.reason == Reason::NotFound && is_created_by_put(request) => {
+            admission::take_system_fields(&mut object);
+            (StatusCode::CREATED, Box::pin(create_missing(call, request, object, None)).await?)
+        }
+        written => (StatusCode::OK, written?),
+    };
+    answer(call, request, &wanted, code, written, decoded.warnings)
+}
+
+fn is_created_by_put(request: &Request) -> bool {
+    request.subresource.is_none() && CREATED_BY_PUT.contains(&request.resource.kind)
 }
 
 /// PATCH of an object.
@@ -149,37 +194,46 @@ pub async fn patch(call: &Call, request: &Request, body: &Bytes) -> Answered {
     let kind = patch_kind(call, request)?;
     let mut warnings = Vec::new();
     // A patch that specifies a revision fails its precondition on the retry.
-    let written = retried(call, request, true, |old, current| {
-        let mode = request.options.field_validation;
-        let patched = patch::apply(request.resource, kind, current, body, mode)?;
+    let written = rewrite(call, request, true, |old, shown| {
+        let patched = patch::apply(request.resource, kind, shown, body, request.options.field_validation)?;
         warnings = patched.warnings;
-        let mut object = patched.object;
-        let given = admission::take_system_fields(&mut object);
-        check_given(request, &given, old)?;
-        Ok(object)
+        Change::sent(request, patched.object, old, shown)
     })
     .await?;
     answer(call, request, &wanted, StatusCode::OK, written, warnings)
 }
 
-/// Computes and writes a change from the stored and rendered object. Retries on conflict if `again` is set.
+/// Computes and writes a new object from the stored and rendered one. Retries on conflict if `again` is set.
 pub async fn retried(
     call: &Call,
     request: &Request,
     again: bool,
     mut change: impl FnMut(&Object, &Value) -> Result<Value, Status>,
 ) -> Result<Written, Status> {
-    let kind = lookup::kind_of(request.resource)?;
+    rewrite(call, request, again, |old, shown| change(old, shown).map(Change::of)).await
+}
+
+/// Like [`retried`], for changes that come from a client's object.
+pub(super) async fn rewrite(
+    call: &Call,
+    request: &Request,
+    again: bool,
+    mut change: impl FnMut(&Object, &Value) -> Result<Change, Status>,
+) -> Result<Written, Status> {
+    let (kind, writer) = (lookup::kind_of(request.resource)?, change::writer(call, request));
     let tries = if again { TRIES } else { 1 };
     for _ in 0..tries {
         let state = call.newest().await?;
         let old = lookup::find(&state, request)?;
         let opened = lookup::open(&call.api.vault, &old)?;
         let shown = render::value(kind, &opened);
-        let mut changed = change(&old, &shown)?;
-        let caveat = queue_checks::prepare_changed(&mut changed, &shown);
-        let mut admitted = admission::admit_changed(kind, changed, &shown)?;
-        admitted.warnings.extend(caveat);
+        let change = change(&old, &shown)?;
+        let is_update = change.is_update();
+        let mut admitted = change.admit(kind, &writer, &opened, shown)?;
+        // As in Kubernetes, an update drops the managers if the object is too large with them.
+        if is_update && admission::check_size(&admitted, call.api.limits.object_max_bytes).is_err() {
+            Managed::Entries(Managers::default()).store(&mut admitted.document);
+        }
         admission::check_size(&admitted, call.api.limits.object_max_bytes)?;
         let mut warnings = std::mem::take(&mut admitted.warnings);
         let precondition = Precondition { revision: Some(old.meta.revision), uid: Some(old.meta.uid) };
@@ -213,7 +267,9 @@ async fn check_rights(call: &Call, request: &Request, put: &Put, uid: Uid) -> Re
         return escalation::check(call, &action(), &put.key, &render::tree(&body())).await;
     }
     // A runtime's pods become part of other users' TrainJobs.
-    if put.key.work().is_some() || matches!(request.resource.kind, "LeaderWorkerSet" | "TrainingRuntime") {
+    if put.key.work().is_some()
+        || matches!(request.resource.kind, "CronJob" | "LeaderWorkerSet" | "TrainingRuntime")
+    {
         secret_use::check(call, &action(), &body()).await?;
     }
     Ok(None)
@@ -230,19 +286,7 @@ fn seal(call: &Call, put: &mut Put, uid: Uid) -> Result<(), Status> {
     Ok(())
 }
 
-/// Checks the client's uid and resource version against the stored object.
-pub(super) fn check_given(request: &Request, given: &Given, old: &Object) -> Result<(), Status> {
-    let found = old.meta.uid.to_string();
-    if !given.uid.is_empty() && given.uid != found {
-        return Err(refusal::uid_changed(&old.key, &given.uid, &found));
-    }
-    if !given.resource_version.is_empty() && given.resource_version != old.meta.revision.0.to_string() {
-        return Err(Status::conflict(request.resource, &old.key.name));
-    }
-    Ok(())
-}
-
-/// Proposes a put and returns the stored object. A dry run keeps the object's current revision.
+/// Proposes a put and returns the stored object. A dry run keeps the object's current revision, if it has one.
 async fn propose(call: &Call, request: &Request, put: Put) -> Result<Result<Arc<Object>, Rejection>, Status> {
     let before = match put.mode {
         PutMode::Replace(precondition) => precondition.revision,
@@ -259,14 +303,12 @@ async fn propose(call: &Call, request: &Request, put: Put) -> Result<Result<Arc<
         Answer::Rejected(rejection) => return Ok(Err(rejection)),
         Answer::Done | Answer::Planned(_) => return Err(Status::internal("the write returned no object")),
     };
-    match before {
-        Some(revision) if dry_run => {
-            let mut object = Object::clone(&object);
-            object.meta.revision = revision;
-            Ok(Ok(Arc::new(object)))
-        }
-        _ => Ok(Ok(object)),
+    if !dry_run {
+        return Ok(Ok(object));
     }
+    let mut object = Arc::unwrap_or_clone(object);
+    object.meta.revision = before.unwrap_or(Revision(0));
+    Ok(Ok(Arc::new(object)))
 }
 
 /// The result of a write.
@@ -277,7 +319,7 @@ pub struct Written {
     warnings: Vec<String>,
 }
 
-fn answer(
+pub(super) fn answer(
     call: &Call,
     request: &Request,
     wanted: &Wanted,
@@ -285,24 +327,37 @@ fn answer(
     written: Written,
     mut warnings: Vec<String>,
 ) -> Answered {
-    let item = lookup::item(&call.api.vault, request.resource, &written.object)?;
+    let mut shown = Arc::clone(&written.object);
+    // Kubernetes answers the creation of a Job before any controller has written its status.
+    if code == StatusCode::CREATED && request.resource.kind == "Job" && wanted.accepted.shape == Shape::Full {
+        let Object { key, meta, document, .. } = &*shown;
+        let status = muster_model::Status::Opaque;
+        shown = Arc::new(Object { key: key.clone(), meta: meta.clone(), document: document.clone(), status });
+    }
+    let item = lookup::item(&call.api.vault, request.resource, &shown)?;
     warnings.extend(written.warnings);
-    warnings.extend(queue_checks::warning(call.api.hub.view().borrow().state.quotas(), &written.object));
+    let view = call.api.hub.view();
+    if !warnings.is_empty() && has_only_clusters(&view.borrow().state) {
+        warnings.retain(|warning| !warning.ends_with(kinds::PROCESS_MEMBERS));
+    }
+    warnings.extend(queue_checks::warning(view.borrow().state.quotas(), &written.object));
     Ok(respond::with_warnings(respond::object(request.resource, wanted, code, &item)?, &warnings))
 }
 
-pub(super) fn decoded(call: &Call, request: &Request, body: &Bytes) -> Result<Decoded, Status> {
+/// Whether the hub has members, and all of them are Kubernetes clusters.
+fn has_only_clusters(state: &State) -> bool {
+    let kind = Kind::new(muster_model::kinds::CLUSTER);
+    let mut members = state.list(&kind, None, None).filter_map(|object| object.cluster());
+    state.count(&kind) > 0 && members.all(|member| member.spec.backend == Backend::Kubernetes)
+}
+
+pub fn decoded(call: &Call, request: &Request, body: &Bytes) -> Result<Decoded, Status> {
     let encoding = negotiate::content_type(call.header(&CONTENT_TYPE))?;
     decode(request.resource, body, encoding, request.options.field_validation)
 }
 
 pub(super) fn patch_kind(call: &Call, request: &Request) -> Result<PatchKind, Status> {
     let content_type = call.header(&CONTENT_TYPE).unwrap_or_default();
-    if content_type.to_ascii_lowercase().starts_with("application/apply-patch") {
-        let message = "server-side apply is not served yet; `kubectl apply` without --server-side works, and so do \
-            JSON patch, merge patch and strategic merge patch";
-        return Err(Status::new(Reason::UnsupportedMediaType, message));
-    }
     PatchKind::of(content_type, request.resource, &request.options)
 }
 

@@ -14,9 +14,10 @@ use muster_kubeapi::status::Status;
 use muster_kubeapi::validate::{FieldValidation, decode, identity, names};
 use muster_kubeapi::{document, negotiate};
 use muster_model::{
-    AttemptState, Job, JobPhase, JobSpec, Key, Kind, Object, PartitionPolicy, PutMode, Spec, kinds,
+    AttemptState, DurationMs, Job, JobPhase, JobSpec, Key, Kind, Object, PartitionPolicy, PutMode, Spec,
+    kinds,
 };
-use muster_placement::{ClusterReport, Hold, PlacementReport, Verdict};
+use muster_placement::{ClusterReport, DeadlineOutlook, Hold, PlacementReport, Verdict};
 use serde_json::{Map, Value, json};
 
 use super::{evidence, queues};
@@ -224,6 +225,21 @@ fn plan_of(report: &PlacementReport) -> Value {
         "queue": report.queue.as_ref().map(queues::standing),
         "smallestFix": report.smallest_fix(),
         "split": report.split.as_ref().map(progress::split),
+        "deadline": report.deadline.as_ref().map(deadline),
+    })
+}
+
+fn deadline(outlook: &DeadlineOutlook) -> Value {
+    let [expected, on_spot, without_spot] = [outlook.expected, outlook.on_spot, outlook.without_spot]
+        .map(|price| price.map(|price| price.to_string()));
+    json!({
+        "at": outlook.deadline.to_string(),
+        "feasible": outlook.spare.is_some(),
+        "spare": outlook.spare.map(DurationMs::short),
+        "expectedPrice": expected,
+        "priceOnSpot": on_spot,
+        "priceWithoutSpot": without_spot,
+        "summary": outlook.to_string(),
     })
 }
 
@@ -304,7 +320,10 @@ fn summary(job: &Job) -> String {
                     format!("runs on {} since {since}: {}", place.member, place.because)
                 }
                 AttemptState::Stopping { since, .. } => {
-                    format!("is being stopped on {} since {since}", place.member)
+                    let next = job
+                        .reservation()
+                        .map(|next| format!("; then it starts on {}", next.assignment.member));
+                    format!("is being stopped on {} since {since}{}", place.member, next.unwrap_or_default())
                 }
             }
         }

@@ -9,14 +9,16 @@ use crate::members::MirroredPod;
 /// # Errors
 /// 400, worded like kube-apiserver's, if the container does not exist, or none is named and there are several.
 pub fn named<'a>(pod: &'a MirroredPod, wanted: &str) -> Result<&'a str, Status> {
-    let name = &pod.pod.name;
+    let name = pod.name();
     let of_kind = |init| {
         let all = pod.pod.containers.iter().filter(move |container| container.init == init);
         all.map(|container| container.name.as_str()).collect::<Vec<_>>()
     };
     let (inits, mut mains) = (of_kind(true), of_kind(false));
     if mains.is_empty() {
-        mains.push(&pod.pod.container);
+        let declared =
+            pod.stored.iter().filter_map(|stored| stored.job()).flat_map(|job| &job.spec.rules.containers);
+        mains.push(declared.map(|name| &**name).find(|name| *name == wanted).unwrap_or(&pod.pod.container));
     }
     if wanted.is_empty() && mains.len() == 1 {
         return Ok(mains[0]);

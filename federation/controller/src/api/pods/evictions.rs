@@ -17,7 +17,8 @@ use crate::api::http::refusal;
 use crate::api::http::respond::{self, Answered};
 use crate::members::{AnswerCut, MirroredPod};
 
-/// Evicts a pod. Once ended it disappears from lists, which clients wait for, and its job gets a replacement.
+/// Evicts a pod. Once ended it disappears from lists, which clients wait for, and its job gets a replacement. A stored
+/// Pod is deleted instead.
 ///
 /// # Errors
 /// 400 if the body is not an `Eviction`, 404 for a missing or ended pod, 409 for a uid mismatch, 429 while a disruption
@@ -29,12 +30,13 @@ pub async fn evict(call: &Call, request: &Request, body: &Bytes) -> Answered {
         lookup::has_uid(request, &pod, expected)?;
     }
     let (namespace, name) = (&*pod.pod.job.namespace, &*pod.pod.name);
-    if matches!(pod.pod.phase, PodPhase::Succeeded | PodPhase::Failed) {
+    let has_ended = matches!(pod.pod.phase, PodPhase::Succeeded | PodPhase::Failed);
+    if has_ended && pod.stored.is_none() {
         let why =
             format!("pod {name} has ended and uses no resources; it is listed until its job is deleted");
         return Err(Status::new(Reason::NotFound, why));
     }
-    if !options.dry_run {
+    if !options.dry_run && !has_ended && !pod.member.as_str().is_empty() {
         let ask = EvictRequest {
             request: 0,
             namespace: namespace.to_owned(),
@@ -43,6 +45,9 @@ pub async fn evict(call: &Call, request: &Request, body: &Bytes) -> Answered {
         };
         call.recorded(AuditVerb::Delete, namespace, name, "eviction", ask_member(call, &pod, ask)).await?;
         call.api.mirrors.evicted(&pod);
+    }
+    if let Some(stored) = pod.stored.as_ref().filter(|_| !options.dry_run) {
+        call.commit(crate::hub::delete(stored, call.user.principal())).await?;
     }
     let done =
         json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201});

@@ -54,8 +54,12 @@ pub async fn log(call: &Call, request: &Request) -> Answered {
 }
 
 fn check(pod: &MirroredPod, options: &LogOptions) -> Result<(), Status> {
+    let name = pod.name();
+    if pod.member.as_str().is_empty() {
+        let why = format!("pod {name} does not have a host assigned; `muster why pod/{name}` says why");
+        return Err(Status::bad_request(why));
+    }
     let container = containers::named(pod, &options.container)?;
-    let name = &pod.pod.name;
     if options.previous {
         let why = format!(
             "previous terminated container \"{container}\" in pod \"{name}\" not found: restarts in place share one log"

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use muster_kubeapi::path::Request;
 use muster_kubeapi::status::Status;
-use muster_model::MemberName;
+use muster_model::{MemberName, Revision};
 
 use crate::api::http::call::Call;
 use crate::api::http::refusal;
@@ -13,13 +13,31 @@ use crate::api::items::templates::Template;
 use crate::api::objects::members::joined;
 use crate::members::MirroredPod;
 
-/// Waits until reconnecting members have reported their pods to a new leader, which starts with none.
-pub async fn settled(call: &Call) {
-    if call.api.mirrors.is_young() {
+/// Waits until a new leader has listed the stored Pods, and reconnecting members have reported theirs.
+///
+/// # Errors
+/// 503 if this replica has stopped leading.
+pub async fn settled(call: &Call) -> Result<(), Status> {
+    if call.api.mirrors.is_young() || !call.api.mirrors.is_following() {
+        caught_up(call, call.newest().await?.revision()).await?;
         let members: Vec<MemberName> =
             joined(&call.api.hub.stale()).into_iter().map(|(member, _)| member).collect();
         call.api.mirrors.settled(&members).await;
     }
+    // A replica that lost the lead while it waited has no mirrors, and would answer that no pod exists.
+    call.api.mirrors.is_following().then_some(()).ok_or_else(leader_changed)
+}
+
+/// Waits until the stored Pods are listed as of this revision.
+///
+/// # Errors
+/// 503 if this replica has stopped leading.
+pub async fn caught_up(call: &Call, revision: Revision) -> Result<(), Status> {
+    call.api.mirrors.wait_for_revision(revision).await.then_some(()).ok_or_else(leader_changed)
+}
+
+fn leader_changed() -> Status {
+    refusal::unavailable("the leader has just changed; try again")
 }
 
 /// The mirror that a request names.
@@ -37,7 +55,8 @@ pub fn find(call: &Call, request: &Request) -> Result<Arc<MirroredPod>, Status> 
 /// # Errors
 /// 409 if the uid differs.
 pub fn has_uid(request: &Request, pod: &MirroredPod, expected: &str) -> Result<(), Status> {
-    let found = shown(pod, &Template::default()).uid().to_string();
-    let changed = || refusal::uid_differs(request.resource, &pod.pod.name, expected, &found);
+    let derived = || shown(pod, &Template::default()).uid();
+    let found = pod.stored.as_ref().map_or_else(derived, |stored| stored.meta.uid).to_string();
+    let changed = || refusal::uid_differs(request.resource, pod.name(), expected, &found);
     if found == expected { Ok(()) } else { Err(changed()) }
 }

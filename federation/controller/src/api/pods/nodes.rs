@@ -38,7 +38,7 @@ pub async fn answer(call: &Call, request: &Request, body: &Bytes) -> Answered {
     if let Some(answered) = proxy_out::at_leader(call, body).await {
         return answered;
     }
-    lookup::settled(call).await;
+    lookup::settled(call).await?;
     match request.verb {
         Verb::Get => {
             let wanted = Wanted::of(call, Endpoint::Object, &request.query)?;

@@ -1,16 +1,16 @@
-//! The Pod API, served from the leader's mirrors of the members' pods.
+//! The Pod API, served by the leader, which lists the stored Pods and the mirrors of the members' pods.
 
 use bytes::Bytes;
 use http::StatusCode;
 use muster_kubeapi::list::ListMeta;
 use muster_kubeapi::negotiate::Endpoint;
 use muster_kubeapi::path::Request;
-use muster_kubeapi::resource::{Resource, Verb};
-use muster_kubeapi::status::{Reason, Status};
+use muster_kubeapi::resource::{READ_VERBS, Resource, Verb};
+use muster_kubeapi::status::Status;
 use muster_model::MemberName;
 
 use super::lookup::{find, settled};
-use super::{evictions, exec, logs};
+use super::{evictions, exec, logs, writes};
 use crate::api::http::call::Call;
 use crate::api::http::lists::{self, Page};
 use crate::api::http::respond::{self, Answered, Wanted};
@@ -33,25 +33,21 @@ pub async fn answer(call: &Call, request: &Request, body: &Bytes) -> Answered {
     if exec::is_exec(request) {
         return exec::answer(call, request).await;
     }
+    if request.subresource.is_none() && !READ_VERBS.contains(&request.verb) {
+        return Box::pin(writes::answer(call, request, body)).await;
+    }
     if let Some(answered) = proxy_out::at_leader(call, body).await {
         return answered;
     }
-    settled(call).await;
+    settled(call).await?;
     match (request.verb, request.subresource.map_or("", |sub| sub.name)) {
         (Verb::Get, "log") => logs::log(call, request).await,
         (Verb::Create, "eviction") => evictions::evict(call, request, body).await,
         (Verb::Get, _) => get(call, request),
         (Verb::List, _) => list(call, request),
         (Verb::Watch, _) => follow(call, request),
-        _ => Err(read_only()),
+        _ => Err(Status::method_not_allowed()),
     }
-}
-
-/// 405 that says what to do instead.
-pub fn read_only() -> Status {
-    let why = "Pods here mirror what members run and cannot be changed; change, suspend or delete the Job that owns them, or \
-               evict them with `kubectl drain NODE`";
-    Status::new(Reason::MethodNotAllowed, why)
 }
 
 fn get(call: &Call, request: &Request) -> Answered {

@@ -30,7 +30,9 @@ async fn archived_jobs_answer_every_verb() {
     world.make_job("b").await;
     assert_eq!(world.hub.stale().archived_count(), 2);
 
-    assert_eq!(world.get(&format!("{JOBS}/a")).await.json(), created);
+    let archived = world.get(&format!("{JOBS}/a")).await.json();
+    assert_eq!((&archived["metadata"], &archived["spec"]), (&created["metadata"], &created["spec"]));
+    assert_eq!(archived["status"]["conditions"][1]["type"], "Complete");
     assert_eq!(world.ask("POST", JOBS, finished("a")).await.code, 409, "it does not run again");
     assert_eq!(world.get("/muster/v1/namespaces/default/jobs/a/why").await.text("/phase"), "Complete");
     assert_eq!(names(&world, "").await, "abc");

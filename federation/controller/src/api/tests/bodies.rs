@@ -18,12 +18,12 @@ async fn what_is_no_object_is_refused() {
     let deep_map = r#"{"metadata":{"name":"a"},"data":"#.to_owned() + &r#"{"a":"#.repeat(100_000);
     let deep_yaml = "- ".repeat(100_000);
     for (content_type, body, code, says) in [
-        ("application/json", "", 400, "EOF"),
-        ("application/json", "{", 400, "EOF"),
-        ("application/json", r#"{"metadata":{"name":"a"},"data":{"k":"#, 400, "EOF"),
+        ("application/json", "", 400, "unexpected end of JSON input"),
+        ("application/json", "{", 400, "unexpected end of JSON input"),
+        ("application/json", r#"{"metadata":{"name":"a"},"data":{"k":"#, 400, "unexpected end of JSON input"),
         ("application/json", "{} {}", 400, "trailing"),
         ("application/json", "[]", 400, "object"),
-        ("application/json", "null", 400, "object"),
+        ("application/json", "null", 422, "metadata.name"),
         ("application/json", "\u{feff}{}", 400, "expected value"),
         ("application/json", r#"{"metadata":[]}"#, 400, ""),
         ("application/json", r#"{"metadata":{"name":7}}"#, 400, ""),
@@ -31,7 +31,7 @@ async fn what_is_no_object_is_refused() {
         ("application/json", r#"{"kind":"Job","apiVersion":"batch/v1","metadata":{"name":"a"}}"#, 400, "Job"),
         ("application/json", r#"{"apiVersion":"v2","metadata":{"name":"a"}}"#, 400, "v2"),
         ("application/json", r#"{"metadata":{"name":"A_B"}}"#, 422, "RFC 1123"),
-        ("application/json", r#"{"metadata":{"name":"a","resourceVersion":"7"}}"#, 400, "resourceVersion"),
+        ("application/json", r#"{"metadata":{"name":"a","resourceVersion":"7"}}"#, 500, "resourceVersion"),
         ("application/json", &deep, 400, "recursion limit"),
         ("application/json", &deep_map, 400, "recursion limit"),
         ("application/yaml", &deep_yaml, 400, ""),

@@ -39,12 +39,11 @@ async fn pages_show_one_revision() {
         world.ask("POST", MAPS, config_map(&format!("f{i}"), "1")).await;
         world.get(&format!("{MAPS}?limit=1")).await;
     }
-    let gone = world.get(&format!("{MAPS}?limit=2&continue={}", token(&first))).await;
-    assert_eq!(
-        (gone.code.as_u16(), gone.text("/reason").as_str()),
-        (410, "Expired"),
-        "only a few states are kept"
-    );
+    let rebuilt = world.get(&format!("{MAPS}?limit=2&continue={}", token(&first))).await;
+    assert_eq!(rebuilt.json(), second, "only a few states are kept, but the watch cache has the changes");
+    let revision = first["metadata"]["resourceVersion"].as_str().unwrap();
+    let exact = world.get(&format!("{MAPS}?resourceVersion={revision}&resourceVersionMatch=Exact")).await;
+    assert_eq!(names(&exact.json()), ["a", "b", "c", "d", "e"]);
 }
 
 #[tokio::test]
@@ -141,7 +140,7 @@ async fn revisions_that_are_asked_for() {
     );
     world.ask("POST", MAPS, config_map("b", "1")).await;
     let old = world.get(&format!("{MAPS}?resourceVersion={revision}&resourceVersionMatch=Exact")).await;
-    assert_eq!((old.code.as_u16(), old.text("/reason").as_str()), (410, "Expired"));
+    assert_eq!(names(&old.json()), ["a"]);
     let ahead = world.get(&format!("{MAPS}?resourceVersion={}", revision + 1_000_000)).await;
     assert_eq!((ahead.code.as_u16(), ahead.text("/reason").as_str()), (504, "Timeout"));
     assert_eq!(world.get(&format!("{MAPS}?resourceVersion=x")).await.code, 400);
@@ -188,6 +187,16 @@ async fn every_verb_that_discovery_lists_works() {
     let answers = futures::future::join_all(asked.iter().map(|(method, path)| world.ask(method, path, body)));
     for ((method, path), answer) in asked.iter().zip(answers.await) {
         assert_ne!(answer.code, 405, "{method} {path}: {answer:?}");
+    }
+}
+
+#[tokio::test]
+async fn custom_resource_definitions_are_an_empty_list() {
+    let (world, path) = (World::new().await, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions");
+    assert_eq!(world.get(path).await.json()["items"], json!([]));
+    for refused in [world.ask("POST", path, "{}").await, world.get(&format!("{path}/a.example.com")).await] {
+        assert_eq!(refused.code, 405);
+        assert!(refused.text("/message").contains("its kinds are built in"), "{refused:?}");
     }
 }
 

@@ -1,6 +1,8 @@
 //! The API against a hub of one replica: real consensus, a real log on disk, no network.
 
+mod applies;
 mod archived;
+mod bare_pods;
 mod bodies;
 mod evictions;
 mod identity;
@@ -10,6 +12,7 @@ mod pods;
 mod rights;
 mod secrets;
 mod states;
+mod statuses;
 mod storms;
 mod travelling;
 mod upgrades;

@@ -86,7 +86,8 @@ async fn pods_are_shown_and_watched() {
         (&json!("ERROR"), &json!(410)),
         "of another leader"
     );
-    let refused = world.ask("DELETE", &format!("{PODS}/train-a"), "").await;
+    shows(&world, vec![pod("train-b", PodPhase::Running)], Vec::new());
+    let refused = world.ask("DELETE", &format!("{PODS}/train-b"), "").await;
     assert_eq!(refused.code, 405);
     assert!(refused.text("/message").contains("delete the Job"), "{refused:?}");
 }

@@ -32,7 +32,7 @@ fn assert_refused(answer: &Answer, words: &str) {
 
 impl World {
     /// A hub with its default roles, where dana has one of them in the namespace `default`.
-    async fn with_dana(role: &str) -> World {
+    pub(super) async fn with_dana(role: &str) -> World {
         let world = World::new().await;
         raise_to(&world.hub, level::ACCESS).await.unwrap();
         for command in due(&world.hub.stale(), now()) {
@@ -48,7 +48,7 @@ impl World {
         answer
     }
 
-    async fn allow_dana(&self, name: &str, rule: Rule) {
+    pub(super) async fn allow_dana(&self, name: &str, rule: Rule) {
         self.add(ROLES, role(name, &rule)).await;
         self.add(BINDINGS, binding("dana", "Role", name)).await;
     }

@@ -46,7 +46,7 @@ async fn readers_see_it_whole_and_the_log_sees_none_of_it() {
     let table = world.get_as(SECRETS, "application/json;as=Table;v=v1;g=meta.k8s.io").await.json();
     assert_eq!(
         table["rows"][0]["cells"].as_array().map(|cells| cells[..3].to_vec()),
-        Some(vec![json!("a"), json!("Opaque"), json!("1")])
+        Some(vec![json!("a"), json!("Opaque"), json!(1)])
     );
     let merge = "application/merge-patch+json";
     let patched = world.patch(&one, merge, r#"{"stringData":{"other":"hunter2-plain-too"}}"#).await;

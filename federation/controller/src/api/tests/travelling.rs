@@ -49,6 +49,7 @@ fn attempt(state: &State, namespace: &str, body: &str, epoch: u64) -> Arc<Desire
         index_failures: IndexFailures { failed: "".into(), counts: "".into() },
         children: muster_model::ChildProgress::default(),
         active_deadline_left: None,
+        checkpoint: None,
         data: vec![],
     })
 }
@@ -117,4 +118,50 @@ async fn what_cannot_be_opened_is_not_there_until_the_key_comes() {
     world.vault.follow_file();
     let sent = documents.keys_changed(&state);
     assert_eq!(values(sent.iter().map(|(_, message)| message)), ["1:", "k=hunter2-plain"]);
+}
+
+/// The documents in messages, as `KIND/NAME`.
+fn names<'a>(messages: impl IntoIterator<Item = &'a HubMessage>) -> Vec<String> {
+    let attempts = messages.into_iter().flat_map(|message| match message {
+        HubMessage::Documents(attempts) => attempts,
+        other => panic!("{other:?}"),
+    });
+    attempts
+        .flat_map(|attempt| &attempt.documents)
+        .map(|one| format!("{}/{}", one.kind.name(), one.name))
+        .collect()
+}
+
+#[tokio::test]
+async fn objects_travel_with_the_pods_that_they_select() {
+    const POLICIES: &str = "/apis/networking.k8s.io/v1/namespaces/default/networkpolicies";
+    let (world, services) = (world().await, "/api/v1/namespaces/default/services");
+    let budgets = "/apis/policy/v1/namespaces/default/poddisruptionbudgets";
+    for (path, name, spec) in [
+        (services, "own", json!({"selector": {"job-name": "j"}, "ports": [{"port": 80}]})),
+        (services, "other", json!({"selector": {"job-name": "k"}, "ports": [{"port": 80}]})),
+        (services, "manual", json!({"ports": [{"port": 80}]})),
+        (budgets, "own", json!({"selector": {"matchLabels": {"app": "a"}}})),
+        (budgets, "none", json!({"minAvailable": 1})),
+    ] {
+        let object = json!({"metadata": {"name": name}, "spec": spec});
+        assert_eq!(world.ask("POST", path, object.to_string()).await.code, 201);
+    }
+    let (state, mut documents) = (world.hub.stale(), TravellingDocuments::new(world.vault.clone()));
+    let own = full(vec![attempt(
+        &state,
+        "default",
+        r#""spec":{"template":{"metadata":{"labels":{"app":"a"}}}}"#,
+        1,
+    )]);
+    assert_eq!(names(&documents.before(OWN, &own, &state)), ["PodDisruptionBudget/own", "Service/own"]);
+    for (method, path, count) in [("POST", POLICIES.to_owned(), 3), ("DELETE", format!("{POLICIES}/all"), 2)]
+    {
+        world.ask(method, &path, json!({"metadata": {"name": "all"}}).to_string()).await;
+        let (state, key) =
+            (world.hub.stale(), Key::new("networkpolicies.networking.k8s.io", "default", "all"));
+        let told = documents
+            .changed(&[Event::Changed { key, old: None, new: None, revision: state.revision() }], &state);
+        assert_eq!(names(told.iter().map(|(_, message)| message)).len(), count, "{method}");
+    }
 }

@@ -145,7 +145,7 @@ async fn a_table_has_its_columns_once() {
     assert_eq!(events.len(), 2);
     assert_eq!(events[0]["object"]["kind"], "Table");
     assert!(!events[0]["object"]["columnDefinitions"].as_array().unwrap().is_empty());
-    assert_eq!(events[1]["object"]["columnDefinitions"].as_array().map(Vec::len), Some(0));
+    assert_eq!(events[1]["object"]["columnDefinitions"], serde_json::Value::Null);
     assert_eq!(events[1]["object"]["rows"][0]["cells"][0], "b");
 }
 

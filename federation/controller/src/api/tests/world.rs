@@ -281,6 +281,7 @@ fn config(folder: &TempDir) -> ControllerConfig {
         }],
         ops: nowhere,
         listen: None,
+        loopback_api: false,
         names: Vec::new(),
         history: Default::default(),
         terraform: crate::config::TerraformConfig::default(),

@@ -56,7 +56,7 @@ async fn a_job_is_completed_and_kept() {
     assert_eq!((status.code.as_u16(), status.text("/metadata/uid")), (200, uid));
     let refused = world.ask("PUT", &format!("{JOBS}/train/status"), made.bytes.clone()).await;
     assert_eq!(refused.code, 405, "{refused:?}");
-    assert!(refused.text("/message").starts_with("status of jobs.batch is derived"), "{refused:?}");
+    assert!(refused.text("/message").starts_with("the hub runs Job \"train\""), "{refused:?}");
     let resumed = world.patch(&format!("{JOBS}/train"), STRATEGIC, r#"{"spec":{"suspend":false}}"#).await;
     assert_eq!(
         (resumed.code.as_u16(), &resumed.json()["spec"]["suspend"]),
@@ -105,8 +105,7 @@ async fn patches_of_each_kind() {
     assert_eq!(world.patch(&path, "text/plain", "{}").await.code, 415);
     let apply =
         world.patch(&format!("{path}?fieldManager=kubectl"), "application/apply-patch+yaml", "{}").await;
-    assert_eq!(apply.code, 415);
-    assert!(apply.text("/message").contains("without --server-side"), "{apply:?}");
+    assert_eq!(apply.code, 400, "an apply names its kind");
     let own = "/apis/muster.sh/v1alpha1/clusters/x";
     assert_eq!(world.patch(own, STRATEGIC, "{}").await.code, 415);
     assert_eq!(world.patch(&format!("{MAPS}/none"), MERGE, "{}").await.code, 404);
@@ -177,7 +176,7 @@ async fn unknown_fields_are_refused_warned_of_or_ignored() {
     assert_eq!((warned.code.as_u16(), tells(&warned)), (201, true), "{warned:?}");
     let ignored = world.ask("POST", &ask("Ignore"), body.to_string()).await;
     assert_eq!((ignored.code.as_u16(), tells(&ignored)), (201, false), "{ignored:?}");
-    assert_eq!(ignored.json()["spec"]["colour"], "blue", "kept");
+    assert_eq!(ignored.json()["spec"].get("colour"), None, "dropped");
 }
 
 #[tokio::test]
@@ -232,6 +231,17 @@ async fn a_collection_is_deleted_by_labels() {
     let left = world.get(JOBS).await.json();
     assert_eq!(left["items"].as_array().map(Vec::len), Some(1));
     assert_eq!(left["items"][0]["metadata"]["name"], "b");
+}
+
+/// Kubernetes refuses this, but the first release served it.
+#[tokio::test]
+async fn a_collection_of_namespaces_is_deleted() {
+    let world = World::new().await;
+    let namespace = json!({"metadata": {"name": "team", "labels": {"old": "yes"}}});
+    assert_eq!(world.ask("POST", "/api/v1/namespaces", namespace.to_string()).await.code, 201);
+    let deleted = world.ask("DELETE", "/api/v1/namespaces?labelSelector=old", "").await.json();
+    assert_eq!(deleted["items"].as_array().map(Vec::len), Some(1), "{deleted}");
+    assert_eq!(deleted["items"][0]["metadata"]["name"], "team");
 }
 
 #[tokio::test]

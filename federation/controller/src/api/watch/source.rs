@@ -31,7 +31,7 @@ pub struct Source {
 /// The kind of source.
 enum Of {
     /// Stored objects: the kind, its name in the model, and a change notifier.
-    Stored(&'static StoredKind, Kind, watch::Receiver<Revision>),
+    Stored(&'static StoredKind, Kind, watch::Receiver<()>),
     /// Pod mirrors, their term, and a change notifier.
     Pods(Arc<Mirrors>, u64, watch::Receiver<u64>),
     /// Nodes of members.
@@ -90,13 +90,8 @@ impl Source {
     /// Waits until there may be new changes. Returns false when the replica is shutting down.
     pub async fn moved(&mut self) -> bool {
         match &mut self.of {
-            Of::Stored(_, kind, moved) => tokio::select! {
-                changed = moved.changed() => {
-                    if changed.is_err() {
-                        *moved = self.hub.moved(kind);
-                    }
-                    true
-                }
+            Of::Stored(_, _, moved) => tokio::select! {
+                changed = moved.changed() => changed.is_ok(),
                 _ = self.leadership.wait_for(|leadership| !leadership.running) => false,
             },
             Of::Pods(_, term, version) => tokio::select! {

@@ -116,6 +116,7 @@ pub fn respond(call: &Call, request: &Request, source: Source, initial: Initial)
             shape: wanted.accepted.shape,
             include: wanted.include,
             with_columns: true,
+            hidden: None,
         },
         initial: initial.items.into_iter(),
         end_of_initial: options.send_initial_events == Some(true) && options.allow_watch_bookmarks,
@@ -260,14 +261,17 @@ struct Frames {
     resource: &'static Resource,
     shape: Shape,
     include: IncludeObject,
-    /// Columns go with the first Table only.
+    /// Columns go with the first Table, and again when they change.
     with_columns: bool,
+    hidden: Option<usize>,
 }
 
 impl Frames {
     fn event(&mut self, event: EventType, item: &Item) -> Vec<u8> {
         match self.shape {
             Shape::Table(version) => {
+                let hidden = respond::unused_column(self.resource, std::slice::from_ref(item));
+                self.with_columns |= std::mem::replace(&mut self.hidden, hidden) != hidden;
                 let style = self.style();
                 let table = respond::table(self.resource, version, style, item);
                 watch::frame(event, &table)
@@ -298,7 +302,11 @@ impl Frames {
     }
 
     fn style(&mut self) -> TableStyle {
-        TableStyle { include: self.include, with_columns: std::mem::take(&mut self.with_columns) }
+        TableStyle {
+            include: self.include,
+            with_columns: std::mem::take(&mut self.with_columns),
+            hidden: self.hidden,
+        }
     }
 }
 

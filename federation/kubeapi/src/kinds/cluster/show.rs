@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use muster_model::{Cluster, ClusterStatus, GpuModel, MemberName, Nodes, Object, Readiness, TimeMs};
+use muster_model::{Cluster, ClusterStatus, GpuModel, MemberName, Nodes, Notice, Object, Readiness, TimeMs};
 use serde_json::{Value, json};
 
 use super::COLUMNS;
@@ -45,6 +45,20 @@ pub(super) fn show(object: &Object, live: &Live<'_>, out: &mut String) {
     }
     if let Some(deadline) = status.drain_deadlines.first() {
         fields.time("drainDeadline", deadline);
+    }
+    if !status.notices.0.is_empty() {
+        fields.list("notices", &status.notices.0, notice);
+    }
+    fields.close();
+}
+
+fn notice(out: &mut String, notice: &Notice) {
+    let mut fields = Fields::open(out);
+    fields.literal("node", &notice.node);
+    fields.text("cause", &notice.cause);
+    fields.literal("final", &notice.is_final);
+    if let Some(until) = notice.until {
+        fields.time("until", until);
     }
     fields.close();
 }

@@ -5,7 +5,9 @@ use serde_json::{Value, json};
 
 use crate::kinds::column::{AGE, NAME, NONE, or_none, text, wide};
 use crate::kinds::rows::Rows;
-use crate::resource::Column;
+use crate::kinds::scalar::parse_time;
+use crate::kinds::written_status::{holding, written_status};
+use crate::resource::{Column, Resource};
 
 pub(super) const COLUMNS: &[Column] = &[
     NAME,
@@ -19,14 +21,30 @@ pub(super) const COLUMNS: &[Column] = &[
     wide("Selector", "Labels that its pods have."),
 ];
 
+/// Returns the position of the column `Cluster` in a table whose Jobs all belong to other controllers.
+/// `None` in `objects` stands for an archived object.
+pub fn unused_column<'a>(
+    resource: &Resource,
+    mut objects: impl Iterator<Item = Option<&'a Object>>,
+) -> Option<usize> {
+    let is_unused = resource.kind == "Job" && objects.all(|object| object.and_then(written_status).is_some());
+    resource.columns.iter().position(|column| column.name == "Cluster").filter(|_| is_unused)
+}
+
 /// Returns the table row of a job.
 pub(super) fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
     let Some(job) = object.job() else { return vec![Value::Null; COLUMNS.len()] };
+    let [status, completions, duration] = match written_status(object) {
+        Some(text) => written_cells(object, job, &serde_json::from_str(text).unwrap_or_default(), rows),
+        None => {
+            [json!(status(object, job)), completions(job, job.pods.succeeded.into()), duration(job, rows)]
+        }
+    };
     let mut cells = vec![
         json!(&*object.key.name),
-        json!(status(object, job)),
-        json!(completions(job)),
-        duration(job, rows),
+        status,
+        completions,
+        duration,
         rows.age(object),
         job.spread.as_ref().map_or_else(|| json!(cluster(job)), |spread| json!(spread.clusters())),
     ];
@@ -65,13 +83,26 @@ pub(in crate::kinds) fn status(object: &Object, job: &Job) -> &'static str {
     }
 }
 
-fn completions(job: &Job) -> String {
-    let (done, completion) = (job.pods.succeeded, &job.spec.completion);
-    match completion.completions {
+/// Returns status, completions and duration of a job from its written status, as Kubernetes prints them.
+fn written_cells(object: &Object, job: &Job, status: &Value, rows: &Rows) -> [Value; 3] {
+    let first = |kinds: &[&'static str]| kinds.iter().copied().find(|kind| holding(status, kind).is_some());
+    let word = first(&["Complete", "Failed"])
+        .or(object.meta.deletion.map(|_| "Terminating"))
+        .or_else(|| first(&["Suspended", "FailureTarget", "SuccessCriteriaMet"]));
+    let time = |field: &str| parse_time(status[field].as_str()?).ok();
+    let duration =
+        time("startTime").map(|start| rows.between(start, time("completionTime").unwrap_or(rows.now())));
+    let done = status["succeeded"].as_u64().unwrap_or(0);
+    [json!(word.unwrap_or("Running")), completions(job, done), duration.unwrap_or_else(|| json!(""))]
+}
+
+fn completions(job: &Job, done: u64) -> Value {
+    let completion = &job.spec.completion;
+    json!(match completion.completions {
         Some(wanted) => format!("{done}/{wanted}"),
         None if completion.parallelism > 1 => format!("{done}/1 of {}", completion.parallelism),
         None => format!("{done}/1"),
-    }
+    })
 }
 
 fn duration(job: &Job, rows: &Rows) -> Value {

@@ -4,13 +4,16 @@ use serde_json::{Map, Value, json};
 
 use crate::kinds::at::{object_in, objects_in, set_default};
 use crate::kinds::template;
-use crate::validate::names::LABEL_MAX;
+use crate::validate::names;
 
 pub(super) const CONTROLLER_UID: &str = "batch.kubernetes.io/controller-uid";
 pub(super) const JOB_NAME: &str = "batch.kubernetes.io/job-name";
 /// The label names from before 1.27, which Kubernetes still sets too.
-pub(super) const OLD_CONTROLLER_UID: &str = "controller-uid";
-pub(super) const OLD_JOB_NAME: &str = "job-name";
+const OLD_CONTROLLER_UID: &str = "controller-uid";
+const OLD_JOB_NAME: &str = "job-name";
+/// The labels that the server adds to the pod template.
+pub(in crate::kinds) const GENERATED_LABELS: [&str; 4] =
+    [CONTROLLER_UID, JOB_NAME, OLD_CONTROLLER_UID, OLD_JOB_NAME];
 
 /// Applies defaults to a job. `metadata.name` and `metadata.uid` must be set.
 pub(super) fn default(object: &mut Value) {
@@ -31,8 +34,8 @@ pub(super) fn default(object: &mut Value) {
     if spec.get("manualSelector") != Some(&Value::Bool(true)) {
         generate_selector(spec, &name, &uid);
     }
-    // A name that is too long for a label value is reported only once, in the template.
-    if name.len() <= LABEL_MAX {
+    // A name that is no label value is reported only once, in the template.
+    if names::label_value(&name).is_empty() {
         copy_labels(top);
     }
 }
@@ -63,9 +66,7 @@ fn generate_selector(spec: &mut Map<String, Value>, name: &str, uid: &str) {
         .and_then(|template| object_in(template, "metadata"))
         .and_then(|metadata| object_in(metadata, "labels"))
     {
-        for (key, value) in
-            [(CONTROLLER_UID, uid), (JOB_NAME, name), (OLD_CONTROLLER_UID, uid), (OLD_JOB_NAME, name)]
-        {
+        for (key, value) in GENERATED_LABELS.into_iter().zip([uid, name, uid, name]) {
             set_default(labels, key, value);
         }
     }

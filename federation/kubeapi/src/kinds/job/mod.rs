@@ -7,6 +7,7 @@ mod policies;
 mod policy_rules;
 mod read;
 mod show;
+mod status_rules;
 mod update;
 mod validate;
 
@@ -19,6 +20,9 @@ mod tests;
 
 use super::kind::StoredKind;
 use crate::resource::{ALL_VERBS, FieldLabel, NameRule, Origin, Resource, Subresource};
+
+pub use columns::unused_column;
+pub(super) use default::GENERATED_LABELS;
 
 // Shared with the kinds that consist of jobs.
 pub(super) use columns::{cluster, status};
@@ -40,7 +44,7 @@ pub(super) static KIND: StoredKind = StoredKind {
         categories: &["all"],
         namespaced: true,
         verbs: ALL_VERBS,
-        subresources: &[Subresource::status("Job")],
+        subresources: &[Subresource::writable_status("Job")],
         columns: columns::COLUMNS,
         schema: "io.k8s.api.batch.v1.Job",
         origin: Origin::BuiltIn,

@@ -79,6 +79,7 @@ fn rules_are_read_in_order() {
                         ],
                         child_jobs: None,
                         managed_by: None,
+                        written: None,
                         share_of: None,
                     },
                     constraints: Constraints {
@@ -87,7 +88,9 @@ fn rules_are_read_in_order() {
                         needs_mounts: None,
                         fenced_on_spot: true,
                         independent: true,
+                        volume_claims: [],
                         queueing: None,
+                        checkpointed_in: None,
                     },"#]],
     );
     check(
@@ -118,6 +121,7 @@ fn rules_are_read_in_order() {
                         containers: [],
                         child_jobs: None,
                         managed_by: None,
+                        written: None,
                         share_of: None,
                     },
                     constraints: Constraints {
@@ -126,7 +130,9 @@ fn rules_are_read_in_order() {
                         needs_mounts: None,
                         fenced_on_spot: true,
                         independent: true,
+                        volume_claims: [],
                         queueing: None,
+                        checkpointed_in: None,
                     },"#]],
     );
     check(
@@ -142,6 +148,7 @@ fn rules_are_read_in_order() {
                         containers: [],
                         child_jobs: None,
                         managed_by: None,
+                        written: None,
                         share_of: None,
                     },
                     constraints: Constraints {
@@ -150,7 +157,9 @@ fn rules_are_read_in_order() {
                         needs_mounts: None,
                         fenced_on_spot: true,
                         independent: false,
+                        volume_claims: [],
                         queueing: None,
+                        checkpointed_in: None,
                     },"#]],
     );
 }

@@ -60,7 +60,9 @@ pub(super) fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
         rules,
     };
 
-    Ok(Reading { spec: Spec::Job(Arc::new(job)), warnings: needs.warnings })
+    // Most warnings concern the members that could run the job. A suspended job gets them when it is resumed.
+    let warnings = if job.suspend { Vec::new() } else { needs.warnings };
+    Ok(Reading { spec: Spec::Job(Arc::new(job)), warnings })
 }
 
 fn completion(spec: &At<'_>) -> Completion {

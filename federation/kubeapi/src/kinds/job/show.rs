@@ -18,8 +18,8 @@ const COMPLETE: [&str; 2] = ["SuccessCriteriaMet", "Complete"];
 
 /// Appends the job's `status` field.
 pub(super) fn show(object: &Object, _: &Live<'_>, out: &mut String) {
-    let Some(job) = object.job() else { return };
     let mut fields = Fields::open(show_field(out, "status"));
+    let Some(job) = object.job() else { return fields.close() };
     fields.list("conditions", conditions(object, job), |out, one| one.push(out));
     if let Some(start) = job.start_time {
         fields.time("startTime", start);
@@ -220,10 +220,6 @@ fn placed(job: &Job) -> Told<'_> {
                 because(&place.because)
             );
             told(false, job.queued_at, "Reserved", message.into())
-        }
-        JobPhase::Suspended if job.spec.rules.managed_by.is_some() => {
-            let other = job.spec.rules.managed_by.as_deref().unwrap_or_default();
-            told(false, job.queued_at, "ManagedBy", format!("left to {other} by spec.managedBy").into())
         }
         JobPhase::Suspended => {
             let message = "wants no pods: spec.parallelism is 0";

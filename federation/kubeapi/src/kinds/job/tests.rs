@@ -101,6 +101,7 @@ fn a_gpu_job_is_read() {
                         containers: [],
                         child_jobs: None,
                         managed_by: None,
+                        written: None,
                         share_of: None,
                     },
                     constraints: Constraints {
@@ -124,6 +125,7 @@ fn a_gpu_job_is_read() {
                         needs_mounts: None,
                         fenced_on_spot: true,
                         independent: true,
+                        volume_claims: [],
                         queueing: Some(
                             QueueRequest {
                                 queue: Some(
@@ -136,6 +138,7 @@ fn a_gpu_job_is_read() {
                                 others: [],
                             },
                         ),
+                        checkpointed_in: None,
                     },
                 },
             )
@@ -191,6 +194,7 @@ fn a_job_without_parallelism_of_its_own_is_one_pod() {
                         containers: [],
                         child_jobs: None,
                         managed_by: None,
+                        written: None,
                         share_of: None,
                     },
                     constraints: Constraints {
@@ -199,7 +203,9 @@ fn a_job_without_parallelism_of_its_own_is_one_pod() {
                         needs_mounts: None,
                         fenced_on_spot: true,
                         independent: false,
+                        volume_claims: [],
                         queueing: None,
+                        checkpointed_in: None,
                     },
                 },
             )
@@ -224,9 +230,9 @@ fn what_is_wrong_is_told_by_field() {
     );
     check_read(
         &with("selector: {matchLabels: {a: b}}, ", ""),
-        &expect![[
-            r#"spec.selector: Invalid value: {"matchLabels":{"a":"b","batch.kubernetes.io/controller-uid":"0a1b2c3d-0000-4000-8000-0000000000ff"}}: `selector` not auto-generated"#
-        ]],
+        &expect![[r#"
+            spec.selector: Invalid value: {"matchLabels":{"a":"b","batch.kubernetes.io/controller-uid":"0a1b2c3d-0000-4000-8000-0000000000ff"}}: `selector` not auto-generated
+            spec.template.metadata.labels: Invalid value: {"batch.kubernetes.io/controller-uid":"0a1b2c3d-0000-4000-8000-0000000000ff","batch.kubernetes.io/job-name":"x","controller-uid":"0a1b2c3d-0000-4000-8000-0000000000ff","job-name":"x"}: `selector` does not match template `labels`"#]],
     );
     check_read(
         &with("manualSelector: true, selector: {matchLabels: {a: b}}, ", ""),
@@ -234,7 +240,12 @@ fn what_is_wrong_is_told_by_field() {
             "spec.template.metadata.labels: Invalid value: null: `selector` does not match template `labels`"
         ],
     );
-    check_read(&with("manualSelector: true, ", ""), &expect!["spec.selector: Required value"]);
+    check_read(
+        &with("manualSelector: true, ", ""),
+        &expect![[r#"
+        spec.selector: Required value
+        spec.template.metadata.labels: Invalid value: null: `selector` does not match template `labels`"#]],
+    );
     check_read(
         "
 metadata: {name: x, namespace: default}
@@ -269,12 +280,12 @@ spec:
             spec.template.spec.containers[0].volumeMounts[0].mountPath: Required value
             spec.template.spec.containers[0].resources.limits[memory]: Invalid value: "-1": must be greater than or equal to 0
             spec.template.spec.containers[0].resources.limits[nvidia.com/gpu]: Invalid value: "0.5": must be an integer
-            spec.template.spec.containers[0].resources.requests[cpu]: Invalid value: 2: must be less than or equal to cpu limit of 1
+            spec.template.spec.containers[0].resources.requests: Invalid value: 2: must be less than or equal to cpu limit of 1
             spec.template.spec.containers[0].resources.limits: Invalid value: "nvidia.com/gpu,amd.com/gpu": a container asks for GPUs of one vendor, found nvidia.com/gpu and amd.com/gpu
             spec.template.spec.terminationGracePeriodSeconds: Invalid value: -1: must be greater than or equal to 0
             spec.template.spec.nodeSelector: Invalid value: "a b": name part must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character (e.g. 'MyName',  or 'my.name',  or '123-abc', regex used for validation is '([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]')
             spec.template.spec.tolerations[0].operator: Invalid value: "Equal": operator must be Exists when `key` is empty, which means "match all values and all keys"
-            spec.template.spec.tolerations[1].operator: Invalid value: "Exists": value must be empty when `operator` is 'Exists'
+            spec.template.spec.tolerations[1].operator: Invalid value: "b": value must be empty when `operator` is 'Exists'
             spec.template.spec.tolerations[2].effect: Unsupported value: "Never": supported values: "NoSchedule", "PreferNoSchedule", "NoExecute"
             spec.template.spec.restartPolicy: Invalid value: "OnFailure": only "Never" is supported when podFailurePolicy is specified"#]],
     );
@@ -324,6 +335,7 @@ fn placement_is_named_or_carried() {
                         partition_policy: None,
                         fence_after: None,
                         spread: None,
+                        restart_time: None,
                     },
                 ),"#]].assert_eq(&placement(
         r#"muster.sh/placement-spec: '{"spot":"never","maxHourlyCost":"3.5","gpus":{"anyOf":[{"model":"H100"}]}}'"#,

@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use super::fields::is_indexed;
+use super::status_rules;
 use crate::field::FieldError;
 use crate::kinds::at::At;
 
@@ -26,6 +27,7 @@ pub(super) fn validate(old: &At<'_>, new: &At<'_>, errors: &mut Vec<FieldError>)
         fixed("template");
     }
     FIXED.into_iter().for_each(fixed);
+    status_rules::validate(old, new, errors);
 }
 
 /// Completions of an Indexed job may change together with its parallelism.

@@ -29,7 +29,10 @@ pub(super) fn validate(object: &Value, old: Option<&Value>) -> Vec<FieldError> {
     selector(&root, &mut errors);
     match old {
         Some(old) => update::validate(&At::root(old, ""), &root, &mut errors),
-        None => host_names(&root, &mut errors),
+        None => {
+            host_names(&root, &mut errors);
+            template::validate_new(&spec.field("template"), &mut errors);
+        }
     }
     errors
 }
@@ -115,7 +118,7 @@ fn replacement_policy(spec: &At<'_>, errors: &mut Vec<FieldError>) {
 fn restart_policy(spec: &At<'_>, errors: &mut Vec<FieldError>) {
     let policy = spec.down(&["template", "spec", "restartPolicy"]);
     match policy.text() {
-        "" => errors.push(policy.required("valid values: \"OnFailure\", \"Never\"")),
+        "" | "Always" => errors.push(policy.required("valid values: \"OnFailure\", \"Never\"")),
         "OnFailure" if spec.field("podFailurePolicy").is_set() => {
             errors.push(policy.invalid("only \"Never\" is supported when podFailurePolicy is specified"));
         }
@@ -129,15 +132,13 @@ fn selector(root: &At<'_>, errors: &mut Vec<FieldError>) {
     let (selector, labels) = (spec.field("selector"), spec.down(&["template", "metadata", "labels"]));
     if !spec.field("manualSelector").is_true() {
         generated(root, errors);
-        return;
     }
     if !selector.is_set() {
         errors.push(selector.required(""));
-        return;
     }
     let wanted = selector.field("matchLabels");
     let fits = wanted.entries().all(|(key, value)| labels.value.get(key) == Some(value.value));
-    if !fits {
+    if !fits || !selector.is_set() {
         errors.push(FieldError::invalid(
             labels.path,
             labels.value,

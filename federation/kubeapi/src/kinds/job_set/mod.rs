@@ -30,7 +30,7 @@ pub(super) static KIND: StoredKind = StoredKind {
         categories: &[],
         namespaced: true,
         verbs: ALL_VERBS,
-        subresources: &[Subresource::status("JobSet")],
+        subresources: &[Subresource::writable_status("JobSet")],
         columns: columns::COLUMNS,
         schema: "io.x-k8s.jobset.v1alpha2.JobSet",
         origin: Origin::Custom,

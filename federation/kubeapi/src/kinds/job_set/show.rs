@@ -25,10 +25,9 @@ pub(super) fn show(object: &Object, _: &Live<'_>, out: &mut String) {
     fields.close();
 }
 
-/// Appends the list `name` with job counts by group and state, unless another controller manages the jobs.
+/// Appends the list `name` with job counts by group and state.
 pub(in crate::kinds) fn groups(name: &str, job: &Job, fields: &mut Fields<'_>) {
-    let own = job.spec.rules.child_jobs.as_deref().filter(|_| job.spec.rules.managed_by.is_none());
-    let Some(all) = own else { return };
+    let Some(all) = job.spec.rules.child_jobs.as_deref() else { return };
     let groups = job.spec.pod_sets.iter().zip(counts(job, all));
     fields.list(name, groups, |out, (set, counts)| {
         let mut fields = Fields::open(out);

@@ -7,13 +7,17 @@ use serde_json::{Value, json};
 
 use super::shape::{KUEUE, reading};
 use crate::field::FieldError;
-use crate::kinds::at::At;
-use crate::kinds::column::{AGE, NAME, integer};
+use crate::kinds::at::{At, set_default};
+use crate::kinds::column::{AGE, NAME, integer, text};
 use crate::kinds::kind::{Reading, StoredKind};
 use crate::kinds::opaque::opaque;
 use crate::kinds::{render, template};
-use crate::resource::{Origin, Resource};
+use crate::resource::{Column, Origin, Resource};
 use crate::validate::names;
+
+const VALUE: Column = integer("Value", "Jobs with a higher value come first.");
+/// The highest value of a PriorityClass, except for those of Kubernetes itself.
+const PRIORITY_MAX: i64 = 1_000_000_000;
 
 /// Builds the resource of one of Kueue's kinds.
 macro_rules! kueue {
@@ -35,17 +39,49 @@ pub(in crate::kinds) static FLAVOR: StoredKind = StoredKind {
         ..kueue!("ResourceFlavor", "resourceflavor", "resourceflavors")
     })
 };
-pub(in crate::kinds) static WORKLOAD_CLASS: StoredKind =
-    class(&kueue!("WorkloadPriorityClass", "workloadpriorityclass", "workloadpriorityclasses"));
-pub(in crate::kinds) static POD_CLASS: StoredKind = class(&Resource {
-    group: "scheduling.k8s.io",
-    version: "v1",
-    short_names: &["pc"],
-    schema: "io.k8s.api.scheduling.v1.PriorityClass",
-    origin: Origin::BuiltIn,
-    validate: validate_pod_class,
-    ..kueue!("PriorityClass", "priorityclass", "priorityclasses")
-});
+pub(in crate::kinds) static WORKLOAD_CLASS: StoredKind = StoredKind {
+    read: read_class,
+    cells: |object, rows| {
+        vec![json!(&*object.key.name), render::body(object)["value"].take(), rows.age(object)]
+    },
+    ..opaque(Resource {
+        columns: &[NAME, VALUE, AGE],
+        ..kueue!("WorkloadPriorityClass", "workloadpriorityclass", "workloadpriorityclasses")
+    })
+};
+pub(in crate::kinds) static POD_CLASS: StoredKind = StoredKind {
+    read: read_class,
+    cells: |object, rows| {
+        let body = render::body(object);
+        let (is_default, policy) = (body["globalDefault"] == true, body["preemptionPolicy"].clone());
+        vec![json!(&*object.key.name), body["value"].clone(), json!(is_default), rows.age(object), policy]
+    },
+    ..opaque(Resource {
+        group: "scheduling.k8s.io",
+        version: "v1",
+        short_names: &["pc"],
+        categories: &[],
+        columns: &[
+            NAME,
+            Column { format: "", ..VALUE },
+            Column {
+                kind: "boolean",
+                ..text("Global-Default", "Whether pods without a class get this one.")
+            },
+            AGE,
+            text("PreemptionPolicy", "Whether its jobs may preempt others."),
+        ],
+        schema: "io.k8s.api.scheduling.v1.PriorityClass",
+        origin: Origin::BuiltIn,
+        default: |object| {
+            if let Some(class) = object.as_object_mut() {
+                set_default(class, "preemptionPolicy", "PreemptLowerPriority");
+            }
+        },
+        validate: validate_pod_class,
+        ..kueue!("PriorityClass", "priorityclass", "priorityclasses")
+    })
+};
 pub(in crate::kinds) static TOPOLOGY: StoredKind = opaque(kueue!("Topology", "topology", "topologies"));
 pub(in crate::kinds) static CHECK: StoredKind =
     opaque(kueue!("AdmissionCheck", "admissioncheck", "admissionchecks"));
@@ -55,19 +91,6 @@ pub(in crate::kinds) static WORKERS: StoredKind =
     refused(&kueue!("MultiKueueConfig", "multikueueconfig", "multikueueconfigs"));
 pub(in crate::kinds) static PROVISIONING: StoredKind =
     refused(&kueue!("ProvisioningRequestConfig", "provisioningrequestconfig", "provisioningrequestconfigs"));
-
-const fn class(resource: &Resource) -> StoredKind {
-    StoredKind {
-        read: read_class,
-        cells: |object, rows| {
-            vec![json!(&*object.key.name), render::body(object)["value"].take(), rows.age(object)]
-        },
-        ..opaque(Resource {
-            columns: const { &[NAME, integer("Value", "Jobs with a higher value come first."), AGE] },
-            ..*resource
-        })
-    }
-}
 
 const fn refused(resource: &Resource) -> StoredKind {
     opaque(Resource {
@@ -127,7 +150,12 @@ fn read_class(object: &Value) -> Result<Reading, Vec<FieldError>> {
 fn validate_pod_class(object: &Value, old: Option<&Value>) -> Vec<FieldError> {
     let (mut errors, policies) = (Vec::new(), ["Never", "PreemptLowerPriority"]);
     if old.is_some_and(|old| old["value"] != object["value"]) {
-        errors.push(FieldError::forbidden("value", "may not be changed in an update; create another class"));
+        errors.push(FieldError::forbidden("value", "may not be changed in an update."));
+    }
+    let is_system = object["metadata"]["name"].as_str().is_some_and(|name| name.starts_with("system-"));
+    if !is_system && object["value"].as_i64().is_some_and(|value| value > PRIORITY_MAX) {
+        let why = format!("maximum allowed value of a user defined priority is {PRIORITY_MAX}");
+        errors.push(FieldError::forbidden("value", why));
     }
     if let Some(unknown) = object["preemptionPolicy"].as_str().filter(|policy| !policies.contains(policy)) {
         errors.push(FieldError::not_supported("preemptionPolicy", unknown, &policies));

@@ -85,7 +85,10 @@ pub(in crate::kinds) fn pending(job: &Job, workload: &Workload) -> (PendingReaso
 }
 
 fn spec(object: &Object, job: &Job, workload: &Workload) -> Value {
-    let (body, request) = (render::body(object), job.spec.constraints.queueing.clone().unwrap_or_default());
+    let (body, request) = (
+        crate::kinds::bare_pod::body_with_template(object),
+        job.spec.constraints.queueing.clone().unwrap_or_default(),
+    );
     let sets = job.spec.pod_sets.iter().zip(job.spec.templates());
     let sets: Value = sets.map(|(set, template)| json!({"name": &*set.name, "count": set.count, "template": body.pointer(template)})).collect();
     let mut spec = json!({"active": workload.deactivated.is_none(), "queueName": &*workload.queue, "priority": job.priority, "podSets": sets});

@@ -30,7 +30,7 @@ pub(super) static KIND: StoredKind = StoredKind {
         categories: &[],
         namespaced: true,
         verbs: ALL_VERBS,
-        subresources: &[Subresource::status("PyTorchJob")],
+        subresources: &[Subresource::writable_status("PyTorchJob")],
         columns: show::COLUMNS,
         schema: "org.kubeflow.v1.PyTorchJob",
         origin: Origin::Custom,

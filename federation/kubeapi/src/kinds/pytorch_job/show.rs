@@ -49,8 +49,7 @@ pub(super) fn show(object: &Object, _: &Live<'_>, out: &mut String) {
 
 /// Appends the active, succeeded and failed counts and the selector of each replica type.
 fn replicas(object: &Object, job: &Job, fields: &mut Fields<'_>) {
-    let own = job.spec.rules.child_jobs.as_deref().filter(|_| job.spec.rules.managed_by.is_none());
-    let Some(all) = own else { return };
+    let Some(all) = job.spec.rules.child_jobs.as_deref() else { return };
     let mut types = Fields::open(fields.name("replicaStatuses"));
     for (set, [_, succeeded, failed, active, _]) in job.spec.pod_sets.iter().zip(job_set::counts(job, all)) {
         let Some(one) = TYPES.iter().find(|one| *one.pods == *set.name) else { continue };

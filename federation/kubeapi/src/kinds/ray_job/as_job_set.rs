@@ -84,7 +84,7 @@ pub(super) fn as_job_set(object: &Value) -> AsJobSet {
 }
 
 /// Counts the pods of a worker group. Each replica may have several.
-fn hosts(worker: &At<'_>) -> u32 {
+pub(super) fn hosts(worker: &At<'_>) -> u32 {
     let count = |field| worker.field(field).count();
     let replicas = count("replicas").unwrap_or(0).max(count("minReplicas").unwrap_or(0));
     replicas.saturating_mul(count("numOfHosts").unwrap_or(1).max(1))

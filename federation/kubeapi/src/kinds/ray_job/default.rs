@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value, json};
 
 use super::environment::{ADDRESS, SHELL, shell, who_is_head, write_variables};
-use super::submitter::submitter;
+use super::submitter::{submits_by_itself, submitter};
 use crate::kinds::as_job_set::{from_field, from_label};
 use crate::kinds::at::{At, object_in, objects_in, set_default};
 use crate::kinds::quantity;
@@ -19,6 +19,9 @@ const OWN_COMMAND: &str = "ray.io/overwrite-container-cmd";
 /// The variable that holds Ray's start command.
 const START: &str = "KUBERAY_GEN_RAY_START_CMD";
 const PORT: &str = "6379";
+const DASHBOARD: &str = "include-dashboard";
+/// Options of `ray start` that take `true` or `false` as their value. Other such parameters are flags.
+const WITH_VALUE: [&str; 2] = [DASHBOARD, "log-color"];
 /// The volume that is mounted at `/dev/shm`, where Ray keeps its objects: containers have 64 MiB there otherwise.
 const SHARED_MEMORY: &str = "ray-shared-memory";
 const SHARED_MEMORY_PATH: &str = "/dev/shm";
@@ -35,6 +38,7 @@ pub(super) fn default(object: &mut Value) {
     set_default(spec, "submissionMode", "K8sJobMode");
     set_default(spec, "backoffLimit", 0);
     set_default(spec, "ttlSecondsAfterFinished", 0);
+    let needs_dashboard = submits_by_itself(spec.get("submitterPodTemplate").unwrap_or(&Value::Null));
     let Some(cluster) = spec.get_mut("rayClusterSpec").and_then(Value::as_object_mut) else { return };
     let mode = cluster.get("authOptions").and_then(|options| options.get("mode")).and_then(Value::as_str);
     let mode = mode.unwrap_or("token").to_owned();
@@ -42,12 +46,12 @@ pub(super) fn default(object: &mut Value) {
     let mut image = None;
     if let Some(head) = cluster.get_mut("headGroupSpec").and_then(Value::as_object_mut) {
         port = parameters(head).remove("port").unwrap_or(port);
-        node(head, &Node { is_head: true, port: &port, mode: &mode, own_command });
+        node(head, &Node { is_head: true, port: &port, mode: &mode, own_command, needs_dashboard });
         image = first_container(head).and_then(|container| container.get("image").cloned());
     }
     for worker in objects_in(cluster, "workerGroupSpecs") {
         set_default(worker, "numOfHosts", 1);
-        node(worker, &Node { is_head: false, port: &port, mode: &mode, own_command });
+        node(worker, &Node { is_head: false, port: &port, mode: &mode, own_command, needs_dashboard: false });
     }
     submitter(spec, &image.unwrap_or_default(), &mode);
 }
@@ -58,6 +62,8 @@ struct Node<'a> {
     port: &'a str,
     mode: &'a str,
     own_command: bool,
+    /// Whether the submitter waits for this node's dashboard.
+    needs_dashboard: bool,
 }
 
 fn node(group: &mut Map<String, Value>, node: &Node<'_>) {
@@ -137,9 +143,15 @@ fn variable(container: &Map<String, Value>, name: &str) -> Option<String> {
 /// Builds the `ray start` command from the group's parameters and the container's resources.
 fn start(group: &Map<String, Value>, node: &Node<'_>) -> String {
     let mut all = parameters(group);
+    // A worker refuses this option.
+    all.retain(|name, _| node.is_head || name != DASHBOARD);
     let mut set = |name: &str, value: String| {
         all.entry(name.to_owned()).or_insert(value);
     };
+    if node.needs_dashboard {
+        // Without it, a head whose dashboard fails to start keeps running, and the job holds its GPUs forever.
+        set(DASHBOARD, "true".to_owned());
+    }
     match node.is_head {
         true => set("dashboard-host", "0.0.0.0".to_owned()),
         false => {
@@ -167,15 +179,17 @@ fn start(group: &Map<String, Value>, node: &Node<'_>) -> String {
         set("num-gpus", gpus);
     }
     all.insert("block".to_owned(), "true".to_owned());
-    let mut command = if node.is_head { "ray start --head" } else { "ray start" }.to_owned();
-    for (name, value) in all {
-        match value.to_ascii_lowercase().as_str() {
-            "true" => command.push_str(&format!(" --{name}")),
-            "false" => {}
-            _ => command.push_str(&format!(" --{name}={value}")),
-        }
+    let command = if node.is_head { "ray start --head" } else { "ray start" };
+    all.iter().fold(command.to_owned(), |command, (name, value)| command + &option(name, value))
+}
+
+fn option(name: &str, value: &str) -> String {
+    let may_be_flag = !WITH_VALUE.contains(&name);
+    match value.to_ascii_lowercase().as_str() {
+        "true" if may_be_flag => format!(" --{name}"),
+        "false" if may_be_flag => String::new(),
+        _ => format!(" --{name}={value}"),
     }
-    command
 }
 
 fn parameters(group: &Map<String, Value>) -> BTreeMap<String, String> {

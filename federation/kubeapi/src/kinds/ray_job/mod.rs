@@ -32,7 +32,7 @@ pub(super) static KIND: StoredKind = StoredKind {
         categories: &["all"],
         namespaced: true,
         verbs: ALL_VERBS,
-        subresources: &[Subresource::status("RayJob")],
+        subresources: &[Subresource::writable_status("RayJob")],
         columns: show::COLUMNS,
         schema: "io.ray.v1.RayJob",
         origin: Origin::Custom,
@@ -41,7 +41,11 @@ pub(super) static KIND: StoredKind = StoredKind {
         default: default::default,
         validate: validate::validate,
     },
-    read: |object| as_job_set::as_job_set(object).read(),
+    read: |object| {
+        let mut reading = as_job_set::as_job_set(object).read()?;
+        reading.warnings.extend(validate::warning(object));
+        Ok(reading)
+    },
     show: show::show,
     cells: show::cells,
 };

@@ -66,7 +66,7 @@ fn templates_say_how_a_ray_cluster_comes_of_the_pods() {
         container["args"][0].as_str().unwrap().to_owned()
     });
     expect![[r#"
-        ulimit -n 65536; exec ray start --head --block --dashboard-host=0.0.0.0 --memory=4294967296 --num-cpus=2
+        ulimit -n 65536; exec ray start --head --block --dashboard-host=0.0.0.0 --include-dashboard=true --memory=4294967296 --num-cpus=2
         until ray health-check --address "$RAY_ADDRESS" >/dev/null 2>&1; do sleep 1; done; ulimit -n 65536; exec ray start --address=$RAY_ADDRESS --block --dashboard-agent-listen-port=0 --num-cpus=2 --num-gpus=4
         trap 'exit 143' TERM
         run() { "$@" & wait $!; }
@@ -125,6 +125,40 @@ fn a_changed_copy_of_what_is_shown_runs_what_it_says() {
 }
 
 #[test]
+fn true_and_false_are_flags_unless_the_option_takes_them() {
+    let mut job = value(RAY_JOB);
+    let parameters =
+        json!({"include-dashboard": "false", "log-color": "true", "no-monitor": "true", "x": "false"});
+    let groups = ["/spec/rayClusterSpec/headGroupSpec", "/spec/rayClusterSpec/workerGroupSpecs/0"];
+    for group in groups {
+        job.pointer_mut(group).unwrap()["rayStartParams"] = parameters.clone();
+    }
+    (KIND.resource.default)(&mut job);
+    let options = groups.map(|group| {
+        let command = job.pointer(&format!("{group}/template/spec/containers/0/args/0")).unwrap();
+        let is_given = |word: &&str| {
+            parameters.as_object().unwrap().keys().any(|name| word.starts_with(&format!("--{name}")))
+        };
+        command.as_str().unwrap().split(' ').filter(is_given).collect::<Vec<_>>().join(" ")
+    });
+    assert_eq!(
+        options,
+        ["--include-dashboard=false --log-color=true --no-monitor", "--log-color=true --no-monitor"]
+    );
+}
+
+#[test]
+fn autoscaling_has_no_effect_so_every_group_needs_a_worker() {
+    let scaling = with("rayVersion: 2.52.0", "enableInTreeAutoscaling: true");
+    assert!(reading(&KIND, &scaling).contains("enableInTreeAutoscaling has no effect"));
+    let mut from_zero = decoded(&KIND, &scaling);
+    let group = &mut from_zero["spec"]["rayClusterSpec"]["workerGroupSpecs"][0];
+    (group["replicas"], group["minReplicas"]) = (json!(0), json!(0));
+    expect!["spec.rayClusterSpec.workerGroupSpecs[0].replicas: Invalid value: 0: must be at least 1, because no autoscaler adds workers"]
+        .assert_eq(&lines(&admit(&KIND, from_zero, None).err().unwrap_or_default()));
+}
+
+#[test]
 fn ray_has_as_much_shared_memory_as_its_container_may_use() {
     let pods = |text: &str| {
         let cluster = value(text)["spec"]["rayClusterSpec"].take();
@@ -168,12 +202,6 @@ fn what_is_wrong_is_told_by_the_fields_that_people_wrote() {
     refused(
         &with("entrypoint: python tune.py --trials 8", "entrypoint: ' '"),
         &expect!["spec.entrypoint: Required value: the command that Ray runs"],
-    );
-    refused(
-        &with("rayVersion: 2.52.0", "enableInTreeAutoscaling: true"),
-        &expect![
-            "spec.rayClusterSpec.enableInTreeAutoscaling: Invalid value: true: is not supported: all workers get their places together; say how many in replicas"
-        ],
     );
     refused(
         &with("future: null", "clusterSelector: {ray.io/cluster: big}"),

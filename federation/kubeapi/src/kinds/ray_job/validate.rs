@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::as_job_set::as_job_set;
+use super::as_job_set::{as_job_set, hosts};
 use super::default::default;
 use crate::field::FieldError;
 use crate::kinds::at::At;
@@ -10,6 +10,15 @@ use crate::kinds::at::At;
 /// Spec fields that an update may change.
 const MUTABLE: [&str; 4] =
     ["suspend", "shutdownAfterJobFinishes", "ttlSecondsAfterFinished", "deletionStrategy"];
+
+const AUTOSCALING: &str = "enableInTreeAutoscaling";
+
+/// Returns the warning for a RayJob that asks for the autoscaler.
+pub(super) fn warning(object: &Value) -> Option<String> {
+    (object["spec"]["rayClusterSpec"][AUTOSCALING] == true).then(|| {
+        format!("spec.rayClusterSpec.{AUTOSCALING} has no effect: each worker group keeps its replicas")
+    })
+}
 
 /// Validates a RayJob on create or update.
 pub(super) fn validate(object: &Value, old: Option<&Value>) -> Vec<FieldError> {
@@ -29,11 +38,10 @@ pub(super) fn validate(object: &Value, old: Option<&Value>) -> Vec<FieldError> {
             "is not supported: give an entrypoint, which is submitted for you",
         );
     }
-    if cluster.field("enableInTreeAutoscaling").is_true() {
-        refuse(
-            cluster.field("enableInTreeAutoscaling"),
-            "is not supported: all workers get their places together; say how many in replicas",
-        );
+    if cluster.field(AUTOSCALING).is_true() {
+        for group in cluster.field("workerGroupSpecs").items().filter(|group| hosts(group) == 0) {
+            refuse(group.field("replicas"), "must be at least 1, because no autoscaler adds workers");
+        }
     }
     if spec.field("activeDeadlineSeconds").int().is_some_and(|seconds| seconds <= 0) {
         refuse(spec.field("activeDeadlineSeconds"), "must be greater than 0");

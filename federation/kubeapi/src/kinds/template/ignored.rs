@@ -3,6 +3,8 @@
 
 use crate::kinds::at::At;
 
+/// The end of each warning that concerns only these members.
+pub const PROCESS_MEMBERS: &str = "members with the process backend";
 const IGNORED: [&str; 2] = ["dnsConfig", "topologySpreadConstraints"];
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 /// The scheduler of a template that names none.
@@ -16,7 +18,7 @@ pub(super) fn warnings(spec: &At<'_>) -> Vec<String> {
     let between_pods =
         ["podAffinity", "podAntiAffinity"].map(|rules| spec.down(&["affinity", rules, REQUIRED]));
     let set = fields.into_iter().chain(between_pods).filter(is_filled).chain(other_scheduler);
-    set.map(|field| format!("{} is ignored by members with the process backend", field.path)).collect()
+    set.map(|field| format!("{} is ignored by {PROCESS_MEMBERS}", field.path)).collect()
 }
 
 fn is_filled(field: &At<'_>) -> bool {

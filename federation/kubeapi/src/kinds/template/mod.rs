@@ -8,12 +8,15 @@ mod processes;
 mod references;
 mod request;
 mod validate;
+mod validate_new;
 
 #[cfg(test)]
 mod tests;
 
 pub(super) use affinity::label_selector;
 pub(super) use default::default;
+pub use ignored::PROCESS_MEMBERS;
 pub(super) use needs::{PodNeeds, constraints, needs, toleration};
 pub use references::{Reference, SecretUse, references, secret_uses};
 pub(super) use validate::validate;
+pub(super) use validate_new::validate_new;

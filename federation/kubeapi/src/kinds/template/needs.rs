@@ -1,5 +1,6 @@
 //! Extracts the placement requirements of a pod template.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use muster_model::{
@@ -7,7 +8,8 @@ use muster_model::{
 };
 
 use super::affinity::{node_affinity, one_place, take_gpu_model};
-use super::{ignored, processes, request};
+use super::ignored::PROCESS_MEMBERS;
+use super::{ignored, processes, references, request};
 use crate::field::FieldError;
 use crate::kinds::at::At;
 
@@ -23,6 +25,7 @@ pub(in crate::kinds) struct PodNeeds {
     pub(super) affinity: NodeAffinity,
     needs_kubernetes: Option<String>,
     needs_mounts: Option<String>,
+    volume_claims: Vec<Arc<str>>,
     /// The GPU model that the template names.
     pub(in crate::kinds) gpu_model: Option<GpuModel>,
     pub(in crate::kinds) priority_class: Option<Arc<str>>,
@@ -54,6 +57,7 @@ pub(in crate::kinds) fn needs(template: &At<'_>, errors: &mut Vec<FieldError>) -
         affinity,
         needs_kubernetes: processes::refusal(&spec),
         needs_mounts: processes::first_mount(&spec),
+        volume_claims: references::volume_claims(&spec).map(Into::into).collect(),
         gpu_model,
         priority_class: spec.field("priorityClassName").some_text().map(Into::into),
         others: request::others(&spec),
@@ -64,13 +68,16 @@ pub(in crate::kinds) fn needs(template: &At<'_>, errors: &mut Vec<FieldError>) -
 /// The constraints of a job with these pod sets.
 pub(in crate::kinds) fn constraints(sets: &[PodNeeds]) -> Constraints {
     let is_restricted = sets.iter().any(|set| !set.affinity.terms.is_empty());
+    let volume_claims: BTreeSet<_> = sets.iter().flat_map(|set| &set.volume_claims).cloned().collect();
     Constraints {
         affinities: sets.iter().filter(|_| is_restricted).map(|set| set.affinity.clone()).collect(),
         needs_kubernetes: sets.iter().find_map(|set| set.needs_kubernetes.as_deref()).map(Into::into),
         needs_mounts: sets.iter().find_map(|set| set.needs_mounts.as_deref()).map(Into::into),
         fenced_on_spot: true,
         independent: false,
+        volume_claims: volume_claims.into_iter().collect(),
         queueing: None,
+        checkpointed_in: None,
     }
 }
 
@@ -79,11 +86,11 @@ fn image_warning(container: &At<'_>) -> Option<String> {
     let image = container.field("image");
     if container.field("command").items().next().is_none() {
         return Some(format!(
-            "{} is not given: the job cannot run on members with the process backend",
+            "{} is not given: the job cannot run on {PROCESS_MEMBERS}",
             container.child("command")
         ));
     }
-    image.some_text().map(|_| format!("{} is ignored by members with the process backend", image.path))
+    image.some_text().map(|_| format!("{} is ignored by {PROCESS_MEMBERS}", image.path))
 }
 
 pub(in crate::kinds) fn toleration(item: &At<'_>) -> Toleration {

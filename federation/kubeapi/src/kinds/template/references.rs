@@ -1,5 +1,5 @@
-//! Finds the objects that pod templates refer to: ConfigMaps and Secrets in variables and volumes, and the Service of
-//! the pods' subdomain.
+//! Finds the objects that pod templates refer to: ConfigMaps and Secrets in variables and volumes, claims, the
+//! ServiceAccount, and the Service of the pods' subdomain.
 
 use std::collections::BTreeSet;
 
@@ -16,6 +16,10 @@ pub enum Reference {
     Secret(String),
     /// `v1 Service` of this name.
     Service(String),
+    /// `v1 ServiceAccount` of this name.
+    ServiceAccount(String),
+    /// `v1 PersistentVolumeClaim` of this name.
+    VolumeClaim(String),
 }
 
 /// Returns all references, optional or not, of the templates at these JSON pointers in a document body. A body without
@@ -23,9 +27,16 @@ pub enum Reference {
 pub fn references(body: &str, templates: &[&str]) -> BTreeSet<Reference> {
     let mut found = BTreeSet::new();
     // Every referring field has one of these prefixes: `configMapKeyRef`, `secretRef`, ...
-    if !["\"configMap", "\"secret", "\"imagePullSecrets", "\"subdomain"]
-        .iter()
-        .any(|word| body.contains(word))
+    if ![
+        "\"configMap",
+        "\"secret",
+        "\"imagePullSecrets",
+        "\"subdomain",
+        "\"serviceAccountName",
+        "\"claimName",
+    ]
+    .iter()
+    .any(|word| body.contains(word))
     {
         return found;
     }
@@ -74,6 +85,8 @@ fn of_template(spec: &At<'_>, found: &mut BTreeSet<Reference>) {
         spec.field(list).items().for_each(|container| of_container(&container, found));
     }
     add(Reference::Service, &spec.field("subdomain"), found);
+    add(Reference::ServiceAccount, &spec.field("serviceAccountName"), found);
+    found.extend(volume_claims(spec).map(|name| Reference::VolumeClaim(name.to_owned())));
     for secret in spec.field("imagePullSecrets").items() {
         add(Reference::Secret, &secret.field("name"), found);
     }
@@ -81,6 +94,12 @@ fn of_template(spec: &At<'_>, found: &mut BTreeSet<Reference>) {
         of_volume(&volume, found);
         volume.down(&["projected", "sources"]).items().for_each(|source| of_volume(&source, found));
     }
+}
+
+/// Returns the names of the PersistentVolumeClaims in a pod spec.
+pub(super) fn volume_claims<'a>(spec: &At<'a>) -> impl Iterator<Item = &'a str> + use<'a> {
+    let volumes = spec.value["volumes"].as_array().into_iter().flatten();
+    volumes.filter_map(|volume| volume["persistentVolumeClaim"]["claimName"].as_str())
 }
 
 fn of_container(container: &At<'_>, found: &mut BTreeSet<Reference>) {
@@ -118,6 +137,7 @@ mod tests {
         let spec = json!({"template": {"spec": {
             "imagePullSecrets": [{"name": "s5"}],
             "subdomain": "n1",
+            "serviceAccountName": "a1",
             "initContainers": [{"name": "i", "envFrom": [names("secretRef", "s1"), names("configMapRef", "c1")]}],
             "containers": [{"name": "m", "env": [
                 {"name": "A", "valueFrom": names("configMapKeyRef", "c2")},
@@ -129,6 +149,7 @@ mod tests {
                 {"name": "b", "secret": {"secretName": "s3"}},
                 {"name": "c", "projected": {"sources": [names("secret", "s4"), names("configMap", "c1")]}},
                 {"name": "d", "emptyDir": {}},
+                {"name": "e", "persistentVolumeClaim": {"claimName": "v1"}},
             ],
         }}});
         let found = references(&format!("\"spec\":{spec}"), &["/spec/template", "/spec/none"]);
@@ -143,6 +164,8 @@ mod tests {
             r#"Secret("s4")"#,
             r#"Secret("s5")"#,
             r#"Service("n1")"#,
+            r#"ServiceAccount("a1")"#,
+            r#"VolumeClaim("v1")"#,
         ];
         assert_eq!(names, want);
         assert_eq!(references(r#""spec":{"template":{"spec":{}}}"#, &["/spec/template"]), BTreeSet::new());

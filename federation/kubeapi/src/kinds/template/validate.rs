@@ -105,7 +105,7 @@ fn container(item: &At<'_>, volumes: &BTreeSet<&str>, errors: &mut Vec<FieldErro
     resources(&item.field("resources"), errors);
 }
 
-fn word(at: &At<'_>, allowed: &[&str], errors: &mut Vec<FieldError>) {
+pub(super) fn word(at: &At<'_>, allowed: &[&str], errors: &mut Vec<FieldError>) {
     if let Some(text) = at.some_text().filter(|text| !allowed.contains(text)) {
         errors.push(FieldError::not_supported(at.path.clone(), text, allowed));
     }
@@ -152,10 +152,17 @@ fn resources(resources: &At<'_>, errors: &mut Vec<FieldError>) {
         let limit = limits.field(name);
         let (Some(asked), Some(most)) = (thousandths(&request), thousandths(&limit)) else { continue };
         let text = limit_text(&limit);
+        let invalid = |rule: &str| {
+            FieldError::invalid(
+                requests.path.clone(),
+                request.value,
+                format!("must be {rule} {name} limit of {text}"),
+            )
+        };
         if GPUS.contains(&name) && asked != most {
-            errors.push(request.invalid(format!("must be equal to {name} limit of {text}")));
+            errors.push(invalid("equal to"));
         } else if asked > most {
-            errors.push(request.invalid(format!("must be less than or equal to {name} limit of {text}")));
+            errors.push(invalid("less than or equal to"));
         }
     }
     let kinds: BTreeSet<&str> = limits.entries().chain(requests.entries()).map(|(name, _)| name).collect();
@@ -208,7 +215,11 @@ fn toleration(item: &At<'_>, errors: &mut Vec<FieldError>) {
         )),
         "" | "Equal" => push(errors, &value.path, value.text(), names::label_value(value.text())),
         "Exists" if !value.text().is_empty() => {
-            errors.push(operator.invalid("value must be empty when `operator` is 'Exists'"));
+            errors.push(FieldError::invalid(
+                operator.path,
+                value.value,
+                "value must be empty when `operator` is 'Exists'",
+            ));
         }
         "Exists" => {}
         other => errors.push(FieldError::not_supported(operator.path, other, &["Equal", "Exists"])),

@@ -42,7 +42,7 @@ pub(super) static KIND: StoredKind = StoredKind {
         categories: &[],
         namespaced: true,
         verbs: ALL_VERBS,
-        subresources: &[Subresource::status("TrainJob")],
+        subresources: &[Subresource::writable_status("TrainJob")],
         columns: show::COLUMNS,
         schema: "org.kubeflow.trainer.v1alpha1.TrainJob",
         origin: Origin::Custom,

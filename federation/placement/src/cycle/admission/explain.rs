@@ -113,7 +113,20 @@ impl<'a> Cycle<'a> {
                 return Err(report.waits_behind(&head.job.position.job, head.job.queue.name));
             }
         }
-        Err(report.lacks_quota_or_room())
+        let mut obstacle = report.lacks_quota_or_room();
+        if self.is_held_by_history(job) {
+            obstacle.message.push_str("; it may not repeat or reverse an earlier preemption");
+        }
+        Err(obstacle)
+    }
+
+    /// Whether a job that finds no place would get one if it could preempt its earlier victims and preemptors.
+    fn is_held_by_history(&mut self, job: Application<'a>) -> bool {
+        job.history_of.is_some() && {
+            let mut round = Round::new(self, job.queue, Reach::Open);
+            let nominee = round.nominee(Application { history_of: None, ..job });
+            nominee.is_some_and(|mut nominee| round.place(self, &mut nominee).is_some())
+        }
     }
 
     /// Checks that no job of a strict queue comes before this one.

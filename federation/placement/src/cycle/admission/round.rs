@@ -14,6 +14,8 @@ use crate::request::application::Application;
 
 /// The most pods of one elastic job in one decision.
 const MAX_PODS: u32 = 1_000;
+/// The most skipped jobs of a queue that later ones are compared with.
+const MAX_REMEMBERED: usize = 8;
 /// The time after which a failed search for victims is repeated.
 const REVIEW_AFTER: DurationMs = DurationMs::from_secs(5);
 
@@ -178,8 +180,9 @@ impl<'a> Round<'a> {
         }
     }
 
-    /// Skips a queue's jobs up to the first that has a chance.
+    /// Skips a queue's jobs up to the first that has a chance. A job that asks for the same as a skipped one is not ranked.
     fn nominate(&mut self, cycle: &mut Cycle<'a>, node: NodeId) -> Option<()> {
+        let mut skipped: Vec<(Application<'a>, Mode)> = Vec::new();
         loop {
             let line = self.lines.get(&node)?;
             let (position, class) = line.head()?;
@@ -191,6 +194,10 @@ impl<'a> Round<'a> {
                 cycle.now,
             )?;
             cycle.nominations += 1;
+            if let Some((_, mode)) = skipped.iter().find(|(other, _)| other.asks_like(&job)) {
+                self.pass_over(cycle, job, class, *mode);
+                continue;
+            }
             let may_wait_or_preempt = self.may_search(node) && job.preemption() != Preemption::default()
                 || cycle.view.quotas().has_handovers();
             match self.nominee(job) {
@@ -201,32 +208,34 @@ impl<'a> Round<'a> {
                     self.nominees.insert(node, nominee);
                     return Some(());
                 }
-                Some(nominee) => self.skip(cycle, nominee, class),
+                Some(nominee) => {
+                    let mode = self.skip(cycle, nominee, class);
+                    skipped.extend((skipped.len() < MAX_REMEMBERED).then_some((job, mode)));
+                }
                 None => self.park(cycle, node, class, false),
             }
         }
     }
 
-    fn skip(&mut self, cycle: &mut Cycle<'a>, nominee: Nominee<'a>, class: ClassId) {
+    /// Returns the best mode among the nominee's choices.
+    fn skip(&mut self, cycle: &mut Cycle<'a>, nominee: Nominee<'a>, class: ClassId) -> Mode {
         let (job, best) = (nominee.job, &nominee.choices[0]);
-        self.park(
-            cycle,
-            job.queue.node,
-            class,
-            nominee.choices.iter().any(|choice| choice.mode == Mode::Fits),
-        );
-        if best.is_viable() && job.preemption() != Preemption::default() {
-            *self.failed_searches.entry(job.queue.node).or_default() += 1;
-            let seen = if self.reach == Reach::Review { cycle.view.revision() } else { Revision(0) };
-            cycle
-                .out
-                .admissions
-                .reviews
-                .insert(Arc::clone(job.queue.name), (cycle.now.plus(REVIEW_AFTER), seen));
-        }
+        let mode = nominee.choices.iter().map(|choice| choice.mode).fold(best.mode, Mode::min);
+        self.pass_over(cycle, job, class, mode);
         if job.queue.spec.is_strict {
             let claim = job.ask(&self.accounts.planned, |applicant| applicant.claim(best));
             self.blocked.extend((!claim.is_empty()).then_some((nominee, claim)));
+        }
+        mode
+    }
+
+    fn pass_over(&mut self, cycle: &mut Cycle<'a>, job: Application<'a>, class: ClassId, mode: Mode) {
+        self.park(cycle, job.queue.node, class, mode == Mode::Fits);
+        if mode < Mode::NoCandidates && job.preemption() != Preemption::default() {
+            *self.failed_searches.entry(job.queue.node).or_default() += 1;
+            let seen = if self.reach == Reach::Review { cycle.view.revision() } else { Revision(0) };
+            let review = (cycle.now.plus(REVIEW_AFTER), seen);
+            cycle.out.admissions.reviews.insert(Arc::clone(job.queue.name), review);
         }
     }
 

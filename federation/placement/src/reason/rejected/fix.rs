@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use muster_model::{MemberName, PendingReason, PriceClass};
+use muster_model::{Location, MemberName, PendingReason, PriceClass};
 use muster_quota::Obstacle;
 
 use super::{Rejected, either};
@@ -31,6 +31,9 @@ impl Rejected {
             Rejected::NodeAffinity(_) => "change nodeSelector, nodeName or the node affinity".to_owned(),
             Rejected::NeedsKubernetes(_) => "change that field, or join a Kubernetes cluster".to_owned(),
             Rejected::CannotMount(_) => "run its agent as root, or remove the mount".to_owned(),
+            Rejected::VolumeElsewhere { claim, .. } => {
+                format!("recreate pvc/{claim} for an empty volume")
+            }
             Rejected::Drained { member, owners } => undrain(member, owners),
             Rejected::Budget(name, _) => format!("raise spec.monthlyLimit of Budget {name}"),
             Rejected::Refused(_) => "correct that field".to_owned(),
@@ -41,14 +44,8 @@ impl Rejected {
             Rejected::NotJoined => {
                 "run on it the line that `muster cluster join` prints for its name".to_owned()
             }
-            Rejected::ClusterSelector(requirement) => {
-                format!(
-                    "give the cluster a label so that {requirement} holds, or change spec.clusterSelector"
-                )
-            }
-            Rejected::NodeSelector(requirement) => {
-                format!("give the cluster a label so that {requirement} holds, or change nodeSelector")
-            }
+            Rejected::ClusterSelector(requirement) => label_cluster(requirement, "spec.clusterSelector"),
+            Rejected::NodeSelector(requirement) => label_cluster(requirement, "nodeSelector"),
             Rejected::NodeLabels(requirement) => match requirement.resource() {
                 Some((resource, _)) => format!("ask for less {resource}, or add a Node there that has it"),
                 None => format!("label a Node there so that {requirement} holds, or change nodeSelector"),
@@ -56,8 +53,7 @@ impl Rejected {
             Rejected::Taint(taint) | Rejected::NodeTaint(taint) => {
                 format!("tolerate {taint} in the pod template, or remove the taint")
             }
-            Rejected::SpotForbidden => "set spec.spot to prefer".to_owned(),
-            Rejected::SpotRequired(_) => "set spec.spot to prefer".to_owned(),
+            Rejected::SpotForbidden | Rejected::SpotRequired(_) => "set spec.spot to prefer".to_owned(),
             Rejected::CannotReadData(_) => "name `datasetVolume` in the member's entry".to_owned(),
             Rejected::CannotFence(_) => "set spec.partitionPolicy to Keep or DuplicateOk".to_owned(),
             Rejected::FenceTooShort { needed, .. } => format!(
@@ -65,8 +61,8 @@ impl Rejected {
                 Human(*needed)
             ),
             Rejected::Sovereignty { dataset, place, .. } => format!(
-                "add {}/{} to spec.allowedRegions of Dataset {dataset:?} if its data may be read there",
-                place.provider, place.region
+                "add {} to spec.allowedRegions of Dataset {dataset:?} if its data may be read there",
+                region(place)
             ),
             Rejected::GpuModel { has, .. } if has.is_empty() => "use a cluster with GPUs".to_owned(),
             Rejected::GpuModel { has, .. } => format!("allow {} in spec.gpus or nodeSelector", either(has)),
@@ -79,14 +75,11 @@ impl Rejected {
             }
             Rejected::NoPrice { model, place, class } => {
                 let field = if *class == PriceClass::Spot { "a spot price" } else { "an on-demand price" };
-                format!("add {field} of {model} in {}/{} to a PriceBook", place.provider, place.region)
+                format!("add {field} of {model} in {} to a PriceBook", region(place))
             }
             Rejected::NoReplica(dataset) => format!("name a replica in spec.replicas of Dataset {dataset:?}"),
             Rejected::NoRoute { from, to, .. } => {
-                format!(
-                    "add egress from {}/{} to {}/{} to a PriceBook",
-                    from.provider, from.region, to.provider, to.region
-                )
+                format!("add egress from {} to {} to a PriceBook", region(from), region(to))
             }
             Rejected::NoCopy { dataset, version } => format!(
                 "put its files into datasets/NAMESPACE/{dataset}/{version} of a member's state folder; spec.digest must be what `muster dataset digest` prints for them"
@@ -98,6 +91,8 @@ impl Rejected {
             Rejected::TooLate { done, .. } => {
                 format!("set spec.deadline to {done} or later, or correct spec.expectedDuration")
             }
+            Rejected::WaitsForSpot(_) => "wait, or set spec.spot to never to start now".to_owned(),
+            Rejected::ZoneLost { until, .. } => format!("wait until {until}"),
             Rejected::Cordoned => "wait, or uncordon it".to_owned(),
             Rejected::NodesClosed => "wait, or see what `kubectl get nodes` says of them".to_owned(),
             Rejected::NotReady(_) => "wait, or look why its agent is out of contact".to_owned(),
@@ -127,4 +122,12 @@ fn undrain(member: &MemberName, owners: &[Arc<str>]) -> String {
         [] => "use another cluster: its burst pool is removing this one".to_owned(),
         _ => format!("wait, or run {}", owners.iter().map(command).collect::<Vec<_>>().join(" and ")),
     }
+}
+
+fn label_cluster(requirement: &impl std::fmt::Display, field: &str) -> String {
+    format!("give the cluster a label so that {requirement} holds, or change {field}")
+}
+
+fn region(place: &Location) -> String {
+    format!("{}/{}", place.provider, place.region)
 }

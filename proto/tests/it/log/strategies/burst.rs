@@ -25,6 +25,7 @@ pub fn burst_pool_spec() -> Of<BurstPoolSpec> {
         module: text(),
         variables: btree_map(text(), text(), 0..3),
         member: cluster_spec(),
+        host: option::of(text().prop_map(MemberName)).prop_map(PoolHost),
         shapes: vec(node_shape(), 0..3),
         min: any::<u32>(),
         max: any::<u32>(),

@@ -25,16 +25,17 @@ pub fn cluster() -> Of<Cluster> {
     // More fields than a tuple of strategies holds.
     let contact = (option::of(time()), time(), readiness(), option::of(incarnation()), text());
     let has = (nodes(), any::<bool>(), gpu_source(), any::<bool>(), text());
-    let stands = (any::<bool>(), texts(), option::of(drift), option::of(time()), node_labels());
+    let groups = vec(text().prop_map(MemberName), 0..3).prop_map(OpenGroups);
+    let stands = ((any::<bool>(), groups), texts(), option::of(drift), option::of(time()), node_labels());
     let deadlines = vec(each!(DrainDeadline { owner: text(), at: time() }), 0..3).prop_map(DrainDeadlines);
     let trouble = option::of(each!(ToldTrouble { since: time(), message: text() })).prop_map(Trouble);
-    let troubles = (trouble, text().prop_map(DataRefusal));
+    let troubles = (trouble, text().prop_map(DataRefusal), notices());
     let status = (contact, has, stands, deadlines, troubles).prop_map(
         |(contact, has, stands, deadlines, troubles)| {
-            let (trouble, data_refusal) = troubles;
+            let (trouble, data_refusal, notices) = troubles;
             let (joined_at, certificates_from, ready, incarnation, agent_version) = contact;
             let (nodes, overcommitted, gpu_source, can_fence, fence_refusal) = has;
-            let (draining, drains, clock_drift, awaited, node_labels) = stands;
+            let ((draining, open_groups), drains, clock_drift, awaited, node_labels) = stands;
             ClusterStatus {
                 joined_at,
                 certificates_from,
@@ -47,6 +48,7 @@ pub fn cluster() -> Of<Cluster> {
                 can_fence,
                 fence_refusal,
                 draining,
+                open_groups,
                 drains,
                 clock_drift,
                 awaited: Awaited(awaited),
@@ -54,6 +56,7 @@ pub fn cluster() -> Of<Cluster> {
                 drain_deadlines: deadlines,
                 trouble,
                 data_refusal,
+                notices,
             }
         },
     );
@@ -104,4 +107,24 @@ pub fn nodes() -> Of<Nodes> {
         vec(node, count).prop_map(move |free| Nodes { shapes: shapes.clone(), free })
     };
     vec(node_shape(), 0..3).prop_flat_map(free).boxed()
+}
+
+pub fn notices() -> Of<Notices> {
+    let notice = each!(Notice {
+        node: any::<u32>(),
+        is_final: any::<bool>(),
+        until: option::of(time()),
+        cause: text()
+    });
+    vec(notice, 0..3).prop_map(Notices).boxed()
+}
+
+pub fn interruptions() -> Of<Interruptions> {
+    each!(Interruptions {
+        location: location(),
+        gpu_model: gpu_model(),
+        notices_milli: any::<u64>(),
+        exposure: duration(),
+        as_of: time(),
+    })
 }

@@ -158,6 +158,7 @@ pub fn capacity_change() -> Of<CapacityChange> {
         node_labels: node_labels(),
         trouble: text(),
         data_refusal: text(),
+        notices: super::clusters::notices(),
     })
 }
 

@@ -49,7 +49,9 @@ fn constraints() -> Of<Constraints> {
         needs_mounts: option::of(text()),
         fenced_on_spot: any::<bool>(),
         independent: any::<bool>(),
+        volume_claims: vec(text(), 0..3),
         queueing: option::of(super::quota::request().prop_map(Arc::new)),
+        checkpointed_in: option::of(location().prop_map(Arc::new)),
     })
 }
 
@@ -82,8 +84,14 @@ fn rules() -> Of<JobRules> {
         containers: vec(text(), 0..3),
         child_jobs: option::of(child_jobs().prop_map(Arc::new)),
         managed_by: option::of(text()),
+        written: option::of(written_status().prop_map(Arc::new)),
         share_of: option::of(any::<u128>().prop_map(Uid)),
     })
+}
+
+fn written_status() -> Of<WrittenStatus> {
+    let failure = each!(FinishReason { reason: text(), message: text() });
+    each!(WrittenStatus { text: text(), is_finished: any::<bool>(), failure: option::of(failure) })
 }
 
 fn child_jobs() -> Of<ChildJobs> {
@@ -139,7 +147,6 @@ pub fn placement() -> Of<PlacementSpec> {
         choice().prop_map(GpuChoices::AnyOf),
         choice().prop_map(GpuChoices::Ordered),
     ];
-    let checkpoint = each!(Checkpoint { path: text(), interval: duration(), size_bytes: any::<u64>() });
     each!(PlacementSpec {
         cluster_selector: selector(),
         gpus: gpus,
@@ -148,10 +155,20 @@ pub fn placement() -> Of<PlacementSpec> {
         max_hourly_cost: option::of(money()),
         spread: option::of(one_of![SpreadOver::Clusters, SpreadOver::Cluster]),
         expected_duration: option::of(duration()),
+        restart_time: option::of(duration()),
         deadline: option::of(time()),
-        checkpoint: option::of(checkpoint),
+        checkpoint: option::of(checkpoint()),
         partition_policy: option::of(partition_policy()),
         fence_after: option::of(duration()),
+    })
+}
+
+fn checkpoint() -> Of<Checkpoint> {
+    each!(Checkpoint {
+        path: text(),
+        interval: duration(),
+        size_bytes: any::<u64>(),
+        location: option::of(location())
     })
 }
 
@@ -210,6 +227,7 @@ pub fn job() -> Of<Job> {
         index_failures: index_failures(),
         children: child_progress(),
         priority: any::<i32>(),
+        saved_work: option::of(duration()),
         workload: option::of(super::quota::workload(reservation).prop_map(Box::new)),
     })
 }
@@ -269,6 +287,7 @@ pub fn attempt() -> Of<Attempt> {
         incarnation: option::of(incarnation()),
         state: state,
         waiting: waiting(),
+        checkpoint: option::of(checkpoint().prop_map(Arc::new)),
         closed: vec(claim(), 0..3),
         silence: option::of(silence()),
     })

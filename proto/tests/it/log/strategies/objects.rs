@@ -102,6 +102,8 @@ pub fn status() -> Of<Status> {
         burst_pool().prop_map(|pool| Status::BurstPool(Box::new(pool))),
         chaos::fault().prop_map(|fault| Status::Fault(Box::new(fault))),
         chaos::stop().prop_map(Status::ChaosStop),
+        super::clusters::interruptions().prop_map_into().prop_map(Status::Interruptions),
+        member().prop_map(Status::VolumeClaim),
         chaos::day().prop_map(|day| Status::GameDay(Box::new(day))),
     ]
     .boxed()

@@ -1,4 +1,5 @@
-//! `pods/NAME/exec` and `pods/NAME/attach`: a command beside a pod's own, over a WebSocket.
+//! `pods/NAME/exec` and `pods/NAME/attach`: a command beside a pod's own, over a WebSocket. Each connection of
+//! `pods/NAME/portforward` takes the same path.
 //!
 //! ```text
 //!  kubectl <--WebSocket, channels--> this replica <--frames--> the leader <--frames--> the member's own call
@@ -6,11 +7,13 @@
 //!
 //! The replica that received the request holds the socket; the leader finds the pod and reaches its member. Frames use
 //! dedicated connections, bounded in both directions, so a client that does not read blocks only its own command. SPDY
-//! is unsupported: its clients get advice once all other checks pass.
+//! is unsupported for commands: its clients get advice once all other checks pass.
 
 mod channels;
 mod outcome;
+mod port_forward;
 mod redact;
+mod spdy;
 mod upgrade;
 
 use std::sync::Arc;
@@ -50,9 +53,9 @@ impl Handoff {
     }
 }
 
-/// Returns whether the request is an exec or attach.
+/// Returns whether the request is an exec, an attach or a port forwarding.
 pub fn is_exec(request: &Request) -> bool {
-    matches!(request.subresource.map_or("", |sub| sub.name), "exec" | "attach")
+    matches!(request.subresource.map_or("", |sub| sub.name), "exec" | "attach" | "portforward")
 }
 
 /// Opens an exec or attach session.
@@ -61,10 +64,14 @@ pub fn is_exec(request: &Request) -> bool {
 /// 400 for options that do not fit the pod and for other protocols, 404, 429 with too many, 503 without the leader or the
 /// member.
 pub async fn answer(call: &Call, request: &Request) -> Answered {
-    let attach = request.subresource.is_some_and(|sub| sub.name == "attach");
-    let options =
-        if attach { ExecOptions::attach(&request.query) } else { ExecOptions::exec(&request.query) }?;
-    if let Some(handoff) = call.parts.extensions.get::<Handoff>() {
+    let handoff = call.parts.extensions.get::<Handoff>();
+    let options = match request.subresource.map_or("", |sub| sub.name) {
+        "exec" => ExecOptions::exec(&request.query),
+        "attach" => ExecOptions::attach(&request.query),
+        _ if handoff.is_some() => ExecOptions::forward(&request.query.text("port")),
+        _ => return Box::pin(port_forward::answer(call, request)).await,
+    }?;
+    if let Some(handoff) = handoff {
         let pipe = open_here(call, request, &options).await?;
         *handoff.0.lock() = Some(pipe);
         return Ok(respond::text(StatusCode::OK, ""));
@@ -85,9 +92,7 @@ async fn without_websocket(call: &Call, request: &Request) -> Answered {
         return answered;
     }
     // kubectl falls back to SPDY after any refusal, and shows only this second answer.
-    let pod = in_contact(call, request).await?;
-    check(&pod)?;
-    check_secrets(call, request, &pod).await?;
+    let pod = enterable(call, request).await?;
     if call.api.sessions.outbox(&pod.member).is_none() {
         return Err(refusal::not_asked(&pod.member, AnswerUnavailable::OutOfContact));
     }
@@ -124,7 +129,10 @@ async fn open(
         if leader == call.api.hub.id() {
             return open_here(call, request, options).await.map(Ok);
         }
-        let uri = call.parts.uri.path_and_query().map_or("/", |path| path.as_str()).to_owned();
+        let uri = match options.port {
+            Some(port) => format!("{}?port={port}", call.parts.uri.path()),
+            None => call.parts.uri.path_and_query().map_or("/", |path| path.as_str()).to_owned(),
+        };
         let ask = proxy_out::as_passed_on(call, uri, &Bytes::new());
         match exec_relay::ask(call.api.hub.peers(), leader, ask).await {
             Ok(pipe) => return Ok(Ok(pipe)),
@@ -149,9 +157,7 @@ async fn open(
 
 /// Opens an exec pipe over a member session of this replica, the leader.
 async fn open_here(call: &Call, request: &Request, options: &ExecOptions) -> Result<ExecPipe, Status> {
-    let pod = in_contact(call, request).await?;
-    check(&pod)?;
-    check_secrets(call, request, &pod).await?;
+    let pod = enterable(call, request).await?;
     record(call, &pod, options).await?;
     let opened = call.api.execs.open(&call.api.sessions, &pod.member, ask(&pod, options)).await;
     opened.map_err(|error| {
@@ -163,9 +169,17 @@ async fn open_here(call: &Call, request: &Request, options: &ExecOptions) -> Res
     })
 }
 
+/// Returns the pod if it runs and the user may enter it.
+async fn enterable(call: &Call, request: &Request) -> Result<Arc<MirroredPod>, Status> {
+    let pod = in_contact(call, request).await?;
+    check(&pod)?;
+    check_secrets(call, request, &pod).await?;
+    Ok(pod)
+}
+
 /// Returns the pod, waiting briefly for its member, which may be reconnecting after a certificate renewal.
 async fn in_contact(call: &Call, request: &Request) -> Result<Arc<MirroredPod>, Status> {
-    lookup::settled(call).await;
+    lookup::settled(call).await?;
     let deadline = Instant::now() + CONTACT;
     loop {
         let pod = lookup::find(call, request)?;
@@ -187,16 +201,17 @@ async fn check_secrets(call: &Call, request: &Request, pod: &MirroredPod) -> Res
 /// Records the exec or attach in the audit chain. A command runs only after it is recorded.
 async fn record(call: &Call, pod: &MirroredPod, options: &ExecOptions) -> Result<(), Status> {
     let container = if options.container.is_empty() { &pod.pod.container } else { &options.container };
-    let (verb, detail) = match options.command.is_empty() {
-        true => (AuditVerb::Attach, container.clone()),
-        false => (AuditVerb::Exec, format!("{container}: {}", redact::shown(&options.command))),
+    let (verb, detail) = match (options.port, options.command.is_empty()) {
+        (Some(port), _) => (AuditVerb::Attach, format!("port {port}")),
+        (None, true) => (AuditVerb::Attach, container.clone()),
+        (None, false) => (AuditVerb::Exec, format!("{container}: {}", redact::shown(&options.command))),
     };
-    call.record(verb, &pod.pod.job.namespace, &pod.pod.name, &detail).await
+    call.record(verb, &pod.pod.job.namespace, pod.name(), &detail).await
 }
 
 /// Checks that the pod is running. The member validates the container.
 fn check(pod: &MirroredPod) -> Result<(), Status> {
-    let name = &pod.pod.name;
+    let name = pod.name();
     let why = match pod.pod.phase {
         PodPhase::Running => return Ok(()),
         PodPhase::Pending => "it has not started; wait for it to run",
@@ -220,6 +235,7 @@ fn ask(pod: &MirroredPod, options: &ExecOptions) -> ExecRequest {
         pod: pod.pod.name.clone(),
         container: (!options.container.is_empty()).then(|| options.container.clone()),
         command: options.command.clone(),
+        port: options.port,
         streams: ExecStreams {
             stdin: options.stdin,
             stdout: options.stdout,

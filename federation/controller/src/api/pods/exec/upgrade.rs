@@ -1,4 +1,4 @@
-//! The handshake of RFC 6455, for the two versions of Kubernetes' channel protocol.
+//! The handshake of RFC 6455, for the two versions of Kubernetes' channel protocol, and the upgrades for port forwarding.
 
 use axum::body::Body;
 use http::header::{
@@ -10,6 +10,12 @@ use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 use hyper::upgrade::OnUpgrade;
 use muster_kubeapi::status::{Reason, Status};
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
+
+/// The header by which SPDY clients choose a protocol.
+const STREAM_PROTOCOL: HeaderName = HeaderName::from_static("x-stream-protocol-version");
+const PORT_FORWARD: &str = "portforward.k8s.io";
+/// SPDY inside a WebSocket, which kubectl uses from 1.31 on.
+const TUNNELLED: &str = "SPDY/3.1+portforward.k8s.io";
 
 /// The version of the channel protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,6 +54,34 @@ pub struct Upgrade {
     pub protocol: Protocol,
 }
 
+/// An upgrade for port forwarding.
+pub struct Tunnel {
+    pub response: Response<Body>,
+    pub connection: OnUpgrade,
+    /// Whether the SPDY frames are inside a WebSocket.
+    pub is_websocket: bool,
+}
+
+/// Accepts the upgrade request of a port forwarding.
+///
+/// # Errors
+/// 400 for another protocol, 403 for a cross-origin request.
+pub fn tunnel(parts: &Parts) -> Result<Tunnel, Status> {
+    let headers = &parts.headers;
+    if has_word(headers, &UPGRADE, "websocket") {
+        let (response, _) = handshake(headers, &[TUNNELLED])?;
+        return Ok(Tunnel { response, connection: connection(parts)?, is_websocket: true });
+    }
+    if !has_word(headers, &UPGRADE, "spdy/3.1") || !has_word(headers, &STREAM_PROTOCOL, PORT_FORWARD) {
+        return Err(Status::bad_request(format!(
+            "Upgrade request required: connect by WebSocket, with the subprotocol {TUNNELLED}"
+        )));
+    }
+    let mut response = switching("SPDY/3.1");
+    response.headers_mut().insert(STREAM_PROTOCOL, HeaderValue::from_static(PORT_FORWARD));
+    Ok(Tunnel { response, connection: connection(parts)?, is_websocket: false })
+}
+
 /// Parses the upgrade request.
 ///
 /// # Errors
@@ -66,31 +100,44 @@ pub fn asked(parts: &Parts) -> Result<Asked, Status> {
 }
 
 fn websocket(parts: &Parts) -> Result<Upgrade, Status> {
-    let headers = &parts.headers;
+    let (response, name) = handshake(&parts.headers, &[Protocol::V5.name(), Protocol::V4.name()])?;
+    let protocol = if name == Protocol::V5.name() { Protocol::V5 } else { Protocol::V4 };
+    Ok(Upgrade { response, connection: connection(parts)?, protocol })
+}
+
+/// Answers a WebSocket handshake with the first of these subprotocols that the client offers.
+fn handshake(headers: &HeaderMap, served: &[&'static str]) -> Result<(Response<Body>, &'static str), Status> {
     check_origin(headers)?;
     let key = headers.get(SEC_WEBSOCKET_KEY);
     let version = headers.get(SEC_WEBSOCKET_VERSION);
     let (Some(key), Some("13")) = (key, version.and_then(|version| version.to_str().ok())) else {
         return Err(Status::bad_request("Sec-WebSocket-Key and Sec-WebSocket-Version: 13 are required"));
     };
-    let mut best_first = [Protocol::V5, Protocol::V4].into_iter();
-    let protocol = best_first.find(|protocol| has_word(headers, &SEC_WEBSOCKET_PROTOCOL, protocol.name()));
+    let protocol = served.iter().find(|protocol| has_word(headers, &SEC_WEBSOCKET_PROTOCOL, protocol));
     let protocol = protocol.ok_or_else(|| {
-        Status::bad_request(
-            "Sec-WebSocket-Protocol: one of v5.channel.k8s.io and v4.channel.k8s.io is required",
-        )
+        Status::bad_request(format!("Sec-WebSocket-Protocol: {} is required", served.join(" or ")))
     })?;
-    let connection = parts.extensions.get::<OnUpgrade>().cloned();
-    let connection = connection.ok_or_else(|| Status::bad_request("a WebSocket needs HTTP/1.1"))?;
     let accept = HeaderValue::from_str(&derive_accept_key(key.as_bytes()));
+    let mut response = switching("websocket");
+    response.headers_mut().insert(SEC_WEBSOCKET_ACCEPT, accept.expect("base64 is a header's value"));
+    response.headers_mut().insert(SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(protocol));
+    Ok((response, protocol))
+}
+
+fn switching(to: &'static str) -> Response<Body> {
     let mut response = Response::new(Body::empty());
     *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
-    let answer = response.headers_mut();
-    answer.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
-    answer.insert(UPGRADE, HeaderValue::from_static("websocket"));
-    answer.insert(SEC_WEBSOCKET_ACCEPT, accept.expect("base64 is a header's value"));
-    answer.insert(SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(protocol.name()));
-    Ok(Upgrade { response, connection, protocol })
+    response.headers_mut().insert(CONNECTION, HeaderValue::from_static("Upgrade"));
+    response.headers_mut().insert(UPGRADE, HeaderValue::from_static(to));
+    response
+}
+
+fn connection(parts: &Parts) -> Result<OnUpgrade, Status> {
+    parts
+        .extensions
+        .get::<OnUpgrade>()
+        .cloned()
+        .ok_or_else(|| Status::bad_request("a WebSocket needs HTTP/1.1"))
 }
 
 /// Rejects cross-origin requests, because a browser presents client certificates for any page.

@@ -1,0 +1,107 @@
+//! Custom modules: `muster burst test`, and pools that use them.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use muster_e2e::local::{Federation, condition, muster_exe, until};
+use serde_json::{Value, json};
+
+use super::pool::{POOLS, pool_document, terraform};
+use super::with_terraform;
+use crate::sandbox::checkout;
+
+/// A module whose only resource is a file. It starts no agent, so its members never join.
+const MAIN: &str = r#"
+variable "cloud" { type = string }
+resource "terraform_data" "machine" {
+  input = { tags = local.tags, token = var.join_token }
+  lifecycle { ignore_changes = all }
+  provisioner "local-exec" { command = "touch ${var.cloud}/${var.intent}" }
+}
+"#;
+const SCRIPT: &str = r#"set -e
+case $1 in
+list) ls "$BURST_VAR_cloud" ;;
+destroy) rm -f "$BURST_VAR_cloud/$BURST_INTENT" ;;
+esac
+"#;
+
+/// Writes the module as `mine`, with one text replaced, and returns a pool for it.
+fn module(folder: &Path, old: &str, new: &str) -> Value {
+    let mine = folder.join("mine");
+    fs::create_dir_all(&mine).unwrap();
+    let hub = fs::read_to_string(checkout().join("terraform/contract/hub.tf")).unwrap();
+    for (name, text) in [("hub.tf", hub.as_str()), ("main.tf", MAIN), ("member.sh", SCRIPT)] {
+        fs::write(mine.join(name), text.replace(old, new)).unwrap();
+    }
+    let mut pool = pool_document("mine");
+    pool["spec"]["module"] = json!("./mine");
+    pool["spec"]["variables"] = json!({"cloud": folder.join("cloud")});
+    pool
+}
+
+#[test]
+fn burst_test_names_the_broken_rule_and_leaves_nothing() {
+    let Some(terraform) = terraform() else { return };
+    for (old, new, check, detail) in [
+        ("", "", "destroy", "succeed"),
+        ("list) ls", "list) echo 1; ls", "list", "another pool"),
+        ("sensitive   = true", "", "plan", "sensitive"),
+        ("var.cloud", "var.clod", "plan", "clod"),
+        ("tags = local.tags, ", "", "tags", "var.intent"),
+        ("list) ls", "list) true", "create", "does not print"),
+        ("ignore_changes = all", "", "repeat", "ignore_changes"),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join("pool.json"), module(folder.path(), old, new).to_string()).unwrap();
+        fs::create_dir(folder.path().join("cloud")).unwrap();
+        let mut command = Command::new(muster_exe());
+        command.args(["burst", "test", "mine", "-f", "pool.json", "--apply", "-o", "json"]);
+        command.current_dir(&folder).env("TMPDIR", folder.path()).env("MUSTER_TERRAFORM", &terraform);
+        let output = command.output().unwrap();
+        assert_eq!(output.status.code(), Some(i32::from(!old.is_empty())), "{output:?}");
+        let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+        let checks = report["checks"].as_array().unwrap();
+        let last = checks.iter().find(|one| one["passed"] == false).or(checks.last()).unwrap();
+        assert!(last["name"] == check && last["detail"].as_str().unwrap().contains(detail), "{report}");
+        assert_eq!(fs::read_dir(folder.path().join("cloud")).unwrap().count(), 0, "{report}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pool_uses_a_module_of_the_allowed_folder() {
+    let Some(terraform) = terraform() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let mut options = with_terraform(&terraform);
+    options.env.push(("MUSTER_TERRAFORM_MODULES".to_owned(), folder.path().display().to_string()));
+    let federation = Federation::start(&options);
+    let mut document = module(folder.path(), "", "");
+    document["spec"]["min"] = json!(1);
+    document["spec"]["joinTimeout"] = json!("1s");
+
+    let mut missing = document.clone();
+    missing["spec"]["module"] = json!("./other");
+    let reply = federation.api().request(http::Method::POST, POOLS, Some(&missing)).await.unwrap();
+    let body = String::from_utf8_lossy(&reply.body);
+    assert!(reply.status == 422 && body.contains("spec.module") && body.contains("cannot read"), "{body}");
+
+    // The module cannot list its resources, as with wrong credentials.
+    federation.create(POOLS, &document).await;
+    let get = || async { federation.get(&format!("{POOLS}/mine")).await };
+    let refused = until("the pool names the error", || async {
+        get()
+            .await
+            .filter(|pool| condition(pool, "Ready").is_some_and(|(_, why)| why.contains("No such file")))
+    });
+    assert_eq!(refused.await["status"]["active"], 0);
+
+    fs::create_dir(folder.path().join("cloud")).unwrap();
+    let failed = until("a member that never joined is removed", || async {
+        Some(get().await?["status"]["members"][0].clone()).filter(|member| member["phase"] == "Failed")
+    });
+    let failed = failed.await;
+    assert!(failed["failure"].as_str().unwrap().contains("did not join"), "{failed}");
+    assert!(failed["cost"].as_str().unwrap().parse::<f64>().unwrap() > 0.0, "{failed}");
+    assert!(!folder.path().join("cloud").join(failed["intent"].as_str().unwrap()).exists());
+}

@@ -1,0 +1,30 @@
+//! Stores the checkpoints of one job in a bucket or a folder, without the hub (decision 0063).
+//!
+//! ```text
+//!  log/NUMBER.json             the newest record has the highest epoch so far and lists the complete checkpoints
+//!  data/UPLOAD/files/...       the files of one `put`, never changed
+//!  data/UPLOAD/manifest.json   their sizes and digests
+//!  shards/...                  markers of uploads that wait for the other ranks of a gang
+//! ```
+//!
+//! A checkpoint exists once a record lists it. Records are only created, never replaced, so the epoch check and the commit
+//! are one atomic step.
+
+mod error;
+mod files;
+mod get;
+mod install;
+mod log;
+mod put;
+mod shards;
+mod store;
+#[cfg(test)]
+mod tests;
+
+pub use error::Error;
+pub use get::{Get, Restored};
+pub use install::install;
+pub use log::{Checkpoint, Record};
+pub use put::{Put, Stored};
+pub use shards::Shard;
+pub use store::Store;

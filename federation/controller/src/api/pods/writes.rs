@@ -1,0 +1,195 @@
+//! Writes of the Pods that users create. They are stored like any object, but clients know them by the versions of the
+//! leader's Pod list. So the leader translates the version in a request, and answers with the Pod as it is listed.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::header::{ACCEPT, CONTENT_TYPE, WARNING};
+use http::{HeaderName, HeaderValue};
+use muster_kubeapi::document::{self, Encoding};
+use muster_kubeapi::negotiate::{self, Endpoint};
+use muster_kubeapi::path::Request;
+use muster_kubeapi::resource::Verb;
+use muster_kubeapi::status::{Reason, Status};
+use muster_model::{Kind, kinds};
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use super::lookup::{caught_up, settled};
+use crate::api::http::call::Call;
+use crate::api::http::respond::{self, Answered, Wanted};
+use crate::api::http::{proxy_out, refusal};
+use crate::api::items::item::Templates;
+use crate::api::objects::{admission, apply, delete, write};
+use crate::members::MirroredPod;
+
+/// Stored Pods, finished ones included. The leader keeps all of them in memory.
+const STORED_MAX: u64 = 50_000;
+const VERSION: &str = "/metadata/resourceVersion";
+
+/// Creates, changes or deletes Pods, at the leader.
+///
+/// # Errors
+/// Those of other objects, 405 for the pod of a job, and 409 for a new Pod with the name of one.
+pub async fn answer(call: &Call, request: &Request, body: &Bytes) -> Answered {
+    let leader = proxy_out::leader(call, Instant::now() + proxy_out::PATIENCE).await?;
+    if leader != call.api.hub.id() {
+        return proxy_out::pass_on(call, leader, body.clone()).await;
+    }
+    settled(call).await?;
+    if request.verb == Verb::DeleteCollection {
+        let response = delete::collection(call, request, body).await?;
+        return caught_up(call, call.api.hub.stale().revision()).await.map(|()| response);
+    }
+    let wanted = Wanted::of(call, Endpoint::Object, &request.query)?;
+    let before = listed(call, request, request.name.as_deref().unwrap_or_default());
+    if let Some(pod) = before.as_ref().filter(|pod| pod.stored.is_none()) {
+        let advice = "change, suspend or delete the Job instead, or evict the pod with `kubectl drain NODE`";
+        return Err(Status::new(Reason::MethodNotAllowed, format!("{}; {advice}", belongs(pod))));
+    }
+    let (head, written) =
+        store(&with_json(call, ACCEPT), request, body, before.as_deref()).await?.into_parts();
+    let written = axum::body::to_bytes(written, usize::MAX)
+        .await
+        .map_err(|error| Status::internal(&error.to_string()))?;
+    let pod = shown(call, request, respond::parsed(&written)?, before).await;
+    let mut response = respond::finish(&wanted, head.status, pod.to_string().into_bytes())?;
+    response
+        .headers_mut()
+        .extend(head.headers.get_all(WARNING).iter().map(|warning| (WARNING, warning.clone())));
+    Ok(response)
+}
+
+async fn store(call: &Call, request: &Request, body: &Bytes, before: Option<&MirroredPod>) -> Answered {
+    match request.verb {
+        Verb::Create => write::create(call, request, body, |pod| check_new(call, request, pod)).await,
+        Verb::Update => {
+            let mut decoded = write::decoded(call, request, body)?;
+            translate_object(request, &mut decoded.object, before)?;
+            let response =
+                write::update(&with_json(call, CONTENT_TYPE), request, &decoded.object.to_string().into())
+                    .await?;
+            Ok(respond::with_warnings(response, &decoded.warnings))
+        }
+        Verb::Patch if apply::is_asked(call, request) => {
+            let body = translated_patch(request, body, before)?;
+            Box::pin(apply::answer(call, request, &body, |pod| check_new(call, request, pod))).await
+        }
+        Verb::Patch => write::patch(call, request, &translated_patch(request, body, before)?).await,
+        _ => {
+            let encoding = negotiate::content_type(call.header(&CONTENT_TYPE).filter(|_| !body.is_empty()))?;
+            let mut options = request.options.clone().with_delete_body(body, encoding)?;
+            let version = &mut options.preconditions.resource_version;
+            *version = version.map(|given| revision(request, &given.to_string(), before)).transpose()?;
+            delete::one(call, &Request { options, ..request.clone() }, &Bytes::new()).await
+        }
+    }
+}
+
+/// Returns the answer to a write: the Pod as it is listed now, or else as it was written, with its last listed status.
+async fn shown(
+    call: &Call,
+    request: &Request,
+    mut written: Value,
+    before: Option<Arc<MirroredPod>>,
+) -> Value {
+    let render =
+        |pod| serde_json::from_str(&Templates::new(&call.api.hub).item(pod).render()).unwrap_or_default();
+    // The write is committed, so a change of leader must not turn it into an error.
+    let is_listed =
+        !request.options.dry_run && caught_up(call, call.api.hub.stale().revision()).await.is_ok();
+    let now = listed(call, request, admission::name_of(&written)).filter(|_| is_listed);
+    if let Some(now) = now.filter(|now| written["metadata"]["uid"] == now.holder.to_string()) {
+        return render(now);
+    }
+    let Some(mut before): Option<Value> = before.map(render) else { return written };
+    if written["kind"] == "Status" {
+        return before;
+    }
+    written["metadata"]["resourceVersion"] = before["metadata"]["resourceVersion"].take();
+    (written["spec"], written["status"]) =
+        (with_node(written["spec"].take(), &before), before["status"].take());
+    written
+}
+
+fn with_node(mut spec: Value, listed: &Value) -> Value {
+    if let Some(node) = listed["spec"].get("nodeName") {
+        spec["nodeName"] = node.clone();
+    }
+    spec
+}
+
+fn check_new(call: &Call, request: &Request, pod: &Value) -> Result<(), Status> {
+    let name = admission::name_of(pod);
+    if let Some(mirror) = listed(call, request, name).filter(|pod| pod.stored.is_none()) {
+        let taken = Status::already_exists(request.resource, name);
+        return Err(Status {
+            message: format!("{}: {}; choose another name", taken.message, belongs(&mirror)),
+            ..taken
+        });
+    }
+    if call.api.hub.stale().count(&Kind::new(kinds::POD)) >= STORED_MAX {
+        let why = format!("the hub stores at most {STORED_MAX} Pods; delete finished ones, or use Jobs");
+        return Err(refusal::forbidden(request.resource, name, &why));
+    }
+    Ok(())
+}
+
+/// Removes the version and the Node, which the list adds to a stored Pod.
+fn translate_object(request: &Request, pod: &mut Value, before: Option<&MirroredPod>) -> Result<(), Status> {
+    pod.pointer_mut(VERSION).map_or(Ok(()), |version| translate(request, version, before))?;
+    let stored = before.and_then(|before| before.stored.as_deref()).map(muster_kubeapi::kinds::render::body);
+    let is_added = stored.is_some_and(|stored| stored["spec"]["nodeName"].is_null())
+        && before.is_some_and(|before| pod["spec"]["nodeName"] == before.pod.node);
+    if let Some(spec) = pod.get_mut("spec").and_then(Value::as_object_mut).filter(|_| is_added) {
+        spec.remove("nodeName");
+    }
+    Ok(())
+}
+
+/// Translates a patch of any type. One that cannot be parsed is left to the general code, which words the error.
+fn translated_patch(request: &Request, body: &Bytes, before: Option<&MirroredPod>) -> Result<Bytes, Status> {
+    let parsed = serde_json::from_slice(body)
+        .ok()
+        .or_else(|| Some(document::parse(body, Encoding::Yaml, None).ok()?.value));
+    let Some(given): Option<Value> = parsed else { return Ok(body.clone()) };
+    let mut patch = given.clone();
+    for operation in
+        patch.as_array_mut().into_iter().flatten().filter(|operation| operation["path"] == VERSION)
+    {
+        translate(request, &mut operation["value"], before)?;
+    }
+    translate_object(request, &mut patch, before)?;
+    Ok(if patch == given { body.clone() } else { patch.to_string().into() })
+}
+
+fn translate(request: &Request, version: &mut Value, before: Option<&MirroredPod>) -> Result<(), Status> {
+    if let Some(given) = version.as_str().filter(|given| !given.is_empty()) {
+        *version = json!(revision(request, given, before)?.to_string());
+    }
+    Ok(())
+}
+
+/// Returns the stored revision for a listed version, which must be the Pod's current one.
+fn revision(request: &Request, version: &str, before: Option<&MirroredPod>) -> Result<u64, Status> {
+    let name = request.name.as_deref().unwrap_or_default();
+    let before = before.ok_or_else(|| Status::not_found(request.resource, name))?;
+    let stored = before.stored.as_ref().filter(|_| version == before.version.to_string());
+    stored.map(|stored| stored.meta.revision.0).ok_or_else(|| Status::conflict(request.resource, name))
+}
+
+fn listed(call: &Call, request: &Request, name: &str) -> Option<Arc<MirroredPod>> {
+    call.api.mirrors.get(request.namespace.as_deref().unwrap_or_default(), name)
+}
+
+fn belongs(mirror: &MirroredPod) -> String {
+    let (job, (_, kind)) = (&mirror.pod.job, mirror.pod.job.work().unwrap_or_default());
+    format!("pod {} belongs to {kind} {}", mirror.name(), job.name)
+}
+
+/// Returns the call with one header set to JSON.
+fn with_json(call: &Call, header: HeaderName) -> Call {
+    let mut parts = http::request::Parts::clone(&call.parts);
+    parts.headers.insert(header, HeaderValue::from_static("application/json"));
+    Call { parts: Arc::new(parts), ..call.clone() }
+}

@@ -1,0 +1,36 @@
+//! Checks that an existing member can take the Nodes of a pool.
+
+use muster_core::State;
+use muster_model::{Backend, BurstPoolSpec, Cluster, GpuSource, Key, Location, Readiness};
+
+use super::{Verdict, not_wanted};
+
+/// Returns the reason, if any, why a pool cannot add Nodes to its member.
+pub(super) fn host_refusal(spec: &BurstPoolSpec, state: &State) -> Option<Verdict> {
+    let name = spec.host.0.as_ref()?;
+    let (problem, fix) = match state.get(&Key::cluster(name.as_str())).and_then(|object| object.cluster()) {
+        Some(host) => problem(spec, host)?,
+        None => ("does not exist".to_owned(), "join it with `muster cluster join`"),
+    };
+    Some(not_wanted(format!("the member {name} (spec.cluster) {problem}"), Some(fix)))
+}
+
+fn problem(pool: &BurstPoolSpec, host: &Cluster) -> Option<(String, &'static str)> {
+    let Cluster { spec, status } = host;
+    if spec.backend != Backend::Kubernetes && status.gpu_source != GpuSource::Kubernetes {
+        return Some(("is no Kubernetes cluster".to_owned(), "use a module that creates members"));
+    }
+    // Jobs are priced, and kept off spot machines, by their member.
+    if spec.price_class != pool.member.price_class || !covers(&spec.location, &pool.member.location) {
+        let problem = format!("is {} in {}, unlike the pool", spec.price_class.word(), spec.location);
+        return Some((problem, "give both the same location and priceClass"));
+    }
+    if host.is_cordoned() || !matches!(status.ready, Readiness::Ready { .. }) {
+        return Some(("takes no jobs".to_owned(), "see `kubectl get clusters`"));
+    }
+    None
+}
+
+fn covers(host: &Location, pool: &Location) -> bool {
+    host == pool || *host == Location { zone: None, ..pool.clone() }
+}

@@ -1,0 +1,85 @@
+//! Checkpoints as data: the restore of a restarted job, and writes to another region.
+
+use expect_test::expect;
+use muster_model::MicroUsd;
+
+use crate::costs::priced;
+use crate::fixture::world;
+
+const FLEET: &str = "
+    namespace wait=6.00
+    member aws onDemand aws/us-east-1/us-east-1a 1*8xA100
+    member gcp onDemand gcp/europe-west4 1*8xA100
+";
+
+#[test]
+fn a_restarted_job_stays_near_its_checkpoint() {
+    priced(
+        &format!("{FLEET}job j 1x8 ckpt=30 ckptGiB=40"),
+        &expect![[r#"
+        Now default/j: can start now on gcp for $31.44
+          gcp $31.44 on A100
+            compute $31.44: 8 x $3.93/h x 1h (expected duration by default), on demand in gcp/europe-west4, sample of 2026-09-21
+          aws $32.80 on A100
+            compute $32.80: 8 x $4.10/h x 1h (expected duration by default), on demand in aws/us-east-1, sample of 2026-09-21
+    "#]],
+    );
+    priced(
+        &format!("{FLEET}job j 1x8 ckpt=30 ckptGiB=40 ran=aws/us-east-1"),
+        &expect![[r#"
+        Now default/j: can start now on aws for $32.80
+          aws $32.80 on A100
+            compute $32.80: 8 x $4.10/h x 1h (expected duration by default), on demand in aws/us-east-1, sample of 2026-09-21
+          gcp $44.754533 on A100
+            compute $31.44: 8 x $3.93/h x 1h (expected duration by default), on demand in gcp/europe-west4, sample of 2026-09-21
+            egress $3.60: last checkpoint: 40 GiB x $0.09/GiB, aws/us-east-1 to gcp/europe-west4, sample of 2026-09-21
+            transferWait $0.114533: last checkpoint: 40 GiB at 5 Gbit/s takes 1m8s, x $6.00/h of waiting
+            egress $9.60: new checkpoints: 2 x 40 GiB x $0.12/GiB to aws/us-east-1, sample of 2026-09-21
+    "#]],
+    );
+}
+
+#[test]
+fn a_first_start_pays_only_for_writes_to_a_declared_region() {
+    priced(
+        &format!("{FLEET}job j 1x8 ckpt=30 ckptGiB=40 store=aws/us-east-1"),
+        &expect![[r#"
+        Now default/j: can start now on aws for $32.80
+          aws $32.80 on A100
+            compute $32.80: 8 x $4.10/h x 1h (expected duration by default), on demand in aws/us-east-1, sample of 2026-09-21
+          gcp $41.04 on A100
+            compute $31.44: 8 x $3.93/h x 1h (expected duration by default), on demand in gcp/europe-west4, sample of 2026-09-21
+            egress $9.60: new checkpoints: 2 x 40 GiB x $0.12/GiB to aws/us-east-1, sample of 2026-09-21
+    "#]],
+    );
+}
+
+#[test]
+fn a_route_without_a_price_excludes_no_member() {
+    priced(
+        &format!("{FLEET}job j 1x8 ckpt=30 ckptGiB=40 store=onprem/berlin ran=gcp/europe-west4"),
+        &expect![[r#"
+            Now default/j: can start now on gcp for $31.44
+              gcp $31.44 on A100
+                compute $31.44: 8 x $3.93/h x 1h (expected duration by default), on demand in gcp/europe-west4, sample of 2026-09-21
+                egress $0.00: checkpoints: no price from onprem/berlin to gcp/europe-west4
+                egress $0.00: checkpoints: no price from gcp/europe-west4 to onprem/berlin
+              aws $35.372663 on A100
+                compute $32.80: 8 x $4.10/h x 1h (expected duration by default), on demand in aws/us-east-1, sample of 2026-09-21
+                egress $2.00: last checkpoint: 40 GiB x $0.05/GiB, onprem/berlin to aws/us-east-1, sample of 2026-09-21
+                transferWait $0.572663: last checkpoint: 40 GiB at 1 Gbit/s takes 5m43s, x $6.00/h of waiting
+                egress $0.00: checkpoints: no price from aws/us-east-1 to onprem/berlin
+        "#]],
+    );
+}
+
+#[test]
+fn only_the_restore_is_booked_at_the_start() {
+    let text = "egress aws/us-east-1 gcp/europe-west4 0.09 5000
+         egress gcp/europe-west4 aws/us-east-1 0.12 5000
+         member gcp onDemand gcp/europe-west4 1*8xA100
+         job j 1x8 ckpt=30 ckptGiB=40 ran=aws/us-east-1";
+    let quote = world(text).explain("j").clusters.remove(0).quote.expect("a quote");
+    let booked: Vec<MicroUsd> = quote.one_off().iter().map(|line| line.amount).collect();
+    assert_eq!(booked, [MicroUsd(40 * 90_000)]);
+}

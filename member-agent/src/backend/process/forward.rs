@@ -1,0 +1,49 @@
+//! Port forwarding. These pods use their machine's network, so a pod's port is one of its loopback addresses.
+
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+
+use bytes::BytesMut;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::sync::mpsc;
+
+use crate::backend::exec::{PART_BYTES, PARTS_MAX};
+use crate::backend::{BackendError, Exec, ExecInput, ExecOutput};
+
+pub(super) async fn connect(port: u16) -> Result<Exec, BackendError> {
+    let addresses =
+        [SocketAddr::from((Ipv6Addr::LOCALHOST, port)), SocketAddr::from((Ipv4Addr::LOCALHOST, port))];
+    let stream = TcpStream::connect(&addresses[..]).await;
+    let stream = stream.map_err(|error| {
+        BackendError::NoExec(format!("cannot connect to port {port} of the pod: {error}"))
+    })?;
+    let (reader, writer) = stream.into_split();
+    let ((input, parts), (sender, output)) = (mpsc::channel(PARTS_MAX), mpsc::channel(PARTS_MAX));
+    tokio::spawn(async move {
+        tokio::select! {
+            () = read(reader, &sender) => {}
+            () = async { write(writer, parts).await; std::future::pending().await } => {}
+            () = sender.closed() => {}
+        }
+    });
+    Ok(Exec { input, output })
+}
+
+/// A reset counts as an ordinary end, because kubectl closes all its connections after an error.
+async fn read(mut reader: OwnedReadHalf, output: &mpsc::Sender<ExecOutput>) {
+    loop {
+        let mut part = BytesMut::with_capacity(PART_BYTES);
+        if !matches!(reader.read_buf(&mut part).await, Ok(1..)) {
+            return drop(output.send(ExecOutput::Exited(0)).await);
+        }
+        let _nobody_listens = output.send(ExecOutput::Stdout(part.freeze())).await;
+    }
+}
+
+/// Dropping the writer at the end of the input closes this direction.
+async fn write(mut writer: OwnedWriteHalf, mut parts: mpsc::Receiver<ExecInput>) {
+    while let Some(ExecInput::Stdin(bytes)) = parts.recv().await
+        && writer.write_all(&bytes).await.is_ok()
+    {}
+}

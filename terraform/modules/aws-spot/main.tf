@@ -1,0 +1,146 @@
+# Creates a member on EC2: an on-demand control machine and the GPU machines, without any IAM role.
+
+terraform {
+  required_version = ">= 1.5.0"
+  required_providers {
+    aws = { source = "hashicorp/aws", version = "6.46.0" }
+  }
+}
+
+provider "aws" {
+  region = var.location.region
+  # The default of 25 would retry a zone without capacity for an hour.
+  max_retries = 5
+
+  default_tags {
+    tags = local.tags
+  }
+}
+
+locals {
+  shape   = var.nodes[0]
+  is_spot = var.price_class == "spot"
+}
+
+module "offer" {
+  source        = "./offer"
+  instance_type = var.instance_type
+  subnet_id     = var.subnet_id
+  zone          = var.location.zone
+  is_spot       = local.is_spot
+  price_cap     = var.price_cap
+  shape         = local.shape
+}
+
+module "machines" {
+  source          = "./machines"
+  member          = var.member
+  members_entry   = var.members_entry
+  join_url        = coalesce(var.hub_url, var.join_url)
+  join_token      = var.join_token
+  ca_pin          = var.ca_pin
+  muster_url      = var.muster_url
+  muster_sha256   = var.muster_sha256
+  kubernetes_url  = var.kubernetes_url
+  location        = var.location
+  shape           = local.shape
+  control_address = aws_instance.control.private_ip
+}
+
+resource "aws_security_group" "member" {
+  name        = local.name
+  description = "Traffic between the machines of ${var.member}"
+  vpc_id      = module.offer.vpc_id
+
+  ingress {
+    protocol  = "-1"
+    from_port = 0
+    to_port   = 0
+    self      = true
+  }
+
+  egress {
+    protocol    = "-1"
+    from_port   = 0
+    to_port     = 0
+    cidr_blocks = ["0.0.0.0/0"]
+  }
+}
+
+resource "aws_instance" "control" {
+  ami                         = var.image
+  instance_type               = var.control_type
+  subnet_id                   = var.subnet_id
+  vpc_security_group_ids      = [aws_security_group.member.id]
+  associate_public_ip_address = var.public_ip
+  user_data                   = module.machines.control
+  tags                        = { Name = "${var.member}-control" }
+
+  root_block_device {
+    volume_size = var.disk_gib
+    volume_type = "gp3"
+    encrypted   = true
+  }
+
+  metadata_options {
+    http_tokens                 = "required"
+    http_put_response_hop_limit = 1
+  }
+
+  # A repeated run has a new join token, and the pool may have been edited since the first.
+  lifecycle {
+    ignore_changes = all
+  }
+}
+
+resource "aws_instance" "gpu" {
+  count                       = local.shape.count
+  ami                         = var.image
+  instance_type               = var.instance_type
+  subnet_id                   = var.subnet_id
+  vpc_security_group_ids      = [aws_security_group.member.id]
+  associate_public_ip_address = var.public_ip
+  user_data                   = module.machines.workers[count.index]
+  tags                        = { Name = "${var.member}-${count.index}" }
+
+  dynamic "instance_market_options" {
+    for_each = local.is_spot ? [1] : []
+    content {
+      market_type = "spot"
+      spot_options {
+        max_price                      = format("%.4f", var.price_cap / local.shape.count)
+        spot_instance_type             = "one-time"
+        instance_interruption_behavior = "terminate"
+      }
+    }
+  }
+
+  root_block_device {
+    volume_size = var.disk_gib
+    volume_type = "gp3"
+    encrypted   = true
+  }
+
+  metadata_options {
+    http_tokens                 = "required"
+    http_put_response_hop_limit = 1
+  }
+
+  lifecycle {
+    ignore_changes = all
+  }
+}
+
+# Instances have no unique names, so a killed run may have created some that the state lacks. The hub then removes all by tag.
+data "aws_instances" "tagged" {
+  instance_tags        = local.tags
+  instance_state_names = ["pending", "running"]
+  depends_on           = [aws_instance.control, aws_instance.gpu]
+
+  lifecycle {
+    postcondition {
+      condition     = length(self.ids) <= local.shape.count + 1
+      error_message = "An interrupted run left machines that the state lacks."
+    }
+  }
+}

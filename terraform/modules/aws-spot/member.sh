@@ -1,0 +1,45 @@
+#!/bin/sh
+# Finds and removes a pool's instances and security groups without Terraform's state. Needs the AWS CLI.
+#
+#   member.sh list      prints every intent of BURST_POOL that has resources
+#   member.sh destroy   removes those of BURST_INTENT
+set -eu
+: "${BURST_HUB:?}" "${BURST_POOL:?}"
+export AWS_REGION="$BURST_REGION" AWS_DEFAULT_OUTPUT=text AWS_PAGER=
+
+# instances|groups FIELD [FILTER]: prints a field of the pool's resources.
+instances() {
+    aws ec2 describe-instances --query "Reservations[].Instances[].$1" --filters "Name=tag:muster-hub,Values=$BURST_HUB" \
+        "Name=tag:muster-pool,Values=$BURST_POOL" Name=instance-state-name,Values=pending,running,shutting-down,stopping,stopped ${2:+"$2"}
+}
+
+groups() {
+    aws ec2 describe-security-groups --query "SecurityGroups[].$1" --filters "Name=tag:muster-hub,Values=$BURST_HUB" \
+        "Name=tag:muster-pool,Values=$BURST_POOL" ${2:+"$2"}
+}
+
+list() {
+    intent="Tags[] | [?Key=='muster-intent'].Value"
+    found=$(instances "$intent" && groups "$intent")
+    for one in $found; do echo "$one"; done | sort -u
+}
+
+# shellcheck disable=SC2086
+destroy() {
+    own="Name=tag:muster-intent,Values=${BURST_INTENT:?}"
+    found=$(instances InstanceId "$own")
+    if [ -n "$found" ]; then
+        aws ec2 terminate-instances --instance-ids $found
+        aws ec2 wait instance-terminated --instance-ids $found
+    fi
+    found=$(groups GroupId "$own")
+    for group in $found; do
+        aws ec2 delete-security-group --group-id "$group"
+    done
+}
+
+case "${1:-}" in
+list) list ;;
+destroy) destroy ;;
+*) echo "usage: member.sh list|destroy" >&2 && exit 64 ;;
+esac

@@ -1,0 +1,56 @@
+# Set by the pool, in spec.variables.
+
+variable "instance_type" {
+  description = "Type of the GPU machines, such as p4d.24xlarge."
+  type        = string
+}
+
+variable "subnet_id" {
+  description = "A subnet in spec.location.zone."
+  type        = string
+}
+
+variable "image" {
+  description = "Id of a Debian or Ubuntu AMI with NVIDIA's driver and container toolkit."
+  type        = string
+}
+
+variable "muster_url" {
+  description = "URL from which the machines download the executable `muster`."
+  type        = string
+}
+
+variable "muster_sha256" {
+  description = "SHA-256 of that executable."
+  type        = string
+}
+
+variable "hub_url" {
+  description = "URLs of the hub's agent ports as the machines reach them, separated by commas. The replicas' own addresses if not set."
+  type        = string
+  default     = null
+}
+
+variable "kubernetes_url" {
+  description = "Where the machines download kubeadm, kubelet and kubectl."
+  type        = string
+  default     = "https://dl.k8s.io/release"
+}
+
+variable "control_type" {
+  description = "Type of the on-demand machine that runs the control plane and the agent."
+  type        = string
+  default     = "t3.medium"
+}
+
+variable "disk_gib" {
+  description = "Size of each machine's disk."
+  type        = number
+  default     = 200
+}
+
+variable "public_ip" {
+  description = "Whether the machines get public addresses. Without them the subnet needs NAT."
+  type        = bool
+  default     = false
+}

@@ -1,0 +1,131 @@
+# Creates a member on Compute Engine: an on-demand control machine and the GPU machines, without any service account.
+# Names are unique, so a run fails instead of creating a machine twice.
+
+terraform {
+  required_version = ">= 1.5.0"
+  required_providers {
+    google = { source = "hashicorp/google", version = "7.33.0" }
+  }
+}
+
+provider "google" {
+  project = var.project
+  region  = var.location.region
+  zone    = var.location.zone
+}
+
+locals {
+  shape   = var.nodes[0]
+  is_spot = var.price_class == "spot"
+}
+
+data "google_compute_subnetwork" "this" {
+  name = var.subnetwork
+}
+
+data "google_compute_machine_types" "gpu" {
+  zone   = var.location.zone
+  filter = "name = \"${var.machine_type}\""
+
+  lifecycle {
+    postcondition {
+      condition     = sum(concat([0], flatten(self.machine_types[*].accelerators[*].guest_accelerator_count))) == local.shape.gpu.count
+      error_message = "${var.location.zone} offers no ${var.machine_type} with ${local.shape.gpu.count} GPUs: choose another type or zone, or correct spec.nodes."
+    }
+  }
+}
+
+module "machines" {
+  source          = "./machines"
+  member          = var.member
+  members_entry   = var.members_entry
+  join_url        = coalesce(var.hub_url, var.join_url)
+  join_token      = var.join_token
+  ca_pin          = var.ca_pin
+  muster_url      = var.muster_url
+  muster_sha256   = var.muster_sha256
+  kubernetes_url  = var.kubernetes_url
+  location        = var.location
+  shape           = local.shape
+  control_address = google_compute_instance.control.network_interface[0].network_ip
+}
+
+# Firewall rules have no labels, so member.sh finds this one by its description.
+resource "google_compute_firewall" "member" {
+  name        = local.name
+  description = "${var.hub}/${var.pool}/${var.intent}"
+  network     = data.google_compute_subnetwork.this.network
+  source_tags = [local.name]
+  target_tags = [local.name]
+
+  allow {
+    protocol = "all"
+  }
+}
+
+resource "google_compute_instance" "control" {
+  name         = "${local.name}-control"
+  machine_type = var.control_type
+  labels       = local.tags
+  tags         = google_compute_firewall.member.target_tags
+  metadata     = { startup-script = module.machines.control }
+
+  boot_disk {
+    initialize_params {
+      image  = var.image
+      size   = var.disk_gib
+      labels = local.tags
+    }
+  }
+
+  network_interface {
+    subnetwork = data.google_compute_subnetwork.this.self_link
+    dynamic "access_config" {
+      for_each = var.public_ip ? [1] : []
+      content {}
+    }
+  }
+
+  # A repeated run has a new join token, and the pool may have been edited since the first.
+  lifecycle {
+    ignore_changes = all
+  }
+}
+
+resource "google_compute_instance" "gpu" {
+  count        = local.shape.count
+  name         = "${local.name}-${count.index}"
+  machine_type = var.machine_type
+  labels       = local.tags
+  tags         = google_compute_firewall.member.target_tags
+  metadata     = { startup-script = module.machines.workers[count.index] }
+
+  scheduling {
+    provisioning_model          = local.is_spot ? "SPOT" : "STANDARD"
+    preemptible                 = local.is_spot
+    instance_termination_action = local.is_spot ? "DELETE" : null
+    automatic_restart           = !local.is_spot
+    on_host_maintenance         = "TERMINATE"
+  }
+
+  boot_disk {
+    initialize_params {
+      image  = var.image
+      size   = var.disk_gib
+      labels = local.tags
+    }
+  }
+
+  network_interface {
+    subnetwork = data.google_compute_subnetwork.this.self_link
+    nic_type   = "GVNIC"
+    dynamic "access_config" {
+      for_each = var.public_ip ? [1] : []
+      content {}
+    }
+  }
+
+  lifecycle {
+    ignore_changes = all
+  }
+}

@@ -1,0 +1,39 @@
+#!/bin/sh
+# Finds and removes a pool's instances and firewall rules without Terraform's state. Needs gcloud.
+#
+#   member.sh list      prints every intent of BURST_POOL that has resources
+#   member.sh destroy   removes those of BURST_INTENT
+set -eu
+: "${BURST_HUB:?}" "${BURST_POOL:?}"
+export CLOUDSDK_CORE_PROJECT="${BURST_VAR_project:?}" CLOUDSDK_CORE_DISABLE_PROMPTS=1
+# gcloud does not read the variable that Terraform takes its credentials from.
+[ -z "${GOOGLE_APPLICATION_CREDENTIALS:-}" ] || export CLOUDSDK_AUTH_CREDENTIAL_FILE_OVERRIDE="$GOOGLE_APPLICATION_CREDENTIALS"
+
+# Prints intent, kind and name of each resource of the pool.
+resources() {
+    machines=$(gcloud compute instances list --zones "$BURST_ZONE" \
+        --format 'csv[no-heading,separator=/](labels.muster-hub,labels.muster-pool,labels.muster-intent,name)')
+    rules=$(gcloud compute firewall-rules list --format 'value[separator=/](description,name)')
+    echo "$machines" | sed -n "s|^$BURST_HUB/$BURST_POOL/\(.*\)/|\1 instance |p"
+    echo "$rules" | sed -n "s|^$BURST_HUB/$BURST_POOL/\(.*\)/|\1 rule |p"
+}
+
+list() {
+    found=$(resources)
+    echo "$found" | cut -d' ' -f1 | sort -u
+}
+
+# shellcheck disable=SC2086
+destroy() {
+    found=$(resources)
+    machines=$(echo "$found" | sed -n "s/^${BURST_INTENT:?} instance //p")
+    rules=$(echo "$found" | sed -n "s/^$BURST_INTENT rule //p")
+    [ -z "$machines" ] || gcloud compute instances delete $machines --zone "$BURST_ZONE"
+    [ -z "$rules" ] || gcloud compute firewall-rules delete $rules
+}
+
+case "${1:-}" in
+list) list ;;
+destroy) destroy ;;
+*) echo "usage: member.sh list|destroy" >&2 && exit 64 ;;
+esac

@@ -1,0 +1,236 @@
+#!/bin/bash
+# Sets up one machine of a burst member, on Debian or Ubuntu. GPU machines need NVIDIA's driver and container toolkit.
+#
+#   boot    installs Kubernetes with kubeadm, and starts or joins the cluster
+#   watch   keeps routes to the other machines' pods, and removes the Nodes of interrupted machines
+#
+# The agent starts last, when all GPUs are allocatable. So a member that joins is complete, and the hub destroys any other.
+set -euo pipefail
+# shellcheck source=/dev/null
+. /etc/muster/machine.env
+
+KUBERNETES=v1.34.3
+DEVICE_PLUGIN=nvcr.io/nvidia/k8s-device-plugin:v0.17.4
+# These ranges are outside those of private networks. The machine with the pods 100.96.N.0/24 is 100.97.0.(N+1) in the overlay.
+PODS=100.96.0.0/16
+PODS_AND_OVERLAY=100.96.0.0/15
+SERVICES=100.64.0.0/20
+# Seconds for which the kubelet of a machine with a spot notice is silent before its Node is deleted.
+DEAD_AFTER=120
+
+export KUBECONFIG=/etc/kubernetes/admin.conf PATH=/usr/local/bin:$PATH
+[ "$ROLE" = control ] || KUBECONFIG=/etc/muster/nodes.conf
+read -r DEVICE < <(ip -4 route show default | sed -E 's/.* dev ([^ ]+).*/\1/')
+
+fail() {
+    echo "muster-machine: $*" >&2
+    exit 1
+}
+
+put() {
+    install -D -m 600 /dev/stdin "$1"
+}
+
+# download URL SHA256 NAME
+download() {
+    curl -fsSL --retry 10 --retry-all-errors -o "/var/tmp/$3" "$1"
+    echo "$2  /var/tmp/$3" | sha256sum -c --quiet || fail "$1 does not have the SHA-256 $2"
+    install "/var/tmp/$3" "/usr/local/bin/$3" && rm "/var/tmp/$3"
+}
+
+# service NAME COMMAND [SETTING...]
+service() {
+    printf '%s\n' '[Unit]' 'After=network-online.target' '[Service]' "ExecStart=$2" Restart=always RestartSec=5 "${@:3}" \
+        '[Install]' WantedBy=multi-user.target >"/etc/systemd/system/$1.service"
+    systemctl enable --now "$1"
+}
+
+install_programs() {
+    local missing=() program url
+    command -v containerd >/dev/null || missing+=(containerd)
+    command -v iptables >/dev/null || missing+=(iptables)
+    [ -x /usr/lib/cni/bridge ] || missing+=(containernetworking-plugins)
+    if ((${#missing[@]} > 0)); then
+        apt-get -o DPkg::Lock::Timeout=300 update
+        DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 install -y "${missing[@]}"
+    fi
+    for program in kubeadm kubelet kubectl; do
+        url=$KUBERNETES_URL/$KUBERNETES/bin/linux/$(dpkg --print-architecture)/$program
+        download "$url" "$(curl -fsSL --retry 10 --retry-all-errors "$url.sha256")" "$program"
+    done
+    download "$MUSTER_URL" "$MUSTER_SHA256" muster
+}
+
+start_runtime() {
+    local runtime=runc
+    [ "$ROLE" = control ] || runtime=nvidia-container-runtime
+    runtime=$(command -v $runtime) || fail "the image has no container runtime for this machine; use one with NVIDIA's toolkit"
+    put /etc/containerd/config.toml <<END
+version = 2
+[plugins."io.containerd.grpc.v1.cri"]
+sandbox_image = "registry.k8s.io/pause:3.10.1"
+[plugins."io.containerd.grpc.v1.cri".cni]
+bin_dir = "/usr/lib/cni"
+conf_dir = "/etc/cni/net.d"
+[plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
+runtime_type = "io.containerd.runc.v2"
+[plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options]
+BinaryName = "$runtime"
+SystemdCgroup = true
+END
+    systemctl restart containerd
+    allow_forwarding
+    # shellcheck disable=SC2016
+    service kubelet '/usr/local/bin/kubelet --config=/var/lib/kubelet/config.yaml $KUBELET_KUBEADM_ARGS \
+        --bootstrap-kubeconfig=/etc/kubernetes/bootstrap-kubelet.conf --kubeconfig=/etc/kubernetes/kubelet.conf' \
+        EnvironmentFile=-/var/lib/kubelet/kubeadm-flags.env
+}
+
+allow_forwarding() {
+    modprobe -qa overlay br_netfilter vxlan || true
+    sysctl -q net.ipv4.ip_forward=1 net.bridge.bridge-nf-call-iptables=1
+}
+
+registration() {
+    echo "{name: '$NODE', kubeletExtraArgs: [{name: node-labels, value: '$LABELS'}]}"
+}
+
+start_cluster() {
+    put /etc/muster/kubeadm.yaml <<END
+apiVersion: kubeadm.k8s.io/v1beta4
+kind: InitConfiguration
+bootstrapTokens: [{token: '$NODE_TOKEN', ttl: 0s}]
+nodeRegistration: $(registration)
+---
+apiVersion: kubeadm.k8s.io/v1beta4
+kind: ClusterConfiguration
+kubernetesVersion: $KUBERNETES
+networking: {podSubnet: $PODS, serviceSubnet: $SERVICES}
+---
+apiVersion: kubeproxy.config.k8s.io/v1alpha1
+kind: KubeProxyConfiguration
+conntrack: {maxPerCore: 0}
+END
+    kubeadm init --config /etc/muster/kubeadm.yaml --skip-token-print
+    # A kubelet may not change its Node's taints, so the GPU machines use the Node token for spot notices.
+    kubectl create clusterrole muster-nodes --verb=get,list,patch --resource=nodes
+    kubectl create clusterrolebinding muster-nodes --clusterrole=muster-nodes --group=system:bootstrappers
+    kubectl apply -f - <<END
+apiVersion: apps/v1
+kind: DaemonSet
+metadata: {name: nvidia-device-plugin, namespace: kube-system}
+spec:
+  selector: {matchLabels: {app: nvidia-device-plugin}}
+  template:
+    metadata: {labels: {app: nvidia-device-plugin}}
+    spec:
+      priorityClassName: system-node-critical
+      containers:
+      - name: plugin
+        image: $DEVICE_PLUGIN
+        securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+        volumeMounts: [{name: plugins, mountPath: /var/lib/kubelet/device-plugins}]
+      volumes: [{name: plugins, hostPath: {path: /var/lib/kubelet/device-plugins}}]
+END
+}
+
+join_cluster() {
+    # The token authenticates the cluster, whose authority does not exist yet when this script is rendered.
+    put /etc/muster/kubeadm.yaml <<END
+apiVersion: kubeadm.k8s.io/v1beta4
+kind: JoinConfiguration
+discovery: {bootstrapToken: {apiServerEndpoint: '$CONTROL:6443', token: '$NODE_TOKEN', unsafeSkipCAVerification: true}}
+nodeRegistration: $(registration)
+timeouts: {discovery: 30m}
+END
+    kubeadm join --config /etc/muster/kubeadm.yaml
+    put "$KUBECONFIG" <<END
+apiVersion: v1
+kind: Config
+current-context: nodes
+contexts: [{name: nodes, context: {cluster: member, user: node}}]
+clusters: [{name: member, cluster: {server: 'https://$CONTROL:6443', certificate-authority: /etc/kubernetes/pki/ca.crt}}]
+users: [{name: node, user: {token: '$NODE_TOKEN'}}]
+END
+    service muster-notices "/usr/local/bin/muster agent notices --cloud $CLOUD --node $NODE" "Environment=KUBECONFIG=$KUBECONFIG"
+}
+
+# nodes JSONPATH: prints one line per Node.
+nodes() {
+    kubectl get nodes --request-timeout=20s -o jsonpath="{range .items[*]}$1{'\n'}{end}"
+}
+
+start_agent() {
+    until [ "$(nodes '{.status.allocatable.nvidia\.com/gpu}' | grep -cx "$GPUS")" -ge "$WORKERS" ]; do
+        sleep 5
+    done
+    put /etc/muster/entry.json <<<"$ENTRY"
+    put /etc/muster/agent.env <<<"MUSTER_JOIN_TOKEN=$JOIN_TOKEN"
+    service muster-agent "/usr/local/bin/muster agent --name $MEMBER --join $JOIN_URL --ca-pin $CA_PIN --join-patience 5m \
+        --members-entry /etc/muster/entry.json --kubeconfig $KUBECONFIG --state /var/lib/muster-agent" \
+        EnvironmentFile=/etc/muster/agent.env
+}
+
+# rule TABLE CHAIN RULE...: puts the rule first unless it exists.
+rule() {
+    iptables -w -t "$1" -C "${@:2}" 2>/dev/null || iptables -w -t "$1" -I "${@:2}"
+}
+
+start_overlay() {
+    allow_forwarding
+    [ -e /sys/class/net/pods ] || ip link add pods up type vxlan id 1 dstport 4789 dev "$DEVICE"
+    # Images with Docker drop forwarded packets.
+    iptables -w -P FORWARD ACCEPT
+    rule nat POSTROUTING -s $PODS ! -d $PODS_AND_OVERLAY -j MASQUERADE
+    # The metadata service would give this script, with its tokens, to any pod. Google Cloud serves DNS at the same address.
+    rule mangle FORWARD -d 169.254.169.254 -p tcp ! --dport 53 -j DROP
+}
+
+# route NODE ADDRESS POD_RANGE
+route() {
+    local overlay=100.97.0.$(($(cut -d. -f3 <<<"$3") + 1))
+    if [ "$1" != "$NODE" ]; then
+        bridge fdb append 00:00:00:00:00:00 dev pods dst "$2"
+        ip route replace "$3" via "$overlay" dev pods onlink
+        return
+    fi
+    ip address replace "$overlay/24" dev pods
+    [ -e /etc/cni/net.d/10-pods.conflist ] || put /etc/cni/net.d/10-pods.conflist <<END
+{"cniVersion": "0.4.0", "name": "pods", "plugins": [{
+  "type": "bridge", "isDefaultGateway": true, "hairpinMode": true, "mtu": $(cat /sys/class/net/pods/mtu),
+  "ipam": {"type": "host-local", "subnet": "$3"}}]}
+END
+}
+
+# No cloud controller runs here, and the jobs of a dead machine only move when its Node is gone.
+remove_interrupted() {
+    local name since notice
+    local silent='{.status.conditions[?(@.reason=="NodeStatusUnknown")].lastTransitionTime}'
+    nodes "{.metadata.name},$silent,{.spec.taints[?(@.key==\"muster.sh/spot-notice\")].key}" |
+        while IFS=, read -r name since notice; do
+            if [ -n "$since" ] && [ -n "$notice" ] && (($(date +%s) - $(date -d "${since##* }" +%s) > DEAD_AFTER)); then
+                kubectl delete node "$name" --wait=false
+            fi
+        done
+}
+
+case $1 in
+boot)
+    install_programs
+    start_runtime
+    if [ "$ROLE" = control ]; then start_cluster; else join_cluster; fi
+    service muster-machine "$0 watch"
+    [ "$ROLE" != control ] || start_agent
+    ;;
+watch)
+    start_overlay
+    while true; do
+        nodes '{.metadata.name} {.status.addresses[?(@.type=="InternalIP")].address} {.spec.podCIDR}' |
+            while read -r name address range; do
+                [ -z "$range" ] || route "$name" "$address" "$range"
+            done
+        [ "$ROLE" != control ] || remove_interrupted
+        sleep 10
+    done
+    ;;
+esac

@@ -1,0 +1,109 @@
+# Renders the boot scripts of a small Kubernetes cluster: one control machine with the agent, and the GPU machines.
+
+variable "member" { type = string }
+variable "members_entry" { type = string }
+variable "join_url" { type = string }
+variable "ca_pin" { type = string }
+variable "muster_url" { type = string }
+variable "muster_sha256" { type = string }
+variable "kubernetes_url" { type = string }
+variable "location" { type = object({ provider = string, region = string, zone = string }) }
+variable "shape" { type = object({ count = number, gpu = object({ model = string, count = number }) }) }
+
+variable "join_token" {
+  type      = string
+  sensitive = true
+}
+
+variable "control_address" {
+  description = "Private address of the control machine. Only the output `workers` depends on it."
+  type        = string
+}
+
+# The secret with which Nodes join the cluster. It must stay the same when a later run brings a new join token.
+resource "terraform_data" "secret" {
+  input = sha256("nodes ${var.join_token}")
+
+  lifecycle {
+    ignore_changes = [input]
+
+    precondition {
+      condition     = !can(regex("^https://(127\\.|localhost|\\[::1\\])", var.join_url))
+      error_message = "No machine reaches the hub at ${var.join_url}: set the variable hub_url."
+    }
+    precondition {
+      condition     = can(regex("^[0-9a-f]{64}$", var.muster_sha256))
+      error_message = "The variable muster_sha256 must be 64 hexadecimal digits, as sha256sum prints them."
+    }
+    precondition {
+      condition     = var.shape.count <= 200
+      error_message = "The pod network has room for 200 Nodes: lower the count in spec.nodes."
+    }
+  }
+}
+
+locals {
+  secret = sensitive(terraform_data.secret.output)
+
+  common = {
+    NODE_TOKEN     = "${substr(local.secret, 0, 6)}.${substr(local.secret, 6, 16)}"
+    MUSTER_URL     = var.muster_url
+    MUSTER_SHA256  = var.muster_sha256
+    KUBERNETES_URL = var.kubernetes_url
+  }
+
+  place = "topology.kubernetes.io/region=${var.location.region},topology.kubernetes.io/zone=${var.location.zone}"
+
+  control = merge(local.common, {
+    ROLE       = "control"
+    NODE       = "${var.member}-control"
+    LABELS     = local.place
+    WORKERS    = var.shape.count
+    GPUS       = var.shape.gpu.count
+    MEMBER     = var.member
+    ENTRY      = jsonencode(merge(jsondecode(var.members_entry), { nodes = [] }))
+    JOIN_URL   = var.join_url
+    JOIN_TOKEN = var.join_token
+    CA_PIN     = var.ca_pin
+  })
+
+  workers = [for index in range(var.shape.count) : merge(local.common, {
+    ROLE    = "worker"
+    NODE    = "${var.member}-${index}"
+    LABELS  = "${local.place},nvidia.com/gpu.product=${var.shape.gpu.model}"
+    CLOUD   = var.location.provider
+    CONTROL = var.control_address
+  })]
+
+  # Google Cloud runs the script at every boot, so it returns early on a machine that is set up.
+  wrapper = <<-EOT
+    #!/bin/bash
+    set -eu
+    [ ! -e /etc/muster/machine.env ] || exit 0
+    install -D -m 600 /dev/stdin /etc/muster/machine.env <<'END_OF_SETTINGS'
+    %s
+    END_OF_SETTINGS
+    install -D -m 700 /dev/stdin /usr/local/sbin/muster-machine <<'END_OF_SCRIPT'
+    %s
+    END_OF_SCRIPT
+    exec /usr/local/sbin/muster-machine boot
+  EOT
+
+  script = file("${path.module}/boot.sh")
+}
+
+output "control" {
+  description = "Boot script of the control machine."
+  sensitive   = true
+  value = format(local.wrapper, join("\n", [
+    for name, value in local.control : "${name}='${replace(value, "'", "'\\''")}'"
+  ]), local.script)
+}
+
+output "workers" {
+  description = "Boot script of each GPU machine."
+  sensitive   = true
+  value = [for worker in local.workers : format(local.wrapper, join("\n", [
+    for name, value in worker : "${name}='${replace(value, "'", "'\\''")}'"
+  ]), local.script)]
+}

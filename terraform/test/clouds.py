@@ -1,0 +1,171 @@
+"""Runs the modules with the real Terraform, providers and CLIs against emulators. Start it with `terraform/test/run clouds`."""
+
+import json
+import os
+import subprocess
+import tempfile
+import time
+import unittest
+from pathlib import Path
+
+import boto3
+import yaml
+from emulators import Aws, Google
+
+MODULES = Path(__file__).resolve().parent.parent / "modules"
+HOME = Path(tempfile.mkdtemp())
+aws, google = Aws(), Google()
+os.environ.update(
+    HOME=str(HOME),
+    # Google's provider asks who the user is, at a URL that cannot be changed. The emulator refuses that as a proxy.
+    HTTPS_PROXY=google.url,
+    NO_PROXY="127.0.0.1",
+    AWS_ENDPOINT_URL=aws.url,
+    AWS_ACCESS_KEY_ID="test",
+    AWS_SECRET_ACCESS_KEY="test",
+    AWS_DEFAULT_REGION="us-east-1",
+    GOOGLE_OAUTH_ACCESS_TOKEN="test",
+    GOOGLE_COMPUTE_CUSTOM_ENDPOINT=google.url + "/compute/v1/",
+    GOOGLE_CONTAINER_CUSTOM_ENDPOINT=google.url + "/v1/",
+    CLOUDSDK_AUTH_ACCESS_TOKEN="test",
+    CLOUDSDK_API_ENDPOINT_OVERRIDES_COMPUTE=google.url + "/compute/v1/",
+    CLOUDSDK_API_ENDPOINT_OVERRIDES_CONTAINER=google.url + "/",
+    CLOUDSDK_COMPONENT_MANAGER_DISABLE_UPDATE_CHECK="true",
+)
+
+
+def example(module, **variables):
+    pool = yaml.safe_load((MODULES / module / "pool.yaml").read_text())
+    pool["spec"]["variables"].update(variables)
+    return pool
+
+
+def muster(*words, pool=None):
+    file = HOME / "pool.json"
+    file.write_text(json.dumps(pool))
+    return subprocess.run(["muster", *words, *(["-f", file] if pool else [])], capture_output=True, text=True, check=False)
+
+
+def wait_for(condition):
+    for _ in range(900):
+        if found := condition():
+            return found
+        time.sleep(1)
+    raise TimeoutError(muster("burst", "list").stdout)
+
+
+class Cloud(unittest.TestCase):
+    def tearDown(self):
+        aws.refuse = google.refuse = lambda _: None
+
+    def failures(self, pool):
+        """Returns the failed checks of `muster burst test --apply`."""
+        ended = muster("burst", "test", pool["spec"]["module"], "--apply", "-o", "json", pool=pool)
+        self.assertIn(ended.returncode, (0, 1), ended.stderr)
+        return "\n".join(f"{one['name']}: {one['detail']}" for one in json.loads(ended.stdout)["checks"] if not one["passed"])
+
+
+class Amazon(Cloud):
+    @classmethod
+    def setUpClass(cls):
+        cls.ec2 = boto3.client("ec2")
+        zone = [{"Name": "availability-zone", "Values": ["us-east-1a"]}]
+        cls.subnet = cls.ec2.describe_subnets(Filters=zone)["Subnets"][0]["SubnetId"]
+        cls.image = cls.ec2.describe_images()["Images"][0]["ImageId"]
+
+    def spot(self, **variables):
+        return example("aws-spot", subnet_id=self.subnet, image=self.image, **variables)
+
+    def running(self):
+        found = self.ec2.describe_instances(Filters=[{"Name": "instance-state-name", "Values": ["running"]}])
+        return [one["InstanceId"] for reservation in found["Reservations"] for one in reservation["Instances"]]
+
+    def assert_allowed(self, module):
+        statements = json.loads((MODULES / module / "policy.json").read_text())["Statement"]
+        self.assertEqual(aws.actions - {action for one in statements for action in one["Action"]}, set())
+
+    def test_spot_keeps_the_contract_and_spares_other_hubs(self):
+        tags = [{"Key": "muster-hub", "Value": "other"}, {"Key": "muster-pool", "Value": "trial"}, {"Key": "muster-intent", "Value": "1"}]
+        tagged = [{"ResourceType": "instance", "Tags": tags}]
+        other = self.ec2.run_instances(ImageId=self.image, MinCount=1, MaxCount=1, TagSpecifications=tagged)["Instances"][0]["InstanceId"]
+        self.addCleanup(self.ec2.terminate_instances, InstanceIds=[other])
+        aws.actions.clear()
+        self.assertEqual(self.failures(self.spot()), "")
+        self.assert_allowed("aws-spot")
+        self.assertEqual(self.running(), [other])
+
+    def test_node_group_keeps_the_contract(self):
+        eks = boto3.client("eks")
+        eks.create_cluster(name="training", roleArn="arn:aws:iam::123456789012:role/eks", resourcesVpcConfig={})
+        aws.actions.clear()
+        self.assertEqual(self.failures(example("aws-node-group", subnet_id=self.subnet)), "")
+        self.assert_allowed("aws-node-group")
+        self.assertEqual(eks.list_nodegroups(clusterName="training")["nodegroups"], [])
+
+    def test_region_without_the_gpu(self):
+        pool = self.spot()
+        pool["spec"]["location"].update(region="us-west-1", zone="us-west-1a")
+        subnets = boto3.client("ec2", "us-west-1").describe_subnets()["Subnets"]
+        pool["spec"]["variables"]["subnet_id"] = next(one["SubnetId"] for one in subnets if one["AvailabilityZone"] == "us-west-1a")
+        self.assertRegex(self.failures(pool), "^plan: .*us-west-1a does not offer p4d.24xlarge")
+
+    def test_price_above_the_cap(self):
+        pool = self.spot()
+        pool["spec"]["priceCap"] = "0.000001"
+        self.assertRegex(self.failures(pool), "^plan: .*USD per hour now, and spec.priceCap is")
+
+    def test_hub_with_expired_credentials_and_then_an_exceeded_quota(self):
+        aws.refuse = lambda _: "RequestExpired"
+        hub = subprocess.Popen(["muster", "up", "--port-base", "0", "-o", "json", "--state", HOME / "up"], stdout=subprocess.PIPE)
+        self.addCleanup(lambda: (hub.terminate(), hub.communicate()))
+        hub.stdout.readline()
+        os.environ["KUBECONFIG"] = str(HOME / "up/kubeconfig")
+        muster("apply", "-f", Path(__file__).with_name("prices.yaml"))
+        pool = self.spot()
+        pool["spec"].update(min=1, max=1)
+        self.assertEqual(muster("apply", pool=pool).stderr, "")
+
+        def status():
+            return json.loads(muster("burst", "list", "-o", "json").stdout)["items"][0]["status"]
+
+        wait_for(lambda: "RequestExpired" in status()["conditions"][0]["message"])
+        self.assertEqual(status()["active"], 0)
+
+        aws.refuse = lambda call: call.get("InstanceMarketOptions.MarketType") and "MaxSpotInstanceCountExceeded"
+        wait_for(self.running)
+        pool["spec"]["min"] = 0
+        muster("apply", pool=pool)
+        member = wait_for(lambda: next((one for one in status()["members"] if one["phase"] == "Failed"), None))
+        print(muster("burst", "list").stdout)
+        self.assertIn("MaxSpotInstanceCountExceeded", member["failure"])
+        self.assertGreater(float(member["cost"]), 0)
+        self.assertEqual(self.running(), [])
+
+
+class GoogleCloud(Cloud):
+    def tearDown(self):
+        super().tearDown()
+        self.assertEqual(google.resources, {})
+
+    def test_spot_keeps_the_contract(self):
+        self.assertEqual(self.failures(example("gcp-spot")), "")
+
+    def test_node_pool_keeps_the_contract(self):
+        self.assertEqual(self.failures(example("gcp-node-pool")), "")
+
+    def test_wrong_credentials(self):
+        google.refuse = lambda _: (403, "The caller does not have permission")
+        self.assertRegex(self.failures(example("gcp-spot")), "^list: .*does not have permission")
+
+    def test_zone_without_the_gpu(self):
+        pool = example("gcp-spot")
+        pool["spec"]["location"]["zone"] = "us-central1-b"
+        self.assertRegex(self.failures(pool), "^plan: .*us-central1-b offers no a2-highgpu-8g")
+
+    def test_exceeded_quota(self):
+        google.refuse = lambda request: b"a2-highgpu" in request.get_data() and (403, "Quota 'PREEMPTIBLE_NVIDIA_A100_GPUS' exceeded")
+        self.assertRegex(self.failures(example("gcp-spot")), "^create: .*Quota .* exceeded[^\n]*$")
+
+
+if __name__ == "__main__":
+    unittest.main()

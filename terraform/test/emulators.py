@@ -1,0 +1,114 @@
+"""Cloud APIs on loopback: moto for AWS, and a small store of resources for Google Cloud."""
+
+import email
+import io
+import json
+import logging
+import os
+import re
+import threading
+from urllib.parse import parse_qs
+
+from moto.server import DomainDispatcherApplication, create_backend_app
+from werkzeug.serving import make_server
+from werkzeug.wrappers import Request, Response
+
+logging.getLogger("werkzeug").setLevel(os.environ.get("EMULATOR_LOG", "ERROR"))
+
+
+def serve(app):
+    server = make_server("127.0.0.1", 0, app, threaded=True)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    return f"http://127.0.0.1:{server.port}"
+
+
+class Aws:
+    """Records the EC2 actions. moto has no quotas or expiry, so `refuse(parameters)` may return an error code of EC2."""
+
+    def __init__(self):
+        self.moto = DomainDispatcherApplication(create_backend_app)
+        self.actions = set()
+        self.refuse = lambda parameters: None
+        self.url = serve(self)
+
+    def __call__(self, environ, start):
+        body = Request(environ).get_data()
+        if b"Action=DescribeSpotPriceHistory" in body:
+            # moto has only prices for Linux, and takes the zone only as a filter.
+            body = re.sub(rb"&Filter\.[^&]*", b"", body)
+            body = body.replace(b"AvailabilityZone=", b"Filter.1.Name=availability-zone&Filter.1.Value.1=")
+        environ.update({"wsgi.input": io.BytesIO(body), "CONTENT_LENGTH": str(len(body))})
+        if "/ec2/" in environ.get("HTTP_AUTHORIZATION", ""):
+            parameters = {name: values[0] for name, values in parse_qs(body.decode()).items()}
+            self.actions.add("ec2:" + parameters["Action"])
+            if code := self.refuse(parameters):
+                error = f"<Response><Errors><Error><Code>{code}</Code><Message>refused</Message></Error></Errors></Response>"
+                return Response(error, 400)(environ, start)
+        return self.moto(environ, start)
+
+
+class Google:
+    """Stores what is posted and returns it. It validates nothing. `refuse(request)` may return a status and a message."""
+
+    GPUS = [{"guestAcceleratorCount": 8, "guestAcceleratorType": "nvidia-tesla-a100"}]
+
+    def __init__(self):
+        self.resources = {}
+        self.refuse = lambda request: None
+        self.url = serve(Request.application(self.respond))
+
+    def respond_to_batch(self, request):
+        parts = email.message_from_bytes(f"Content-Type: {request.content_type}\n\n".encode() + request.get_data())
+        text = ""
+        for part in parts.get_payload():
+            method, path, _ = part.get_payload().split(maxsplit=2)
+            answer = self.respond(Request.from_values(path, method=method))
+            text += f"--part\nContent-Type: application/http\nContent-ID: {part['Content-ID']}\n\n"
+            text += f"HTTP/1.1 {answer.status}\nContent-Type: application/json\n\n{answer.get_data(as_text=True)}\n"
+        return Response(text + "--part--\n", content_type="multipart/mixed; boundary=part")
+
+    def respond(self, request):
+        if request.path.startswith("/batch/"):
+            return self.respond_to_batch(request)
+        refusal = (403, "no proxy") if request.method == "CONNECT" else self.refuse(request)
+        status, body = (refusal[0], None) if refusal else self.answer(request)
+        if status != 200:
+            body = {"error": {"code": status, "message": refusal[1] if refusal else request.path}}
+        return Response(json.dumps(body), status, content_type="application/json")
+
+    def answer(self, request):
+        path, link = request.path, self.url + request.path
+        kind, name = path.split("/")[-2:]
+        operations = re.sub(r"/[^/]+(/[^/]+)?$" if request.method == "DELETE" else r"/[^/]+$", "/operations/1", link)
+        done = {"name": "1", "status": "DONE", "selfLink": operations, "targetLink": link}
+        if "/compute/" in path:
+            done["operationType"] = request.method.lower()
+        if kind == "operations" or name == "wait":
+            return 200, done
+        if request.method == "POST":
+            return self.create(path, json.loads(request.get_data()), done)
+        if request.method == "DELETE":
+            return (200, done) if self.resources.pop(path, None) else (404, None)
+        if name == "machineTypes":
+            return 200, {"items": [{"name": "a2-highgpu-8g", "accelerators": self.GPUS}] if kind == "us-central1-a" else []}
+        if name in ("instances", "firewalls", "nodePools", "instanceGroupManagers"):
+            found = [one for at, one in self.resources.items() if at.startswith(path + "/")]
+            return 200, {"nodePools" if name == "nodePools" else "items": found}
+        if kind in ("zones", "subnetworks", "images", "disks", "clusters"):
+            network = self.url + "/compute/v1/projects/my-project/global/networks/default"
+            return 200, {"name": name, "selfLink": link, "network": network, "region": "us-central1", "status": "RUNNING"}
+        return (200, self.resources[path]) if path in self.resources else (404, None)
+
+    def create(self, path, body, done):
+        resource = body.get("nodePool", body)
+        path += "/" + resource["name"]
+        if path in self.resources:
+            return 409, None
+        resource.update(selfLink=self.url + path, status="RUNNING", id="1")
+        if "/instances/" in path:
+            resource["zone"] = self.url + path.split("/instances/")[0]
+            resource["scheduling"].pop("nodeAffinities", None)
+            resource["networkInterfaces"][0]["networkIP"] = "192.0.2.2"
+            resource["disks"][0]["source"] = self.url + path.replace("/instances/", "/disks/")
+        self.resources[path] = resource
+        return 200, done
