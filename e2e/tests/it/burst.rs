@@ -42,8 +42,7 @@ async fn a_pool_makes_a_member_for_a_job_that_fits_nowhere_else() {
     pool.gone(&federation, &member).await;
 
     // Again, and this time the leader dies in the middle.
-    federation.create(&jobs_path(), &burst_job("second", "true")).await;
-    kill_leader_at(&federation, &pool, step_of_seed(&federation)).await;
+    submit_and_kill_leader_at(&federation, &pool, "second", step_of_seed(&federation)).await;
     completed(&federation, "second").await;
     let member = pool.newest(&federation).await.expect("a member was made");
     pool.gone(&federation, &member).await;
@@ -65,8 +64,7 @@ async fn kills_of_the_leader_leave_no_orphan_and_make_nothing_twice() {
     for seed in 0..kills {
         let step = Step::ALL[usize::try_from(seed).unwrap_or_default() % Step::ALL.len()];
         let name = format!("kill-{seed}");
-        federation.create(&jobs_path(), &burst_job(&name, "true")).await;
-        kill_leader_at(&federation, &pool, step).await;
+        submit_and_kill_leader_at(&federation, &pool, &name, step).await;
         completed(&federation, &name).await;
         let member = pool.newest(&federation).await.expect("a member was made");
         pool.gone(&federation, &member).await;
@@ -123,7 +121,7 @@ async fn a_member_is_completed_after_a_failed_creation_and_with_other_values() {
     let mut document = pool_document("spot");
     document["spec"]["min"] = json!(1);
     let pool = Pool::create(&federation, &document).await;
-    let first = pool.member_past(&federation, Step::Requested).await;
+    let first = pool.member_past(&federation, None, Step::Requested).await;
     assert_eq!(pool.member_at(&federation, Step::Ready).await, first);
     assert!(wrapper.with_extension("lost").exists());
     assert_eq!(agents_below(&pool.root).len(), 1);
@@ -148,8 +146,11 @@ fn step_of_seed(federation: &Federation) -> Step {
     Step::ALL[seed % Step::ALL.len()]
 }
 
-async fn kill_leader_at(federation: &Federation, pool: &Pool, step: Step) {
-    pool.member_past(federation, step).await;
+/// Submits a job, and kills the leader when the member that is created for it reaches `step`.
+async fn submit_and_kill_leader_at(federation: &Federation, pool: &Pool, job: &str, step: Step) {
+    let earlier = pool.newest(federation).await;
+    federation.create(&jobs_path(), &burst_job(job, "true")).await;
+    pool.member_past(federation, earlier.as_deref(), step).await;
     let leader = federation.leader().await;
     until("the leader is killed", || async { federation.signal(&leader, Signal::SIGKILL).then_some(()) })
         .await;

@@ -47,8 +47,10 @@ struct PoolTracker {
     justified_since: Option<TimeMs>,
     /// Time at which each intent began joining or became idle, by this leader's clock.
     clocks: BTreeMap<(IntentId, Watched), TimeMs>,
-    /// Intents that this leader saw before they were ready, so that it knows whether they were ever used.
+    /// Intents that this leader has watched from their request on and has never seen busy.
     fresh: BTreeSet<IntentId>,
+    /// Intents that an earlier leader started, and whose members may have run jobs unseen. Set at the first look.
+    inherited: Option<BTreeSet<IntentId>>,
 }
 
 /// The intent state that a timer measures.
@@ -236,9 +238,12 @@ impl PoolTracker {
             look.pool.active().map(|intent| (intent.id, intent)).collect();
         self.clocks.retain(|(id, _), _| active.contains_key(id));
         self.fresh.retain(|id| active.contains_key(id));
+        let started = active.values().filter(|intent| intent.phase != IntentPhase::Requested);
+        self.inherited.get_or_insert_with(|| started.map(|intent| intent.id).collect());
         for (id, intent) in active {
             let is_busy = look.is_busy(intent);
-            if intent.phase.is_coming() {
+            let is_inherited = self.inherited.as_ref().is_some_and(|ids| ids.contains(&id));
+            if intent.phase.is_coming() && (!is_inherited || muster_model::mutant!(inherited_member_unused)) {
                 self.fresh.insert(id);
             } else if is_busy {
                 self.fresh.remove(&id);

@@ -116,25 +116,26 @@ impl Pool {
 
     /// Waits until a member is at `step` and returns its name.
     pub async fn member_at(&self, federation: &Federation, step: Step) -> String {
-        self.wait_for(federation, step, |at| at == Some(step)).await
+        self.wait_for(federation, step, |_, at| at == Some(step)).await
     }
 
-    /// Waits until a member is at a step or past it: short steps may not be seen.
-    pub async fn member_past(&self, federation: &Federation, step: Step) -> String {
-        self.wait_for(federation, step, |at| at.is_none_or(|at| at >= step)).await
+    /// Waits until a member newer than `earlier` is at a step or past it: short steps may not be seen.
+    pub async fn member_past(&self, federation: &Federation, earlier: Option<&str>, step: Step) -> String {
+        self.wait_for(federation, step, |name, at| Some(name) != earlier && at.is_none_or(|at| at >= step))
+            .await
     }
 
     async fn wait_for(
         &self,
         federation: &Federation,
         step: Step,
-        suits: impl Fn(Option<Step>) -> bool,
+        suits: impl Fn(&str, Option<Step>) -> bool,
     ) -> String {
         until_within(Duration::from_secs(60), &format!("a member at {step:?}"), || async {
             let members = self.members(federation).await?;
             let newest = members.last()?;
             let phase = newest["phase"].as_str().unwrap_or_default();
-            suits(Step::of(phase)).then(|| name_of(newest))
+            Some(name_of(newest)).filter(|name| suits(name, Step::of(phase)))
         })
         .await
     }

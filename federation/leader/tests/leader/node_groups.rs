@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use expect_test::expect;
+use muster_core::State;
 use muster_model::*;
 
 use crate::burst::{big_job, pool, pool_key, prices, terraform};
@@ -109,6 +110,40 @@ fn a_group_is_removed_when_its_own_nodes_are_idle() {
     let host = hub.state.get(&Key::cluster("a")).and_then(|object| object.cluster()).expect("it stays");
     assert!(!host.is_cordoned() && hub.job("elsewhere").attempt.is_some());
     assert!(hub.burst_pool().status.intents[0].failure.is_none());
+}
+
+#[test]
+fn only_the_leader_that_requested_a_group_knows_that_it_was_never_used() {
+    let failure = |has_new_leader: bool| {
+        let mut hub = joining(|_| {});
+        hub.apply(Command::Delete(Delete {
+            key: Key::job("default", "big"),
+            precondition: Precondition::default(),
+            propagation: Propagation::Background,
+            grace_s: None,
+            principal: Principal::new("dana"),
+        }));
+        if has_new_leader {
+            hub = Hub::elected(State::clone(&hub.state), hub.at);
+        }
+        hub.pass(1_000);
+        hub.report_group(&[16, 16]);
+        hub.pass(62_000);
+        assert_eq!(hub.phase(), Some(IntentPhase::Destroying));
+        hub.burst_pool().status.intents[0].failure.clone()
+    };
+    assert_eq!(failure(false).as_deref(), Some("no job ran on it while it was there"));
+    assert_eq!(failure(true), None);
+}
+
+/// Run alone, since a bug is switched on for the whole process: `cargo xtask mutants`.
+#[cfg(mutants)]
+#[test]
+fn mutants_are_caught_by_the_rule_above() {
+    muster_model::mutants::assert_each_is_caught(&[(
+        "inherited_member_unused",
+        only_the_leader_that_requested_a_group_knows_that_it_was_never_used,
+    )]);
 }
 
 #[test]
