@@ -7,7 +7,7 @@
 //! The lines are kept until the hub releases the pod. Logs that the kubelet removed before the agent saw the end are
 //! lost.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,7 +16,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use jiff::Timestamp;
 use kube::api::LogParams;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 
 use super::calls::Calls;
@@ -35,11 +35,14 @@ const LINES: i64 = 200;
 const AT_ONCE: usize = 64;
 /// Maximum time to follow a log; longer than any usual grace period.
 const LONGEST: Duration = Duration::from_secs(3600);
+/// How long a reader waits for a tail that is still being saved.
+const SAVE_PATIENCE: Duration = Duration::from_secs(5);
 
 /// The saved log tails of terminating Pods.
 pub(super) struct KeptLogs {
     marks: Marks,
-    begun: Mutex<BTreeSet<PodId>>,
+    /// A Pod's channel closes when all its logs are saved.
+    begun: Mutex<BTreeMap<PodId, watch::Receiver<()>>>,
     places: Arc<Semaphore>,
     tasks: Mutex<JoinSet<()>>,
 }
@@ -53,11 +56,10 @@ impl KeptLogs {
 
     /// Starts saving a Pod's log tail, once, if the kubelet may remove the log.
     pub(super) fn look_at(&self, calls: &Calls, seen: &Seen) {
-        if !is_going(seen)
-            || !self.begun.lock().unwrap_or_else(PoisonError::into_inner).insert(seen.id.clone())
-        {
+        if !is_going(seen) {
             return;
         }
+        let Some(saving) = self.begin(&seen.id) else { return };
         let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
         while tasks.try_join_next().is_some() {}
         for container in seen.containers.iter().filter(|container| has_started(&container.state)) {
@@ -67,7 +69,9 @@ impl KeptLogs {
             }
             let (calls, places, name) = (calls.clone(), self.places.clone(), container.name.clone());
             let (id, identity) = (seen.id.clone(), seen.identity.clone());
+            let saving = saving.clone();
             tasks.spawn(async move {
+                let _saving = saving;
                 let Ok(_place) = places.acquire().await else { return };
                 let params = LogParams {
                     container: Some(name),
@@ -90,8 +94,23 @@ impl KeptLogs {
         }
     }
 
-    /// Returns the saved tail of a container's log, if any.
-    pub(super) fn read(&self, id: &PodId, container: &str, options: LogOptions) -> Option<LogStream> {
+    /// Marks a Pod's logs as being saved until the returned sender is dropped. Returns `None` if they were marked before.
+    fn begin(&self, id: &PodId) -> Option<watch::Sender<()>> {
+        let mut begun = self.begun.lock().unwrap_or_else(PoisonError::into_inner);
+        if begun.contains_key(id) {
+            return None;
+        }
+        let (saving, saved) = watch::channel(());
+        begun.insert(id.clone(), saved);
+        Some(saving)
+    }
+
+    /// Returns the saved tail of a container's log, if any. The kubelet may remove the log before the tail is on disk.
+    pub(super) async fn read(&self, id: &PodId, container: &str, options: LogOptions) -> Option<LogStream> {
+        let saved = self.begun.lock().unwrap_or_else(PoisonError::into_inner).get(id).cloned();
+        if let Some(mut saved) = saved {
+            let _closed_or_late = tokio::time::timeout(SAVE_PATIENCE, saved.changed()).await;
+        }
         let file = self.file(id, container);
         file.exists().then(|| stream_log(file, options, Following::new(Box::new(|| true))))
     }
@@ -206,6 +225,20 @@ mod tests {
              2026-01-02T03:04:07.000000000Z stdout F end\n"
         );
         assert_eq!(entries(&[b"unable to retrieve container logs for containerd://0a1b"]), "");
+    }
+
+    #[tokio::test]
+    async fn a_reader_waits_for_a_tail_that_is_being_saved() {
+        let folder = tempfile::tempdir().unwrap();
+        let (logs, id) =
+            (KeptLogs::new(Marks::open(folder.path()).unwrap()), PodId::new("u", "1", 0, "a").unwrap());
+        let saving = logs.begin(&id).unwrap();
+        let mut read = std::pin::pin!(logs.read(&id, "main", LogOptions::default()));
+        assert!(futures::poll!(&mut read).is_pending());
+        std::fs::create_dir_all(logs.marks.folder(&id)).unwrap();
+        std::fs::write(logs.file(&id, "main"), entries(&[b"2026-01-02T03:04:05Z last\n"])).unwrap();
+        drop(saving);
+        assert_eq!(read.await.unwrap().next().await.unwrap().unwrap(), "last\n");
     }
 
     #[test]

@@ -24,15 +24,16 @@ pub(super) fn params(options: &LogOptions) -> LogParams {
     }
 }
 
-/// Prefix of the error that a kubelet returns as log content when the container is gone.
-const EXCUSE: &[u8] = b"unable to retrieve container logs for ";
+/// Prefixes of the errors that a kubelet returns as log content when the container or its log file is gone.
+const EXCUSES: [&[u8]; 2] =
+    [b"unable to retrieve container logs for ", b"failed to try resolving symlinks in path "];
 
 /// Returns `NotFound` if the log of an ended Pod is only the kubelet's error message.
 pub(super) async fn unless_gone(log: LogStream, pod: &PodId) -> Result<LogStream, BackendError> {
     // An empty log ends here and is polled again later.
     let mut log = log.fuse();
     let first = log.next().await;
-    if matches!(&first, Some(Ok(bytes)) if bytes.starts_with(EXCUSE)) {
+    if matches!(&first, Some(Ok(bytes)) if EXCUSES.iter().any(|excuse| bytes.starts_with(excuse))) {
         return Err(BackendError::NotFound(pod.clone()));
     }
     Ok(stream::iter(first).chain(log).boxed())

@@ -29,22 +29,22 @@ impl Inner {
         if !matches!(seen.state, PodState::Ended(_)) {
             return opened;
         }
-        let gone = match opened {
-            Ok(log) => logs::unless_gone(log, &id).await,
-            Err(gone) => Err(gone),
-        };
-        gone.or_else(|gone| self.last_lines(&seen, options, gone))
+        let checked = async { logs::unless_gone(opened?, &id).await };
+        match checked.await {
+            Ok(log) => Ok(log),
+            Err(gone) => self.last_lines(&seen, options, gone).await,
+        }
     }
 
     /// Returns the saved log tail when the cluster no longer has the log.
-    fn last_lines(
+    async fn last_lines(
         &self,
         seen: &Seen,
         options: LogOptions,
         gone: BackendError,
     ) -> Result<LogStream, BackendError> {
         let container = exec::container(&seen.id, seen, options.container.as_deref())?;
-        match self.kept_logs.read(&seen.id, container, options) {
+        match self.kept_logs.read(&seen.id, container, options).await {
             Some(kept) => Ok(kept),
             None if matches!(gone, BackendError::NotFound(_)) => Err(BackendError::NoLog(format!(
                 "the cluster deleted the log of container {container}, and no last lines were kept"
