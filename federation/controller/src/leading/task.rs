@@ -175,6 +175,7 @@ impl Task {
         tracing::info!(term, "leads");
         tokio::spawn(found_default_namespace(self.parts.hub.clone()));
         self.step(Input::Tick);
+        self.tell_facts();
     }
 
     fn step_down(&mut self) {

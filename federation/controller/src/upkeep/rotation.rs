@@ -34,6 +34,8 @@ const TELL_MAX: usize = 200;
 /// How long after a rotation members are asked to renew once more. Limited because a replica whose clock is behind
 /// issues certificates that look old.
 const FORGET_WITHIN: DurationMs = DurationMs::from_secs(600);
+/// The shortest step. `muster up` looks for new authorities once a second and must rewrite its kubeconfig in time.
+const STEP_MIN: DurationMs = DurationMs::from_secs(3);
 /// The endpoint that reports a replica's issuer and trusted authorities.
 pub const IDENTITY_PATH: &str = "/muster/v1/replica/identity";
 
@@ -135,7 +137,8 @@ impl Rotation {
         let set = self.authorities(&state)?;
         let laggards = self.laggards(&state, &set).await?;
         self.tell(laggards.iter().filter(|laggard| laggard.kind == "member"));
-        let Some(next) = set.advance(now()).filter(|_| laggards.is_empty()) else { return Ok(()) };
+        let is_due = laggards.is_empty() && now().since(set.since()) >= STEP_MIN;
+        let Some(next) = set.advance(now()).filter(|_| is_due) else { return Ok(()) };
         self.replace(&state, &next, hub_principal()).await?;
         tracing::info!(phase = ?next.phase, "rotation of the authority: next step");
         Ok(())
