@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use http::{Method, StatusCode};
 use muster::client::{Api, Kubeconfig};
 use nix::sys::signal::{Signal, kill};
+use nix::sys::statvfs::statvfs;
 use nix::unistd::Pid;
 use serde_json::Value;
 
@@ -19,6 +20,9 @@ use super::wait::until;
 const READY: Duration = Duration::from_secs(60);
 /// Shutdown timeout of a federation.
 const GOODBYE: Duration = Duration::from_secs(15);
+/// A file system in memory.
+const MEMORY: &str = "/dev/shm";
+const MEMORY_NEEDED_BYTES: u64 = 2 << 30;
 
 /// Options for starting a federation.
 #[derive(Clone, Debug, Default)]
@@ -58,7 +62,7 @@ impl Federation {
     /// Starts a federation and waits until it is ready. Panics with its logs on failure.
     pub fn start(options: &Options) -> Federation {
         let keep = options.dir.is_some();
-        let dir = options.dir.clone().unwrap_or_else(new_dir);
+        let dir = options.dir.clone().unwrap_or_else(|| new_dir(&std::env::temp_dir()));
         let mut command = Command::new(options.exe.clone().unwrap_or_else(muster_exe));
         command.args(["up", "--port-base", "0", "-o", "json", "--state"]).arg(&dir).args(&options.args);
         command.envs(options.env.iter().map(|(name, value)| (name, value)));
@@ -72,6 +76,19 @@ impl Federation {
             panic!("not ready: {}", logs_of(&dir));
         };
         Federation { up, dir, keep, ready }
+    }
+
+    /// Starts a default federation for a test that needs one leader throughout. Its state is in memory if there is room,
+    /// because an fsync behind another test's writes can outlast the election timeout.
+    pub fn start_in_memory() -> Federation {
+        let free = statvfs(MEMORY).map_or(0, |disk| disk.blocks_available() * disk.fragment_size());
+        if free < MEMORY_NEEDED_BYTES {
+            return Federation::start(&Options::default());
+        }
+        let dir = Some(new_dir(Path::new(MEMORY)));
+        let mut federation = Federation::start(&Options { dir, ..Options::default() });
+        federation.keep = false;
+        federation
     }
 
     /// Returns an administrator's client for the front port.
@@ -201,11 +218,11 @@ fn running_with(dir: &Path) -> BTreeMap<i32, String> {
     lines.filter(|(_, line)| below.iter().any(|below| line.contains(below))).collect()
 }
 
-fn new_dir() -> PathBuf {
+fn new_dir(parent: &Path) -> PathBuf {
     use std::sync::atomic::{AtomicU32, Ordering};
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let name = format!("muster-e2e-{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
-    let dir = std::env::temp_dir().join(name);
+    let dir = parent.join(name);
     std::fs::create_dir_all(&dir).expect("a folder for the federation");
     dir
 }

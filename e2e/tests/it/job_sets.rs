@@ -1,6 +1,6 @@
 //! JobSets on real processes: a driver and workers that find each other, fail, restart together and end by policy.
 
-use muster_e2e::local::{Federation, Options};
+use muster_e2e::local::{Federation, Options, until};
 use muster_e2e::tools::{self, Tool};
 use serde_json::{Value, json};
 
@@ -152,7 +152,13 @@ async fn a_train_job_starts_what_its_runtime_says(kubectl: &Kubectl) {
     runtime["spec"]["mlPolicy"] = json!({"torch": {}});
     kubectl.ok_with("apply -f -", runtime).await;
     // The manifest lacks the recorded runtime, but the TrainJob keeps it across a replace.
-    kubectl.ok_with("replace -f -", training).await;
+    // kubectl sends the version that it has just read, and the job's status may change in between.
+    until("a replace without a conflict", || async {
+        let said = kubectl.run(&["replace", "-f", "-"], &training.to_string()).await;
+        assert!(said.code == Some(0) || said.err.contains("(Conflict)"), "{}", said.err);
+        (said.code == Some(0)).then_some(())
+    })
+    .await;
     kubectl.ok("wait --for=condition=complete trainjob/own --timeout=90s").await;
     let second = "jobset.sigs.k8s.io/jobset-name=own,batch.kubernetes.io/job-completion-index=1";
     assert_eq!(kubectl.ok(&format!("logs -l {second}")).await, "1 of 2 at own-node-0-0.own:29500\n");

@@ -211,6 +211,16 @@ impl World {
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
+    /// Creates the quota `none` and waits for its status, without which the API server does not enforce it.
+    async fn forbid_pods(&self, cluster: &Handle, namespace: &str) {
+        self.on(cluster, &["create", "quota", "none", "-n", namespace, "--hard=pods=0"]).await;
+        let limit = ["get", "quota", "none", "-n", namespace, "-o", "jsonpath={.status.hard.pods}"];
+        until_within(PATIENCE, "the quota to hold", || async {
+            (self.on(cluster, &limit).await == "0").then_some(())
+        })
+        .await;
+    }
+
     /// Returns a guard that runs kubectl against a cluster on drop, restoring it for other tests even after a failure.
     fn at_end<'a>(&'a self, cluster: &'a Handle, words: &[&str]) -> AtEnd<'a> {
         AtEnd { world: self, cluster, words: words.iter().map(ToString::to_string).collect() }

@@ -26,11 +26,12 @@ async fn groups_serve_until_they_are_scaled_down() {
     kubectl.ok_with("apply -f -", serving(&script)).await;
     kubectl.ok(&format!("wait --for=condition=available lws/serve {PATIENCE}")).await;
     let worker = "jobset.sigs.k8s.io/jobset-name=serve-0,jobset.sigs.k8s.io/replicatedjob-name=worker";
-    let log = kubectl.ok(&format!("logs -l {worker}")).await;
-    assert!(
-        log.contains("1 of 2, leader at serve-0-leader-0-0.serve-0") && log.contains("127.0.0.1"),
-        "{log}"
-    );
+    let logs = format!("logs -l {worker}");
+    let log = until("the worker to find its leader", || async {
+        Some(kubectl.ok(&logs).await).filter(|log| log.contains("127.0.0.1"))
+    })
+    .await;
+    assert!(log.contains("1 of 2, leader at serve-0-leader-0-0.serve-0"), "{log}");
 
     let scaled = kubectl.ok("scale lws/serve --replicas=2").await;
     assert_eq!(scaled, "leaderworkerset.leaderworkerset.x-k8s.io/serve scaled\n");
@@ -52,8 +53,10 @@ async fn groups_serve_until_they_are_scaled_down() {
     kubectl.ok_with("apply -f -", serving("echo newer; while :; do sleep 0.1; done")).await;
     kubectl.ok(&format!("wait --for=jsonpath={{.status.replicas}}=1 lws/serve {PATIENCE}")).await;
     kubectl.ok(&format!("wait --for=condition=available lws/serve {PATIENCE}")).await;
-    let log = kubectl.ok(&format!("logs -l {worker}")).await;
-    assert_eq!(log, "newer\n");
+    until("only the newer worker's log", || async {
+        (kubectl.run_line(&logs).await.out == "newer\n").then_some(())
+    })
+    .await;
     kubectl.ok("delete lws serve --timeout=60s").await;
     kubectl.ok(&format!("wait --for=delete jobset/serve-0 {PATIENCE}")).await;
 }

@@ -10,12 +10,12 @@ mod matrix;
 mod sessions;
 mod tokens;
 
-use muster_e2e::local::{Federation, Options};
+use muster_e2e::local::Federation;
 
 /// All non-destructive checks share one federation.
 #[tokio::test(flavor = "multi_thread")]
 async fn only_who_may_gets_in() {
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start_in_memory();
     matrix::each_certificate_on_each_port(&federation).await;
     tokens::bearer_tokens(&federation).await;
     joining::tokens_are_good_once(&federation).await;

@@ -173,6 +173,8 @@ async fn where_the_data_may_not_be_nothing_is_moved(federation: &Federation) {
 }
 
 async fn a_transfer_survives_kills_and_damage(federation: &Federation, corpus: &Files) {
+    // The transfer is slow, so that its last chunk is still to come when the test damages it.
+    limit(federation, "1Mi").await;
     federation.create(&jobs_path(), &reader("one", "corpus", &["berlin"])).await;
     federation.create(&jobs_path(), &reader("two", "corpus", &["berlin"])).await;
     let name = format!("corpus:{TARGET}");
@@ -190,6 +192,7 @@ async fn a_transfer_survives_kills_and_damage(federation: &Federation, corpus: &
     // Corrupt a chunk that has already arrived.
     let incoming = datasets_of(federation, TARGET).join(".incoming/default/corpus/v1/files/train/0");
     Files::damage(&incoming, 17);
+    limit(federation, "3Mi").await;
     until("the agent is back", || async { (![0, pid].contains(&federation.pid(TARGET))).then_some(()) })
         .await;
     until("the damage at the source is noticed", || async {

@@ -11,7 +11,7 @@ use muster_proto::federation::{ExecStreams, TerminalSize};
 use serde_json::json;
 
 use crate::worlds::{
-    PATIENCE, ProcessWorld, await_condition, await_end, await_log, marked, pod, shell, stop,
+    PATIENCE, ProcessWorld, await_condition, await_end, await_log, marked, pod, shell, sleeping, stop,
 };
 
 const ISOLATIONS: [IsolationRequest; 2] = [IsolationRequest::Auto, IsolationRequest::Subreaper];
@@ -127,8 +127,16 @@ async fn a_terminal_has_the_size_it_is_given() {
         let streams = ExecStreams { stdin: true, stdout: true, stderr: false, tty: true };
         let script = "trap 'stty size; tty; exit 3' WINCH; echo \"$TERM\"; while :; do sleep 0.05; done";
         let mut exec = backend.exec(spec.id.clone(), command(script, streams)).await.unwrap();
-        let first = next(&mut exec).await;
-        assert_eq!(first, ExecOutput::Stdout(Bytes::from_static(b"xterm\r\n")), "{isolation:?}");
+        // A terminal may deliver a line and its end separately.
+        let mut first = Vec::new();
+        while !first.ends_with(b"\n") {
+            let output = next(&mut exec).await;
+            let ExecOutput::Stdout(bytes) = output else {
+                panic!("{isolation:?}: {output:?} after {first:?}")
+            };
+            first.extend_from_slice(&bytes);
+        }
+        assert_eq!(first, b"xterm\r\n", "{isolation:?}");
         exec.input.send(ExecInput::Resize(TerminalSize { columns: 111, rows: 33 })).await.unwrap();
         let (out, _, last) = said(exec).await;
         assert!(out.starts_with("33 111\r\n/dev/pts/"), "{isolation:?}: {out:?}");
@@ -146,7 +154,7 @@ async fn it_dies_with_whoever_asked_for_it_and_the_pod_runs_on() {
         let script = "trap '' TERM HUP; (setsid sleep 3600 &); sleep 3600 & echo ready; wait";
         let mut exec = backend.exec(spec.id.clone(), command(script, OUTPUT)).await.unwrap();
         assert_eq!(next(&mut exec).await, ExecOutput::Stdout(Bytes::from_static(b"ready\n")));
-        await_condition("the pod's own, the command and two children", || marked(&spec.id).len() >= 4).await;
+        await_condition("the pod's own and the command's two children", || sleeping(&spec.id) == 3).await;
         drop(exec);
         await_condition("only the pod's own process is left", || own_only(&spec)).await;
         backend.stop(spec.id.clone(), stop(100)).await.unwrap();

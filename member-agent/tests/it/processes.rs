@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::worlds::{
     PATIENCE, ProcessWorld, await_condition, await_end, await_log, kill, marked, pod, read_log, shell,
-    shim_pid, stop,
+    shim_pid, sleeping, stop,
 };
 
 /// Starts one pod of a gang of three, and returns it with the peer addresses that it received.
@@ -247,7 +247,7 @@ async fn a_pod_can_not_reach_processes_outside() {
     }
     let beside = shell("beside", "sleep 3600; :");
     backend.start(beside.clone()).await.unwrap();
-    await_condition("the other pod's processes", || marked(&beside.id).len() == 2).await;
+    await_condition("the other pod's processes", || sleeping(&beside.id) == 1).await;
     let before = marked(&beside.id);
     let spec = shell("greedy", "kill -9 -1; exit 6");
     backend.start(spec.clone()).await.unwrap();

@@ -246,6 +246,10 @@ async fn a_start_that_never_came_up_is_unknown_until_it_is_settled() {
     assert!(matches!(found, Some(PodState::Unknown { .. })), "{found:?}");
     backend.stop(spec.id.clone(), stop(0)).await.unwrap();
     assert_eq!(await_end(&world, &backend, &spec.id).await.reason, ExitReason::NotStarted);
+    // A child that another test has forked shares this process's locks until its exec.
+    let lock = std::fs::File::open(world.dir(&spec.id).join("lock")).unwrap();
+    await_condition("a free lock", || lock.try_lock().is_ok()).await;
+    lock.unlock().unwrap();
     // The launcher that was on its way all the time comes too late.
     let late = std::process::Command::new(real_shim).arg("--dir").arg(world.dir(&spec.id)).status().unwrap();
     assert_eq!(late.code(), Some(1));

@@ -326,6 +326,12 @@ pub fn marked(id: &PodId) -> Vec<i64> {
     pids.filter(is_marked).collect()
 }
 
+/// Counts the pod's processes that have become `sleep`. A process shows no mark while it is in an exec.
+pub fn sleeping(id: &PodId) -> usize {
+    let line = |pid: &i64| std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+    marked(id).iter().filter(|pid| line(pid).starts_with(b"sleep\0")).count()
+}
+
 /// The shim's pid as recorded.
 pub fn shim_pid(world: &ProcessWorld, id: &PodId) -> i64 {
     let record = std::fs::read(world.dir(id).join("shim.json")).unwrap();

@@ -1,5 +1,6 @@
 //! Many concurrent watches, and requests beyond the in-flight limit.
 
+use std::cell::Cell;
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -79,14 +80,22 @@ pub async fn more_than_may_be_in_flight(federation: &Federation) {
             let _ = hand.send(config_map(&format!("crowd-{index}")).to_string().into());
         }
     }
-    let (mut created, mut late) = (0, 0);
-    while let Some((_, response)) = answers.next().await {
+    let (mut created, mut late, mut leaderless) = (0, 0, Vec::new());
+    while let Some((index, response)) = answers.next().await {
         match response.status() {
             StatusCode::CREATED => created += 1,
             // Some had not arrived when the last was turned away.
             StatusCode::TOO_MANY_REQUESTS => late += 1,
+            // On a starved machine the burst can cost the hub its leader.
+            status @ (StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT) => {
+                leaderless.push((index, status));
+            }
             other => panic!("{other}"),
         }
+    }
+    for (index, status) in leaderless {
+        create_again(federation, index, status).await;
+        created += 1;
     }
     assert_eq!(created + late, taken);
     assert!(created >= IN_FLIGHT_MIN, "{created} were created");
@@ -95,6 +104,19 @@ pub async fn more_than_may_be_in_flight(federation: &Federation) {
     let stored = stored
         .filter(|item| item["metadata"]["name"].as_str().is_some_and(|name| name.starts_with("crowd-")));
     assert_eq!(stored.count(), created, "what was acknowledged is there, and nothing else");
+}
+
+/// Repeats a write until it is stored. It may exist already only after a timeout, whose outcome is unknown.
+async fn create_again(federation: &Federation, index: usize, first: StatusCode) {
+    let (api, object) = (federation.api(), config_map(&format!("crowd-{index}")));
+    let may_exist = Cell::new(first == StatusCode::GATEWAY_TIMEOUT);
+    until("a repeated write to be stored", || async {
+        let status = api.request(Method::POST, CONFIG_MAPS, Some(&object)).await.expect("an answer").status;
+        may_exist.set(may_exist.get() || status == StatusCode::GATEWAY_TIMEOUT);
+        assert!(status != StatusCode::CONFLICT || may_exist.get(), "crowd-{index} was refused, yet stored");
+        matches!(status, StatusCode::CREATED | StatusCode::CONFLICT).then_some(())
+    })
+    .await;
 }
 
 async fn is_turned_away(response: Response<Incoming>) {

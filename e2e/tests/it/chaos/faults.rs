@@ -94,7 +94,10 @@ async fn what_is_aborted_is_healed() {
     .await;
     // The target of 3 s applies to an idle machine; the wait above allows three times that for a busy one.
     println!("healed {:?} after the abort", start.elapsed());
-    assert_eq!(state_of(federation.pid(&replica)), Some('S'));
+    until("the replica to wait for work", || async {
+        (state_of(federation.pid(&replica)) == Some('S')).then_some(())
+    })
+    .await;
     until("no residue", || async { records(&federation).is_empty().then_some(()) }).await;
 }
 

@@ -99,12 +99,16 @@ async fn no_more_pods_than_a_kubelet_takes(world: &World, cluster: &Handle) {
 }
 
 /// Creates a Node object that is marked ready.
-pub(super) async fn add(cluster: &Handle, name: &str, labels: Value, mut has: Value) {
+pub(super) async fn add(cluster: &Handle, name: &str, labels: Value, has: Value) {
+    add_tainted(cluster, name, labels, has, json!([])).await;
+}
+
+pub(super) async fn add_tainted(cluster: &Handle, name: &str, labels: Value, mut has: Value, taints: Value) {
     for (resource, amount) in [("cpu", "16"), ("memory", "64Gi"), ("pods", "10")] {
         has[resource] = json!(amount);
     }
     let node = json!({
-        "apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "labels": labels},
+        "apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "labels": labels}, "spec": {"taints": taints},
         "status": {"capacity": has, "allocatable": has, "conditions": [{"type": "Ready", "status": "True"}]},
     });
     let reply = cluster.api().once(Method::POST, "/api/v1/nodes", JSON, node.to_string().into()).await;

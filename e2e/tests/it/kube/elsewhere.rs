@@ -3,7 +3,7 @@
 use muster_e2e::local::until_within;
 use serde_json::{Value, json};
 
-use super::capacity::add;
+use super::capacity::add_tainted;
 use super::{PATIENCE, World};
 use crate::kubectl::run::Kubectl;
 
@@ -41,7 +41,7 @@ async fn a_job_leaves_a_cluster_whose_quota_is_used_up(world: &World) {
     kubectl.ok("create namespace crowded").await;
     for cluster in &world.clusters {
         world.on(cluster, &["create", "namespace", "crowded"]).await;
-        world.on(cluster, &["create", "quota", "none", "-n", "crowded", "--hard=pods=0"]).await;
+        world.forbid_pods(cluster, "crowded").await;
     }
     let mut job = world.job("roams", "echo done");
     job["metadata"]["namespace"] = json!("crowded");
@@ -71,13 +71,18 @@ async fn a_job_survives_a_node_that_is_deleted(world: &World) {
     let mut job = world.job_on("bereft", "true", cluster);
     let pod = &mut job["spec"]["template"]["spec"];
     pod["nodeSelector"] = json!({"example.com/machine": "frail"});
+    pod["tolerations"] = json!([{"key": "example.com/frail", "operator": "Exists"}]);
     pod["terminationGracePeriodSeconds"] = json!(1);
     let is_on = |node: &'static str| async move {
         let pods = world.pods_on(cluster, "bereft").await;
         pods.iter().any(|pod| pod["spec"]["nodeName"] == node).then_some(())
     };
-    let labels = || json!({"example.com/machine": "frail"});
-    add(cluster, "frail-1", labels(), json!({})).await;
+    // The taint keeps the jobs of concurrent steps away from these Nodes.
+    let add = async |name: &str| {
+        let taints = json!([{"key": "example.com/frail", "effect": "NoSchedule"}]);
+        add_tainted(cluster, name, json!({"example.com/machine": "frail"}), json!({}), taints).await;
+    };
+    add("frail-1").await;
     kubectl.ok_with("apply -f -", job).await;
     until_within(PATIENCE, "its Node to have it", || is_on("frail-1")).await;
     world.on(cluster, &["delete", "node", "frail-1"]).await;
@@ -86,7 +91,7 @@ async fn a_job_survives_a_node_that_is_deleted(world: &World) {
     })
     .await;
     // Add the Node only now: without heartbeats it becomes unschedulable after 50 s.
-    add(cluster, "frail-2", labels(), json!({})).await;
+    add("frail-2").await;
     let gone = world.at_end(cluster, &["delete", "node", "frail-2"]);
     until_within(PATIENCE, "another Node to have it", || is_on("frail-2")).await;
     drop(gone);

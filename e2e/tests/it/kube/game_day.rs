@@ -52,7 +52,8 @@ pub(super) async fn nodes_and_pods_are_struck(world: &World) {
     kubectl.ok("wait --for=jsonpath={.status.ready}=1 job/evicted job/killed --timeout=90s").await;
     let step = |kind: &str, cluster: usize| {
         let names = [&world.clusters[cluster].name];
-        json!({"kind": kind, "for": "2s", "targets": {"members": {"names": names}}})
+        // The time includes the commits before the strike, and ends before a pod's back-off of 10 s.
+        json!({"kind": kind, "for": "5s", "targets": {"members": {"names": names}}})
     };
     begin(world, "nodes", &json!([step("node-drain", 0), step("pod-kill", 1)]), 2).await;
     passed(world, "nodes", 2).await;

@@ -48,7 +48,12 @@ async fn a_hub_in_a_cluster_goes_on_without_its_leader() {
     let leader = inside.leader().await;
     inside.cluster.ok(&format!("delete pod muster-hub-{leader} --grace-period=0 --force")).await;
     let others = inside.hub((leader + 1) % inside.replicas).await;
-    others.ok("create configmap written-meanwhile").await;
+    // A write that the dying leader took has an unknown outcome.
+    until_within(PATIENCE, "a write without the old leader", || async {
+        let said = others.run_line("create configmap written-meanwhile").await;
+        (said.code == Some(0) || said.err.contains("already exists")).then_some(())
+    })
+    .await;
     others.ok("wait --for=condition=complete job/lasting --timeout=50s").await;
     // The old leader's Pod has a new address, and the other replicas find it.
     inside.ready().await;

@@ -3,14 +3,13 @@
 use muster_e2e::local::until_within;
 use serde_json::{Value, json};
 
-use super::{IMAGE, PATIENCE, World, held_to};
+use super::{IMAGE, LASTS, PATIENCE, World, held_to};
 use crate::job_sets::job_set;
 
 pub(super) async fn all(world: &World) {
     let (kubectl, cluster) = (&world.kubectl, &world.clusters[0]);
     let worker = "[ $RESTART = 1 ] || exit 3; hostname; until [ -e /tmp/never ]; do sleep 0.2; done";
-    let driver = "until [ $RESTART = 1 ]; do sleep 0.2; done; sleep 3";
-    let mut set = job_set("crew", IMAGE, &[("driver", 1, driver), ("workers", 2, worker)]);
+    let mut set = job_set("crew", IMAGE, &[("driver", 1, LASTS), ("workers", 2, worker)]);
     set["spec"]["failurePolicy"] = json!({"maxRestarts": 5});
     set["spec"]["successPolicy"] = json!({"operator": "All", "targetReplicatedJobs": ["driver"]});
     kubectl.ok_with("apply -f -", held_to(cluster, set)).await;
@@ -24,6 +23,9 @@ pub(super) async fn all(world: &World) {
     .await;
     let service = ["get", "service", "crew", "-n", "team", "-o", "jsonpath={.spec.clusterIP}"];
     assert_eq!(world.on(cluster, &service).await, "None");
+    let of_driver = "jobset.sigs.k8s.io/restart-attempt=1,jobset.sigs.k8s.io/replicatedjob-name=driver";
+    let driver = world.on(cluster, &["-n", "team", "get", "pods", "-o", "name", "-l", of_driver]).await;
+    world.on(cluster, &["-n", "team", "exec", driver.trim(), "--", "touch", "/tmp/over"]).await;
     kubectl.ok("wait --for=condition=completed jobset/crew --timeout=90s").await;
     assert_eq!(kubectl.get("jobset crew").await["status"]["restarts"], 1);
     kubectl.ok("delete jobset crew --timeout=60s").await;

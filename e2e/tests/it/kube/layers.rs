@@ -187,7 +187,7 @@ async fn a_pod_that_is_deleted(world: &World) {
 
 async fn a_quota_that_is_used_up(world: &World) {
     let cluster = &world.clusters[0];
-    world.on(cluster, &["create", "quota", "none", "-n", "team", "--hard=pods=0"]).await;
+    world.forbid_pods(cluster, "team").await;
     world.kubectl.ok_with("apply -f -", job(world, "layer-quota", "true")).await;
     told(world, "layer-quota", "quota", "exceeded quota: none").await;
     held_up_by(world, "layer-quota", "quota").await;

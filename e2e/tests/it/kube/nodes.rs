@@ -108,8 +108,10 @@ async fn a_node_that_is_killed_on_purpose_loses_no_job(world: &World) {
     assert!(!at_cluster.contains("unschedulable"), "the Node itself is left alone: {at_cluster}");
     shown(&world.federation, &["chaos", "abort", &fault]);
     whole_again(world, here).await;
-    let fault = fault_of(&world.federation, &fault).await.expect("it is on record");
-    assert_eq!(fault["state"], "reverted", "{fault:#}");
+    until_within(PATIENCE, "the fault to be reverted", || async {
+        (fault_of(&world.federation, &fault).await?["state"] == "reverted").then_some(())
+    })
+    .await;
 }
 
 async fn pods_that_are_killed_on_purpose_start_again(world: &World) {

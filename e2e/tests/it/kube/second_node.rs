@@ -9,7 +9,7 @@ use muster_e2e::local::{muster_exe, until_within};
 use serde_json::{Value, json};
 use tokio::process::Command;
 
-use super::{PATIENCE, World};
+use super::{LASTS, PATIENCE, World};
 
 pub(super) async fn all(world: &World) {
     let cluster = world.clusters.last().expect("there are clusters");
@@ -105,7 +105,7 @@ impl TwoNodes<'_> {
         let training = json!({
             "apiVersion": "kubeflow.org/v1", "kind": "PyTorchJob",
             "metadata": {"name": "bereaved", "annotations": {"muster.sh/placement-spec": region.to_string()}},
-            "spec": {"pytorchReplicaSpecs": {"Master": replicas("sleep 12"), "Worker": replicas("sleep 12")}},
+            "spec": {"pytorchReplicaSpecs": {"Master": replicas(LASTS), "Worker": replicas(LASTS)}},
         });
         kubectl.ok_with("apply -f -", training).await;
         kubectl.ok("wait --for=condition=running pytorchjob/bereaved --timeout=55s").await;
@@ -119,6 +119,24 @@ impl TwoNodes<'_> {
         })
         .await;
         drop(opened);
+        let of_master = "training.kubeflow.org/job-name=bereaved,training.kubeflow.org/job-role=master";
+        let running = [
+            "-n",
+            "team",
+            "get",
+            "pods",
+            "-o",
+            "name",
+            "--field-selector=status.phase=Running",
+            "-l",
+            of_master,
+        ];
+        let master = until_within(PATIENCE, "the second attempt's master to run", || async {
+            (world.runs("bereaved").await > 1).then_some(())?;
+            Some(world.on(cluster, &running).await).filter(|name| !name.is_empty())
+        })
+        .await;
+        world.on(cluster, &["-n", "team", "exec", master.trim(), "--", "touch", "/tmp/over"]).await;
         kubectl.ok("wait --for=condition=succeeded pytorchjob/bereaved --timeout=90s").await;
         assert_eq!(world.runs("bereaved").await, 2, "one attempt before, one after");
         kubectl.ok("delete pytorchjob bereaved --timeout=50s").await;

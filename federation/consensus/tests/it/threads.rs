@@ -77,6 +77,8 @@ impl Hub {
             ..DriverConfig::default()
         };
         config.replica.seed = id;
+        // The loads need one leader throughout, and a slow fsync can outlast the default timeout.
+        config.replica.timing.election_ticks = 40;
         config.compaction.snapshot_after_entries = 3_000;
         let machine = Shared::default();
         self.machines.insert(id, machine.clone());

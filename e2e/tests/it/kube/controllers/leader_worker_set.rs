@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::super::kinds::{pod, say};
 use super::super::{PATIENCE, World, held_to};
-use super::{Twins, agree_on, assert_same, conditions, environment, sides};
+use super::{TIME_LIMIT, Twins, agree_on, assert_same, conditions, environment, sides};
 
 const NAME: &str = "leaderworkerset.sigs.k8s.io/name";
 
@@ -46,10 +46,11 @@ async fn a_change_replaces_all_groups_of_both(twins: &Twins<'_>) {
     let patch = ["patch", "lws", "twin", "--type=merge", "-p", &change];
     let changed = world.kubectl.run(&patch, "").await;
     assert_eq!(changed.code, Some(0), "{}", changed.err);
-    world.on(there, &[&patch[..], &["-n", "team"]].concat()).await;
+    let said = world.on(there, &[&patch[..], &["-n", "team"]].concat()).await;
+    assert!(said.ends_with(" patched\n"), "{said}");
     for cluster in [here, there] {
         let path = format!("/api/v1/namespaces/team/pods?labelSelector={NAME}%3Dtwin%2Cversion%3D2");
-        until_within(PATIENCE, "its groups to be replaced", || async {
+        until_within(TIME_LIMIT, &format!("the groups on {} to be replaced", cluster.name), || async {
             let workers = cluster.api().get(&path).await.ok()?["items"].as_array()?.len();
             (workers == 4).then_some(())
         })

@@ -42,8 +42,9 @@ pub(super) async fn all(world: &World) {
 /// Returns a PyTorchJob whose master waits for a message from both workers.
 fn training() -> Value {
     let replicas = |script: &str, replicas: u32| json!({"replicas": replicas, "restartPolicy": "OnFailure", "template": pod("pytorch", script)});
-    let worker = format!("export -p; {}", say("$RANK", "$MASTER_ADDR", "$MASTER_PORT"));
-    let master = format!("export -p; nc -l -p $MASTER_PORT && nc -l -p $MASTER_PORT || exit; {LASTS}");
+    // Each worker has its own port, because `nc -l` drops a connection that arrives together with its first.
+    let worker = format!("export -p; {}", say("$RANK", "$MASTER_ADDR", "$((MASTER_PORT+RANK-1))"));
+    let master = format!("export -p; nc -l -p $MASTER_PORT && nc -l -p $((MASTER_PORT+1)) || exit; {LASTS}");
     json!({
         "apiVersion": "kubeflow.org/v1", "kind": "PyTorchJob", "metadata": {"name": "twin"},
         "spec": {
