@@ -6,6 +6,7 @@
 //! ```
 
 mod inbound;
+mod outbound;
 mod service;
 
 pub use service::{AgentService, MESSAGE_MAX};

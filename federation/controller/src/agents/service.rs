@@ -14,13 +14,15 @@ use muster_model::{
 };
 use muster_proto::federation::{
     ExecFrame, FaultReport, FaultsRequest, FaultsResponse, HubMessage, Identity, JoinRequest,
-    MAX_FRAME_BYTES, RENEWAL_GRACE, TAKES_NODES, frames, pb,
+    MAX_FRAME_BYTES, RENEWAL_GRACE, TAKES_NODES, pb,
 };
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
+use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::inbound::Session;
+use super::outbound::outgoing;
 use crate::chaos::{orders_of, report_fault};
 use crate::clock::now;
 use crate::hub::{Hub, HubError};
@@ -42,7 +44,7 @@ const AUTHORITIES_PATIENCE: Duration = Duration::from_secs(5);
 
 /// Maximum tries to write a member's entry when writes conflict.
 const ENTRY_TRIES: usize = 8;
-/// Maximum queued frames per member.
+/// Maximum queued frames per exec call.
 const FRAMES_MAX: usize = 16;
 
 /// The gRPC service for member agents.
@@ -295,6 +297,7 @@ impl pb::federation_server::Federation for AgentService {
             return Err(Status::unauthenticated("the certificate has expired; renew it"));
         }
         let (outbox, messages) = SessionOutbox::new();
+        let ended = CancellationToken::new();
         if self.hub.leads().is_none() {
             outbox.try_send(self.leader_hint());
         } else {
@@ -308,9 +311,13 @@ impl pb::federation_server::Federation for AgentService {
                 streams: self.streams.clone(),
                 arrivals: self.arrivals.clone(),
             };
-            tokio::spawn(session.run(request.into_inner(), self.leader_hint()));
+            let (hint, ends_on_drop) = (self.leader_hint(), ended.clone().drop_guard());
+            tokio::spawn(async move {
+                session.run(request.into_inner(), hint).await;
+                drop(ends_on_drop);
+            });
         }
-        let mut response = Response::new(outgoing(messages));
+        let mut response = Response::new(outgoing(messages, ended).map(Ok).boxed());
         response.metadata_mut().insert(TAKES_NODES, "1".parse().expect("ASCII"));
         Ok(response)
     }
@@ -333,23 +340,6 @@ impl pb::federation_server::Federation for AgentService {
         }
         Ok(Response::new(ReceiverStream::new(frames).boxed()))
     }
-}
-
-/// Encodes outgoing messages as a stream of frames.
-fn outgoing(
-    mut messages: mpsc::Receiver<HubMessage>,
-) -> <AgentService as pb::federation_server::Federation>::SessionStream {
-    let (sender, receiver) = mpsc::channel(FRAMES_MAX);
-    tokio::spawn(async move {
-        while let Some(message) = messages.recv().await {
-            for frame in frames(pb::HubMessage::from(&message)) {
-                if sender.send(Ok(frame)).await.is_err() {
-                    return;
-                }
-            }
-        }
-    });
-    ReceiverStream::new(receiver).boxed()
 }
 
 /// The largest message of the agents port.
