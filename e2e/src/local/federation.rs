@@ -35,6 +35,16 @@ pub struct Options {
     pub env: Vec<(String, String)>,
     /// Executable to use instead of [`muster_exe`].
     pub exe: Option<PathBuf>,
+    /// Whether the hub has the longest election timeout instead of the default.
+    pub keeps_leader: bool,
+}
+
+impl Options {
+    /// Options for a test that is not about failover. A machine that runs several federations can starve a leader for longer
+    /// than the default election timeout.
+    pub fn steady() -> Options {
+        Options { keeps_leader: true, ..Options::default() }
+    }
 }
 
 /// A running federation. Dropping it stops it and deletes its folder, unless the caller supplied the folder.
@@ -65,6 +75,9 @@ impl Federation {
         let dir = options.dir.clone().unwrap_or_else(|| new_dir(&std::env::temp_dir()));
         let mut command = Command::new(options.exe.clone().unwrap_or_else(muster_exe));
         command.args(["up", "--port-base", "0", "-o", "json", "--state"]).arg(&dir).args(&options.args);
+        if options.keeps_leader {
+            command.args(["--election-timeout-ms", "2000"]);
+        }
         command.envs(options.env.iter().map(|(name, value)| (name, value)));
         let errors = std::fs::File::create(dir.with_extension("stderr")).expect("a file for its errors");
         let mut up =
@@ -78,15 +91,15 @@ impl Federation {
         Federation { up, dir, keep, ready }
     }
 
-    /// Starts a default federation for a test that needs one leader throughout. Its state is in memory if there is room,
-    /// because an fsync behind another test's writes can outlast the election timeout.
-    pub fn start_in_memory() -> Federation {
+    /// Starts a federation whose state is in memory if there is room, because an fsync behind another test's writes can
+    /// take seconds.
+    pub fn start_in_memory(options: &Options) -> Federation {
         let free = statvfs(MEMORY).map_or(0, |disk| disk.blocks_available() * disk.fragment_size());
         if free < MEMORY_NEEDED_BYTES {
-            return Federation::start(&Options::default());
+            return Federation::start(options);
         }
         let dir = Some(new_dir(Path::new(MEMORY)));
-        let mut federation = Federation::start(&Options { dir, ..Options::default() });
+        let mut federation = Federation::start(&Options { dir, ..options.clone() });
         federation.keep = false;
         federation
     }

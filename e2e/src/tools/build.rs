@@ -26,7 +26,7 @@ pub enum Missing {
         reason: String,
     },
     /// The cache cannot be used.
-    #[error("the cache {}", .path.display())]
+    #[error("the cache {} cannot be used: {source}", .path.display())]
     Cache {
         path: PathBuf,
         #[source]

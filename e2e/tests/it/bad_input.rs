@@ -6,12 +6,12 @@ mod crowds;
 mod h2;
 mod vanishing;
 
-use muster_e2e::local::Federation;
+use muster_e2e::local::{Federation, Options};
 
 /// All parts share one federation, so each would notice leftovers of the previous one.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_hub_takes_what_it_gets() {
-    let federation = Federation::start_in_memory();
+    let federation = Federation::start_in_memory(&Options::steady());
     bodies::each_is_answered(&federation).await;
     bodies::queries_are_read(&federation).await;
     vanishing::clients_leave_nothing_behind(&federation).await;

@@ -276,7 +276,7 @@ fn last_key(bytes: &[u8]) -> u64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn audit_tail_prints_more_records_than_one_answer_holds() {
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start(&Options::steady());
     let maps: Vec<_> = (0..1_100).map(|number| json!({"metadata": {"name": format!("m{number}")}})).collect();
     let api = federation.api();
     for some in maps.chunks(20) {

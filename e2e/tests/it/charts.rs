@@ -12,7 +12,7 @@ const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/chart");
 #[tokio::test(flavor = "multi_thread")]
 async fn charts_work() {
     let Some([helm, kubectl]) = tools::or_skip([Tool::Helm, Tool::Kubectl134]) else { return };
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start(&Options::steady());
     let (kubectl, home) =
         (Kubectl::new(kubectl, &federation, "default"), tempfile::tempdir().expect("a folder"));
     let run = async |exe: &std::path::Path, line: &str| {

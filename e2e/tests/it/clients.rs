@@ -13,7 +13,7 @@ const PYTHON_CHECK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/kube/python/che
 #[test]
 fn client_go_flux_and_the_python_client_work() {
     let Some([go, python]) = tools::or_skip([Tool::Clients, Tool::PythonClient]) else { return };
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start(&Options::steady());
     let check = |program: &Path, arguments: &[&str]| {
         let mut command = Command::new(program);
         let output =
@@ -29,7 +29,7 @@ fn client_go_flux_and_the_python_client_work() {
 #[tokio::test(flavor = "multi_thread")]
 async fn each_page_of_a_list_may_come_from_another_replica() {
     const MAPS: &str = "/api/v1/namespaces/default/configmaps";
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start(&Options::steady());
     let map = |name: &str, value: &str| json!({"metadata": {"name": name}, "data": {"value": value}});
     for name in ["a", "b", "c"] {
         federation.create(MAPS, &map(name, "old")).await;

@@ -13,7 +13,7 @@ const PODS: &str = "/api/v1/namespaces/default/pods";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn jobs_as_people_write_them() {
-    let mut federation = Federation::start(&Options::default());
+    let mut federation = Federation::start(&Options::steady());
     a_pod_waits_for_what_it_names_and_then_runs_all_its_containers(&federation).await;
     a_failed_container_is_started_again_in_place_up_to_the_limit(&federation).await;
     a_pod_over_its_disk_limit_is_evicted(&federation).await;

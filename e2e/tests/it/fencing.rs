@@ -80,7 +80,7 @@ async fn until_ready(federation: &Federation, member: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_silent_member_ends_its_fenced_attempts_before_the_hub_starts_the_next() {
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start(&Options::steady());
     // The job ignores SIGTERM, so only the deadline's SIGKILL ends it.
     let fenced = Watched::start(&federation, "fenced", fence(), Script::Stubborn).await;
     let kept = Watched::start(&federation, "kept", json!({"partitionPolicy": "Keep"}), Script::Endless).await;
@@ -176,7 +176,7 @@ async fn a_silent_hub_fences_what_asked_for_it_and_nothing_else() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_shim_takes_its_processes_along() {
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start(&Options::steady());
     let retried = Watched::start(&federation, "retried", json!({}), Script::Beats(100)).await;
     let witness = Witness::new(&federation.dir, "once");
     let mut once = job("once", &witness.script(Script::Stubborn), 1);

@@ -33,7 +33,7 @@ async fn the_log_of_a_replica_that_is_down_can_be_read() {
     let dir = tempfile::tempdir().expect("a folder");
     let state = dir.path().join("state");
     fs::create_dir_all(&state).expect("a folder");
-    let mut federation = Federation::start(&Options { dir: Some(state.clone()), ..Options::default() });
+    let mut federation = Federation::start(&Options { dir: Some(state.clone()), ..Options::steady() });
     for number in 0..3 {
         let mut job = sleep_job(&format!("told-{number}"), 1);
         job["spec"]["suspend"] = json!(true);

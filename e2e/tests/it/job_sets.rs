@@ -9,7 +9,7 @@ use crate::kubectl::run::Kubectl;
 #[tokio::test(flavor = "multi_thread")]
 async fn a_driver_and_workers_start_fail_and_end_together() {
     let Some([kubectl]) = tools::or_skip([Tool::Kubectl134]) else { return };
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start(&Options::steady());
     let kubectl = Kubectl::new(kubectl, &federation, "sets");
     kubectl.ok("create namespace sets").await;
     tokio::join!(

@@ -35,7 +35,7 @@ async fn log(federation: &Federation, name: &str) -> String {
 /// All non-destructive checks share one federation.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_job_is_placed_run_and_explained() {
-    let mut federation = Federation::start(&Options::default());
+    let mut federation = Federation::start(&Options::steady());
     runs_where_it_is_cheapest(&federation).await;
     runs_near_its_data(&federation).await;
     indexed_jobs_know_their_index(&federation).await;

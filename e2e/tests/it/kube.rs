@@ -163,7 +163,7 @@ impl World {
         let clusters = clusters()?;
         let [exe] = tools::or_skip([Tool::Kubectl134])?;
         let contexts: Vec<&str> = clusters.iter().map(|cluster| &*cluster.name).collect();
-        let options = Options { args: vec!["--kube".into(), contexts.join(",")], ..Options::default() };
+        let options = Options { args: vec!["--kube".into(), contexts.join(",")], ..Options::steady() };
         let federation = Federation::start(&options);
         let kubectl = Kubectl::new(exe.clone(), &federation, "team");
         kubectl.ok("create namespace team").await;

@@ -10,14 +10,14 @@ mod running;
 mod server_side;
 mod writing;
 
-use muster_e2e::local::Federation;
+use muster_e2e::local::{Federation, Options};
 use muster_e2e::tools::{self, Tool};
 use run::Kubectl;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_versions_of_kubectl_work() {
     let Some([new, old]) = tools::or_skip([Tool::Kubectl134, Tool::Kubectl132]) else { return };
-    let federation = Federation::start_in_memory();
+    let federation = Federation::start_in_memory(&Options::steady());
     let new = Kubectl::new(new, &federation, "k134");
     let old = Kubectl::new(old, &federation, "k132");
     tokio::join!(everything(&new), everything(&old));

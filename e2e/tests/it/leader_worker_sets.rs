@@ -13,7 +13,7 @@ const PATIENCE: &str = "--timeout=90s";
 #[tokio::test(flavor = "multi_thread")]
 async fn groups_serve_until_they_are_scaled_down() {
     let Some([kubectl]) = tools::or_skip([Tool::Kubectl134]) else { return };
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start(&Options::steady());
     let kubectl = Kubectl::new(kubectl, &federation, "serving");
     kubectl.ok("create namespace serving").await;
     let board = tempfile::tempdir().expect("a folder");

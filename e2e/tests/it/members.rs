@@ -53,7 +53,7 @@ async fn every_view_reports(federation: &Federation, kubectl: &Kubectl, member: 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_silent_member_shows_in_every_view_and_one_of_its_jobs_is_released() {
     let Some([exe]) = tools::or_skip([Tool::Kubectl134]) else { return };
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start(&Options::steady());
     let kubectl = Kubectl::new(exe, &federation, "default");
     for name in ["lost", "kept"] {
         federation.create(&jobs_path(), &job(name, "echo epoch $MUSTER_EPOCH; exec sleep 600", 1)).await;
@@ -88,7 +88,7 @@ async fn a_silent_member_shows_in_every_view_and_one_of_its_jobs_is_released() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_job_and_then_its_member_are_declared_lost_at_a_terminal() {
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start(&Options::steady());
     let Some(shell) = Terminal::new(&federation).await else { return };
     for name in ["train", "other"] {
         federation.create(&jobs_path(), &job(name, "exec sleep 600", 1)).await;
@@ -108,7 +108,7 @@ async fn a_job_and_then_its_member_are_declared_lost_at_a_terminal() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_edited_entry_takes_effect_when_the_agent_restarts() {
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start(&Options::steady());
     let entry = |provider: &str, class: &str, labels: Value| json!({"name": "m", "location": {"provider": provider, "region": "r"}, "priceClass": class, "labels": labels});
     let mut agent = MemberAgent::join(
         &federation,

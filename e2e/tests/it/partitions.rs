@@ -13,7 +13,7 @@ mod election;
 use std::time::Duration;
 
 use http::Method;
-use muster_e2e::local::{Cut, Federation, Outside, Script, TestNetwork, now_ms, until_within};
+use muster_e2e::local::{Cut, Federation, Options, Outside, Script, TestNetwork, now_ms, until_within};
 use serde_json::{Value, json};
 
 use crate::fencing::{FENCE_AFTER_MS, REPLACED_WITHIN_MS, Watched, fence, the_old_ends};
@@ -40,7 +40,7 @@ fn members_that_are_cut_off_keep_what_their_policies_promise() {
 }
 
 async fn policies(network: &TestNetwork) {
-    let federation = Federation::start_in_memory();
+    let federation = Federation::start_in_memory(&Options::steady());
     let (cut, mut killed, lost) = tokio::join!(
         Outside::join(&federation, network, "cut", 1),
         Outside::join(&federation, network, "killed", 2),

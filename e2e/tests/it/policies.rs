@@ -13,7 +13,7 @@ const RENDEZVOUS: &str = include_str!("policies/rendezvous.py");
 #[tokio::test(flavor = "multi_thread")]
 async fn pods_decide_about_their_job_as_it_asks_for() {
     let Some([kubectl]) = tools::or_skip([Tool::Kubectl134]) else { return };
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start(&Options::steady());
     let kubectl = Kubectl::new(kubectl, &federation, "default");
     tokio::join!(
         an_exit_code_fails_the_job(&kubectl),

@@ -60,7 +60,7 @@ fn import_into(federation: &Federation, book: &str, rows: &str, more: &[&str]) -
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_feed_changes_plans_and_bad_lines_do_not() {
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start(&Options::steady());
     let today = day(0);
     let row =
         |price: &str, spot: &str, day: &str| format!("aws,us-east-1,{MODEL},{price},{spot},my feed,{day}\n");
@@ -147,7 +147,7 @@ async fn start(options: &Options) -> Federation {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn new_prices_name_the_jobs_that_they_affect() {
-    let federation = start(&Options::default()).await;
+    let federation = start(&Options::steady()).await;
     for (name, cap) in [("runs", "1.20"), ("waits", "0.90")] {
         let mut capped = job(name, "sleep 600", 1);
         let options = json!({"spot": "require", "maxHourlyCost": cap}).to_string();

@@ -57,7 +57,7 @@ async fn a_preemption_outlasts_its_leader() {
 #[tokio::test]
 async fn kueues_plugin_lists_stops_and_resumes() {
     let Some([kubectl, plugin]) = or_skip([Tool::Kubectl134, Tool::Kueuectl]) else { return };
-    let hub = Federation::start(&Options::default());
+    let hub = Federation::start(&Options::steady());
     let [muster, kubectl, plugin] = [muster_exe(), kubectl, plugin].map(|exe| Kubectl::new(exe, &hub, ""));
     muster.ok("queue create team --gpus 2").await;
     for name in ["first", "second"] {
@@ -122,7 +122,7 @@ fn every_kind() -> [(Value, &'static str); 7] {
 #[tokio::test]
 async fn every_kind_waits_for_quota_runs_and_returns_it() {
     let Some([kubectl]) = or_skip([Tool::Kubectl134]) else { return };
-    let hub = Federation::start(&Options::default());
+    let hub = Federation::start(&Options::steady());
     let [muster, kubectl] = [muster_exe(), kubectl].map(|exe| Kubectl::new(exe, &hub, ""));
     muster.ok("queue create team --gpus 2").await;
     for (object, goal) in every_kind() {

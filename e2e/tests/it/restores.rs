@@ -80,7 +80,7 @@ async fn a_lost_hub_comes_back_and_its_members_run_on() {
     let folder = tempfile::tempdir().expect("a folder");
     let dir = folder.path().join("hub");
     fs::create_dir_all(&dir).expect("a folder");
-    let options = Options { dir: Some(dir.clone()), ..Options::default() };
+    let options = Options { dir: Some(dir.clone()), ..Options::steady() };
     let federation = Federation::start(&options);
     let [kept, waits, late] = ["kept", "waits", "late"].map(|name| Witness::new(folder.path(), name));
 

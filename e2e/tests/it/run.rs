@@ -97,7 +97,7 @@ fn sorted(text: &str) -> Vec<&str> {
 
 #[tokio::test]
 async fn commands_arrays_and_sweeps_return_output_and_exit_code() {
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start(&Options::steady());
     let line = r#"run --name one --env 'A=$$ b=c' -- sh -c 'echo "$A" "$0"; exit 7' '$(A)'"#;
     assert_eq!(muster(&federation, line, 7).await.out, "$$ b=c $(A)\n");
     assert!(muster(&federation, line, 1).await.err.contains("already exists"));
@@ -125,7 +125,7 @@ async fn commands_arrays_and_sweeps_return_output_and_exit_code() {
 
 #[tokio::test]
 async fn ctrl_c_asks_whether_to_stop_the_job() {
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start(&Options::steady());
     for (name, answer) in [("no", "\n"), ("twice", "\x03"), ("yes", "y\n")] {
         let line = format!("run --name {name} -- sh -c 'echo working; {}'", blocked(&federation, name));
         let mut terminal = Terminal::start(&federation, &line);

@@ -27,7 +27,7 @@ const STATE_UNUSABLE: i32 = 73;
 async fn secrets_are_sealed_and_weeks_later_everything_comes_back() {
     let folder = tempfile::tempdir().expect("a folder");
     let dir = folder.path().join("hub");
-    let options = Options { dir: Some(dir.clone()), ..Options::default() };
+    let options = Options { dir: Some(dir.clone()), ..Options::steady() };
     let mut federation = Federation::start(&options);
     write_secret(&federation).await;
     let before = value(&federation).await;
@@ -52,7 +52,7 @@ async fn secrets_are_sealed_and_weeks_later_everything_comes_back() {
 /// Key and authority are replaced under a job that runs on.
 #[tokio::test(flavor = "multi_thread")]
 async fn keys_and_authority_rotate_under_a_running_job() {
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start(&Options::steady());
     write_secret(&federation).await;
     let before = value(&federation).await;
     federation.create(&jobs_path(), &sleep_job("runs-on", 1)).await;

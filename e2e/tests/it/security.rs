@@ -10,12 +10,12 @@ mod matrix;
 mod sessions;
 mod tokens;
 
-use muster_e2e::local::Federation;
+use muster_e2e::local::{Federation, Options};
 
 /// All non-destructive checks share one federation.
 #[tokio::test(flavor = "multi_thread")]
 async fn only_who_may_gets_in() {
-    let federation = Federation::start_in_memory();
+    let federation = Federation::start_in_memory(&Options::steady());
     matrix::each_certificate_on_each_port(&federation).await;
     tokens::bearer_tokens(&federation).await;
     joining::tokens_are_good_once(&federation).await;

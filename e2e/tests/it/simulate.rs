@@ -7,7 +7,7 @@ use serde_json::json;
 #[tokio::test]
 async fn one_process_plays_all_members_and_survives_a_kill() {
     let args = ["--controllers", "1", "--simulate", "12"].map(str::to_owned).into();
-    let federation = Federation::start(&Options { args, ..Options::default() });
+    let federation = Federation::start(&Options { args, ..Options::steady() });
     assert_eq!(federation.names("agent"), ["simulated_members"]);
     let labelled = "/apis/muster.sh/v1alpha1/clusters?labelSelector=muster.sh/simulated%3Dtrue";
     assert_eq!(federation.get(labelled).await.unwrap()["items"].as_array().unwrap().len(), 12);

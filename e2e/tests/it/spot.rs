@@ -169,7 +169,7 @@ async fn move_one(federation: &Federation, service: &mut Service, name: &str) ->
 #[tokio::test(flavor = "multi_thread")]
 async fn a_job_follows_the_notices_of_three_clouds() {
     let Some([mock]) = tools::or_skip([Tool::Ec2MetadataMock]) else { return };
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start(&Options::steady());
     let services = [Service::aws(mock), Service::local("azure").await, Service::local("gcp").await];
     let causes =
         ["AWS spot interruption (terminate)", "Azure scheduled event (Preempt)", "Google Cloud preemption"];

@@ -23,7 +23,7 @@ const MIB: usize = 1 << 20;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn datasets_are_carried_to_where_jobs_need_them() {
-    let mut federation = Federation::start(&Options::default());
+    let mut federation = Federation::start(&Options::steady());
     let corpus = Files::new(&federation, "corpus", 12);
     corpus.declare(&federation, &["aws/us-east-1", "onprem/berlin"]).await;
     limit(&federation, "3Mi").await;

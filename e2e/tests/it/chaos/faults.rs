@@ -55,7 +55,7 @@ async fn a_partition_is_taken_back_in_time_though_hub_and_agent_are_killed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_aborted_is_healed() {
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start(&Options::steady());
     let members = federation.names("agent");
     // Pause a follower: a paused leader cannot report the fault, and the hub would briefly not answer.
     let leader = federation.leader().await;
@@ -149,7 +149,7 @@ fn child_of(parent: i32) -> Option<i32> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn drains_compose_and_move_what_runs() {
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start(&Options::steady());
     federation.create(&jobs_path(), &sleep_job("steady", 1)).await;
     let first = until("it runs", || async {
         let runs = runs_of(&federation, "steady").await;

@@ -65,7 +65,7 @@ async fn a_small_game_day_passes_through_a_change_of_leader() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_aborted_game_day_heals_and_two_never_overlap() {
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start(&Options::steady());
     let member = federation.names("agent").remove(0);
     let targets = json!({"members": {"names": [&member]}});
     for name in ["first", "second"] {

@@ -29,7 +29,7 @@ async fn bad_contexts_are_reported_and_join_once_they_work() {
     let federation = Federation::start(&Options {
         args: vec!["--kube".into(), "works,expired,untrusted,misspelt".into()],
         env: vec![("KUBECONFIG".into(), file.path().display().to_string())],
-        ..Options::default()
+        ..Options::steady()
     });
     let said = federation.logs();
     for (member, cause) in

@@ -14,7 +14,7 @@ use crate::transfers::{Files, log_of, muster, reader};
 async fn datasets_reach_pods_of_clusters() {
     let Some(clusters) = clusters() else { return };
     let _alone = TURN.lock().await;
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start(&Options::steady());
     let corpus = Files::new(&federation, "corpus", 2);
     corpus.declare(&federation, &[]).await;
     let [with, without] = ["with", "without"];

@@ -57,7 +57,7 @@ struct World {
 async fn deadlines_are_kept_whatever_falls_silent() {
     let Some(clusters) = clusters() else { return };
     let _alone = TURN.lock().await;
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start(&Options::steady());
     let mut agents = Vec::new();
     for (number, cluster) in (1..).zip(&clusters) {
         let entry = entry(number, cluster);

@@ -36,7 +36,7 @@ async fn an_agent_runs_in_its_own_cluster() {
     let _alone = TURN.lock().await;
     let Some([exe, helm]) = tools::or_skip([Tool::Kubectl134, Tool::Helm]) else { return };
     let args = ["--listen", HUB, "--kube", &clusters[1].name].map(str::to_owned);
-    let federation = Federation::start(&Options { args: args.into(), ..Options::default() });
+    let federation = Federation::start(&Options { args: args.into(), ..Options::steady() });
     let kubectl = Kubectl::new(exe.clone(), &federation, "team");
     let world = World { kubectl, federation, clusters, exe };
     world.kubectl.ok("create namespace team").await;

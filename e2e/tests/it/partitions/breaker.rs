@@ -1,7 +1,9 @@
 //! When most of the fleet falls silent at once, the hub suspects itself: `DuplicateOk` jobs are not duplicated, but
 //! fenced jobs still restart.
 
-use muster_e2e::local::{Cut, Federation, Frozen, Outside, Script, TestNetwork, now_ms, until_within};
+use muster_e2e::local::{
+    Cut, Federation, Frozen, Options, Outside, Script, TestNetwork, now_ms, until_within,
+};
 use serde_json::json;
 
 use super::{GRANTED_WITHIN_MS, LEASE_WITHIN_MS, PATIENCE, granted_again, in_test_network, only, start_on};
@@ -20,7 +22,7 @@ fn when_most_members_fall_silent_at_once_nothing_is_doubled() {
 }
 
 async fn most_are_silent(network: &TestNetwork) {
-    let federation = Federation::start_in_memory();
+    let federation = Federation::start_in_memory(&Options::steady());
     let (one, two) = tokio::join!(
         Outside::join(&federation, network, "one", 1),
         Outside::join(&federation, network, "two", 2)

@@ -1,6 +1,6 @@
 //! One-way partitions with a leader change: the new leader counts from its election, so it waits longer, never shorter.
 
-use muster_e2e::local::{Cut, Federation, Outside, Script, TestNetwork, now_ms, until_within};
+use muster_e2e::local::{Cut, Federation, Options, Outside, Script, TestNetwork, now_ms, until_within};
 use nix::sys::signal::Signal;
 
 use super::{GRANTED_WITHIN_MS, PATIENCE, end_of_fenced, granted_again, in_test_network, only, start_on};
@@ -15,7 +15,7 @@ fn a_new_leader_gives_members_that_hear_or_speak_no_more_the_whole_time_again() 
 }
 
 async fn election(network: &TestNetwork) {
-    let federation = Federation::start_in_memory();
+    let federation = Federation::start_in_memory(&Options::default());
     let (deaf, mute) = tokio::join!(
         Outside::join(&federation, network, "deaf", 1),
         Outside::join(&federation, network, "mute", 2)

@@ -12,7 +12,7 @@ use crate::kubectl::run::Kubectl;
 #[tokio::test(flavor = "multi_thread")]
 async fn one_job_runs_on_several_members() {
     let Some([kubectl]) = tools::or_skip([Tool::Kubectl134]) else { return };
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start(&Options::steady());
     let kubectl = Kubectl::new(kubectl, &federation, "default");
     a_job_above_the_fleet_runs_each_index_once(&kubectl, &federation).await;
     tokio::join!(a_failed_index_runs_on_another_member(&kubectl, &federation), failures_add_up(&kubectl));

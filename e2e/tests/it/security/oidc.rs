@@ -16,7 +16,7 @@ async fn id_tokens_survive_an_outage_and_follow_key_rotation() {
     if !in_ci() && std::process::Command::new("npm").arg("--version").output().is_err() {
         return eprintln!("skipped: the OIDC provider needs Node.js and npm");
     }
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start(&Options::steady());
     let Some(shell) = Terminal::new(&federation).await else { return };
     install(&shell).await;
     let mut command = shell.command("", "NODE_EXTRA_CA_CERTS=tls.crt exec node provider.mjs 2> provider.log");

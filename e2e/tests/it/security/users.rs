@@ -12,7 +12,7 @@ use crate::terminal::{PATIENCE, Terminal};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn teams_share_a_hub() {
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start(&Options::steady());
     let Some(shell) = Terminal::new(&federation).await else { return };
     teams_see_only_their_own(&shell).await;
     signing_requests(&shell).await;

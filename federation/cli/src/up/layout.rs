@@ -36,6 +36,7 @@ pub struct Wanted {
     pub dir: PathBuf,
     /// Number of replicas.
     pub controllers: usize,
+    pub election_timeout_ms: Option<u16>,
     /// Where the hub listens.
     pub listen: IpAddr,
     /// First port; 0 for free ones.
@@ -78,7 +79,8 @@ fn agreed(dir: &Path) -> bool {
 impl Layout {
     /// Creates any missing identity, keys, certificates and configurations in the folder.
     pub fn prepare(wanted: Wanted) -> anyhow::Result<(Layout, Front)> {
-        let Wanted { dir, controllers, listen, port_base, members, secrets_key } = wanted;
+        let Wanted { dir, controllers, election_timeout_ms, listen, port_base, members, secrets_key } =
+            wanted;
         private_dir(&dir)?;
         let lock = lock(&dir)?;
         let cluster_id =
@@ -88,7 +90,7 @@ impl Layout {
         let identity = Identity::prepare(&dir, secrets_key, copies, &cluster_id)?;
         let layout = Layout { dir, ports, members, identity, _lock: lock };
         for i in 0..controllers {
-            layout.prepare_controller(i, &cluster_id)?;
+            layout.prepare_controller(i, &cluster_id, election_timeout_ms)?;
         }
         for member in &layout.members {
             private_dir(&layout.member_dir(&member.name))?;
@@ -99,7 +101,12 @@ impl Layout {
         Ok((layout, Front::new(front).context("the front port")?))
     }
 
-    fn prepare_controller(&self, i: usize, cluster_id: &str) -> anyhow::Result<()> {
+    fn prepare_controller(
+        &self,
+        i: usize,
+        cluster_id: &str,
+        election_timeout_ms: Option<u16>,
+    ) -> anyhow::Result<()> {
         let name = controller_name(i);
         let dir = self.controller_dir(&name);
         let replicas = self.ports.replicas.iter().enumerate().map(|(i, ports)| ReplicaConfig {
@@ -124,6 +131,7 @@ impl Layout {
             authority: None,
             price_feeds: Vec::new(),
             finished_jobs_memory_mib: None,
+            election_timeout_ms,
         };
         let text = serde_json::to_vec_pretty(&config).context("configuration")?;
         Ok(write_by_rename(&dir.join("config.json"), &text, 0o600)?)

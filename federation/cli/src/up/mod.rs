@@ -69,6 +69,9 @@ pub struct UpArgs {
     /// Replicas of the hub
     #[arg(long, value_name = "1|3|5", default_value = "3", value_parser = ["1", "3", "5"])]
     controllers: String,
+    /// Silence of the leader after which another is elected; raise it on a busy machine or a slow disk [default: 300]
+    #[arg(long, value_name = "MS", value_parser = election_timeouts())]
+    election_timeout_ms: Option<u16>,
     /// Members file; two sites and two spot regions if not given
     #[arg(long, value_name = "FILE")]
     members: Option<PathBuf>,
@@ -100,6 +103,11 @@ pub struct UpArgs {
 enum Output {
     Text,
     Json,
+}
+
+fn election_timeouts() -> clap::builder::RangedI64ValueParser<u16> {
+    let (least, most) = muster_controller::config::ELECTION_TIMEOUTS_MS.into_inner();
+    clap::value_parser!(u16).range(i64::from(least)..=i64::from(most))
 }
 
 /// Runs the federation until Ctrl-C.
@@ -209,6 +217,7 @@ fn wanted(args: &UpArgs, dir: PathBuf, members: Vec<MemberEntry>) -> layout::Wan
     layout::Wanted {
         dir,
         controllers: args.controllers.parse().expect("clap allows 1, 3 and 5"),
+        election_timeout_ms: args.election_timeout_ms,
         listen: args.listen,
         port_base: args.port_base,
         members,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
 use muster_consensus::ReplicaId;
@@ -14,6 +15,9 @@ use crate::history::HistoryConfig;
 
 /// The file in a replica's folder that names its raft group, if the hub was restored from a backup.
 pub(crate) const GROUP_FILE: &str = "group";
+
+/// The allowed election timeouts. An election takes up to twice the timeout, and requests wait 5 s for a leader.
+pub const ELECTION_TIMEOUTS_MS: RangeInclusive<u16> = 300..=2_000;
 
 /// Configuration of `muster controller --config FILE`, as JSON.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -57,6 +61,9 @@ pub struct ControllerConfig {
     /// MiB of finished jobs that stay in memory; older ones move to disk. Absent: 256.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub finished_jobs_memory_mib: Option<u32>,
+    /// How long the leader may be silent before this replica starts an election. Absent: 300.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub election_timeout_ms: Option<u16>,
 }
 
 /// Terraform settings for burst pools. Unset fields use defaults.
@@ -186,6 +193,10 @@ impl ControllerConfig {
                 "priceFeeds or MUSTER_PRICE_FEEDS: {entry:?} must be an absolute path or an http(s) URL"
             ));
         }
+        if let Some(ms) = self.election_timeout_ms.filter(|ms| !ELECTION_TIMEOUTS_MS.contains(ms)) {
+            let (least, most) = ELECTION_TIMEOUTS_MS.into_inner();
+            return Err(format!("electionTimeoutMs: {ms} is out of range; give {least} to {most}"));
+        }
         if ![1, 3, 5].contains(&self.replicas.len()) {
             return Err(format!("replicas: {} of them; 1, 3 or 5 can agree", self.replicas.len()));
         }
@@ -224,6 +235,8 @@ mod tests {
         assert_eq!(config.check(), Ok(()));
         let own = config.own().unwrap();
         assert_eq!(config.listens_at(&own.agents), Some(([10, 1, 1, 1], 7451).into()));
+        config.election_timeout_ms = Some(2);
+        refused(&config, "electionTimeoutMs:");
         config.names = vec!["https://hub".to_owned()];
         refused(&config, "names:");
     }

@@ -130,6 +130,10 @@ fn open_driver(
         DriverConfig { bootstrap: Some(Membership::of_voters(voters)), ..DriverConfig::default() };
     // Replicas that draw from different seeds seldom campaign at the same time; the clock makes restarts differ too.
     settings.replica.seed = identity.replica.get() ^ crate::clock::now().0.rotate_left(17);
+    if let Some(ms) = config.election_timeout_ms {
+        let tick_ms = RuntimeConfig::default().tick.as_millis();
+        settings.replica.timing.election_ticks = u128::from(ms).div_ceil(tick_ms).try_into()?;
+    }
     Driver::open(&settings, store, machine).with_context(unusable)
 }
 

@@ -289,5 +289,6 @@ fn config(folder: &TempDir) -> ControllerConfig {
         authority: None,
         price_feeds: Vec::new(),
         finished_jobs_memory_mib: None,
+        election_timeout_ms: None,
     }
 }
