@@ -6,14 +6,13 @@ use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 
 use super::context::Context;
-use super::process::{cpu_ms, own_bytes};
+use super::process::{Folder, cpu_ms, own_bytes};
 use super::progress;
 use super::report::{Bound, Role, Sample, Summary, Target};
 use super::subject::{front_of, replicas_of};
 use crate::local::{Federation, Options, condition, job, job_path, jobs_path};
 
 const SWEEP: &str = "sweep on four members";
-const ARRAY: &str = "array on simulated members";
 const OVER_IDEAL: &str = "over the ideal schedule";
 const THROUGHPUT: &str = "throughput";
 const MEMORY: &str = "peak memory per index";
@@ -21,15 +20,27 @@ const MEMORY: &str = "peak memory per index";
 const NAME: &str = "spread";
 /// Coprime to the longest run time, so that it shuffles the run times of consecutive indexes.
 const STRIDE: u32 = 37;
-/// GPUs of one member of `muster up --simulate`.
+/// GPUs of one member of `muster up --simulate`, on four Nodes.
 const GPUS_PER_MEMBER: u32 = 32;
+/// Pods that end at once, so that the hub sets the pace.
+const WHOLE_NODES: Array = Array { case: "array of whole Nodes, 0 s", gpus: 8, seconds: 0 };
+/// Eight times as many pods run at a time, and each running pod takes memory.
+const SINGLE_GPUS: Array = Array { case: "array of single GPUs, 1 s", gpus: 1, seconds: 1 };
 const POLL: Duration = Duration::from_millis(200);
 /// Time limit for the next completion.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// The size of an Indexed Job with one GPU per pod.
+/// The pods of a Job that fills all simulated members.
+struct Array {
+    case: &'static str,
+    gpus: u32,
+    seconds: u32,
+}
+
+/// The size of an Indexed Job.
 #[derive(Clone, Copy)]
 struct Size {
+    gpus_per_pod: u32,
     completions: u32,
     parallelism: u32,
 }
@@ -37,20 +48,19 @@ struct Size {
 /// The resources that a Job took from submission to completion.
 struct Usage {
     seconds: f64,
-    /// The growth of the largest replica's memory.
+    /// The largest growth of a replica's memory.
     peak_bytes: u64,
-    /// The part of that growth after a fifth of the pods, when the buffers of fixed size are full.
-    later_bytes: u64,
     /// The CPU time of all replicas.
     hub_cpu_ms: f64,
 }
 
-/// Runs both cases, each on a new federation.
+/// Runs each case on a new federation.
 pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
     let mut samples = Vec::new();
     for _ in 0..context.runs {
         samples.extend(sweep(context)?);
-        samples.extend(array(context)?);
+        samples.extend(array(context, &WHOLE_NODES)?);
+        samples.extend(array(context, &SINGLE_GPUS)?);
     }
     Ok(samples)
 }
@@ -59,15 +69,17 @@ pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
 pub fn targets(summary: &Summary) -> Vec<Target> {
     let targets = [
         summary.median_target(SWEEP, OVER_IDEAL, Bound::AtMost(10.0)),
-        summary.median_target(ARRAY, THROUGHPUT, Bound::AtLeast(1_000.0)),
-        summary.median_target(ARRAY, MEMORY, Bound::AtMost(200.0)),
+        summary.median_target(SINGLE_GPUS.case, THROUGHPUT, Bound::AtLeast(1_000.0)),
+        summary.median_target(WHOLE_NODES.case, THROUGHPUT, Bound::AtLeast(1_000.0)),
+        summary.median_target(WHOLE_NODES.case, MEMORY, Bound::AtMost(200.0)),
     ];
     targets.into_iter().flatten().collect()
 }
 
 /// Runs processes that take 1 to 60 s.
 fn sweep(context: &Context) -> anyhow::Result<Vec<Sample>> {
-    let size = Size { completions: context.amount(200, 4), parallelism: context.amount(60, 3) };
+    let size =
+        Size { gpus_per_pod: 1, completions: context.amount(200, 4), parallelism: context.amount(60, 3) };
     let longest_s = context.amount(60, 1);
     let job = indexed_job(size, &format!("sleep $((1 + JOB_COMPLETION_INDEX * {STRIDE} % {longest_s}))"));
     let usage = context.wait(run(&Federation::start(&Options::default()), &job))?;
@@ -82,29 +94,32 @@ fn sweep(context: &Context) -> anyhow::Result<Vec<Sample>> {
     ])
 }
 
-/// Fills all GPUs with simulated pods that take one second.
-fn array(context: &Context) -> anyhow::Result<Vec<Sample>> {
+/// Fills all GPUs with simulated pods.
+fn array(context: &Context, array: &Array) -> anyhow::Result<Vec<Sample>> {
     let members: u32 = context.amount(100, 2);
-    let size = Size { completions: context.amount(100_000, 100), parallelism: members * GPUS_PER_MEMBER };
-    let options = Options { args: vec!["--simulate".to_owned(), members.to_string()], ..Options::default() };
-    let usage = context.wait(run(&Federation::start(&options), &indexed_job(size, "true")))?;
+    let parallelism = members * GPUS_PER_MEMBER / array.gpus;
+    let size = Size { gpus_per_pod: array.gpus, completions: context.amount(100_000, 100), parallelism };
+    let mut job = indexed_job(size, "true");
+    job["spec"]["template"]["metadata"] =
+        json!({"annotations": {"muster.sh/simulated-seconds": array.seconds.to_string()}});
+    // Real members do not share the hub's disk, so the files of the simulated ones are kept in memory.
+    let (state, in_memory) = (Folder::new("spread")?, tempfile::tempdir_in("/dev/shm")?);
+    let dir = state.path().join("state");
+    std::fs::create_dir(&dir)?;
+    std::os::unix::fs::symlink(in_memory.path(), dir.join("members"))?;
+    let args = vec!["--simulate".to_owned(), members.to_string()];
+    let usage = context
+        .wait(run(&Federation::start(&Options { args, dir: Some(dir), ..Options::default() }), &job))?;
     let pods = f64::from(size.completions);
     Ok(vec![
-        Sample::new(Role::Muster, ARRAY, THROUGHPUT, "pods/s", pods / usage.seconds),
-        Sample::new(Role::Muster, ARRAY, MEMORY, "B", usage.peak_bytes as f64 / pods),
-        Sample::new(
-            Role::Muster,
-            ARRAY,
-            "memory per index after the first fifth",
-            "B",
-            usage.later_bytes as f64 / (pods * 0.8),
-        ),
-        Sample::new(Role::Muster, ARRAY, "hub CPU per pod", "ms", usage.hub_cpu_ms / pods),
+        Sample::new(Role::Muster, array.case, THROUGHPUT, "pods/s", pods / usage.seconds),
+        Sample::new(Role::Muster, array.case, MEMORY, "B", usage.peak_bytes as f64 / pods),
+        Sample::new(Role::Muster, array.case, "hub CPU per pod", "ms", usage.hub_cpu_ms / pods),
     ])
 }
 
 fn indexed_job(size: Size, script: &str) -> Value {
-    let mut job = job(NAME, script, 1);
+    let mut job = job(NAME, script, size.gpus_per_pod);
     job["spec"]["completionMode"] = json!("Indexed");
     job["spec"]["completions"] = json!(size.completions);
     job["spec"]["parallelism"] = json!(size.parallelism);
@@ -114,31 +129,23 @@ fn indexed_job(size: Size, script: &str) -> Value {
 /// Submits the Job and waits until it is complete.
 async fn run(federation: &Federation, job: &Value) -> anyhow::Result<Usage> {
     let (api, replicas) = (front_of(federation)?, replicas_of(federation));
-    let memory = || replicas.iter().map(|pid| own_bytes(*pid)).max().unwrap_or_default();
+    let before: Vec<(i32, u64)> = replicas.iter().map(|pid| (*pid, own_bytes(*pid))).collect();
+    let growth = || before.iter().map(|(pid, bytes)| own_bytes(*pid).saturating_sub(*bytes)).max();
     let pods = job["spec"]["completions"].as_u64().context("the Job has no completions")?;
     let bar = progress::bar("pods", pods);
-    let (bytes_before, cpu_before, start) = (memory(), cpu_ms(&replicas), Instant::now());
-    let (mut peak, mut progressed, mut polls) = (bytes_before, start, tokio::time::interval(POLL));
-    let mut early_peak = peak;
+    let (cpu_before, start) = (cpu_ms(&replicas), Instant::now());
+    let (mut peak_bytes, mut progressed, mut polls) = (0, start, tokio::time::interval(POLL));
     api.post(&jobs_path(), job).await?;
     loop {
         polls.tick().await;
-        peak = peak.max(memory());
+        peak_bytes = peak_bytes.max(growth().unwrap_or_default());
         // An overloaded hub may refuse a read.
         let stored = federation.get(&job_path(NAME)).await.unwrap_or_default();
         let succeeded = stored["status"]["succeeded"].as_u64().unwrap_or_default();
-        if succeeded <= pods / 5 {
-            early_peak = peak;
-        }
         if condition(&stored, "Complete").is_some() {
             ensure!(succeeded == pods, "the Job is complete with {succeeded} of {pods} pods");
             let (seconds, hub_cpu_ms) = (start.elapsed().as_secs_f64(), cpu_ms(&replicas) - cpu_before);
-            return Ok(Usage {
-                seconds,
-                peak_bytes: peak - bytes_before,
-                later_bytes: peak - early_peak,
-                hub_cpu_ms,
-            });
+            return Ok(Usage { seconds, peak_bytes, hub_cpu_ms });
         }
         if succeeded > bar.position() {
             bar.set_position(succeeded);

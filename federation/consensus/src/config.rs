@@ -73,6 +73,9 @@ pub struct Limits {
 pub struct CompactionPolicy {
     /// Take a snapshot after this many bytes of entries, or a quarter of the last snapshot's size if that is more.
     pub snapshot_after_bytes: u64,
+    /// A small state is cheap to write, so its snapshot comes earlier: after four times its size, but at least this many
+    /// bytes.
+    pub small_snapshot_after_bytes: u64,
     /// Take a snapshot after this many entries.
     pub snapshot_after_entries: u64,
     /// Entries kept behind a snapshot, so that a briefly disconnected follower needs no snapshot.
@@ -115,6 +118,7 @@ impl Default for CompactionPolicy {
     fn default() -> Self {
         Self {
             snapshot_after_bytes: 32 << 20,
+            small_snapshot_after_bytes: 1 << 20,
             snapshot_after_entries: 50_000,
             keep_entries: 2_000,
             keep_bytes: 4 << 20,

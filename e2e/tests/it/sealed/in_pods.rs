@@ -21,12 +21,12 @@ const TOKEN: &str = "hunter2-token";
 const BY_KUBECTL: &str = "hunter2-literal";
 const APPLIED: &str = "hunter2-applied";
 const EDITED: &str = "hunter2-edited";
-/// A replica writes a snapshot after 32 MiB of its log.
-const SNAPSHOT_MIB: usize = 34;
+/// A replica writes its first snapshot after 1 MiB of log, and no second one within this much more.
+const SNAPSHOT_MIB: usize = 2;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn pods_get_the_secrets_they_name_and_nobody_else_does() {
-    let mut federation = Federation::start(&Options::default());
+    let mut federation = Federation::start(&Options::steady());
     a_pod_waits_for_its_secret(&federation).await;
     only_its_pod_has_it(&federation).await;
     let texts = [PASSWORD, TOKEN];

@@ -30,7 +30,8 @@ impl Compaction {
     }
 
     fn due(&self, last_size_bytes: u64) -> bool {
-        let bytes = self.policy.snapshot_after_bytes.max(last_size_bytes / 4);
+        let if_small = self.policy.small_snapshot_after_bytes.max(last_size_bytes.saturating_mul(4));
+        let bytes = self.policy.snapshot_after_bytes.max(last_size_bytes / 4).min(if_small);
         self.bytes >= bytes || self.entries >= self.policy.snapshot_after_entries
     }
 }
@@ -81,6 +82,22 @@ impl<L: LogStore, M: StateMachine> Driver<L, M> {
         let keep: Vec<_> = present.iter().map(|content| content.hash).chain(self.transfer.in_use()).collect();
         if let Err(error) = self.snapshots.retain(&keep) {
             effects.events.push(Event::SnapshotFailed { reason: error.to_string() });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_log_between_snapshots_grows_with_the_state() {
+        for (state_mib, log_mib) in [(0, 1), (1, 4), (5, 20), (20, 32), (400, 100)] {
+            let mut compaction = Compaction::new(&CompactionPolicy::default());
+            compaction.applied((log_mib << 20) - 1);
+            assert!(!compaction.due(state_mib << 20), "a state of {state_mib} MiB");
+            compaction.applied(1);
+            assert!(compaction.due(state_mib << 20), "a state of {state_mib} MiB");
         }
     }
 }

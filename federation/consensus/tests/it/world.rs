@@ -81,6 +81,7 @@ pub fn small_config(seed: u64, voters: u64) -> DriverConfig {
         replica: ReplicaConfig { seed, timing: Timing::default(), limits: Limits::default() },
         compaction: CompactionPolicy {
             snapshot_after_bytes: 1 << 20,
+            small_snapshot_after_bytes: 1 << 20,
             snapshot_after_entries: 25,
             keep_entries: 5,
             keep_bytes: 1 << 20,

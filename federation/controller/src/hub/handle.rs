@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::machine::{RecentAnswers, View};
 use super::peers::{Forwarded, Peers};
-use super::watch_cache::{Change, Gone, WatchCache};
+use super::watch_cache::{Change, Gone, WatchCache, Watcher};
 use crate::clock::now;
 use crate::history::History;
 
@@ -300,6 +300,11 @@ impl Hub {
     /// Subscribes to changes of a kind. A woken subscriber finds the change in [`Hub::stale`].
     pub fn moved(&self, kind: &Kind) -> watch::Receiver<()> {
         self.inner.watch_cache.moved(kind)
+    }
+
+    /// Registers a client's watch of a kind, for which more changes are kept.
+    pub fn watcher(&self, kind: &Kind) -> Watcher {
+        self.inner.watch_cache.watcher(kind)
     }
 
     /// Subscribes to this replica's consensus status.

@@ -46,16 +46,16 @@ pub struct Published {
     pub answers: Arc<RecentAnswers>,
 }
 
-/// Answers of the last entries by index.
+/// Answers of the last entries by index. `None` stands for the most frequent one, [`Answer::Done`].
 #[derive(Default)]
-pub struct RecentAnswers(Mutex<VecDeque<(u64, Answer)>>);
+pub struct RecentAnswers(Mutex<VecDeque<(u64, Option<Box<Answer>>)>>);
 
 impl RecentAnswers {
     /// The answer of this entry, if it was applied here not too long ago.
     pub fn get(&self, index: u64) -> Option<Answer> {
         let answers = self.0.lock();
         let at = answers.binary_search_by_key(&index, |(index, _)| *index).ok()?;
-        Some(answers[at].1.clone())
+        Some(answers[at].1.as_deref().cloned().unwrap_or(Answer::Done))
     }
 
     fn push(&self, index: u64, answer: Answer) {
@@ -63,7 +63,7 @@ impl RecentAnswers {
         if answers.len() >= ANSWERS_MAX {
             answers.pop_front();
         }
-        answers.push_back((index, answer));
+        answers.push_back((index, (answer != Answer::Done).then(|| Box::new(answer))));
     }
 }
 

@@ -20,4 +20,4 @@ pub use machine::{HubMachine, View};
 pub(crate) use own_writes::{delete, hub_principal, precondition, put};
 pub use peers::{Forwarded, MESSAGE_MAX, Peers, never_sent};
 pub use rights::Rights;
-pub use watch_cache::Gone;
+pub use watch_cache::{Gone, Watcher};

@@ -10,10 +10,14 @@ use tokio::sync::watch;
 
 /// Changes kept of each kind. A change holds two objects, most of whose text is shared.
 const RING_MAX: usize = 8_192;
-/// Bytes of job progress kept in a ring. The versions of a spread job are many, and larger than others.
-const PROGRESS_MAX_BYTES: usize = 4 << 20;
+/// Bytes of progress that a ring keeps. Progress is the many versions of Jobs, Runs and Clusters that shares cause.
+const PROGRESS_MAX_BYTES: usize = 512 << 10;
+/// The same limit while a client watches the kind, so that a slow one does not lose its watch.
+const WATCHED_PROGRESS_MAX_BYTES: usize = 8 << 20;
 /// An estimate of the bytes that a version of a spread job shares with no other, without its lists.
-const VERSION_BYTES: usize = 3 << 10;
+const JOB_VERSION_BYTES: usize = 3 << 10;
+/// The same estimate for a Run or a Cluster.
+const VERSION_BYTES: usize = 1_500;
 
 /// One change of one object.
 #[derive(Clone, Debug)]
@@ -31,9 +35,15 @@ pub struct Change {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Gone;
 
+/// Marks a kind as watched by a client until it is dropped.
+pub type Watcher = Arc<()>;
+
 struct Ring {
-    changes: VecDeque<Arc<Change>>,
+    /// Each change with the bytes of progress that it counts for.
+    changes: VecDeque<(Arc<Change>, usize)>,
     progress_bytes: usize,
+    /// Each open watch holds a clone.
+    watchers: Watcher,
     /// Every change after this revision is in the ring.
     complete_after: Revision,
     /// Subscribers of this kind wait here, so that other kinds do not wake them.
@@ -43,26 +53,34 @@ struct Ring {
 }
 
 impl Ring {
-    fn push(&mut self, change: Arc<Change>) {
-        self.progress_bytes += progress_bytes(&change);
-        self.changes.push_back(change);
+    fn push(&mut self, change: Arc<Change>, progress_bytes: usize) {
+        self.progress_bytes += progress_bytes;
+        self.changes.push_back((change, progress_bytes));
         self.is_due = true;
-        while self.changes.len() > RING_MAX || self.progress_bytes > PROGRESS_MAX_BYTES {
-            let dropped = self.changes.pop_front().expect("it is not empty");
+        let is_watched = Arc::strong_count(&self.watchers) > 1;
+        let progress_max = if is_watched { WATCHED_PROGRESS_MAX_BYTES } else { PROGRESS_MAX_BYTES };
+        while self.changes.len() > RING_MAX || self.progress_bytes > progress_max {
+            let (dropped, bytes) = self.changes.pop_front().expect("it is not empty");
             self.complete_after = dropped.revision;
-            self.progress_bytes -= progress_bytes(&dropped);
+            self.progress_bytes -= bytes;
         }
     }
 
     /// A new ring is due, because it may be created between a reset and the publication of its state.
-    fn new(complete_after: Revision, moved: watch::Sender<()>) -> Ring {
-        Ring { changes: VecDeque::new(), progress_bytes: 0, complete_after, moved, is_due: true }
+    fn new(complete_after: Revision, moved: watch::Sender<()>, watchers: Watcher) -> Ring {
+        Ring { changes: VecDeque::new(), progress_bytes: 0, watchers, complete_after, moved, is_due: true }
     }
 }
 
-fn progress_bytes(change: &Change) -> usize {
-    let Some(spread) = change.new.as_ref().and_then(|new| new.spread()) else { return 0 };
-    VERSION_BYTES + size_of_val(&spread.members[..]) + size_of_val(&spread.retries[..])
+/// Runs and Clusters count only in a batch that changes shares.
+fn progress_bytes(change: &Change, has_shares: bool) -> usize {
+    match change.new.as_ref().and_then(|new| new.spread()) {
+        Some(spread) => {
+            JOB_VERSION_BYTES + size_of_val(&spread.members[..]) + size_of_val(&spread.retries[..])
+        }
+        None if has_shares && (change.key.is(kinds::RUN) || change.key.is(kinds::CLUSTER)) => VERSION_BYTES,
+        None => 0,
+    }
 }
 
 /// The rings of all kinds.
@@ -79,6 +97,8 @@ impl WatchCache {
         let mut rings = self.rings.write();
         let start = *self.start.read();
         let workloads = Kind::new(kinds::WORKLOAD);
+        let has_shares =
+            events.iter().any(|event| matches!(event, Event::Changed { key, .. } if key.is(kinds::SHARE)));
         for event in events {
             let Event::Changed { key, old, new, revision } = event else { continue };
             if key.is(kinds::SHARE) {
@@ -93,7 +113,8 @@ impl WatchCache {
             // The change of a job in a queue is also one of its Workload.
             let is_queued = old.iter().chain(new).any(|object| object.workload().is_some());
             for kind in [&key.kind].into_iter().chain(is_queued.then_some(&workloads)) {
-                ring_of(&mut rings, kind, start).push(Arc::clone(&change));
+                ring_of(&mut rings, kind, start)
+                    .push(Arc::clone(&change), progress_bytes(&change, has_shares));
             }
         }
     }
@@ -117,12 +138,19 @@ impl WatchCache {
         ring_of(&mut rings, kind, start).moved.subscribe()
     }
 
+    /// Registers a client's watch of a kind.
+    pub fn watcher(&self, kind: &Kind) -> Watcher {
+        let mut rings = self.rings.write();
+        let start = *self.start.read();
+        Arc::clone(&ring_of(&mut rings, kind, start).watchers)
+    }
+
     /// Forgets all changes: the state was replaced by a snapshot of this revision.
     pub fn reset(&self, revision: Revision) {
         // The lock is held until `start` is set, so that no new ring claims to be complete since the old start.
         let mut rings = self.rings.write();
         for ring in rings.values_mut() {
-            *ring = Ring::new(revision, ring.moved.clone());
+            *ring = Ring::new(revision, ring.moved.clone(), Arc::clone(&ring.watchers));
         }
         *self.start.write() = revision;
     }
@@ -136,13 +164,13 @@ impl WatchCache {
         if after < ring.complete_after && !muster_model::mutant!(watch_gap_unnoticed) {
             return Err(Gone);
         }
-        let first = ring.changes.partition_point(|change| change.revision <= after);
-        Ok(ring.changes.range(first..).take(limit).cloned().collect())
+        let first = ring.changes.partition_point(|(change, _)| change.revision <= after);
+        Ok(ring.changes.range(first..).take(limit).map(|(change, _)| Arc::clone(change)).collect())
     }
 }
 
 fn ring_of<'a>(rings: &'a mut BTreeMap<Kind, Ring>, kind: &Kind, start: Revision) -> &'a mut Ring {
-    rings.entry(kind.clone()).or_insert_with(|| Ring::new(start, watch::Sender::new(())))
+    rings.entry(kind.clone()).or_insert_with(|| Ring::new(start, watch::Sender::new(()), Watcher::default()))
 }
 
 #[cfg(test)]
@@ -167,5 +195,20 @@ mod tests {
         cache.push(&many);
         assert!(cache.since(&pods, Revision(12), 10).is_err(), "13 was dropped, and perhaps more");
         assert!(cache.since(&pods, Revision(13), 10).is_ok());
+    }
+
+    #[test]
+    fn the_progress_of_shares_is_kept_briefly_unless_a_client_watches_it() {
+        let reaches_back = |has_shares: bool, is_watched: bool| {
+            let (cache, runs) = (WatchCache::default(), Kind::new(kinds::RUN));
+            let _watcher = is_watched.then(|| cache.watcher(&runs));
+            let mut batch: Vec<Event> = (1..=2_000).map(|revision| change(kinds::RUN, revision)).collect();
+            batch.extend(has_shares.then(|| change(kinds::SHARE, 2_001)));
+            cache.push(&batch);
+            assert!(cache.since(&runs, Revision(1_700), 1).is_ok(), "a watch can follow its list");
+            cache.since(&runs, Revision(0), 1).is_ok()
+        };
+        assert!(!reaches_back(true, false));
+        assert!(reaches_back(true, true) && reaches_back(false, false));
     }
 }

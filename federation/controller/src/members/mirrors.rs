@@ -6,6 +6,7 @@
 
 mod bare_pods;
 mod job_pods;
+mod packed;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -18,6 +19,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use self::job_pods::JobPods;
+use self::packed::{PackedPod, pack};
 use super::sessions::CONTACT;
 use super::silent_pods;
 use crate::hub::Gone;
@@ -31,10 +33,10 @@ const SEQUENCE_BITS: u32 = 40;
 
 /// A pod and where it is.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MirroredPod {
+pub struct MirroredPod<Report = PodMirror> {
     /// The member that reports the pod.
     pub member: MemberName,
-    pub pod: PodMirror,
+    pub pod: Report,
     /// The uid under which the member knows the pod's job: the job's own, or that of a share.
     pub holder: Uid,
     /// The pod's resource version.
@@ -52,11 +54,11 @@ impl MirroredPod {
 
 /// One change of one mirror.
 #[derive(Clone, Debug)]
-pub struct MirrorChange {
+pub struct MirrorChange<Pod = MirroredPod> {
     /// The pod before the change.
-    pub old: Option<Arc<MirroredPod>>,
+    pub old: Option<Arc<Pod>>,
     /// The pod after the change.
-    pub new: Option<Arc<MirroredPod>>,
+    pub new: Option<Arc<Pod>>,
     /// Resource version of the change.
     pub version: u64,
 }
@@ -68,14 +70,14 @@ type PodKey = (Arc<str>, String);
 struct Inner {
     term: u64,
     sequence: u64,
-    pods: BTreeMap<PodKey, Arc<MirroredPod>>,
+    pods: BTreeMap<PodKey, Arc<PackedPod>>,
     /// The last reports of pods that are shown differently because their member is silent.
     reported: BTreeMap<PodKey, PodMirror>,
     /// The newest report of each stored Pod.
     bare_reports: BTreeMap<PodKey, bare_pods::Report>,
     /// The hub's newest state, which says which members are silent.
     state: Arc<State>,
-    ring: VecDeque<MirrorChange>,
+    ring: VecDeque<MirrorChange<PackedPod>>,
     /// The members that reported pods of each job.
     jobs: BTreeMap<Uid, JobPods>,
     /// Pods evicted through this hub, by job. They are hidden once they have ended.
@@ -203,22 +205,24 @@ impl Mirrors {
         let mut inner = self.inner.write();
         inner.evicted.entry(pod.pod.job_uid).or_default().insert(pod.pod.name.clone());
         let key = key_of(&pod.pod);
-        if inner.pods.get(&key).is_some_and(|now| inner.is_over(&now.pod)) {
+        if inner.pods.get(&key).is_some_and(|now| inner.is_over(&now.report())) {
             inner.remove(&key);
             self.version.send_replace(inner.version());
         }
     }
 
     pub fn get(&self, namespace: &str, name: &str) -> Option<Arc<MirroredPod>> {
-        self.inner.read().pods.get(&(namespace.into(), name.to_owned())).cloned()
+        self.inner.read().pods.get(&(namespace.into(), name.to_owned())).map(|pod| pod.unpack())
     }
 
     /// All pods of a namespace, or of all (`None`), by name, and the version of the list.
-    pub fn list(&self, namespace: Option<&str>) -> (u64, Vec<Arc<MirroredPod>>) {
+    pub fn list(&self, namespace: Option<&str>) -> (u64, impl Iterator<Item = Arc<MirroredPod>> + use<>) {
         let inner = self.inner.read();
         let wanted =
-            |(key, _): &(&PodKey, &Arc<MirroredPod>)| namespace.is_none_or(|namespace| *key.0 == *namespace);
-        (inner.version(), inner.pods.iter().filter(wanted).map(|(_, pod)| Arc::clone(pod)).collect())
+            inner.pods.iter().filter(|(key, _)| namespace.is_none_or(|namespace| *key.0 == *namespace));
+        // The caller decodes them, after the lock is released.
+        let packed: Vec<_> = wanted.map(|(_, pod)| Arc::clone(pod)).collect();
+        (inner.version(), packed.into_iter().map(|pod| pod.unpack()))
     }
 
     /// Changes after a version, oldest first.
@@ -231,7 +235,12 @@ impl Mirrors {
             return Err(Gone);
         }
         let first = inner.ring.partition_point(|change| change.version <= after);
-        Ok(inner.ring.range(first..).take(limit).cloned().collect())
+        let unpacked = |change: &MirrorChange<PackedPod>| MirrorChange {
+            old: change.old.as_deref().map(PackedPod::unpack),
+            new: change.new.as_deref().map(PackedPod::unpack),
+            version: change.version,
+        };
+        Ok(inner.ring.range(first..).take(limit).map(unpacked).collect())
     }
 
     /// Subscribes to the resource version.
@@ -254,7 +263,7 @@ impl Inner {
     /// Returns the uid of a reported pod's job, even if the member knows only that of a share.
     fn job_uid(&self, pod: &PodMirror) -> Uid {
         let stored = self.state.load(&pod.job).map(|job| job.meta.uid);
-        let known = || self.pods.get(&key_of(pod)).map(|old| old.pod.job_uid);
+        let known = || self.pods.get(&key_of(pod)).map(|old| old.report().job_uid);
         stored.or_else(known).filter(|job| pod.job_uid.number_in(*job).is_some()).unwrap_or(pod.job_uid)
     }
 
@@ -279,7 +288,8 @@ impl Inner {
                 self.show_bare(stored);
                 continue;
             }
-            let reported = self.reported.get(&key_of(&shown.pod)).unwrap_or(&shown.pod).clone();
+            let pod = shown.report();
+            let reported = self.reported.get(&key_of(&pod)).cloned().unwrap_or(pod);
             self.put(&shown.member, PodMirror { job_uid: shown.holder, ..reported });
         }
     }
@@ -310,21 +320,40 @@ impl Inner {
             }
             None => self.reported.remove(&key),
         };
-        if old.as_ref().is_some_and(|old| old.pod == pod && old.member == *member) {
+        let packed = pack(&pod);
+        if old.as_ref().is_some_and(|old| old.pod == packed && old.member == *member) {
             return;
         }
         let job = self.jobs.entry(job_uid).or_insert_with(|| JobPods::new(pod.job.clone(), job_uid));
         job.count(member, holder, old.is_none(), pod.phase == PodPhase::Failed);
-        self.insert(key, MirroredPod { member: member.clone(), pod, holder, version: 0, stored: None });
+        let has_just_succeeded =
+            pod.phase == PodPhase::Succeeded && old.is_none_or(|old| old.report().phase != pod.phase);
+        if has_just_succeeded
+            && holder != job_uid
+            && let Some(oldest) = job.add_succeeded(&pod.name)
+        {
+            self.remove_of_job(&(Arc::clone(&key.0), oldest.into()), job_uid);
+        }
+        self.insert(
+            key,
+            MirroredPod { member: member.clone(), pod: packed, holder, version: 0, stored: None },
+        );
     }
 
     /// Lists a pod at the next version.
-    fn insert(&mut self, key: PodKey, pod: MirroredPod) {
+    fn insert(&mut self, key: PodKey, pod: PackedPod) {
         self.sequence += 1;
         let version = self.version();
         let new = Arc::new(MirroredPod { version, ..pod });
         let old = self.pods.insert(key, Arc::clone(&new));
         self.tell(MirrorChange { old, new: Some(new), version });
+    }
+
+    /// Removes a pod, unless one of another job has taken its name.
+    fn remove_of_job(&mut self, key: &PodKey, job: Uid) {
+        if self.pods.get(key).is_some_and(|pod| pod.holder.number_in(job).is_some()) {
+            self.remove(key);
+        }
     }
 
     fn remove(&mut self, key: &PodKey) {
@@ -336,12 +365,13 @@ impl Inner {
         self.tell(MirrorChange { old: Some(old), new: None, version });
     }
 
-    fn tell(&mut self, change: MirrorChange) {
-        self.ring.push_back(change);
-        if self.ring.len() > RING_MAX {
-            self.complete_after =
-                self.ring.pop_front().map_or(self.complete_after, |dropped| dropped.version);
+    fn tell(&mut self, change: MirrorChange<PackedPod>) {
+        if self.ring.len() >= RING_MAX
+            && let Some(dropped) = self.ring.pop_front()
+        {
+            self.complete_after = dropped.version;
         }
+        self.ring.push_back(change);
     }
 }
 

@@ -143,8 +143,8 @@ fn pods_of(call: &Call, key: &Key, job: &Job) -> Vec<Value> {
         return Vec::new();
     }
     let (_, mirrors) = call.api.mirrors.list(Some(&key.namespace));
-    let own = mirrors.iter().filter(|mirror| mirror.pod.job == *key);
-    let lines = evidence::lines(own.map(|mirror| (&mirror.member, &mirror.pod)));
+    let own: Vec<_> = mirrors.filter(|mirror| mirror.pod.job == *key).collect();
+    let lines = evidence::lines(own.iter().map(|mirror| (&mirror.member, &mirror.pod)));
     let value = |line: &evidence::PodFinding| {
         json!({"cluster": line.member.as_str(), "layer": line.layer.word(), "evidence": line.evidence,
             "pod": line.pod, "pods": line.pods})

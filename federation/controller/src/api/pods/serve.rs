@@ -81,7 +81,7 @@ fn matching(call: &Call, request: &Request) -> (u64, Vec<Item>) {
     let filter = Filter::new(request.namespace.as_deref(), &request.options);
     let (version, pods) = call.api.mirrors.list(request.namespace.as_deref());
     let mut templates = Templates::new(&call.api.hub);
-    (version, pods.into_iter().map(|pod| templates.item(pod)).filter(|item| filter.matches(item)).collect())
+    (version, pods.map(|pod| templates.item(pod)).filter(|item| filter.matches(item)).collect())
 }
 
 fn follow(call: &Call, request: &Request) -> Answered {

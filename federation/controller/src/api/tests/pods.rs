@@ -12,7 +12,7 @@ use serde_json::json;
 use tokio::sync::mpsc;
 use tower::ServiceExt;
 
-use super::world::{World, admin};
+use super::world::{World, admin, job};
 use crate::api::pods::exec::Handoff;
 use crate::identity::peer::MemberCertificate;
 use crate::members::SessionOutbox;
@@ -318,4 +318,25 @@ async fn a_command_is_asked_of_the_pods_member() {
     };
     let (lost, ()) = tokio::join!(ask(), goes);
     assert_eq!(lost.code, 503, "the session ended before the member called: {lost:?}");
+}
+
+#[tokio::test]
+async fn only_the_last_pods_that_a_live_share_completed_are_listed() {
+    let world = World::new().await;
+    let created = world.ask("POST", "/apis/batch/v1/namespaces/default/jobs", job("train")).await;
+    assert_eq!(created.code, 201);
+    let state = world.hub.stale();
+    assert!(world.mirrors.wait_for_revision(state.revision()).await);
+    let job_uid = state.get(&Key::job("default", "train")).expect("the Job").meta.uid.share(7);
+    let of_share = |name: &str, phase| PodMirror { job_uid, ..pod(name, phase) };
+    let mut pods = vec![of_share("failed", PodPhase::Failed), of_share("running", PodPhase::Running)];
+    pods.extend((0..5_002).map(|index| of_share(&format!("done-{index}"), PodPhase::Succeeded)));
+    // A second report of the same pod takes no further place.
+    pods.push(PodMirror { restarts: 1, ..of_share("done-5001", PodPhase::Succeeded) });
+    shows(&world, pods, Vec::new());
+    for (name, code) in
+        [("failed", 200), ("running", 200), ("done-1", 404), ("done-2", 200), ("done-5001", 200)]
+    {
+        assert_eq!(world.get(&format!("{PODS}/{name}")).await.code, code, "{name}");
+    }
 }

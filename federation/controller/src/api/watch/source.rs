@@ -13,7 +13,7 @@ use crate::api::http::leadership::Leadership;
 use crate::api::http::state::Api;
 use crate::api::items::item::{Item, Templates};
 use crate::api::objects::lookup;
-use crate::hub::Hub;
+use crate::hub::{Hub, Watcher};
 use crate::members::Mirrors;
 use crate::secrets::Vault;
 
@@ -31,7 +31,7 @@ pub struct Source {
 /// The kind of source.
 enum Of {
     /// Stored objects: the kind, its name in the model, and a change notifier.
-    Stored(&'static StoredKind, Kind, watch::Receiver<()>),
+    Stored { kind: &'static StoredKind, model_kind: Kind, moved: watch::Receiver<()>, _watcher: Watcher },
     /// Pod mirrors, their term, and a change notifier.
     Pods(Arc<Mirrors>, u64, watch::Receiver<u64>),
     /// Nodes of members.
@@ -47,7 +47,7 @@ impl Source {
             hub: api.hub.clone(),
             vault: api.vault.clone(),
             leadership: api.leadership.clone(),
-            of: Of::Stored(kind, model_kind, moved),
+            of: Of::Stored { kind, _watcher: api.hub.watcher(&model_kind), model_kind, moved },
         }
     }
 
@@ -72,7 +72,7 @@ impl Source {
     /// Changes after a revision.
     pub fn look(&mut self, after: u64, templates: &mut Templates) -> NextChanges {
         match &mut self.of {
-            Of::Stored(kind, model_kind, moved) => {
+            Of::Stored { kind, model_kind, moved, .. } => {
                 moved.borrow_and_update();
                 look_at_ring(&self.hub, &self.vault, kind, model_kind, after)
             }
@@ -90,7 +90,7 @@ impl Source {
     /// Waits until there may be new changes. Returns false when the replica is shutting down.
     pub async fn moved(&mut self) -> bool {
         match &mut self.of {
-            Of::Stored(_, _, moved) => tokio::select! {
+            Of::Stored { moved, .. } => tokio::select! {
                 changed = moved.changed() => changed.is_ok(),
                 _ = self.leadership.wait_for(|leadership| !leadership.running) => false,
             },

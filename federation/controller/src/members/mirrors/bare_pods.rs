@@ -10,6 +10,7 @@ use muster_model::{
 use muster_proto::federation::{PodMirror, PodPhase};
 
 use super::job_pods::JobPods;
+use super::packed::pack;
 use super::{Inner, MirroredPod, PodKey};
 use crate::members::silent_pods;
 
@@ -69,6 +70,7 @@ impl Inner {
             }
             (None, None) => unreported(stored),
         };
+        let pod = pack(&pod);
         if self.pods.get(&key).is_none_or(|old| old.pod != pod || old.stored.as_ref() != Some(stored)) {
             let (holder, stored) = (stored.meta.uid, Some(Arc::clone(stored)));
             self.insert(key, MirroredPod { member, pod, holder, version: 0, stored });

@@ -1,6 +1,6 @@
 //! Counts a job's mirrored pods by member and share, so that members can be told which ones to forget.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use muster_core::State;
 use muster_model::{Key, MemberName, Uid};
@@ -15,6 +15,8 @@ pub(super) struct JobPods {
     pods: usize,
     /// By member and share number. The job's own attempts have the number 0.
     holders: BTreeMap<(MemberName, u32), HolderPods>,
+    /// The names of the last pods of shares that succeeded, oldest first.
+    succeeded: VecDeque<Box<str>>,
 }
 
 #[derive(Default)]
@@ -25,7 +27,7 @@ struct HolderPods {
 
 impl JobPods {
     pub(super) fn new(job: Key, uid: Uid) -> JobPods {
-        JobPods { job, uid, pods: 0, holders: BTreeMap::new() }
+        JobPods { job, uid, pods: 0, holders: BTreeMap::new(), succeeded: VecDeque::new() }
     }
 
     /// Counts a new pod, or the change of a known one.
@@ -35,6 +37,14 @@ impl JobPods {
         entry.has_failed |= has_failed;
         entry.pods += usize::from(is_new);
         self.pods += usize::from(is_new);
+    }
+
+    /// Records that a share's pod has succeeded, and returns an old one that is no longer listed. Members keep all pods of
+    /// live shares, which can be far more than the limit.
+    pub(super) fn add_succeeded(&mut self, name: &str) -> Option<Box<str>> {
+        let oldest = if self.succeeded.len() >= KEPT_MAX { self.succeeded.pop_front() } else { None };
+        self.succeeded.push_back(name.into());
+        oldest
     }
 
     /// Removes and returns the shares that a member should forget, because the job has too many pods.
