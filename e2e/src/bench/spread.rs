@@ -70,6 +70,7 @@ pub fn targets(summary: &Summary) -> Vec<Target> {
     let targets = [
         summary.median_target(SWEEP, OVER_IDEAL, Bound::AtMost(10.0)),
         summary.median_target(SINGLE_GPUS.case, THROUGHPUT, Bound::AtLeast(1_000.0)),
+        summary.median_target(SINGLE_GPUS.case, MEMORY, Bound::AtMost(200.0)),
         summary.median_target(WHOLE_NODES.case, THROUGHPUT, Bound::AtLeast(1_000.0)),
         summary.median_target(WHOLE_NODES.case, MEMORY, Bound::AtMost(200.0)),
     ];
