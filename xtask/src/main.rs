@@ -43,8 +43,8 @@ enum Command {
     /// Start real Kubernetes clusters, run the tests that need them, remove everything; arguments and output are its own
     #[command(disable_help_flag = true)]
     Kube(program::Arguments),
-    /// Build the released version from git and upgrade a running federation from it to this one, process by process
-    Upgrade,
+    /// Build a released version from git and upgrade a running federation from it to this one, process by process
+    Upgrade(upgrade::Options),
     /// Enable each deliberate bug that a test should catch, and verify that it is caught
     Mutants,
     /// Run a benchmark by name; arguments, output and exit code are its own
@@ -83,7 +83,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Sim(arguments) => program::run(&workspace, "sim", &arguments),
         Command::Kube(arguments) => program::run(&workspace, "kube", &arguments),
         Command::Dist(options) => dist::run(&workspace, options),
-        Command::Upgrade => upgrade::run(&workspace),
+        Command::Upgrade(options) => upgrade::run(&workspace, &options),
         Command::Mutants => mutants::run(&workspace),
         Command::Bench(arguments) => program::run(&workspace, "bench", &arguments),
         Command::Openapi { swagger, out } => {
