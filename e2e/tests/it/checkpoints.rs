@@ -1,5 +1,6 @@
 //! Checkpoints on real processes: jobs that resume on another member, and the command's answers to bad input.
 
+mod released;
 mod s3;
 
 use std::fs;

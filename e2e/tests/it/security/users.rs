@@ -100,6 +100,9 @@ async fn service_accounts(shell: &Terminal) {
     shell
         .ok("ada", "kubectl create token ci > ci; kubectl create token ci --audience vault > vault", "")
         .await;
+    // Releases have stored their tokens under this hash, so it must not change.
+    let find_by_hash = "muster user list | grep $(printf %s $(cat ci) | sha256sum | cut -c 1-32)";
+    shell.ok("admin", find_by_hash, "system:serviceaccount:cv:ci").await;
     let list = |token| format!("kubectl --token $(cat {token}) get --raw /apis/batch/v1/namespaces/cv/jobs");
     shell.ok("short", &list("ci"), "train").await;
     shell.refused("short", &list("vault"), "another audience").await;

@@ -1,28 +1,30 @@
-//! Logs and backups of released versions: every later version replays them to the same states and shows the same objects.
+//! Logs, snapshots and backups of released versions: every later version reaches the same states and shows the same objects.
 //!
 //! ```text
-//!  tests/released/COMMIT/raft          the log of a replica, without the zeros that its file is filled up with
+//!  tests/released/COMMIT/raft          the log of a replica, without the zeros that its file is filled up with, and its snapshot
 //!                       /hub.backup    a backup of the same hub
+//!                       /tokens.json   tokens of that hub, which cannot run again because its keys are gone
+//!                       /checkpoint    a checkpoint folder and the files in it; `e2e` restores it
 //!                       /digests       index, revision and digest of the state after each entry
 //!                       /objects.json  each object as clients saw it
 //! ```
 //!
-//! `tests/released/record` makes log and backup. `digests` and `objects.json` are written by that release itself, with
-//! `UPDATE_RELEASED=COMMIT cargo test -p muster-controller --test it`; a later version never rewrites them.
+//! 9d9a8e9 has no snapshot, tokens or checkpoint. `tests/released/record` makes all but `digests` and `objects.json`. The release
+//! itself writes those, with `UPDATE_RELEASED=COMMIT cargo test --workspace --test it released`; a later version never rewrites them.
 
-use std::fmt::Write;
-use std::fs::{self, File};
-use std::path::{Path, PathBuf};
+mod level_12;
+mod release;
 
-use muster_consensus::log_store;
+use std::sync::Arc;
+
 use muster_consensus::{EntryKind, LogEntry};
-use muster_controller::backup::Backup;
-use muster_core::State;
+use muster_core::{State, Stored};
 use muster_kubeapi::kinds::{Live, STORED, StoredKind, render, reread};
-use muster_model::{Principal, kinds};
+use muster_model::{Object, Principal, kinds};
 use muster_proto::log::decode_entry;
 use serde_json::{Map, Value};
-use tempfile::TempDir;
+
+use self::release::Release;
 
 /// Kinds that the hub stores and does not serve as Kubernetes objects.
 const INTERNAL: [&str; 7] = [
@@ -35,66 +37,33 @@ const INTERNAL: [&str; 7] = [
     kinds::SEALING,
 ];
 
-/// The stored files of one release.
-struct Release {
-    name: String,
-    folder: PathBuf,
-}
-
-impl Release {
-    fn all() -> Vec<Release> {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
-        let entries = fs::read_dir(&folder).expect("the folder").map(|entry| entry.expect("an entry").path());
-        let folders = entries.filter(|path| path.is_dir());
-        let name = |path: &Path| path.file_name().expect("a name").to_string_lossy().into_owned();
-        let releases: Vec<_> = folders.map(|folder| Release { name: name(&folder), folder }).collect();
-        assert!(!releases.is_empty(), "no release in {}", folder.display());
-        releases
+/// Applies an entry, and returns its line of `digests`. Raft's own entries have none.
+fn apply(state: &mut State, entry: &LogEntry) -> Option<String> {
+    if entry.kind != EntryKind::Normal || entry.bytes.is_empty() {
+        return None;
     }
-
-    /// Returns a recorded file, rewriting it first if `UPDATE_RELEASED` names this release.
-    fn recorded(&self, file: &str, found: &str) -> String {
-        let path = self.folder.join(file);
-        if std::env::var("UPDATE_RELEASED").is_ok_and(|name| name == self.name) {
-            fs::write(&path, found).expect("written");
-        }
-        fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
-    }
-
-    /// Reads the release's log entries from copies padded to their full size.
-    fn entries(&self) -> Vec<LogEntry> {
-        let copy = TempDir::new().expect("a folder");
-        for entry in fs::read_dir(self.folder.join("raft")).expect("the log") {
-            let path = entry.expect("an entry").path();
-            let to = copy.path().join(path.file_name().expect("a name"));
-            fs::copy(&path, &to).expect("copied");
-            if let Some(size) = segment_size(&path) {
-                File::options().write(true).open(&to).and_then(|file| file.set_len(size)).expect("filled up");
-            }
-        }
-        let found = log_store::inspect(copy.path()).expect("a log");
-        found.log.unwrap_or_else(|refusal| panic!("{}: {refusal}", self.name)).entries
-    }
-}
-
-/// The size of a segment as its header has it; `None` for other files.
-fn segment_size(path: &Path) -> Option<u64> {
-    const SIZE_AT: usize = 44;
-    let bytes = fs::read(path).expect("readable");
-    let size = bytes.get(SIZE_AT..SIZE_AT + 8).filter(|_| bytes.starts_with(b"mstrlog\0"))?;
-    Some(u64::from_le_bytes(size.try_into().expect("8 bytes")))
+    let decoded = decode_entry(&entry.bytes).unwrap_or_else(|error| panic!("{}: {error}", entry.index));
+    state.apply(&decoded);
+    Some(format!("{} {} {:032x}\n", entry.index, state.revision().0, state.digest()))
 }
 
 /// Applies all entries; the text has one line for each.
 fn replay(entries: &[LogEntry]) -> (State, String) {
-    let (mut state, mut digests) = (State::new(0), String::new());
-    for entry in entries.iter().filter(|entry| entry.kind == EntryKind::Normal && !entry.bytes.is_empty()) {
-        let decoded = decode_entry(&entry.bytes).unwrap_or_else(|error| panic!("{}: {error}", entry.index));
-        state.apply(&decoded);
-        let (revision, digest) = (state.revision().0, state.digest());
-        writeln!(digests, "{} {revision} {digest:032x}", entry.index).expect("text");
-    }
+    let mut state = State::new(0);
+    let digests = entries.iter().filter_map(|entry| apply(&mut state, entry)).collect();
     (state, digests)
+}
+
+/// All objects, including those on disk and those that are not served.
+fn all_objects(state: &State) -> Vec<Arc<Object>> {
+    state.all_stored().map(Stored::load).collect()
+}
+
+/// Writes a map as JSON with one line for each entry.
+fn json_lines(objects: &Value) -> String {
+    let objects = objects.as_object().expect("objects");
+    let lines: Vec<String> = objects.iter().map(|(key, object)| format!("{key:?}: {object}")).collect();
+    format!("{{\n{}\n}}\n", lines.join(",\n"))
 }
 
 /// Every served object by kind and name, as JSON.
@@ -140,29 +109,43 @@ fn objects_of_releases_are_shown_whole() {
     for release in Release::all() {
         let (state, _) = replay(&release.entries());
         let shown = shown(&state);
-        let text = serde_json::to_string_pretty(&shown).expect("JSON") + "\n";
+        let text = json_lines(&shown);
         let recorded = serde_json::from_str(&release.recorded("objects.json", &text)).expect("JSON");
         assert_eq!(difference(&recorded, &shown, ""), None, "{}", release.name);
 
         let has = |kind: &str| state.objects().any(|object| object.key.kind.as_str() == kind);
-        let is_newer = |kind: &str| release.name == "9d9a8e9" && KINDS_AFTER_9D9A8E9.contains(&kind);
-        let served = STORED
-            .iter()
-            .filter(|kind| !is_newer(kind.resource.kind))
-            .map(|kind| kind.model_kind().to_string());
-        let internal = INTERNAL.into_iter().filter(|kind| !is_newer(kind)).map(str::to_owned);
+        let served = STORED.iter().filter(|kind| is_recorded(&release, kind.resource.kind));
+        let served = served.map(|kind| kind.model_kind().to_string());
+        let internal = INTERNAL.into_iter().filter(|kind| is_recorded(&release, kind)).map(str::to_owned);
         let missing: Vec<String> = served.chain(internal).filter(|kind| !has(kind)).collect();
         assert_eq!(missing, Vec::<String>::new(), "{}: kinds without an object", release.name);
     }
 }
 
-/// Kinds that the first release did not have.
-const KINDS_AFTER_9D9A8E9: [&str; 28] = [
+/// Whether the recording of a release must have an object of this kind.
+fn is_recorded(release: &Release, kind: &str) -> bool {
+    let is_newer = release.name == "9d9a8e9" && KINDS_AFTER_9D9A8E9.contains(&kind);
+    !is_newer && !KINDS_IN_NO_RECORDING.contains(&kind)
+}
+
+/// Kinds of which no recording has an object. A kind that is newer than all releases belongs here.
+const KINDS_IN_NO_RECORDING: [&str; 7] = [
+    // The hub refuses or derives these.
     "CustomResourceDefinition",
+    "MultiKueueCluster",
+    "MultiKueueConfig",
+    "ProvisioningRequestConfig",
+    "Workload",
+    // This would put a certificate into the repository.
+    "CertificateSigningRequest",
+    // This needs a spot notice from a cloud.
     kinds::INTERRUPTIONS,
+];
+
+/// Kinds that the first release did not have.
+const KINDS_AFTER_9D9A8E9: [&str; 21] = [
     "Lease",
     "Pod",
-    "CertificateSigningRequest",
     "ServiceAccount",
     "PersistentVolumeClaim",
     "CronJob",
@@ -177,15 +160,11 @@ const KINDS_AFTER_9D9A8E9: [&str; 28] = [
     "ClusterQueue",
     "Cohort",
     "LocalQueue",
-    "Workload",
     "ResourceFlavor",
     "WorkloadPriorityClass",
     "PriorityClass",
     "Topology",
     "AdmissionCheck",
-    "MultiKueueCluster",
-    "MultiKueueConfig",
-    "ProvisioningRequestConfig",
 ];
 
 /// After an upgrade stored objects are read again, in the background: none of them may be refused then.
@@ -201,13 +180,15 @@ fn objects_of_releases_are_accepted_by_this_version() {
     }
 }
 
+/// The release wrote the backup's digest and objects, so this also checks the replay against the release itself.
 #[test]
-fn backups_of_releases_are_read() {
+fn backups_of_releases_have_the_state_of_their_logs() {
     for release in Release::all() {
-        let backup = Backup::read(&release.folder.join("hub.backup")).expect("a backup");
-        let (state, _) = replay(&release.entries());
-        let of_backup = shown(backup.state());
-        let named = |objects: &Value| objects.as_object().expect("objects").len();
-        assert!(named(&of_backup) >= 20 && named(&of_backup) <= named(&shown(&state)), "{}", release.name);
+        let backup = release.backup();
+        let mut entries = release.entries();
+        entries.retain(|entry| entry.index <= backup.label.applied);
+        let (state, _) = replay(&entries);
+        assert_eq!(backup.state().digest(), state.digest(), "{}", release.name);
+        assert_eq!(all_objects(backup.state()), all_objects(&state), "{}", release.name);
     }
 }
