@@ -6,6 +6,7 @@ mod chaos_samples;
 mod cluster_samples;
 mod golden;
 mod job_samples;
+mod levels;
 mod names;
 mod quota_samples;
 mod round_trip;
