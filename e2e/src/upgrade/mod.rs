@@ -228,6 +228,6 @@ impl Upgrade {
         let answer = reply.json().expect("it is finished");
         let level = answer["featureLevel"].as_u64().expect("a level");
         assert!(level >= old && answer["risesAt"].is_null(), "{answer}");
-        say(&format!("the feature level rose from {old} to {level}"));
+        say(&format!("the upgrade is finished: the feature level was {old} and is {level}"));
     }
 }
