@@ -1,5 +1,6 @@
 //! Tests on real processes: `muster up`, real certificates, real disks, and fault injection.
 
+mod answers;
 mod bad_input;
 mod bare_pods;
 mod books;
