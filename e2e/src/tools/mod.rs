@@ -1,11 +1,11 @@
-//! Programs of other projects that tests and benchmarks use, built from their Go modules.
+//! Programs of other projects that tests and benchmarks use, from conda-forge, their Go modules or pip.
 //!
 //! ```text
 //!  wanted --MUSTER_KUBE_TOOLS--> the folder it names, as it is
 //!         \-------otherwise-----> the user's cache: there and of these versions, or built now by e2e/kube/build
 //! ```
 //!
-//! No binaries are downloaded. Without Go a test is skipped with a message; in CI (`CI` is set) it fails instead.
+//! Without a program a test is skipped with a message; in CI (`CI` is set) it fails instead.
 
 mod build;
 mod tool;

@@ -82,33 +82,4 @@ impl Tool {
             Tool::Helm => "helm",
         }
     }
-
-    /// Returns the folder under `e2e/kube` that pins the program's version.
-    pub fn module(self) -> &'static str {
-        match self {
-            Tool::Kubectl134
-            | Tool::KubeApiserver
-            | Tool::KubeControllerManager
-            | Tool::KubeScheduler
-            | Tool::Kubelet
-            | Tool::DraDriver => "kubernetes",
-            Tool::Coredns => "coredns",
-            Tool::Kwok => "kwok",
-            Tool::Kueue | Tool::Kueuectl => "kueue",
-            Tool::JobSet => "jobset",
-            Tool::TrainingOperator => "training-operator",
-            Tool::Trainer => "trainer",
-            Tool::LeaderWorkerSet => "lws",
-            Tool::KubeRay => "kuberay",
-            Tool::Ray => "ray",
-            Tool::Moto => "moto",
-            Tool::Clients => "clients",
-            Tool::PythonClient => "python",
-            Tool::Kubectl132 => "kubectl-1.32",
-            Tool::Etcd => "etcd",
-            Tool::Ec2MetadataMock => "ec2-metadata-mock",
-            Tool::Hey => "hey",
-            Tool::Helm => "helm",
-        }
-    }
 }
