@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
+use futures::future::BoxFuture;
 use muster_member_machine::{Absent, Action, Clock, Input, Machine, Observation, Phase, PodId};
 use muster_model::{CapacityChange, DataReport, HeldCopy, MemberName, Notice, ToHub, Uid};
 use muster_proto::federation::{MemberMessage, PodRef, PodUpdates};
@@ -61,7 +62,12 @@ const SHUTDOWN_REPORT: Duration = Duration::from_secs(2);
 /// replicas first waits to win the leader election. Dropping the future instead leaves attempts running under their
 /// shims, for the next agent to adopt. Needs a multi-threaded runtime, because it blocks in place while it syncs its
 /// journal.
-pub async fn run(config: AgentConfig, shutdown: CancellationToken) -> anyhow::Result<()> {
+pub fn run(config: AgentConfig, shutdown: CancellationToken) -> BoxFuture<'static, anyhow::Result<()>> {
+    // Each calling package would compile an unboxed future again.
+    Box::pin(work_when_elected(config, shutdown))
+}
+
+async fn work_when_elected(config: AgentConfig, shutdown: CancellationToken) -> anyhow::Result<()> {
     let Some(pod) = &config.replica else { return Box::pin(work(config, shutdown)).await };
     let turn = LeaderElection::open(&config.access, pod).await?;
     let taken = tokio::select! {

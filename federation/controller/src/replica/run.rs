@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use futures::future::LocalBoxFuture;
 use muster_chaos_inject::GuardCommand;
 use muster_consensus::log_store::{self, SegmentLogStore, SegmentOptions};
 use muster_consensus::{
@@ -50,7 +51,16 @@ const GOODBYE: Duration = Duration::from_secs(3);
 ///
 /// # Errors
 /// If the configuration, a certificate, a port or the data folder is unusable. The error names the failed operation.
-pub async fn run(
+pub fn run(
+    config: ControllerConfig,
+    guard: GuardCommand,
+    cancel: CancellationToken,
+) -> LocalBoxFuture<'static, anyhow::Result<()>> {
+    // The caller's package would compile an unboxed future, and the executable's package is optimised less.
+    Box::pin(run_unboxed(config, guard, cancel))
+}
+
+async fn run_unboxed(
     config: ControllerConfig,
     guard: GuardCommand,
     cancel: CancellationToken,
