@@ -30,6 +30,8 @@ pub struct Config {
     pub capacity_interval: DurationMs,
     /// Delay before retrying failed proposals and jobs that apply refused to place.
     pub retry: DurationMs,
+    /// Time that a member gets to start a job before another member is tried.
+    pub start_patience: DurationMs,
     /// Timeout for a session's hello. A starting agent inspects its running pods before it sends the hello.
     pub hello_timeout: DurationMs,
     /// Objects that one housekeeping entry removes at most.
@@ -59,6 +61,7 @@ impl Default for Config {
             breaker_min_members: 4,
             capacity_interval: DurationMs::from_secs(1),
             retry: DurationMs::from_secs(1),
+            start_patience: muster_placement::START_PATIENCE,
             hello_timeout: DurationMs::from_secs(30),
             housekeeping_limit: 1_000,
             burst_look: DurationMs(200),

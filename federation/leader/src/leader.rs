@@ -100,7 +100,11 @@ impl Leader {
             fences: FenceRetries::default(),
             withdrawing: BTreeSet::new(),
             drifts: DriftTracker::default(),
-            planner: Planner::new(View::new(state.objects(), state.revision())),
+            planner: Planner::new(View::with_start_patience(
+                state.objects(),
+                state.revision(),
+                config.start_patience,
+            )),
             burst: BurstTracker::default(),
             housekeeping: Housekeeping::default(),
             queue_status: QueueStatusTracker::default(),

@@ -31,6 +31,7 @@ pub use cycle::explain::{explain, explain_job, explain_queue};
 pub use cycle::plan;
 pub use known::outcome::PlacementPlan;
 pub use known::reservations::{MAX_RESERVATIONS, RESERVE_AFTER};
+pub use known::stuck::START_PATIENCE;
 pub use known::view::View;
 pub use offer::cost::{PricedLine, Quote};
 pub use packing::fit::fit;

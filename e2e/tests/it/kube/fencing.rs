@@ -21,8 +21,8 @@ use crate::fencing::{FENCE_AFTER_MS, REPLACED_WITHIN_MS};
 use crate::partitions::only;
 
 const PATIENCE: Duration = Duration::from_secs(90);
-/// A cluster has a minute to get a job to run.
-const A_MINUTE_AND_MORE: Duration = Duration::from_secs(150);
+/// Less than the default time that a cluster gets to start a job, so that the hub's setting must have had its effect.
+const WITHIN_THE_DEFAULT: Duration = Duration::from_secs(59);
 /// From the second grant to the first line: scheduler, kubelet, sidecar and its probe on a busy machine.
 const START_MS: u64 = 15_000;
 /// Maximum age of a live container's last log line.
@@ -57,7 +57,9 @@ struct World {
 async fn deadlines_are_kept_whatever_falls_silent() {
     let Some(clusters) = clusters() else { return };
     let _alone = TURN.lock().await;
-    let federation = Federation::start(&Options::steady());
+    // The tests in `elsewhere` keep the default of a minute.
+    let args = vec!["--start-patience-seconds".into(), "10".into()];
+    let federation = Federation::start(&Options { args, ..Options::steady() });
     let mut agents = Vec::new();
     for (number, cluster) in (1..).zip(&clusters) {
         let entry = entry(number, cluster);
@@ -178,7 +180,7 @@ impl World {
             json!({"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}});
         let jobs = "/apis/batch/v1/namespaces/strict/jobs";
         self.federation.create(jobs, &job).await;
-        let message = until_within(A_MINUTE_AND_MORE, "a job to run without its fence", || async {
+        let message = until_within(WITHIN_THE_DEFAULT, "a job to run without its fence", || async {
             let job = self.federation.get(&format!("{jobs}/forbidden")).await?;
             let conditions = job["status"]["conditions"].as_array()?.clone();
             let told = |kind: &str| conditions.iter().find(|one| one["type"] == kind);

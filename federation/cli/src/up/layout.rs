@@ -36,7 +36,7 @@ pub struct Wanted {
     pub dir: PathBuf,
     /// Number of replicas.
     pub controllers: usize,
-    pub election_timeout_ms: Option<u16>,
+    pub timeouts: Timeouts,
     /// Where the hub listens.
     pub listen: IpAddr,
     /// First port; 0 for free ones.
@@ -44,6 +44,13 @@ pub struct Wanted {
     pub members: Vec<MemberEntry>,
     /// Key file to use instead of the folder's own.
     pub secrets_key: Option<PathBuf>,
+}
+
+/// The hub's timeouts that differ from its defaults.
+#[derive(Clone, Copy)]
+pub struct Timeouts {
+    pub election_ms: Option<u16>,
+    pub start_seconds: Option<u16>,
 }
 
 /// Deletes a state folder after confirmation.
@@ -79,8 +86,7 @@ fn agreed(dir: &Path) -> bool {
 impl Layout {
     /// Creates any missing identity, keys, certificates and configurations in the folder.
     pub fn prepare(wanted: Wanted) -> anyhow::Result<(Layout, Front)> {
-        let Wanted { dir, controllers, election_timeout_ms, listen, port_base, members, secrets_key } =
-            wanted;
+        let Wanted { dir, controllers, timeouts, listen, port_base, members, secrets_key } = wanted;
         private_dir(&dir)?;
         let lock = lock(&dir)?;
         let cluster_id =
@@ -90,7 +96,7 @@ impl Layout {
         let identity = Identity::prepare(&dir, secrets_key, copies, &cluster_id)?;
         let layout = Layout { dir, ports, members, identity, _lock: lock };
         for i in 0..controllers {
-            layout.prepare_controller(i, &cluster_id, election_timeout_ms)?;
+            layout.prepare_controller(i, &cluster_id, timeouts)?;
         }
         for member in &layout.members {
             private_dir(&layout.member_dir(&member.name))?;
@@ -101,12 +107,7 @@ impl Layout {
         Ok((layout, Front::new(front).context("the front port")?))
     }
 
-    fn prepare_controller(
-        &self,
-        i: usize,
-        cluster_id: &str,
-        election_timeout_ms: Option<u16>,
-    ) -> anyhow::Result<()> {
+    fn prepare_controller(&self, i: usize, cluster_id: &str, timeouts: Timeouts) -> anyhow::Result<()> {
         let name = controller_name(i);
         let dir = self.controller_dir(&name);
         let replicas = self.ports.replicas.iter().enumerate().map(|(i, ports)| ReplicaConfig {
@@ -131,7 +132,8 @@ impl Layout {
             authority: None,
             price_feeds: Vec::new(),
             finished_jobs_memory_mib: None,
-            election_timeout_ms,
+            election_timeout_ms: timeouts.election_ms,
+            start_patience_seconds: timeouts.start_seconds,
         };
         let text = serde_json::to_vec_pretty(&config).context("configuration")?;
         Ok(write_by_rename(&dir.join("config.json"), &text, 0o600)?)

@@ -25,10 +25,12 @@ mod settle;
 mod state_file;
 
 use std::net::{IpAddr, Ipv4Addr};
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use clap::{Args, ValueEnum};
+use muster_controller::config::{ELECTION_TIMEOUTS_MS, START_PATIENCES_SECONDS};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
@@ -70,8 +72,11 @@ pub struct UpArgs {
     #[arg(long, value_name = "1|3|5", default_value = "3", value_parser = ["1", "3", "5"])]
     controllers: String,
     /// Silence of the leader after which another is elected; raise it on a busy machine or a slow disk [default: 300]
-    #[arg(long, value_name = "MS", value_parser = election_timeouts())]
+    #[arg(long, value_name = "MS", value_parser = within(ELECTION_TIMEOUTS_MS))]
     election_timeout_ms: Option<u16>,
+    /// Time for which a member may fail to start a job before the job moves to another [default: 60]
+    #[arg(long, value_name = "SECONDS", value_parser = within(START_PATIENCES_SECONDS))]
+    start_patience_seconds: Option<u16>,
     /// Members file; two sites and two spot regions if not given
     #[arg(long, value_name = "FILE")]
     members: Option<PathBuf>,
@@ -105,8 +110,8 @@ enum Output {
     Json,
 }
 
-fn election_timeouts() -> clap::builder::RangedI64ValueParser<u16> {
-    let (least, most) = muster_controller::config::ELECTION_TIMEOUTS_MS.into_inner();
+fn within(range: RangeInclusive<u16>) -> clap::builder::RangedI64ValueParser<u16> {
+    let (least, most) = range.into_inner();
     clap::value_parser!(u16).range(i64::from(least)..=i64::from(most))
 }
 
@@ -217,7 +222,10 @@ fn wanted(args: &UpArgs, dir: PathBuf, members: Vec<MemberEntry>) -> layout::Wan
     layout::Wanted {
         dir,
         controllers: args.controllers.parse().expect("clap allows 1, 3 and 5"),
-        election_timeout_ms: args.election_timeout_ms,
+        timeouts: layout::Timeouts {
+            election_ms: args.election_timeout_ms,
+            start_seconds: args.start_patience_seconds,
+        },
         listen: args.listen,
         port_base: args.port_base,
         members,

@@ -18,6 +18,8 @@ pub(crate) const GROUP_FILE: &str = "group";
 
 /// The allowed election timeouts. An election takes up to twice the timeout, and requests wait 5 s for a leader.
 pub const ELECTION_TIMEOUTS_MS: RangeInclusive<u16> = 300..=2_000;
+/// The allowed times for a member to start a job. A shorter one would move jobs whose pods are only being scheduled.
+pub const START_PATIENCES_SECONDS: RangeInclusive<u16> = 10..=3_600;
 
 /// Configuration of `muster controller --config FILE`, as JSON.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -64,6 +66,9 @@ pub struct ControllerConfig {
     /// How long the leader may be silent before this replica starts an election. Absent: 300.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub election_timeout_ms: Option<u16>,
+    /// How long a member may fail to start a job before the job moves to another. Absent: 60.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start_patience_seconds: Option<u16>,
 }
 
 /// Terraform settings for burst pools. Unset fields use defaults.
@@ -197,6 +202,11 @@ impl ControllerConfig {
             let (least, most) = ELECTION_TIMEOUTS_MS.into_inner();
             return Err(format!("electionTimeoutMs: {ms} is out of range; give {least} to {most}"));
         }
+        if let Some(seconds) = self.start_patience_seconds.filter(|it| !START_PATIENCES_SECONDS.contains(it))
+        {
+            let (least, most) = START_PATIENCES_SECONDS.into_inner();
+            return Err(format!("startPatienceSeconds: {seconds} is out of range; give {least} to {most}"));
+        }
         if ![1, 3, 5].contains(&self.replicas.len()) {
             return Err(format!("replicas: {} of them; 1, 3 or 5 can agree", self.replicas.len()));
         }
@@ -235,6 +245,8 @@ mod tests {
         assert_eq!(config.check(), Ok(()));
         let own = config.own().unwrap();
         assert_eq!(config.listens_at(&own.agents), Some(([10, 1, 1, 1], 7451).into()));
+        config.start_patience_seconds = Some(0);
+        refused(&config, "startPatienceSeconds:");
         config.election_timeout_ms = Some(2);
         refused(&config, "electionTimeoutMs:");
         config.names = vec!["https://hub".to_owned()];

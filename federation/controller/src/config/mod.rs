@@ -8,7 +8,9 @@ mod start_error;
 
 pub use address::Address;
 pub(crate) use controller::GROUP_FILE;
-pub use controller::{ControllerConfig, ELECTION_TIMEOUTS_MS, ReplicaConfig, TerraformConfig};
+pub use controller::{
+    ControllerConfig, ELECTION_TIMEOUTS_MS, ReplicaConfig, START_PATIENCES_SECONDS, TerraformConfig,
+};
 pub(crate) use limits::Limits;
 pub use price_feeds::Allowed;
 pub use start_error::StartError;

@@ -12,6 +12,7 @@ use muster_consensus::{
     ClusterId, Driver, DriverConfig, Identity, Membership, ReplicaId, Runtime, RuntimeConfig,
 };
 use muster_leader::Config;
+use muster_model::DurationMs;
 use muster_proto::federation::pb::federation_server::FederationServer;
 use muster_proto::hub::pb::replica_server::ReplicaServer;
 use muster_proto::raft::pb::peer_transport_server::PeerTransportServer;
@@ -241,7 +242,7 @@ impl Edges {
             batches,
             sessions: sessions.clone(),
             mirrors: Arc::clone(&mirrors),
-            config: Config::default(),
+            config: leader_config(config),
             replicas: config.replicas.iter().map(|replica| replica.name.as_str().into()).collect(),
             vault: vault.clone(),
         };
@@ -337,4 +338,12 @@ fn runner(
 fn agent_addresses(config: &ControllerConfig, own: &ReplicaConfig) -> Vec<String> {
     let others = config.replicas.iter().filter(|replica| replica.name != own.name);
     std::iter::once(own).chain(others).map(|replica| replica.agents.to_string()).collect()
+}
+
+fn leader_config(config: &ControllerConfig) -> Config {
+    let mut leader = Config::default();
+    if let Some(seconds) = config.start_patience_seconds {
+        leader.start_patience = DurationMs::from_secs(seconds.into());
+    }
+    leader
 }

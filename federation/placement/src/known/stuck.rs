@@ -4,16 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use muster_model::{Attempt, AttemptState, DurationMs, Epoch, Job, Key, Layer, MemberName, Object, TimeMs};
 
-/// The time that a member gets to start a job before another member is tried.
-const PATIENCE: DurationMs = DurationMs::from_secs(60);
+/// The default time that a member gets to start a job before another member is tried.
+pub const START_PATIENCE: DurationMs = DurationMs::from_secs(60);
 /// The interval between searches for another member.
 const LOOK_AGAIN: DurationMs = DurationMs::from_secs(10);
 /// How long a stuck job is not moved back to a member that failed to start it.
 const AVOID_FOR: DurationMs = DurationMs::from_secs(600);
 
 /// Jobs whose pods wait for something that another member may have.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct Stuck {
+    /// The time that a member gets to start a job.
+    patience: DurationMs,
     jobs: BTreeMap<Key, Case>,
     /// Jobs by the time of their next search.
     looks: BTreeSet<(TimeMs, Key)>,
@@ -28,7 +30,18 @@ struct Case {
     failed_on: BTreeMap<MemberName, TimeMs>,
 }
 
+impl Default for Stuck {
+    fn default() -> Stuck {
+        Stuck::new(START_PATIENCE)
+    }
+}
+
 impl Stuck {
+    /// Starts without stuck jobs.
+    pub fn new(patience: DurationMs) -> Stuck {
+        Stuck { patience, jobs: BTreeMap::new(), looks: BTreeSet::new() }
+    }
+
     /// Records a job's change or deletion.
     pub fn set(&mut self, key: &Key, object: Option<&Object>) {
         let job = object.filter(|object| object.meta.deletion.is_none()).and_then(Object::job);
@@ -43,7 +56,7 @@ impl Stuck {
         if waits.map(|attempt| attempt.epoch) == known.map(|(epoch, _)| epoch) {
             return;
         }
-        let look = waits.map(|attempt| (attempt.epoch, since(attempt).plus(PATIENCE)));
+        let look = waits.map(|attempt| (attempt.epoch, since(attempt).plus(self.patience)));
         self.look(key, look);
     }
 

@@ -1,5 +1,6 @@
 //! The planner's input: members, the queue and the objects that jobs reference, kept current by events.
 
+mod members;
 mod queues;
 mod spot;
 
@@ -7,24 +8,23 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use muster_model::{
-    Dataset, Event, Job, JobPhase, JobSpec, Key, MemberName, MicroUsd, Object, PartitionPolicy,
-    PlacementChoice, PlacementSpec, Revision, Status, TimeMs, Transfer, kinds,
+    Dataset, DurationMs, Event, Job, JobPhase, JobSpec, Key, MemberName, MicroUsd, Object, PlacementChoice,
+    PlacementSpec, Revision, Status, TimeMs, Transfer, kinds,
 };
 use muster_quota::Quotas;
 
 use self::spot::Spot;
 use super::closed_claims::ClosedClaims;
-use super::handovers::guarded;
 use super::member::Member;
-use super::member_changes::{changed_as_a_whole, each_most, gained_room, has_as_before, holds_as_before};
+use super::member_changes::each_most;
 use super::outcome::PlacementPlan;
 use super::prices::Prices;
 use super::reservations::{MAX_RESERVATIONS, NodeReservation, RESERVE_AFTER, Reservations};
 use super::running::{Running, attempt, touches};
 use super::spread_jobs::{SpreadJobs, queued_spec};
-use super::stuck::Stuck;
+use super::stuck::{START_PATIENCE, Stuck};
 use crate::packing::mix::Mix;
-use crate::queue::order::{Class, Queue};
+use crate::queue::order::Queue;
 use crate::queue::position::{ClassId, Position};
 
 /// The planner's view of the state, updated incrementally.
@@ -59,7 +59,16 @@ pub struct View {
 impl View {
     /// A view of these objects, at this revision.
     pub fn new<'a>(objects: impl Iterator<Item = &'a Arc<Object>>, revision: Revision) -> View {
-        let mut view = View { revision, ..View::default() };
+        View::with_start_patience(objects, revision, START_PATIENCE)
+    }
+
+    /// Like [`View::new`], with another time that a member gets to start a job.
+    pub fn with_start_patience<'a>(
+        objects: impl Iterator<Item = &'a Arc<Object>>,
+        revision: Revision,
+        patience: DurationMs,
+    ) -> View {
+        let mut view = View { revision, stuck: Stuck::new(patience), ..View::default() };
         // In order of their keys: members come before jobs.
         for object in objects {
             view.count(None, Some(object));
@@ -411,72 +420,6 @@ impl View {
         if !waits {
             let member = member.clone();
             self.reserve(&member, None);
-        }
-    }
-
-    fn set_member(&mut self, key: &Key, object: Option<&Arc<Object>>) {
-        let name = MemberName::new(Arc::clone(&key.name));
-        match object.and_then(|object| object.cluster()?.status.awaited.0) {
-            Some(until) => drop(self.awaited.insert(name.clone(), until)),
-            None => drop(self.awaited.remove(&name)),
-        }
-        self.stored_members.remove(&name);
-        let Some(object) = object.filter(|object| object.cluster().is_some()) else {
-            if self.members.remove(&name).is_some_and(|old| old.cluster().status.can_fence) {
-                self.look_for_fences();
-            }
-            self.retry_waiting_for_spot(true);
-            // The member is no longer a data source.
-            self.reservations.touch_all();
-            return self.reserve(&name, None);
-        };
-        self.stored_members.insert(name.clone(), Arc::clone(object));
-        let new = Member(guarded(&self.quotas, &name, object));
-        let old = self.members.insert(name.clone(), new);
-        self.follow_notices(&name, old.as_ref().map(Member::cluster));
-        let (old, new) = (old.as_ref(), &self.members[&name]);
-        // A change in contact adds or removes the member as a data source for all members.
-        let was_in_contact = old.is_some_and(Member::is_in_contact);
-        let is_back = new.is_in_contact() && !was_in_contact;
-        let is_source = new.is_in_contact() != was_in_contact
-            && self.datasets.values().any(|dataset| dataset.whole_at(&name).is_some());
-        if is_source {
-            self.reservations.touch_all();
-        }
-        if is_back && is_source {
-            self.queue.gain();
-        }
-        let fences = |member: &Member| member.cluster().status.can_fence;
-        let fences_otherwise =
-            (fences(new) || old.is_some_and(fences)) && old.is_none_or(|old| !has_as_before(old, new));
-        if old.is_none_or(|old| changed_as_a_whole(old.cluster(), new.cluster())) {
-            self.queue.clear_unplaceable();
-            self.reservations.reconsider();
-        }
-        if old.is_none_or(|old| !holds_as_before(old, new)) {
-            self.reservations.touch(&name);
-        }
-        if let Some(most) = gained_room(old, new) {
-            self.queue.gain_room(&name, most);
-            self.closed.gained(&name);
-            self.spot.moves.gained();
-        }
-        if fences_otherwise {
-            self.look_for_fences();
-        }
-    }
-
-    /// Retries the queue after a member that can fence changed, since jobs that request `Fence` may gain or lose it on
-    /// any member.
-    fn look_for_fences(&mut self) {
-        let asks = |class: &Class| {
-            let options = self.options(&class.namespace, &class.spec);
-            options.is_some_and(|options| options.partition_policy == Some(PartitionPolicy::Fence))
-        };
-        if self.queue.classes().any(asks) && !muster_model::mutant!(lost_fence_is_no_gain) {
-            self.queue.gain();
-            self.reservations.reconsider();
-            self.reservations.touch_all();
         }
     }
 }

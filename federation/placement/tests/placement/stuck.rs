@@ -1,7 +1,7 @@
 //! Jobs that their member cannot start move to the other members in turn.
 
 use muster_model::*;
-use muster_placement::plan;
+use muster_placement::{View, plan};
 
 use crate::fixture::{NOW, World, world};
 
@@ -64,6 +64,18 @@ fn each_member_gets_its_turn() {
     waits(&mut world, "ErrImagePull", 150);
     assert_eq!(moves(&mut world, 210), None, "it stays where it was last");
     assert_eq!(moves(&mut world, 671).as_deref(), Some("a"), "ten minutes later the first may do");
+}
+
+#[test]
+fn a_hub_may_give_members_more_time_to_start_a_job() {
+    let mut world = world("");
+    world.view = View::with_start_patience([].iter(), Revision(0), DurationMs::from_secs(300));
+    THREE.lines().for_each(|member| world.line(member));
+    world.line("job j 1x8");
+    world.apply(&plan(&world.view, NOW).plan);
+    waits(&mut world, "Unschedulable", 10);
+    assert_eq!(moves(&mut world, 309), None);
+    assert_eq!(moves(&mut world, 310).as_deref(), Some("b"));
 }
 
 #[test]

@@ -290,5 +290,6 @@ fn config(folder: &TempDir) -> ControllerConfig {
         price_feeds: Vec::new(),
         finished_jobs_memory_mib: None,
         election_timeout_ms: None,
+        start_patience_seconds: None,
     }
 }
