@@ -51,11 +51,16 @@ impl Drop for Cgroups {
     }
 }
 
-/// Removes what earlier runs left: cgroups of this prefix that hold no process.
+/// Removes what earlier runs left: cgroups named `PREFIX` and the PID of a process that has ended.
 pub fn sweep(prefix: &str) {
     for hierarchy in hierarchies() {
         for entry in fs::read_dir(&hierarchy).into_iter().flatten().flatten() {
-            if entry.file_name().to_string_lossy().starts_with(prefix) {
+            let name = entry.file_name().to_string_lossy().into_owned();
+            let Some((owner, _)) = name.strip_prefix(prefix).and_then(|rest| rest.split_once('-')) else {
+                continue;
+            };
+            // The cgroups of a fleet that runs beside this one are empty at times.
+            if !Path::new("/proc").join(owner).exists() {
                 remove(&entry.path());
             }
         }

@@ -28,12 +28,14 @@ const BYTES: u32 = 5 << 20;
 #[tokio::test(flavor = "multi_thread")]
 async fn pods_run_under_their_own_name() {
     let Some([new, old]) = tools::or_skip([Tool::Kubectl134, Tool::Kubectl132]) else { return };
-    let federation = Federation::start(&Options::default());
+    // A forwarded connection ends with its leader.
+    let federation = Federation::start(&Options::steady());
     let (new, old) = (Kubectl::new(new, &federation, "p134"), Kubectl::new(old, &federation, "p132"));
-    for kubectl in [&new, &old] {
+    let runs_pods = async |kubectl: &Kubectl| {
         kubectl.ok(&format!("create namespace {}", kubectl.namespace)).await;
         tokio::join!(a_shell_on_a_terminal(kubectl, "busybox"), ports_are_forwarded(kubectl));
-    }
+    };
+    tokio::join!(runs_pods(&new), runs_pods(&old));
     the_final_state_outlives_member_and_leader(&new, &federation).await;
 }
 
