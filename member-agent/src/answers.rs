@@ -196,7 +196,7 @@ mod tests {
         assert!(took(5).await, "as many as were read");
     }
 
-    #[cfg(mutants)]
+    #[cfg(debug_assertions)]
     #[test]
     fn a_mutant_that_waits_at_the_hub_is_caught() {
         muster_model::mutants::assert_each_is_caught(&[(

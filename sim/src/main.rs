@@ -236,7 +236,7 @@ fn hunt(name: &str, arguments: &Arguments) -> ExitCode {
         return usage(&format!("no mutant {name:?}: `--mutant list` names them"));
     };
     if !choose_mutant(name) {
-        return usage("this build has no mutants: run it by `cargo xtask sim --mutant NAME`");
+        return usage("a release build has no mutants: use `cargo xtask sim --mutant NAME`");
     }
     let asked = Scenario::named(&arguments.scenario).filter(|scenario| *scenario != Scenario::Mixed);
     let mutant = Mutant { scenario: asked.unwrap_or(mutant.scenario), ..*mutant };
@@ -256,7 +256,7 @@ fn hunt_all() -> ExitCode {
     let mut missed = Vec::new();
     for mutant in MUTANTS {
         if !choose_mutant(mutant.name) {
-            return usage("this build has no mutants: run it by `cargo xtask sim --mutants`");
+            return usage("a release build has no mutants: use `cargo xtask sim --mutants`");
         }
         let began = Instant::now();
         let (seeds, scenarios) = (MUTANT_SEEDS, vec![mutant.scenario]);
@@ -303,13 +303,13 @@ fn tell_catch(mutant: &Mutant, reports: &[RunReport], begun: Instant) -> bool {
     is_named
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 fn choose_mutant(name: &str) -> bool {
     muster_model::mutants::choose(Some(name));
     true
 }
 
-#[cfg(not(mutants))]
+#[cfg(not(debug_assertions))]
 fn choose_mutant(_name: &str) -> bool {
     false
 }

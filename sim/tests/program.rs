@@ -49,7 +49,7 @@ fn what_is_not_there_is_refused_by_name() {
         (&["--scenario", "nowhere"][..], "nowhere"),
         (&["--seeds", "3", "--trace"], "--trace"),
         (&["--mutant", "no_such_bug"], "no_such_bug"),
-        (&["--mutants"], "--mutants"),
+        (&["--mutants", "--seed", "1"], "--mutants"),
     ] {
         let output = sim(arguments);
         let said = String::from_utf8_lossy(&output.stderr);

@@ -8,7 +8,6 @@ use std::process::{Command, ExitCode, Stdio};
 
 use anyhow::{Context, ensure};
 
-use crate::program::refuse_mutants;
 use crate::workspace::Workspace;
 
 /// Files of the checkout, and their places below the installation prefix.
@@ -55,7 +54,6 @@ pub fn run(workspace: &Workspace, options: Options) -> anyhow::Result<ExitCode> 
 }
 
 fn build(workspace: &Workspace) -> anyhow::Result<PathBuf> {
-    refuse_mutants(std::env::vars())?;
     output(&mut workspace.cargo(["build", "--profile", "dist", "--locked", "-p", "muster"]))?;
     Ok(workspace.target()?.join("dist/muster"))
 }

@@ -6,15 +6,16 @@
 mod check;
 mod dist;
 mod fix;
-mod mutant_build;
 mod mutants;
 mod openapi;
 mod program;
 mod purity;
 mod stages;
 mod steps;
+mod suite;
 mod test;
 mod tidy;
+mod tools;
 mod upgrade;
 mod workspace;
 
@@ -35,6 +36,8 @@ enum Command {
     Fix,
     /// Check the project's own rules: dependency direction, purity, licences, dead files, sizes, links
     Tidy(tidy::Options),
+    /// Build all tests and the programs that they start
+    Build,
     /// Everything CI runs; the last line is `N passed, M failed`
     Test(test::Options),
     /// Run the seeded simulator; arguments, output and exit code are its own
@@ -45,8 +48,8 @@ enum Command {
     Kube(program::Arguments),
     /// Build a released version from git and upgrade a running federation from it to this one, process by process
     Upgrade(upgrade::Options),
-    /// Enable each deliberate bug that a test should catch, and verify that it is caught
-    Mutants,
+    /// Switch on every deliberate bug, and verify that a test or the simulator catches it
+    Mutants(mutants::Options),
     /// Run a benchmark by name; arguments, output and exit code are its own
     #[command(disable_help_flag = true)]
     Bench(program::Arguments),
@@ -64,7 +67,7 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    match mutant_build::stand_in().and_then(|()| run(Command::parse())) {
+    match run(Command::parse()) {
         Ok(code) => code,
         Err(error) => {
             eprintln!("error: {error:#}");
@@ -79,12 +82,13 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Check => check::run(&workspace),
         Command::Fix => fix::run(&workspace),
         Command::Tidy(options) => tidy::run(&workspace, &options),
+        Command::Build => suite::build(&workspace).map(|()| ExitCode::SUCCESS),
         Command::Test(options) => test::run(&workspace, &options),
         Command::Sim(arguments) => program::run(&workspace, "sim", &arguments),
         Command::Kube(arguments) => program::run(&workspace, "kube", &arguments),
         Command::Dist(options) => dist::run(&workspace, options),
         Command::Upgrade(options) => upgrade::run(&workspace, &options),
-        Command::Mutants => mutants::run(&workspace),
+        Command::Mutants(options) => mutants::run(&workspace, &options),
         Command::Bench(arguments) => program::run(&workspace, "bench", &arguments),
         Command::Openapi { swagger, out } => {
             openapi::run(&swagger, &workspace.root().join(out)).map(|()| ExitCode::SUCCESS)

@@ -1,7 +1,7 @@
 //! `cargo xtask sim`, `bench` and `kube`: build a program that tests or measures the federation, then exec it.
 //!
 //! The build writes to stderr only. The program replaces this process, so that its stdout, exit code and signals are
-//! its own. `--mutant NAME` and `--mutants` need `--cfg mutants`, which a release build never carries: they use the tests' build.
+//! its own. `--mutant NAME` and `--mutants` use the tests' build, because a release build has no deliberate bugs.
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
@@ -11,11 +11,15 @@ use std::process::{Command, ExitCode, Stdio};
 use anyhow::{Context, bail};
 use serde::Deserialize;
 
-use crate::mutant_build;
+use crate::suite;
 use crate::workspace::Workspace;
 
 /// Seed count from which the fully optimised simulator is used. Its first build takes a quarter of an hour.
 const MANY_SEEDS: u64 = 1_000;
+
+/// The simulator's environment. Each seed reuses the memory of the previous one; returning it to the kernel in between
+/// costs a fifth of the time.
+pub const KEEP_MEMORY: (&str, &str) = ("MIMALLOC_PURGE_DELAY", "-1");
 
 /// Arguments passed to the program unchanged.
 #[derive(clap::Args)]
@@ -32,22 +36,15 @@ struct BuildMessage {
 
 /// Builds the executable `name` and runs it in place of this process.
 pub fn run(workspace: &Workspace, name: &str, arguments: &Arguments) -> anyhow::Result<ExitCode> {
-    refuse_mutants(std::env::vars())?;
-    let mutant = arguments.arguments.iter().any(|argument| is_mutant(&argument.to_string_lossy()));
-    let many = name == "sim" && !mutant && seeds(&arguments.arguments) >= MANY_SEEDS;
-    let mut build = if many { simulator_for_many(workspace) } else { build_command(workspace, name) };
-    if mutant {
-        mutant_build::with_mutants(workspace, &mut build)?;
-    } else if name != "kube" && !many {
-        build.arg("--release");
-    }
-    let output = build.stderr(Stdio::inherit()).output().context("cannot start cargo")?;
-    if !output.status.success() {
-        bail!("`{name}` does not build: fix the errors above");
-    }
-    let executable = executable(&String::from_utf8_lossy(&output.stdout), name)
-        .with_context(|| format!("cargo named no executable for `{name}`"))?;
-    let executable = if mutant { set_apart(&executable)? } else { executable };
+    let wants_mutants = arguments.arguments.iter().any(|argument| is_mutant(&argument.to_string_lossy()));
+    let build = if wants_mutants || name == "kube" {
+        suite::build_command(workspace)
+    } else if name == "sim" && seeds(&arguments.arguments) >= MANY_SEEDS {
+        simulator_for_many(workspace)
+    } else {
+        release_build(workspace, name)
+    };
+    let executable = built(build, name)?;
     if name == "bench" && arguments.arguments.first().is_some_and(|name| name == "kube") {
         return beside_clusters(workspace, &executable, arguments);
     }
@@ -57,12 +54,7 @@ pub fn run(workspace: &Workspace, name: &str, arguments: &Arguments) -> anyhow::
 
 /// Runs a benchmark against real clusters, which the `kube` program creates.
 fn beside_clusters(workspace: &Workspace, bench: &Path, arguments: &Arguments) -> anyhow::Result<ExitCode> {
-    let built =
-        build_command(workspace, "kube").stdout(Stdio::null()).status().context("cannot start cargo")?;
-    if !built.success() {
-        bail!("`kube` does not build: fix the errors above");
-    }
-    let kube = workspace.target()?.join("debug/kube");
+    let kube = build_for_tests(workspace, "kube")?;
     let error = Command::new(&kube)
         .args(["--peers", "--clusters", "3", "--"])
         .arg(bench)
@@ -75,25 +67,19 @@ fn beside_clusters(workspace: &Workspace, bench: &Path, arguments: &Arguments) -
 pub fn command(executable: &Path) -> Command {
     let mut program = Command::new(executable);
     if executable.ends_with("sim") {
-        // Each seed reuses the memory of the previous one; returning it to the kernel in between costs a fifth of the
-        // time.
-        program.env("MIMALLOC_PURGE_DELAY", "-1");
+        program.envs([KEEP_MEMORY]);
     }
     program
 }
 
-/// Moves an executable built with mutants away from the path of the normal one.
-fn set_apart(executable: &Path) -> anyhow::Result<PathBuf> {
-    let folder = executable.with_file_name("mutants");
-    let apart = folder.join(executable.file_name().unwrap_or_default());
-    let moved = std::fs::create_dir_all(&folder).and_then(|()| std::fs::rename(executable, &apart));
-    moved.with_context(|| format!("cannot move {} to {}", executable.display(), apart.display()))?;
-    Ok(apart)
-}
-
 /// Builds a program, with the product beside it, as the tests' build does.
 pub fn build_for_tests(workspace: &Workspace, name: &str) -> anyhow::Result<PathBuf> {
-    let mut build = build_command(workspace, name);
+    built(suite::build_command(workspace), name)
+}
+
+/// Runs a build and returns the path of the executable `name`.
+fn built(mut build: Command, name: &str) -> anyhow::Result<PathBuf> {
+    build.arg("--message-format=json-render-diagnostics");
     let output = build.stderr(Stdio::inherit()).output().context("cannot start cargo")?;
     if !output.status.success() {
         bail!("`{name}` does not build: fix the errors above");
@@ -102,22 +88,11 @@ pub fn build_for_tests(workspace: &Workspace, name: &str) -> anyhow::Result<Path
         .with_context(|| format!("cargo named no executable for `{name}`"))
 }
 
-fn build_command(workspace: &Workspace, name: &str) -> Command {
-    if name == "kube" || name == "upgrade" {
-        // These programs run tests. Use the same build as `cargo test`, since any other package selection rebuilds
-        // everything.
-        return workspace.cargo([
-            "build",
-            "--workspace",
-            "--all-targets",
-            "--locked",
-            "--message-format=json-render-diagnostics",
-        ]);
-    }
+fn release_build(workspace: &Workspace, name: &str) -> Command {
     // Select the same packages for all programs; otherwise cargo resolves other features and rebuilds most libraries.
     let mut build =
         workspace.cargo(["build", "-p", "muster", "-p", "muster-sim", "-p", "muster-e2e", "--bin", name]);
-    build.arg("--message-format=json-render-diagnostics");
+    build.arg("--release");
     if name != "sim" {
         // The program starts `muster`, which it expects in its own folder.
         build.args(["--bin", "muster"]);
@@ -136,21 +111,7 @@ fn seeds(arguments: &[OsString]) -> u64 {
 
 /// The simulator alone, optimised as a whole: each seed takes three quarters of the time.
 fn simulator_for_many(workspace: &Workspace) -> Command {
-    let mut build = workspace.cargo(["build", "--profile", "sim", "-p", "muster-sim", "--bin", "sim"]);
-    build.arg("--message-format=json-render-diagnostics");
-    build
-}
-
-/// Refuses an environment that would put the mutants' cfg into a release build.
-pub fn refuse_mutants(variables: impl Iterator<Item = (String, String)>) -> anyhow::Result<()> {
-    for (name, value) in variables {
-        if name.contains("RUSTFLAGS") && value.contains("mutants") {
-            bail!(
-                "{name} sets `--cfg mutants`, which no release build may carry: unset it and use --mutant NAME"
-            );
-        }
-    }
-    Ok(())
+    workspace.cargo(["build", "--profile", "sim", "-p", "muster-sim", "--bin", "sim"])
 }
 
 fn is_mutant(argument: &str) -> bool {
@@ -180,16 +141,6 @@ mod tests {
         );
         assert_eq!(executable(messages, "sim"), Some(PathBuf::from("/t/release/sim")));
         assert_eq!(executable(messages, "bench"), None);
-    }
-
-    #[test]
-    fn release_builds_refuse_the_cfg_of_mutants() {
-        let with =
-            |name: &str, value: &str| refuse_mutants([(name.to_owned(), value.to_owned())].into_iter());
-        assert!(with("RUSTFLAGS", "--cfg mutants").is_err());
-        assert!(with("CARGO_ENCODED_RUSTFLAGS", "--cfg\u{1f}mutants").is_err());
-        assert!(with("RUSTFLAGS", "-Cdebuginfo=1").is_ok());
-        assert!(with("NOTE", "mutants").is_ok());
     }
 
     #[test]

@@ -1,63 +1,69 @@
-//! The stages of `cargo xtask test`, in order. A new stage is one line.
+//! The stages of `cargo xtask test`. A new stage is one line.
 //!
-//! `cargo` is the toolchain's cargo, `xtask` this program, all others are programs of the workspace. They come from one build,
-//! that of the tests: each other choice of packages or profile would build everything once more. A stage that prints libtest summaries counts as its tests,
-//! any other one counts as one.
+//! ```text
+//!  build --+-- unit --- e2e --+-- kube-1 --- manual --- bench     tests with deadlines
+//!  tools --+-- add-ons -------+-- kube-2
+//!          +-- check, mutants, sim, ...                           use the time that these leave
+//! ```
+//!
+//! In a command, `cargo` is the toolchain's, `xtask` is this program, and `nextest` runs tests of the stage `build` by a
+//! profile of `.config/nextest.toml`. All other programs come from that build too.
 
 /// One command of the test run.
 pub struct Stage {
-    /// Shown above its output.
     pub name: &'static str,
-    /// Whether `--quick` leaves it out.
-    pub when: When,
-    /// Program and arguments.
-    pub command: &'static [&'static str],
+    /// Stages that must have ended, if they take part in the run.
+    pub after: &'static [&'static str],
+    /// Stages that only compute get a high value, so that they delay no test that has a deadline.
+    pub nice: u8,
+    /// The expected time on two cores without caches, beside the other stages. More gives a warning.
+    pub budget_minutes: u64,
+    /// Words separated by single spaces.
+    pub command: &'static str,
 }
 
-/// In which runs a stage takes part.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum When {
-    /// In every run.
-    Always,
-    /// Not with `--quick`.
-    Full,
-}
+/// The budget of a whole run.
+pub const TOTAL_MINUTES: u64 = 45;
+/// The stage that all runs need.
+pub const BUILD: &str = "build";
+/// The stages of `--quick`.
+pub const QUICK: [&str; 3] = ["tidy", BUILD, "unit"];
 
-/// All stages, in execution order.
-pub const STAGES: [Stage; 13] = [
-    Stage { name: "tidy", when: When::Always, command: &["xtask", "tidy"] },
-    Stage { name: "plant", when: When::Full, command: &["xtask", "tidy", "--plant"] },
-    Stage { name: "check", when: When::Full, command: &["xtask", "check"] },
-    // Tests of real processes start the executable.
-    Stage {
-        name: "build",
-        when: When::Always,
-        command: &["cargo", "build", "--workspace", "--all-targets", "--locked"],
-    },
-    Stage {
-        name: "tests",
-        when: When::Always,
-        command: &["cargo", "test", "--workspace", "--locked", "--no-fail-fast"],
-    },
-    // Real API servers and kubelets; skipped, with the reason, where they are unavailable.
-    Stage { name: "kube", when: When::Full, command: &["kube"] },
-    // The manual installs and removes Muster, so it gets clusters of its own.
-    Stage {
-        name: "manual",
-        when: When::Full,
-        command: &["kube", "--", "cargo", "test", "--workspace", "--frozen", "--test", "it", "on_clusters::"],
-    },
-    Stage { name: "sim", when: When::Full, command: &["sim", "--seeds", "200"] },
-    Stage {
-        name: "spread",
-        when: When::Full,
-        command: &["sim", "--scenario", "spread-jobs", "--seeds", "20"],
-    },
-    Stage { name: "queues", when: When::Full, command: &["sim", "--scenario", "queues", "--seeds", "20"] },
-    // The named histories, twice each, and the mixes.
-    Stage { name: "stories", when: When::Full, command: &["sim", "--scenario", "all", "--seeds", "60"] },
-    // Each deliberate bug is caught by the check that names it.
-    Stage { name: "mutants", when: When::Full, command: &["xtask", "sim", "--mutants"] },
-    // Only checks that the benchmarks work; their figures are measured on idle machines.
-    Stage { name: "bench", when: When::Full, command: &["bench", "all", "--smoke"] },
+/// All stages.
+#[rustfmt::skip]
+pub static STAGES: [Stage; 18] = [
+    stage("tidy",     &[],                  0,  2, "xtask tidy"),
+    stage(BUILD,      &[],                  0, 15, "xtask build"),
+    stage("tools",    &[],                  5, 17, TOOLS),
+    stage("add-ons",  &["tools"],          10, 13, ADD_ONS),
+    stage("unit",     &[BUILD],             0,  3, "nextest --profile unit"),
+    stage("e2e",      &["unit", "tools"],   0, 13, "nextest --profile e2e"),
+    stage("kube-1",   &["e2e", "add-ons"],  0, 10, "kube -- nextest --profile kube-1"),
+    stage("kube-2",   &["e2e", "add-ons"],  0, 14, "kube -- nextest --profile kube-2"),
+    stage("manual",   &["kube-1"],          0,  3, "kube -- nextest --profile manual"),
+    stage("bench",    &["manual"],          0,  2, "bench all --smoke"),
+    stage("plant",    &[BUILD],            15,  5, "xtask tidy --plant"),
+    stage("check",    &[BUILD],            15, 28, "xtask check"),
+    stage("examples", &["check"],          15,  2, "cargo test --doc --workspace --locked --quiet"),
+    stage("mutants",  &[BUILD],            19, 28, "xtask mutants --no-build"),
+    stage("sim",      &[BUILD],            19, 24, "sim --seeds 200"),
+    stage("spread",   &["sim"],            19,  2, "sim --scenario spread-jobs --seeds 20"),
+    stage("queues",   &["spread"],         19,  2, "sim --scenario queues --seeds 20"),
+    stage("stories",  &["queues"],         19,  2, "sim --scenario all --seeds 60"),
 ];
+
+/// Installs the programs that the stage `e2e` uses. A test would install its own, but within its time limit.
+const TOOLS: &str = "e2e/kube/build --cache kubectl-1.34 kubectl-1.32 helm moto python-client clients ec2-metadata-mock kubectl-kueue";
+/// Installs the parts of real clusters.
+const ADD_ONS: &str = "e2e/kube/build --cache kube-apiserver kube-controller-manager kube-scheduler kubelet etcd coredns dra-driver \
+    jobset trainer training-operator lws kuberay kueue ray";
+
+const fn stage(
+    name: &'static str,
+    after: &'static [&'static str],
+    nice: u8,
+    budget_minutes: u64,
+    command: &'static str,
+) -> Stage {
+    Stage { name, after, nice, budget_minutes, command }
+}

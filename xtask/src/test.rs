@@ -1,170 +1,154 @@
 //! `cargo xtask test`: everything CI runs, and one line of totals at the very end.
 //!
-//! A failing stage does not stop the others, so that one run shows everything that is wrong.
+//! Stages run side by side, each as soon as the stages that it follows have ended. A failing stage does not stop the
+//! others, so that one run shows everything that is wrong. Only a failed build does.
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::ops::AddAssign;
-use std::process::{Command, ExitCode, Stdio};
+mod process;
+mod summary;
+mod totals;
+
+use std::process::ExitCode;
+use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use clap::builder::PossibleValuesParser;
+use indicatif::{ProgressBar, ProgressStyle};
 
-use crate::program;
-use crate::stages::{STAGES, Stage, When};
+use self::summary::Outcome;
+use crate::stages::{self, BUILD, STAGES, Stage};
 use crate::workspace::Workspace;
 
 /// Flags of `cargo xtask test`.
 #[derive(clap::Args)]
 pub struct Options {
     /// Run only the stages needed during development
-    #[arg(long)]
+    #[arg(long, conflicts_with = "stage")]
     quick: bool,
+    /// Run only this stage, after the build; may be repeated
+    #[arg(long, value_name = "NAME", value_parser = PossibleValuesParser::new(STAGES.iter().map(|stage| stage.name)))]
+    stage: Vec<String>,
 }
 
-/// Numbers of passed and failed tests.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Totals {
-    passed: u64,
-    failed: u64,
-}
-
-/// Runs the stages.
+/// Runs the chosen stages.
 pub fn run(workspace: &Workspace, options: &Options) -> anyhow::Result<ExitCode> {
-    let mut totals = Totals::default();
-    let mut failures = Vec::new();
-    let mut times = Vec::new();
-    for stage in STAGES.iter().filter(|stage| stage.when == When::Always || !options.quick) {
-        println!("== {}: {}", stage.name, stage.command.join(" "));
-        let started = Instant::now();
-        let result = run_stage(workspace, stage)?;
-        times.push((stage.name, started.elapsed()));
-        if result.failed > 0 {
-            failures.push(stage.name);
+    let began = Instant::now();
+    let outcomes = run_all(workspace, chosen(options))?;
+    print!("{}", summary::render(&outcomes, began.elapsed()));
+    let has_failed = outcomes.iter().any(|outcome| outcome.totals.failed > 0);
+    Ok(if has_failed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+}
+
+fn chosen(options: &Options) -> Vec<&'static Stage> {
+    let is_chosen = |stage: &&Stage| {
+        if options.stage.is_empty() {
+            return !options.quick || stages::QUICK.contains(&stage.name);
         }
-        totals += result;
-    }
-    if !failures.is_empty() {
-        println!("\nfailed: {}", failures.join(", "));
-    }
-    println!("\n{}", by_time(times));
-    println!("{} passed, {} failed", totals.passed, totals.failed);
-    Ok(if totals.failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
-}
-
-/// The stages and how long they took, the slowest first.
-fn by_time(mut times: Vec<(&str, Duration)>) -> String {
-    times.sort_by_key(|(_, took)| std::cmp::Reverse(*took));
-    let total: Duration = times.iter().map(|(_, took)| *took).sum();
-    let shown = |took: Duration| format!("{}:{:02}", took.as_secs() / 60, took.as_secs() % 60);
-    let stages: Vec<_> = times.iter().map(|(name, took)| format!("{name} {}", shown(*took))).collect();
-    format!("{} in all; {}", shown(total), stages.join(", "))
-}
-
-fn run_stage(workspace: &Workspace, stage: &Stage) -> anyhow::Result<Totals> {
-    let (program, arguments) = stage.command.split_first().context("a stage without a command")?;
-    let mut command = match *program {
-        // Use the running executable, even if a build has replaced it on disk.
-        "xtask" => Command::new("/proc/self/exe"),
-        "cargo" => workspace.cargo([]),
-        built => program::command(&workspace.target()?.join("debug").join(built)),
+        stage.name == BUILD || options.stage.iter().any(|name| name == stage.name)
     };
-    command.args(arguments).current_dir(workspace.root()).stdout(Stdio::piped());
-    let mut child = command.spawn().with_context(|| format!("cannot start stage {}", stage.name))?;
-    let stdout = child.stdout.take().context("stdout is piped")?;
-    let summaries = pass_through(stdout, &mut std::io::stdout())?;
-    Ok(stage_totals(summaries, child.wait()?.success()))
+    STAGES.iter().filter(is_chosen).collect()
 }
 
-/// Forwards each line and sums libtest's summaries; `None` if there was none.
-fn pass_through(stdout: impl Read, out: &mut impl Write) -> anyhow::Result<Option<Totals>> {
-    let mut totals: Option<Totals> = None;
-    let mut reader = BufReader::new(stdout);
-    let mut line = Vec::new();
-    while reader.read_until(b'\n', &mut line)? > 0 {
-        let text = String::from_utf8_lossy(&line);
-        out.write_all(&line)?;
-        if let Some(summary) = summary(&text) {
-            *totals.get_or_insert_default() += summary;
+/// The stages that have not ended yet.
+struct Schedule {
+    waiting: Vec<&'static Stage>,
+    running: Vec<&'static str>,
+}
+
+impl Schedule {
+    /// Marks a stage as running and returns it, if one follows no unfinished stage.
+    fn start_next(&mut self) -> Option<&'static Stage> {
+        let is_unfinished =
+            |name: &&str| self.running.contains(name) || self.waiting.iter().any(|stage| stage.name == *name);
+        let position = self.waiting.iter().position(|stage| !stage.after.iter().any(is_unfinished))?;
+        let stage = self.waiting.remove(position);
+        self.running.push(stage.name);
+        Some(stage)
+    }
+
+    fn end(&mut self, name: &str, has_failed: bool) {
+        self.running.retain(|running| *running != name);
+        if has_failed && name == BUILD {
+            // The remaining stages would test the previous build.
+            self.waiting.clear();
         }
-        line.clear();
-    }
-    Ok(totals)
-}
-
-/// A stage that fails without a failed test (it did not compile, say) has one failure.
-fn stage_totals(summaries: Option<Totals>, success: bool) -> Totals {
-    let one = if success { Totals { passed: 1, failed: 0 } } else { Totals { passed: 0, failed: 1 } };
-    match summaries {
-        None => one,
-        Some(totals) if !success && totals.failed == 0 => Totals { failed: 1, ..totals },
-        Some(totals) => totals,
     }
 }
 
-/// `test result: ok. 5 passed; 0 failed; 0 ignored; ...`.
-fn summary(line: &str) -> Option<Totals> {
-    let (_, counts) = line.trim().strip_prefix("test result: ")?.split_once(". ")?;
-    let count = |word: &str| {
-        let part = counts.split(';').find_map(|part| part.trim().strip_suffix(word))?;
-        part.trim().parse().ok()
-    };
-    Some(Totals { passed: count("passed")?, failed: count("failed")? })
+fn run_all(workspace: &Workspace, stages: Vec<&'static Stage>) -> anyhow::Result<Vec<Outcome>> {
+    let began = Instant::now();
+    let progress = progress_bar(stages.len());
+    let mut schedule = Schedule { waiting: stages, running: Vec::new() };
+    let mut outcomes = Vec::new();
+    let (sender, ended) = mpsc::channel();
+    std::thread::scope(|scope| {
+        loop {
+            while let Some(stage) = schedule.start_next() {
+                progress.suspend(|| println!("-- {} starts: {}", stage.name, stage.command));
+                let sender = sender.clone();
+                scope.spawn(move || sender.send(process::run(workspace, stage, began.elapsed())));
+            }
+            if schedule.running.is_empty() {
+                progress.finish_and_clear();
+                return Ok(outcomes);
+            }
+            progress.set_message(schedule.running.join(", "));
+            let outcome: Outcome = ended.recv().context("a stage ended without an outcome")?;
+            progress.suspend(|| print!("{}", outcome.report()));
+            progress.inc(1);
+            schedule.end(outcome.stage.name, outcome.totals.failed > 0);
+            outcomes.push(outcome);
+        }
+    })
 }
 
-impl AddAssign for Totals {
-    fn add_assign(&mut self, other: Self) {
-        self.passed += other.passed;
-        self.failed += other.failed;
-    }
+/// Returns a bar that is drawn only on a terminal.
+fn progress_bar(stages: usize) -> ProgressBar {
+    let style = ProgressStyle::with_template("{bar:20} {pos}/{len} stages, {elapsed_precise}: {wide_msg}");
+    let bar = ProgressBar::new(stages as u64).with_style(style.expect("a constant template"));
+    bar.enable_steady_tick(Duration::from_secs(1));
+    bar
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn start_all(schedule: &mut Schedule) -> Vec<&'static str> {
+        std::iter::from_fn(|| schedule.start_next()).map(|stage| stage.name).collect()
+    }
+
+    fn schedule_of(names: &[&str]) -> Schedule {
+        let options = Options { quick: false, stage: names.iter().map(ToString::to_string).collect() };
+        Schedule { waiting: chosen(&options), running: Vec::new() }
+    }
+
     #[test]
-    fn summaries_of_libtest() {
-        for (line, totals) in [
-            ("test result: ok. 5 passed; 0 failed; 1 ignored; 0 measured; 0 filtered out", Some((5, 0))),
-            (
-                "test result: FAILED. 4 passed; 2 failed; 0 ignored; 0 measured; 0 filtered out\n",
-                Some((4, 2)),
-            ),
-            ("test result: unknown", None),
-            ("5 passed; 0 failed", None),
-            ("running 5 tests", None),
-        ] {
-            assert_eq!(summary(line), totals.map(|(passed, failed)| Totals { passed, failed }), "{line}");
+    fn every_stage_runs_once_after_those_that_it_follows() {
+        let mut schedule = schedule_of(&[]);
+        let mut ended = Vec::new();
+        start_all(&mut schedule);
+        while let Some(name) = schedule.running.pop() {
+            let stage = STAGES.iter().find(|stage| stage.name == name).unwrap();
+            assert!(stage.after.iter().all(|earlier| ended.contains(earlier)), "{name} after {ended:?}");
+            ended.push(name);
+            start_all(&mut schedule);
         }
+        assert_eq!(ended.len(), STAGES.len());
     }
 
     #[test]
-    fn summaries_are_added_over_a_whole_output() {
-        let output = "running 1 test\ntest result: ok. 1 passed; 0 failed;\n\ntest result: FAILED. 2 passed; 1 failed;\n";
-        let mut printed = Vec::new();
-        let totals = pass_through(output.as_bytes(), &mut printed).expect("reads from memory");
-        assert_eq!(totals, Some(Totals { passed: 3, failed: 1 }));
-        assert_eq!(printed, output.as_bytes());
-        assert_eq!(pass_through("ok\n".as_bytes(), &mut printed).expect("reads from memory"), None);
-    }
+    fn only_a_failed_build_stops_later_stages() {
+        let mut schedule = schedule_of(&["unit", "e2e"]);
+        assert_eq!(start_all(&mut schedule), [BUILD]);
+        schedule.end(BUILD, true);
+        assert_eq!(start_all(&mut schedule), [""; 0]);
 
-    #[test]
-    fn the_slowest_stage_comes_first() {
-        let times = vec![("tidy", Duration::from_millis(1500)), ("tests", Duration::from_secs(754))];
-        assert_eq!(by_time(times), "12:35 in all; tests 12:34, tidy 0:01");
-    }
-
-    #[test]
-    fn a_stage_never_fails_silently() {
-        let totals = |passed, failed| Totals { passed, failed };
-        for (summaries, success, expected) in [
-            (None, true, totals(1, 0)),
-            (None, false, totals(0, 1)),
-            (Some(totals(3, 0)), true, totals(3, 0)),
-            (Some(totals(3, 0)), false, totals(3, 1)),
-            (Some(totals(3, 2)), false, totals(3, 2)),
-        ] {
-            assert_eq!(stage_totals(summaries, success), expected);
-        }
+        let mut schedule = schedule_of(&["unit", "e2e"]);
+        start_all(&mut schedule);
+        schedule.end(BUILD, false);
+        assert_eq!(start_all(&mut schedule), ["unit"]);
+        schedule.end("unit", true);
+        assert_eq!(start_all(&mut schedule), ["e2e"]);
     }
 }

@@ -121,7 +121,7 @@ pub use locality::Location;
 pub use meta::{Deletion, Meta, Owner, TypedVersion};
 pub use money::{MicroUsd, ParseMoneyError};
 pub use muster_mutant::mutant;
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 pub use muster_mutant::mutants;
 pub use node_groups::{GROUP_LABEL, OpenGroups, PoolHost};
 pub use node_labels::{NodeLabel, NodeLabels};

@@ -1,7 +1,10 @@
-//! Selects the active deliberate bug; compiled only with `--cfg mutants`. The check runs in a simulation's innermost
-//! loops, so it is a single atomic load.
+//! Selects the active deliberate bug, and checks that a test catches it. Only debug builds have this module.
 
+use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
+
+/// Set in a process that runs a single test.
+const ALONE: &str = "MUSTER_TEST_IS_ALONE";
 
 static CHOSEN: AtomicU64 = AtomicU64::new(0);
 
@@ -10,7 +13,8 @@ pub fn choose(name: Option<&str>) {
     CHOSEN.store(name.map_or(0, hash), Ordering::SeqCst);
 }
 
-/// Whether the mutant with this name hash is enabled.
+/// Whether the mutant with this name hash is enabled. A simulation asks this in its innermost loops.
+#[inline]
 pub fn is_on(hash: u64) -> bool {
     CHOSEN.load(Ordering::Relaxed) == hash
 }
@@ -27,14 +31,53 @@ pub const fn hash(name: &str) -> u64 {
     hash
 }
 
-/// Runs each test with the bug that it must catch, then without it. Panics if one passes with its bug, or fails without. For
-/// tests that run alone: a bug is switched on for the whole process.
+/// Runs each test with the bug that it must catch, then without it.
+///
+/// # Panics
+/// Panics if a test passes with its bug, or fails without it.
 pub fn assert_each_is_caught(caught_by: &[(&str, fn())]) {
-    for (name, rule) in caught_by {
-        choose(Some(name));
-        let broken = std::panic::catch_unwind(rule);
-        choose(None);
-        assert!(broken.is_err(), "{name} is not caught");
-        rule();
+    alone(|| {
+        for (name, test) in caught_by {
+            assert_is_noticed(name, || std::panic::catch_unwind(test).is_err());
+            test();
+        }
+    });
+}
+
+/// Runs a search with each bug; it returns whether it found a failure. Another test must run it without a bug.
+///
+/// # Panics
+/// Panics if the search finds nothing.
+pub fn assert_each_is_found(names: &[&str], search: impl Fn() -> bool) {
+    alone(|| {
+        for name in names {
+            assert_is_noticed(name, &search);
+        }
+    });
+}
+
+fn assert_is_noticed(name: &str, notices: impl FnOnce() -> bool) {
+    choose(Some(name));
+    let is_noticed = notices();
+    choose(None);
+    assert!(is_noticed, "{name} is not caught");
+    // `cargo xtask mutants` counts these lines.
+    println!("\n{name}: caught by a test");
+}
+
+/// Runs `work` in a process without other tests, because a bug is switched on for all threads.
+fn alone(work: impl FnOnce()) {
+    if std::env::var_os(ALONE).is_some() {
+        return work();
     }
+    let thread = std::thread::current();
+    let test = thread.name().expect("the test harness names each thread after its test");
+    let mut again = Command::new(std::env::current_exe().expect("the test executable has a path"));
+    // The expected panics need no backtrace.
+    again.args(["--exact", test, "--nocapture"]).env(ALONE, "1").env("RUST_BACKTRACE", "0");
+    let output = again.output().expect("the test executable starts");
+    let printed = String::from_utf8_lossy(&output.stdout);
+    print!("{printed}");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(printed.contains(" 1 passed;"), "no test is named {test}");
 }

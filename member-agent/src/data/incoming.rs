@@ -287,8 +287,7 @@ mod tests {
         assert_eq!(Incoming::open(&root, &id, &other).unwrap().held, BTreeSet::new());
     }
 
-    /// Run alone, since a bug is switched on for the whole process: `cargo xtask mutants`.
-    #[cfg(mutants)]
+    #[cfg(debug_assertions)]
     #[test]
     fn mutants_are_caught_by_the_rules_above() {
         muster_model::mutants::assert_each_is_caught(&[(

@@ -117,7 +117,7 @@ fn a_pod_gets_no_time_for_another() {
     assert_eq!(rig.deadlines.answer(&forged, at(1)), None);
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn mutants_of_fences_on_clusters_are_caught() {
     muster_model::mutants::assert_each_is_caught(&[

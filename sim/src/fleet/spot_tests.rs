@@ -207,8 +207,7 @@ fn a_past_deadline_keeps_a_job_from_starting_but_not_from_finishing() {
     .assert_eq(&format!("{}\n{}\n", report.summary(), report.deadline.unwrap()));
 }
 
-/// Run alone, since a bug is switched on for the whole process: `cargo xtask mutants`.
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn mutants_are_caught() {
     mutants::assert_each_is_caught(&[

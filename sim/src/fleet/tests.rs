@@ -396,8 +396,7 @@ fn bad_amounts_and_labels_are_refused() {
     );
 }
 
-/// Run alone, since a bug is switched on for the whole process: `cargo xtask mutants`.
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn mutants_are_caught() {
     use super::history_tests::{every_preemption_leads_to_a_start, no_job_waits_without_a_true_reason};
@@ -415,11 +414,5 @@ fn mutants_are_caught() {
         ("victims_never_spared", decisions_equal_kueues),
         ("shares_ignored", decisions_equal_kueues),
     ];
-    let survivors = bugs.into_iter().filter(|(name, test)| {
-        mutants::choose(Some(name));
-        let passes = std::panic::catch_unwind(test).is_ok();
-        mutants::choose(None);
-        passes
-    });
-    assert_eq!(survivors.map(|(name, _)| name).collect::<Vec<_>>(), [""; 0]);
+    mutants::assert_each_is_caught(&bugs);
 }

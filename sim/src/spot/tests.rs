@@ -45,8 +45,7 @@ fn the_bound_is_the_bill_of_a_schedule_that_can_be_seen_at_a_glance() {
     );
 }
 
-/// Run alone, since a bug is switched on for the whole process: `cargo xtask mutants`.
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn mutants_are_caught() {
     muster_model::mutants::assert_each_is_caught(&[(

@@ -42,9 +42,9 @@ muster() {
     esac
 }
 
-# The tests' executable replaces the release build.
+# The tests' executable replaces the one that cargo would build.
 cargo() {
-    [ "$1 $2 $3" = "run --release --" ] && muster "${@:4}"
+    [ "$1 $2" = "run --" ] && muster "${@:3}"
 }
 
 set +e -v

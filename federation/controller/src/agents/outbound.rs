@@ -46,8 +46,7 @@ mod tests {
         assert!(!held_by_a_log.try_send(HubMessage::RenewNow), "the log learns of the end");
     }
 
-    /// Run alone, since a bug is switched on for the whole process: `cargo xtask mutants`.
-    #[cfg(mutants)]
+    #[cfg(debug_assertions)]
     #[test]
     fn mutants_are_caught_by_the_rule_above() {
         let rule: fn() = the_stream_ends_with_its_session_although_a_log_holds_the_outbox;

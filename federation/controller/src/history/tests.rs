@@ -292,8 +292,7 @@ fn sums_are_wider_than_any_ledger() {
     assert_eq!(sums.total(), 2 * i128::from(i64::MAX));
 }
 
-/// Run alone, since a bug is switched on for the whole process: `cargo xtask mutants`.
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn mutants_are_caught_by_the_rules_above() {
     muster_model::mutants::assert_each_is_caught(&[

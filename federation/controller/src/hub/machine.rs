@@ -253,8 +253,7 @@ mod tests {
         assert!(written("not JSON").is_err());
     }
 
-    /// Run alone, since a bug is switched on for the whole process: `cargo xtask mutants`.
-    #[cfg(mutants)]
+    #[cfg(debug_assertions)]
     #[test]
     fn mutants_are_caught_by_the_rules_above() {
         let caught_by: [(&str, fn()); 2] = [

@@ -227,8 +227,7 @@ mod tests {
         assert!(AuthoritySet::read(&path, &vault, 8).is_err());
     }
 
-    /// Run alone, since a bug is switched on for the whole process: `cargo xtask mutants`.
-    #[cfg(mutants)]
+    #[cfg(debug_assertions)]
     #[test]
     fn mutants_are_caught_by_the_rules_above() {
         muster_model::mutants::assert_each_is_caught(&[

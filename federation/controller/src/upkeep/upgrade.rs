@@ -256,8 +256,7 @@ mod tests {
         the_level_is_what_all_can_do();
     }
 
-    /// Run alone, since a bug is switched on for the whole process: `cargo xtask mutants`.
-    #[cfg(mutants)]
+    #[cfg(debug_assertions)]
     #[test]
     fn mutants_are_caught_by_the_rule_above() {
         let caught_by: (&str, fn()) = ("level_raised_without_all", the_level_is_what_all_can_do);

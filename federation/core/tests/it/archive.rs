@@ -90,7 +90,7 @@ proptest! {
     }
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn a_mutant_that_forgets_archived_jobs_is_caught() {
     mutants::assert_each_is_caught(&[("archived_jobs_are_forgotten", an_archived_job_is_not_created_again)]);

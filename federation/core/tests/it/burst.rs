@@ -307,17 +307,13 @@ fn the_oracle_sees_what_is_not_legal() {
     assert!(legal(&of(&[Requested]), 2, 1).is_err());
 }
 
-/// With `RUSTFLAGS='--cfg mutants'`, by name and alone: the property above catches both bugs.
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn the_property_catches_the_mutants() {
     let moves: Moves = (0..255_u8).map(|n| (n, n.wrapping_mul(7), n.wrapping_mul(13), n % 5 == 0)).collect();
-    for name in ["burst_any_step", "burst_beyond_max"] {
-        muster_model::mutants::choose(Some(name));
-        assert!(history(&moves).is_err(), "{name} is not caught");
-    }
-    muster_model::mutants::choose(None);
-    assert_eq!(history(&moves), Ok(()));
+    muster_model::mutants::assert_each_is_found(&["burst_any_step", "burst_beyond_max"], || {
+        history(&moves).is_err()
+    });
 }
 
 #[test]

@@ -31,7 +31,7 @@ fn only_changes_to_its_basis_outdate_a_decision() {
     }
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn a_mutant_that_ignores_decisions_is_caught() {
     let caught_by: (&str, fn()) = ("outdated_decision_applied", only_changes_to_its_basis_outdate_a_decision);

@@ -186,7 +186,7 @@ fn a_reserved_place_is_given_up_when_the_job_needs_another_number_of_pods() {
     assert_eq!(check_invariants(&world.state), []);
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn mutants_of_gangs_are_caught() {
     muster_model::mutants::assert_each_is_caught(&[

@@ -148,7 +148,7 @@ fn jobs_of_older_versions_stay_under_keep_when_they_are_read_again() {
     );
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn a_mutant_that_fences_old_jobs_is_caught() {
     mutants::assert_each_is_caught(&[(

@@ -72,8 +72,7 @@ fn entries_below_the_level_delete_after_a_week_as_they_did() {
     assert_eq!(gone, [vec!["late"], vec!["late", "timed"]]);
 }
 
-/// Run alone, since a bug is switched on for the whole process: `cargo xtask mutants`.
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn a_mutant_that_deletes_by_age_is_caught() {
     let caught_by: (&str, fn()) =

@@ -269,7 +269,7 @@ proptest! {
     }
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn mutants_of_shares_are_caught() {
     muster_model::mutants::assert_each_is_caught(&[

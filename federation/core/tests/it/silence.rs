@@ -80,7 +80,7 @@ fn declaring_a_job_lost_ends_only_the_attempt_that_was_meant() {
     assert!(attempt(&world, "x").is_some() && attempt(&world, "y").is_some());
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn mutants_are_caught_by_the_rules_above() {
     mutants::assert_each_is_caught(&[

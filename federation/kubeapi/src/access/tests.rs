@@ -38,7 +38,7 @@ fn recorded_decisions_of_kube_apiserver_are_repeated() {
     }
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn a_mutant_that_ignores_namespaces_is_caught() {
     let caught_by: (&str, fn()) =

@@ -272,7 +272,7 @@ fn a_feed_that_fails_shrinks_or_jumps_keeps_its_prices() {
     }
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn mutants_are_caught_by_the_rules_above() {
     let caught_by: [(&str, fn()); 2] = [

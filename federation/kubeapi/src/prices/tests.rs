@@ -360,10 +360,7 @@ proptest! {
 
     #[test]
     fn no_feed_brings_a_bad_price_in(feeds in proptest::collection::vec(proptest::collection::vec(row(), 0..8), 1..5)) {
-        #[cfg(not(mutants))]
         prop_assert_eq!(feed(&feeds), Ok(()));
-        #[cfg(mutants)]
-        let _ = feed(&feeds);
     }
 
     #[test]
@@ -375,18 +372,13 @@ proptest! {
 }
 
 /// The same check catches each deliberate bug.
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn mutants_are_caught() {
-    let row = |price: &str, day: &str| format!("aws,region-0,,A100,{price},,,list,{day}\n");
-    for (mutant, feeds) in [
-        ("stale_price_taken", vec![vec![row("1.00", "2020-01-01")]]),
-        ("price_jump_taken", vec![vec![row("1.00", "2026-08-10")], vec![row("9.00", "2026-08-11")]]),
-    ] {
-        assert_eq!(feed(&feeds), Ok(()), "without {mutant}");
-        muster_model::mutants::choose(Some(mutant));
-        let caught = feed(&feeds);
-        muster_model::mutants::choose(None);
-        assert!(caught.is_err(), "{mutant} was not caught");
+    fn row(price: &str, day: &str) -> Vec<String> {
+        vec![format!("aws,region-0,,A100,{price},,,list,{day}\n")]
     }
+    let stale = || assert_eq!(feed(&[row("1.00", "2020-01-01")]), Ok(()));
+    let jump = || assert_eq!(feed(&[row("1.00", "2026-08-10"), row("9.00", "2026-08-11")]), Ok(()));
+    muster_model::mutants::assert_each_is_caught(&[("stale_price_taken", stale), ("price_jump_taken", jump)]);
 }

@@ -47,8 +47,7 @@ fn what_was_found_stays_until_a_majority_says_otherwise() {
     assert_eq!(compared(3, &[&[0, 0], &[5_000]]), (None, true));
 }
 
-/// Run alone, since a bug is switched on for the whole process: `cargo xtask mutants`.
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn mutants_are_caught_by_the_rules_above() {
     muster_model::mutants::assert_each_is_caught(&[(

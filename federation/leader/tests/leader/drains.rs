@@ -87,7 +87,7 @@ fn jobs_that_write_checkpoints_are_told_first() {
     assert_eq!(names, ["b", "a"]);
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn mutants_are_caught_by_the_rules_above() {
     muster_model::mutants::assert_each_is_caught(&[(

@@ -183,7 +183,7 @@ fn a_reboot_begins_a_new_measurement() {
     assert!(member.hub.state.time() >= TimeMs(START));
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn mutants_are_caught_by_the_rule_above() {
     muster_model::mutants::assert_each_is_caught(&[(

@@ -136,8 +136,7 @@ fn only_the_leader_that_requested_a_group_knows_that_it_was_never_used() {
     assert_eq!(failure(true), None);
 }
 
-/// Run alone, since a bug is switched on for the whole process: `cargo xtask mutants`.
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn mutants_are_caught_by_the_rule_above() {
     muster_model::mutants::assert_each_is_caught(&[(

@@ -192,7 +192,7 @@ fn more_capacity_is_committed_once_a_second_and_a_loss_at_once() {
 }
 
 /// Each bug that was put in on purpose is found by a test above.
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn mutants_are_caught() {
     muster_model::mutants::assert_each_is_caught(&[(

@@ -202,7 +202,7 @@ fn a_job_is_placed_as_soon_as_its_data_can_be_read() {
     assert_eq!(muster_placement::plan(&world.view, NOW).plan.assignments.len(), 1);
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn a_mutant_that_places_jobs_away_from_their_data_is_caught() {
     let caught_by = ("unreadable_data_ignored", what_is_carried_goes_only_where_pods_can_read_it as fn());

@@ -106,7 +106,7 @@ fn jobs_without_a_policy_are_fenced_on_spot_members() {
     }
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn mutants_are_caught_by_the_rules_above() {
     muster_model::mutants::assert_each_is_caught(&[

@@ -180,7 +180,7 @@ fn a_place_without_a_price_comes_after_dearer_places() {
     assert_eq!([chosen(0), chosen(8)], ["aws", "lab"]);
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn mutants_are_caught_by_the_order_of_places() {
     let caught_by: (&str, fn()) =

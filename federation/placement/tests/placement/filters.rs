@@ -87,7 +87,7 @@ fn closed_nodes_take_not_even_pods_that_ask_for_nothing() {
     );
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn a_mutant_that_gives_pods_to_closed_nodes_is_caught() {
     let caught_by = ("closed_nodes_take_pods", closed_nodes_take_not_even_pods_that_ask_for_nothing as fn());

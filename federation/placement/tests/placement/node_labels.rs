@@ -44,7 +44,7 @@ fn a_job_goes_to_nodes_with_the_labels_that_it_asks_for() {
     assert_eq!(nodes("job j 2x8 node:rack=x"), [0; 0], "one is taken");
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn a_mutant_that_ignores_labels_of_nodes_is_caught() {
     let caught_by = ("node_labels_ignored", a_job_goes_to_nodes_with_the_labels_that_it_asks_for as fn());
@@ -85,7 +85,7 @@ fn it_is_told_which_taint_keeps_a_job_from_the_nodes_that_would_do() {
     }
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn a_mutant_that_ignores_taints_of_nodes_is_caught() {
     let caught_by = ("node_taints_ignored", nodes_with_taints_are_for_jobs_that_tolerate_them as fn());

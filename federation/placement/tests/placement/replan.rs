@@ -286,18 +286,15 @@ fn what_changed_decides_what_all_would() {
     }
 }
 
-/// Run alone, since a bug is switched on for the whole process: `cargo xtask mutants`.
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn mutants_are_caught_by_what_changed_decides_what_all_would() {
-    for name in ["undrain_is_no_gain", "lane_given_up_at_once", "release_is_no_gain", "lost_fence_is_no_gain"]
-    {
-        muster_model::mutants::choose(Some(name));
+    let bugs = ["undrain_is_no_gain", "lane_given_up_at_once", "release_is_no_gain", "lost_fence_is_no_gain"];
+    muster_model::mutants::assert_each_is_found(&bugs, || {
         // A fixed seed, because some of the bugs show only in rare histories.
         let config = ProptestConfig { max_shrink_iters: 0, ..runner(50_000).config().clone() };
         let found = TestRunner::new_with_rng(config, TestRunner::deterministic().new_rng())
             .run(&changes(), |changes| agree(&changes));
-        muster_model::mutants::choose(None);
-        assert!(matches!(found, Err(TestError::Fail(..))), "{name} is not caught");
-    }
+        matches!(found, Err(TestError::Fail(..)))
+    });
 }

@@ -298,16 +298,11 @@ fn a_gang_starts_in_bounded_time_under_an_endless_stream() {
     }
 }
 
-/// Run alone, since a bug is switched on for the whole process: `cargo xtask mutants`.
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn mutants_are_caught_by_an_endless_stream() {
-    for name in ["reservation_ignored", "reservation_never_released"] {
-        muster_model::mutants::choose(Some(name));
-        let found = play(48);
-        muster_model::mutants::choose(None);
-        assert!(matches!(found, Err(TestError::Fail(..))), "{name} is not caught");
-    }
+    let bugs = ["reservation_ignored", "reservation_never_released"];
+    muster_model::mutants::assert_each_is_found(&bugs, || matches!(play(48), Err(TestError::Fail(..))));
 }
 
 #[test]
@@ -334,7 +329,7 @@ fn jobs_without_gpus_use_the_cpu_that_a_reservation_leaves() {
     }
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn a_mutant_that_gives_reserved_cpu_away_is_caught() {
     mutants::assert_each_is_caught(&[(

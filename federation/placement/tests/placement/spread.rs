@@ -206,7 +206,7 @@ fn a_share_that_cannot_start_is_evicted_after_a_minute() {
     assert_eq!(&*evictions(60)[0].message, "cheap cannot start a pod, so other clusters take over: no image");
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn mutants_of_spreading_are_caught() {
     muster_model::mutants::assert_each_is_caught(&[

@@ -87,10 +87,9 @@ fn what_keeps_a_pod_from_running_is_told_once_for_each_layer() {
 }
 
 /// The tests above catch each mutant.
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn mutants_are_caught() {
-    let _one_at_a_time = MUTANTS.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
     mutants::assert_each_is_caught(&[(
         "accepted_by_a_silent_cluster",
         nothing_is_said_of_what_nobody_here_can_start as fn(),

@@ -376,10 +376,9 @@ fn restarts_are_counted_over_moves() {
 }
 
 /// The tests above catch each mutant.
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn mutants_are_caught() {
-    let _one_at_a_time = MUTANTS.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
     let caught_by: [(&str, fn()); 4] = [
         ("pod_sets_mixed_up", a_retry_takes_a_place_of_its_own_set),
         ("child_order_ignored", a_set_waits_for_what_it_depends_on),

@@ -190,16 +190,11 @@ proptest! {
     }
 }
 
-/// The selected mutant is global to the process.
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn a_mutant_is_caught_by_what_a_damaged_chunk_must_do() {
-    let _turn = crate::rig::MUTANTS.lock().unwrap();
-    muster_model::mutants::choose(Some("chunk_hash_unchecked"));
-    let broken = [
-        std::panic::catch_unwind(a_damaged_chunk_is_not_stored_and_read_again_until_there_were_enough_tries),
-        std::panic::catch_unwind(what_is_read_back_damaged_is_fetched_again_but_not_for_ever),
-    ];
-    muster_model::mutants::choose(None);
-    assert!(broken.iter().all(Result::is_err), "chunk_hash_unchecked is not caught");
+    muster_model::mutants::assert_each_is_caught(&[
+        ("chunk_hash_unchecked", a_damaged_chunk_is_not_stored_and_read_again_until_there_were_enough_tries),
+        ("chunk_hash_unchecked", what_is_read_back_damaged_is_fetched_again_but_not_for_ever),
+    ]);
 }

@@ -180,10 +180,9 @@ proptest! {
     }
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn mutants_of_gangs_are_caught() {
-    let _one_at_a_time = MUTANTS.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
     mutants::assert_each_is_caught(&[(
         "lost_nodes_cost_gangs",
         a_rank_that_is_lost_with_its_node_costs_nothing,

@@ -30,10 +30,9 @@ fn later_attempts_report_a_leftover_pod_and_then_start_beside_it() {
     }
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn mutants_are_caught() {
-    let _one_at_a_time = crate::rig::MUTANTS.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
     muster_model::mutants::assert_each_is_caught(&[(
         "lost_pods_hold_gpus",
         later_attempts_report_a_leftover_pod_and_then_start_beside_it as fn(),

@@ -118,10 +118,9 @@ fn nobody_is_asked_about_an_attempt_without_pods() {
 }
 
 /// The tests above catch each mutant.
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn mutants_are_caught() {
-    let _one_at_a_time = crate::rig::MUTANTS.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
     mutants::assert_each_is_caught(&[(
         "moves_ask_nobody",
         what_is_held_back_goes_on_under_its_deadline as fn(),

@@ -202,10 +202,9 @@ fn a_program_that_fails_on_a_gpu_that_does_says_so() {
 }
 
 /// The tests above catch each mutant.
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn mutants_are_caught() {
-    let _one_at_a_time = crate::rig::MUTANTS.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
     mutants::assert_each_is_caught(&[
         ("closed_nodes_keep_jobs", a_job_is_given_back_when_its_node_stays_closed as fn()),
         ("broken_gangs_stay", super::children::pods_that_need_each_other_leave_together),

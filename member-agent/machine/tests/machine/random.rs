@@ -81,7 +81,6 @@ fn run(ops: &[Op]) {
     world.heal();
 }
 
-#[cfg(not(mutants))]
 proptest! {
     #![proptest_config(ProptestConfig { cases: 256, ..ProptestConfig::default() })]
 
@@ -91,24 +90,21 @@ proptest! {
     }
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn each_mutant_is_caught_by_random_sequences() {
     use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
-    let _turn = crate::rig::MUTANTS.lock().unwrap();
-    for mutant in
-        ["deadline_from_receipt", "start_after_deadline", "fenced_epoch_revived", "older_epoch_accepted"]
-    {
-        muster_model::mutants::choose(Some(mutant));
+    let bugs =
+        ["deadline_from_receipt", "start_after_deadline", "fenced_epoch_revived", "older_epoch_accepted"];
+    muster_model::mutants::assert_each_is_found(&bugs, || {
         let config =
             Config { cases: 20_000, failure_persistence: None, max_shrink_iters: 0, ..Config::default() };
         // A fixed seed makes every run catch the same mutants.
         let random = TestRng::deterministic_rng(RngAlgorithm::ChaCha);
-        let caught = TestRunner::new_with_rng(config, random).run(&ops(), |ops| {
+        let found = TestRunner::new_with_rng(config, random).run(&ops(), |ops| {
             run(&ops);
             Ok(())
         });
-        muster_model::mutants::choose(None);
-        assert!(caught.is_err(), "{mutant} is not caught");
-    }
+        found.is_err()
+    });
 }

@@ -170,7 +170,6 @@ fn run(limits: &Limits, exits: &[(u8, Exit)]) {
     exits.iter().for_each(|(pick, exit)| run.apply(*pick, *exit));
 }
 
-#[cfg(not(mutants))]
 proptest! {
     #![proptest_config(ProptestConfig { cases: 96, ..ProptestConfig::default() })]
 
@@ -180,20 +179,20 @@ proptest! {
     }
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn each_mutant_is_caught_within_500_jobs() {
     use proptest::test_runner::{Config, TestRunner};
-    let _turn = MUTANTS.lock().unwrap();
-    for mutant in ["index_limit_ignored", "failures_not_counted", "failures_forgotten_by_a_move"] {
-        muster_model::mutants::choose(Some(mutant));
+    let bugs = ["index_limit_ignored", "failures_not_counted", "failures_forgotten_by_a_move"];
+    muster_model::mutants::assert_each_is_found(&bugs, || {
         let config =
             Config { cases: 500, failure_persistence: None, max_shrink_iters: 0, ..Config::default() };
-        let caught = TestRunner::new(config).run(&(limits(), exits()), |(limits, exits)| {
+        // A fixed seed makes every run catch the same mutants.
+        let mut runner = TestRunner::new_with_rng(config, TestRunner::deterministic().new_rng());
+        let found = runner.run(&(limits(), exits()), |(limits, exits)| {
             run(&limits, &exits);
             Ok(())
         });
-        muster_model::mutants::choose(None);
-        assert!(caught.is_err(), "{mutant} is not caught");
-    }
+        found.is_err()
+    });
 }

@@ -7,10 +7,6 @@ use std::sync::Arc;
 use muster_member_machine::*;
 use muster_model::*;
 
-/// The selected mutant is global to the process.
-#[cfg(mutants)]
-pub static MUTANTS: std::sync::Mutex<()> = std::sync::Mutex::new(());
-
 /// The machine under test.
 pub struct Rig {
     pub machine: Machine,

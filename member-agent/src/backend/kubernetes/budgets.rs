@@ -213,7 +213,7 @@ mod tests {
         }
     }
 
-    #[cfg(mutants)]
+    #[cfg(debug_assertions)]
     #[test]
     fn mutants_of_budgets_are_caught() {
         muster_model::mutants::assert_each_is_caught(&[(

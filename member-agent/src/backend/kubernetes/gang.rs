@@ -79,7 +79,7 @@ mod tests {
         .assert_eq(&addresses(&alone));
     }
 
-    #[cfg(mutants)]
+    #[cfg(debug_assertions)]
     #[test]
     fn a_mutant_that_names_nobody_is_caught() {
         let caught_by = ("gang_without_service", the_pods_of_a_gang_have_names as fn());

@@ -286,7 +286,7 @@ mod tests {
         assert!(third.wait().await - since < EVERY, "in good order the next one begins at once");
     }
 
-    #[cfg(mutants)]
+    #[cfg(debug_assertions)]
     #[test]
     fn a_mutant_of_turns_is_caught() {
         muster_model::mutants::assert_each_is_caught(&[("turns_overlap", one_agent_works_at_a_time as fn())]);

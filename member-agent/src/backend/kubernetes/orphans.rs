@@ -151,7 +151,7 @@ mod tests {
         );
     }
 
-    #[cfg(mutants)]
+    #[cfg(debug_assertions)]
     #[test]
     fn a_mutant_of_orphans_is_caught() {
         muster_model::mutants::assert_each_is_caught(&[(

@@ -59,7 +59,7 @@ async fn controllers_of_a_cluster_do_not_take_a_new_pod_for_theirs() {
     assert_eq!((&labels["group.example/of"], &labels["role"]), (&json!("serve"), &json!("leader")));
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn a_mutant_of_given_labels_is_caught() {
     muster_model::mutants::assert_each_is_caught(&[(

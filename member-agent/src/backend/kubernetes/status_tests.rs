@@ -197,7 +197,7 @@ fn a_disruption_counts_only_if_it_reached_the_program() {
     }
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn a_mutant_of_late_disruptions_is_caught() {
     muster_model::mutants::assert_each_is_caught(&[(

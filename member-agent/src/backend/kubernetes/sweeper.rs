@@ -187,7 +187,7 @@ mod tests {
         backend.remove(pod().id).await.unwrap();
     }
 
-    #[cfg(mutants)]
+    #[cfg(debug_assertions)]
     #[test]
     fn a_mutant_of_stopped_pods_is_caught() {
         muster_model::mutants::assert_each_is_caught(&[(

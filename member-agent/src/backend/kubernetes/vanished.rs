@@ -147,7 +147,7 @@ mod tests {
         next.remove(pod().id).await.unwrap();
     }
 
-    #[cfg(mutants)]
+    #[cfg(debug_assertions)]
     #[test]
     fn a_mutant_of_vanished_pods_is_caught() {
         muster_model::mutants::assert_each_is_caught(&[(

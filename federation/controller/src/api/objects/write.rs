@@ -389,7 +389,7 @@ mod tests {
         what_needs_more_than_is_committed_waits();
     }
 
-    #[cfg(mutants)]
+    #[cfg(debug_assertions)]
     #[test]
     fn mutants_are_caught_by_the_rule_above() {
         let caught_by: (&str, fn()) =

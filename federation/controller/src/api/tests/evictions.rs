@@ -84,7 +84,7 @@ fn what_is_left_of_an_evicted_pod_is_not_shown() {
     assert!(show(PodPhase::Failed).is_none());
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn a_mutant_that_shows_evicted_pods_is_caught() {
     let caught_by = ("evicted_pods_stay", what_is_left_of_an_evicted_pod_is_not_shown as fn());

@@ -80,7 +80,7 @@ async fn a_user_grants_only_held_rights() {
     assert_eq!(world.dana("POST", BINDINGS, &all).await.code, 201);
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn a_mutant_that_allows_escalation_is_caught() {
     let caught_by: (&str, fn()) = ("escalation_allowed", a_user_grants_only_held_rights);

@@ -278,7 +278,7 @@ fn one_that_another_controller_manages_is_left_alone() {
     assert_eq!(managed("muster.sh/hub"), (false, None));
 }
 
-#[cfg(mutants)]
+#[cfg(debug_assertions)]
 #[test]
 fn mutants_are_caught() {
     let caught_by: (&str, fn()) = ("managed_by_ignored", one_that_another_controller_manages_is_left_alone);

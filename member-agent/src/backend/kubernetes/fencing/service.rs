@@ -176,7 +176,7 @@ mod tests {
         assert_eq!(took, Duration::ZERO);
     }
 
-    #[cfg(mutants)]
+    #[cfg(debug_assertions)]
     #[test]
     fn a_mutant_of_trials_is_caught() {
         muster_model::mutants::assert_each_is_caught(&[(

@@ -267,7 +267,7 @@ mod tests {
         assert_eq!(told, Some(message(STDOUT, &[])));
     }
 
-    #[cfg(mutants)]
+    #[cfg(debug_assertions)]
     #[test]
     fn a_mutant_that_speaks_first_is_caught() {
         let caught_by = ("greeted_unheard", a_client_is_told_nothing_before_it_reads as fn());

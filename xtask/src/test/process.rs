@@ -1,0 +1,61 @@
+//! Runs the command of one stage, with its output in a log file.
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use anyhow::Context;
+
+use super::summary::Outcome;
+use super::totals::Totals;
+use crate::stages::Stage;
+use crate::workspace::Workspace;
+use crate::{program, suite};
+
+/// Runs a stage that starts `start` after the whole run. A stage that cannot start has failed.
+pub fn run(workspace: &Workspace, stage: &'static Stage, start: Duration) -> Outcome {
+    let began = Instant::now();
+    let (output, has_passed) = match execute(workspace, stage) {
+        Ok(ended) => ended,
+        Err(error) => (format!("error: {error:#}\n"), false),
+    };
+    let totals = Totals::of_stage(&output, has_passed);
+    Outcome { stage, start, took: began.elapsed(), totals, output }
+}
+
+/// Returns the command's output, and whether it passed.
+fn execute(workspace: &Workspace, stage: &Stage) -> anyhow::Result<(String, bool)> {
+    let path = suite::folder(workspace)?.join(format!("{}.log", stage.name));
+    let log = File::create(&path).with_context(|| format!("cannot write {}", path.display()))?;
+
+    let mut command = Command::new("nice");
+    command.args(["-n", &stage.nice.to_string()]).args(words(workspace, stage.command)?);
+    if stage.command.starts_with("sim ") {
+        command.envs([program::KEEP_MEMORY]);
+    }
+    command.current_dir(workspace.root()).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+    let status = command.status().context("cannot start nice")?;
+
+    let output = String::from_utf8_lossy(&std::fs::read(&path)?).into_owned();
+    Ok((output, status.success()))
+}
+
+/// Splits a stage's command, and replaces the names of programs by their paths.
+fn words(workspace: &Workspace, command: &str) -> anyhow::Result<Vec<OsString>> {
+    let mut words = Vec::new();
+    let mut is_program = true;
+    for word in command.split(' ') {
+        match word {
+            _ if !is_program => words.push(word.into()),
+            // The running executable, even if a build has replaced it on disk.
+            "xtask" => words.push(format!("/proc/{}/exe", std::process::id()).into()),
+            script if script.contains('/') => words.push(workspace.root().join(script).into()),
+            "cargo" => words.push(workspace.cargo([]).get_program().to_owned()),
+            "nextest" => words.extend(suite::nextest(workspace)?),
+            built => words.push(suite::program(workspace, built)?.into()),
+        }
+        is_program = word == "--";
+    }
+    Ok(words)
+}
