@@ -10,6 +10,7 @@ mod mutants;
 mod openapi;
 mod program;
 mod purity;
+mod scripts;
 mod stages;
 mod steps;
 mod suite;
@@ -36,6 +37,8 @@ enum Command {
     Fix,
     /// Check the project's own rules: dependency direction, purity, licences, dead files, sizes, links
     Tidy(tidy::Options),
+    /// Lint the Python and shell files
+    Scripts,
     /// Build all tests and the programs that they start
     Build,
     /// Everything CI runs; the last line is `N passed, M failed`
@@ -82,6 +85,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Check => check::run(&workspace),
         Command::Fix => fix::run(&workspace),
         Command::Tidy(options) => tidy::run(&workspace, &options),
+        Command::Scripts => scripts::run(&workspace),
         Command::Build => suite::build(&workspace).map(|()| ExitCode::SUCCESS),
         Command::Test(options) => test::run(&workspace, &options),
         Command::Sim(arguments) => program::run(&workspace, "sim", &arguments),

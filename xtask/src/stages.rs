@@ -31,7 +31,7 @@ pub const QUICK: [&str; 3] = ["tidy", BUILD, "unit"];
 
 /// All stages.
 #[rustfmt::skip]
-pub static STAGES: [Stage; 18] = [
+pub static STAGES: [Stage; 19] = [
     stage("tidy",     &[],                  0,  2, "xtask tidy"),
     stage(BUILD,      &[],                  0, 15, "xtask build"),
     stage("tools",    &[],                  5, 17, TOOLS),
@@ -42,6 +42,7 @@ pub static STAGES: [Stage; 18] = [
     stage("kube-2",   &["e2e", "add-ons"],  0, 14, "kube -- nextest --profile kube-2"),
     stage("manual",   &["kube-1"],          0,  3, "kube -- nextest --profile manual"),
     stage("bench",    &["manual"],          0,  2, "bench all --smoke"),
+    stage("scripts",  &[BUILD],            15,  5, "xtask scripts"),
     stage("plant",    &[BUILD],            15,  5, "xtask tidy --plant"),
     stage("check",    &[BUILD],            15, 28, "xtask check"),
     stage("examples", &["check"],          15,  2, "cargo test --doc --workspace --locked --quiet"),
