@@ -217,6 +217,8 @@ impl History {
     /// Plans until nothing is left to plan. `Err` if that never comes to an end.
     fn come_to_rest(&mut self) -> Result<(), String> {
         for _ in 0..100 {
+            // The leader does this before each cycle too.
+            self.world.view.wake(self.now);
             if !self.world.view.wants_plan(self.now) {
                 return Ok(());
             }
@@ -284,6 +286,22 @@ fn what_changed_decides_what_all_would() {
     if let Err(TestError::Fail(why, least)) = runner(256).run(&changes(), |changes| agree(&changes)) {
         panic!("{why}: {least:#?}");
     }
+}
+
+#[test]
+fn a_job_that_waits_for_spot_is_woken_by_time_alone() {
+    let submit = |kind| Change::Submit { kind, is_old: false };
+    let history = [
+        submit(1),
+        Change::Store(0),
+        Change::Join { slot: 1, kind: 1 },
+        submit(1),
+        Change::Join { slot: 0, kind: 2 },
+        submit(9),
+        Change::End { nth: 0, retry: true },
+        Change::Later { minutes: 24 },
+    ];
+    agree(&history).unwrap();
 }
 
 #[cfg(debug_assertions)]
