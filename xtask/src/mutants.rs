@@ -27,8 +27,10 @@ pub fn run(workspace: &Workspace, options: &Options) -> anyhow::Result<ExitCode>
     let nextest = suite::nextest(workspace)?;
     let mut tests = Command::new(&nextest[0]);
     tests.args(&nextest[1..]).args(["--profile", "mutants"]);
-    let mut simulator = program::command(&suite::program(workspace, "sim")?);
-    simulator.arg("--mutants");
+    // Only the simulator can wait for the processor: some of the tests have real timeouts.
+    let mut simulator = Command::new("nice");
+    simulator.args(["-n", "19"]).arg(suite::program(workspace, "sim")?).arg("--mutants");
+    simulator.envs([program::KEEP_MEMORY]);
 
     let mut caught = BTreeSet::new();
     let tests_passed = hunt(tests, workspace, &mut caught)?;

@@ -64,7 +64,7 @@ fn beside_clusters(workspace: &Workspace, bench: &Path, arguments: &Arguments) -
 }
 
 /// Returns the command that starts one of these programs.
-pub fn command(executable: &Path) -> Command {
+fn command(executable: &Path) -> Command {
     let mut program = Command::new(executable);
     if executable.ends_with("sim") {
         program.envs([KEEP_MEMORY]);

@@ -29,26 +29,26 @@ pub const BUILD: &str = "build";
 /// The stages of `--quick`.
 pub const QUICK: [&str; 3] = ["tidy", BUILD, "unit"];
 
-/// All stages.
+/// Each stage with those that it follows, its niceness, its budget and its command.
 #[rustfmt::skip]
 pub static STAGES: [Stage; 19] = [
     stage("tidy",     &[],                  0,  2, "xtask tidy"),
-    stage(BUILD,      &[],                  0, 15, "xtask build"),
-    stage("tools",    &[],                  5, 17, TOOLS),
-    stage("add-ons",  &["tools"],          10, 13, ADD_ONS),
+    stage(BUILD,      &[],                  0, 18, "xtask build"),
+    stage("tools",    &[],                  5, 20, TOOLS),
+    stage("add-ons",  &["tools"],          10, 17, ADD_ONS),
     stage("unit",     &[BUILD],             0,  3, "nextest --profile unit"),
-    stage("e2e",      &["unit", "tools"],   0, 13, "nextest --profile e2e"),
-    stage("kube-1",   &["e2e", "add-ons"],  0, 10, "kube -- nextest --profile kube-1"),
-    stage("kube-2",   &["e2e", "add-ons"],  0, 14, "kube -- nextest --profile kube-2"),
-    stage("manual",   &["kube-1"],          0,  3, "kube -- nextest --profile manual"),
+    stage("e2e",      &["unit", "tools"],   0, 11, "nextest --profile e2e"),
+    stage("kube-1",   &["e2e", "add-ons"],  0, 17, "kube -- nextest --profile kube-1"),
+    stage("kube-2",   &["e2e", "add-ons"],  0, 16, "kube -- nextest --profile kube-2"),
+    stage("manual",   &["kube-1"],          0,  4, "kube -- nextest --profile manual"),
     stage("bench",    &["manual"],          0,  2, "bench all --smoke"),
     stage("scripts",  &[BUILD],            15,  5, "xtask scripts"),
     stage("plant",    &[BUILD],            15,  5, "xtask tidy --plant"),
-    stage("check",    &[BUILD],            15, 28, "xtask check"),
+    stage("check",    &[BUILD],            15, 45, "xtask check"),
     stage("examples", &["check"],          15,  2, "cargo test --doc --workspace --locked --quiet"),
-    stage("mutants",  &[BUILD],            19, 28, "xtask mutants --no-build"),
-    stage("sim",      &[BUILD],            19, 24, "sim --seeds 200"),
-    stage("spread",   &["sim"],            19,  2, "sim --scenario spread-jobs --seeds 20"),
+    stage("mutants",  &[BUILD],             0, 45, "xtask mutants --no-build"),
+    stage("sim",      &[BUILD],            19, 36, "sim --seeds 200"),
+    stage("spread",   &["sim"],            19,  7, "sim --scenario spread-jobs --seeds 20"),
     stage("queues",   &["spread"],         19,  2, "sim --scenario queues --seeds 20"),
     stage("stories",  &["queues"],         19,  2, "sim --scenario all --seeds 60"),
 ];
