@@ -46,7 +46,13 @@ const LINTERS: [Linter; 3] = [
     },
     Linter {
         tool: tools::MYPY,
-        arguments: &["--strict", "--ignore-missing-imports", "--cache-dir=/dev/null"],
+        arguments: &[
+            "--strict",
+            "--ignore-missing-imports",
+            "--scripts-are-modules",
+            "--explicit-package-bases",
+            "--cache-dir=/dev/null",
+        ],
         language: Language::Python,
         checks_tests: false,
         planted: "def untyped(value):\n    return value\n",
