@@ -3,7 +3,7 @@
 //! ```text
 //!  local/    `muster up` with real processes, certificates and disks, and fault injection
 //!  kube/     real Kubernetes clusters, each in its own Linux namespaces
-//!  tools/    programs of other projects, built from their Go modules: kubectl, API server, etcd, hey
+//!  tools/    programs of other projects, prebuilt or built with Go: kubectl, API server, etcd, hey
 //!  upgrade/  a rolling upgrade from a released executable to this one
 //!  bench/    benchmarks of the real product against its peers
 //! ```

@@ -28,7 +28,7 @@ use record::Record;
 /// The names of the files in `released`.
 const SCENARIOS: [&str; 5] = ["burst", "faults", "files", "hub", "jobs"];
 
-/// Routes that do not answer with JSON, each with what it does instead.
+/// Routes without a JSON answer, each with a description of its answer.
 const UNRECORDED: [(&str, &str); 2] = [
     ("GET /muster/v1/backup", "streams the state as a binary file"),
     ("GET /muster/v1/history/*/*", "answers with the bytes of a segment"),

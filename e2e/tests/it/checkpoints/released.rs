@@ -10,7 +10,7 @@ use super::{assert_ends, checkpoint};
 /// The epoch of the attempt that wrote the checkpoints.
 const EPOCH: u64 = 274;
 
-/// The recording: `store` is the checkpoint path, and `files` is what was put there.
+/// The recording: `store` is the checkpoint path, and `files` holds the original files.
 fn recording() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../federation/controller/tests/released/f995bd20/checkpoint")
 }
