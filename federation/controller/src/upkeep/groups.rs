@@ -10,9 +10,10 @@ use std::time::Duration;
 use muster_core::State;
 use muster_kubeapi::field::FieldError;
 use muster_kubeapi::kinds::{GroupStep, StoredKind, admit, downgrade, group_steps, render};
-use muster_model::{Answer, Command, Job, Key, Kind, Object, Precondition, Put, PutMode, kinds};
+use muster_model::{Answer, Command, Job, Key, Kind, Object, Precondition, Put, PutMode, kinds, mutant};
 use muster_proto::log::level_of;
 use serde_json::{Value, json};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::clock::now;
@@ -29,8 +30,8 @@ pub async fn keep_groups(hub: Hub, cancel: CancellationToken) {
     let [sets, job_sets] = [kinds::LEADER_WORKER_SET, kinds::JOB_SET].map(Kind::new);
     // Whether this replica has completed all pending steps since it became leader.
     let mut is_settled = false;
+    let mut changes = Changes { sets: hub.moved(&sets), job_sets: hub.moved(&job_sets) };
     loop {
-        let (mut set_moved, mut job_set_moved) = (hub.moved(&sets), hub.moved(&job_sets));
         is_settled = match hub.leads() {
             None => false,
             Some(_) => look(&hub, &sets, &job_sets, !is_settled).await.unwrap_or_else(|error| {
@@ -38,11 +39,30 @@ pub async fn keep_groups(hub: Hub, cancel: CancellationToken) {
                 false
             }),
         };
+        let has_sets = hub.stale().count(&sets) > 0;
         tokio::select! {
             () = cancel.cancelled() => return,
-            () = tokio::time::sleep(LOOK) => {}
-            Ok(()) = set_moved.changed() => is_settled = false,
-            Ok(()) = job_set_moved.changed(), if hub.stale().count(&sets) > 0 => is_settled = false,
+            has_changed = changes.wait(has_sets) => is_settled &= !has_changed,
+        }
+    }
+}
+
+/// Subscriptions to both kinds. They outlive each wait, so that a change between two waits ends the second.
+struct Changes {
+    sets: watch::Receiver<()>,
+    job_sets: watch::Receiver<()>,
+}
+
+impl Changes {
+    /// Waits for a change, at most for [`LOOK`]. Returns whether there was one.
+    async fn wait(&mut self, has_sets: bool) -> bool {
+        if mutant!(group_change_between_waits_lost) {
+            self.job_sets.mark_unchanged();
+        }
+        tokio::select! {
+            () = tokio::time::sleep(LOOK) => false,
+            Ok(()) = self.sets.changed() => true,
+            Ok(()) = self.job_sets.changed(), if has_sets => true,
         }
     }
 }
@@ -114,4 +134,27 @@ fn put(key: Key, object: Value, old: Option<&Object>, mode: PutMode) -> Result<C
     let old = old.map(|old| render::value(kind, old));
     let put: Put = admit(kind, object, old.as_ref())?.put(key, mode, hub_principal(), None);
     Ok(Command::Put(Box::new(put)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_change_right_after_a_timeout_ends_the_next_wait() {
+        let (_set_changes, sets) = watch::channel(());
+        let (job_set_changes, job_sets) = watch::channel(());
+        let mut changes = Changes { sets, job_sets };
+        assert!(!changes.wait(true).await);
+        job_set_changes.send_replace(());
+        assert!(changes.wait(true).await);
+        assert!(!changes.wait(true).await, "a change counts once");
+    }
+
+    #[cfg(debug_assertions)]
+    #[test]
+    fn mutants_are_caught_by_the_rule_above() {
+        let rule: fn() = a_change_right_after_a_timeout_ends_the_next_wait;
+        muster_model::mutants::assert_each_is_caught(&[("group_change_between_waits_lost", rule)]);
+    }
 }
