@@ -91,7 +91,8 @@ async fn finish_jobs(recorder: &mut Recorder) {
     submit(recorder, &failed).await;
     explain(recorder, "done", |why| why["phase"] == "Complete").await;
     explain(recorder, "failed", |why| why["phase"] == "Failed" && any_has(&why["pods"], "/pod")).await;
-    recorder.wait_for_verb("get transfers", |list| any_has(&list["items"], "/status")).await;
+    // The hub may hear of the job's end before the transfer's.
+    recorder.wait_for_verb("get transfers", |list| any_has(&list["items"], "/status/end")).await;
 }
 
 async fn exceed_quota(recorder: &mut Recorder) {

@@ -234,21 +234,22 @@ mod tests {
         Ok(epochs.iter().map(|(epoch, is_live)| ((*epoch).to_owned(), *is_live)).collect())
     }
 
-    /// Returns an epoch unique to this process, so that concurrent test runs search different ports.
+    /// Returns an epoch unique to this process. Other processes claim ports too, so no test can predict numbers.
     fn epoch(number: u32) -> String {
-        format!("{}{number}", std::process::id())
+        format!("{number}{}", std::process::id())
     }
 
     fn numbers(ports: &[Port]) -> Vec<u16> {
         ports.iter().map(Port::number).collect()
     }
 
-    /// Serializes the tests, because one could take the ports that another releases.
-    static PORTS: Mutex<()> = Mutex::new(());
+    fn has_claims(owner: &Owner) -> bool {
+        let sockets = [fs::read(SOCKETS).unwrap(), fs::read(SOCKETS).unwrap()].concat();
+        String::from_utf8_lossy(&sockets).contains(&format!("-{}-", owner.0))
+    }
 
     #[test]
     fn an_attempt_keeps_its_ports_and_shares_none() {
-        let _alone = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
         let (one, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let (agent, beside) = (GangPorts::open(one.path()).unwrap(), GangPorts::open(other.path()).unwrap());
         let reserve = |agent: &GangPorts| agent.reserve(&epoch(1), 3, || seen(&[])).unwrap();
@@ -266,15 +267,16 @@ mod tests {
         assert!(first.iter().all(|port| !taken.contains(port)), "{first:?} {taken:?}");
         let again = GangPorts::open(one.path()).unwrap();
         assert_eq!(numbers(&reserve(&again)), first);
-        // Once the shims are dead too, another agent may take the ports first.
-        drop((again, shims));
-        let faster = numbers(&reserve(&GangPorts::open(third.path().join("other").as_path()).unwrap()));
-        assert_eq!(faster, first);
+        // Once the shims are dead too, the ports are free for other agents.
+        let owner = again.owner(&epoch(1));
+        drop(again);
+        assert!(has_claims(&owner));
+        drop(shims);
+        assert!(!has_claims(&owner));
     }
 
     #[test]
     fn agents_that_choose_at_once_share_no_port() {
-        let _alone = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
         let epoch = epoch(4);
         let chosen: Vec<Vec<Port>> = std::thread::scope(|scope| {
             let choose = |number: u32| choose(&Owner(format!("test.{number}-{epoch}")), &epoch, 20).unwrap();
@@ -287,7 +289,6 @@ mod tests {
 
     #[test]
     fn ports_of_dead_attempts_go_back_and_those_in_use_are_passed_over() {
-        let _alone = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
         let state = tempfile::tempdir().unwrap();
         let agent = GangPorts::open(state.path()).unwrap();
         let (dead, live_one) = (epoch(2), epoch(3));
