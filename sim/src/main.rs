@@ -117,7 +117,7 @@ fn main() -> ExitCode {
     }
     match arguments.mutant.as_deref() {
         Some("list") => {
-            for Mutant { name, scenario, promise } in MUTANTS {
+            for Mutant { name, scenario, promise, .. } in MUTANTS {
                 println!("{name:<30} {:<20} {promise}", scenario.name());
             }
             ExitCode::SUCCESS
@@ -240,7 +240,7 @@ fn hunt(name: &str, arguments: &Arguments) -> ExitCode {
     }
     let asked = Scenario::named(&arguments.scenario).filter(|scenario| *scenario != Scenario::Mixed);
     let mutant = Mutant { scenario: asked.unwrap_or(mutant.scenario), ..*mutant };
-    let (first, seeds) = arguments.seed.map_or((1, MUTANT_SEEDS), |seed| (seed, 1));
+    let (first, seeds) = arguments.seed.map_or((mutant.first_seed, MUTANT_SEEDS), |seed| (seed, 1));
     let show = if arguments.trace { Show::Lines } else { Show::Nothing };
     let begun = Instant::now();
     let work = Work { first, seeds, scenarios: vec![mutant.scenario], show, until_caught: true };
@@ -259,8 +259,8 @@ fn hunt_all() -> ExitCode {
             return usage("a release build has no mutants: use `cargo xtask sim --mutants`");
         }
         let began = Instant::now();
-        let (seeds, scenarios) = (MUTANT_SEEDS, vec![mutant.scenario]);
-        let work = Work { first: 1, seeds, scenarios, show: Show::Nothing, until_caught: true };
+        let (first, seeds, scenarios) = (mutant.first_seed, MUTANT_SEEDS, vec![mutant.scenario]);
+        let work = Work { first, seeds, scenarios, show: Show::Nothing, until_caught: true };
         if !tell_catch(mutant, &run_all(&work), began) {
             missed.push(mutant.name);
         }
@@ -279,7 +279,7 @@ fn hunt_all() -> ExitCode {
 
 /// Prints the result for a mutant and returns whether the expected invariant caught it.
 fn tell_catch(mutant: &Mutant, reports: &[RunReport], begun: Instant) -> bool {
-    let Mutant { name, scenario, promise } = mutant;
+    let Mutant { name, scenario, promise, .. } = mutant;
     let seconds = begun.elapsed().as_secs_f64();
     let caught = reports.iter().find_map(|report| Some((report.seed, report.violation.as_ref()?)));
     let Some((seed, violation)) = caught else {

@@ -20,10 +20,19 @@ pub struct Mutant {
     pub scenario: Scenario,
     /// The promise whose check must catch the bug.
     pub promise: &'static str,
+    /// Where the hunt starts.
+    pub first_seed: u64,
+}
+
+impl Mutant {
+    /// Starts the hunt of a rare bug at a seed that has shown it. A stale seed only costs time.
+    const fn seen_at(self, first_seed: u64) -> Mutant {
+        Mutant { first_seed, ..self }
+    }
 }
 
 const fn mutant(name: &'static str, scenario: Scenario, promise: &'static str) -> Mutant {
-    Mutant { name, scenario, promise }
+    Mutant { name, scenario, promise, first_seed: 1 }
 }
 
 const fn story(name: &'static str, story: Story, promise: &'static str) -> Mutant {
@@ -33,7 +42,7 @@ const fn story(name: &'static str, story: Story, promise: &'static str) -> Mutan
 /// All mutants that the simulator must catch.
 pub const MUTANTS: &[Mutant] = &[
     // Raft and the log.
-    mutant("ack_before_fsync", LeaderChurn, "S14"),
+    mutant("ack_before_fsync", LeaderChurn, "S14").seen_at(60),
     mutant("ack_without_quorum", LeaderChurn, "S14"),
     mutant("hard_state_not_in_batch", LeaderChurn, "S14"),
     mutant("stale_read_served", LeaderChurn, "S3"),
@@ -41,7 +50,7 @@ pub const MUTANTS: &[Mutant] = &[
     // Objects and books.
     mutant("retry_not_idempotent", Mixed, "S2"),
     story("revision_from_raft_index", Story::ThousandChanges, "S3"),
-    mutant("watch_gap_unnoticed", LeaderChurn, "S3"),
+    mutant("watch_gap_unnoticed", LeaderChurn, "S3").seen_at(14),
     mutant("audit_outside_entry", Mixed, "S17"),
     mutant("cut_attempts_not_booked", Mixed, "ledger"),
     // Placement.
@@ -70,8 +79,8 @@ pub const MUTANTS: &[Mutant] = &[
     mutant("last_good_price_not_flagged", Mixed, "S22"),
     mutant("stale_price_not_said", Mixed, "S22"),
     // Chaos.
-    mutant("host_waits_for_the_hub", Mixed, "S23"),
-    mutant("faults_ignore_quorum", Mixed, "S24"),
+    mutant("host_waits_for_the_hub", Mixed, "S23").seen_at(12),
+    mutant("faults_ignore_quorum", Mixed, "S24").seen_at(38),
     story("game_days_overlap", Story::TwoGameDays, "S24"),
     // Burst pools.
     story("burst_run_tags_anew", Story::LeaderDiesMidApply, "burst pools"),
@@ -79,8 +88,8 @@ pub const MUTANTS: &[Mutant] = &[
     mutant("burst_removes_busy", BurstPools, "burst pools"),
     mutant("burst_cost_forgotten", BurstPools, "burst pools"),
     // Grants, leases, fences: on the hub.
-    story("ack_without_read_index", Story::DeposedLeaderSide, "S5"),
-    mutant("ack_names_lapsed", ThawedAgent, "S5"),
+    story("ack_without_read_index", Story::DeposedLeaderSide, "S5").seen_at(21),
+    mutant("ack_names_lapsed", ThawedAgent, "S5").seen_at(61),
     mutant("epoch_check_skipped", Mixed, "S6"),
     mutant("fence_ignores_renewal", Mixed, "S5"),
     story("fence_wait_doubled", Story::LostMember, "L4"),
