@@ -24,10 +24,9 @@ pub fn run(workspace: &Workspace) -> anyhow::Result<ExitCode> {
         &mut workspace.cargo(["check", "--quiet", "--locked", "-p", "muster"]),
         "It builds only beside tests: name the missing feature in the Cargo.toml of the package that needs it.",
     )?;
-    steps.command(
-        "docs",
-        workspace.cargo(["doc", "--workspace", "--no-deps", "--locked"]).env("RUSTDOCFLAGS", "-D warnings"),
-        "Fix the reported doc comments.",
-    )?;
+    // The product's packages have the features of the executable alone, so this step reuses that one's work.
+    let mut docs = workspace.cargo(["doc", "--workspace", "--no-deps", "--locked"]);
+    docs.args(["--exclude", "muster-e2e", "--exclude", "muster-sim", "--exclude", "xtask"]);
+    steps.command("docs", docs.env("RUSTDOCFLAGS", "-D warnings"), "Fix the reported doc comments.")?;
     Ok(ExitCode::SUCCESS)
 }

@@ -1,9 +1,9 @@
 //! The stages of `cargo xtask test`. A new stage is one line.
 //!
 //! ```text
-//!  build --+-- unit --- e2e --+-- kube-1 --- manual --- bench     tests with deadlines
-//!  tools --+-- add-ons -------+-- kube-2
-//!          +-- check, mutants, sim, ...                           use the time that these leave
+//!  build --+-- unit --- e2e --+-- kube-1 --- bench       tests with deadlines
+//!  tools --+-- add-ons -------+-- kube-2 --- manual
+//!          +-- check, mutants, sim, ...                 use the time that these leave
 //! ```
 //!
 //! In a command, `cargo` is the toolchain's, `xtask` is this program, and `nextest` runs tests of the stage `build` by a
@@ -40,8 +40,8 @@ pub static STAGES: [Stage; 19] = [
     stage("e2e",      &["unit", "tools"],   0, 11, "nextest --profile e2e"),
     stage("kube-1",   &["e2e", "add-ons"],  0, 17, "kube -- nextest --profile kube-1"),
     stage("kube-2",   &["e2e", "add-ons"],  0, 16, "kube -- nextest --profile kube-2"),
-    stage("manual",   &["kube-1"],          0,  4, "kube -- nextest --profile manual"),
-    stage("bench",    &["manual"],          0,  2, "bench all --smoke"),
+    stage("manual",   &["kube-2"],          0,  4, "kube -- nextest --profile manual"),
+    stage("bench",    &["kube-1"],          0,  2, "bench all --smoke"),
     stage("scripts",  &[BUILD],            15,  5, "xtask scripts"),
     stage("plant",    &[BUILD],            15,  5, "xtask tidy --plant"),
     stage("check",    &[BUILD],            15, 45, "xtask check"),

@@ -57,7 +57,7 @@ static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 #[tokio::test(flavor = "multi_thread")]
 async fn jobs_run_on_real_clusters() {
     let _alone = TURN.lock().await;
-    let Some(world) = World::new().await else { return };
+    let Some(world) = World::with_replicas(3).await else { return };
     life::all(&world).await;
     modes::all(&world).await;
     names::all(&world).await;
@@ -118,7 +118,7 @@ async fn pods_obey_the_kueue_of_their_cluster() {
 #[tokio::test(flavor = "multi_thread")]
 async fn jobs_outlive_what_happens_to_clusters() {
     let _alone = TURN.lock().await;
-    let Some(world) = World::new().await else { return };
+    let Some(world) = World::with_replicas(3).await else { return };
     game_day::nodes_and_pods_are_struck(&world).await;
     game_day::jobs_live_through_it(&world).await;
     drains::a_drain_waits_for_disruption_budgets(&world).await;
@@ -158,13 +158,18 @@ struct World {
 }
 
 impl World {
-    /// Starts a hub with all clusters as members and creates a namespace. Returns `None` without clusters.
+    /// Most tests here are about members. Followers would mostly idle, and still take a tenth of a core.
     async fn new() -> Option<World> {
+        World::with_replicas(1).await
+    }
+
+    /// Starts a hub with all clusters as members and creates a namespace. Returns `None` without clusters.
+    async fn with_replicas(replicas: u8) -> Option<World> {
         let clusters = clusters()?;
         let [exe] = tools::or_skip([Tool::Kubectl134])?;
         let contexts: Vec<&str> = clusters.iter().map(|cluster| &*cluster.name).collect();
-        let options = Options { args: vec!["--kube".into(), contexts.join(",")], ..Options::steady() };
-        let federation = Federation::start(&options);
+        let args = vec![format!("--controllers={replicas}"), "--kube".into(), contexts.join(",")];
+        let federation = Federation::start(&Options { args, ..Options::steady() });
         let kubectl = Kubectl::new(exe.clone(), &federation, "team");
         kubectl.ok("create namespace team").await;
         Some(World { kubectl, federation, clusters, exe })

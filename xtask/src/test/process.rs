@@ -31,14 +31,23 @@ fn execute(workspace: &Workspace, stage: &Stage) -> anyhow::Result<(String, bool
 
     let mut command = Command::new("nice");
     command.args(["-n", &stage.nice.to_string()]).args(words(workspace, stage.command)?);
-    if stage.command.starts_with("sim ") {
-        command.envs([program::KEEP_MEMORY]);
-    }
+    command.envs(environment(stage.command).iter().copied());
     command.current_dir(workspace.root()).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
     let status = command.status().context("cannot start nice")?;
 
     let output = String::from_utf8_lossy(&std::fs::read(&path)?).into_owned();
     Ok((output, status.success()))
+}
+
+/// Returns settings that save processor time. Benchmarks get none, because their competitors must run as usual.
+fn environment(command: &str) -> &'static [(&'static str, &'static str)] {
+    match command.split(' ').next() {
+        Some("sim") => &[program::KEEP_MEMORY],
+        // Dozens of Go programs share two cores. Each collects garbage less often, and has no thread that spins for work.
+        Some("kube") => &[("GOGC", "400"), ("GOMAXPROCS", "1")],
+        Some("nextest") => &[("GOGC", "400")],
+        _ => &[],
+    }
 }
 
 /// Splits a stage's command, and replaces the names of programs by their paths.

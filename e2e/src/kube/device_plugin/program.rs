@@ -27,7 +27,7 @@ const KUBELET: &str = "kubelet.sock";
 /// File name of the plugin's socket.
 const SOCKET: &str = "simulated-gpus.sock";
 /// Polling interval for the file of failed GPUs.
-const LOOK: Duration = Duration::from_millis(20);
+const LOOK: Duration = Duration::from_millis(100);
 
 /// Offer simulated GPUs to the local kubelet
 #[derive(Args)]
