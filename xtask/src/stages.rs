@@ -35,7 +35,7 @@ pub static STAGES: [Stage; 19] = [
     stage("tidy",     &[],                  0,  2, "xtask tidy"),
     stage(BUILD,      &[],                  0, 18, "xtask build"),
     stage("tools",    &[],                  5, 20, TOOLS),
-    stage("add-ons",  &["tools"],          10, 17, ADD_ONS),
+    stage("add-ons",  &["tools"],          10, 22, ADD_ONS),
     stage("unit",     &[BUILD],             0,  3, "nextest --profile unit"),
     stage("e2e",      &["unit", "tools"],   0, 11, "nextest --profile e2e"),
     stage("kube-1",   &["e2e", "add-ons"],  0, 17, "kube -- nextest --profile kube-1"),
