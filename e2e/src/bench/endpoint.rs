@@ -28,6 +28,9 @@ const WINDOW_BYTES: u32 = 10 << 20;
 const ASK_AFTER: Duration = Duration::from_secs(5);
 /// How long a whole request may take.
 const PATIENCE: Duration = Duration::from_secs(60);
+/// How often a request that gets 429 is sent again, as in client-go, and the pause before that.
+const RETRIES: u32 = 10;
+const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// A server's address, trusted certificates and bearer token.
 #[derive(Clone)]
@@ -136,7 +139,15 @@ impl Endpoint {
     }
 
     async fn send(&self, method: Method, path: &str, body: Bytes) -> anyhow::Result<Value> {
-        let answer = self.once(method.clone(), path, JSON, body).await?;
+        let mut answer = self.once(method.clone(), path, JSON, body.clone()).await?;
+        // An API server answers 429 while it fills the cache of a custom kind.
+        for _ in 0..RETRIES {
+            if answer.status != StatusCode::TOO_MANY_REQUESTS {
+                break;
+            }
+            tokio::time::sleep(RETRY_AFTER).await;
+            answer = self.once(method.clone(), path, JSON, body.clone()).await?;
+        }
         if !answer.status.is_success() {
             bail!("{method} {path}: {} {}", answer.status, String::from_utf8_lossy(&answer.body));
         }
