@@ -209,9 +209,11 @@ async fn dispatch(call: &Call, target: &Target, body: &Bytes) -> Answered {
     match route {
         Route::Resource(request) => resource(call, request, body).await,
         Route::Discovery(path) => discover::document(call, path),
-        Route::OpenApiV2 => discover::openapi_v2(call),
-        Route::OpenApiIndex => discover::openapi(call, Some(call.api.openapi.index())),
-        Route::OpenApiDocument(path) => discover::openapi(call, call.api.openapi.document(path)),
+        Route::OpenApiV2 => discover::openapi_v2(call).await,
+        Route::OpenApiIndex => discover::openapi(call, Some(discover::rendered(call).await.index())),
+        Route::OpenApiDocument(path) => {
+            discover::openapi(call, discover::rendered(call).await.document(path))
+        }
         Route::Version => Ok(discover::version()),
         Route::Other => Err(Status::path_not_found()),
     }

@@ -8,7 +8,7 @@ use muster_kubeapi::kinds;
 use muster_kubeapi::list::TokenKey;
 use muster_kubeapi::openapi::OpenApi;
 use muster_kubeapi::resource::Registry;
-use tokio::sync::watch;
+use tokio::sync::{OnceCell, watch};
 
 use super::denials::Denials;
 use super::gate::Gate;
@@ -82,8 +82,8 @@ pub struct Api {
     pub join_url: String,
     /// The served resources.
     pub registry: Registry,
-    /// OpenAPI documents of the served resources.
-    pub openapi: OpenApi,
+    /// OpenAPI documents of the served resources, rendered on first use so that a replica starts sooner.
+    pub openapi: OnceCell<OpenApi>,
     /// Polls of the members' Nodes.
     pub node_polls: NodePolls,
     /// Frozen states for pages.
@@ -138,7 +138,7 @@ impl Api {
             certificates,
             rotation,
             join_url: config.own().map(|own| format!("https://{}", own.agents)).unwrap_or_default(),
-            openapi: OpenApi::new(&registry),
+            openapi: OnceCell::new(),
             registry,
             node_polls: NodePolls::default(),
             snapshots: Snapshots::default(),

@@ -5,7 +5,7 @@ use http::header::{ACCEPT, ETAG, HOST, IF_NONE_MATCH};
 use http::{HeaderValue, Response, StatusCode};
 use muster_kubeapi::discovery;
 use muster_kubeapi::negotiate::{self, Endpoint, Shape};
-use muster_kubeapi::openapi::{Document, v2};
+use muster_kubeapi::openapi::{Document, OpenApi, v2};
 use muster_kubeapi::path::DiscoveryPath;
 use muster_kubeapi::status::Status;
 
@@ -53,6 +53,16 @@ pub fn document(call: &Call, path: &DiscoveryPath) -> Answered {
     Ok(response)
 }
 
+/// All OpenAPI documents. The first caller has them rendered, outside the threads that serve requests.
+pub async fn rendered(call: &Call) -> &OpenApi {
+    let registry = call.api.registry;
+    let render = || async move {
+        let task = tokio::task::spawn_blocking(move || OpenApi::new(&registry));
+        task.await.expect("the embedded schemas can be rendered")
+    };
+    call.api.openapi.get_or_init(render).await
+}
+
 /// An OpenAPI document; 304 if the client has it.
 ///
 /// # Errors
@@ -67,8 +77,9 @@ pub fn openapi(call: &Call, document: Option<&Document>) -> Answered {
 ///
 /// # Errors
 /// 406 if the client accepts neither protobuf nor JSON.
-pub fn openapi_v2(call: &Call) -> Answered {
-    let (accepted, documents) = (call.header(&ACCEPT).unwrap_or_default(), call.api.openapi.v2());
+pub async fn openapi_v2(call: &Call) -> Answered {
+    let accepted = call.header(&ACCEPT).unwrap_or_default();
+    let documents = rendered(call).await.v2();
     if !v2::PROTOBUF.iter().any(|media_type| accepted.contains(media_type)) {
         return openapi(call, Some(&documents.json));
     }
