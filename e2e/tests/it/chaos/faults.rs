@@ -32,13 +32,18 @@ pub fn state_of(pid: i32) -> Option<char> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_partition_is_taken_back_in_time_though_hub_and_agent_are_killed() {
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start_in_memory(&Options::default());
     let member = federation.names("agent").remove(0);
     let begun = json(&federation, &["chaos", "partition", &member, "--for", "6s"]);
     let keys: Vec<&String> = begun.as_object().expect("an object").keys().collect();
     assert_eq!(keys, ["expiresAt", "id", "kind", "owner", "target"]);
     let id = id_of(&begun);
     until_state(&federation, &id, "active").await;
+    // The agent stores the fault only after the hub has committed it.
+    until("the agent's record", || async {
+        records(&federation).iter().any(|path| path.to_string_lossy().ends_with(".fault.json")).then_some(())
+    })
+    .await;
     assert!(federation.signal(&member, Signal::SIGKILL));
     for controller in federation.names("controller") {
         assert!(federation.signal(&controller, Signal::SIGKILL));
@@ -48,7 +53,8 @@ async fn a_partition_is_taken_back_in_time_though_hub_and_agent_are_killed() {
     })
     .await;
     let late = ms(&confirmed["revertedAt"]) - ms(&confirmed["expiresAt"]);
-    assert!((-200..=1_000).contains(&late), "{late} ms late");
+    // The agent shortens the fault by the time that its report to the hub took.
+    assert!((-2_000..=1_000).contains(&late), "{late} ms late");
     until("contact", || is_ready(&federation, &member)).await;
     until("no residue", || async { records(&federation).is_empty().then_some(()) }).await;
 }

@@ -28,12 +28,13 @@ fn plan_hash(federation: &Federation, name: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_small_game_day_passes_through_a_change_of_leader() {
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start_in_memory(&Options::default());
     let member = federation.names("agent").remove(0);
     let targets = json!({"members": {"names": [&member]}});
     let faults_wanted = json!([
         {"kind": "partition", "for": "4s", "targets": targets},
-        {"kind": "kill", "after": "5s", "for": "2s", "targets": targets},
+        // The agent needs up to two seconds for each attempt to reach the new leader.
+        {"kind": "kill", "after": "7s", "for": "4s", "targets": targets},
     ]);
     federation.create(GAME_DAYS, &day("small", &faults_wanted)).await;
     let hash = plan_hash(&federation, "small");
@@ -65,7 +66,7 @@ async fn a_small_game_day_passes_through_a_change_of_leader() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_aborted_game_day_heals_and_two_never_overlap() {
-    let federation = Federation::start(&Options::steady());
+    let federation = Federation::start_in_memory(&Options::steady());
     let member = federation.names("agent").remove(0);
     let targets = json!({"members": {"names": [&member]}});
     for name in ["first", "second"] {

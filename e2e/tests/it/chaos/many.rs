@@ -37,7 +37,7 @@ async fn all_faults_end_in_time_whoever_is_killed() {
     let wanted = from_environment("MUSTER_CHAOS_FAULTS", 10);
     let seed = from_environment("MUSTER_SEED", 5);
     println!("MUSTER_CHAOS_FAULTS={wanted} MUSTER_SEED={seed}");
-    let federation = Federation::start(&Options::default());
+    let federation = Federation::start_in_memory(&Options::default());
     let mut random = SplitMix64(seed);
     let (mut late, mut kills) = (Vec::new(), 0);
     while late.len() < wanted as usize {

@@ -94,6 +94,7 @@ impl World {
         let names: Vec<String> = self.agents.iter().map(|agent| agent.name.clone()).collect();
         only(&self.federation, &names).await;
         let epoch = runs_of(&self.federation, &fenced).await[0].epoch;
+        assert!(!of_attempt(&fenced, epoch).is_empty(), "the first attempt runs");
 
         let since = now_ms();
         let silence: Box<dyn Any + Send> = match fault {
@@ -112,11 +113,7 @@ impl World {
         println!("{word}: ms after it fell silent: fenced attempt dead {dead}, runs again {again}");
         assert!(dead < FENCE_AFTER_MS, "the deadline means dead: {dead} ms");
         assert!(again > dead && again < REPLACED_WITHIN_MS + START_MS, "{again} ms");
-        assert_eq!(
-            processes(&format!("MUSTER_EPOCH={epoch}")).len(),
-            0,
-            "nothing of the first attempt is left"
-        );
+        assert!(of_attempt(&fenced, epoch).is_empty(), "nothing of the first attempt is left");
         assert_ne!(lives[0].cluster, lives[1].cluster);
         self.goes_on(&kept).await;
 
@@ -153,7 +150,7 @@ impl World {
             let _gone_already = kill(Pid::from_raw(sidecar), Signal::SIGKILL);
         }
         until_within(PATIENCE, "its processes to end", || async {
-            processes(&format!("MUSTER_EPOCH={epoch}")).is_empty().then_some(())
+            of_attempt(job, epoch).is_empty().then_some(())
         })
         .await;
         let dead = now_ms() - since;
@@ -261,13 +258,20 @@ fn ends(log: &Path) -> Option<(u64, u64)> {
     Some((first, lines.next_back().and_then(time).unwrap_or(first)))
 }
 
-/// Returns the PIDs, in any container, whose environment has an entry that starts with `variable`.
+/// Returns the PIDs of one attempt. The epoch alone would also match jobs of other hubs on this machine.
+fn of_attempt(job: &str, epoch: u64) -> Vec<i32> {
+    let of_job = processes(&format!("MUSTER_JOB=default/{job}\0"));
+    let of_epoch = processes(&format!("MUSTER_EPOCH={epoch}\0"));
+    of_epoch.into_iter().filter(|pid| of_job.contains(pid)).collect()
+}
+
+/// Returns the PIDs, in any container, whose environment has an entry that starts with `variable`. Entries end with NUL.
 fn processes(variable: &str) -> Vec<i32> {
     let pids = std::fs::read_dir("/proc").expect("a /proc").flatten();
     let pids = pids.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
     let carries = |pid: &i32| {
         let environment = std::fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
-        environment.split(|byte| *byte == 0).any(|found| found.starts_with(variable.as_bytes()))
+        environment.split_inclusive(|byte| *byte == 0).any(|found| found.starts_with(variable.as_bytes()))
     };
     pids.filter(carries).collect()
 }

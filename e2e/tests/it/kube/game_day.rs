@@ -19,10 +19,11 @@ pub(super) async fn jobs_live_through_it(world: &World) {
     kubectl.ok("wait --for=jsonpath={.status.ready}=1 job/stays --timeout=90s").await;
 
     let members = |name: &str| json!({"members": {"names": [name]}});
+    // A step that is committed late also ends late, and an overlap would exceed the limit of one member.
     let faults = json!([
         {"kind": "partition", "for": "12s", "targets": members(&here)},
-        {"kind": "kill", "after": "14s", "for": "3s", "targets": members(&other.name)},
-        {"kind": "drain", "after": "18s", "for": "15s", "targets": members(&here)},
+        {"kind": "kill", "after": "15s", "for": "3s", "targets": members(&other.name)},
+        {"kind": "drain", "after": "21s", "for": "15s", "targets": members(&here)},
     ]);
     begin(world, "clusters", &faults, 1).await;
     // Submit an unpinned job during the game day.

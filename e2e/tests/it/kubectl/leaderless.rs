@@ -11,7 +11,9 @@ const JOBS: usize = 100;
 #[tokio::test(flavor = "multi_thread")]
 async fn a_write_outlives_the_leader_that_it_was_sent_to() {
     let Some([kubectl]) = tools::or_skip([Tool::Kubectl134]) else { return };
-    let federation = Federation::start(&Options::default());
+    // The leader must not change before it is frozen, and its successor must come within a write's wait for one.
+    let args = vec!["--election-timeout-ms=1000".to_owned()];
+    let federation = Federation::start(&Options { args, ..Options::default() });
     let kubectl = Kubectl::new(kubectl, &federation, "default");
     let leader = federation.leader().await;
     let follower = federation.names("controller").into_iter().find(|name| *name != leader);
