@@ -8,7 +8,8 @@
 //! ```
 //!
 //! All waiting reads share one round. A round's name includes the start counter, so that a response from before a
-//! restart never matches a current round.
+//! restart never matches a current round. The answer to a retried round still counts, or no read would complete while a
+//! round trip takes longer than the timeout.
 
 use std::collections::BTreeMap;
 
@@ -35,6 +36,8 @@ pub(crate) struct Reads {
 struct Read {
     token: Token,
     gives_up_at: u64,
+    /// The number of the first round that begins after the read arrived. No earlier round may confirm it.
+    first_round: u64,
 }
 
 struct Round {
@@ -57,7 +60,8 @@ impl Reads {
     }
 
     pub(crate) fn add(&mut self, token: Token, now: u64) {
-        self.waiting.push(Read { token, gives_up_at: now + self.timeout_ticks });
+        let first_round = self.next_round + 1;
+        self.waiting.push(Read { token, gives_up_at: now + self.timeout_ticks, first_round });
     }
 
     /// Whether reads are waiting and another round is allowed.
@@ -68,20 +72,22 @@ impl Reads {
     /// Put all waiting reads into a new round.
     pub(crate) fn start(&mut self, now: u64) -> RoundName {
         self.next_round += 1;
-        let mut name = [0; 24];
-        name[..8].copy_from_slice(&self.id.get().to_be_bytes());
-        name[8..16].copy_from_slice(&self.incarnation.to_be_bytes());
-        name[16..].copy_from_slice(&self.next_round.to_be_bytes());
+        let name = self.name(self.next_round);
         let reads = std::mem::take(&mut self.waiting);
         self.rounds.insert(name, Round { reads, retry_at: now + self.retry_ticks });
         name
     }
 
-    /// Marks a round as confirmed. Ignores rounds that were retried in the meantime.
+    /// Marks a round as confirmed. Ignores names that this incarnation has not given out.
     pub(crate) fn confirm(&mut self, name: &[u8], index: u64) {
-        let round = RoundName::try_from(name).ok().and_then(|name| self.rounds.remove(&name));
-        if let Some(round) = round {
-            self.confirmed.push((index, round.reads));
+        let Some(number) = self.number_of(name) else { return };
+        let name = self.name(number);
+        let reads = match self.rounds.remove(&name) {
+            Some(round) => round.reads,
+            None => self.take_arrived_before(number),
+        };
+        if !reads.is_empty() {
+            self.confirmed.push((index, reads));
         }
     }
 
@@ -130,6 +136,31 @@ impl Reads {
         let confirmed = std::mem::take(&mut self.confirmed).into_iter().flat_map(|(_, reads)| reads);
         waiting.into_iter().chain(confirmed).map(|read| read.token).collect()
     }
+
+    fn name(&self, number: u64) -> RoundName {
+        let mut name = [0; 24];
+        name[..8].copy_from_slice(&self.id.get().to_be_bytes());
+        name[8..16].copy_from_slice(&self.incarnation.to_be_bytes());
+        name[16..].copy_from_slice(&number.to_be_bytes());
+        name
+    }
+
+    /// Returns the number of a round that this incarnation has started.
+    fn number_of(&self, name: &[u8]) -> Option<u64> {
+        let number = u64::from_be_bytes(*name.last_chunk()?);
+        (number <= self.next_round && name == self.name(number)).then_some(number)
+    }
+
+    /// Takes the unconfirmed reads that arrived before a round began, wherever its retry has put them.
+    fn take_arrived_before(&mut self, number: u64) -> Vec<Read> {
+        let mut taken = Vec::new();
+        let in_rounds = self.rounds.values_mut().map(|round| &mut round.reads);
+        for reads in in_rounds.chain([&mut self.waiting]) {
+            taken.extend(reads.extract_if(.., |read| read.first_round <= number));
+        }
+        self.rounds.retain(|_, round| !round.reads.is_empty());
+        taken
+    }
 }
 
 #[cfg(test)]
@@ -141,17 +172,34 @@ mod tests {
     }
 
     #[test]
-    fn a_late_answer_to_a_repeated_round_confirms_nothing() {
+    fn a_late_answer_confirms_only_the_reads_from_before_its_round() {
         let mut reads = reads();
         reads.add(Token(1), 0);
         let first = reads.start(0);
+        reads.add(Token(2), 1);
         assert!(reads.tick(4).is_empty());
-        reads.confirm(&first, 9);
-        assert!(reads.release(100).is_empty());
         let second = reads.start(4);
-        reads.confirm(&second, 9);
+        reads.add(Token(3), 5);
+        reads.confirm(&first, 9);
         assert!(reads.release(8).is_empty());
-        assert_eq!(reads.release(9), vec![(Token(1), 9)]);
+        assert_eq!(reads.release(100), vec![(Token(1), 9)]);
+        assert!(reads.tick(8).is_empty());
+        reads.confirm(&second, 12);
+        assert_eq!(reads.release(100), vec![(Token(2), 12)]);
+        assert_eq!(reads.drain(), vec![Token(3)]);
+    }
+
+    #[test]
+    fn names_that_were_not_given_out_confirm_nothing() {
+        let mut reads = reads();
+        reads.add(Token(1), 0);
+        reads.start(0);
+        let before_restart = Reads::new(reads.id, 0, &Timing::default()).start(0);
+        let not_started = reads.name(2);
+        for name in [&before_restart[..], &not_started[..], &[1][..]] {
+            reads.confirm(name, 9);
+        }
+        assert!(reads.release(100).is_empty());
     }
 
     #[test]

@@ -4,7 +4,7 @@ use muster_consensus::log_store::DiskFault;
 use muster_consensus::{Input, MembershipChange, Outcome, ReadOutcome, Refusal, Role};
 
 use crate::ledger::replica;
-use crate::world::World;
+use crate::world::{World, small_config};
 
 #[test]
 fn groups_of_one_three_and_five_elect_and_commit() {
@@ -194,6 +194,52 @@ fn lost_read_requests_are_repeated() {
     world.cut.clear();
     world.run_until("the read", |world| world.reads.contains_key(&read));
     assert!(matches!(world.reads[&read], ReadOutcome::Ready { .. }));
+}
+
+/// Returns a group with the longest election timeout, whose round trip of 300 ms outlasts the retry of a read.
+fn slow_group() -> World {
+    let mut config = small_config(11, 3);
+    config.replica.timing.election_ticks = 40;
+    let mut world = World::with_config(11, 3, config);
+    world.elect();
+    world.run(300);
+    world.latency = 150;
+    world
+}
+
+#[test]
+fn reads_complete_when_a_round_outlasts_its_retry() {
+    let mut world = slow_group();
+    let leader = world.elect();
+    let term = world.statuses()[0].term;
+    for id in 1..=3 {
+        let token = world.propose(leader, format!("{id}"));
+        world.run_until("the commit", |world| world.answers.contains_key(&token));
+        let Outcome::Committed { index, .. } = world.answers[&token] else { panic!("not committed") };
+        let read = world.read(id);
+        world.run_until("the read's end", |world| world.reads.contains_key(&read));
+        assert!(world.statuses().iter().all(|status| status.term == term), "the leader keeps its quorum");
+        assert_eq!(world.reads[&read], ReadOutcome::Ready { index }, "on replica {id}");
+    }
+}
+
+/// Reads overlap, so late answers arrive while newer reads share a round with the repeated ones.
+#[test]
+fn late_answers_serve_no_stale_read() {
+    let mut world = slow_group();
+    let leader = world.elect();
+    let mut reads = Vec::new();
+    for number in 0..200 {
+        world.propose(leader, format!("{number}"));
+        world.run(10);
+        let committed = world.statuses().iter().map(|status| status.committed).max().unwrap();
+        reads.push((world.read(1 + number % 3), committed));
+    }
+    world.run_until("all reads", |world| world.reads.len() == reads.len());
+    for (read, committed) in reads {
+        let ReadOutcome::Ready { index } = world.reads[&read] else { panic!("{read:?} timed out") };
+        assert!(index >= committed, "{read:?} saw {index}, but {committed} was committed before it");
+    }
 }
 
 #[test]

@@ -21,6 +21,8 @@ pub struct World {
     pub nodes: BTreeMap<u64, Node>,
     pub cut: BTreeSet<(u64, u64)>,
     pub faults: Faults,
+    /// Milliseconds that every message takes, before the random delay.
+    pub latency: u64,
     pub answers: BTreeMap<Token, Outcome<usize>>,
     pub changes: BTreeMap<Token, Outcome<Membership>>,
     pub reads: BTreeMap<Token, ReadOutcome>,
@@ -101,6 +103,7 @@ impl World {
             nodes: BTreeMap::new(),
             cut: BTreeSet::new(),
             faults: Faults { max_delay: 3, ..Faults::default() },
+            latency: 0,
             answers: BTreeMap::new(),
             changes: BTreeMap::new(),
             reads: BTreeMap::new(),
@@ -314,7 +317,7 @@ impl World {
         let copies = if self.random.below(1_000) < self.faults.duplicated { 2 } else { 1 };
         for _ in 0..copies {
             self.next_message += 1;
-            let at = self.now + 1 + self.random.below(self.faults.max_delay.max(1));
+            let at = self.now + self.latency + 1 + self.random.below(self.faults.max_delay.max(1));
             self.flying.insert((at, self.next_message), (from, message.to.get(), message.bytes.clone()));
         }
     }
