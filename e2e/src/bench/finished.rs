@@ -117,6 +117,7 @@ impl Replica {
             children: ChildProgress::default(),
             waiting: None,
             closed: Vec::new(),
+            gpu_use: None,
         };
         let (member, incarnation) = (attempt.assignment.member.clone(), attempt.incarnation.clone()?);
         Some(Command::ReportAttempts { member, incarnation, reports: vec![report] })

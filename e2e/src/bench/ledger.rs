@@ -83,6 +83,7 @@ fn booking(number: u64, runs: u64) -> Item {
         lost_gpu_ms: 0,
         rate: None,
         submission: None,
+        gpu_use: None,
     };
     let booking = Booking {
         sequence: number,

@@ -13,6 +13,8 @@ use crate::workloads::next_timer;
 
 /// How long an event is kept after it last happened, as kube-apiserver's `--event-ttl`.
 pub const EVENT_TTL: DurationMs = DurationMs::HOUR;
+/// How long a code for the console can be used.
+pub const LOGIN_CODE_TTL: DurationMs = DurationMs::from_secs(300);
 /// How long a finished job without a TTL was kept below `level::KEPT_JOBS`.
 pub const FINISHED_TTL: DurationMs = DurationMs::from_secs(7 * 24 * 3600);
 /// How long a fault is kept after its end.
@@ -237,6 +239,7 @@ pub fn expires_at(object: &Object) -> Option<TimeMs> {
     match &object.status {
         Status::Event(event) => Some(event.last.plus(EVENT_TTL)),
         Status::Opaque if object.key.is(kinds::EVENT) => Some(object.meta.created.plus(EVENT_TTL)),
+        Status::Opaque if object.key.is(kinds::LOGIN_CODE) => Some(object.meta.created.plus(LOGIN_CODE_TTL)),
         Status::Budget(budget) => Some(budget.next_change()),
         Status::JoinToken(token) => Some(token.expires),
         Status::Transfer(transfer) => transfer.expires(),

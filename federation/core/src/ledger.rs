@@ -4,7 +4,7 @@
 
 use muster_model::{
     Assignment, Attempt, Booking, CostKind, CostLine, DurationMs, MicroUsd, RentedGpus, Resources, Revision,
-    Run, RunPhase, Submission, TimeMs,
+    Run, RunPhase, Submission, TimeMs, UseTotals,
 };
 use sha2::{Digest, Sha256};
 
@@ -78,6 +78,9 @@ pub fn booking_link(booking: &Booking, previous: [u8; 32]) -> [u8; 32] {
     if let Some(submission) = &run.submission {
         add_submission(&mut hash, submission);
     }
+    if let Some(totals) = &run.gpu_use {
+        add_use(&mut hash, totals);
+    }
     hash.finalize().into()
 }
 
@@ -88,6 +91,13 @@ fn add_submission(hash: &mut Sha256, submission: &Submission) {
         add_text(hash, text);
     }
     for number in [at.0, requests.gpu_milli, requests.cpu_milli, requests.memory_bytes] {
+        hash.update(number.to_be_bytes());
+    }
+}
+
+fn add_use(hash: &mut Sha256, totals: &UseTotals) {
+    let UseTotals { measured_gpu_ms, active_gpu_ms, idle_gpu_ms, peak_memory_bytes, is_simulated } = *totals;
+    for number in [measured_gpu_ms, active_gpu_ms, idle_gpu_ms, peak_memory_bytes, is_simulated.into()] {
         hash.update(number.to_be_bytes());
     }
 }

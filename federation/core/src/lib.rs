@@ -27,8 +27,10 @@ mod workloads;
 
 pub use apply::Applied;
 pub use audit::{ChainHead, audit_link};
+pub use index::LOGIN_CODE_TTL;
 pub use invariants::{Violation, check as check_invariants, check_jobs as check_job_invariants};
 pub use ledger::{Bill, booking_link};
 pub use state::archive::{Archived, Page, Stored};
 pub use state::costs::OpenCost;
+pub use state::gpu_states::GpuStates;
 pub use state::{RestoreError, State};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::{
     Assignment, Checkpoint, ChildProgress, CostMeter, DurationMs, Epoch, FinishReason, Incarnation, Key,
-    MicroUsd, PlacementSpec, PodClaim, RentedGpus, Silence, StopReason, TimeMs, Uid,
+    MicroUsd, PlacementSpec, PodClaim, RentedGpus, Silence, StopReason, TimeMs, Uid, UseTotals,
 };
 
 /// An attempt that may be alive.
@@ -228,6 +228,8 @@ pub struct AttemptReport {
     /// Claims that waiting pods cannot use because their Nodes are closed. The hub replaces them while the other pods
     /// run.
     pub closed: Vec<PodClaim>,
+    /// The use of its GPUs. Only the report of its end has it.
+    pub gpu_use: Option<Box<UseTotals>>,
 }
 
 /// A grant as its member holds it: enough for a hub that does not know of it to take it over.

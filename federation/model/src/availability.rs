@@ -58,6 +58,11 @@ impl Availability {
         self.closed.or(self.contact)
     }
 
+    /// Whether the hub knows the member's state.
+    pub fn is_in_contact(self) -> bool {
+        self.contact.is_none()
+    }
+
     /// Returns `Ready`, or the reasons as words, such as `NotReady,Drained`.
     pub fn words(self) -> String {
         let words: Vec<&str> = self.contact.into_iter().chain(self.closed).map(Unavailable::word).collect();

@@ -6,9 +6,9 @@ use crate::decision::Decision;
 use crate::{
     AbortFaults, ApproveGameDay, Assignment, AttemptReport, BurstCommand, Document, DocumentHash, Drain,
     DurationMs, Epoch, EventSeverity, GpuSource, HeldAttempt, Incarnation, Key, MemberName, NodeLabels,
-    NodeRun, NodeShape, Notice, Notices, Owner, PodClaim, PodRoom, Principal, ProbeGameDay, RefreshQueues,
-    ReportData, ReportFault, Resources, ResumeChaos, Revision, SetActive, SkipGameDay, Spec, StartFault,
-    StartGameDay, StopGameDay, TimeMs, Uid,
+    NodeRun, NodeShape, Notice, Notices, Owner, PodClaim, PodRoom, PostponeIdle, Principal, ProbeGameDay,
+    RefreshQueues, ReportData, ReportFault, Resources, ResumeChaos, Revision, SetActive, SkipGameDay, Spec,
+    StartFault, StartGameDay, StopGameDay, TimeMs, Uid, WarnIdle,
 };
 
 /// One log entry: a command and the time the leader stamped on it.
@@ -149,6 +149,10 @@ pub enum Command {
     Tree(Box<crate::TreeCommand>),
     /// Activate or deactivate a job in its queue.
     SetActive(SetActive),
+    /// Warn of, postpone or carry out the reclaim of an idle job.
+    Idle(Box<IdleCommand>),
+    /// Advance the cursor of a Notifier.
+    Notified(Box<crate::Notified>),
     /// Apply a user's command, unless its authorization is out of date.
     Authorized {
         /// The basis of the permission.
@@ -406,4 +410,30 @@ pub struct DeclareJobLost {
     pub epoch: Epoch,
     /// The operator, for the audit log.
     pub principal: Principal,
+}
+
+/// One decision about an idle job.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IdleCommand {
+    /// The job, never a share.
+    pub job: Key,
+    /// The job's uid.
+    pub uid: Uid,
+    /// The decision.
+    pub step: IdleStep,
+}
+
+/// The decisions about an idle job.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum IdleStep {
+    /// Starts a countdown, or replaces it with one of other terms.
+    Warn(WarnIdle),
+    /// Withdraws the warning.
+    Clear,
+    /// Moves the reclaim, and withdraws the warning.
+    Postpone(PostponeIdle),
+    /// Deletes the job, as announced.
+    Delete,
+    /// Stores the job with `suspend` set, as announced. The proposer edits the document, because apply reads none.
+    Suspend(Box<Put>),
 }

@@ -11,7 +11,7 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use crate::{
-    Assignment, Attempt, AttemptState, Charge, ChildProgress, DurationMs, Finish, FinishReason,
+    Assignment, Attempt, AttemptState, Charge, ChildProgress, DurationMs, Finish, FinishReason, IdleState,
     IndexFailures, IndexSet, JobSpec, MemberName, PodCounts, Spread, StopCause, TimeMs, Workload,
 };
 
@@ -48,6 +48,8 @@ pub struct Job {
     pub workload: Option<Box<Workload>>,
     /// The run time that the checkpoints of ended attempts hold. Set only for jobs with a deadline, once an attempt has ended.
     pub saved_work: Option<DurationMs>,
+    /// The decisions about its idle GPUs, if there are any.
+    pub idle: Option<Box<IdleState>>,
 }
 
 /// Skips empty newer fields, so that state digests of older versions stay valid.
@@ -69,6 +71,7 @@ impl Hash for Job {
             priority,
             workload,
             saved_work,
+            idle,
         } = self;
         (spec, phase, attempt, start_time, pods, completed_indexes, index_failures, children).hash(state);
         (attempts, queued_at, suspension_changed).hash(state);
@@ -80,6 +83,9 @@ impl Hash for Job {
         }
         if let Some(saved_work) = saved_work {
             saved_work.hash(state);
+        }
+        if let Some(idle) = idle {
+            idle.hash(state);
         }
     }
 }
@@ -104,6 +110,7 @@ impl Job {
             priority: 0,
             workload: None,
             saved_work: None,
+            idle: None,
         };
         job.complete_if_empty(now);
         job
@@ -234,6 +241,11 @@ impl Job {
     /// Returns the time that orders the job among those of equal priority.
     pub fn queue_time(&self) -> TimeMs {
         self.workload.as_ref().map_or(self.queued_at, |workload| workload.since)
+    }
+
+    /// Returns the warning about its idle GPUs that is in force.
+    pub fn idle_warning(&self) -> Option<&crate::IdleWarning> {
+        self.idle.as_ref()?.warning.as_ref()
     }
 
     /// Whether it has ended for good.

@@ -98,6 +98,12 @@ pub mod kinds {
     pub const SCHEDULING_POLICY: &str = "schedulingpolicies.muster.sh";
     /// `muster.sh Budget`: a namespace's monthly spending limit.
     pub const BUDGET: &str = "budgets.muster.sh";
+    /// `muster.sh IdlePolicy`: what happens to jobs whose GPUs are idle.
+    pub const IDLE_POLICY: &str = "idlepolicies.muster.sh";
+    /// `muster.sh Notifier`: a webhook for Events.
+    pub const NOTIFIER: &str = "notifiers.muster.sh";
+    /// A one-time code for the console, named by its hash; never served.
+    pub const LOGIN_CODE: &str = "logincodes.muster.sh";
     /// `v1 ResourceQuota`: a namespace's limits on pods and objects.
     pub const RESOURCE_QUOTA: &str = "resourcequotas";
     /// `v1 LimitRange`: a namespace's defaults and bounds for single containers, pods and claims.

@@ -4,12 +4,12 @@
 //! version therefore never meet an entry that they would apply differently. Levels are stored, so they never change.
 
 use crate::{
-    Assignment, AttemptReport, BurstCommand, Command, CostKind, DataFetch, FaultKind, FenceReason, JobSpec,
-    PROCESS_MODULE, PlacementSpec, Plan, ReportedState, Requirement, Spec, kinds,
+    Assignment, AttemptReport, BurstCommand, Command, CostKind, DataFetch, FaultKind, FenceReason, IdleStep,
+    JobSpec, PROCESS_MODULE, PlacementSpec, Plan, ReportedState, Requirement, Spec, kinds,
 };
 
 /// The highest level that this version supports. An entry that needs more stops the replica.
-pub const FEATURE_LEVEL: u32 = 23;
+pub const FEATURE_LEVEL: u32 = 24;
 
 /// Members whose clocks drift get a condition.
 pub const DRIFT_ALARMS: u32 = 1;
@@ -95,6 +95,8 @@ pub const RESOURCE_QUOTAS: u32 = 21;
 pub const DEVICE_CLAIMS: u32 = 22;
 /// Every replica enforces ValidatingAdmissionPolicies, and their violations are audited.
 pub const ADMISSION_POLICIES: u32 = 23;
+/// Runs record the use of their GPUs, idle jobs are reclaimed, Notifiers have cursors, and the console has login codes.
+pub const GPU_USE: u32 = 24;
 
 /// Returns the feature level needed to apply a command. Above 0, the proposer must have seen that level committed.
 pub fn level_of(command: &Command) -> u32 {
@@ -111,16 +113,11 @@ pub fn level_of(command: &Command) -> u32 {
         Command::Put(put) if put.key.is(kinds::ADMISSION_POLICY) || put.key.is(kinds::ADMISSION_BINDING) => {
             ADMISSION_POLICIES
         }
+        Command::Put(put) if put.key.is(kinds::LOGIN_CODE) => GPU_USE,
         Command::Put(put) => level_of_spec(&put.spec),
-        Command::ReportAttempts { reports, .. } => {
-            let level = |report: &AttemptReport| match (&report.waiting, &report.state) {
-                _ if !report.closed.is_empty() => CLAIM_EXCHANGES,
-                (Some(_), _) => WAITING_REASONS,
-                (None, ReportedState::Accepted) => ACCEPTED_ATTEMPTS,
-                (None, _) => 0,
-            };
-            reports.iter().map(level).max().unwrap_or(0)
-        }
+        Command::ReportAttempts { reports, .. } => reports.iter().map(level_of_report).max().unwrap_or(0),
+        Command::Idle(command) => level_of_idle(&command.step),
+        Command::Notified(_) => GPU_USE,
         Command::CommitPlan(plan) => level_of_plan(plan),
         Command::ChangeNodes(change) if change.runs.iter().any(|run| run.shape.pods.0.is_some()) => {
             POD_LIMITS
@@ -200,6 +197,22 @@ fn is_about_nodes(requirement: &Requirement) -> bool {
     }
 }
 
+fn level_of_report(report: &AttemptReport) -> u32 {
+    highest([
+        (report.gpu_use.is_some(), GPU_USE),
+        (!report.closed.is_empty(), CLAIM_EXCHANGES),
+        (report.waiting.is_some(), WAITING_REASONS),
+        (report.state == ReportedState::Accepted, ACCEPTED_ATTEMPTS),
+    ])
+}
+
+fn level_of_idle(step: &IdleStep) -> u32 {
+    match step {
+        IdleStep::Suspend(put) => level_of_spec(&put.spec).max(GPU_USE),
+        IdleStep::Warn(_) | IdleStep::Clear | IdleStep::Postpone(_) | IdleStep::Delete => GPU_USE,
+    }
+}
+
 fn level_of_burst(command: &BurstCommand) -> u32 {
     match command {
         BurstCommand::Request { .. }
@@ -224,6 +237,7 @@ fn level_of_spec(spec: &Spec) -> u32 {
         Spec::Placement(spec) => level_of_placement(spec),
         Spec::Quota(_) | Spec::Budget(_) => QUEUES,
         Spec::ResourceQuota(_) => RESOURCE_QUOTAS,
+        Spec::IdlePolicy(_) | Spec::Notifier(_) => GPU_USE,
         Spec::Namespace(spec) if !spec.labels.is_empty() => QUEUES,
         Spec::PriceBook(book) if book.has_details() => PRICE_DETAILS,
         Spec::BurstPool(pool) if pool.power_off_after.0.is_some() => POOL_SAFEGUARDS,

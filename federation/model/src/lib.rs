@@ -35,9 +35,12 @@ mod event;
 mod fault;
 mod file_support;
 mod finish;
+mod fleet_use;
 mod game_day;
 mod gpu_product;
+mod gpu_use;
 mod growing_set;
+mod idle;
 mod ids;
 mod index_set;
 pub mod instances;
@@ -54,6 +57,7 @@ mod money;
 mod node_groups;
 mod node_labels;
 mod nodes;
+mod notifier;
 mod object;
 mod placement_spec;
 mod queue_status;
@@ -102,7 +106,7 @@ pub use cluster::{
 };
 pub use command::{
     Adopt, CapacityChange, Command, Connect, DeclareJobLost, Delete, Entry, Eviction, Exchange, FenceReason,
-    Join, NodesChange, Plan, Precondition, Propagation, Put, PutMode,
+    IdleCommand, IdleStep, Join, NodesChange, Plan, Precondition, Propagation, Put, PutMode,
 };
 pub use constraints::{Constraints, NodeAffinity, node_keys};
 pub use content_digest::{ContentDigest, ParseDigestError};
@@ -122,6 +126,7 @@ pub use fault::{
 };
 pub use file_support::FileSupport;
 pub use finish::{Finish, FinishReason, WrittenStatus};
+pub use fleet_use::FleetUse;
 pub use game_day::{
     Approval, ApproveGameDay, FaultPlan, FaultStep, GameDay, GameDayFault, GameDayLimits, GameDayPhase,
     GameDayRun, GameDaySchedule, GameDaySpec, GameDayStatus, ProbeGameDay, ProbeKind, ProbeSample,
@@ -129,7 +134,9 @@ pub use game_day::{
     TimelineEntry, Verdict,
 };
 pub use gpu_product::gpu_product;
+pub use gpu_use::{AttemptUse, GpuUse, IDLE_PERCENT, Quiet, QuietStep, UseReport, UseSource, UseTotals};
 pub use growing_set::GrowingSet;
+pub use idle::{IdleAction, IdlePolicySpec, IdleRule, IdleState, IdleWarning, PostponeIdle, WarnIdle};
 pub use ids::{DocumentHash, Epoch, MemberName, Principal, Revision, Uid};
 pub use index_set::IndexSet;
 pub use job::{Job, JobPhase, Reservation};
@@ -150,6 +157,7 @@ pub use muster_mutant::mutants;
 pub use node_groups::{GROUP_LABEL, OpenGroups, PoolHost};
 pub use node_labels::{NodeLabel, NodeLabels};
 pub use nodes::{NodeFree, NodeRun, NodeShape, Nodes, NodesDiff, PodClaim, PodRoom};
+pub use notifier::{Notified, Notifier, NotifierFormat, NotifierSpec, NotifierTopic};
 pub use object::{
     ChaosStop, CredentialSpec, EventSeverity, EventSpec, JoinTokenSpec, NamespaceSpec, Object, Run, RunPhase,
     Spec, Status,

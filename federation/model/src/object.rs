@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use crate::{
     Attempt, Budget, BudgetSpec, BurstPool, BurstPoolSpec, Cluster, ClusterSpec, CostKind, CostLine, Dataset,
-    DatasetSpec, Document, DocumentHash, Epoch, Fault, GameDay, GameDaySpec, HourlyRate, Job, JobSpec, Key,
-    MemberName, Meta, MicroUsd, PlacementSpec, PriceBookSpec, Principal, Quota, QuotaSpec, ResourceQuota,
-    ResourceQuotaSpec, Spread, Submission, TimeMs, Transfer, Uid, Workload,
+    DatasetSpec, Document, DocumentHash, Epoch, Fault, GameDay, GameDaySpec, HourlyRate, IdleAction, Job,
+    JobSpec, Key, MemberName, Meta, MicroUsd, PlacementSpec, PriceBookSpec, Principal, Quota, QuotaSpec,
+    ResourceQuota, ResourceQuotaSpec, Spread, Submission, TimeMs, Transfer, Uid, UseTotals, Workload,
 };
 
 /// One stored object.
@@ -55,6 +55,10 @@ pub enum Spec {
     Budget(BudgetSpec),
     /// A namespace's limits on pods and objects.
     ResourceQuota(Arc<ResourceQuotaSpec>),
+    /// A rule for idle jobs.
+    IdlePolicy(Arc<crate::IdlePolicySpec>),
+    /// A webhook for Events.
+    Notifier(Arc<crate::NotifierSpec>),
 }
 
 /// An object's typed state by kind: its parsed spec and its status.
@@ -104,6 +108,10 @@ pub enum Status {
     Tree(Arc<crate::Tree>),
     /// A namespace's limits on pods and objects, and their use.
     ResourceQuota(Box<ResourceQuota>),
+    /// A rule for idle jobs.
+    IdlePolicy(Arc<crate::IdlePolicySpec>),
+    /// A webhook for Events, and its progress.
+    Notifier(Box<crate::Notifier>),
 }
 
 impl Object {
@@ -205,6 +213,26 @@ impl Object {
     /// The budget, if it is one.
     pub fn budget(&self) -> Option<&Budget> {
         if let Status::Budget(budget) = &self.status { Some(budget) } else { None }
+    }
+
+    /// The IdlePolicy, if it is one.
+    pub fn idle_policy(&self) -> Option<&crate::IdlePolicySpec> {
+        if let Status::IdlePolicy(policy) = &self.status { Some(policy) } else { None }
+    }
+
+    /// Returns the action that a rule's action becomes for this job. It never becomes a harsher one.
+    pub fn idle_action(&self, action: IdleAction) -> IdleAction {
+        // A LeaderWorkerSet would restore its group at once.
+        let is_group = self.key.is(crate::kinds::JOB_SET)
+            && self.meta.owners.iter().any(|owner| owner.controller && &*owner.kind == "LeaderWorkerSet");
+        // A Pod cannot start again.
+        let cannot_resume = action == IdleAction::Suspend && self.key.is(crate::kinds::POD);
+        if is_group || cannot_resume { IdleAction::Report } else { action }
+    }
+
+    /// The Notifier, if it is one.
+    pub fn notifier(&self) -> Option<&crate::Notifier> {
+        if let Status::Notifier(notifier) = &self.status { Some(notifier) } else { None }
     }
 
     /// The state of a job in its queue.
@@ -341,6 +369,8 @@ pub struct Run {
     pub rate: Option<HourlyRate>,
     /// The run's origin and requests; `None` for runs of older versions.
     pub submission: Option<Box<Submission>>,
+    /// The use of its GPUs, once it has ended; `None` if its member reported none.
+    pub gpu_use: Option<Box<UseTotals>>,
 }
 
 impl Run {
@@ -353,6 +383,13 @@ impl Run {
             compute.amount += rate.hourly.for_duration(now.since(rate.since));
         }
         lines
+    }
+
+    /// Returns the part of the compute line that was spent on idle GPUs. `gpu_ms` is the time that the line pays for.
+    pub fn idle_cost(&self, gpu_ms: u64) -> MicroUsd {
+        let Some(totals) = &self.gpu_use else { return MicroUsd(0) };
+        let compute = self.cost.iter().filter(|line| line.kind == CostKind::Compute);
+        totals.idle_cost(compute.map(|line| line.amount).sum(), gpu_ms)
     }
 
     /// Whether this is the cost of a pool member beyond that of its jobs. It belongs to no namespace.
@@ -377,10 +414,14 @@ impl Hash for Run {
             lost_gpu_ms,
             rate,
             submission,
+            gpu_use,
         } = self;
         (job, job_uid, epoch, cluster, phase, start, end, exit_code, cost, lost_gpu_ms).hash(state);
         if rate.is_some() || submission.is_some() {
             (rate, submission).hash(state);
+        }
+        if let Some(gpu_use) = gpu_use {
+            gpu_use.hash(state);
         }
     }
 }

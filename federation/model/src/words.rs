@@ -1,8 +1,9 @@
 //! The words by which the API, files and messages name the variants of an enum.
 
 use crate::{
-    Backend, CostKind, FailureAction, FairStrategy, FaultKind, GpuSource, PartitionPolicy, PendingReason,
-    PreemptionPolicy, PriceClass, ProbeKind, RunPhase, SpotUse, SpreadOver, StopPolicy, Verdict,
+    Backend, CostKind, FailureAction, FairStrategy, FaultKind, GpuSource, IdleAction, NotifierFormat,
+    NotifierTopic, PartitionPolicy, PendingReason, PreemptionPolicy, PriceClass, ProbeKind, RunPhase,
+    SpotUse, SpreadOver, StopPolicy, UseSource, Verdict,
 };
 
 /// Implements `ALL`, `word` and `of_word`. A variant without a word does not compile.
@@ -46,6 +47,16 @@ words! {
         PodKill: "pod-kill",
     }
     GpuSource { Nvml: "nvml", Simulated: "simulated", Kubernetes: "kubernetes" }
+    IdleAction { Report: "Report", Suspend: "Suspend", Delete: "Delete" }
+    NotifierFormat { Json: "JSON", Slack: "Slack" }
+    NotifierTopic {
+        JobCompleted: "JobCompleted",
+        JobFailed: "JobFailed",
+        Idle: "Idle",
+        Budget: "Budget",
+        MemberLost: "MemberLost",
+        GameDay: "GameDay",
+    }
     PartitionPolicy { Keep: "Keep", Fence: "Fence", DuplicateOk: "DuplicateOk" }
     PriceClass { OnPrem: "onPrem", OnDemand: "onDemand", Spot: "spot" }
     ProbeKind { NoLostJob: "noLostJob", NoDoubleRun: "noDoubleRun", SubmitWorks: "submitWorks" }
@@ -81,5 +92,6 @@ words! {
         Misconfigured: "Misconfigured",
         Suspended: "Suspended",
     }
+    UseSource { Nvml: "nvml", Dcgm: "dcgm-exporter", Amd: "amd-exporter", Simulated: "simulated" }
     Verdict { Passed: "Passed", Failed: "Failed", Aborted: "Aborted" }
 }

@@ -322,6 +322,7 @@ impl Attempt {
             children: self.child_progress(),
             waiting,
             closed: self.closed.clone(),
+            gpu_use: None,
         }
     }
 

@@ -1,7 +1,7 @@
 //! Everything that a member sends over its stream.
 
 use bytes::Bytes;
-use muster_model::{DataReport, Epoch, EventSeverity, Hello, Key, ToHub, Uid};
+use muster_model::{DataReport, Epoch, EventSeverity, Hello, Key, ToHub, Uid, UseReport};
 
 use super::field::{
     FieldError, UNKNOWN_VALUE, convert, convert_all, id_bytes, log_forms, nonempty, required, uid,
@@ -22,6 +22,8 @@ pub enum MemberMessage {
     Chunk(StreamChunk),
     /// An event to show on a job.
     Note(JobNote),
+    /// The use of GPUs. Only for a hub that announces [`TAKES_USE`](super::TAKES_USE).
+    Use(UseReport),
 }
 
 /// Number of response chunks that a member sends before the hub must ask for more. Heartbeats share the stream and must
@@ -100,6 +102,7 @@ impl From<&MemberMessage> for pb::MemberMessage {
             MemberMessage::Pods(updates) => Body::Pods(updates.into()),
             MemberMessage::Chunk(chunk) => Body::Chunk(chunk.into()),
             MemberMessage::Note(note) => Body::Note(note.into()),
+            MemberMessage::Use(report) => Body::GpuUse(report.into()),
         };
         Self { body: Some(body) }
     }
@@ -134,6 +137,7 @@ impl TryFrom<pb::MemberMessage> for MemberMessage {
             Body::Pods(updates) => MemberMessage::Pods(updates.try_into().map_err(inside("pods"))?),
             Body::Chunk(chunk) => MemberMessage::Chunk(chunk.try_into().map_err(inside("chunk"))?),
             Body::Note(note) => MemberMessage::Note(note.try_into().map_err(inside("note"))?),
+            Body::GpuUse(report) => MemberMessage::Use(report.try_into().map_err(inside("gpu_use"))?),
         })
     }
 }

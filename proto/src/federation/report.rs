@@ -2,12 +2,12 @@
 
 use muster_model::{AttemptOutcome, AttemptReport, Epoch, FinishReason, ReportedState, TimeMs};
 
-use super::field::{FieldError, UNKNOWN_VALUE, convert, convert_all, id_bytes, required, uid};
+use super::field::{FieldError, UNKNOWN_VALUE, convert, convert_all, id_bytes, log_forms, required, uid};
 use super::pb;
 use super::pb::attempt_report::State;
 use crate::log::{
-    child_progress_form, index_failures_form, read_child_progress, read_index_failures, read_waiting,
-    waiting_form,
+    LogForm, child_progress_form, index_failures_form, read_child_progress, read_index_failures,
+    read_waiting, waiting_form,
 };
 
 impl From<&AttemptReport> for pb::AttemptReport {
@@ -28,6 +28,7 @@ impl From<&AttemptReport> for pb::AttemptReport {
             children: child_progress_form(&report.children),
             waiting: waiting_form(report.waiting.as_deref()),
             closed: report.closed.iter().map(Into::into).collect(),
+            gpu_use: report.gpu_use.form(),
         }
     }
 }
@@ -52,6 +53,7 @@ impl TryFrom<pb::AttemptReport> for AttemptReport {
             children: read_child_progress(report.children),
             waiting: read_waiting(report.waiting),
             closed: convert_all(report.closed, "closed")?,
+            gpu_use: log_forms(Vec::from_iter(report.gpu_use), "gpu_use")?.pop(),
         })
     }
 }

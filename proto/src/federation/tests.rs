@@ -66,6 +66,7 @@ fn report(epoch: u64, state: ReportedState) -> AttemptReport {
             since: TimeMs(7),
         })),
         closed: vec![PodClaim { pod_set: 1, node: 3, pods: 2 }],
+        gpu_use: Some(Box::new(muster_model::UseTotals { idle_gpu_ms: 7, ..Default::default() })),
     }
 }
 

@@ -10,7 +10,7 @@ use muster_model::{
 use prost::Message;
 
 use super::{RecordError, bytes_of, number, pb};
-use crate::log::{enum_form, read_enum};
+use crate::log::{LogForm, enum_form, read_enum};
 
 /// A booking with the labels that its job had: apply does not read documents, the edge does.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,6 +46,7 @@ pub fn encode_booking(booked: &Booked) -> Vec<u8> {
         chain: booking.chain.to_vec(),
         labels: labels.iter().map(label).collect(),
         submission: run.submission.as_deref().map(submission_form),
+        gpu_use: run.gpu_use.form(),
     };
     form.encode_to_vec()
 }
@@ -73,6 +74,7 @@ pub fn decode_booking(bytes: &[u8]) -> Result<Booked, RecordError> {
         lost_gpu_ms: form.lost_gpu_ms,
         rate: None,
         submission: form.submission.map(read_submission).map(Box::new),
+        gpu_use: LogForm::read(form.gpu_use)?,
     };
     let booking = Booking {
         sequence: form.sequence,

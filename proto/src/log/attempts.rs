@@ -79,6 +79,7 @@ pub(super) fn job_form(job: &Job, share: &mut impl Share) -> pb::Job {
         priority: job.priority,
         workload: job.workload.form(),
         saved_work_ms: job.saved_work.form(),
+        idle: job.idle.form(),
         phase: Some(phase),
     }
 }
@@ -106,6 +107,7 @@ pub(super) fn read_job(form: pb::Job, shared: &impl Shared) -> Result<Job, Field
         priority: form.priority,
         workload: value("workload", form.workload)?,
         saved_work: value("saved_work_ms", form.saved_work_ms)?,
+        idle: value("idle", form.idle)?,
         index_failures: value("index_failures", form.index_failures)?,
         children: value("children", form.children)?,
     })
@@ -201,6 +203,7 @@ impl Durable for AttemptReport {
             children: self.children.form(),
             waiting: self.waiting.form(),
             closed: self.closed.form(),
+            gpu_use: self.gpu_use.form(),
             state: Some(state),
         }
     }
@@ -228,6 +231,7 @@ impl Durable for AttemptReport {
             children: value("children", form.children)?,
             waiting: value("waiting", form.waiting)?,
             closed: value("closed", form.closed)?,
+            gpu_use: value("gpu_use", form.gpu_use)?,
         })
     }
 }

@@ -69,6 +69,7 @@ durable_structs! {
         lost_gpu_ms: lost_gpu_ms,
         rate: rate,
         submission: submission,
+        gpu_use: gpu_use,
     }
 }
 
@@ -141,6 +142,8 @@ fn status_form(status: &Status, share: &mut impl Share) -> object::Status {
         Status::VolumeClaim(member) => object::Status::VolumeClaim(member.form()),
         Status::Quota(quota) => object::Status::Quota(quota.form()),
         Status::Budget(budget) => object::Status::Budget(budget.form()),
+        Status::IdlePolicy(policy) => object::Status::IdlePolicy(policy.form()),
+        Status::Notifier(notifier) => object::Status::Notifier(notifier.form()),
         Status::ResourceQuota(quota) => object::Status::ResourceQuota(quota.form()),
         Status::Interruptions(seen) => object::Status::Interruptions(seen.form()),
         Status::GameDay(day) => object::Status::GameDay(day.form()),
@@ -187,6 +190,8 @@ fn read_status(form: object::Status, shared: &impl Shared) -> Result<Status, Fie
         object::Status::VolumeClaim(member) => Status::VolumeClaim(value("volume_claim", member)?),
         object::Status::Quota(quota) => Status::Quota(value("quota", quota)?),
         object::Status::Budget(budget) => Status::Budget(value("budget", budget)?),
+        object::Status::IdlePolicy(policy) => Status::IdlePolicy(value("idle_policy", policy)?),
+        object::Status::Notifier(notifier) => Status::Notifier(value("notifier", notifier)?),
         object::Status::ResourceQuota(quota) => Status::ResourceQuota(value("resource_quota", quota)?),
         object::Status::Interruptions(seen) => Status::Interruptions(value("interruptions", seen)?),
         object::Status::GameDay(day) => Status::GameDay(value("game_day", day)?),

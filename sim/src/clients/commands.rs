@@ -87,6 +87,8 @@ impl std::fmt::Display for CommandText<'_> {
             }
             Command::Tree(_) => f.write_str("change trees"),
             Command::SetActive(change) => write!(f, "active {} {}", change.job, change.is_active),
+            Command::Idle(command) => write!(f, "idle {}", command.job),
+            Command::Notified(progress) => write!(f, "notified {}", progress.notifier),
             Command::Expire { .. } => f.write_str("expire"),
             Command::Collect { .. } => f.write_str("collect"),
             Command::Revoke { member, .. } => write!(f, "revoke {member}"),

@@ -247,6 +247,7 @@ impl Fleet {
             children: ChildProgress::default(),
             waiting: None,
             closed: Vec::new(),
+            gpu_use: None,
         };
         Some(self.commit(Command::ReportAttempts {
             member: attempt.assignment.member.clone(),

@@ -84,5 +84,6 @@ fn late_report(job: &Key, uid: Uid, epoch: Epoch, at: TimeMs) -> AttemptReport {
         children: muster_model::ChildProgress::default(),
         waiting: None,
         closed: Vec::new(),
+        gpu_use: None,
     }
 }

@@ -117,7 +117,7 @@ names! {
     /// A command's name.
     command_name, COMMANDS, Command {
         Command::Tick => "tick",
-        Command::Put(_) | Command::Authorized { .. } | Command::SetActive(_) => "put",
+        Command::Put(_) | Command::Authorized { .. } | Command::SetActive(_) | Command::Idle(_) | Command::Notified(_) => "put",
         Command::Tree(_) => "change-trees",
         Command::RefreshQueues(_) => "refresh-queues",
         Command::Reprice(_) => "reprice",

@@ -9,7 +9,7 @@ use muster_proto::federation::{
 };
 use tonic::Streaming;
 
-use crate::clock::now;
+use crate::clock::{monotonic, now};
 use crate::hub::Hub;
 use crate::identity::peer::MemberCertificate;
 use crate::leading::{LeaderInbox, Opened, Taken};
@@ -88,6 +88,7 @@ impl Session {
                 }
             }
         }
+        self.hub.use_table().forget(&self.member.name, session);
         self.leader.close(session).await;
     }
 
@@ -118,6 +119,9 @@ impl Session {
             MemberMessage::Pods(updates) => self.show(updates),
             MemberMessage::Chunk(chunk) => self.streams.deliver(chunk).await,
             MemberMessage::Note(note) => self.note(note).await,
+            MemberMessage::Use(report) => {
+                self.hub.use_table().put(&self.member.name, session, report, monotonic())
+            }
         }
         Ok(())
     }

@@ -14,7 +14,7 @@ use muster_model::{
 };
 use muster_proto::federation::{
     ExecFrame, FaultReport, FaultsRequest, FaultsResponse, HubMessage, Identity, JoinRequest,
-    MAX_FRAME_BYTES, RENEWAL_GRACE, TAKES_NODES, pb,
+    MAX_FRAME_BYTES, RENEWAL_GRACE, TAKES_NODES, TAKES_USE, pb,
 };
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -318,7 +318,9 @@ impl pb::federation_server::Federation for AgentService {
             });
         }
         let mut response = Response::new(outgoing(messages, ended).map(Ok).boxed());
-        response.metadata_mut().insert(TAKES_NODES, "1".parse().expect("ASCII"));
+        for feature in [TAKES_NODES, TAKES_USE] {
+            response.metadata_mut().insert(feature, "1".parse().expect("ASCII"));
+        }
         Ok(response)
     }
 

@@ -53,10 +53,12 @@ async fn handle(State(api): State<Arc<Api>>, request: axum::extract::Request) ->
         return response;
     }
     let (parts, body) = request.into_parts();
-    match Box::pin(identified(&api, parts, body)).await {
-        Ok(response) => response,
-        Err(status) => respond::failure(&status),
-    }
+    let method = parts.method.clone();
+    let began = Instant::now();
+    let answered = Box::pin(identified(&api, parts, body)).await;
+    let response = answered.unwrap_or_else(|status| respond::failure(&status));
+    api.hub.meters().request(&method, response.status(), began.elapsed());
+    response
 }
 
 /// Serves health and version, which need no authentication.

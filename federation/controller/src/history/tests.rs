@@ -209,6 +209,7 @@ fn booking(sequence: u64, time: u64, job: &str, cluster: &str, micro: i64) -> Bo
         lost_gpu_ms: 0,
         rate: None,
         submission: None,
+        gpu_use: None,
     };
     let mut booking = Booking {
         sequence,

@@ -17,7 +17,9 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 use super::machine::{RecentAnswers, View};
+use super::meters::Meters;
 use super::peers::{Forwarded, Peers};
+use super::use_table::UseTable;
 use super::watch_cache::{Change, Gone, WatchCache, Watcher};
 use crate::clock::now;
 use crate::history::History;
@@ -66,6 +68,8 @@ struct Inner {
     clock_off_ms: watch::Sender<Option<i64>>,
     drifts: watch::Sender<BTreeMap<MemberName, Drift>>,
     level_since: TimeMs,
+    use_table: UseTable,
+    meters: Meters,
 }
 
 /// The parts a [`Hub`] is made of.
@@ -105,6 +109,8 @@ impl Hub {
             clock_off_ms,
             drifts,
             level_since,
+            use_table: UseTable::default(),
+            meters: Meters::default(),
         };
         Hub { inner: Arc::new(inner) }
     }
@@ -356,6 +362,19 @@ impl Hub {
     /// Publishes the members' clock drifts.
     pub(crate) fn set_drifts(&self, drifts: BTreeMap<MemberName, Drift>) {
         self.inner.drifts.send_replace(drifts);
+    }
+
+    /// Returns the members' current reports on their GPUs. Only the leader has any.
+    pub fn gpu_use(&self) -> muster_model::FleetUse {
+        self.inner.use_table.current(crate::clock::monotonic())
+    }
+
+    pub(crate) fn use_table(&self) -> &UseTable {
+        &self.inner.use_table
+    }
+
+    pub(crate) fn meters(&self) -> &Meters {
+        &self.inner.meters
     }
 
     async fn leader_by(&self, deadline: Instant) -> Result<ReplicaId, HubError> {

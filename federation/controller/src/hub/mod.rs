@@ -8,9 +8,11 @@ mod applied_batches;
 mod archive;
 mod handle;
 mod machine;
+mod meters;
 mod own_writes;
 mod peers;
 mod rights;
+mod use_table;
 pub mod watch_cache;
 
 pub use applied_batches::{AppliedBatch, BatchReceiver};

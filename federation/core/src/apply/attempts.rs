@@ -6,7 +6,7 @@ use std::sync::Arc;
 use muster_model::{
     Answer, Attempt, AttemptOutcome, AttemptReport, AttemptState, ChildProgress, EventSeverity,
     FailureAction, Finish, FinishReason, Incarnation, IndexSet, Job, JobPhase, JobRules, MemberName, Object,
-    PodCounts, ReportedState, StopCause, TimeMs, level,
+    PodCounts, ReportedState, StopCause, TimeMs, UseTotals, level,
 };
 
 use super::Step;
@@ -43,7 +43,8 @@ impl Step<'_> {
                     self.note_start(&object);
                 }
                 let object = self.change_job(&object, |job| take_counts(job, report));
-                self.end(&object, &Ending { outcome: outcome.clone(), exit_code: *exit_code, at: *at });
+                let ending = Ending { outcome: outcome.clone(), exit_code: *exit_code, at: *at };
+                self.end_with_use(&object, &ending, report.gpu_use.as_deref().copied());
             }
         }
     }
@@ -101,10 +102,15 @@ impl Step<'_> {
         }
     }
 
-    /// Ends an attempt: frees its Nodes, closes its run, and finishes, requeues or removes the job.
+    /// Ends an attempt without its member's report.
     pub(super) fn end(&mut self, object: &Object, ending: &Ending) {
+        self.end_with_use(object, ending, None);
+    }
+
+    /// Ends an attempt: frees its Nodes, closes its run, and finishes, requeues or removes the job.
+    fn end_with_use(&mut self, object: &Object, ending: &Ending, gpu_use: Option<UseTotals>) {
         let Some(attempt) = object.job().and_then(|job| job.attempt.as_deref().cloned()) else { return };
-        let run_end = RunEnd::of(ending, self.time);
+        let run_end = RunEnd::of(ending, gpu_use, self.time);
         let pod_failure = super::bare_pods::failure(object, &attempt, ending);
         let ending = pod_failure.as_ref().unwrap_or(ending);
         if object.job().is_some_and(|job| needs_no_other_place(job, &attempt, ending)) {

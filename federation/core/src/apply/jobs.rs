@@ -187,6 +187,7 @@ impl Step<'_> {
         change(job);
         crate::workloads::track(&before, job, self.time);
         self.follow_progress(&before, job);
+        super::idle::drop_outdated(job);
         assert_legal(&before, job);
         if **job == *before {
             return Arc::new(object);

@@ -15,9 +15,11 @@ mod exchange;
 mod faults;
 mod game_days;
 mod grants;
+mod idle;
 mod jobs;
 mod members;
 mod notes;
+mod notifiers;
 mod objects;
 mod plan;
 mod pool_costs;
@@ -131,6 +133,8 @@ impl Step<'_> {
             }
             Command::Tree(command) => self.change_trees(command),
             Command::SetActive(change) => self.set_active(change),
+            Command::Idle(command) => self.decide_idle(command),
+            Command::Notified(progress) => self.advance_notifier(progress),
             Command::Adopt(adopt) => self.adopt(adopt),
             Command::RaiseFeatureLevel { level } => {
                 self.state.feature_level = self.state.feature_level.max(*level);

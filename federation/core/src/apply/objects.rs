@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use muster_model::{
     Answer, AuditVerb, Budget, BurstPool, Cluster, ClusterStatus, Creator, Dataset, Delete, Deletion,
-    GameDay, GameDayStatus, JobSpec, Key, Meta, Object, Precondition, Propagation, Put, PutMode, Quota,
-    Rejection, ResourceQuota, Revision, Spec, Status, TypedVersion, Uid, kinds, level,
+    GameDay, GameDayStatus, Job, JobSpec, Key, Meta, Notifier, Object, Precondition, Propagation, Put,
+    PutMode, Quota, Rejection, ResourceQuota, Revision, Spec, Status, TypedVersion, Uid, kinds, level,
 };
 
 use super::Step;
@@ -250,8 +250,10 @@ impl Step<'_> {
                 ..Budget::new(*spec, self.time)
             })),
             Spec::ResourceQuota(spec) => Status::ResourceQuota(Box::new(ResourceQuota::new(spec))),
+            Spec::IdlePolicy(spec) => Status::IdlePolicy(Arc::clone(spec)),
+            Spec::Notifier(spec) => Status::Notifier(Box::new(Notifier::new(spec, self.state.revision))),
             Spec::Namespace(spec) => Status::Namespace(spec.clone()),
-            Spec::Job(spec) => Status::Job(Box::new(muster_model::Job::new(spec, self.time))),
+            Spec::Job(spec) => Status::Job(Box::new(Job::new(spec, self.time))),
             Spec::Cluster(spec) => {
                 Status::Cluster(Box::new(Cluster { spec: spec.clone(), status: ClusterStatus::default() }))
             }
@@ -268,37 +270,38 @@ impl Step<'_> {
         }
     }
 
+    /// Returns an updated job: the new spec with the parts that the hub has decided.
+    fn job_with_spec(&self, job: &Job, spec: &Arc<JobSpec>) -> Box<Job> {
+        let mut job = Box::new(job.clone());
+        let fenced_on_spot = job.spec.constraints.fenced_on_spot;
+        let checkpointed_in = job.spec.constraints.checkpointed_in.clone();
+        let before = std::mem::replace(&mut job.spec, Arc::clone(spec));
+        if !spec.constraints.device_claims.is_empty() {
+            // A job that started without stored claims was not counted, and cannot be while it runs.
+            if job.is_live() && before.constraints.device_claims.is_empty() {
+                Arc::make_mut(&mut job.spec).set_device_claims(Vec::new());
+            }
+            Arc::make_mut(&mut job.spec).keep_resolved_claims(&before);
+        }
+        if checkpointed_in.is_some() {
+            Arc::make_mut(&mut job.spec).constraints.checkpointed_in = checkpointed_in;
+        }
+        // Jobs of older versions stay under `Keep`, however often they are changed or read again.
+        if spec.constraints.fenced_on_spot != fenced_on_spot && !muster_model::mutant!(old_jobs_get_fenced) {
+            Arc::make_mut(&mut job.spec).constraints.fenced_on_spot = fenced_on_spot;
+        }
+        // A job that has had shares stays spread, even if its parallelism rises to its completions.
+        if job.spread.is_some() {
+            Arc::make_mut(&mut job.spec).constraints.independent = true;
+        }
+        job.finish_if_written(self.time);
+        job
+    }
+
     /// Returns the status of an updated object: the new spec with the existing progress.
     fn next_status(&self, there: &Object, spec: &Spec) -> Status {
         match (&there.status, spec) {
-            (Status::Job(job), Spec::Job(spec)) => {
-                let mut job = job.clone();
-                let fenced_on_spot = job.spec.constraints.fenced_on_spot;
-                let checkpointed_in = job.spec.constraints.checkpointed_in.clone();
-                let before = std::mem::replace(&mut job.spec, Arc::clone(spec));
-                if !spec.constraints.device_claims.is_empty() {
-                    // A job that started without stored claims was not counted, and cannot be while it runs.
-                    if job.is_live() && before.constraints.device_claims.is_empty() {
-                        Arc::make_mut(&mut job.spec).set_device_claims(Vec::new());
-                    }
-                    Arc::make_mut(&mut job.spec).keep_resolved_claims(&before);
-                }
-                if checkpointed_in.is_some() {
-                    Arc::make_mut(&mut job.spec).constraints.checkpointed_in = checkpointed_in;
-                }
-                // Jobs of older versions stay under `Keep`, however often they are changed or read again.
-                if spec.constraints.fenced_on_spot != fenced_on_spot
-                    && !muster_model::mutant!(old_jobs_get_fenced)
-                {
-                    Arc::make_mut(&mut job.spec).constraints.fenced_on_spot = fenced_on_spot;
-                }
-                // A job that has had shares stays spread, even if its parallelism rises to its completions.
-                if job.spread.is_some() {
-                    Arc::make_mut(&mut job.spec).constraints.independent = true;
-                }
-                job.finish_if_written(self.time);
-                Status::Job(job)
-            }
+            (Status::Job(job), Spec::Job(spec)) => Status::Job(self.job_with_spec(job, spec)),
             (Status::Cluster(cluster), Spec::Cluster(spec)) => {
                 Status::Cluster(Box::new(Cluster { spec: spec.clone(), status: cluster.status.clone() }))
             }
@@ -323,6 +326,9 @@ impl Step<'_> {
                     spec: Arc::clone(spec),
                     used: quota.used.clone(),
                 }))
+            }
+            (Status::Notifier(old), Spec::Notifier(spec)) => {
+                Status::Notifier(Box::new(Notifier { spec: Arc::clone(spec), ..Notifier::clone(old) }))
             }
             (Status::Event(event), Spec::Opaque) => Status::Event(event.clone()),
             (Status::VolumeClaim(member), Spec::Opaque) => Status::VolumeClaim(member.clone()),

@@ -47,6 +47,7 @@ impl Step<'_> {
             lost_gpu_ms: 0,
             rate: None,
             submission: payer.map(|payer| Box::new(self.submission_of_payer(&payer))),
+            gpu_use: None,
         };
         self.book(run, 0);
     }

@@ -126,7 +126,7 @@ impl Step<'_> {
         }
         let now = self.time;
         if let Some(old) = &old {
-            self.close_run(&object, old, &RunEnd::of(&self.over_since(), self.time));
+            self.close_run(&object, old, &RunEnd::of(&self.over_since(), None, self.time));
             self.change_job(&object, |job| end_attempt(job, now));
             self.give_claims(&old.assignment);
         }

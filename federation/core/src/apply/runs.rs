@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use muster_model::{
     Attempt, AttemptOutcome, AttemptPrice, CostMeter, Document, Epoch, Event, HourlyRate, Key, Meta, Object,
-    Owner, Run, RunPhase, Status, TimeMs, Uid, kinds, level,
+    Owner, Run, RunPhase, Status, TimeMs, Uid, UseTotals, kinds, level,
 };
 
 use super::Step;
@@ -27,11 +27,12 @@ pub(super) struct RunEnd {
     phase: RunPhase,
     exit_code: Option<i32>,
     at: TimeMs,
+    gpu_use: Option<UseTotals>,
 }
 
 impl RunEnd {
     /// Converts an ending for the ledger, capping its time at `now`.
-    pub(super) fn of(ending: &Ending, now: TimeMs) -> RunEnd {
+    pub(super) fn of(ending: &Ending, gpu_use: Option<UseTotals>, now: TimeMs) -> RunEnd {
         let phase = match ending.outcome {
             AttemptOutcome::Succeeded => RunPhase::Succeeded,
             AttemptOutcome::Failed(_) => RunPhase::Failed,
@@ -39,7 +40,7 @@ impl RunEnd {
             AttemptOutcome::Fenced => RunPhase::Fenced,
             AttemptOutcome::Lost => RunPhase::Lost,
         };
-        RunEnd { phase, exit_code: ending.exit_code, at: ending.at.min(now) }
+        RunEnd { phase, exit_code: ending.exit_code, at: ending.at.min(now), gpu_use }
     }
 }
 
@@ -115,6 +116,7 @@ impl Step<'_> {
             exit_code: end.exit_code,
             cost: bill.lines,
             lost_gpu_ms: if cut { bill.gpu_ms - saved_gpu_ms(attempt, end.at) } else { 0 },
+            gpu_use: end.gpu_use.map(Box::new),
             ..self.state.new_run(object, attempt)
         };
         let stored = run.clone();

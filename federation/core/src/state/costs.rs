@@ -62,6 +62,7 @@ impl State {
             lost_gpu_ms: 0,
             rate: None,
             submission: is_recorded.then(|| Box::new(self.submission(holder, attempt))),
+            gpu_use: None,
         }
     }
 
@@ -107,6 +108,7 @@ impl State {
             lost_gpu_ms: 0,
             rate: None,
             submission: None,
+            gpu_use: None,
         })
     }
 }

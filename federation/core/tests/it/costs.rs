@@ -57,6 +57,7 @@ impl Hub {
             children: ChildProgress::default(),
             waiting: None,
             closed,
+            gpu_use: None,
         };
         let member = attempt.assignment.member.clone();
         self.at(at).ok(Command::ReportAttempts {

@@ -36,6 +36,7 @@ fn report_closed(world: &mut World, closed: Vec<PodClaim>) {
         children: ChildProgress::default(),
         waiting: None,
         closed,
+        gpu_use: None,
     };
     let member = MemberName::new("a");
     world.ok(Command::ReportAttempts { member, incarnation: incarnation(1), reports: vec![report] });

@@ -66,6 +66,7 @@ fn report(world: &mut World, state: ReportedState, completed: &str) {
         children: ChildProgress::default(),
         waiting: None,
         closed: Vec::new(),
+        gpu_use: None,
     };
     let member = attempt.assignment.member.clone();
     world.ok(Command::ReportAttempts { member, incarnation: incarnation(1), reports: vec![report] });

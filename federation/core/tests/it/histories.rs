@@ -270,6 +270,7 @@ fn stale(world: &mut World, name: &str, epoch: u64) {
         children: ChildProgress::default(),
         waiting: None,
         closed: Vec::new(),
+        gpu_use: None,
     };
     let member = MemberName::new("a");
     world.ok(Command::ReportAttempts { member, incarnation: incarnation(1), reports: vec![report] });

@@ -134,6 +134,7 @@ fn compute_counts_from_the_reported_start_to_the_end() {
             children: ChildProgress::default(),
             waiting: None,
             closed: Vec::new(),
+            gpu_use: None,
         };
         world.apply(Command::ReportAttempts {
             member: MemberName::new("a"),

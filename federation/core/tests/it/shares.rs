@@ -77,6 +77,7 @@ impl Fleet {
             children: ChildProgress::default(),
             waiting: None,
             closed: Vec::new(),
+            gpu_use: None,
         };
         change(&mut report);
         let member = attempt.assignment.member.clone();

@@ -196,6 +196,7 @@ impl World {
             children: ChildProgress::default(),
             waiting: None,
             closed: Vec::new(),
+            gpu_use: None,
         };
         let member = attempt.assignment.member.clone();
         self.ok(Command::ReportAttempts { member, incarnation: incarnation(1), reports: vec![report] });

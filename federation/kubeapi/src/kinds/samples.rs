@@ -416,6 +416,7 @@ pub(super) fn run() -> Object {
         lost_gpu_ms: 61_000,
         rate: None,
         submission: None,
+        gpu_use: None,
     };
     typed(&run::KIND, "train-1000000000009", State::Run(Box::new(run)))
 }

@@ -187,6 +187,7 @@ impl Hub {
             children: ChildProgress::default(),
             waiting: None,
             closed: Vec::new(),
+            gpu_use: None,
         }
     }
 }

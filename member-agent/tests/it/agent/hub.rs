@@ -224,6 +224,7 @@ impl Shared {
                 seen.log_end = chunk.eof.then_some(chunk);
             }),
             MemberMessage::Note(note) => self.seen.send_modify(|seen| seen.notes.push(note)),
+            MemberMessage::Use(_) => {}
         }
     }
 

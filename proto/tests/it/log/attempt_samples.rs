@@ -68,6 +68,7 @@ pub fn reports() -> Vec<AttemptReport> {
         children: ChildProgress::default(),
         waiting: None,
         closed: vec![],
+        gpu_use: None,
     };
     states.into_iter().enumerate().map(report).collect()
 }

@@ -6,6 +6,7 @@ mod burst_samples;
 mod chaos_samples;
 mod cluster_samples;
 mod golden;
+mod gpu_use_samples;
 mod job_samples;
 mod levels;
 mod names;

@@ -16,7 +16,7 @@ use super::job_samples::{external_job, job_of_jobs, job_spec, ruled_job};
 use super::names::{command_name, spec_name, status_name};
 use super::samples_books::{denials, price_book};
 use super::transfer_samples;
-use super::{burst_samples, quota_samples};
+use super::{burst_samples, gpu_use_samples, quota_samples};
 
 /// Returns the samples' base time plus `seconds`.
 pub fn at(seconds: u64) -> TimeMs {
@@ -79,9 +79,10 @@ pub fn entries() -> Vec<(String, Entry)> {
         .into_iter()
         .chain(burst_samples::commands())
         .chain(chaos_samples::commands())
+        .chain(gpu_use_samples::commands())
         .chain(quota_samples::commands());
     let mut all: Vec<_> = all.map(|c| (command_name(&c).to_owned(), c)).collect();
-    for spec in specs().into_iter().chain(quota_samples::specs()) {
+    for spec in specs().into_iter().chain(quota_samples::specs()).chain(gpu_use_samples::specs()) {
         let name = format!("put-{}", spec_name(&spec));
         all.push((name, Command::Put(Box::new(put(spec, PutMode::Create { uid: uid(5) })))));
     }
@@ -140,6 +141,7 @@ pub fn objects() -> Vec<(String, Object)> {
     let others = statuses()
         .into_iter()
         .chain(quota_samples::statuses())
+        .chain(gpu_use_samples::statuses())
         .map(|status| (status_name(&status).to_owned(), status));
     let transfers = transfer_samples::transfers().into_iter();
     let transfers = transfers.map(|(name, one)| (name.to_owned(), Status::Transfer(Arc::new(one))));
@@ -421,6 +423,7 @@ pub fn run() -> Run {
         lost_gpu_ms: 2_400_000,
         rate: None,
         submission: None,
+        gpu_use: None,
     }
 }
 

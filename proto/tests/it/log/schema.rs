@@ -27,7 +27,7 @@ fn numbers_and_types_are_as_they_always_were() {
         assert!(lines.remove(line), "released, and not in the schema any more: {line}");
     }
     let listed: BTreeSet<&str> = ADDED.iter().map(|(line, _)| *line).collect();
-    assert_eq!(lines, listed, "list each new line of the schema in ADDED in added.rs, with its level");
+    assert_eq!(lines, listed, "list each new line of the schema in ADDED in added/lines.rs, with its level");
 }
 
 #[test]

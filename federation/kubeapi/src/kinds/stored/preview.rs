@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use muster_model::{
-    Budget, BurstPool, Cluster, ClusterStatus, Dataset, GameDay, GameDayStatus, Job, Key, Meta, Object,
-    Quota, ResourceQuota, Spec, Status, TimeMs, Uid,
+    Budget, BurstPool, Cluster, ClusterStatus, Dataset, GameDay, GameDayStatus, Job, Key, Meta, Notifier,
+    Object, Quota, ResourceQuota, Revision, Spec, Status, TimeMs, Uid,
 };
 
 use super::admit::Admitted;
@@ -35,6 +35,11 @@ fn status(spec: &Spec, old: Option<&Status>, now: TimeMs) -> Status {
         (Spec::Quota(spec), _) => Status::Quota(Arc::new(Quota { spec: spec.clone(), status: None })),
         (Spec::Budget(spec), _) => Status::Budget(Box::new(Budget::new(*spec, now))),
         (Spec::ResourceQuota(spec), _) => Status::ResourceQuota(Box::new(ResourceQuota::new(spec))),
+        (Spec::IdlePolicy(spec), _) => Status::IdlePolicy(Arc::clone(spec)),
+        (Spec::Notifier(spec), Some(Status::Notifier(old))) => {
+            Status::Notifier(Box::new(Notifier { spec: Arc::clone(spec), ..Notifier::clone(old) }))
+        }
+        (Spec::Notifier(spec), _) => Status::Notifier(Box::new(Notifier::new(spec, Revision::default()))),
         (Spec::Opaque, Some(old)) => old.clone(),
         (Spec::Opaque, None) => Status::Opaque,
         (Spec::Namespace(spec), _) => Status::Namespace(spec.clone()),

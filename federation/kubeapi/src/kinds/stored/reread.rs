@@ -52,6 +52,8 @@ fn is_read(status: &Status) -> bool {
         | Status::Quota(_)
         | Status::Budget(_)
         | Status::ResourceQuota(_)
+        | Status::IdlePolicy(_)
+        | Status::Notifier(_)
         | Status::GameDay(_) => true,
         Status::Event(_)
         | Status::Run(_)

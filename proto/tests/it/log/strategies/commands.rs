@@ -26,6 +26,7 @@ pub fn command() -> Of<Command> {
     prop_oneof![
         Just(Command::Tick),
         super::quota::command(),
+        super::gpu_use::command(put()),
         super::billing::reprice().prop_map(Command::Reprice),
         super::trees::command().prop_map(|command| Command::Tree(Box::new(command))),
         (any::<u64>(), key(), key(), delete()).prop_map(|(revision, present, absent, delete)| {
@@ -93,6 +94,7 @@ pub fn spec() -> Of<Spec> {
     prop_oneof![
         Just(Spec::Opaque),
         super::quota::spec(),
+        super::gpu_use::spec(),
         namespace().prop_map(Spec::Namespace),
         job_spec().prop_map(|spec| Spec::Job(Arc::new(spec))),
         cluster_spec().prop_map(Spec::Cluster),

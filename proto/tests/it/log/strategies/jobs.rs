@@ -250,6 +250,7 @@ pub fn job() -> Of<Job> {
         children: child_progress(),
         priority: any::<i32>(),
         saved_work: option::of(duration()),
+        idle: option::of(super::gpu_use::idle_state().prop_map(Box::new)),
         workload: option::of(super::quota::workload(reservation).prop_map(Box::new)),
     })
 }
@@ -362,5 +363,6 @@ pub fn attempt_report() -> Of<AttemptReport> {
         children: child_progress(),
         waiting: waiting(),
         closed: vec(claim(), 0..3),
+        gpu_use: super::gpu_use::totals(),
     })
 }

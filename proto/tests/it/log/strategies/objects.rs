@@ -89,6 +89,7 @@ pub fn status() -> Of<Status> {
     prop_oneof![
         Just(Status::Opaque),
         super::quota::status(),
+        super::gpu_use::status(),
         namespace().prop_map(Status::Namespace),
         job().prop_map(|job| Status::Job(Box::new(job))),
         cluster().prop_map(|cluster| Status::Cluster(Box::new(cluster))),
@@ -148,5 +149,6 @@ pub fn run() -> Of<Run> {
         lost_gpu_ms: any::<u64>(),
         rate: option::of(super::billing::rate()),
         submission: option::of(super::billing::submission().prop_map(Box::new)),
+        gpu_use: super::gpu_use::totals(),
     })
 }
