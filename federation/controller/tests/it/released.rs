@@ -131,10 +131,12 @@ fn is_recorded(release: &Release, kind: &str) -> bool {
 }
 
 /// Kinds of which no recording has an object. A kind that is newer than all releases belongs here.
-const KINDS_IN_NO_RECORDING: [&str; 15] = [
+const KINDS_IN_NO_RECORDING: [&str; 17] = [
     // These are newer than all releases.
     "DeviceClass",
+    "IdlePolicy",
     "LimitRange",
+    "Notifier",
     "ResourceClaim",
     "ResourceClaimTemplate",
     "ResourceQuota",

@@ -102,6 +102,8 @@ fn defaults() -> Vec<Value> {
     let secrets = vec![
         Rule::new(READ, "", "secrets"),
         Rule::new(WRITE, "", "secrets serviceaccounts"),
+        // A Notifier uses a Secret.
+        Rule::new(WRITE, "muster.sh", "notifiers"),
         Rule::new(&format!("{READ} {WRITE}"), "coordination.k8s.io", "leases"),
         Rule::new("create", "", "serviceaccounts/token"),
         Rule::new("impersonate", "", "serviceaccounts"),
@@ -142,7 +144,7 @@ fn view() -> Vec<Rule> {
         Rule::new(READ, "kubeflow.org", "pytorchjobs/status"),
         Rule::new(READ, "ray.io", "rayjobs/status"),
         Rule::new(READ, "trainer.kubeflow.org", "trainjobs/status"),
-        Rule::new(READ, "muster.sh", "budgets runs transfers"),
+        Rule::new(READ, "muster.sh", "budgets notifiers runs transfers"),
         Rule::new(READ, "", "limitranges resourcequotas resourcequotas/status"),
         Rule::new(READ, "kueue.x-k8s.io", "localqueues workloads"),
         Rule::new("cost why", "batch", "jobs"),
@@ -164,7 +166,7 @@ fn submit() -> Vec<Rule> {
 fn view_fleet() -> Vec<Rule> {
     vec![
         Rule::new(READ, "", "nodes"),
-        Rule::new(READ, "muster.sh", "clusters replicas schedulingpolicies"),
+        Rule::new(READ, "muster.sh", "clusters idlepolicies replicas schedulingpolicies"),
         Rule::new(READ, "kueue.x-k8s.io", "clusterqueues cohorts resourceflavors workloadpriorityclasses"),
         Rule::new(READ, "resource.k8s.io", "deviceclasses"),
         Rule::new(READ, "scheduling.k8s.io", "priorityclasses"),

@@ -12,9 +12,9 @@ use super::fleet::{burst_pool, cluster, dataset, node, price_book, transfer};
 use super::kueue;
 use super::limits::{limit_range, resource_quota};
 use super::pods::bare_pod;
-use super::scheduling::{budget, placement, run, scheduling_policy};
+use super::scheduling::{budget, idle_policy, placement, run, scheduling_policy};
 use super::stored::kind::StoredKind;
-use super::system::{custom_definition, event, event_alias, lease, namespace, pruned};
+use super::system::{custom_definition, event, event_alias, lease, namespace, notifier, pruned};
 use super::work::{
     cron_job, job, job_set, leader_worker_set, pytorch_job, ray_job, train_job, training_runtime,
 };
@@ -78,6 +78,8 @@ pub static ALL: &[&Resource] = &[
     &resource_quota::KIND.resource,
     &limit_range::KIND.resource,
     &scheduling_policy::KIND.resource,
+    &idle_policy::KIND.resource,
+    &notifier::KIND.resource,
     &kueue::cluster_queue::KIND.resource,
     &kueue::cluster_queue::COHORT.resource,
     &kueue::local_queue::KIND.resource,
@@ -157,6 +159,8 @@ pub static STORED: &[&StoredKind] = &[
     &resource_quota::KIND,
     &limit_range::KIND,
     &scheduling_policy::KIND,
+    &idle_policy::KIND,
+    &notifier::KIND,
     &kueue::cluster_queue::KIND,
     &kueue::cluster_queue::COHORT,
     &kueue::local_queue::KIND,

@@ -15,10 +15,10 @@ use super::companions::{config_map, disruption_budget, network_policy, resource_
 use super::fleet::{burst_pool, cluster, dataset, price_book, transfer};
 use super::limits::{limit_range, resource_quota};
 use super::pods::bare_pod;
-use super::scheduling::{placement, run};
+use super::scheduling::{idle_policy, placement, run};
 use super::stored::kind::{Live, StoredKind};
 use super::stored::render;
-use super::system::{event, lease, namespace};
+use super::system::{event, lease, namespace, notifier};
 use super::work::{job, job_set, leader_worker_set, pytorch_job, ray_job, train_job, training_runtime};
 use super::{Admitted, admit, preview};
 use crate::document::Encoding;
@@ -476,6 +476,8 @@ pub(super) fn every_kind() -> Vec<(&'static StoredKind, Arc<Object>)> {
         (&price_book::KIND, PRICE_BOOK),
         (&burst_pool::KIND, BURST_POOL),
         (&game_day::KIND, GAME_DAY),
+        (&idle_policy::KIND, "metadata: {name: c}\nspec: {namespaces: [a], window: 1h, action: Suspend}"),
+        (&notifier::KIND, "metadata: {name: c, namespace: a}\nspec: {secretName: c, events: [Idle]}"),
     ];
     let written = written.into_iter().map(|(kind, text)| (kind, object(kind, text)));
     let made = [

@@ -1,6 +1,6 @@
 //! `muster.sh/v1alpha1 Run`: one attempt of a job. Created by the hub for users to read.
 
-use muster_model::{Amount, CostLine, MicroUsd, Object, Run, Spec, Status, Submission};
+use muster_model::{Amount, CostLine, MicroUsd, Object, Run, Spec, Status, Submission, UseTotals};
 use serde_json::{Value, json};
 
 use crate::access::split_audit_name;
@@ -73,7 +73,22 @@ fn show(object: &Object, live: &Live<'_>, out: &mut String) {
         status.plain("hourly", &rate.hourly);
     }
     status.literal("lostGpuSeconds", &(run.lost_gpu_ms / 1000));
+    if let Some(totals) = &run.gpu_use {
+        show_use(status.name("gpuUse"), totals);
+    }
     status.close();
+}
+
+fn show_use(out: &mut String, totals: &UseTotals) {
+    let mut fields = Fields::open(out);
+    if let Some(percent) = totals.percent() {
+        fields.literal("percent", &percent);
+    }
+    fields.literal("measuredGpuSeconds", &(totals.measured_gpu_ms / 1000));
+    fields.literal("idleGpuSeconds", &(totals.idle_gpu_ms / 1000));
+    fields.literal("peakMemoryBytes", &totals.peak_memory_bytes);
+    fields.literal("simulated", &totals.is_simulated);
+    fields.close();
 }
 
 fn show_submission(spec: &mut Fields<'_>, submission: &Submission) {

@@ -5,4 +5,5 @@ pub(super) mod event;
 pub(super) mod event_alias;
 pub(super) mod lease;
 pub(super) mod namespace;
+pub(super) mod notifier;
 pub(super) mod pruned;

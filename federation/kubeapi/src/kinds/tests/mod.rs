@@ -3,6 +3,8 @@
 mod companions;
 mod every_kind;
 mod golden;
+mod idle_policy;
 mod job_files;
 mod muster;
+mod notifier;
 mod small_kinds;
