@@ -19,7 +19,7 @@ pub struct Arrow {
 
 /// Every package of the workspace. The model is the common language, so that all but `consensus` (bytes in, bytes out)
 /// may speak it. The controller renders the report that `placement` computes, hence that arrow.
-pub const ARROWS: [Arrow; 23] = [
+pub const ARROWS: [Arrow; 24] = [
     Arrow { from: "muster-mutant", to: &[] },
     Arrow { from: "muster-model", to: &["muster-mutant"] },
     Arrow { from: "muster-quota", to: &["muster-model"] },
@@ -30,6 +30,7 @@ pub const ARROWS: [Arrow; 23] = [
     Arrow { from: "muster-prices", to: &["muster-model", "muster-kubeapi"] },
     Arrow { from: "muster-reconcile", to: &["muster-model", "muster-core", "muster-kubeapi"] },
     Arrow { from: "muster-api", to: &[] },
+    Arrow { from: "muster-console", to: &["muster-api"] },
     Arrow { from: "muster-files", to: &["muster-model", "muster-api"] },
     Arrow { from: "muster-proto", to: &["muster-model"] },
     Arrow { from: "muster-chaos-plan", to: &["muster-model"] },
@@ -54,6 +55,7 @@ pub const ARROWS: [Arrow; 23] = [
             "muster-reconcile",
             "muster-devices",
             "muster-api",
+            "muster-console",
             "muster-files",
             "muster-proto",
             "muster-chaos-inject",
@@ -73,7 +75,14 @@ pub const ARROWS: [Arrow; 23] = [
     },
     Arrow {
         from: "muster",
-        to: &["muster-model", "muster-api", "muster-files", "muster-controller", "muster-member-agent"],
+        to: &[
+            "muster-model",
+            "muster-api",
+            "muster-console",
+            "muster-files",
+            "muster-controller",
+            "muster-member-agent",
+        ],
     },
     Arrow {
         from: "muster-sim",
@@ -97,6 +106,8 @@ pub const ARROWS: [Arrow; 23] = [
         from: "muster-e2e",
         to: &[
             "muster",
+            "muster-api",
+            "muster-leader",
             "muster-model",
             "muster-core",
             "muster-placement",
