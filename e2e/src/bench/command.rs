@@ -11,8 +11,9 @@ use super::openb::{Order, Seeds, Trace};
 use super::peer::PeerMissing;
 use super::report::{Report, Sample, Summary, Target};
 use super::{
-    admission, create, disk, echo, failover, finished, idle_agent, kube, ledger, list, machine, memory,
-    openb, placement, quota, replan, restart_all, spot, spread, submit, table, transfer,
+    admission, console, console_pages, create, disk, echo, failover, finished, idle, idle_agent, kube,
+    ledger, list, machine, memory, openb, placement, quota, replan, restart_all, scrape, spot, spread,
+    submit, table, transfer,
 };
 
 /// Benchmarks Muster against comparable systems (peers).
@@ -32,7 +33,8 @@ struct Arguments {
     /// A few operations of each kind, to see that it works; without peers unless --kube-root is given
     #[arg(long)]
     smoke: bool,
-    /// Folder with philly.csv and openb_pod_list_default.csv (`quota`), or v100_9zones_2023_avail_price.csv (`spot`)
+    /// Folder with philly.csv and openb_pod_list_default.csv (`quota`), v100_9zones_2023_avail_price.csv (`spot`), or
+    /// genai_pod_gpu_duty_cycle.tar.gz (`idle`)
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
     /// Only this case (`kube` and `quota`)
@@ -98,6 +100,12 @@ enum Name {
     Kube,
     /// Files to and from an S3 server, beside rclone, and the hub while its store is saturated. Not part of `all`
     Transfer,
+    /// Idle reclaim: its delay, healthy jobs that it spares, a replay of duty cycles, and the leader's CPU at 16,000 GPUs
+    Idle,
+    /// Time of a scrape with 16,000 GPUs and 100,000 waiting jobs
+    Scrape,
+    /// The console's routes with 200,000 jobs and 500 members, and 100 viewers
+    Console,
     /// All benchmarks, in sequence
     All,
     /// The HTTP stack without a hub (started by `create`)
@@ -134,6 +142,13 @@ impl Name {
             Name::Spot => bench("spot", spot::measure, spot::targets),
             Name::Kube => bench("kube", kube::measure, kube::targets),
             Name::Transfer => bench("transfer", transfer::measure, transfer::targets),
+            Name::Idle => bench("idle", idle::measure, idle::targets),
+            Name::Scrape => bench("scrape", scrape::measure, scrape::targets),
+            Name::Console => {
+                let mut both = bench("console", console::measure, console::targets);
+                both.extend(bench("console-pages", console_pages::measure, console_pages::targets));
+                both
+            }
             Name::All => {
                 let all = Name::value_variants().iter().filter(|name| {
                     !matches!(name, Name::All | Name::EchoServer | Name::Kube | Name::Transfer)

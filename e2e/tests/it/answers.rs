@@ -13,13 +13,17 @@
 
 mod burst;
 mod catalog;
+mod console;
 mod faults;
 mod files;
+mod gpu_use;
 mod hub;
+mod idle;
 mod jobs;
 mod provider;
 mod record;
 mod recorder;
+mod sessions;
 mod store;
 
 use std::collections::BTreeSet;
@@ -27,7 +31,8 @@ use std::collections::BTreeSet;
 use record::Record;
 
 /// The names of the files in `released`.
-const SCENARIOS: [&str; 6] = ["burst", "faults", "files", "hub", "jobs", "store"];
+const SCENARIOS: [&str; 10] =
+    ["burst", "console", "faults", "files", "gpu_use", "hub", "idle", "jobs", "sessions", "store"];
 
 /// Routes without a JSON answer, each with a description of its answer.
 const UNRECORDED: [(&str, &str); 3] = [

@@ -77,3 +77,14 @@ pub struct Gap {
     /// The last missing number.
     pub to: u64,
 }
+
+/// Names an object.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct ObjectRef {
+    /// Such as `Job`, `Cluster` or `ClusterQueue`.
+    pub kind: String,
+    /// Empty for an object of the whole fleet.
+    pub namespace: String,
+    pub name: String,
+}

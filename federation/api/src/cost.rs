@@ -21,6 +21,10 @@ pub struct CostQuery {
     pub namespace: Option<String>,
     /// The IANA time zone of the grouping `day`; `UTC` by default.
     pub time_zone: Option<String>,
+    /// Keeps one row of another grouping, as `GROUPING=NAME`, such as `user=ada` or `label:project=llm`.
+    pub only: Option<String>,
+    /// `hour` or `day`: also divides each row's total over time, in `timeZone`.
+    pub per: Option<String>,
 }
 
 /// The cost of the attempts that the user may see.
@@ -39,6 +43,8 @@ pub struct CostReport {
     /// The sum of all rows.
     pub total: String,
     pub ledger: Ledger,
+    /// The part of the total that was spent on idle GPUs. Older hubs leave it out.
+    pub idle: String,
 }
 
 /// The cost of one group of attempts.
@@ -61,6 +67,15 @@ pub struct CostRow {
     /// The cost of the live attempts so far.
     pub open_total: String,
     pub total: String,
+    /// The part of the GPU hours that has samples.
+    pub measured_gpu_hours: String,
+    /// The part of the GPU hours with an activity of at most 5 percent.
+    pub idle_gpu_hours: String,
+    /// The part of the total that was spent on idle GPUs.
+    pub idle: String,
+    /// With `per`, the total by the period in which attempts ended, such as `2026-01-31` or `2026-01-31T09`. Live attempts
+    /// count in the current one.
+    pub periods: BTreeMap<String, String>,
 }
 
 /// The part of the ledger that a report covers.

@@ -44,6 +44,8 @@ pub struct Explanation {
     /// The cause of the job's eviction from its queue.
     pub evicted: Option<String>,
     pub warning: Option<String>,
+    /// A finding on its GPUs, with the next step: a countdown, a reclaim, or a rank that is idle while the others are active.
+    pub idle: Option<String>,
 }
 
 /// One execution of a job on one cluster.

@@ -14,23 +14,30 @@
 //!
 //! Doc comments become the descriptions in the OpenAPI document. This package does no I/O, and knows no other part of Muster.
 
+pub mod actions;
 pub mod audit;
 pub mod burst;
 pub mod chaos;
 pub mod common;
 pub mod cost;
 pub mod files;
+pub mod fleet;
+pub mod gpu_use;
 pub mod history;
+pub mod idle;
+pub mod job_table;
 pub mod jobs;
 pub mod keys;
 pub mod members;
 mod openapi;
+pub mod overview;
 pub mod plan;
 pub mod prices;
 pub mod queues;
 pub mod replicas;
 mod route;
 pub mod routes;
+pub mod sessions;
 pub mod url;
 pub mod users;
 mod verbatim;

@@ -3,6 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::gpu_use::GpuCounts;
+
 /// The members and their running jobs, as far as the user may list them.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
@@ -12,6 +14,10 @@ pub struct Top {
     /// Whether the user may list all members.
     #[serde(default = "yes")]
     pub all_members: bool,
+    /// The running jobs by namespace. Older hubs leave it out.
+    pub teams: Vec<TeamUsage>,
+    /// Whether any of the GPUs is simulated.
+    pub simulated: bool,
 }
 
 /// The first release showed all members to everyone.
@@ -46,6 +52,8 @@ pub struct Usage {
     pub jobs: usize,
     /// The price of these jobs in USD per hour.
     pub hourly: String,
+    /// The GPUs by state. Older hubs leave it out.
+    pub states: Option<GpuCounts>,
 }
 
 /// The whole GPUs of one model.
@@ -89,4 +97,19 @@ pub struct DrainRequest {
     pub owner: Option<String>,
     /// The duration for which disruption budgets may delay a drain. The default is no limit.
     pub deadline: Option<String>,
+}
+
+/// The jobs of one namespace.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct TeamUsage {
+    pub namespace: String,
+    /// The number of running jobs.
+    pub running: u64,
+    /// The number of waiting jobs.
+    pub waiting: u64,
+    /// The GPUs of its running jobs.
+    pub gpus: GpuCounts,
+    /// The price of those jobs in USD per hour.
+    pub hourly: String,
 }

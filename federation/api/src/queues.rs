@@ -10,6 +10,8 @@ pub struct QueueQuery {
     pub limit: Option<u64>,
     /// Lists only the jobs of this namespace. Their positions still count all jobs.
     pub namespace: Option<String>,
+    /// Lists only the jobs of this ClusterQueue.
+    pub queue: Option<String>,
 }
 
 /// The jobs that wait.
@@ -41,6 +43,8 @@ pub struct WaitingJob {
     pub reason: String,
     /// Null for a job without a queue.
     pub queue: Option<Standing>,
+    /// The job's kind, such as `Job`. Older hubs leave it out.
+    pub kind: String,
 }
 
 /// A job's standing in its queue.
@@ -132,4 +136,18 @@ pub struct Quota {
     pub lent: String,
     /// The most that the node can use by borrowing.
     pub max: String,
+    /// The nodes whose unused quota covers the borrowed amount.
+    pub lenders: Vec<Lender>,
+    /// The admission of the oldest running job that needs borrowed quota.
+    pub borrowed_since: Option<String>,
+}
+
+/// A cohort or a ClusterQueue that lends quota. A cohort pools what is lent, so each lender's part is proportional.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Lender {
+    /// `Cohort` or `ClusterQueue`.
+    pub kind: String,
+    pub name: String,
+    pub amount: String,
 }

@@ -7,6 +7,7 @@ use std::marker::PhantomData;
 use http::{Method, StatusCode};
 use serde_json::Value;
 
+use crate::actions::{ActionList, ActionsQuery, ManifestRequest, ManifestReview, TemplateList};
 use crate::audit::{AuditPage, AuditQuery, CheckQuery, ReplicaCheck, Verification};
 use crate::burst::{DestroyRequest, Destruction, PoolExplanation};
 use crate::chaos::{Approval, Fault, FaultList, FaultOrder, GameDayPlan, InjectRequest, PlanHashRequest};
@@ -16,16 +17,22 @@ use crate::files::{
     CommitRequest, Import, ImportRequest, MissingPacks, OutputList, PackOffer, PrefetchRequest, SignedUrl,
     StoredTree, UploadRequest, UrlQuery,
 };
+use crate::fleet::{Fleet, MemberDetail};
+use crate::gpu_use::{JobUseDetail, UseList, UseQuery};
 use crate::history::{EventList, EventsQuery, SegmentList, SegmentQuery, SegmentsQuery};
+use crate::idle::{IdleList, IdleQuery, PostponeRequest, Postponement};
+use crate::job_table::{JobDetail, JobRows, JobRowsQuery, JobTable, JobTableQuery};
 use crate::jobs::{AttemptQuery, DeclaredLost, Explanation, JobQuery};
 use crate::keys::{Authorities, ReplicaIdentity, RotateAuthority, RotateSecrets, RotationStep, SealingKeys};
 use crate::members::{DrainRequest, JoinToken, JoinTokenRequest, Top};
 use crate::openapi::Document;
+use crate::overview::{BudgetList, Overview, SearchQuery, SearchResult};
 use crate::plan::PlacementReview;
 use crate::prices::PriceReview;
 use crate::queues::{Queue, QueueQuery, QuotaTrees};
 use crate::replicas::{OwnReplica, ReplicaList, Upgrade};
 use crate::route::Route;
+use crate::sessions::{LoginCode, LoginRequest, Session};
 use crate::users::{
     CredentialList, IssueRequest, IssuedCredential, Login, OidcProvider, RenewRequest, UserRequest,
 };
@@ -92,6 +99,49 @@ routes! {
     COST: GET "/muster/v1/cost", CostQuery, () => OK CostReport;
     /// Shows the effects of a PriceBook without storing it, or those of the stored prices if there is no body.
     REVIEW_PRICES: POST "/muster/v1/prices/review", (), Value => OK PriceReview;
+    /// Lists the running jobs with the use of their GPUs.
+    GPU_USE: GET "/muster/v1/use", UseQuery, () => OK UseList;
+    /// Shows the use of a job's GPUs.
+    JOB_USE: GET "/muster/v1/namespaces/{namespace}/jobs/{name}/use", JobQuery, () => OK JobUseDetail;
+    /// Lists the idle jobs, and what their policies would reclaim and save.
+    IDLE: GET "/muster/v1/idle", IdleQuery, () => OK IdleList;
+    /// Postpones the reclaim of an idle job, within its policy's limit.
+    POSTPONE: POST "/muster/v1/namespaces/{namespace}/jobs/{name}/postpone",
+        JobQuery, PostponeRequest => OK Postponement;
+
+    /// Sums up GPUs, jobs and spending, and lists what needs attention.
+    OVERVIEW: GET "/muster/v1/overview", NamespaceQuery, () => OK Overview;
+    /// Finds objects by a part of their name.
+    SEARCH: GET "/muster/v1/search", SearchQuery, () => OK SearchResult;
+    /// Lists the budgets with their forecasts.
+    BUDGETS: GET "/muster/v1/budgets", NamespaceQuery, () => OK BudgetList;
+    /// Lists members, burst pools, datasets, transfers, faults and game days.
+    FLEET: GET "/muster/v1/fleet", (), () => OK Fleet;
+    /// Shows a member with its Nodes and GPUs.
+    MEMBER: GET "/muster/v1/clusters/{name}", (), () => OK MemberDetail;
+    /// Filters, sorts and pages the jobs of all kinds.
+    JOBS: GET "/muster/v1/jobs", JobTableQuery, () => OK JobTable;
+    /// Reads some rows of the table again, without a search.
+    JOB_ROWS: GET "/muster/v1/jobs/rows", JobRowsQuery, () => OK JobRows;
+    /// Shows a job with its attempts, indexes and pods.
+    JOB: GET "/muster/v1/namespaces/{namespace}/jobs/{name}", JobQuery, () => OK JobDetail;
+    /// Lists what the user can do to an object, with a preview of each action.
+    ACTIONS: GET "/muster/v1/actions", ActionsQuery, () => OK ActionList;
+    /// Lists the templates of jobs for a namespace.
+    TEMPLATES: GET "/muster/v1/namespaces/{namespace}/templates", (), () => OK TemplateList;
+    /// Checks a manifest, and compares its objects with the stored ones.
+    REVIEW_MANIFEST: POST "/muster/v1/namespaces/{namespace}/manifestreviews",
+        (), ManifestRequest => OK ManifestReview;
+
+    /// Creates a one-time code that opens the console with the caller's credential.
+    CREATE_LOGIN_CODE: POST "/muster/v1/logincodes", (), Empty => CREATED LoginCode;
+    /// Exchanges a code for a session cookie. It needs no other credential.
+    LOG_IN: POST "/muster/v1/session", (), LoginRequest => CREATED Session;
+    /// Shows the user and the pages that the user may see.
+    SESSION: GET "/muster/v1/session", (), () => OK Session;
+    /// Removes the session cookie.
+    LOG_OUT: DELETE "/muster/v1/session", (), () => OK Success;
+
     /// Creates a token for a new member.
     CREATE_JOIN_TOKEN: POST "/muster/v1/jointokens", (), JoinTokenRequest => CREATED JoinToken;
     /// Gives a member no new jobs, and moves its running jobs.

@@ -59,10 +59,8 @@ impl ReplicaArgs {
         if let Some(keys) = &self.secrets_key {
             config.secrets_key = Some(keys.clone());
         }
-        let feeds = std::env::var("MUSTER_PRICE_FEEDS").unwrap_or_default();
-        config
-            .price_feeds
-            .extend(feeds.split(',').map(str::trim).filter(|entry| !entry.is_empty()).map(str::to_owned));
+        config.price_feeds.extend(list_in("MUSTER_PRICE_FEEDS"));
+        config.notifier_urls.extend(list_in("MUSTER_NOTIFIER_URLS"));
         config.check().map_err(|reason| bad(&reason))?;
         Ok(config)
     }
@@ -80,6 +78,12 @@ impl ReplicaArgs {
         }
         words
     }
+}
+
+/// Returns the entries of an environment variable, which commas separate.
+fn list_in(variable: &str) -> Vec<String> {
+    let text = std::env::var(variable).unwrap_or_default();
+    text.split(',').map(str::trim).filter(|entry| !entry.is_empty()).map(str::to_owned).collect()
 }
 
 /// Runs the replica until shutdown.

@@ -164,6 +164,7 @@ impl Layout {
             secrets_key: Some(self.identity.key_file.clone()),
             authority: None,
             price_feeds: Vec::new(),
+            notifier_urls: Vec::new(),
             finished_jobs_memory_mib: None,
             election_timeout_ms: timeouts.election_ms,
             start_patience_seconds: timeouts.start_seconds,

@@ -65,6 +65,7 @@ pub async fn run(args: CostArgs) -> anyhow::Result<Exit> {
         // The context's namespace does not narrow the report.
         namespace: args.hub.namespace.clone(),
         time_zone: Some(args.period.time_zone.clone()),
+        ..CostQuery::default()
     };
     let is_narrowed = query.until.is_some() || query.namespace.is_some();
     let answer = args.hub.api()?.call(&routes::COST).query(query).ask().await?;

@@ -82,7 +82,7 @@ async fn quotas(args: ShowArgs, table: fn(&QuotaTrees, bool) -> String) -> anyho
 /// Fetches the waiting jobs from the leader and prints them.
 async fn waiting(args: ShowArgs, limit: u32) -> anyhow::Result<()> {
     let api = args.hub.api()?;
-    let query = QueueQuery { limit: Some(limit.into()), namespace: args.hub.namespace.clone() };
+    let query = QueueQuery { limit: Some(limit.into()), namespace: args.hub.namespace.clone(), queue: None };
     let answer = api.call(&routes::QUEUE).query(query).ask().await?;
     let now = muster_controller::now();
     screen::print(&TableFormat::render(args.output, answer.json(), |wide| table(&answer, wide, now))?)?;

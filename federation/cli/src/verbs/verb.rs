@@ -5,9 +5,9 @@ use clap::Subcommand;
 use super::access::{auth, team, user};
 use super::run::{outputs, retry};
 use super::{
-    apply, audit, backup, burst, ca, cancel, chaos, checkpoint, cluster, completion, cost, dataset, delete,
-    describe, events, exec, gameday, get, import, inspect, kubeconfig, logs, lost, new, plan, prices, queue,
-    replicas, restore, secrets, status, top, upgrade, wait, why,
+    apply, audit, backup, burst, ca, cancel, chaos, checkpoint, cluster, completion, console, cost, dataset,
+    delete, describe, events, exec, gameday, get, idle, import, inspect, kubeconfig, logs, lost, new,
+    notebook, plan, prices, queue, replicas, restore, secrets, status, top, upgrade, wait, why,
 };
 use crate::exit::Exit;
 
@@ -18,6 +18,8 @@ pub enum Verb {
     Apply(apply::ApplyArgs),
     /// Run a command as a job, print its output and return its exit code
     Run(Box<super::run::RunArgs>),
+    /// Start or resume JupyterLab as a job, and forward its port
+    Notebook(notebook::NotebookArgs),
     /// Run the failed indexes of a job again
     Retry(retry::RetryArgs),
     /// Fetch the files that a job's pods wrote to $MUSTER_OUTPUT
@@ -53,6 +55,8 @@ pub enum Verb {
     Import(import::ImportArgs),
     /// Show members: GPUs by model, jobs, and cost per hour
     Top(top::TopArgs),
+    /// List idle jobs and what their reclaim would save; postpone it, or resume a job
+    Idle(idle::IdleArgs),
     /// Show the total cost of attempts
     Cost(cost::CostArgs),
     /// Show events, including those of deleted objects
@@ -77,6 +81,8 @@ pub enum Verb {
     Inspect(inspect::InspectArgs),
     /// Show hub, members and queue on one screen
     Status(status::StatusArgs),
+    /// Open the web console
+    Console(console::ConsoleArgs),
     /// Join and manage member clusters
     Cluster(cluster::ClusterArgs),
     /// Manage members that Terraform creates when the queue justifies their price
@@ -123,7 +129,10 @@ pub async fn run(verb: Verb) -> anyhow::Result<Exit> {
         Verb::Why(args) => why::run(args).await,
         Verb::Queue(args) => queue::run(args).await,
         Verb::Import(args) => import::run(args).await,
-        Verb::Top(args) => top::run(args).await,
+        Verb::Top(args) => Box::pin(top::run(args)).await,
+        Verb::Idle(args) => Box::pin(idle::run(args)).await,
+        Verb::Notebook(args) => Box::pin(notebook::run(args)).await,
+        Verb::Console(args) => Box::pin(console::run(args)).await,
         Verb::Cost(args) => cost::run(args).await,
         Verb::Events(args) => events::run(args).await,
         Verb::Audit(args) => audit::run(args).await,

@@ -27,7 +27,7 @@ use super::raft_service::RaftService;
 use crate::agents::{AgentService, MESSAGE_MAX as AGENT_MESSAGE_MAX, files_service};
 use crate::api::{self, ApiState, Denials};
 use crate::chaos;
-use crate::config::{ControllerConfig, ReplicaConfig, StartError};
+use crate::config::{Allowed, ControllerConfig, ReplicaConfig, StartError};
 use crate::history::History;
 use crate::hub::{Archive, Hub, HubMachine, HubParts, MESSAGE_MAX, Peers};
 use crate::identity::certificates::Certificates;
@@ -43,6 +43,8 @@ use crate::upkeep::claims::resolve_claims;
 use crate::upkeep::clocks::compare_clocks;
 use crate::upkeep::credential_refresh::CredentialRefresh;
 use crate::upkeep::history_fetch::keep_whole;
+use crate::upkeep::idle::reclaim_idle;
+use crate::upkeep::notifiers::notify;
 use crate::upkeep::reconcilers::reconcile;
 use crate::upkeep::rotation::{Rotation, RotationParts};
 use crate::upkeep::upgrade::{level_since, upgrade};
@@ -102,15 +104,7 @@ async fn run_unboxed(
             .with_context(|| StartError::Folder(config.data_dir.clone()))?,
     };
     let hub = Hub::new(parts);
-    let others: Vec<ReplicaId> = config.names().into_keys().filter(|other| *other != id).collect();
-    tokio::spawn(compare_clocks(hub.clone(), others.clone(), cancel.clone()));
-    tokio::spawn(upgrade(hub.clone(), others.clone(), cancel.clone()));
-    tokio::spawn(cancel.clone().run_until_cancelled_owned(maintain_access(hub.clone())));
-    tokio::spawn(cancel.clone().run_until_cancelled_owned(reconcile(hub.clone())));
-    tokio::spawn(cancel.clone().run_until_cancelled_owned(resolve_claims(hub.clone())));
-    crate::pricing::start(&hub, &config, &cancel);
-    let watched = history.clone();
-    tokio::spawn(keep_whole(history, hub.clone(), others, cancel.clone()));
+    start_upkeep(&config, &hub, &vault, &cancel);
     chaos::start_host(&hub, &config, &guard)?;
     let sealing = Sealing::start(&config, &hub, vault, certificates.clone(), &cancel);
     let edges = Edges::start(&config, &own, &hub, published.batches, sealing, &cancel)?;
@@ -118,7 +112,7 @@ async fn run_unboxed(
 
     let result = tokio::select! {
         result = stopped.wait() => result.context("the replica cannot go on"),
-        error = watched.failed() => Err(error).context("the replica cannot go on"),
+        error = history.failed() => Err(error).context("the replica cannot go on"),
         () = cancel.cancelled() => {
             handle.shutdown();
             // Leadership is handed over if another replica can take it.
@@ -129,6 +123,21 @@ async fn run_unboxed(
     };
     cancel.cancel();
     result
+}
+
+/// Starts the background tasks.
+fn start_upkeep(config: &ControllerConfig, hub: &Hub, vault: &Vault, cancel: &CancellationToken) {
+    let others: Vec<ReplicaId> = config.names().into_keys().filter(|other| *other != hub.id()).collect();
+    tokio::spawn(compare_clocks(hub.clone(), others.clone(), cancel.clone()));
+    tokio::spawn(upgrade(hub.clone(), others.clone(), cancel.clone()));
+    tokio::spawn(cancel.clone().run_until_cancelled_owned(maintain_access(hub.clone())));
+    tokio::spawn(cancel.clone().run_until_cancelled_owned(reconcile(hub.clone())));
+    tokio::spawn(cancel.clone().run_until_cancelled_owned(resolve_claims(hub.clone())));
+    tokio::spawn(cancel.clone().run_until_cancelled_owned(reclaim_idle(hub.clone())));
+    let webhooks = Allowed::new(&config.notifier_urls);
+    tokio::spawn(cancel.clone().run_until_cancelled_owned(notify(hub.clone(), vault.clone(), webhooks)));
+    crate::pricing::start(hub, config, cancel);
+    tokio::spawn(keep_whole(hub.history().clone(), hub.clone(), others, cancel.clone()));
 }
 
 fn open_driver(

@@ -6,6 +6,8 @@ pub mod clocks;
 pub mod credential_refresh;
 pub mod health;
 pub mod history_fetch;
+pub mod idle;
+pub mod notifiers;
 pub mod reconcilers;
 pub mod reseal;
 pub mod rotation;

@@ -86,6 +86,7 @@ mod tests {
             booked: "0.004".to_owned(),
             open_total: "0.00".to_owned(),
             total: "0.004".to_owned(),
+            ..CostRow::default()
         };
         let report =
             CostReport { by: "label:=x".to_owned(), rows: names.map(row).into(), ..CostReport::default() };

@@ -55,7 +55,7 @@ pub fn tree(answer: &QuotaTrees, wide: bool) -> String {
             Some(vec![format!("{}{branch}{}", stems(node.depth), harmless(&node.name)), share(node.share)]);
         for quota in quotas(node, wide) {
             let mut row = head.take().unwrap_or_else(|| vec![stems(node.depth + 2), String::new()]);
-            let Quota { flavor, resource, used, own, borrowed, lent, max } = quota;
+            let Quota { flavor, resource, used, own, borrowed, lent, max, .. } = quota;
             row.extend([flavor, resource, used, own, borrowed, lent, max].map(|cell| harmless(cell)));
             rows.push(row);
         }

@@ -78,6 +78,7 @@ fn shown_job(state: &State, object: &Object, position: Option<u64>, reason: &str
     let gpus = format!("{}.{:03}", gpus_milli / 1000, gpus_milli % 1000);
     WaitingJob {
         job: format!("{namespace}/{name}"),
+        kind: object.key.work().unwrap_or_default().1.to_owned(),
         position,
         gpus: gpus.trim_end_matches('0').trim_end_matches('.').to_owned(),
         since: job.map(|job| job.queued_at.to_string()),
@@ -120,13 +121,18 @@ pub async fn top(call: &Call) -> Answered {
             cordoned: cluster.spec.unschedulable,
             location: cluster.spec.location.to_string(),
             price_class: cluster.spec.price_class.word().to_owned(),
-            usage: Usage { gpus: gpus.collect(), jobs: running.len(), hourly: price.to_string() },
+            usage: Usage {
+                gpus: gpus.collect(),
+                jobs: running.len(),
+                hourly: price.to_string(),
+                states: None,
+            },
         });
     }
     let gpus = models.iter().map(|(model, (total, free))| shown_gpus(model, *total, *free)).collect();
     let all_members = visible.shows(&Key::cluster(""));
-    let total = Usage { gpus, jobs: jobs.len(), hourly: hourly.to_string() };
-    respond::answer(&routes::TOP, &Top { members, total, all_members })
+    let total = Usage { gpus, jobs: jobs.len(), hourly: hourly.to_string(), states: None };
+    respond::answer(&routes::TOP, &Top { members, total, all_members, ..Top::default() })
 }
 
 fn shown_gpus(model: &str, total_milli: u64, free_milli: u64) -> GpuUsage {

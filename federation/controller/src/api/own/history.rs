@@ -105,6 +105,7 @@ pub async fn cost(call: &Call) -> Answered {
         rows: rows.iter().map(|(name, row)| row.shown(name)).collect(),
         total: money(total),
         ledger: Ledger { sequence: up_to, hash: hex(&state.ledger().hash), missing },
+        ..CostReport::default()
     };
     respond::answer(&routes::COST, &report)
 }
@@ -189,6 +190,7 @@ impl Row {
             booked: money(self.booked.total()),
             open_total: money(self.open.total()),
             total: money(all.total()),
+            ..cost::CostRow::default()
         }
     }
 }

@@ -9,13 +9,19 @@ use muster_model::kinds::{
 use super::chaos::ChaosVerb;
 use super::files::{imports, outputs};
 use super::verbs::Verb;
+use super::{console, gpu_use, idle};
 use crate::api::access::permit::Need;
 use crate::api::users::endpoints::UserVerb;
+use crate::api::users::sessions;
 
 pub fn of(verb: &Verb) -> Need {
     Need::Right(match verb {
         Verb::OpenApi => return Need::Login(Action::on_path("get", routes::OPENAPI.path)),
         Verb::Queue | Verb::Top => return Need::Filtered(Action::new("list", JOB)),
+        Verb::Use(verb) => return gpu_use::need(verb),
+        Verb::Idle(verb) => return idle::need(verb),
+        Verb::Console(verb) => return console::need(verb),
+        Verb::Session(verb) => return sessions::need(verb),
         Verb::Cost => return Need::Filtered(Action::new("cost", JOB)),
         Verb::Events => return Need::Filtered(Action::new("list", EVENT)),
         Verb::Audit => return Need::Filtered(Action::new("audit", JOB)),

@@ -118,5 +118,14 @@ fn quota(usage: &Usage, id: CellId) -> Quota {
     let cell = &usage.tree.cells[id];
     let amounts = [cell.subtree, usage.used(id), usage.borrowed(id), usage.lent(id), cell.most];
     let [own, used, borrowed, lent, max] = amounts.map(|units| Amount::text(resource, units));
-    Quota { flavor: flavor.to_string(), resource: resource.to_string(), own, used, borrowed, lent, max }
+    Quota {
+        flavor: flavor.to_string(),
+        resource: resource.to_string(),
+        own,
+        used,
+        borrowed,
+        lent,
+        max,
+        ..Quota::default()
+    }
 }

@@ -14,7 +14,10 @@ use muster_model::{
 };
 
 use super::chaos::{self, ChaosVerb};
+use super::console::{self, ConsoleVerb};
 use super::files::{self, FilesVerb, imports, outputs};
+use super::gpu_use::{self, UseVerb};
+use super::idle::{self, IdleVerb};
 use super::other_teams::hide_others;
 use super::replicas::{all_replicas, own_replica};
 use super::{
@@ -24,6 +27,7 @@ use super::{
 use crate::api::http::call::{Call, parsed};
 use crate::api::http::respond::{self, Answered};
 use crate::api::users::endpoints::{self, UserVerb};
+use crate::api::users::sessions::{self, SessionVerb};
 use crate::clock::now;
 use crate::hub::put;
 use crate::identity::pki::ca_pin;
@@ -104,6 +108,14 @@ pub enum Verb {
     Chaos(ChaosVerb),
     /// Keys and certificates.
     Sealing(sealing::Verb),
+    /// The use of GPUs.
+    Use(UseVerb),
+    /// Idle jobs.
+    Idle(IdleVerb),
+    /// The console's views.
+    Console(ConsoleVerb),
+    /// The console's login.
+    Session(SessionVerb),
 }
 
 /// The endpoint at a path, if it is one of ours.
@@ -155,21 +167,25 @@ pub fn route(method: &Method, path: &str) -> Option<Result<Verb, Status>> {
         ["muster", "v1", "history", stream, segment] => {
             (Verb::Segment(own(stream), own(segment)), Method::GET)
         }
-        ["muster", "v1", rest @ ..] => {
-            if let Some((verb, wanted)) = sealing::route(rest) {
-                (Verb::Sealing(verb), wanted)
-            } else if let Some((verb, wanted)) = endpoints::route(method, rest) {
-                (Verb::Users(verb), wanted)
-            } else if let Some((verb, wanted)) = files::route(method, rest) {
-                (Verb::Files(verb), wanted)
-            } else {
-                let (verb, wanted) = chaos::route(method, rest)?;
-                (Verb::Chaos(verb), wanted)
-            }
-        }
+        ["muster", "v1", rest @ ..] => of_other_modules(method, rest)?,
         _ => return None,
     };
     Some(if *method == wanted { Ok(verb) } else { Err(Status::method_not_allowed()) })
+}
+
+/// Asks the modules that route their own endpoints.
+fn of_other_modules(method: &Method, rest: &[&str]) -> Option<(Verb, Method)> {
+    fn as_verb<T>(found: Option<(T, Method)>, wrap: fn(T) -> Verb) -> Option<(Verb, Method)> {
+        found.map(|(verb, wanted)| (wrap(verb), wanted))
+    }
+    as_verb(sealing::route(rest), Verb::Sealing)
+        .or_else(|| as_verb(endpoints::route(method, rest), Verb::Users))
+        .or_else(|| as_verb(sessions::route(method, rest), Verb::Session))
+        .or_else(|| as_verb(files::route(method, rest), Verb::Files))
+        .or_else(|| as_verb(chaos::route(method, rest), Verb::Chaos))
+        .or_else(|| as_verb(gpu_use::route(rest), Verb::Use))
+        .or_else(|| as_verb(idle::route(rest), Verb::Idle))
+        .or_else(|| as_verb(console::route(rest), Verb::Console))
 }
 
 /// Answers one of our own endpoints.
@@ -201,6 +217,10 @@ pub async fn answer(call: &Call, verb: Verb, body: Bytes) -> Answered {
         Verb::JoinToken => join_token(call, &body).await,
         Verb::Users(verb) => Box::pin(endpoints::answer(call, verb, &body)).await,
         Verb::Sealing(verb) => Box::pin(sealing::answer(call, verb, body)).await,
+        Verb::Use(verb) => Box::pin(gpu_use::answer(call, verb, &body)).await,
+        Verb::Idle(verb) => Box::pin(idle::answer(call, verb, &body)).await,
+        Verb::Console(verb) => Box::pin(console::answer(call, verb, &body)).await,
+        Verb::Session(verb) => Box::pin(sessions::answer(call, verb, &body)).await,
         Verb::Revoke(name) => revoke(call, MemberName::new(name)).await,
         Verb::DeclareLost(name) => declare_lost::declare_member(call, MemberName::new(name)).await,
         Verb::DeclareJobLost(namespace, name) => declare_lost::declare_job(call, &namespace, &name).await,

@@ -297,6 +297,7 @@ fn config(folder: &TempDir) -> ControllerConfig {
         secrets_key: None,
         authority: None,
         price_feeds: Vec::new(),
+        notifier_urls: Vec::new(),
         finished_jobs_memory_mib: None,
         election_timeout_ms: None,
         start_patience_seconds: None,

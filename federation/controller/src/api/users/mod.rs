@@ -2,5 +2,6 @@
 
 pub mod endpoints;
 mod issue;
+pub mod sessions;
 pub mod signing_requests;
 pub mod token_requests;

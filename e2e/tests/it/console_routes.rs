@@ -1,0 +1,1 @@
+//! The console's views on a running federation.

@@ -1,0 +1,1 @@
+//! Agents measure the use of GPUs, and Runs keep its totals.

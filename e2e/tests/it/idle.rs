@@ -1,0 +1,1 @@
+//! Idle jobs are warned of and reclaimed.

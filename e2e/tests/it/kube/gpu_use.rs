@@ -1,0 +1,1 @@
+//! An agent finds its cluster's GPU exporters, and attributes their samples.

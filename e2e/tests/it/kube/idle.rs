@@ -1,0 +1,1 @@
+//! Idle jobs on a real cluster are reclaimed.

@@ -1,0 +1,1 @@
+//! A real Prometheus scrapes a federation, and runs its rules and dashboards.

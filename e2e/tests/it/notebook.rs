@@ -1,0 +1,1 @@
+//! `muster notebook` is suspended when idle, and resumes with its folder.

@@ -1,0 +1,1 @@
+//! Notifiers deliver Events to webhooks.

@@ -1,0 +1,1 @@
+//! `muster top`, `cost` and `why` show the use of GPUs.

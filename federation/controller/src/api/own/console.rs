@@ -1,0 +1,87 @@
+//! The views that the console's pages read.
+
+use bytes::Bytes;
+use http::Method;
+use muster_kubeapi::access::Action;
+use muster_kubeapi::status::Status;
+use muster_model::kinds::{BUDGET, CLUSTER, JOB};
+
+use crate::api::access::permit::Need;
+use crate::api::http::call::Call;
+use crate::api::http::respond::Answered;
+
+/// One of these endpoints.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ConsoleVerb {
+    /// Sum up the fleet.
+    Overview,
+    /// Find objects by name.
+    Search,
+    /// List budgets.
+    Budgets,
+    /// List the parts of the fleet.
+    Fleet,
+    /// Show one member.
+    Member(String),
+    /// Page through jobs.
+    Jobs,
+    /// Read rows again.
+    JobRows,
+    /// Show one job.
+    Job(String, String),
+    /// Offer actions.
+    Actions,
+    /// List a namespace's templates.
+    Templates(String),
+    /// Check a manifest.
+    ReviewManifest(String),
+}
+
+/// Returns the endpoint at a path below `/muster/v1`, and its method.
+pub fn route(parts: &[&str]) -> Option<(ConsoleVerb, Method)> {
+    let own = |text: &&str| (*text).to_owned();
+    Some(match parts {
+        ["overview"] => (ConsoleVerb::Overview, Method::GET),
+        ["search"] => (ConsoleVerb::Search, Method::GET),
+        ["budgets"] => (ConsoleVerb::Budgets, Method::GET),
+        ["fleet"] => (ConsoleVerb::Fleet, Method::GET),
+        ["clusters", name] => (ConsoleVerb::Member(own(name)), Method::GET),
+        ["jobs"] => (ConsoleVerb::Jobs, Method::GET),
+        ["jobs", "rows"] => (ConsoleVerb::JobRows, Method::GET),
+        ["namespaces", namespace, "jobs", name] => (ConsoleVerb::Job(own(namespace), own(name)), Method::GET),
+        ["actions"] => (ConsoleVerb::Actions, Method::GET),
+        ["namespaces", namespace, "templates"] => (ConsoleVerb::Templates(own(namespace)), Method::GET),
+        ["namespaces", namespace, "manifestreviews"] => {
+            (ConsoleVerb::ReviewManifest(own(namespace)), Method::POST)
+        }
+        _ => return None,
+    })
+}
+
+/// Returns the right that an endpoint needs.
+pub fn need(verb: &ConsoleVerb) -> Need {
+    match verb {
+        ConsoleVerb::Overview | ConsoleVerb::Search | ConsoleVerb::Jobs | ConsoleVerb::JobRows => {
+            Need::Filtered(Action::new("list", JOB))
+        }
+        ConsoleVerb::Budgets => Need::Filtered(Action::new("list", BUDGET)),
+        ConsoleVerb::Fleet => Need::Filtered(Action::new("list", CLUSTER)),
+        ConsoleVerb::Member(name) => Need::Right(Action::new("get", CLUSTER).named(name)),
+        // The handlers require `get` for the object's kind.
+        ConsoleVerb::Job(namespace, name) => {
+            Need::Login(Action::new("get", JOB).within(namespace).named(name))
+        }
+        ConsoleVerb::Actions => Need::Login(Action::new("get", JOB)),
+        ConsoleVerb::Templates(namespace) | ConsoleVerb::ReviewManifest(namespace) => {
+            Need::Right(Action::new("plan", JOB).within(namespace))
+        }
+    }
+}
+
+/// Answers an endpoint.
+///
+/// # Errors
+/// Depends on the endpoint.
+pub async fn answer(_call: &Call, _verb: ConsoleVerb, _body: &Bytes) -> Answered {
+    Err(Status::path_not_found())
+}

@@ -1,0 +1,1 @@
+//! The delivery of Events to webhooks.
