@@ -13,13 +13,17 @@ RUN cargo build --profile dist --locked -p muster
 FROM debian:trixie-slim AS pools
 RUN apt-get update \
     && apt-get install -y --no-install-recommends awscli ca-certificates curl \
+    && rm -rf /var/lib/apt/lists/* \
+    && useradd --uid 65532 --no-create-home --home-dir /tmp nonroot
+# A hub without pools on Google Cloud can leave gcloud out: --build-arg WITH_GCLOUD=false
+ARG WITH_GCLOUD=true
+RUN case "$WITH_GCLOUD" in true) ;; false) exit 0 ;; *) echo "WITH_GCLOUD must be true or false" >&2; exit 1 ;; esac \
     && curl -fsSL -o /usr/share/keyrings/google-cloud.asc https://packages.cloud.google.com/apt/doc/apt-key.gpg \
     && echo 'deb [signed-by=/usr/share/keyrings/google-cloud.asc] https://packages.cloud.google.com/apt cloud-sdk main' \
         >/etc/apt/sources.list.d/google-cloud.list \
     && apt-get update \
     && apt-get install -y --no-install-recommends google-cloud-cli \
-    && rm -rf /var/lib/apt/lists/* \
-    && useradd --uid 65532 --no-create-home --home-dir /tmp nonroot
+    && rm -rf /var/lib/apt/lists/*
 COPY --from=hashicorp/terraform:1.11.4 /bin/terraform /usr/local/bin/terraform
 COPY --from=build /muster/target/dist/muster /usr/local/bin/muster
 USER 65532
