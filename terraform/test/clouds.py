@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import subprocess
 import tempfile
 import time
@@ -14,6 +15,7 @@ from emulators import Aws, Google
 
 MODULES = Path(__file__).resolve().parent.parent / "modules"
 INTENT = "0123456789abcdef"
+HAS_BETA = Path(os.environ["MUSTER_TERRAFORM_PROVIDERS"], "registry.terraform.io/hashicorp/google-beta").exists()
 HOME = Path(tempfile.mkdtemp())
 aws, google = Aws(), Google()
 os.environ.update(
@@ -175,6 +177,34 @@ class GoogleCloud(Cloud):
 
     def test_spot_keeps_the_contract(self):
         self.assertEqual(self.failures(example("gcp-spot")), "")
+
+    def assert_gets_notice(self, pool, field):
+        """Checks the requests for the GPU machines: `field` of their scheduling, and their boot script."""
+        google.created.clear()
+        self.assertEqual(self.failures(pool), "")
+        machines = [one for one in google.created if "a2-highgpu" in one.get("machineType", "")]
+        self.assertEqual(len(machines), 2)
+        for machine in machines:
+            self.assertEqual(machine["scheduling"][field]["seconds"], "120")
+            self.assertEqual(machine["scheduling"]["provisioningModel"], "SPOT")
+            self.assertEqual(machine["scheduling"]["instanceTerminationAction"], "STOP")
+            self.assertIn("NOTICE_SECONDS='120'", machine["metadata"]["items"][0]["value"])
+
+    @unittest.skipUnless(HAS_BETA, "conda-forge has no google-beta: add it to the providers' folder with `terraform providers mirror`")
+    def test_spot_requests_the_preemption_notice(self):
+        self.assert_gets_notice(example("gcp-spot", preemption_notice=True), "preemptionNoticeDuration")
+
+    @unittest.skipIf(HAS_BETA, "the real provider is tested")
+    def test_preemption_notice_with_a_stand_in_for_the_beta_provider(self):
+        pool = example("gcp-spot", preemption_notice=True)
+        self.assertRegex(self.failures(pool), "^plan: .*hashicorp/google-beta")
+        # The stable provider has another block of the same shape.
+        module = shutil.copytree(MODULES / "gcp-spot", HOME / "stand-in")
+        override = module / "overrides/preemption_notice.tf"
+        override.write_text(override.read_text().replace("google-beta", "google").replace("preemption_notice_duration", "max_run_duration"))
+        pool["spec"]["module"] = str(module)
+        del pool["spec"]["powerOffAfter"]
+        self.assert_gets_notice(pool, "maxRunDuration")
 
     def test_node_pool_keeps_the_contract(self):
         self.assertEqual(self.failures(example("gcp-node-pool")), "")

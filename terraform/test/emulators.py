@@ -54,6 +54,7 @@ class Google:
 
     def __init__(self):
         self.resources = {}
+        self.created = []
         self.refuse = lambda request: None
         self.url = serve(Request.application(self.respond))
 
@@ -111,4 +112,5 @@ class Google:
             resource["networkInterfaces"][0]["networkIP"] = "192.0.2.2"
             resource["disks"][0]["source"] = self.url + path.replace("/instances/", "/disks/")
         self.resources[path] = resource
+        self.created.append(resource)
         return 200, done

@@ -77,6 +77,15 @@ fn the_node_token_is_deleted_before_the_agent_starts() {
 }
 
 #[test]
+fn gpu_machines_pass_on_the_notice_period_that_they_requested() {
+    let service = |seconds: u32| {
+        run(&format!("ROLE=worker CLOUD=gcp NODE=n NOTICE_SECONDS={seconds}"), "watch_notices")
+    };
+    assert!(service(0).contains("agent notices --cloud gcp --node n Environment="), "{}", service(0));
+    assert!(service(120).contains("--node n --notice-period 120s Environment="), "{}", service(120));
+}
+
+#[test]
 fn packages_are_installed_once_the_lock_of_apt_is_free() {
     let install = |update: &str| {
         let apt = format!("apt-get() {{ if [ $1 = update ]; then {update}; else [ -e lists ]; fi; }}");

@@ -15,13 +15,16 @@ const PATIENCE: Duration = Duration::from_secs(2);
 const ANSWER_MAX: usize = 256 << 10;
 /// The lifetime of an IMDSv2 token, in seconds. An expired one is replaced.
 const TOKEN_SECONDS: &str = "21600";
-/// Google Cloud names no time, and stops the machine this long after the notice.
+/// The time that a machine on Google Cloud has for its shutdown, which by default begins with the notice.
 const GOOGLE_NOTICE: DurationMs = DurationMs::from_secs(30);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cloud {
     Aws,
-    Gcp,
+    /// Google Cloud names no time, so a notice is taken to last for `notice_period`.
+    Gcp {
+        notice_period: DurationMs,
+    },
     Azure,
 }
 
@@ -47,7 +50,7 @@ impl FromStr for Cloud {
     fn from_str(name: &str) -> Result<Cloud, &'static str> {
         match name {
             "aws" => Ok(Cloud::Aws),
-            "gcp" => Ok(Cloud::Gcp),
+            "gcp" => Ok(Cloud::Gcp { notice_period: GOOGLE_NOTICE }),
             "azure" => Ok(Cloud::Azure),
             _ => Err("use aws, gcp or azure"),
         }
@@ -67,7 +70,7 @@ impl Metadata {
     pub(super) async fn notice(&mut self, now: TimeMs) -> anyhow::Result<Option<Notice>> {
         let found = match self.cloud {
             Cloud::Aws => self.aws().await,
-            Cloud::Gcp => self.gcp(now).await,
+            Cloud::Gcp { notice_period } => self.gcp(now.plus(notice_period)).await,
             Cloud::Azure => self.azure(now).await,
         };
         found.inspect_err(|_| self.identity = None).with_context(|| self.url.clone())
@@ -93,10 +96,10 @@ impl Metadata {
         Ok(advice.map(|_| Notice { is_final: false, ..final_notice("AWS rebalance recommendation", None) }))
     }
 
-    async fn gcp(&self, now: TimeMs) -> anyhow::Result<Option<Notice>> {
+    async fn gcp(&self, until: TimeMs) -> anyhow::Result<Option<Notice>> {
         let ask = self.get("/computeMetadata/v1/instance/preempted").header("Metadata-Flavor", "Google");
         match text(ask).await?.as_deref().map(str::trim) {
-            Some("TRUE") => Ok(Some(final_notice("Google Cloud preemption", Some(now.plus(GOOGLE_NOTICE))))),
+            Some("TRUE") => Ok(Some(final_notice("Google Cloud preemption", Some(until)))),
             Some("FALSE") => Ok(None),
             _ => bail!("instance/preempted is neither TRUE nor FALSE: is this Google Cloud?"),
         }

@@ -48,6 +48,14 @@ run "uses_hyperdisk_where_the_series_needs_it" {
   }
 }
 
+run "refuses_a_notice_that_it_cannot_request" {
+  command = plan
+  variables {
+    preemption_notice = true
+  }
+  expect_failures = [google_compute_instance.gpu]
+}
+
 run "buys_spot_without_credentials" {
   variables {
     machine_type            = "g2-standard-96"
@@ -72,5 +80,9 @@ run "buys_spot_without_credentials" {
   assert {
     condition     = strcontains(google_compute_instance.gpu[1].metadata["startup-script"], "CLOUD='gcp'")
     error_message = "GPU machines must watch Google's notices."
+  }
+  assert {
+    condition     = strcontains(google_compute_instance.gpu[1].metadata["startup-script"], "NOTICE_SECONDS='0'")
+    error_message = "Machines must not count on a notice that was not requested."
   }
 }

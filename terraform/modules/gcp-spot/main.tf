@@ -18,6 +18,9 @@ locals {
   shape   = var.nodes[0]
   is_spot = var.price_class == "spot"
 
+  # overrides/preemption_notice.tf replaces this.
+  notice_seconds = 0
+
   # G2 and A3 refuse the default, pd-standard. Series after these take only Hyperdisk.
   persistent_disk_types = "^(custom|a2|a3-(high|mega|edge)gpu|c2d?|c3d?|e2|f1|g1|g2|h3|m[123]|n1|n2d?|t2[ad]|z3)-"
   disk_types = {
@@ -56,6 +59,7 @@ module "machines" {
   shape           = local.shape
   control_address = google_compute_instance.control.network_interface[0].network_ip
 
+  notice_seconds          = local.notice_seconds
   power_off_after_seconds = var.power_off_after_seconds
 }
 
@@ -111,6 +115,7 @@ resource "google_compute_instance" "gpu" {
   metadata     = { startup-script = module.machines.workers[count.index] }
 
   # A preempted machine stays in the listing, because its absence would not prove its end.
+  # overrides/preemption_notice.tf repeats this block.
   scheduling {
     provisioning_model          = local.is_spot ? "SPOT" : "STANDARD"
     preemptible                 = local.is_spot
@@ -139,5 +144,10 @@ resource "google_compute_instance" "gpu" {
 
   lifecycle {
     ignore_changes = all
+
+    precondition {
+      condition     = !var.preemption_notice || local.notice_seconds > 0
+      error_message = "preemption_notice needs its override file: copy overrides/preemption_notice.tf to preemption_notice_override.tf."
+    }
   }
 }

@@ -60,6 +60,12 @@ variable "public_ip" {
   default     = false
 }
 
+variable "preemption_notice" {
+  description = "Whether spot machines get a notice 120 s before Google shuts them down. Needs the provider hashicorp/google-beta."
+  type        = bool
+  default     = false
+}
+
 variable "power_off_after_seconds" {
   description = "Seconds without the hub after which the machines power themselves off; 0 for never."
   type        = number

@@ -119,7 +119,8 @@ registration() {
 }
 
 # Google Cloud presses the power button 30 s before it takes a machine, and the kubelet delays the shutdown for that long.
-# With unattended-upgrades installed, it would get no delay at all if it asked for more.
+# With unattended-upgrades installed, it would get no delay at all if it asked for more. A preemption notice comes before
+# the button, and does not lengthen the shutdown.
 start_cluster() {
     put /etc/muster/kubeadm.yaml <<END
 apiVersion: kubeadm.k8s.io/v1beta4
@@ -196,7 +197,13 @@ END
     kubeadm join --config /etc/muster/kubeadm.yaml
     use_token "$NODE_TOKEN"
     retry use_node_account
-    service muster-notices "/usr/local/bin/muster agent notices --cloud $CLOUD --node $NODE" "Environment=KUBECONFIG=$KUBECONFIG"
+    watch_notices
+}
+
+watch_notices() {
+    local command="/usr/local/bin/muster agent notices --cloud $CLOUD --node $NODE"
+    ((NOTICE_SECONDS == 0)) || command+=" --notice-period ${NOTICE_SECONDS}s"
+    service muster-notices "$command" "Environment=KUBECONFIG=$KUBECONFIG"
 }
 
 use_token() {

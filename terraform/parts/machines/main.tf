@@ -20,6 +20,12 @@ variable "control_address" {
   type        = string
 }
 
+variable "notice_seconds" {
+  description = "The preemption notice that the GPU machines have requested from Google Cloud; 0 for none."
+  type        = number
+  default     = 0
+}
+
 variable "power_off_after_seconds" {
   description = "Seconds without the hub after which the machines power off; 0 for never."
   type        = number
@@ -86,6 +92,8 @@ locals {
     LABELS  = "${local.place},nvidia.com/gpu.product=${var.shape.gpu.model}"
     CLOUD   = var.location.provider
     CONTROL = var.control_address
+
+    NOTICE_SECONDS = var.notice_seconds
   })]
 
   # Google Cloud runs the script at every boot, so it returns early on a machine that is set up.

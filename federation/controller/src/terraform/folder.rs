@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::modules::File;
 use super::values::Values;
@@ -44,8 +44,12 @@ impl Folder {
         let folder = Folder(place.base.join(values.pool).join(values.member.as_str()));
         // A custom module may have lost files since the last run.
         let _ = fs::remove_dir_all(&folder.0);
+        let variables = values.variables();
         for file in place.module {
             folder.write(&file.name, &file.content)?;
+            if let Some(name) = override_name(&file.name, &variables) {
+                folder.write(name, &file.content)?;
+            }
         }
         folder
             .write("backend.tf.json", json!({"terraform": {"backend": {place.backend: {}}}}).to_string())?;
@@ -114,5 +118,29 @@ impl Folder {
         let mut file =
             fs::OpenOptions::new().create(true).truncate(true).write(true).mode(0o700).open(path)?;
         file.write_all(content.as_ref())
+    }
+}
+
+/// Returns the name under which Terraform applies `overrides/NAME.tf`, if the variable `NAME` is true. A module cannot
+/// select a provider by a variable itself.
+fn override_name(file: &Path, variables: &Value) -> Option<String> {
+    let variable = file.to_str()?.strip_prefix("overrides/")?.strip_suffix(".tf")?;
+    (variables[variable] == true).then(|| format!("{variable}_override.tf"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_override_applies_only_if_its_variable_is_true() {
+        let variables = json!({"on": true, "off": false, "text": "true"});
+        let name = |file: &str| override_name(Path::new(file), &variables);
+        assert_eq!(name("overrides/on.tf").as_deref(), Some("on_override.tf"));
+        for file in
+            ["overrides/off.tf", "overrides/text.tf", "overrides/unset.tf", "overrides/on.md", "on.tf"]
+        {
+            assert_eq!(name(file), None, "{file}");
+        }
     }
 }

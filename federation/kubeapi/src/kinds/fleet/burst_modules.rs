@@ -119,6 +119,7 @@ pub static MODULES: &[Module] = &[
             variable("control_type", Text, Optional),
             variable("disk_gib", Number, Optional),
             variable("public_ip", Flag, Optional),
+            variable("preemption_notice", Flag, Optional),
         ],
     },
     Module {
