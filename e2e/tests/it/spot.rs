@@ -8,7 +8,9 @@ use std::process::{Child, Command, Stdio};
 
 use axum::routing::get;
 use http::{HeaderMap, StatusCode};
-use muster_e2e::local::{Federation, MemberAgent, Options, job, jobs_path, now_ms, runs_of, until};
+use muster_e2e::local::{
+    Federation, MemberAgent, Options, job, jobs_path, muster_exe, now_ms, runs_of, until,
+};
 use muster_e2e::tools::{self, Tool};
 use serde_json::{Value, json};
 use tokio::sync::watch;
@@ -102,17 +104,13 @@ fn azure_events(has_notice: bool) -> String {
 }
 
 /// Joins a spot member that is cheaper than those of `muster up`, for jobs that ask for T4 or L4 GPUs in this order.
-async fn join(federation: &Federation, service: &Service) -> MemberAgent {
+async fn join(federation: &Federation, service: &Service, flags: &[&str]) -> MemberAgent {
     let entry = json!({
         "name": service.cloud, "priceClass": "spot", "location": {"provider": service.cloud, "region": "test"},
         "nodes": [{"count": 1, "cpu": "8", "memory": "8Gi", "gpu": {"model": "NVIDIA-T4", "count": 1}}],
     });
-    MemberAgent::join_with(
-        federation,
-        &entry,
-        &["--spot-notices", service.cloud, "--metadata-url", &service.url],
-    )
-    .await
+    let notices = ["--spot-notices", service.cloud, "--metadata-url", &service.url];
+    MemberAgent::join_with(federation, &entry, &[&notices[..], flags].concat()).await
 }
 
 /// A job that writes the time of its signal to `board/NAME`, and then ends only when `board/NAME.go` exists.
@@ -174,7 +172,7 @@ async fn a_job_follows_the_notices_of_three_clouds() {
     let causes =
         ["AWS spot interruption (terminate)", "Azure scheduled event (Preempt)", "Google Cloud preemption"];
     for (mut service, cause) in services.into_iter().zip(causes) {
-        let (name, _agent) = (format!("on-{}", service.cloud), join(&federation, &service).await);
+        let (name, _agent) = (format!("on-{}", service.cloud), join(&federation, &service, &[]).await);
         move_one(&federation, &mut service, &name).await;
         let events = String::from_utf8_lossy(&muster(&federation, &["events", &name]).stdout).into_owned();
         assert!(
@@ -185,6 +183,43 @@ async fn a_job_follows_the_notices_of_three_clouds() {
             measure(&federation, &mut service, count.parse().expect("a number")).await;
         }
         assert!(muster(&federation, &["cluster", "cordon", service.cloud]).status.success());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_notice_of_google_lasts_for_the_notice_period() {
+    let federation = Federation::start(&Options::steady());
+    let mut service = Service::local("gcp").await;
+    let _agent = join(&federation, &service, &["--notice-period", "120s"]).await;
+    let before = now_ms() / 1000;
+    service.announce(true);
+    let end: jiff::Timestamp = until("the notice at the hub", || async {
+        let cluster = federation.get("/apis/muster.sh/v1alpha1/clusters/gcp").await?;
+        cluster["status"]["notices"][0]["until"].as_str()?.parse().ok()
+    })
+    .await;
+    let noticed = end.as_second().unsigned_abs() - 120;
+    assert!((before..=now_ms() / 1000).contains(&noticed), "{end}");
+}
+
+#[test]
+fn a_notice_period_that_cannot_apply_is_refused() {
+    let folder = tempfile::tempdir().expect("a folder");
+    // An agent that wrongly starts must not ask a real metadata service.
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let url = format!("http://{}", listener.local_addr().expect("an address"));
+    for (flags, reason) in [
+        ("notices --node n --cloud aws --notice-period 120s", "only gcp needs it"),
+        ("notices --node n --cloud gcp --notice-period 120m", "must be at most 1h"),
+        ("--name m --state state --spot-notices azure --notice-period 120s", "only gcp needs it"),
+        ("--name m --state state --notice-period 120s", "--spot-notices"),
+    ] {
+        let mut agent = Command::new(muster_exe());
+        agent.arg("agent").args(flags.split(' ')).current_dir(folder.path());
+        agent.args(["--metadata-url", &url, "--kubeconfig", "missing"]);
+        let output = agent.output().expect("it runs");
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success() && said.contains(reason), "{flags}: {said}");
     }
 }
 
