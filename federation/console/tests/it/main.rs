@@ -1,0 +1,4 @@
+//! Tests of the console's delivery.
+
+mod serving;
+mod types;
