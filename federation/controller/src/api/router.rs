@@ -16,7 +16,7 @@ use muster_kubeapi::resource::Verb;
 use muster_kubeapi::status::{Reason, Status};
 
 use super::access::permit::{Need, Permit, guard, permit};
-use super::access::reviews;
+use super::access::{reviews, session};
 use super::http::call::{Call, read_body};
 use super::http::gate::Pool;
 use super::http::refusal;
@@ -25,6 +25,7 @@ use super::http::state::{Api, ApiState};
 use super::objects::{apply, delete, discover, members, read, scale, workloads, write};
 use super::own::{needs, terraform, verbs};
 use super::pods::{nodes, serve};
+use super::users::sessions::{self, SessionVerb};
 use super::users::{signing_requests, token_requests};
 use super::watch::stream;
 use crate::config::Limits;
@@ -53,10 +54,18 @@ async fn handle(State(api): State<Arc<Api>>, request: axum::extract::Request) ->
         return response;
     }
     let (parts, body) = request.into_parts();
+    if let Some(page) = muster_console::page(&parts) {
+        let checked = session::check_host(&api, &parts);
+        return checked.map_or_else(|status| respond::failure(&status), |()| page.map(Body::from));
+    }
     let method = parts.method.clone();
+    let is_browser = session::cookie(&api, &parts).is_some();
     let began = Instant::now();
     let answered = Box::pin(identified(&api, parts, body)).await;
-    let response = answered.unwrap_or_else(|status| respond::failure(&status));
+    let mut response = answered.unwrap_or_else(|status| respond::failure(&status));
+    if is_browser {
+        muster_console::protect(response.headers_mut());
+    }
     api.hub.meters().request(&method, response.status(), began.elapsed());
     response
 }
@@ -165,6 +174,11 @@ fn on_path(parts: &Parts) -> Action {
 
 async fn identified(api: &Arc<Api>, parts: Parts, body: Body) -> Answered {
     let target = Target::of(api, &parts);
+    if let Ok(Target::Own(verbs::Verb::Session(verb))) = &target
+        && verb.is_public()
+    {
+        return Box::pin(log_in_or_out(api, &parts, verb, body)).await;
+    }
     let need = target.as_ref().map_or_else(|_| Need::Login(on_path(&parts)), |target| target.need(&parts));
     let Permit { user, decision } = permit(api, &parts, &need).await?;
     if let Some(visitor) = parts.extensions.get::<Arc<Visitor>>()
@@ -195,6 +209,15 @@ async fn identified(api: &Arc<Api>, parts: Parts, body: Body) -> Answered {
         tracing::warn!(request, method = %call.parts.method, uri = %call.parts.uri, code = status.code, reason = %status, "request failed");
     }
     answered
+}
+
+async fn log_in_or_out(api: &Api, parts: &Parts, verb: &SessionVerb, body: Body) -> Answered {
+    let answer = async {
+        let body = read_body(body, sessions::BODY_MAX_BYTES).await?;
+        sessions::answer_anybody(api, parts, verb, &body).await
+    };
+    let late = |_| Status::timeout("the login did not complete in time; try again");
+    tokio::time::timeout(api.limits.request_timeout, answer).await.map_err(late)?
 }
 
 /// Runs the handler. If the user's rights change meanwhile, decides again and repeats it.

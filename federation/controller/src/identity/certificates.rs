@@ -176,6 +176,11 @@ impl Certificates {
         self.inner.current.load().tls.client_to_replica(replica)
     }
 
+    /// The host names and addresses in this replica's certificate.
+    pub fn names(&self) -> &[String] {
+        &self.inner.names
+    }
+
     /// The authority that issues.
     pub fn authority(&self) -> Arc<Authority> {
         Arc::clone(&self.inner.current.load().authority)

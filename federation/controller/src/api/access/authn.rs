@@ -1,4 +1,4 @@
-//! Authentication by user certificate, stored token or OIDC ID token.
+//! Authentication by user certificate, stored token, OIDC ID token or session cookie.
 //!
 //! A certificate that names a replica or a member is never a user, whatever else the request carries.
 
@@ -12,8 +12,9 @@ use muster_kubeapi::access::{
 };
 use muster_kubeapi::kinds::render;
 use muster_kubeapi::status::{Reason, Status};
-use muster_model::{Decision, Key, kinds};
+use muster_model::{Decision, Key, TimeMs, kinds, mutant};
 
+use super::session::{self, Proof, Session};
 use crate::api::http::call::header;
 use crate::api::http::state::Api;
 use crate::clock::now;
@@ -52,14 +53,59 @@ impl LoginError {
 /// Authenticates a request that a client sent to this replica.
 pub async fn authenticate(api: &Api, state: &State, parts: &Parts) -> Result<Login, LoginError> {
     let anonymous = || LoginError::Final(Status::unauthorized());
-    match parts.extensions.get::<Connection>().and_then(|connection| connection.peer.as_ref()) {
+    match peer(parts) {
         Some(Peer::User(certificate)) => by_certificate(state, certificate),
         Some(Peer::Member(_) | Peer::Replica(_)) => Err(anonymous()),
         None => {
-            let value = header(&parts.headers, &AUTHORIZATION).ok_or_else(anonymous)?;
+            let Some(value) = header(&parts.headers, &AUTHORIZATION) else {
+                return Box::pin(by_cookie(api, state, parts)).await;
+            };
             let password = basic(value).filter(|_| parts.uri.path().starts_with(PREFIX));
             by_token(api, state, password.as_deref().or(bearer(value)).ok_or_else(anonymous)?, &AUDIENCES)
                 .await
+        }
+    }
+}
+
+/// Describes the credential of a request that has been authenticated.
+pub fn session_of(api: &Api, state: &State, parts: &Parts) -> Option<Session> {
+    if let Some(Peer::User(certificate)) = peer(parts) {
+        let Identity { name: user, groups } = certificate.identity.clone();
+        let authority = api.certificates.set().pins().into_iter().next()?;
+        let proof = Proof::Certificate { user, groups, record: certificate.record.clone(), authority };
+        return Some(Session { proof, ends_ms: Some(certificate.not_after.0) });
+    }
+    let Some(value) = header(&parts.headers, &AUTHORIZATION) else {
+        return Session::open(api, &session::cookie_place(api), session::cookie(api, parts)?);
+    };
+    let token = bearer(value)?;
+    if let Some(parsed) = IdToken::parse(token) {
+        let ends_ms = parsed.claims["exp"].as_u64().map(|seconds| seconds.saturating_mul(1000));
+        return Some(Session { proof: Proof::IdToken(token.to_owned()), ends_ms });
+    }
+    let id = token_id(token);
+    let ends_ms = record(state, &id, CredentialForm::Token)?.expires_ms;
+    Some(Session { proof: Proof::Token(id), ends_ms })
+}
+
+/// Authenticates the credential that a session names.
+pub async fn by_session(api: &Api, state: &State, session: &Session) -> Result<Login, LoginError> {
+    let ends = TimeMs(session.ends_ms.unwrap_or_default());
+    if ends <= now() {
+        return Err(session_ended(&format!("it expired at {ends}")));
+    }
+    match &session.proof {
+        Proof::Token(id) => {
+            by_record(state, id, record(state, id, CredentialForm::Token).ok_or(LoginError::Unknown)?)
+        }
+        Proof::IdToken(token) => by_token(api, state, token, &AUDIENCES).await,
+        Proof::Certificate { user, groups, record, authority } => {
+            if !api.certificates.set().pins().contains(authority) {
+                return Err(session_ended("the hub's certificate authority was replaced"));
+            }
+            let identity = Identity { name: user.clone(), groups: groups.clone() };
+            let record = if mutant!(session_outlives_its_credential) { None } else { record.clone() };
+            by_certificate(state, &UserCertificate { identity, record, not_after: ends })
         }
     }
 }
@@ -75,7 +121,7 @@ pub async fn by_token(
     {
         return Box::pin(by_provider(api, state, &token)).await;
     }
-    let id = format!("{:032x}", token_hash(token).0);
+    let id = token_id(token);
     let credential = record(state, &id, CredentialForm::Token).ok_or(LoginError::Unknown)?;
     if !audiences.iter().any(|audience| credential.is_for(audience)) {
         return Err(ended(&credential.identity, "the token is for another audience"));
@@ -95,6 +141,26 @@ pub fn by_record(state: &State, id: &str, credential: Credential) -> Result<Logi
 /// The key of a credential's record.
 pub fn record_key(id: &str) -> Key {
     Key::new(kinds::CREDENTIAL, "", id)
+}
+
+fn peer(parts: &Parts) -> Option<&Peer> {
+    parts.extensions.get::<Connection>()?.peer.as_ref()
+}
+
+fn token_id(token: &str) -> String {
+    format!("{:032x}", token_hash(token).0)
+}
+
+async fn by_cookie(api: &Api, state: &State, parts: &Parts) -> Result<Login, LoginError> {
+    let cookie = session::cookie(api, parts).ok_or_else(|| LoginError::Final(Status::unauthorized()))?;
+    session::check_browser(api, parts).map_err(LoginError::Final)?;
+    let opened = Session::open(api, &session::cookie_place(api), cookie);
+    by_session(api, state, &opened.ok_or_else(|| session_ended("its cookie cannot be read"))?).await
+}
+
+fn session_ended(reason: &str) -> LoginError {
+    let message = format!("the session has ended: {reason}; `muster console --code` prints a new code");
+    LoginError::Final(Status::new(Reason::Unauthorized, message))
 }
 
 fn record(state: &State, id: &str, form: CredentialForm) -> Option<Credential> {

@@ -14,3 +14,4 @@ pub mod permit;
 pub mod pod_security;
 pub mod reviews;
 pub mod secret_use;
+pub mod session;
