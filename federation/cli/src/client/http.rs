@@ -15,7 +15,7 @@ use tokio_tungstenite::tungstenite::handshake::client::generate_key;
 use tokio_tungstenite::tungstenite::protocol::Role;
 
 use super::kubeconfig::{Target, invalid};
-use super::login::{Login, Plugin, cause};
+use super::login::{Connections, Login, Plugin, cause};
 use crate::exit::Failure;
 
 /// Timeout for a complete response; longer than the hub's own request timeout.
@@ -48,13 +48,22 @@ pub struct Reply {
 impl Api {
     /// Validates the target and builds a client, without connecting.
     pub fn new(target: &Target) -> Result<Api, Failure> {
+        Api::with(target, Connections::Fresh)
+    }
+
+    /// Builds a client that keeps its connections, for many requests that may fail.
+    pub fn polling(target: &Target) -> Result<Api, Failure> {
+        Api::with(target, Connections::Kept)
+    }
+
+    fn with(target: &Target, connections: Connections) -> Result<Api, Failure> {
         let server: http::Uri = target
             .server
             .parse()
             .map_err(|_| invalid(&format!("server {:?} is not a URL", target.server)))?;
-        let credential = Arc::new(match Plugin::of(target, &server)? {
+        let credential = Arc::new(match Plugin::of(target, &server, connections)? {
             Some(plugin) => Credential::Renewed(Box::new(plugin), Mutex::default()),
-            None => Credential::Fixed(Login::of(target)?),
+            None => Credential::Fixed(Login::of(target, connections)?),
         });
         Ok(Api { server, credential, idempotency_key: None, namespace: target.namespace.clone() })
     }

@@ -20,6 +20,17 @@ use crate::verbs::screen::harmless_lines;
 
 /// Timeout for establishing a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The idle connections of a client that keeps them.
+const KEPT_MAX: usize = 6;
+
+/// Whether a client keeps its connections.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Connections {
+    /// Each request gets a new connection, so that it never goes to a replica that has ended since the last one.
+    Fresh,
+    /// Requests share connections, which spares the hub a handshake for each poll.
+    Kept,
+}
 
 /// An HTTP client with one credential.
 #[derive(Clone)]
@@ -35,24 +46,25 @@ pub struct Plugin {
     exec: ExecConfig,
     server: Uri,
     authorities: Vec<CertificateDer<'static>>,
+    connections: Connections,
 }
 
 impl Login {
     /// Logs in with the certificate or the token that the kubeconfig holds.
-    pub fn of(target: &Target) -> Result<Login, Failure> {
+    pub fn of(target: &Target, connections: Connections) -> Result<Login, Failure> {
         let builder = ClientConfig::builder().with_root_certificates(roots(&authorities(target)?)?);
         let Some((certificate, key)) = &target.identity else {
             let header = target.token.as_ref().map(|token| HeaderValue::try_from(format!("Bearer {token}")));
             let header =
                 header.transpose().map_err(|error| Failure::usage(format!("kubeconfig: token: {error}")))?;
-            return Login::new(builder.with_no_client_auth(), header);
+            return Login::new(builder.with_no_client_auth(), header, connections);
         };
         let chain = CertificateDer::pem_slice_iter(certificate).collect::<Result<Vec<_>, _>>();
         let chain = chain.map_err(|error| invalid(&format!("client certificate: {error}")))?;
         let key =
             PrivateKeyDer::from_pem_slice(key).map_err(|error| invalid(&format!("client key: {error}")))?;
         let tls = builder.with_client_auth_cert(chain, key);
-        Login::new(tls.map_err(|error| invalid(&format!("client certificate: {error}")))?, None)
+        Login::new(tls.map_err(|error| invalid(&format!("client certificate: {error}")))?, None, connections)
     }
 
     /// Sends a request with this credential.
@@ -64,13 +76,16 @@ impl Login {
         self.client.execute(request).await
     }
 
-    fn new(mut tls: ClientConfig, authorization: Option<HeaderValue>) -> Result<Login, Failure> {
+    fn new(
+        mut tls: ClientConfig,
+        authorization: Option<HeaderValue>,
+        connections: Connections,
+    ) -> Result<Login, Failure> {
         tls.alpn_protocols = vec![b"http/1.1".to_vec()];
-        // Each request gets a new connection, so that it never goes to a replica that has ended since the last one.
         let client = Client::builder()
             .tls_backend_preconfigured(tls)
             .connect_timeout(CONNECT_TIMEOUT)
-            .pool_max_idle_per_host(0)
+            .pool_max_idle_per_host(if connections == Connections::Kept { KEPT_MAX } else { 0 })
             .redirect(reqwest::redirect::Policy::none())
             .retry(reqwest::retry::never())
             .no_proxy()
@@ -82,7 +97,7 @@ impl Login {
 
 impl Plugin {
     /// Returns the target's plugin, unless the target has a credential of its own.
-    pub fn of(target: &Target, server: &Uri) -> Result<Option<Plugin>, Failure> {
+    pub fn of(target: &Target, server: &Uri, connections: Connections) -> Result<Option<Plugin>, Failure> {
         if target.identity.is_some() || target.token.is_some() {
             return Ok(None);
         }
@@ -91,7 +106,7 @@ impl Plugin {
         if !std::io::stdin().is_terminal() {
             exec.interactive_mode = Some(ExecInteractiveMode::Never);
         }
-        Ok(Some(Plugin { exec, server: server.clone(), authorities: authorities(target)? }))
+        Ok(Some(Plugin { exec, server: server.clone(), authorities: authorities(target)?, connections }))
     }
 
     /// Runs the plugin. There is no timeout, because it may wait for the user.
@@ -101,10 +116,10 @@ impl Plugin {
         config.auth_info.exec = Some(self.exec.clone());
         if let Some(header) = token(config.clone()).await.map_err(|error| self.failure(&error))? {
             let tls = ClientConfig::builder().with_root_certificates(roots(&self.authorities)?);
-            return Login::new(tls.with_no_client_auth(), Some(header));
+            return Login::new(tls.with_no_client_auth(), Some(header), self.connections);
         }
         let tls = certificate(config).await.map_err(|error| self.failure(&error))?;
-        Login::new(tls, None)
+        Login::new(tls, None, self.connections)
     }
 
     /// The library's own texts quote the plugin's output and environment, which may hold secrets.

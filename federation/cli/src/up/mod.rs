@@ -273,6 +273,7 @@ fn announce(layout: &layout::Layout, took: Duration, output: Output) {
                 layout.kubeconfig().display()
             ));
             say("             muster get clusters, if you have no kubectl");
+            say(&format!("  console    muster console --kubeconfig {}", layout.kubeconfig().display()));
             say("Ctrl-C stops everything; the state stays.");
         }
         Output::Json => {
