@@ -8,6 +8,7 @@
 
 mod files;
 mod found;
+mod measure;
 mod shown;
 
 use std::collections::BTreeMap;
@@ -25,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::files::Files;
 use self::found::{found, placed};
+use self::measure::Measuring;
 use crate::answers::{Answers, Purpose};
 use crate::backend::kubernetes::LeaderElection;
 use crate::backend::{Backend, ObservedPod, Opened, Opening, PodState, open_backend};
@@ -35,6 +37,7 @@ use crate::events::{Event, Events, Heard, Inbox, News};
 use crate::evictions::evict;
 use crate::execs::Execs;
 use crate::faults::{self, ControlLink};
+use crate::gpu_use::Source;
 use crate::gpu_watch::GpuWatch;
 use crate::hub_calls::{EvictCall, NodesCall, Outbox};
 use crate::identity::identity;
@@ -120,8 +123,10 @@ async fn work(config: AgentConfig, shutdown: CancellationToken) -> anyhow::Resul
     let (dataset_task, datasets) = Datasets::new(trees.clone(), member.clone(), events.clone());
     let pods = Pods::new(backend.clone(), trees, member.clone(), gpus.names(), events.clone(), look.clone());
     let mut gpus = GpuWatch::new(capacity.clone(), gpus, folder.path());
+    let source = Source::of(&opened, capacity.gpu_source, gpus.gpus(), folder.path());
+    let measuring = Measuring::start(source, config.gpu_sample_interval, folder.path(), events.clone());
     let machine = Machine::recover(capacity.clone(), records);
-    let mut agent = Agent::new(machine, journal, pods, files, backend.clone(), folder.clone(), give_up);
+    let mut agent = Agent::new(machine, journal, pods, files, measuring, folder.clone(), give_up);
     agent.begin(&mut gpus).await?;
     let mut tasks = JoinSet::new();
     tasks.spawn(watch_pods(backend, look, events.clone()));
@@ -165,6 +170,7 @@ struct Agent {
     journal: Journal,
     pods: Pods,
     files: Files,
+    measuring: Measuring,
     backend: Arc<dyn Backend>,
     folder: StateFolder,
     member: MemberName,
@@ -199,7 +205,7 @@ impl Agent {
         journal: Journal,
         pods: Pods,
         files: Files,
-        backend: Arc<dyn Backend>,
+        measuring: Measuring,
         folder: StateFolder,
         give_up: watch::Sender<GiveUp>,
     ) -> Agent {
@@ -209,9 +215,10 @@ impl Agent {
             notice: None,
             machine,
             journal,
+            backend: pods.backend(),
             pods,
             files,
-            backend,
+            measuring,
             folder,
             outbox: None,
             give_up,
@@ -267,7 +274,10 @@ impl Agent {
                     Heard::FromHub(event) => self.hear(event)?,
                     Heard::Here(news) => self.take(news)?,
                 },
-                _ = tick.tick() => self.step(Input::Tick)?,
+                _ = tick.tick() => {
+                    self.step(Input::Tick)?;
+                    self.sample_if_due();
+                }
                 () = shutdown.cancelled(), if ending.is_none() => {
                     ending = Some(tokio::time::Instant::now());
                     let grace_cap_ms = u64::try_from(SHUTDOWN_GRACE.as_millis()).unwrap_or(u64::MAX);
@@ -297,6 +307,7 @@ impl Agent {
                 self.step(Input::SessionOpened { session })?;
                 self.send_data();
                 self.show_all();
+                self.send_use();
             }
             Event::Input(input) => {
                 if let Input::SessionLost { session } = &input {
@@ -364,6 +375,7 @@ impl Agent {
                 self.step(Input::GpusFailed { gpus: failed })?;
                 self.change_capacity(Some(capacity))?;
             }
+            News::Sampled { round, readings } => self.take_sample(&round, &readings),
             News::Capacity(capacity) => self.change_capacity(Some(capacity))?,
             News::Notice(notice) => {
                 self.notice = notice;
@@ -418,7 +430,9 @@ impl Agent {
         match action {
             Action::Persist(records) if !self.journal.syncs => self.journal.append(&records)?,
             Action::Persist(records) => tokio::task::block_in_place(|| self.journal.append(&records))?,
-            Action::Send { session, message } => self.send(session, MemberMessage::ToHub(message)),
+            Action::Send { session, message } => {
+                self.send(session, MemberMessage::ToHub(self.measuring.with_totals(message)));
+            }
             Action::Reconnect { session } => self.reconnect(GiveUp { session, same: false }),
             Action::StartPod(start) => self.pods.start(&start),
             Action::StopPod { pod, grace, reason } => self.stop_pod(pod, grace, reason),

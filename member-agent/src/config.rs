@@ -40,6 +40,8 @@ pub struct AgentConfig {
     pub spot_notices: Option<MetadataConfig>,
     /// A file that gets the time of each heartbeat that the hub acknowledges.
     pub contact_file: Option<PathBuf>,
+    /// The time between two samples of GPU use: above zero, and at most ten minutes.
+    pub gpu_sample_interval: Duration,
 }
 
 /// The address and credentials for joining a hub.

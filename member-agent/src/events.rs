@@ -21,6 +21,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
 
 use crate::execs::ExecCall;
+use crate::gpu_use::{Readings, Round};
 use crate::hub_calls::{EvictCall, LogCall, NodesCall, Outbox};
 use crate::mirror::PodDetail;
 
@@ -76,6 +77,11 @@ pub(crate) enum News {
         /// Why GPUs of this machine are not offered, a sentence for each.
         reasons: Vec<String>,
     },
+    /// A sample of GPU use has finished.
+    Sampled {
+        round: Round,
+        readings: Readings,
+    },
     /// The current capacity of the cluster's Nodes.
     Capacity(CapacityChange),
     /// The spot notice about this machine, or its withdrawal.
@@ -103,6 +109,7 @@ enum Subject {
     Accept(Epoch),
     Move(Epoch),
     Gpus,
+    Sample,
     Capacity,
     Notice,
     Data,
@@ -212,6 +219,7 @@ impl News {
             News::MayAccept { epoch } => Subject::Accept(*epoch),
             News::MoveAnswered { epoch, .. } => Subject::Move(*epoch),
             News::Gpus { .. } => Subject::Gpus,
+            News::Sampled { .. } => Subject::Sample,
             News::Capacity(_) => Subject::Capacity,
             News::Notice(_) => Subject::Notice,
             News::Data(_) => Subject::Data,

@@ -10,10 +10,12 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use muster_member_machine::capacity_without;
 use muster_model::{CapacityChange, GpuSource};
+use parking_lot::Mutex;
 
 use crate::events::{Events, News};
 use crate::gpus::MachineGpus;
@@ -29,7 +31,7 @@ type Places = BTreeSet<(u32, u32)>;
 /// Checks the GPUs periodically.
 pub(crate) struct GpuWatch {
     whole: CapacityChange,
-    gpus: MachineGpus,
+    gpus: Arc<Mutex<MachineGpus>>,
     file: PathBuf,
     known: Faults,
 }
@@ -46,7 +48,12 @@ struct Faults {
 impl GpuWatch {
     /// Watches the GPUs of the capacity that the agent found at its start.
     pub(crate) fn new(whole: CapacityChange, gpus: MachineGpus, state: &Path) -> GpuWatch {
-        GpuWatch { whole, gpus, file: state.join(FILE), known: Faults::default() }
+        GpuWatch { whole, gpus: Arc::new(Mutex::new(gpus)), file: state.join(FILE), known: Faults::default() }
+    }
+
+    /// Returns the GPUs, for measuring their use.
+    pub(crate) fn gpus(&self) -> Arc<Mutex<MachineGpus>> {
+        self.gpus.clone()
     }
 
     /// Runs until it is dropped.
@@ -83,11 +90,13 @@ impl GpuWatch {
     fn faults(&mut self) -> Faults {
         match self.whole.gpu_source {
             GpuSource::Nvml => {
-                let faults = self.gpus.faults();
+                let mut gpus = self.gpus.lock();
+                let faults = gpus.faults();
+                gpus.glance();
                 let failures =
                     faults.iter().map(|(gpu, reason)| format!("GPU {gpu} does not work: {reason}"));
                 Faults {
-                    reasons: self.gpus.left_out().iter().cloned().chain(failures).collect(),
+                    reasons: gpus.left_out().iter().cloned().chain(failures).collect(),
                     // The agent of a machine without a cluster is one Node.
                     failed: faults.keys().map(|gpu| (0, *gpu)).collect(),
                     bad_lines: BTreeSet::new(),

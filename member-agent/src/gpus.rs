@@ -8,6 +8,8 @@
 //! beyond one scan, because they differ from CUDA's and change with the hardware. One NVML handle lives as long as the
 //! agent, because the driver resets its volatile ECC counts when the last client leaves.
 
+mod load;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -18,6 +20,8 @@ use nvml_wrapper::error::NvmlError;
 use nvml_wrapper::{Device, Nvml};
 use serde::{Deserialize, Serialize};
 
+use self::load::Glances;
+pub(crate) use self::load::GpuLoad;
 use crate::shim::durable::{self, Durability};
 
 /// In the state folder: which GPU has which number.
@@ -43,6 +47,7 @@ pub(crate) struct MachineGpus {
     nvml: Option<Nvml>,
     numbering: Numbering,
     left_out: Vec<String>,
+    glances: Glances,
 }
 
 /// A GPU that can be offered.
@@ -83,7 +88,7 @@ impl MachineGpus {
                 numbering.model
             )
         }));
-        Ok(MachineGpus { library, nvml, numbering, left_out })
+        Ok(MachineGpus { library, nvml, numbering, left_out, glances: Glances::default() })
     }
 
     /// Returns the GPU model, if there are any GPUs.

@@ -27,6 +27,7 @@ mod faults;
 pub mod fence;
 mod file_tree;
 mod gpu_count;
+mod gpu_use;
 mod gpu_watch;
 mod gpus;
 mod hub_calls;

@@ -71,6 +71,10 @@ impl Pods {
         Pods { backend, trees, member, gpus, ids, queues, fetches: BTreeMap::new(), documents, events, look }
     }
 
+    pub(crate) fn backend(&self) -> Arc<dyn Backend> {
+        self.backend.clone()
+    }
+
     /// Registers a pod that an earlier agent started.
     pub(crate) fn know(&mut self, pod: &ObservedPod) -> Option<PodId> {
         let id = machine_id(&pod.id)?;

@@ -19,7 +19,7 @@ use std::time::Duration;
 use muster_member_machine::Input;
 use muster_model::ToMember;
 use muster_proto::federation::{
-    Assembler, CapacityStream, HubMessage, MemberMessage, TAKES_NODES, frames, pb,
+    Assembler, CapacityStream, HubMessage, MemberMessage, TAKES_NODES, TAKES_USE, frames, pb,
 };
 use rustls::ClientConfig;
 use tokio::sync::{Notify, mpsc, watch};
@@ -132,7 +132,8 @@ impl Sessions {
         let call = client.session(ReceiverStream::new(receiver));
         let response = tokio::time::timeout(OPEN_TIMEOUT, call).await??;
         let capacity = response.metadata().contains_key(TAKES_NODES).then(CapacityStream::default);
-        Ok((response.into_inner(), Wire { frames: sender, capacity }))
+        let takes_use = response.metadata().contains_key(TAKES_USE);
+        Ok((response.into_inner(), Wire { frames: sender, capacity, takes_use }))
     }
 
     async fn hold(
@@ -188,6 +189,8 @@ struct Wire {
     frames: mpsc::Sender<pb::MemberMessage>,
     /// `None` if the hub needs the full Node list in every capacity report.
     capacity: Option<CapacityStream>,
+    /// Whether the hub knows reports of GPU use. An older one would end the session.
+    takes_use: bool,
 }
 
 /// Sends queued messages, control first, until the stream ends.
@@ -203,6 +206,9 @@ async fn pump(
             Some(message) = bulk.recv() => message,
             else => return,
         };
+        if matches!(message, MemberMessage::Use(_)) && !out.takes_use {
+            continue;
+        }
         let message = match &mut out.capacity {
             Some(capacity) => capacity.write(&message),
             None => pb::MemberMessage::from(&message),

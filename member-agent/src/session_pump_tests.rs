@@ -23,7 +23,7 @@ fn line() -> SlowSession<impl Future<Output = ()>> {
     SlowSession {
         control,
         bulk,
-        pump: spawn(pump(control_queue, bulk_queue, Wire { frames: out, capacity: None })),
+        pump: spawn(pump(control_queue, bulk_queue, Wire { frames: out, capacity: None, takes_use: false })),
         stream,
     }
 }

@@ -13,6 +13,7 @@ use muster_member_agent::{
     Access, AgentConfig, BadFlag, Cloud, ConnectError, GuardCommand, JoinInfo, MetadataConfig, OnShutdown,
     PodExtras, Refused, ShimCommand, UnusableFolder,
 };
+use muster_model::UseReport;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
@@ -82,6 +83,13 @@ pub struct AgentArgs {
     /// Address of the metadata service that has the notices [default: the cloud's]
     #[arg(long, value_name = "URL", env = "MUSTER_METADATA_URL")]
     metadata_url: Option<reqwest::Url>,
+    /// Preemption notice that the machine has requested from Google Cloud, such as 120s [default: 30s]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, requires = "spot_notices")]
+    notice_period: Option<Duration>,
+    /// Time between two samples of GPU use, at most 10m
+    #[arg(long, value_name = "DURATION", value_parser = sample_interval)]
+    #[arg(env = "MUSTER_GPU_SAMPLE_INTERVAL", default_value = "30s")]
+    gpu_sample_interval: Duration,
     /// File that gets the Unix time whenever the hub acknowledges a heartbeat, for watchdogs
     #[arg(long, value_name = "FILE")]
     contact_file: Option<PathBuf>,
@@ -137,6 +145,14 @@ pub struct FenceArgs {
     /// Fence key of this Pod
     #[arg(long, env = "MUSTER_FENCE_KEY", hide_env_values = true, required_unless_present = "is_ready")]
     key: Option<String>,
+}
+
+fn sample_interval(text: &str) -> Result<Duration, String> {
+    let interval = parse_duration(text)?;
+    if interval > Duration::from_millis(UseReport::INTERVAL_MAX.0) {
+        return Err(format!("choose at most {}", UseReport::INTERVAL_MAX.short()));
+    }
+    Ok(interval)
 }
 
 fn pod_id(text: &str) -> Result<PodId, String> {
@@ -266,6 +282,8 @@ fn config(args: &AgentArgs) -> anyhow::Result<AgentConfig> {
     // too.
     let on_shutdown =
         if is_cluster && !args.with_parent { OnShutdown::LeavePods } else { OnShutdown::StopPods };
+    let cloud =
+        args.spot_notices.map(|cloud| notices::with_notice_period(cloud, args.notice_period)).transpose()?;
     Ok(AgentConfig {
         name: args.name.clone(),
         state,
@@ -282,7 +300,8 @@ fn config(args: &AgentArgs) -> anyhow::Result<AgentConfig> {
         hub_addresses: args.hub.clone(),
         nvml: None,
         contact_file: args.contact_file.clone(),
-        spot_notices: args.spot_notices.map(|cloud| MetadataConfig { cloud, url: args.metadata_url.clone() }),
+        gpu_sample_interval: args.gpu_sample_interval,
+        spot_notices: cloud.map(|cloud| MetadataConfig { cloud, url: args.metadata_url.clone() }),
         guard: GuardCommand { program: exe.clone(), args: guard },
         shim: ShimCommand { program: exe, args: vec!["shim".into()] },
     })

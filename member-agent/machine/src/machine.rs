@@ -109,6 +109,23 @@ impl Machine {
         })
     }
 
+    /// The pods that may be alive. Dead ones cost no time.
+    pub fn live_pods(&self) -> impl Iterator<Item = PodView<'_>> {
+        let open = self.open.iter().filter_map(|epoch| self.attempts.get(epoch));
+        open.flat_map(|attempt| {
+            attempt.live_pods().map(|pod| PodView {
+                id: PodId { epoch: attempt.desired.epoch, serial: pod.serial },
+                attempt: &attempt.desired,
+                pod,
+            })
+        })
+    }
+
+    /// Whether the hub has yet to commit the end of this attempt.
+    pub fn owes_end(&self, epoch: Epoch) -> bool {
+        self.attempts.get(&epoch).is_some_and(|attempt| !attempt.end_taken())
+    }
+
     pub fn pod(&self, id: PodId) -> Option<PodView<'_>> {
         let attempt = self.attempts.get(&id.epoch)?;
         attempt.pods.get(&id.serial).map(|pod| PodView { id, attempt: &attempt.desired, pod })

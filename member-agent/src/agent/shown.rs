@@ -28,7 +28,7 @@ impl Agent {
     }
 
     /// The Node that a pod is on. On a cluster it is on none before the cluster's scheduler bound it.
-    fn node_of(&self, view: &PodView<'_>, detail: &PodDetail) -> String {
+    pub(super) fn node_of(&self, view: &PodView<'_>, detail: &PodDetail) -> String {
         match &detail.node {
             Some(node) => node.clone(),
             None if self.machine.capacity().gpu_source == GpuSource::Kubernetes => String::new(),

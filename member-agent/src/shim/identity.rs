@@ -95,6 +95,10 @@ pub(crate) struct ProcessStat {
     pub(crate) parent: i32,
     pub(crate) threads: u32,
     pub(crate) start_ticks: u64,
+    /// The CPU time of all its threads.
+    pub(crate) own_ticks: u64,
+    /// The CPU time of the children that it has waited for.
+    pub(crate) children_ticks: u64,
 }
 
 impl ProcessStat {
@@ -107,11 +111,14 @@ impl ProcessStat {
     /// counting begins after the last one.
     fn parse(text: &str) -> Option<ProcessStat> {
         let fields: Vec<&str> = text[text.rfind(')')? + 1..].split_ascii_whitespace().collect();
+        let ticks = |field: usize| -> Option<u64> { fields.get(field)?.parse().ok() };
         Some(ProcessStat {
             state: fields.first()?.chars().next()?,
             parent: fields.get(1)?.parse().ok()?,
             threads: fields.get(17)?.parse().ok()?,
-            start_ticks: fields.get(19)?.parse().ok()?,
+            start_ticks: ticks(19)?,
+            own_ticks: ticks(11)? + ticks(12)?,
+            children_ticks: ticks(13)? + ticks(14)?,
         })
     }
 
@@ -133,7 +140,14 @@ mod tests {
     #[test]
     fn a_command_name_may_hold_parentheses_and_spaces() {
         let text = "42 (a) b (c)) S 7 42 42 0 -1 4194560 1 2 3 4 5 6 7 8 20 0 1 0 987654 1 2";
-        let want = ProcessStat { state: 'S', parent: 7, threads: 1, start_ticks: 987_654 };
+        let want = ProcessStat {
+            state: 'S',
+            parent: 7,
+            threads: 1,
+            start_ticks: 987_654,
+            own_ticks: 11,
+            children_ticks: 15,
+        };
         assert_eq!(ProcessStat::parse(text), Some(want));
         assert_eq!(ProcessStat::parse("42 no name"), None);
     }
@@ -142,7 +156,8 @@ mod tests {
     fn a_zombie_with_threads_is_not_dead_yet() {
         let table = [('S', 1, false), ('Z', 2, false), ('Z', 1, true), ('X', 0, true)];
         for (state, threads, want) in table {
-            let stat = ProcessStat { state, parent: 1, threads, start_ticks: 1 };
+            let stat =
+                ProcessStat { state, parent: 1, threads, start_ticks: 1, own_ticks: 0, children_ticks: 0 };
             assert_eq!(stat.is_dead(), want, "{stat:?}");
         }
     }

@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{EXIT_CODE, IGNORES_TERM, OUTPUT, SECONDS};
+use super::activity::Activity;
+use super::{EXIT_CODE, GPU_ACTIVITY, IGNORES_TERM, OUTPUT, SECONDS};
 use crate::backend::error::{BackendError, RefusalReason};
 use crate::shim::clock::ClockReading;
 use crate::shim::deadline::{Deadline, Due, FenceGrant};
@@ -27,6 +28,13 @@ pub(crate) struct Script {
 impl Script {
     /// Reads a pod template.
     pub(crate) fn read(template: &Value) -> Result<Script, BackendError> {
+        if Activity::parse(annotation(template, GPU_ACTIVITY)).is_none() {
+            return Err(BackendError::Refused {
+                reason: RefusalReason::Malformed,
+                field: format!("template.metadata.annotations[{GPU_ACTIVITY}]"),
+                message: "write a percentage such as 90, or phases such as 0:2m,90:10m,?:30s,0".to_owned(),
+            });
+        }
         let spec = &template["spec"];
         Ok(Script {
             runs_ms: number(template, SECONDS)?.unwrap_or(DEFAULT_SECONDS).saturating_mul(1_000),

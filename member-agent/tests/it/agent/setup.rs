@@ -27,6 +27,7 @@ pub fn config(state: &Path, hub: &TestHub, backend: Backend) -> AgentConfig {
     AgentConfig {
         spot_notices: None,
         contact_file: None,
+        gpu_sample_interval: Duration::from_secs(1),
         replica: None,
         extras: PodExtras::default(),
         uid_range: None,

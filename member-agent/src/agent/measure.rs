@@ -1,0 +1,178 @@
+//! Starts the samples of GPU use, and sends their results to the hub.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use muster_member_machine::{PodState, PodView};
+use muster_model::{DesiredAttempt, DurationMs, ReportedState, ToHub};
+use muster_proto::federation::MemberMessage;
+use parking_lot::Mutex;
+use tokio::sync::mpsc;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::{Agent, now};
+use crate::backend::ContainerState;
+use crate::backend::simulated::GPU_ACTIVITY;
+use crate::events::{Events, News};
+use crate::gpu_use::{Holder, Meter, Readings, Round, Source, TotalsFile};
+use crate::mirror::{PodDetail, template};
+use crate::pods::backend_id;
+
+/// The agent's part in measuring. A task of its own asks the source, which may hang.
+pub(super) struct Measuring {
+    meter: Meter,
+    file: Arc<Mutex<TotalsFile>>,
+    interval: DurationMs,
+    due_ms: u64,
+    is_sampling: bool,
+    rounds: mpsc::Sender<Round>,
+    _sampler: AbortOnDropHandle<()>,
+}
+
+impl Measuring {
+    pub(super) fn start(mut source: Source, interval: Duration, state: &Path, events: Events) -> Measuring {
+        let (rounds, mut asked) = mpsc::channel::<Round>(1);
+        let sampler = tokio::spawn(async move {
+            while let Some(round) = asked.recv().await {
+                let readings = source.read(&round.holders).await;
+                events.tell(News::Sampled { round, readings });
+            }
+        });
+        let interval = DurationMs(interval.as_millis() as u64);
+        let file = TotalsFile::open(state);
+        Measuring {
+            meter: Meter::new(interval, file.totals().clone()),
+            file: Arc::new(Mutex::new(file)),
+            interval,
+            due_ms: 0,
+            is_sampling: false,
+            rounds,
+            _sampler: AbortOnDropHandle::new(sampler),
+        }
+    }
+
+    /// Adds the totals to the reports of ended attempts.
+    pub(super) fn with_totals(&self, mut message: ToHub) -> ToHub {
+        let reports = match &mut message {
+            ToHub::Hello(hello) => hello.attempts.as_mut_slice(),
+            ToHub::Reports { reports, .. } => reports.as_mut_slice(),
+            ToHub::Heartbeat { .. } | ToHub::Capacity(_) | ToHub::Data(_) => return message,
+        };
+        for report in reports.iter_mut().filter(|report| matches!(report.state, ReportedState::Ended { .. }))
+        {
+            let totals = self.meter.totals().get(&report.epoch).filter(|totals| totals.measured_gpu_ms > 0);
+            report.gpu_use = totals.copied().map(Box::new);
+        }
+        message
+    }
+
+    /// Saves the totals in the background. While the disk is still busy with the last ones, the next sample does it.
+    fn save(&self) {
+        let file = self.file.clone();
+        let totals = self.meter.totals().clone();
+        tokio::task::spawn_blocking(move || {
+            if let Some(mut file) = file.try_lock() {
+                file.write(totals);
+            }
+        });
+    }
+}
+
+impl Agent {
+    /// Starts a sample if one is due and the last one has finished.
+    pub(super) fn sample_if_due(&mut self) {
+        let now_ms = now().boot_ms;
+        if self.measuring.is_sampling || now_ms < self.measuring.due_ms {
+            return;
+        }
+        let round = self.round();
+        let measuring = &mut self.measuring;
+        measuring.is_sampling = measuring.rounds.try_send(round).is_ok();
+        // Samples keep their rhythm, but missed ones are not made up for.
+        let is_on_time = now_ms - measuring.due_ms < measuring.interval.0 / 2;
+        let from_ms = if is_on_time { measuring.due_ms } else { now_ms };
+        measuring.due_ms = from_ms + measuring.interval.0;
+    }
+
+    pub(super) fn take_sample(&mut self, round: &Round, readings: &Readings) {
+        self.measuring.is_sampling = false;
+        self.measuring.meter.add(round, readings);
+        self.measuring.meter.keep_totals(|epoch| self.machine.owes_end(epoch));
+        self.measuring.save();
+        self.send_use();
+    }
+
+    /// Sends the last report, unless the hub is behind: the next one replaces it, and a full queue would end the session.
+    pub(super) fn send_use(&mut self) {
+        let Some(outbox) = &self.outbox else { return };
+        let Some(report) = self.measuring.meter.report(now().boot_ms) else { return };
+        if outbox.control.capacity() > outbox.control.max_capacity() / 2 {
+            self.send_now(MemberMessage::Use(report.clone()));
+        }
+    }
+
+    fn round(&self) -> Round {
+        let clock = now();
+        let mut round = Round { at_ms: clock.boot_ms, attempts: BTreeMap::new(), holders: Vec::new() };
+        let no_detail = PodDetail::default();
+        for view in self.machine.live_pods().filter(|view| has_gpus(view.attempt)) {
+            let detail = self.details.get(&view.id).unwrap_or(&no_detail);
+            let since = |start_ms: u64| DurationMs(clock.real_ms.saturating_sub(start_ms));
+            let running_for = last_start_ms(&view, detail).map(since);
+            // `None` is less than any duration.
+            let least = round.attempts.entry(view.id.epoch).or_insert(running_for);
+            *least = running_for.min(*least);
+            round.holders.extend(running_for.and_then(|running_for| self.holder(&view, detail, running_for)));
+        }
+        for attempt in self.machine.open_attempts().filter(|attempt| has_gpus(attempt)) {
+            round.attempts.entry(attempt.epoch).or_default();
+        }
+        round
+    }
+
+    /// Describes a running pod, if it has GPUs.
+    fn holder(&self, view: &PodView<'_>, detail: &PodDetail, running_for: DurationMs) -> Option<Holder> {
+        let set = view.attempt.spec.child_of(view.pod.index).map_or(0, |(child, _)| child.set);
+        let gpu_milli = view.attempt.requests.get(set)?.gpu_milli;
+        (gpu_milli > 0).then(|| Holder {
+            id: backend_id(view.attempt.uid, view.id, view.pod.index),
+            epoch: view.id.epoch,
+            namespace: view.attempt.job.namespace.clone(),
+            name: view.name().into(),
+            node: self.node_of(view, detail).into(),
+            gpus: view.pod.gpus.clone(),
+            gpu_milli,
+            running_for,
+            script: script(view),
+        })
+    }
+}
+
+fn has_gpus(attempt: &DesiredAttempt) -> bool {
+    attempt.requests.iter().any(|request| request.gpu_milli > 0)
+}
+
+/// Returns when the pod or one of its containers last started, or `None` while any of them waits.
+fn last_start_ms(view: &PodView<'_>, detail: &PodDetail) -> Option<u64> {
+    let PodState::Running { since } = view.pod.state else { return None };
+    let mut last_ms = since.0;
+    for container in &detail.containers {
+        match container.state {
+            ContainerState::Waiting { .. } => return None,
+            ContainerState::Running { since_ms } => last_ms = last_ms.max(since_ms),
+            ContainerState::Ended(_) => {}
+        }
+    }
+    Some(last_ms)
+}
+
+fn script(view: &PodView<'_>) -> Option<String> {
+    // Few documents have one, and those alone are parsed.
+    if !view.attempt.body.contains(GPU_ACTIVITY) {
+        return None;
+    }
+    let template = template(view.attempt, view.pod.index)?;
+    template["metadata"]["annotations"][GPU_ACTIVITY].as_str().map(str::to_owned)
+}

@@ -1,0 +1,22 @@
+//! Measures the use of GPUs (decisions 0096 and 0100).
+//!
+//! ```text
+//!  Round: the pods that hold GPUs --> Source --Readings--> Meter --> UseReport, totals
+//! ```
+//!
+//! A GPU without a sample is unknown, never idle. Nothing here may delay the agent's loop.
+
+mod cpu;
+mod meter;
+#[cfg(test)]
+mod meter_tests;
+mod nvml;
+mod processes;
+mod sample;
+mod source;
+mod totals_file;
+
+pub(crate) use meter::Meter;
+pub(crate) use sample::{Holder, Readings, Round};
+pub(crate) use source::Source;
+pub(crate) use totals_file::TotalsFile;

@@ -1,0 +1,108 @@
+//! Attributes the load of this machine's GPUs to pods.
+//!
+//! A pod that has a whole GPU gets all its load. A pod with a fraction gets the load of its own processes, if all processes
+//! on the GPU belong to known pods. Otherwise it gets the whole GPU's activity, which is never too low.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use muster_model::UseSource;
+use parking_lot::Mutex;
+
+use super::processes::{self, PodProcesses};
+use super::sample::{Holder, Reading, Readings};
+use crate::backend::PodId;
+use crate::gpus::{GpuLoad, MachineGpus};
+
+/// Reads the GPUs through the agent's one NVML handle.
+pub(crate) struct NvmlSource {
+    gpus: Arc<Mutex<MachineGpus>>,
+    state: PathBuf,
+}
+
+impl NvmlSource {
+    pub(super) fn new(gpus: Arc<Mutex<MachineGpus>>, state: &Path) -> NvmlSource {
+        NvmlSource { gpus, state: state.to_owned() }
+    }
+
+    /// Takes a sample. Blocks.
+    pub(super) fn read(&self, holders: &[Holder]) -> Readings {
+        let loads = self.gpus.lock().take_loads();
+        let has_fractions = holders.iter().any(|holder| fraction_of(holder).is_some());
+        let pods = if has_fractions { processes::of_pods(&self.state, holders) } else { BTreeMap::new() };
+        attribute(holders, &loads, &pods)
+    }
+}
+
+/// Returns the GPU that a pod shares with others.
+fn fraction_of(holder: &Holder) -> Option<u32> {
+    if holder.gpu_milli.is_multiple_of(1000) { None } else { holder.gpus.last().copied() }
+}
+
+fn attribute(holders: &[Holder], loads: &[GpuLoad], pods: &BTreeMap<PodId, PodProcesses>) -> Readings {
+    let source = (!loads.is_empty()).then_some(UseSource::Nvml);
+    let mut readings = Readings { source, ..Readings::default() };
+    let unknown = GpuLoad::default();
+    for holder in holders {
+        for &number in &holder.gpus {
+            let load = loads.get(number as usize).unwrap_or(&unknown);
+            let mut reading = Reading {
+                gpu: number.to_string().into(),
+                percent: load.percent,
+                memory_bytes: load.memory_bytes,
+                memory_total_bytes: load.memory_total_bytes,
+            };
+            if fraction_of(holder) == Some(number) {
+                let part = |by_pid: &Option<BTreeMap<i32, u64>>| own_part(by_pid.as_ref()?, &holder.id, pods);
+                reading.memory_bytes = part(&load.memory_by_pid);
+                if let Some(percent) = part(&load.percent_by_pid) {
+                    reading.percent = Some(percent.min(100) as u8);
+                }
+            }
+            if reading.percent.is_none() {
+                let problem =
+                    format!("NVML reports no activity for GPU {number}; check it with `nvidia-smi`");
+                readings.problem = Some(problem);
+            }
+            readings.pods.entry(holder.id.clone()).or_default().push(reading);
+        }
+    }
+    readings
+}
+
+/// Sums the amounts of a pod's processes. Returns `None` if a process belongs to no known pod: it may have ended, or the agent
+/// runs in a container, where pids differ from NVML's.
+fn own_part(by_pid: &BTreeMap<i32, u64>, pod: &PodId, pods: &BTreeMap<PodId, PodProcesses>) -> Option<u64> {
+    let mut sum = 0;
+    for (pid, amount) in by_pid {
+        let (owner, _) = pods.iter().find(|(_, processes)| processes.pids.contains(pid))?;
+        if owner == pod {
+            sum += amount;
+        }
+    }
+    Some(sum)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the activity of two pods, with the pids 1 and 2, that share a GPU which is 70 % active.
+    fn halves(percent_by_pid: Option<BTreeMap<i32, u64>>) -> Vec<Option<u8>> {
+        let holders = [Holder::example("a", 500), Holder::example("b", 500)];
+        let pods = holders.iter().zip(1..);
+        let pods =
+            pods.map(|(holder, pid)| (holder.id.clone(), PodProcesses { pids: vec![pid], cpu_ticks: 0 }));
+        let load = GpuLoad { percent: Some(70), percent_by_pid, ..GpuLoad::default() };
+        let readings = attribute(&holders, &[load], &pods.collect());
+        readings.pods.values().map(|gpus| gpus[0].percent).collect()
+    }
+
+    #[test]
+    fn pods_that_share_a_gpu_get_their_own_activity_if_all_processes_are_known() {
+        assert_eq!(halves(Some(BTreeMap::from([(1, 65)]))), [Some(65), Some(0)]);
+        assert_eq!(halves(Some(BTreeMap::from([(1, 5), (99, 65)]))), [Some(70), Some(70)]);
+        assert_eq!(halves(None), [Some(70), Some(70)]);
+    }
+}
