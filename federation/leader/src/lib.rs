@@ -13,8 +13,9 @@
 //!    -> Vec<Action>: propose, start a read, send, close
 //! ```
 //!
-//! Two deciders run alongside the leader. [`Clocks`], on every replica, decides whether its wall clock is good enough
+//! Three deciders run alongside the leader. [`Clocks`], on every replica, decides whether its wall clock is good enough
 //! to lead. [`RunTracker`], on the leader only, decides which Terraform runs the edge starts for burst pools.
+//! [`IdleTracker`], also on the leader only, decides which idle jobs are warned and reclaimed.
 //!
 //! Pure: no clock, no I/O, no randomness. All state is dropped with leadership; anything durable goes through the log.
 //! A new leader restarts every timer, so that a brief hub outage affects no job.
@@ -42,6 +43,7 @@ mod game_days;
 mod grants;
 mod holder;
 mod housekeeping;
+mod idle;
 mod input;
 mod leader;
 mod lease;
@@ -62,6 +64,9 @@ pub use config::Config;
 pub use drift_meter::Drift;
 pub use game_days::DayPlan;
 pub use holder::Holder;
+pub use idle::{
+    Activity, IdleDecision, IdleFinding, IdleRules, IdleTracker, JobRule, OwnWindow, idle_action,
+};
 pub use input::{Action, ChaosFacts, Input, Outcome, ProposalId, RoundId, SessionId};
 pub use leader::Leader;
 pub use lease::LeaseTimes;

@@ -47,8 +47,11 @@ pub fn label_with_queue(resource: &Resource, job: &mut Value, queue: &str) {
 /// file is applied again. Returns a warning in that case.
 pub fn resume_for_queue(resource: &Resource, job: &mut Value, old: Option<&Value>) -> Option<String> {
     let is_ours = old.is_none_or(|old| old["metadata"]["annotations"][RESUMED] == "true");
+    // Only the reclaim of idle GPUs suspends such a job. A change of another field must not undo that.
+    let was_suspended =
+        old.and_then(|old| old.pointer(resource.quirks.suspend_pointer)) == Some(&json!(true));
     let suspend = job.pointer_mut(resource.quirks.suspend_pointer)?;
-    if *suspend != true || !is_ours || !kinds::is_work(&resource.qualified()) {
+    if *suspend != true || !is_ours || was_suspended || !kinds::is_work(&resource.qualified()) {
         return None;
     }
     *suspend = json!(false);

@@ -3,13 +3,14 @@
 
 use std::sync::Arc;
 
-use muster_model::{Document, DocumentHash, Key, Owner, Principal, Put, PutMode, Spec};
+use muster_model::{Document, DocumentHash, IdleRule, Key, Owner, Principal, Put, PutMode, Spec};
 use serde_json::{Map, Value};
 
 use super::kind::{Reading, StoredKind};
 use super::{container_defaults, job_files, managers, written_status};
 use crate::field::FieldError;
 use crate::kinds::fields::at::At;
+use crate::kinds::fields::scalar;
 use crate::validate;
 
 /// Version of the conversion from documents to typed specs. Bump it when the same document would be read differently.
@@ -74,6 +75,9 @@ pub fn admit(kind: &StoredKind, mut object: Value, old: Option<&Value>) -> Resul
     }
     let Reading { mut spec, mut warnings } = (kind.read)(&object)?;
     job_files::add_to(&mut spec, &object, old)?;
+    if matches!(spec, Spec::Job(_)) {
+        check_idle_window(&object, old)?;
+    }
     if let Some(old) = old {
         written_status::read(&mut spec, &object, old).map_err(|error| vec![error])?;
     }
@@ -107,6 +111,17 @@ impl Admitted {
             idempotency,
         }
     }
+}
+
+/// Checks a new or changed annotation. Older versions stored any text in it, and such jobs must stay writable.
+fn check_idle_window(object: &Value, old: Option<&Value>) -> Result<(), Vec<FieldError>> {
+    let root = At::root(object, "");
+    let window = root.metadata("annotations", IdleRule::ANNOTATION);
+    let mut errors = Vec::new();
+    if old.is_none_or(|old| old["metadata"]["annotations"][IdleRule::ANNOTATION] != *window.value) {
+        scalar::positive_duration(&window, &mut errors);
+    }
+    if errors.is_empty() { Ok(()) } else { Err(errors) }
 }
 
 fn finalizers(object: &Value) -> Vec<Arc<str>> {
