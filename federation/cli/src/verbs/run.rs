@@ -21,9 +21,10 @@ use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 
 use self::indexes::Indexes;
-use self::manifest::JobArgs;
+pub use self::manifest::{JobArgs, PodArgs};
 use self::options::HubFacts;
 use self::outputs::Outputs;
+pub use self::shell::{CONTAINER, wait_for_pod};
 use super::hub::HubArgs;
 use super::logs::LogPart;
 use super::output::DataFormat;
@@ -91,7 +92,7 @@ pub async fn run(mut args: RunArgs) -> anyhow::Result<Exit> {
     }
     args.job.check()?;
     let api = args.hub.api()?;
-    let facts = args.job.options.ask(&api, &args.job.gpus).await?;
+    let facts = args.job.pod.options.ask(&api, &args.job.pod.gpus).await?;
     let mut manifest = args.manifest(&facts)?;
     if args.plan {
         return plan::show(&api, vec![manifest], None).await;
@@ -100,7 +101,7 @@ pub async fn run(mut args: RunArgs) -> anyhow::Result<Exit> {
     workdir::send(&api, &mut manifest, Path::new(""), &args.job.possible_paths()).await?;
     let folder = args.output.as_deref();
     prepare_folder(folder)?;
-    let mut job = create(api, &manifest, args.job.image.is_some()).await?;
+    let mut job = create(api, &manifest, args.job.pod.image.is_some()).await?;
     if args.detach {
         return detach(&job);
     }
@@ -146,7 +147,8 @@ fn prepare_folder(folder: Option<&Path>) -> Result<(), Failure> {
     })
 }
 
-async fn create(api: Api, manifest: &Value, has_own_image: bool) -> Result<TrackedJob, Failure> {
+/// Submits a Job, and prints the hub's warnings.
+pub async fn create(api: Api, manifest: &Value, has_own_image: bool) -> Result<TrackedJob, Failure> {
     let name = manifest["metadata"]["name"].as_str().unwrap_or_default().to_owned();
     let name = JobName { kind: WORK[0], namespace: api.namespace.clone(), name };
     let about = |failure: Failure| failure.about(&format!("job {}", name.name));

@@ -25,6 +25,38 @@ pub struct JobArgs {
     /// Name of the Job [default: run-RANDOM]
     #[arg(long)]
     name: Option<String>,
+    #[command(flatten)]
+    pub pod: PodArgs,
+    /// Run a gang of N pods, with the variables of torchrun
+    #[arg(long, value_name = "N", conflicts_with = "many")]
+    #[arg(value_parser = value_parser!(u32).range(1..=i64::from(PODS_MAX)))]
+    nodes: Option<u32>,
+    /// Run N independent pods, with JOB_COMPLETION_INDEX from 0 to N-1
+    #[arg(long, value_name = "N", value_parser = array_size)]
+    array: Option<u32>,
+    /// Run one pod per combination of values, such as lr=0.1,0.01 or seed=1..5; may be repeated
+    #[arg(long, value_name = "NAME=VALUES", value_parser = Axis::parse)]
+    sweep: Vec<Axis>,
+    /// Run at most N pods at once [default: as many as fit]
+    #[arg(long, value_name = "N", requires = "many", value_parser = value_parser!(u32).range(1..))]
+    parallelism: Option<u32>,
+    /// Retry each failed pod, or a whole gang, up to N times
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    retries: u16,
+    /// Connect standard input; the job ends with this command. Without COMMAND, run a shell
+    #[arg(short = 'i', long, conflicts_with_all = ["many", "nodes", "retries"])]
+    stdin: bool,
+    /// Allocate a terminal
+    #[arg(short, long, requires = "stdin")]
+    tty: bool,
+    /// The program and its arguments, passed on unchanged
+    #[arg(value_name = "COMMAND", required_unless_present = "stdin", trailing_var_arg = true)]
+    command: Vec<String>,
+}
+
+/// Flags that describe each pod and its place. `muster notebook` has them too.
+#[derive(Args)]
+pub struct PodArgs {
     /// GPUs per pod, such as 8, H100 or A100:8; with 0, each pod requests one CPU
     #[arg(long, value_name = "[MODEL:]N", default_value = "1", value_parser = Gpus::parse)]
     pub gpus: Gpus,
@@ -54,39 +86,31 @@ pub struct JobArgs {
     /// WorkloadPriorityClass of the job
     #[arg(long, value_name = "NAME")]
     priority: Option<String>,
-    /// Run a gang of N pods, with the variables of torchrun
-    #[arg(long, value_name = "N", conflicts_with = "many")]
-    #[arg(value_parser = value_parser!(u32).range(1..=i64::from(PODS_MAX)))]
-    nodes: Option<u32>,
-    /// Run N independent pods, with JOB_COMPLETION_INDEX from 0 to N-1
-    #[arg(long, value_name = "N", value_parser = array_size)]
-    array: Option<u32>,
-    /// Run one pod per combination of values, such as lr=0.1,0.01 or seed=1..5; may be repeated
-    #[arg(long, value_name = "NAME=VALUES", value_parser = Axis::parse)]
-    sweep: Vec<Axis>,
-    /// Run at most N pods at once [default: as many as fit]
-    #[arg(long, value_name = "N", requires = "many", value_parser = value_parser!(u32).range(1..))]
-    parallelism: Option<u32>,
-    /// Retry each failed pod, or a whole gang, up to N times
-    #[arg(long, value_name = "N", default_value_t = 0)]
-    retries: u16,
-    /// Connect standard input; the job ends with this command. Without COMMAND, run a shell
-    #[arg(short = 'i', long, conflicts_with_all = ["many", "nodes", "retries"])]
-    stdin: bool,
-    /// Allocate a terminal
-    #[arg(short, long, requires = "stdin")]
-    tty: bool,
-    /// The program and its arguments, passed on unchanged
-    #[arg(value_name = "COMMAND", required_unless_present = "stdin", trailing_var_arg = true)]
-    command: Vec<String>,
 }
 
 impl JobArgs {
+    /// Describes a job with one pod.
+    pub fn single(name: String, pod: PodArgs, command: Vec<String>) -> JobArgs {
+        JobArgs {
+            name: Some(name),
+            pod,
+            nodes: None,
+            array: None,
+            sweep: Vec::new(),
+            parallelism: None,
+            retries: 0,
+            stdin: false,
+            tty: false,
+            command,
+        }
+    }
+
     /// Refuses flags that no hub would accept.
     pub fn check(&self) -> Result<(), Failure> {
         sweep::launcher(&self.sweep)?;
         let mut seen = BTreeSet::new();
-        for name in self.env.iter().map(|(name, _)| name).chain(self.sweep.iter().map(|axis| &axis.name)) {
+        for name in self.pod.env.iter().map(|(name, _)| name).chain(self.sweep.iter().map(|axis| &axis.name))
+        {
             if name == sweep::INDEX {
                 return Err(Failure::usage(format!("{name} holds the pod's index; choose another name")));
             }
@@ -94,7 +118,7 @@ impl JobArgs {
                 return Err(Failure::usage(format!("{name} is set twice by --env or --sweep; remove one")));
             }
         }
-        if self.workdir.as_deref() == Some("") {
+        if self.pod.workdir.as_deref() == Some("") {
             return Err(Failure::usage("--workdir: the path is empty; write . for this folder"));
         }
         Ok(())
@@ -105,7 +129,7 @@ impl JobArgs {
         self.check()?;
         let mut spec = self.counts()?;
         spec["template"] = json!({"spec": {"restartPolicy": "Never", "containers": [self.container()?]}});
-        if let Some(time) = self.options.time {
+        if let Some(time) = self.pod.options.time {
             spec["template"]["spec"]["activeDeadlineSeconds"] = json!(time.as_secs());
         }
         if facts.is_restricted {
@@ -123,12 +147,12 @@ impl JobArgs {
         if self.tty && !tty {
             warn("standard input is not a terminal: -t is ignored");
         }
-        Some(Session { command: self.command.clone(), setup: self.setup.clone(), tty })
+        Some(Session { command: self.command.clone(), setup: self.pod.setup.clone(), tty })
     }
 
     /// Returns the words of the command and the setup script that could be relative paths.
     pub fn possible_paths(&self) -> Vec<&str> {
-        let arguments = self.command.iter().chain(&self.setup).map(String::as_str);
+        let arguments = self.command.iter().chain(&self.pod.setup).map(String::as_str);
         // A name may be a whole argument, a word of a script, or the value of a flag.
         let is_separator = |c: char| c.is_whitespace() || "=;&|<\"'".contains(c);
         let words = arguments.flat_map(|whole| std::iter::once(whole).chain(whole.split(is_separator)));
@@ -138,7 +162,7 @@ impl JobArgs {
     /// Returns a warning if the command names a file in the folder `here` that the job will not find.
     pub fn local_file_warning(&self, here: &Path) -> Option<String> {
         let mut files = self.possible_paths().into_iter().filter(|word| here.join(word).is_file());
-        let Some(workdir) = &self.workdir else {
+        let Some(workdir) = &self.pod.workdir else {
             let file = files.next()?;
             return Some(format!(
                 "{file} is a local file, which the job will not have; add --workdir . to send this folder"
@@ -177,9 +201,10 @@ impl JobArgs {
         let name =
             self.name.clone().unwrap_or_else(|| format!("run-{:08x}", muster_controller::random_id() as u32));
         let mut metadata = json!({"name": name});
-        for (label, value) in
-            [("kueue.x-k8s.io/queue-name", &self.queue), ("kueue.x-k8s.io/priority-class", &self.priority)]
-        {
+        for (label, value) in [
+            ("kueue.x-k8s.io/queue-name", &self.pod.queue),
+            ("kueue.x-k8s.io/priority-class", &self.pod.priority),
+        ] {
             if let Some(value) = value {
                 metadata["labels"][label] = json!(value);
             }
@@ -188,15 +213,15 @@ impl JobArgs {
             (Some(pods), Some(parallelism)) => pods.div_ceil(parallelism),
             _ => 1,
         };
-        let options = self.options.spec(&self.gpus, rounds, facts)?;
+        let options = self.pod.options.spec(&self.pod.gpus, rounds, facts)?;
         let axes: Vec<&str> = self.sweep.iter().map(|axis| axis.text.as_str()).collect();
         let annotations = [
             ("muster.sh/gang", self.array_pods()?.map(|_| "false".to_owned())),
             ("muster.sh/gang-restart", self.nodes.map(|_| "true".to_owned())),
             ("muster.sh/placement-spec", (!options.is_empty()).then(|| json!(options).to_string())),
             (SWEEP_ANNOTATION, (!axes.is_empty()).then(|| json!(axes).to_string())),
-            (JobFiles::WORKDIR_ANNOTATION, self.workdir.clone()),
-            (JobFiles::SETUP_ANNOTATION, if self.stdin { None } else { self.setup.clone() }),
+            (JobFiles::WORKDIR_ANNOTATION, self.pod.workdir.clone()),
+            (JobFiles::SETUP_ANNOTATION, if self.stdin { None } else { self.pod.setup.clone() }),
         ];
         for (annotation, value) in annotations {
             if let Some(value) = value {
@@ -209,7 +234,7 @@ impl JobArgs {
     fn container(&self) -> Result<Value, Failure> {
         let launcher = sweep::launcher(&self.sweep)?;
         let command: Vec<_> = launcher.iter().chain(&self.command).map(|word| literal(word)).collect();
-        let image = self.image.as_deref().unwrap_or(DEFAULT_IMAGE);
+        let image = self.pod.image.as_deref().unwrap_or(DEFAULT_IMAGE);
         let mut container =
             json!({"name": CONTAINER, "image": image, "command": command, "resources": self.resources()});
         if self.stdin {
@@ -225,12 +250,12 @@ impl JobArgs {
     }
 
     fn resources(&self) -> Value {
-        let mut resources = match self.gpus.count {
+        let mut resources = match self.pod.gpus.count {
             // Without any request, all pods of an array would start at once.
             0 => json!({"requests": {"cpu": "1"}}),
             gpus => json!({"limits": {"nvidia.com/gpu": gpus}}),
         };
-        for (resource, amount) in [("cpu", &self.cpus), ("memory", &self.memory)] {
+        for (resource, amount) in [("cpu", &self.pod.cpus), ("memory", &self.pod.memory)] {
             if let Some(amount) = amount {
                 resources["requests"][resource] = json!(amount);
             }
@@ -244,14 +269,14 @@ impl JobArgs {
             // torchrun reads each of its flags from a variable with the prefix PET_.
             all.extend([
                 ("PET_NNODES", nodes.to_string()),
-                ("PET_NPROC_PER_NODE", self.gpus.count.max(1).to_string()),
+                ("PET_NPROC_PER_NODE", self.pod.gpus.count.max(1).to_string()),
                 ("PET_NODE_RANK", "$(MUSTER_RANK)".to_owned()),
                 ("PET_MASTER_ADDR", "$(MUSTER_MASTER_ADDR)".to_owned()),
                 ("PET_MASTER_PORT", "$(MUSTER_MASTER_PORT)".to_owned()),
             ]);
         }
-        all.retain(|(name, _)| self.env.iter().all(|(own, _)| own != name));
-        all.extend(self.env.iter().map(|(name, value)| (name.as_str(), literal(value))));
+        all.retain(|(name, _)| self.pod.env.iter().all(|(own, _)| own != name));
+        all.extend(self.pod.env.iter().map(|(name, value)| (name.as_str(), literal(value))));
         all.into_iter().map(|(name, value)| json!({"name": name, "value": value})).collect()
     }
 }

@@ -107,7 +107,8 @@ impl Session {
     }
 }
 
-async fn wait_for_pod(job: &mut TrackedJob) -> Result<String, Failure> {
+/// Returns the name of the job's running pod, and says meanwhile why there is none.
+pub async fn wait_for_pod(job: &mut TrackedJob) -> Result<String, Failure> {
     let path = LogPart::followed(&job.name.namespace).pods_path(job.uid());
     let mut wait = Wait::new();
     loop {
