@@ -98,6 +98,16 @@ impl Children {
         Ok(Children { table: Arc::new(table), exe, plans, tasks: Vec::new(), stops: stops.into() })
     }
 
+    /// Gives agents an environment variable, unless they inherit it.
+    pub fn default_for_agents(&mut self, name: &str, value: &str) {
+        if std::env::var_os(name).is_some() {
+            return;
+        }
+        for plan in self.plans.iter_mut().filter(|plan| plan.entry.role == Role::Agent) {
+            plan.environment.push((name.to_owned(), value.to_owned()));
+        }
+    }
+
     /// Starts the replicas.
     pub fn start_controllers(&mut self) -> anyhow::Result<()> {
         self.start(Role::Controller, |_| true, &BTreeMap::new())

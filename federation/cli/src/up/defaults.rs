@@ -10,3 +10,9 @@ pub const DATASETS: &str = include_str!("defaults/datasets.yaml");
 pub const EXAMPLE: &str = include_str!("defaults/example.yaml");
 /// Patterns for the members of `--simulate`.
 pub const SIMULATED: &str = include_str!("defaults/simulated.yaml");
+/// The members of `--demo`.
+pub const DEMO_MEMBERS: &str = include_str!("defaults/demo-members.yaml");
+/// The cohorts, datasets and policies of `--demo`.
+pub const DEMO_OBJECTS: &str = include_str!("defaults/demo-objects.yaml");
+/// The teams and jobs of `--demo`.
+pub const DEMO_SCRIPT: &str = include_str!("defaults/demo-script.yaml");

@@ -10,7 +10,7 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use muster_controller::HistoryConfig;
 use muster_controller::config::{ControllerConfig, ReplicaConfig, StoreConfig, TerraformConfig};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::files::{keep, lock, private_dir, write_by_rename};
 use super::front::Front;
@@ -230,6 +230,20 @@ impl Layout {
     /// The administrator's bearer token, made once by the hub.
     pub fn token_file(&self) -> PathBuf {
         self.dir.join("pki/admin.token")
+    }
+
+    /// Returns a kubeconfig for the front, for a user with a token.
+    pub fn kubeconfig_with_token(&self, user: &str, namespace: &str, token: &str) -> Value {
+        let target = self.target();
+        let cluster = json!({"server": target.server, "certificate-authority-data": BASE64_STANDARD.encode(&target.ca)});
+        json!({
+            "apiVersion": "v1",
+            "kind": "Config",
+            "current-context": "muster",
+            "clusters": [{"name": "muster", "cluster": cluster}],
+            "contexts": [{"name": "muster", "context": {"cluster": "muster", "user": user, "namespace": namespace}}],
+            "users": [{"name": user, "user": {"token": token}}],
+        })
     }
 
     /// Writes the kubeconfig: the front as the current context, and one context per replica.

@@ -67,7 +67,7 @@ pub struct MemberEntry {
     pub taints: Vec<TaintEntry>,
     #[serde(default)]
     pub nodes: Vec<NodeEntry>,
-    /// Whether the member comes from `--simulate`. The agents of such members share one process.
+    /// Whether the member comes from `--simulate` or `--demo`. The agents of such members share one process.
     #[serde(skip)]
     pub is_generated: bool,
 }
@@ -280,6 +280,12 @@ pub fn load(path: Option<&Path>, contexts: &[String], simulate: u16) -> Result<V
     check(&members)
         .map_err(|reason| Failure::input(format!("--members, --kube and --simulate: {reason}")))?;
     Ok(members)
+}
+
+/// Returns the members of `--demo`.
+pub fn of_demo() -> Vec<MemberEntry> {
+    let file: MembersFile = typed_yaml(defaults::DEMO_MEMBERS).expect("the built-in file is valid");
+    file.members.into_iter().map(|member| MemberEntry { is_generated: true, ..member }).collect()
 }
 
 /// Generates `sim-001`, `sim-002`, ... from the built-in patterns in turn.

@@ -8,12 +8,14 @@
 //!  children    start, watch, restart
 //!  front       TCP pass-through, the leader first
 //!  settle      wait until a leader is there and every member is Ready; first prices and datasets
+//!  demo        teams and jobs to look at
 //! ```
 
 mod burst;
 mod children;
 mod contexts;
 mod defaults;
+mod demo;
 mod files;
 mod front;
 mod identity;
@@ -53,13 +55,16 @@ const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum of `--simulate`.
 const SIMULATED_MAX: i64 = 500;
 
+/// The demo's GPUs are sampled this often, so that idle jobs show at once.
+const DEMO_SAMPLE_INTERVAL: &str = "3s";
+
 /// Poll interval for changes to the hub's authorities.
 const IDENTITY_LOOK: Duration = Duration::from_secs(1);
 
 /// Run a federation on this machine
 #[derive(Args)]
 pub struct UpArgs {
-    /// State folder; an existing federation is resumed [default: ~/.local/share/muster/up]
+    /// State folder; an existing federation is resumed [default: ~/.local/share/muster/up, or demo beside it]
     #[arg(long, value_name = "DIR")]
     state: Option<PathBuf>,
     /// Delete the existing state first
@@ -102,6 +107,9 @@ pub struct UpArgs {
     /// Run three jobs that show cost against locality
     #[arg(long)]
     example: bool,
+    /// Play a fleet of simulated members, teams and jobs, to look at with `muster console`
+    #[arg(long, conflicts_with_all = ["members", "kube", "simulate", "example"])]
+    demo: bool,
     /// Output format of the startup summary
     #[arg(short, long, value_enum, default_value_t = Output::Text)]
     output: Output,
@@ -126,12 +134,18 @@ pub async fn run(args: UpArgs) -> anyhow::Result<Exit> {
             say(line);
         }
     };
-    let dir = state_dir(args.state.as_ref(), "up")?;
+    let dir = state_dir(args.state.as_ref(), if args.demo { "demo" } else { "up" })?;
     let store = args.store_config.as_deref().map(read_store_config).transpose()?;
     if args.reset {
         layout::reset(&dir, args.yes)?;
     }
-    let members = members::load(args.members.as_deref(), &args.kube, args.simulate.unwrap_or(0))?;
+    let members = if args.demo {
+        demo::claim(&dir)?;
+        tell("demo: members, GPUs, teams and jobs are simulated; pods run no commands");
+        members::of_demo()
+    } else {
+        members::load(args.members.as_deref(), &args.kube, args.simulate.unwrap_or(0))?
+    };
     if let Some(count) = args.simulate {
         // Each member needs several files and sockets, and the children inherit this limit.
         let (_, most) = getrlimit(Resource::RLIMIT_NOFILE)?;
@@ -145,12 +159,15 @@ pub async fn run(args: UpArgs) -> anyhow::Result<Exit> {
 
     let cancel = CancellationToken::new();
     let mut children = children::Children::new(&layout, &cancel)?;
+    if args.demo {
+        children.default_for_agents("MUSTER_GPU_SAMPLE_INTERVAL", DEMO_SAMPLE_INTERVAL);
+    }
     children.start_controllers()?;
     tokio::spawn(front.serve(layout.ports.replicas.clone(), cancel.clone()));
 
     let stop = stop_signals()?;
     let outcome = tokio::select! {
-        ready = become_ready(&mut children, &layout, &usable) => Some(ready),
+        ready = Box::pin(become_ready(&mut children, &layout, &usable, &args)) => Some(ready),
         () = stop.cancelled() => None,
     };
     if !matches!(outcome, Some(Ok(()))) {
@@ -159,7 +176,7 @@ pub async fn run(args: UpArgs) -> anyhow::Result<Exit> {
     }
     layout.publish_kubeconfig()?;
     children.publish(true)?;
-    announce(&layout, started.elapsed(), args.output);
+    announce(&layout, started.elapsed(), &args);
     crate::client::Api::new(&layout.target())?.unpriced().await.iter().for_each(|note| tell(note));
     if args.example {
         settle::run_example(&layout, args.output == Output::Text).await?;
@@ -177,20 +194,23 @@ pub async fn run(args: UpArgs) -> anyhow::Result<Exit> {
     Ok(Exit::Done)
 }
 
-/// Waits for a leader, starts the agents of these members, and waits until they are Ready.
+/// Waits for a leader, starts the agents of these members, waits until they are Ready, and starts a demo.
 async fn become_ready(
     children: &mut children::Children,
     layout: &layout::Layout,
     members: &[String],
+    args: &UpArgs,
 ) -> anyhow::Result<()> {
+    let expected = if args.demo { demo::expected(&layout.dir, members) } else { members.to_vec() };
     let ready = async {
         settle::until_leader(layout).await?;
         settle::found(layout).await?;
         children.start_agents(members, &settle::join_tokens(layout, members).await?)?;
-        settle::until_members_ready(layout, members).await
+        settle::until_members_ready(layout, &expected).await
     };
     if let Ok(ready) = tokio::time::timeout(READY_TIMEOUT, ready).await {
-        return ready;
+        ready?;
+        return if args.demo { demo::start(layout).await } else { Ok(()) };
     }
     let (missing, logs) = (settle::missing(layout, members).await, layout.logs());
     Err(Failure::unreachable(format!("not ready within 60 s: {missing}; see the logs in {}", logs.display()))
@@ -261,9 +281,9 @@ async fn follow_identity(layout: &layout::Layout) {
     }
 }
 
-fn announce(layout: &layout::Layout, took: Duration, output: Output) {
+fn announce(layout: &layout::Layout, took: Duration, args: &UpArgs) {
     let seconds = took.as_millis();
-    match output {
+    match args.output {
         Output::Text => {
             say(&format!("ready in {}.{} s", seconds / 1000, seconds % 1000 / 100));
             say(&format!("  hub        https://{}", layout.ports.front));
@@ -274,6 +294,12 @@ fn announce(layout: &layout::Layout, took: Duration, output: Output) {
             ));
             say("             muster get clusters, if you have no kubectl");
             say(&format!("  console    muster console --kubeconfig {}", layout.kubeconfig().display()));
+            if args.demo {
+                say(&format!(
+                    "  teams      their users' kubeconfigs are in {}",
+                    demo::folder(&layout.dir).display()
+                ));
+            }
             say("Ctrl-C stops everything; the state stays.");
         }
         Output::Json => {

@@ -55,9 +55,9 @@ pub async fn found(layout: &Layout) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Creates an object unless it exists.
-async fn create(api: &Api, document: &Value) -> anyhow::Result<()> {
-    let path = crate::verbs::collection_path(document, &api.namespace)?;
+/// Creates an object unless it exists. One without a namespace must be of a kind that has none.
+pub async fn create(api: &Api, document: &Value) -> anyhow::Result<()> {
+    let path = crate::verbs::collection_path(document, "")?.replace("/namespaces//", "/");
     let reply = api.request(Method::POST, &path, Some(document)).await?;
     if reply.status == StatusCode::CONFLICT {
         return Ok(());
