@@ -46,7 +46,6 @@ pub use identity::pki::ca_pin;
 pub use identity::{authorities, pki, recovery};
 pub use muster_chaos_inject::GuardCommand;
 pub use muster_kubeapi::access;
-pub use muster_kubeapi::document::read_yaml;
 pub use muster_kubeapi::kinds::{parse_duration, parse_time, quantity};
 pub use muster_leader::CLOCK_LIMIT_MS;
 pub use muster_prices as prices;

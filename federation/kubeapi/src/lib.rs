@@ -21,6 +21,7 @@ pub mod kinds;
 pub mod list;
 pub mod log_options;
 pub mod managed;
+pub mod manifests;
 pub mod negotiate;
 pub mod openapi;
 pub mod options;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use muster_controller::read_yaml;
+use muster_controller::manifests::documents::{identity, objects};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use serde_saphyr::DuplicateKeyPolicy;
@@ -21,12 +21,7 @@ const CLUSTER_SCOPED: [&str; 3] = ["Namespace", "Cluster", "PriceBook"];
 /// Parses YAML documents or JSON values, resolving anchors and flattening Lists. Each object has an `apiVersion` and a
 /// `kind`.
 pub fn documents(text: &str) -> anyhow::Result<Vec<Value>> {
-    let text = text.trim_start_matches('\u{feff}');
-    let mut objects = Vec::new();
-    for (i, document) in parse(text)?.into_iter().enumerate().filter(|(_, document)| !document.is_null()) {
-        flatten(document, &format!("document {}", i + 1), &mut objects)?;
-    }
-    Ok(objects)
+    Ok(objects(text, COPIES_MAX_MIB).map_err(Failure::input)?)
 }
 
 /// Reads the objects of a file; `-` is standard input. An empty file is rejected as a mistake.
@@ -67,7 +62,7 @@ fn decode(bytes: Vec<u8>) -> std::io::Result<String> {
 
 /// The path of the collection that an object belongs to, without asking the hub.
 pub fn collection_path(document: &Value, default_namespace: &str) -> anyhow::Result<String> {
-    let (version, kind) = identity(document, "document")?;
+    let (version, kind) = identity(document, "document").map_err(Failure::input)?;
     let prefix = if version.contains('/') { format!("/apis/{version}") } else { format!("/api/{version}") };
     let plural = plural(kind);
     if CLUSTER_SCOPED.contains(&kind) {
@@ -86,17 +81,6 @@ fn plural(kind: &str) -> String {
     }
 }
 
-fn parse(text: &str) -> anyhow::Result<Vec<Value>> {
-    // Try JSON first, because its surrogate pair escapes are not valid YAML. Invalid JSON may still be flow-style YAML.
-    if text.trim_start().starts_with(['{', '['])
-        && let Ok(values) = serde_json::Deserializer::from_str(text).into_iter().collect()
-    {
-        return Ok(values);
-    }
-    let documents = read_yaml(text, COPIES_MAX_MIB).map_err(|error| Failure::input(error.to_string()))?;
-    Ok(documents.into_iter().map(|document| document.value).collect())
-}
-
 /// Reads a members file or entry. The type of each field is known, so `cpu: 96` and `region: no` are text there.
 pub fn typed_yaml<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     // The library's limits on expanded aliases and on nesting apply without a budget too.
@@ -109,44 +93,6 @@ pub fn yaml_error(error: &serde_saphyr::Error) -> String {
     // The parser's advice on duplicate keys is for programmers.
     let advice = ", set DuplicateKeyPolicy in Options if acceptable";
     error.without_snippet().to_string().replace(advice, "; remove one")
-}
-
-fn flatten(document: Value, place: &str, objects: &mut Vec<Value>) -> Result<(), Failure> {
-    let (version, kind) = identity(&document, place)?;
-    let Some(item_kind) = kind.strip_suffix("List").filter(|_| document["items"].is_array()) else {
-        objects.push(document);
-        return Ok(());
-    };
-    // Items of a typed list take kind and version from it, as the API's own answers are written.
-    let inherited = (!item_kind.is_empty()).then(|| (version.to_owned(), item_kind.to_owned()));
-    let Value::Object(mut list) = document else { return Ok(()) };
-    let Some(Value::Array(items)) = list.remove("items") else { return Ok(()) };
-    for (i, mut item) in items.into_iter().enumerate() {
-        if let (Some((version, kind)), Some(item)) = (&inherited, item.as_object_mut()) {
-            item.entry("apiVersion").or_insert_with(|| version.as_str().into());
-            item.entry("kind").or_insert_with(|| kind.as_str().into());
-        }
-        flatten(item, &format!("{place}, item {}", i + 1), objects)?;
-    }
-    Ok(())
-}
-
-/// `apiVersion` and `kind`.
-fn identity<'a>(document: &'a Value, place: &str) -> Result<(&'a str, &'a str), Failure> {
-    if !document.is_object() {
-        return Err(Failure::input(format!(
-            "{place}: not an object; write `apiVersion:`, `kind:`, `metadata:` ..."
-        )));
-    }
-    let field = |name: &str, example: &str| {
-        let missing =
-            || Failure::input(format!("{place}: {name}: missing; write it as in `{name}: {example}`"));
-        let wrong =
-            || Failure::input(format!("{place}: {name}: must be a string, as in `{name}: {example}`"));
-        let value = document.get(name).filter(|value| !value.is_null()).ok_or_else(missing)?;
-        value.as_str().filter(|text| !text.is_empty()).ok_or_else(wrong)
-    };
-    Ok((field("apiVersion", "batch/v1")?, field("kind", "Job")?))
 }
 
 /// Groups objects by namespace, in order of first appearance.

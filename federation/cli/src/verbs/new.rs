@@ -4,24 +4,13 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use http::{Method, StatusCode};
+use muster_controller::manifests::templates::{BUILT_IN, LABEL, SHARED_NAMESPACE, description};
 use serde_json::Value;
 
 use super::grid::grid;
 use super::hub::HubArgs;
 use super::{screen, url};
 use crate::exit::{Exit, Failure};
-
-/// The label of the ConfigMaps that are templates.
-const LABEL: &str = "muster.sh/template";
-/// The namespace of the templates for all teams.
-const SHARED_NAMESPACE: &str = "muster-templates";
-/// The first line of each is a comment that describes it.
-const BUILT_IN: [(&str, &str); 4] = [
-    ("training", include_str!("new/training.yaml")),
-    ("distributed-training", include_str!("new/distributed-training.yaml")),
-    ("sweep", include_str!("new/sweep.yaml")),
-    ("batch-inference", include_str!("new/batch-inference.yaml")),
-];
 
 /// Arguments of `muster new`.
 #[derive(Args)]
@@ -118,11 +107,10 @@ impl Catalog {
     fn table(&self) -> String {
         let mut rows = Vec::new();
         for (name, template) in &self.0 {
-            let comment = template.manifest.lines().next().and_then(|line| line.strip_prefix('#'));
             rows.push(vec![
                 name.clone(),
                 template.source.clone(),
-                comment.unwrap_or_default().trim().to_owned(),
+                description(&template.manifest).to_owned(),
             ]);
         }
         grid(&["NAME", "SOURCE", "DESCRIPTION"], &rows)

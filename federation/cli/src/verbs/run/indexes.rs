@@ -1,16 +1,14 @@
 //! Maps a Job's indexes to the values of its sweep, and a retry's indexes to those of the original Job.
 //! Both are annotations, so that later commands show the same labels.
 
-use muster_model::IndexSet;
+use muster_controller::manifests::retry;
 use serde_json::Value;
 
-use super::sweep::{self, Axis, PODS_MAX};
+use super::sweep::{self, Axis};
 use crate::verbs::screen::harmless;
 
 /// The values of `--sweep`, as a JSON list.
 pub const SWEEP_ANNOTATION: &str = "muster.sh/sweep";
-/// The indexes of the first Job that a retry runs, such as `1,4-6`.
-pub const INDEXES_ANNOTATION: &str = "muster.sh/indexes";
 /// Characters of a folder's name. File systems allow 255 bytes.
 const FOLDER_CHARS_MAX: usize = 120;
 
@@ -24,12 +22,12 @@ pub struct Indexes {
 impl Indexes {
     /// Reads the annotations. Malformed ones count as absent.
     pub fn of(job: &Value) -> Indexes {
-        let annotation = |key: &str| job["metadata"]["annotations"][key].as_str().unwrap_or_default();
-        let texts: Vec<String> = serde_json::from_str(annotation(SWEEP_ANNOTATION)).unwrap_or_default();
+        let annotation = job["metadata"]["annotations"][SWEEP_ANNOTATION].as_str().unwrap_or_default();
+        let texts: Vec<String> = serde_json::from_str(annotation).unwrap_or_default();
         let axes: Option<Vec<Axis>> = texts.iter().map(|text| Axis::parse(text).ok()).collect();
         Indexes {
             axes: axes.filter(|axes| sweep::combinations(axes).is_ok()).unwrap_or_default(),
-            originals: IndexSet::parse(annotation(INDEXES_ANNOTATION), PODS_MAX).iter().collect(),
+            originals: retry::originals(job),
         }
     }
 
@@ -65,6 +63,7 @@ impl Indexes {
 
 #[cfg(test)]
 mod tests {
+    use muster_controller::manifests::retry::INDEXES_ANNOTATION;
     use serde_json::json;
 
     use super::*;

@@ -179,7 +179,7 @@ async fn the_manuals_policy_refuses_only_foreign_images_and_large_jobs_without_a
         assert_eq!(created.code, 201, "{created:?}");
     }
     let template = |name: &str| {
-        let path = format!("{}/../cli/src/verbs/new/{name}.yaml", env!("CARGO_MANIFEST_DIR"));
+        let path = format!("{}/../kubeapi/src/manifests/templates/{name}.yaml", env!("CARGO_MANIFEST_DIR"));
         std::fs::read_to_string(path).unwrap()
     };
     let pytorch_jobs = "/apis/kubeflow.org/v1/namespaces/default/pytorchjobs";

@@ -1,0 +1,5 @@
+//! Reads and makes manifests in the same way for the CLI and the console. Nothing here asks the hub.
+
+pub mod documents;
+pub mod retry;
+pub mod templates;
