@@ -47,14 +47,40 @@ pub struct Explained {
 
 /// A message to the leader task.
 pub(super) enum Message {
-    Open { opened: Opened, reply: oneshot::Sender<Option<Taken>> },
-    From { session: SessionId, message: Box<ToHub>, place: Option<HandshakeSlot> },
-    Close { session: SessionId },
-    Explain { query: JobQuery, reply: oneshot::Sender<Option<Explained>> },
-    Pool { pool: Key, reply: oneshot::Sender<Option<PoolOutlook>> },
-    Lease { member: MemberName, reply: oneshot::Sender<Option<LeaseTimes>> },
-    Queue { limit: usize, visible: Visibility, reply: oneshot::Sender<Option<Waiting>> },
-    DayPlan { day: Arc<str>, reply: oneshot::Sender<Option<DayAnswer>> },
+    Open {
+        opened: Opened,
+        reply: oneshot::Sender<Option<Taken>>,
+    },
+    From {
+        session: SessionId,
+        message: Box<ToHub>,
+        place: Option<HandshakeSlot>,
+    },
+    Close {
+        session: SessionId,
+    },
+    Explain {
+        query: JobQuery,
+        reply: oneshot::Sender<Option<Explained>>,
+    },
+    Pool {
+        pool: Key,
+        reply: oneshot::Sender<Option<PoolOutlook>>,
+    },
+    Lease {
+        member: MemberName,
+        reply: oneshot::Sender<Option<LeaseTimes>>,
+    },
+    Queue {
+        limit: usize,
+        visible: Visibility,
+        queue: Option<String>,
+        reply: oneshot::Sender<Option<Waiting>>,
+    },
+    DayPlan {
+        day: Arc<str>,
+        reply: oneshot::Sender<Option<DayAnswer>>,
+    },
 }
 
 /// A handle for sending to the leader task.
@@ -89,8 +115,13 @@ impl LeaderInbox {
 
     /// The first visible jobs that wait, with their reasons; `None` if this replica does not lead.
     pub async fn queue(&self, limit: usize, visible: Visibility) -> Option<Waiting> {
+        self.waiting(limit, visible, None).await
+    }
+
+    /// The first visible jobs that wait, in one ClusterQueue or anywhere; `None` if this replica does not lead.
+    pub async fn waiting(&self, limit: usize, visible: Visibility, queue: Option<String>) -> Option<Waiting> {
         let (reply, waiting) = oneshot::channel();
-        self.0.send(Message::Queue { limit, visible, reply }).await.ok()?;
+        self.0.send(Message::Queue { limit, visible, queue, reply }).await.ok()?;
         waiting.await.ok()?
     }
 

@@ -22,7 +22,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::inbox::{Explained, JobQuery, LeaderInbox, Message, Opened, Taken};
-use super::waiting::Waiting;
+use super::waiting::{Filter, Waiting};
 use crate::chaos::{self, DayAnswer};
 use crate::clock::{monotonic, now};
 use crate::hub::{AppliedBatch, BatchReceiver, Hub, HubError};
@@ -300,9 +300,11 @@ impl Task {
                 let lease = self.leader.as_ref().and_then(|reign| reign.leader.lease(&member));
                 let _ = reply.send(lease);
             }
-            Message::Queue { limit, visible, reply } => {
+            Message::Queue { limit, visible, queue, reply } => {
+                let state = self.parts.hub.stale();
+                let filter = Filter::new(&state, &visible, queue.as_deref());
                 let _ =
-                    reply.send(self.leader.as_ref().map(|reign| Waiting::of(&reign.leader, limit, &visible)));
+                    reply.send(self.leader.as_ref().map(|reign| Waiting::of(&reign.leader, limit, &filter)));
             }
             Message::DayPlan { day, reply } => {
                 let plan = self.leader.as_ref().and_then(|reign| DayAnswer::of(&reign.leader, &day));

@@ -1,5 +1,8 @@
 //! The part of the queue that one user may see.
 
+use std::sync::Arc;
+
+use muster_core::State;
 use muster_kubeapi::access::Visibility;
 use muster_leader::Leader;
 use muster_model::Key;
@@ -27,16 +30,43 @@ pub struct WaitingJob {
     pub reason: String,
 }
 
+/// Selects waiting jobs.
+pub(super) struct Filter<'a> {
+    state: &'a State,
+    visible: &'a Visibility,
+    /// The LocalQueues of the ClusterQueue that is asked for.
+    local_queues: Option<Vec<Key>>,
+}
+
+impl<'a> Filter<'a> {
+    pub(super) fn new(state: &'a State, visible: &'a Visibility, queue: Option<&str>) -> Filter<'a> {
+        let queue: Option<Arc<str>> = queue.map(Arc::from);
+        let local_queues = queue.as_ref().map(|queue| state.quotas().local_queues(queue).cloned().collect());
+        Filter { state, visible, local_queues }
+    }
+
+    fn shows(&self, job: &Key) -> bool {
+        // The namespace comes first, because it rules out most jobs without a look at the state.
+        let is_in = |local: &Key| {
+            let workload = || self.state.get(job)?.workload();
+            local.namespace == job.namespace
+                && workload().is_some_and(|workload| workload.queue == local.name)
+        };
+        self.local_queues.as_ref().is_none_or(|all| all.iter().any(is_in)) && self.visible.shows(job)
+    }
+}
+
 impl Waiting {
     /// Explains the first `limit` visible jobs. Positions count all jobs.
-    pub(super) fn of(leader: &Leader, limit: usize, visible: &Visibility) -> Waiting {
+    pub(super) fn of(leader: &Leader, limit: usize, filter: &Filter<'_>) -> Waiting {
         let shown =
-            || leader.waiting_in_order().take(SEARCHED_MAX).zip(1..).filter(|(key, _)| visible.shows(key));
+            || leader.waiting_in_order().take(SEARCHED_MAX).zip(1..).filter(|(key, _)| filter.shows(key));
         let first = shown().take(limit).filter_map(|(key, position)| {
             let reason = leader.explain_stored(key, monotonic())?.summary();
             Some(WaitingJob { key: key.clone(), position, reason })
         });
-        let total = if visible.shows_everything() { leader.waiting() } else { shown().count() };
+        let is_whole = filter.visible.shows_everything() && filter.local_queues.is_none();
+        let total = if is_whole { leader.waiting() } else { shown().count() };
         Waiting { total: total as u64, first: first.collect() }
     }
 }

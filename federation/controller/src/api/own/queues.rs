@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use muster_api::common::NamespaceQuery;
-use muster_api::queues::{self as api, Quota, QuotaNode, QuotaTrees, Standing};
+use muster_api::queues::{self as api, Lender, Quota, QuotaNode, QuotaTrees, Standing};
 use muster_api::routes;
 use muster_core::State;
-use muster_model::{Amount, Key, Kind, Object, kinds};
+use muster_model::{Amount, Key, Kind, Object, TimeMs, kinds};
 use muster_placement::{Holder, QueueReport, Shortage};
-use muster_quota::{CellId, NodeId, Usage};
+use muster_quota::{CellId, Node, NodeId, Usage};
 
 use crate::api::access::authz;
 use crate::api::http::call::Call;
@@ -99,7 +99,7 @@ fn node(state: &State, usage: &Usage, id: NodeId) -> QuotaNode {
     let node = &usage.tree.nodes[id];
     let status = node.queue.as_ref().and_then(|_| state.quotas().status(&node.key, state.time()));
     QuotaNode {
-        kind: if node.queue.is_some() { "ClusterQueue" } else { "Cohort" }.to_owned(),
+        kind: kind_of(node).to_owned(),
         name: node.key.name.to_string(),
         parent: node.parent.map(|parent| usage.tree.nodes[parent].key.name.to_string()),
         depth: usage.tree.path(id).count() - 1,
@@ -109,11 +109,11 @@ fn node(state: &State, usage: &Usage, id: NodeId) -> QuotaNode {
         problem: node.inactive.as_ref().map(|why| format!("{}; {}", why.message, why.fix)),
         pending: status.as_ref().map(|status| status.pending),
         admitted: status.as_ref().map(|status| status.admitted),
-        quotas: node.cells.values().map(|cell| quota(usage, *cell)).collect(),
+        quotas: node.cells.values().map(|cell| quota(state, usage, id, *cell)).collect(),
     }
 }
 
-fn quota(usage: &Usage, id: CellId) -> Quota {
+fn quota(state: &State, usage: &Usage, node: NodeId, id: CellId) -> Quota {
     let (flavor, resource) = usage.tree.pair(id);
     let cell = &usage.tree.cells[id];
     let amounts = [cell.subtree, usage.used(id), usage.borrowed(id), usage.lent(id), cell.most];
@@ -126,6 +126,79 @@ fn quota(usage: &Usage, id: CellId) -> Quota {
         borrowed,
         lent,
         max,
-        ..Quota::default()
+        lenders: lenders(usage, node, id, usage.borrowed(id)),
+        borrowed_since: borrowed_since(state, usage, node, id).map(|since| since.to_string()),
     }
+}
+
+/// Splits an amount that a node borrows among its siblings, its cohort's own quota, and the lenders of that cohort.
+fn lenders(usage: &Usage, node: NodeId, cell: CellId, amount: i128) -> Vec<Lender> {
+    let tree = &usage.tree;
+    let Some(parent) = tree.nodes[node].parent else { return Vec::new() };
+    let Some(pool) = tree.counterpart(parent, cell) else { return Vec::new() };
+    if amount <= 0 {
+        return Vec::new();
+    }
+    let mut parts = Vec::new();
+    let mut taken = usage.lent(pool);
+    for child in &tree.nodes[parent].children {
+        let Some(theirs) = tree.counterpart(*child, cell) else { continue };
+        taken += usage.borrowed(theirs);
+        parts.push((Some(*child), usage.lent(theirs)));
+    }
+    // `None` stands for the quota that the cohort borrows itself.
+    parts.push((None, usage.borrowed(pool)));
+    let covered: i128 = parts.iter().map(|(_, lent)| lent).sum();
+    parts.push((Some(parent), (taken - covered).min(tree.cells[pool].nominal)));
+    parts.retain(|(_, lent)| *lent > 0);
+
+    let mut all = Vec::new();
+    let mut lent_left: i128 = parts.iter().map(|(_, lent)| lent).sum();
+    // After a cut of quotas, nobody covers a part of the amount.
+    let mut amount_left = amount.min(lent_left.saturating_add(parts.len() as i128 - 1));
+    for (lender, lent) in parts {
+        let part = amount_left.saturating_mul(lent) / lent_left;
+        amount_left -= part;
+        lent_left -= lent;
+        match lender.map(|lender| &tree.nodes[lender]) {
+            _ if part == 0 => {}
+            None => all.extend(lenders(usage, parent, pool, part)),
+            Some(lender) => all.push(Lender {
+                kind: kind_of(lender).to_owned(),
+                name: lender.key.name.to_string(),
+                amount: Amount::text(&tree.pair(cell).1, part),
+            }),
+        }
+    }
+    all
+}
+
+/// Returns the grant of the oldest running attempt that does not fit into a node's own quota beside the older ones.
+fn borrowed_since(state: &State, usage: &Usage, node: NodeId, cell: CellId) -> Option<TimeMs> {
+    if usage.borrowed(cell) == 0 {
+        return None;
+    }
+    let tree = &usage.tree;
+    let (flavor, resource) = tree.pair(cell);
+    let below = (0..tree.nodes.len()).filter(|id| tree.path(*id).any(|above| above == node));
+    let queues = below.map(|id| &tree.nodes[id]).filter(|node| node.queue.is_some());
+    let mut grants = Vec::new();
+    for holder in queues.flat_map(|queue| state.quotas().holders(&queue.key.name)) {
+        let Some(attempt) = holder.attempt() else { continue };
+        let amounts = attempt.assignment.charge.iter().flat_map(|charge| charge.amounts());
+        let held = amounts.filter(|amount| amount.flavor == *flavor && amount.resource == *resource);
+        grants.push((attempt.granted_at, held.map(|amount| i128::from(amount.units)).sum::<i128>()));
+    }
+    grants.sort_unstable();
+    // The newest grants hold the borrowed amount.
+    let mut left = usage.borrowed(cell);
+    let oldest = grants.into_iter().rev().find(|(_, units)| {
+        left -= units;
+        left <= 0
+    });
+    oldest.map(|(granted_at, _)| granted_at)
+}
+
+fn kind_of(node: &Node) -> &'static str {
+    if node.queue.is_some() { "ClusterQueue" } else { "Cohort" }
 }
