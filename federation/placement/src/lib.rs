@@ -41,8 +41,8 @@ pub use packing::packer::{Packer, Share};
 pub use packing::room::Room;
 pub use packing::typical::{Ask, Typical};
 pub use price_review::{
-    MovedJob, OverCap, Repriced, egress_price, gpu_price, hourly_now, moved_jobs, over_cap, repriced,
-    unpriced,
+    MovedJob, OverCap, Repriced, egress_price, gpu_price, hourly_now, member_price, moved_jobs, over_cap,
+    repriced, unpriced,
 };
 pub use queue::hold::Hold;
 pub use reason::basis::{Basis, DurationSource, StoreLeg};

@@ -99,6 +99,11 @@ pub fn gpu_price(
     Some((price, Arc::clone(&rate.provenance.source)))
 }
 
+/// Returns the hourly price of one GPU of a member, as placement reckons it.
+pub fn member_price(view: &View, cluster: &muster_model::Cluster, model: &GpuModel) -> Option<MicroUsd> {
+    view.prices().compute(cluster, model).map(|(price, _)| price)
+}
+
 /// Returns the price per GiB of a route that holds among all books, with its source.
 pub fn egress_price(view: &View, from: &Location, to: &Location) -> Option<(MicroUsd, Arc<str>)> {
     let route = &view.prices().egress(from, to)?.price;

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use muster_core::State;
-use muster_model::{Event, Kind, MemberName, Object, Revision, Uid, kinds, mutant};
+use muster_model::{Event, Key, Kind, MemberName, Object, Revision, Uid, kinds, mutant};
 use muster_proto::federation::{PodMirror, PodPhase, PodRef, PodUpdates};
 use parking_lot::RwLock;
 use tokio::sync::watch;
@@ -27,6 +27,8 @@ use crate::hub::Gone;
 /// The number of pods from which a member's further ones are dropped, with a logged warning. Each member may still fill
 /// an equal part of it, so that one cannot hide the pods of the others. The hub thus holds at most twice as many.
 const PODS_MAX: usize = 100_000;
+/// The characters of a job's name that the names of its pods keep, however they are shortened.
+const SHARED_NAME_CHARS: usize = 24;
 /// Changes kept for watches.
 const RING_MAX: usize = 8_192;
 /// Bits of the sequence in a resource version.
@@ -226,6 +228,17 @@ impl Mirrors {
         // The caller decodes them, after the lock is released.
         let packed: Vec<_> = wanted.map(|(_, pod)| Arc::clone(pod)).collect();
         (inner.version(), packed.into_iter().map(|pod| pod.unpack()))
+    }
+
+    /// Returns the pods of one job. Only those whose names begin like the job's are decoded.
+    pub fn of_job(&self, job: &Key, uid: Uid) -> Vec<Arc<MirroredPod>> {
+        let prefix: String = job.name.chars().take(SHARED_NAME_CHARS).collect();
+        let inner = self.inner.read();
+        let later = inner.pods.range((Arc::clone(&job.namespace), prefix.clone())..);
+        let alike = later.take_while(|(key, _)| key.0 == job.namespace && key.1.starts_with(&prefix));
+        let packed: Vec<_> = alike.map(|(_, pod)| Arc::clone(pod)).collect();
+        drop(inner);
+        packed.iter().map(|pod| pod.unpack()).filter(|mirror| mirror.pod.job_uid == uid).collect()
     }
 
     /// Changes after a version, oldest first.

@@ -24,7 +24,7 @@ pub struct Grant {
 pub struct Grants(pub(super) Vec<Grant>);
 
 /// Selects the objects on which a user holds one verb, for reports that span namespaces.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Visibility(Vec<(String, Rule)>);
 
 impl Grant {
@@ -92,6 +92,18 @@ impl Visibility {
                 && rule.has_kind(key.kind.as_str())
                 && rule.has_name(&key.name)
         })
+    }
+
+    /// Returns the namespaces in which objects of a kind may be visible, in order. An empty one stands for all, and comes alone.
+    pub fn namespaces(&self, kind: &str) -> Vec<&str> {
+        let rules = self.0.iter().filter(|(_, rule)| rule.has_kind(kind));
+        let mut namespaces: Vec<&str> = rules.map(|(namespace, _)| namespace.as_str()).collect();
+        namespaces.sort_unstable();
+        namespaces.dedup();
+        if namespaces.first() == Some(&"") {
+            namespaces.truncate(1);
+        }
+        namespaces
     }
 
     /// Hides all objects outside a namespace, if one is given.

@@ -15,6 +15,7 @@ use super::gate::Gate;
 use super::leadership::Leadership;
 use super::snapshots::Snapshots;
 use crate::api::items::node_polls::NodePolls;
+use crate::api::items::scans::Scans;
 use crate::config::{ControllerConfig, Limits};
 use crate::hub::{Hub, Rights};
 use crate::identity::certificates::Certificates;
@@ -90,6 +91,8 @@ pub struct Api {
     pub openapi: OnceCell<OpenApi>,
     /// Polls of the members' Nodes.
     pub node_polls: NodePolls,
+    /// Recent results that the viewers of the console share.
+    pub scans: Scans,
     /// Frozen states for pages.
     pub snapshots: Snapshots,
     /// Key for `continue` tokens, the same on all replicas.
@@ -153,6 +156,7 @@ impl Api {
             openapi: OnceCell::new(),
             registry,
             node_polls: NodePolls::default(),
+            scans: Scans::default(),
             snapshots: Snapshots::default(),
             token_key: TokenKey(config.cluster().to_be_bytes()),
             gate: Gate::new(&limits),

@@ -3,4 +3,5 @@
 pub mod item;
 pub mod node_polls;
 pub mod pod;
+pub mod scans;
 pub mod templates;

@@ -296,7 +296,7 @@ async fn fault_of(call: &Call, command: Command) -> Result<api::Fault, Status> {
     Err(Status::internal("the command returned no fault"))
 }
 
-fn shown(id: &str, fault: &Fault) -> api::Fault {
+pub fn shown(id: &str, fault: &Fault) -> api::Fault {
     let (active_since, end) = match &fault.phase {
         FaultPhase::Pending => (None, None),
         FaultPhase::Active { since } => (Some(*since), None),

@@ -1,13 +1,31 @@
-//! The views that the console's pages read.
+//! The views that the console's pages read (decisions 0099 and 0105).
+//!
+//! The leader answers them, because only it knows the use of GPUs and the pods. No view changes anything: `actions` and `submit`
+//! only describe ordinary requests.
+
+mod actions;
+mod attention;
+mod budgets;
+mod fleet;
+mod headline;
+mod job;
+mod listing;
+mod nodes;
+mod overview;
+mod requests;
+mod rows;
+mod search;
+mod submit;
+mod table;
 
 use bytes::Bytes;
 use http::Method;
 use muster_kubeapi::access::Action;
-use muster_kubeapi::status::Status;
 use muster_model::kinds::{BUDGET, CLUSTER, JOB};
 
 use crate::api::access::permit::Need;
 use crate::api::http::call::Call;
+use crate::api::http::proxy_out;
 use crate::api::http::respond::Answered;
 
 /// One of these endpoints.
@@ -82,6 +100,21 @@ pub fn need(verb: &ConsoleVerb) -> Need {
 ///
 /// # Errors
 /// Depends on the endpoint.
-pub async fn answer(_call: &Call, _verb: ConsoleVerb, _body: &Bytes) -> Answered {
-    Err(Status::path_not_found())
+pub async fn answer(call: &Call, verb: ConsoleVerb, body: &Bytes) -> Answered {
+    if let Some(answered) = proxy_out::at_leader(call, body).await {
+        return answered;
+    }
+    match verb {
+        ConsoleVerb::Overview => Box::pin(overview::answer(call)).await,
+        ConsoleVerb::Search => search::answer(call).await,
+        ConsoleVerb::Budgets => budgets::answer(call).await,
+        ConsoleVerb::Fleet => fleet::answer(call).await,
+        ConsoleVerb::Member(name) => Box::pin(nodes::answer(call, &name)).await,
+        ConsoleVerb::Jobs => table::page(call).await,
+        ConsoleVerb::JobRows => table::rows(call),
+        ConsoleVerb::Job(namespace, name) => Box::pin(job::answer(call, &namespace, &name)).await,
+        ConsoleVerb::Actions => Box::pin(actions::answer(call)).await,
+        ConsoleVerb::Templates(namespace) => submit::templates(call, &namespace).await,
+        ConsoleVerb::ReviewManifest(namespace) => Box::pin(submit::review(call, &namespace, body)).await,
+    }
 }

@@ -17,13 +17,19 @@ pub fn named(call: &Call, state: &State, namespace: &str, name: &str) -> Result<
     let Some(given) = given.filter(|_| !mutant!(job_kind_is_ignored)) else {
         return Ok(stored(state, namespace, name).next().unwrap_or_else(|| Key::job(namespace, name)));
     };
-    match kinds::WORK.iter().find(|(.., kind)| kind.eq_ignore_ascii_case(&given)) {
-        Some((kind, ..)) => Ok(Key::new(kind, namespace, name)),
-        None => {
-            let known = kinds::WORK.map(|(.., kind)| kind).join(", ");
-            Err(Status::bad_request(format!("kind: {given:?} is not a kind of job; use one of {known}")))
-        }
-    }
+    Ok(Key::new(work_kind(&given)?, namespace, name))
+}
+
+/// Returns the model's name for a kind of job, such as `JobSet`.
+///
+/// # Errors
+/// 400 for an unknown kind.
+pub fn work_kind(given: &str) -> Result<&'static str, Status> {
+    let found = kinds::WORK.into_iter().find(|(.., kind)| kind.eq_ignore_ascii_case(given));
+    found.map(|(kind, ..)| kind).ok_or_else(|| {
+        let known = kinds::WORK.map(|(.., kind)| kind).join(", ");
+        Status::bad_request(format!("kind: {given:?} is not a kind of job; use one of {known}"))
+    })
 }
 
 /// Returns a warning if the query names no kind, and so could have meant another job.

@@ -2,6 +2,8 @@
 
 use axum::body::Body;
 use http::Response;
+use muster_core::State;
+use muster_kubeapi::access::Visibility;
 use muster_model::{Key, kinds};
 
 use crate::api::access::authz;
@@ -17,12 +19,17 @@ pub async fn hide_others(call: &Call, own_namespace: &str, response: Response<Bo
         return Ok(response);
     }
     let (head, body) = response.into_parts();
-    let (body, state) = (read_body(body, ANSWER_MAX_BYTES).await?, call.api.hub.stale());
-    let text = without(&String::from_utf8_lossy(&body), |namespace, name| {
+    let body = read_body(body, ANSWER_MAX_BYTES).await?;
+    let text = hidden_in(&String::from_utf8_lossy(&body), &call.api.hub.stale(), &visible, own_namespace);
+    Ok(Response::from_parts(head, text.into()))
+}
+
+/// Does the same to one text.
+pub fn hidden_in(text: &str, state: &State, visible: &Visibility, own_namespace: &str) -> String {
+    without(text, |namespace, name| {
         let mut keys = kinds::WORK.iter().map(|(kind, ..)| Key::new(kind, namespace, name));
         namespace != own_namespace && keys.any(|key| state.get(&key).is_some() && !visible.shows(&key))
-    });
-    Ok(Response::from_parts(head, text.into()))
+    })
 }
 
 fn without(text: &str, is_hidden: impl Fn(&str, &str) -> bool) -> String {

@@ -53,7 +53,7 @@ pub(super) fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
 }
 
 /// Returns the job's state as one word.
-pub(crate) fn status(object: &Object, job: &Job) -> &'static str {
+pub fn status(object: &Object, job: &Job) -> &'static str {
     let members = job.spread.iter().flat_map(|spread| &spread.members);
     match &job.phase {
         JobPhase::Finished(Finish { failure: None, .. }) => "Complete",

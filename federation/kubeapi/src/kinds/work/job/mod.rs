@@ -23,10 +23,10 @@ use crate::kinds::stored::kind::StoredKind;
 use crate::kinds::stored::opaque::NAMESPACED;
 use crate::resource::{FieldLabel, Resource, Subresource};
 
-pub use columns::unused_column;
+pub use columns::{status, unused_column};
 
 // Shared with the kinds that consist of jobs.
-pub(crate) use columns::{cluster, status};
+pub(crate) use columns::cluster;
 pub(crate) use default::{counts, failure_policy};
 pub(crate) use fields::word;
 pub(crate) use policies::{GANG_RESTART, failure_rules};

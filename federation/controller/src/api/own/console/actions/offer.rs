@@ -1,0 +1,55 @@
+//! Builds one offer.
+
+use std::collections::BTreeSet;
+
+use muster_api::actions::{ApiRequest, OfferedAction};
+use muster_kubeapi::access::Action;
+use muster_model::{Key, Object};
+use serde_json::{Value, json};
+
+use crate::api::access::authz;
+use crate::api::http::call::Call;
+use crate::api::own::console::{listing, requests};
+use crate::api::own::gpu_counts::job_ref;
+
+/// The most affected jobs that an offer names.
+const AFFECTED_MAX: usize = 50;
+
+/// Returns an offer that loses no work.
+pub fn offer(name: &str, title: &str, request: ApiRequest, effects: Vec<String>) -> OfferedAction {
+    OfferedAction {
+        name: name.to_owned(),
+        title: title.to_owned(),
+        effects,
+        request,
+        ..OfferedAction::default()
+    }
+}
+
+/// Adds the jobs that an offer stops or moves. All are counted, but only those that the user may list are named.
+pub fn stopping(call: &Call, offer: OfferedAction, jobs: &BTreeSet<Key>) -> OfferedAction {
+    let visible = listing::visibility(call);
+    let named = jobs.iter().filter(|job| visible.shows(job));
+    OfferedAction {
+        affected: named.take(AFFECTED_MAX).map(job_ref).collect(),
+        affected_count: jobs.len() as u64,
+        destructive: offer.destructive || !jobs.is_empty(),
+        ..offer
+    }
+}
+
+/// Whether the user has a verb on an object.
+pub fn may(call: &Call, verb: &str, key: &Key) -> bool {
+    authz::has(call, &Action::new(verb, key.kind.as_str()).within(&key.namespace).named(&key.name))
+}
+
+/// Returns a patch that fails if the object has been replaced by another of its name.
+pub fn patch(object: &Object, mut changes: Value) -> ApiRequest {
+    changes["metadata"]["uid"] = json!(object.meta.uid.to_string());
+    requests::merge_patch(&requests::object_path(&object.key), changes)
+}
+
+/// Returns `1 job` or `2 jobs`.
+pub fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}

@@ -1,0 +1,295 @@
+//! The members with their GPUs, prices and conditions, and the pools, datasets, transfers, faults and game days.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use muster_api::fleet::{
+    Fleet, FleetDataset, FleetGameDay, FleetMember, FleetModel, FleetPool, FleetTransfer, MemberCondition,
+};
+use muster_core::{GpuStates, State};
+use muster_kubeapi::access::Visibility;
+use muster_kubeapi::cron::Schedule;
+use muster_model::{
+    Availability, ClockDrift, Cluster, ClusterStatus, FleetUse, GameDayPhase, GpuSource, MemberName,
+    MicroUsd, Object, PoolConditionKind, TimeMs, TransferPhase, UseSource, kinds,
+};
+use muster_placement::{View, member_price};
+
+use super::listing::{self, listed};
+use crate::api::http::call::Call;
+use crate::api::http::respond::Answered;
+use crate::api::objects::lost;
+use crate::api::own::chaos;
+use crate::api::own::gpu_counts::{gpu_counts, gpus};
+use crate::clock::now;
+use crate::pricing::priced_objects;
+
+/// The most entries of each list but that of the members.
+const ENTRIES_MAX: usize = 500;
+
+/// Describes members as one user may see them.
+pub struct Members<'a> {
+    state: &'a State,
+    fleet: &'a FleetUse,
+    visible: &'a Visibility,
+    prices: View,
+    /// The burst pools by the members that they made.
+    pools: BTreeMap<&'a MemberName, &'a str>,
+}
+
+/// Answers with the parts of the fleet that the user may list.
+///
+/// # Errors
+/// 503 without a leader.
+pub async fn answer(call: &Call) -> Answered {
+    let visible = listing::visibility(call);
+    let scan = async {
+        let state = call.newest().await?;
+        let fleet = call.api.hub.gpu_use();
+        let visible = visible.clone();
+        call.api.scans.run(move || whole(&state, &fleet, &visible)).await
+    };
+    listing::shared_answer(call, &visible, Box::pin(scan)).await
+}
+
+fn whole(state: &State, fleet: &FleetUse, visible: &Visibility) -> Fleet {
+    let members = Members::new(state, fleet, visible);
+    let all = |kind: &'static str| listed(state, visible, kind).map(|object| &**object);
+    let faults = state.open_faults().filter(|object| visible.shows(&object.key));
+    let faults = faults.filter_map(|object| Some(chaos::shown(&object.key.name, object.fault()?)));
+    let mut transfers: Vec<&Object> = all(kinds::TRANSFER).collect();
+    // Ended transfers are kept for a while, and must not push out the open ones.
+    transfers.sort_by_key(|object| !object.transfer().is_some_and(|transfer| transfer.is_open()));
+    Fleet {
+        members: all(kinds::CLUSTER).filter_map(|object| members.describe(object)).collect(),
+        pools: all(kinds::BURST_POOL).filter_map(pool).take(ENTRIES_MAX).collect(),
+        datasets: all(kinds::DATASET).filter_map(dataset).take(ENTRIES_MAX).collect(),
+        transfers: transfers.into_iter().filter_map(transfer).take(ENTRIES_MAX).collect(),
+        faults: faults.take(ENTRIES_MAX).collect(),
+        game_days: all(kinds::GAME_DAY).filter_map(game_day).take(ENTRIES_MAX).collect(),
+    }
+}
+
+impl<'a> Members<'a> {
+    pub fn new(state: &'a State, fleet: &'a FleetUse, visible: &'a Visibility) -> Members<'a> {
+        let intents = state.intents().filter(|(pool, _)| visible.shows(&pool.key));
+        let pools = intents.map(|(pool, intent)| (&intent.member, &*pool.key.name)).collect();
+        let prices = View::new(priced_objects(state).iter(), state.revision());
+        Members { state, fleet, visible, prices, pools }
+    }
+
+    pub fn describe(&self, object: &Object) -> Option<FleetMember> {
+        let cluster = object.cluster()?;
+        let name = MemberName::new(Arc::clone(&object.key.name));
+        let mut states = GpuStates::default();
+        let mut models = Vec::new();
+        for (model, of_model) in self.state.gpu_states(object, self.fleet) {
+            states += of_model;
+            let price = member_price(&self.prices, cluster, &model).map(|price| price.to_string());
+            models.push(FleetModel { model: model.to_string(), gpus: gpus(of_model.total()), price });
+        }
+        let (jobs, hourly) = self.running_on(&name);
+        let location = &cluster.spec.location;
+        Some(FleetMember {
+            name: name.to_string(),
+            status: Availability::of(object)?.words(),
+            provider: location.provider.to_string(),
+            region: location.region.to_string(),
+            zone: location.zone.as_deref().map(str::to_owned),
+            price_class: cluster.spec.price_class.word().to_owned(),
+            backend: cluster.spec.backend.word().to_owned(),
+            nodes: cluster.status.nodes.free.len() as u64,
+            gpus: gpu_counts(&states),
+            fragmented: gpus(fragmented(cluster).min(states.free)),
+            models,
+            jobs,
+            hourly: hourly.to_string(),
+            conditions: self.conditions(&name, cluster),
+            pool: self.pools.get(&name).map(|pool| (*pool).to_owned()),
+            simulated: is_simulated(object, self.fleet),
+        })
+    }
+
+    /// Returns the number of visible jobs on a member, and their price per hour there.
+    fn running_on(&self, member: &MemberName) -> (u64, MicroUsd) {
+        let mut jobs = BTreeSet::new();
+        let mut hourly = MicroUsd(0);
+        for (holder, attempt) in lost::attempts_on(self.state, member) {
+            let job = holder.whole();
+            if self.visible.shows(&job) {
+                jobs.insert(job);
+                hourly += attempt.hourly();
+            }
+        }
+        (jobs.len() as u64, hourly)
+    }
+
+    fn conditions(&self, name: &MemberName, cluster: &Cluster) -> Vec<MemberCondition> {
+        let status = &cluster.status;
+        let mut all = Vec::new();
+        let mut add = |kind: &str, message: String, since: Option<TimeMs>| {
+            all.push(MemberCondition {
+                kind: kind.to_owned(),
+                message,
+                since: since.map(|time| time.to_string()),
+            });
+        };
+        if let Some(message) = lost::about_member(self.state, name) {
+            add("OutOfContact", format!("{message}."), status.silence().map(|silence| silence.since));
+        }
+        if cluster.spec.unschedulable {
+            add("Cordoned", "It gets no new jobs until it is uncordoned.".to_owned(), None);
+        }
+        if cluster.is_draining() {
+            add("Drained", drains(status), None);
+        }
+        if !status.notices.0.is_empty() {
+            add("SpotNotice", format!("{}. Their jobs are placed again.", notices(status)), None);
+        }
+        for object in self.state.open_faults().filter(|object| self.visible.shows(&object.key)) {
+            let Some(fault) = object.fault().filter(|fault| fault.spec.target.member() == Some(name)) else {
+                continue;
+            };
+            let advice = format!("`muster chaos abort {}` ends it sooner", object.key.name);
+            let message =
+                format!("The fault {} lasts until {}; {advice}.", fault.spec.kind.word(), fault.expires);
+            add("Fault", message, Some(object.meta.created));
+        }
+        if let Some(found) = &status.clock_drift {
+            add(
+                "ClockDrift",
+                format!("{}. Repair its time synchronization.", drift(found)),
+                Some(found.since),
+            );
+        }
+        if let Some(report) = self.fleet.0.get(name).filter(|report| !report.problem.is_empty()) {
+            add("NotMeasured", sentence(&report.problem), None);
+        }
+        all
+    }
+}
+
+/// Whether a member has GPUs, and they or their samples are simulated.
+pub fn is_simulated(object: &Object, fleet: &FleetUse) -> bool {
+    let Some(status) = object.cluster().map(|cluster| &cluster.status) else { return false };
+    let report = fleet.0.get(&MemberName::new(Arc::clone(&object.key.name)));
+    let has_gpus = status.nodes.shapes.iter().any(|shape| shape.gpu_model.is_some());
+    let has_simulated_samples = report.is_some_and(|report| report.source == Some(UseSource::Simulated));
+    has_gpus && (status.gpu_source == GpuSource::Simulated || has_simulated_samples)
+}
+
+/// Returns the thousandths of free GPUs on Nodes that are partly in use.
+fn fragmented(cluster: &Cluster) -> u64 {
+    let nodes = &cluster.status.nodes;
+    let partly_used = nodes.free.iter().filter(|node| {
+        nodes
+            .shapes
+            .get(usize::from(node.shape))
+            .is_some_and(|shape| node.free.gpu_milli < shape.allocatable.gpu_milli)
+    });
+    partly_used.map(|node| node.free.gpu_milli).sum()
+}
+
+fn drains(status: &ClusterStatus) -> String {
+    if status.drains.is_empty() {
+        return "Its burst pool moves its jobs away, and then removes it.".to_owned();
+    }
+    format!(
+        "Its jobs move away, and it gets no new ones until it is undrained. Drained by {}.",
+        status.drains.join(", ")
+    )
+}
+
+pub fn notices(status: &ClusterStatus) -> String {
+    format!("Its cloud is taking back {} of its {} Nodes", status.notices.0.len(), status.nodes.free.len())
+}
+
+pub fn drift(drift: &ClockDrift) -> String {
+    format!("Its clock drifts by {} ppm, so its jobs are not replaced after a timeout", drift.ppm)
+}
+
+/// Gives a message a capital and a full stop.
+pub fn sentence(message: &str) -> String {
+    let mut letters = message.trim_end_matches('.').chars();
+    let first = letters.next().map(|letter| letter.to_ascii_uppercase().to_string()).unwrap_or_default();
+    format!("{first}{}.", letters.as_str())
+}
+
+/// Returns why a burst pool cannot buy.
+pub fn pool_problem(object: &Object) -> Option<String> {
+    let pool = object.burst_pool()?;
+    if pool.is_paused() {
+        let (reason, fix) = pool.pause_advice(&object.key.name);
+        return Some(format!("{reason}; {fix}"));
+    }
+    let conditions =
+        [PoolConditionKind::Terraform, PoolConditionKind::Price].map(|kind| pool.condition(kind));
+    conditions
+        .into_iter()
+        .flatten()
+        .find(|condition| !condition.holds)
+        .map(|condition| condition.message.to_string())
+}
+
+fn pool(object: &Object) -> Option<FleetPool> {
+    let pool = object.burst_pool()?;
+    Some(FleetPool {
+        name: object.key.name.to_string(),
+        active: pool.active().count() as u64,
+        max: pool.spec.max,
+        hourly: pool.active().map(|intent| intent.hourly).sum::<MicroUsd>().to_string(),
+        problem: pool_problem(object),
+    })
+}
+
+fn dataset(object: &Object) -> Option<FleetDataset> {
+    let dataset = object.dataset()?;
+    let whole = dataset.copies.keys().filter(|member| dataset.whole_at(member).is_some());
+    Some(FleetDataset {
+        namespace: object.key.namespace.to_string(),
+        name: object.key.name.to_string(),
+        bytes: dataset.spec.size_bytes,
+        clusters: whole.map(MemberName::to_string).collect(),
+    })
+}
+
+fn transfer(object: &Object) -> Option<FleetTransfer> {
+    let transfer = object.transfer()?;
+    let phase = match transfer.phase {
+        TransferPhase::Open => "Open",
+        TransferPhase::Complete { .. } => "Complete",
+        TransferPhase::Failed { .. } => "Failed",
+    };
+    Some(FleetTransfer {
+        namespace: object.key.namespace.to_string(),
+        dataset: transfer.data.dataset.to_string(),
+        source: transfer.origin().to_owned(),
+        target: transfer.target.to_string(),
+        phase: phase.to_owned(),
+        bytes: transfer.bytes,
+        bytes_done: transfer.bytes.saturating_sub(transfer.progress.missing_bytes),
+        egress: (transfer.egress + transfer.upload).to_string(),
+    })
+}
+
+fn game_day(object: &Object) -> Option<FleetGameDay> {
+    let day = object.game_day()?;
+    let phase = match day.status.run.as_deref().map(|run| &run.phase) {
+        None | Some(GameDayPhase::Ended { .. }) => "Idle",
+        Some(GameDayPhase::Running) => "Running",
+        Some(GameDayPhase::Stopping(_)) => "Stopping",
+    };
+    let verdict = match day.status.last.as_deref().map(|run| &run.phase) {
+        Some(GameDayPhase::Ended { ruling, .. }) => Some(ruling.verdict.word().to_owned()),
+        _ => None,
+    };
+    let schedule = if day.spec.suspend { None } else { day.spec.schedule.as_ref() };
+    let next =
+        schedule.and_then(|schedule| Schedule::parse(&schedule.cron, &schedule.zone).ok()?.next_after(now()));
+    Some(FleetGameDay {
+        name: object.key.name.to_string(),
+        phase: phase.to_owned(),
+        verdict,
+        next_at: next.map(|time| time.to_string()),
+    })
+}

@@ -1,0 +1,262 @@
+//! Filters, sorts and pages the jobs with one scan, which keeps only the best rows.
+
+use std::cmp::Ordering;
+use std::sync::Arc;
+
+use muster_api::job_table::{JobRow, JobRows, JobRowsQuery, JobTable, JobTableQuery};
+use muster_api::routes;
+use muster_core::State;
+use muster_kubeapi::access::Visibility;
+use muster_kubeapi::kinds::labels;
+use muster_kubeapi::select::LabelSelector;
+use muster_kubeapi::status::Status;
+use muster_model::{FleetUse, Job, Key, Object, mutant};
+
+use super::listing;
+use super::rows::{self, Columns, STATES};
+use crate::api::http::call::Call;
+use crate::api::http::query;
+use crate::api::http::respond::{self, Answered};
+use crate::api::items::scans::JobPage;
+use crate::api::own::job_names;
+use crate::clock::now;
+
+const ROWS: u64 = 50;
+const ROWS_MAX: u64 = 200;
+const OFFSET_MAX: u64 = 10_000;
+/// The number of rows beyond twice the needed ones that a scan collects before it drops the worst.
+const SLACK: usize = 1_024;
+
+const COLUMNS: [(&str, Column); 13] = [
+    ("created", Column::Created),
+    ("name", Column::Name),
+    ("namespace", Column::Namespace),
+    ("kind", Column::Kind),
+    ("state", Column::State),
+    ("user", Column::User),
+    ("queue", Column::Queue),
+    ("priority", Column::Priority),
+    ("cluster", Column::Cluster),
+    ("gpus", Column::Gpus),
+    ("use", Column::Use),
+    ("hourly", Column::Hourly),
+    ("cost", Column::Cost),
+];
+
+#[derive(Clone, Copy)]
+enum Column {
+    Created,
+    Name,
+    Namespace,
+    Kind,
+    State,
+    User,
+    Queue,
+    Priority,
+    Cluster,
+    Gpus,
+    Use,
+    Hourly,
+    Cost,
+}
+
+/// A query that has been checked.
+struct Selection {
+    query: JobTableQuery,
+    search: String,
+    kind: Option<&'static str>,
+    /// Positions in [`STATES`]; empty for all.
+    states: Vec<usize>,
+    labels: LabelSelector,
+    column: Column,
+    is_descending: bool,
+    offset: usize,
+    limit: usize,
+}
+
+/// A matching job with its value in the sorted column.
+struct Candidate<'a> {
+    value: (i64, &'a str),
+    /// The position in the scan, which orders equal values without a look at the jobs.
+    position: usize,
+    key: &'a Key,
+}
+
+/// Answers with one page of the table.
+///
+/// # Errors
+/// 400 for an invalid query.
+pub async fn page(call: &Call) -> Answered {
+    let selection = Selection::of(query::of(call)?)?;
+    let visible = listing::visibility(call).within(selection.query.namespace.as_deref());
+    let scan = async {
+        let state = call.newest().await?;
+        let fleet = call.api.hub.gpu_use();
+        let visible = visible.clone();
+        call.api.scans.run(move || Arc::new(selection.scan(&state, &fleet, &visible))).await
+    };
+    let page = call.api.scans.pages.get(&visible, listing::request_of(call), Box::pin(scan)).await?;
+    let table = JobTable { rows: current(call, &page.keys), total: page.total, states: page.states.clone() };
+    respond::answer(&routes::JOBS, &table)
+}
+
+/// Answers with the current rows of some jobs.
+///
+/// # Errors
+/// 400 for an invalid id, or too many.
+pub fn rows(call: &Call) -> Answered {
+    let ids = query::of::<JobRowsQuery>(call)?.ids.unwrap_or_default();
+    let ids: Vec<&str> = ids.split(',').filter(|id| !id.is_empty()).collect();
+    if ids.len() as u64 > ROWS_MAX {
+        return Err(Status::bad_request(format!(
+            "ids: at most {ROWS_MAX} are read at a time; ask for fewer"
+        )));
+    }
+    let mut keys = ids.into_iter().map(key_of).collect::<Result<Vec<Key>, Status>>()?;
+    let visible = listing::visibility(call);
+    keys.retain(|key| visible.shows(key) || mutant!(rows_of_other_teams));
+    respond::answer(&routes::JOB_ROWS, &JobRows { rows: current(call, &keys) })
+}
+
+fn key_of(id: &str) -> Result<Key, Status> {
+    let parts: Vec<&str> = id.split('/').collect();
+    match parts[..] {
+        [kind, namespace, name] if !namespace.is_empty() && !name.is_empty() => {
+            Ok(Key::new(job_names::work_kind(kind)?, namespace, name))
+        }
+        _ => Err(Status::bad_request(format!("ids: {id:?} is no id of a row; write KIND/NAMESPACE/NAME"))),
+    }
+}
+
+/// Reads rows from the leader's own state. Every console asks every second, so this waits for no quorum.
+fn current(call: &Call, keys: &[Key]) -> Vec<JobRow> {
+    let state = call.api.hub.stale();
+    let fleet = call.api.hub.gpu_use();
+    let objects: Vec<Arc<Object>> = keys.iter().filter_map(|key| state.load(key)).collect();
+    let columns = Columns::new(&state, &fleet, now());
+    objects.iter().filter_map(|object| columns.row(object)).collect()
+}
+
+impl Selection {
+    fn of(query: JobTableQuery) -> Result<Selection, Status> {
+        let sort = query.sort.as_deref().unwrap_or("-created");
+        let name = sort.strip_prefix('-').unwrap_or(sort);
+        let Some((_, column)) = COLUMNS.into_iter().find(|(known, _)| *known == name) else {
+            let known = COLUMNS.map(|(known, _)| known).join(", ");
+            return Err(Status::bad_request(format!("sort: {sort:?} is not a column; use one of {known}")));
+        };
+        let offset = query.offset.unwrap_or(0);
+        if offset > OFFSET_MAX {
+            let advice = "narrow the filter, or reverse the order";
+            return Err(Status::bad_request(format!("offset: must be at most {OFFSET_MAX}; {advice}")));
+        }
+        let states = query.state.iter().flat_map(|states| states.split(','));
+        Ok(Selection {
+            search: query.search.as_deref().unwrap_or_default().trim().to_lowercase(),
+            kind: query.kind.as_deref().map(job_names::work_kind).transpose()?,
+            states: states.map(state_position).collect::<Result<_, Status>>()?,
+            labels: LabelSelector::parse(query.labels.as_deref().unwrap_or_default())?,
+            column,
+            is_descending: sort.starts_with('-'),
+            offset: offset as usize,
+            limit: query.limit.unwrap_or(ROWS).min(ROWS_MAX) as usize,
+            query,
+        })
+    }
+
+    /// Takes O(jobs) time and O(offset + limit) memory.
+    fn scan(&self, state: &State, fleet: &FleetUse, visible: &Visibility) -> JobPage {
+        let archived = listing::archived(state, visible, &self.search);
+        let columns = Columns::new(state, fleet, now());
+        let mut counts = [0_u64; STATES.len()];
+        let mut total = 0;
+        let mut best = Vec::new();
+        for (position, object) in listing::jobs(state, visible).chain(&archived).enumerate() {
+            let Some(job) = object.job().filter(|job| self.matches(&columns, object, job)) else { continue };
+            let word = rows::state_of(object, job);
+            let rank = STATES.iter().position(|known| *known == word).unwrap_or_default();
+            counts[rank] += 1;
+            if !self.states.is_empty() && !self.states.contains(&rank) {
+                continue;
+            }
+            total += 1;
+            best.push(Candidate {
+                value: self.value(&columns, object, job, rank),
+                position,
+                key: &object.key,
+            });
+            if best.len() > 2 * (self.offset + self.limit) + SLACK {
+                self.drop_worst(&mut best);
+            }
+        }
+        best.sort_unstable_by(|one, other| self.compare(one, other));
+        let shown = best.iter().skip(self.offset).take(self.limit);
+        let counted = STATES.into_iter().zip(counts).filter(|(_, count)| *count > 0);
+        JobPage {
+            keys: shown.map(|candidate| candidate.key.clone()).collect(),
+            total,
+            states: counted.map(|(word, count)| (word.to_owned(), count)).collect(),
+        }
+    }
+
+    /// Applies all filters but that of the state, the cheapest first.
+    fn matches<'a>(&self, columns: &Columns<'a>, object: &'a Object, job: &Job) -> bool {
+        let JobTableQuery { user, cluster, queue, .. } = &self.query;
+        let has_labels = || {
+            let labels = labels(object);
+            self.labels.matches(|key| labels.get(key).map(String::as_str))
+        };
+        (self.search.is_empty() || object.key.name.contains(&self.search))
+            && self.kind.is_none_or(|kind| object.key.is(kind))
+            && user.as_ref().is_none_or(|user| user == rows::user(object))
+            && cluster.as_ref().is_none_or(|cluster| rows::clusters(job).any(|name| name == cluster))
+            && queue.as_ref().is_none_or(|queue| queue == columns.queue(object))
+            && (self.labels.is_empty() || has_labels())
+    }
+
+    fn value<'a>(
+        &self,
+        columns: &Columns<'a>,
+        object: &'a Object,
+        job: &'a Job,
+        rank: usize,
+    ) -> (i64, &'a str) {
+        let number = |number: u64| (i64::try_from(number).unwrap_or(i64::MAX), "");
+        match self.column {
+            Column::Created => number(object.meta.created.0),
+            Column::Name => (0, &*object.key.name),
+            Column::Namespace => (0, &*object.key.namespace),
+            Column::Kind => (0, object.key.work().unwrap_or_default().1),
+            Column::State => number(rank as u64),
+            Column::User => (0, rows::user(object)),
+            Column::Queue => (0, columns.queue(object)),
+            Column::Priority => (job.priority.into(), ""),
+            Column::Cluster => (0, rows::clusters(job).next().unwrap_or_default()),
+            Column::Gpus => number(job.spec.total_request().gpu_milli),
+            Column::Use => {
+                // Unmeasured jobs come last in both directions, so that `use` starts with the idlest job.
+                let unknown = if self.is_descending { i64::MIN } else { i64::MAX };
+                (columns.gpu_states(object).percent().map_or(unknown, i64::from), "")
+            }
+            Column::Hourly => (columns.hourly(object).0, ""),
+            Column::Cost => (columns.cost(object).0, ""),
+        }
+    }
+
+    fn drop_worst(&self, best: &mut Vec<Candidate<'_>>) {
+        let needed = self.offset + self.limit;
+        best.select_nth_unstable_by(needed, |one, other| self.compare(one, other));
+        best.truncate(needed);
+    }
+
+    fn compare(&self, one: &Candidate<'_>, other: &Candidate<'_>) -> Ordering {
+        let ascending = one.value.cmp(&other.value);
+        let by_value = if self.is_descending { ascending.reverse() } else { ascending };
+        by_value.then(one.position.cmp(&other.position))
+    }
+}
+
+fn state_position(word: &str) -> Result<usize, Status> {
+    let unknown = || Status::bad_request(format!("state: {word:?} is not known; use {}", STATES.join(", ")));
+    STATES.iter().position(|known| known.eq_ignore_ascii_case(word)).ok_or_else(unknown)
+}
