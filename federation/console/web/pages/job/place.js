@@ -1,0 +1,75 @@
+// Why a job runs where it does, or why it waits.
+
+import { counted, number } from '../../lib/format.js';
+import { html } from '../../lib/html.js';
+import { usePoll } from '../../lib/poll.js';
+import * as routes from '../../lib/routes.js';
+import { Message, Notice, Panel, loaded } from '../../parts/layout.js';
+import { jobLink, memberLink, queueLink } from '../../parts/links.js';
+import { LeftOut, table } from '../../parts/table.js';
+
+/** @import * as api from 'api' */
+/** @import { Column } from '../../parts/table.js' */
+
+const MOST_ROWS = 10;
+
+/** @type {Column<api.ClusterReason>[]} */
+const REASONS = [
+  { title: 'Cluster', cell: (row) => memberLink(row.cluster), style: 'whole' },
+  { title: 'Why not there', cell: (row) => html`<${Message} text=${row.reason} />`, style: 'grow' },
+];
+
+/** @type {Column<api.Shortage>[]} */
+const SHORTAGES = [
+  { title: 'Missing quota', cell: (row) => `${row.resource} (${row.flavor})`, style: 'grow' },
+  { title: 'Needed', cell: (row) => row.needed, style: 'number' },
+  { title: 'Free', cell: (row) => row.free, style: 'number' },
+];
+
+/** @type {Column<api.Holder>[]} */
+const HOLDERS = [
+  { title: 'Held by', cell: (row) => jobLink(row.job), style: 'grow' },
+  { title: 'Queue', cell: (row) => html`${queueLink(row.clusterQueue)}${row.borrows && ', borrowing'}`, style: 'whole' },
+  { title: 'Amount', cell: (row) => row.amount, style: 'number' },
+];
+
+/** @type {Column<api.ClusterPods>[]} */
+const PARTS = [
+  { title: 'Cluster', cell: (row) => html`${memberLink(row.cluster)} <span class="muted">${row.note}</span>`, style: 'grow' },
+  { title: 'Active', cell: (row) => number(row.active), style: 'number' },
+  { title: 'Succeeded', cell: (row) => number(row.succeeded), style: 'number' },
+  { title: 'Failed', cell: (row) => number(row.failed), style: 'number' },
+];
+
+/** @type {<T>(columns: Column<T>[], rows: T[] | undefined) => import('../../lib/html.js').Content} */
+function some(columns, rows = []) {
+  return rows.length > 0 && html`${table(columns, rows.slice(0, MOST_ROWS))}<${LeftOut} count=${rows.length - MOST_ROWS} />`;
+}
+
+/** @param {{ job: api.JobDetail }} props */
+export function Place({ job }) {
+  const polled = usePoll(routes.why(job), 3000);
+  // An archived job has no explanation.
+  if (polled.failure?.status === 404) return null;
+  const position = polled.data?.position;
+  const title = job.state === 'Queued' ? 'Why it waits' : 'Placement';
+  return html`<${Panel} title=${title} note=${position != null && `Position ${number(position)} in line`}>
+    ${loaded(polled, explanation)}
+  <//>`;
+}
+
+/** @param {api.Explanation} why */
+function explanation(why) {
+  const problems = why.pods.map((pod) => `${counted(pod.pods, 'pod')} on ${pod.cluster} (${pod.layer}): ${pod.evidence}`);
+  const warnings = [why.idle, why.warning, why.evicted, why.limit, ...problems].filter(Boolean);
+  return html`
+    <div class="body">
+      <p><${Message} text=${why.summary} /></p>
+      ${why.smallestFix && html`<p><strong>Smallest fix:</strong> <${Message} text=${why.smallestFix} /></p>`}
+      ${warnings.map((text) => html`<${Notice} text=${text} />`)}
+    </div>
+    ${some(SHORTAGES, why.queue?.missing)}
+    ${some(HOLDERS, why.queue?.holders)}
+    ${some(REASONS, why.reasons)}
+    ${why.clusters.length > 1 && some(PARTS, why.clusters)}`;
+}

@@ -1,0 +1,44 @@
+// What a job has cost, and what it has stored.
+
+import { bytes, money } from '../../lib/format.js';
+import { html } from '../../lib/html.js';
+import { usePoll } from '../../lib/poll.js';
+import * as routes from '../../lib/routes.js';
+import { words } from '../../lib/text.js';
+import { Empty, Panel } from '../../parts/layout.js';
+import { LeftOut, table } from '../../parts/table.js';
+
+/** @import * as api from 'api' */
+/** @import { Column } from '../../parts/table.js' */
+
+const MOST_OUTPUTS = 10;
+
+/** @type {Column<api.PriceLine>[]} */
+const LINES = [
+  { title: 'Line', cell: (line) => html`${words(line.kind)}<div class="muted">${line.basis}</div>`, style: 'grow' },
+  { title: 'Amount', cell: (line) => money(line.amount), style: 'number' },
+];
+
+/** @type {Column<api.PodOutput>[]} */
+const OUTPUTS = [
+  { title: 'Pod', cell: (output) => output.pod, style: 'grow' },
+  { title: 'Size', cell: (output) => bytes(output.tree.bytes), style: 'number' },
+];
+
+/** @param {{ job: api.JobDetail }} props */
+export function CostLines({ job }) {
+  return html`<${Panel} title="Cost" controls=${html`<strong>${money(job.cost)}</strong>`}>
+    ${job.lines.length > 0 ? table(LINES, job.lines) : html`<${Empty} title="No cost so far" />`}
+  <//>`;
+}
+
+/** @param {{ object: api.ObjectRef }} props */
+export function Outputs({ object }) {
+  const outputs = usePoll(routes.outputs(object), 5000).data?.items ?? [];
+  if (outputs.length === 0) return null;
+  return html`<${Panel} title="Outputs">
+    ${table(OUTPUTS, outputs.slice(0, MOST_OUTPUTS))}
+    <${LeftOut} count=${outputs.length - MOST_OUTPUTS} />
+    <footer><span>Fetch them with <code>muster fetch ${object.name} -n ${object.namespace}</code></span></footer>
+  <//>`;
+}

@@ -1,0 +1,135 @@
+// One table for the jobs of all kinds.
+
+import { linkTo, linkWith } from '../lib/address.js';
+import { NONE, age, counted, money, number } from '../lib/format.js';
+import { html } from '../lib/html.js';
+import { session } from '../lib/http.js';
+import { withQuery } from '../lib/query.js';
+import { meter } from '../parts/bars.js';
+import { ActiveFilters, Choice, TeamChoice, TextFilter } from '../parts/filters.js';
+import { Empty, Heading, loaded } from '../parts/layout.js';
+import { State } from '../parts/state.js';
+import { table } from '../parts/table.js';
+import { useState } from '../vendor/hooks.js';
+import { DELETED, MOST_OFFSET, PAGE_SIZE, tableQuery, useRows } from './jobs/rows.js';
+
+/** @import { JobRow } from 'api' */
+/** @import { Query } from '../lib/query.js' */
+
+const KINDS = ['Job', 'JobSet', 'Pod', 'PyTorchJob', 'TrainJob', 'RayJob'];
+const USUAL_STATES = ['Running', 'Queued', 'Failed', 'Complete'];
+
+/** @type {(name: string, value: string) => import('../lib/html.js').Content} */
+const narrowing = (name, value) =>
+  value ? html`<a class="subtle" href=${linkWith({ [name]: value, offset: undefined })} title="Only ${value}">${value}</a>` : NONE;
+
+/** @param {JobRow} row */
+function stateOf(row) {
+  const progress = (row.completions ?? 0) > 1 ? `${number(row.succeeded)} of ${number(row.completions)}` : '';
+  const detail = row.idleDueAt ? 'idle' : row.reason || progress;
+  return html`<${State} state=${row.state} /> <span class="muted minor" title=${detail}>${detail}</span>`;
+}
+
+/**
+ * @param {string} list The table's query, with which a job's page finds its neighbours.
+ * @returns {import('../parts/table.js').Column<JobRow>[]}
+ */
+function columns(list) {
+  /** @param {JobRow} row */
+  const name = (row) => html`<a href=${linkTo(row, { list })} title=${row.name}>${row.name}</a>`;
+  /** @param {JobRow} row */
+  const place = (row) => (row.clusters.length > 1 ? counted(row.clusters.length, 'cluster') : narrowing('cluster', row.clusters[0]));
+  return [
+    { title: 'Name', sort: 'name', cell: name },
+    { title: 'State', sort: 'state', cell: stateOf, style: 'state-column' },
+    { title: 'Team', sort: 'namespace', cell: (row) => narrowing('namespace', row.namespace), style: 'w2 minor' },
+    { title: 'User', sort: 'user', cell: (row) => narrowing('user', row.user), style: 'w1 extra' },
+    { title: 'Kind', sort: 'kind', cell: (row) => row.kind, style: 'w1 extra' },
+    { title: 'Queue', sort: 'queue', cell: (row) => narrowing('queue', row.queue), style: 'w2 extra' },
+    { title: 'Cluster', sort: 'cluster', cell: place, style: 'w3 minor' },
+    { title: 'Priority', sort: '-priority', cell: (row) => number(row.priority), style: 'w1 number extra' },
+    { title: 'GPUs', sort: '-gpus', cell: (row) => number(row.gpus), style: 'w0 number' },
+    { title: 'Use', sort: 'use', cell: (row) => meter(row.usePercent), style: 'w2 number minor' },
+    { title: 'Hourly', sort: '-hourly', cell: (row) => (Number(row.hourly) ? money(row.hourly) : NONE), style: 'w1 number extra' },
+    { title: 'Cost', sort: '-cost', cell: (row) => money(row.cost), style: 'w2 number minor' },
+    { title: 'Age', sort: '-created', cell: (row) => age(row.createdAt), style: 'w1 number minor' },
+  ];
+}
+
+/** @param {{ query: Query }} props */
+export function Jobs({ query }) {
+  const [isPointedAt, setPointedAt] = useState(false);
+  const [hasFocus, setFocus] = useState(false);
+  const [, setCaughtUp] = useState(0);
+  const asked = tableQuery(query);
+  const { polled, rows, newCount, isBehind, catchUp } = useRows(asked, isPointedAt || hasFocus);
+  function showNew() {
+    catchUp();
+    setCaughtUp(Date.now());
+  }
+  const maySubmit = session.value?.namespaces.some((namespace) => namespace.maySubmit);
+  const options = {
+    key: (/** @type {JobRow} */ row) => row.id,
+    mark: (/** @type {JobRow} */ row) => (row.state === DELETED ? 'gone' : ''),
+    order: query.sort ?? '-created',
+    style: 'jobs',
+  };
+  return html`
+    <${Heading} title="Jobs">
+      <${TextFilter} name="search" label="Filter by name" />
+      <${TextFilter} name="labels" label="Labels, as key=value" />
+      <${TeamChoice} />
+      <${Choice} name="kind" label="Kind" options=${[['', 'All kinds'], ...KINDS.map((kind) => [kind, kind])]} />
+      ${maySubmit && html`<a class="button primary" href=${withQuery('#/submit', { namespace: query.namespace })}>New job</a>`}
+    <//>
+    <${ActiveFilters} names=${['queue', 'cluster', 'user']} />
+    <section class="panel" aria-label="Jobs" onPointerEnter=${() => setPointedAt(true)} onPointerLeave=${() => setPointedAt(false)}
+      onFocusIn=${(/** @type {{ target: Element }} */ event) => setFocus(event.target.matches('tbody :focus-visible'))}
+      onFocusOut=${() => setFocus(false)}>
+      ${loaded(polled, ({ states, total }) => html`
+        <header class="one-line">
+          ${stateTabs(states, query.state)}
+          ${isBehind && html`<button class="counter" onClick=${showNew}>${news(newCount)}</button>`}
+        </header>
+        ${rows.length > 0 ? table(columns(withQuery('', asked).slice(1)), rows, options) : nothing(asked)}
+        ${total > 0 && paging(asked.offset ?? 0, total)}`)}
+    </section>`;
+}
+
+/** @param {number} count */
+function news(count) {
+  if (count === 0) return 'Update the list';
+  return `Show ${count}${count === PAGE_SIZE ? '+' : ''} new`;
+}
+
+/** @type {(counts: Record<string, number>, chosen?: string) => import('../lib/html.js').Content} */
+function stateTabs(counts, chosen = '') {
+  const all = Object.values(counts).reduce((sum, count) => sum + count, 0);
+  const states = new Set(['', ...USUAL_STATES, ...Object.keys(counts), chosen]);
+  const tabs = [...states].map((state) => {
+    const count = state ? state.split(',').reduce((sum, one) => sum + (counts[one] ?? 0), 0) : all;
+    return html`<a href=${linkWith({ state, offset: undefined })} aria-current=${state === chosen ? 'true' : undefined}>
+      ${state || 'All'} <span class="muted">${number(count)}</span>
+    </a>`;
+  });
+  return html`<nav class="tabs" aria-label="States">${tabs}</nav>`;
+}
+
+/** @param {object} asked */
+function nothing(asked) {
+  if (Object.values(asked).some(Boolean)) {
+    return html`<${Empty} title="No job matches">An archived job needs its exact name. <a href="#/jobs">Remove all filters</a><//>`;
+  }
+  return html`<${Empty} title="No jobs yet">Start one with <code>muster run -- nvidia-smi</code>.<//>`;
+}
+
+/** @type {(offset: number, total: number) => import('../lib/html.js').Content} */
+function paging(offset, total) {
+  const next = offset + PAGE_SIZE;
+  return html`<footer>
+    <span>${number(Math.min(offset + 1, total))}–${number(Math.min(next, total))} of ${number(total)}</span>
+    ${offset > 0 && html`<a class="button" href=${linkWith({ offset: Math.max(offset - PAGE_SIZE, 0) || undefined })}>Previous</a>`}
+    ${next < total && next <= MOST_OFFSET && html`<a class="button" href=${linkWith({ offset: next })}>Next</a>`}
+    ${next < total && next > MOST_OFFSET && 'Filter or sort to reach the others.'}
+  </footer>`;
+}

@@ -1,0 +1,120 @@
+// The buttons of an object. The hub decides which ones the user gets, and words their previews.
+
+import { go, linkTo } from '../lib/address.js';
+import { counted } from '../lib/format.js';
+import { html } from '../lib/html.js';
+import { asFailure, get, send } from '../lib/http.js';
+import { refresh, usePoll } from '../lib/poll.js';
+import * as routes from '../lib/routes.js';
+import { Store } from '../lib/store.js';
+import { words } from '../lib/text.js';
+import { useLayoutEffect, useState } from '../vendor/hooks.js';
+import { Dialog } from './dialog.js';
+import { Message, Notice, loaded } from './layout.js';
+import { joined, objectLink } from './links.js';
+import { Plan, planJobs } from './plan.js';
+
+/** @import { JobPlan, ObjectRef, OfferedAction } from 'api' */
+/** @import { Polled } from '../lib/poll.js' */
+/** @typedef {{ offers: OfferedAction[], plans: JobPlan[] }} Preview */
+
+/** The confirmation of the user's last action. */
+export const confirmation = new Store('');
+
+/** @param {{ object: ObjectRef, state?: string }} props A change of `state` reads the offers again at once. */
+export function Actions({ object, state }) {
+  const url = routes.actions(object);
+  const polled = usePoll(url, 5000);
+  const [chosen, setChosen] = useState('');
+  const [offeredIn, setOfferedIn] = useState(state);
+  useLayoutEffect(() => {
+    if (state !== offeredIn) refresh();
+    setOfferedIn(state);
+  }, [state]);
+  const offers = polled.url === url ? (polled.data?.actions ?? []) : [];
+  const buttons = [...Map.groupBy(offers, (offer) => offer.name)].map(([name, choices]) => {
+    const title = choices.length === 1 ? choices[0].title : words(name);
+    return html`<button key=${name} onClick=${() => setChosen(name)}>${title}…</button>`;
+  });
+  return html`${buttons}${chosen && html`<${Confirm} object=${object} name=${chosen} onClose=${() => setChosen('')} />`}`;
+}
+
+/** @type {(object: ObjectRef, name: string) => Promise<Preview>} */
+async function readPreview(object, name) {
+  const { actions } = await get(routes.actions(object));
+  const offers = actions.filter((offer) => offer.name === name);
+  const bodies = name === 'retry' ? offers.map((offer) => offer.request.body) : [];
+  return { offers, plans: bodies.length > 0 ? await planJobs(object.namespace, bodies) : [] };
+}
+
+/**
+ * The preview is read once, so that the user confirms exactly what is shown.
+ * @param {{ object: ObjectRef, name: string, onClose: () => void }} props
+ */
+function Confirm({ object, name, onClose }) {
+  const [preview, setPreview] = useState(/** @type {Polled<Preview>} */ ({}));
+  const [index, setIndex] = useState(0);
+  const [problem, setProblem] = useState('');
+  const [isSending, setSending] = useState(false);
+  function read() {
+    setPreview({});
+    setProblem('');
+    readPreview(object, name).then((data) => setPreview({ data }), (error) => setPreview({ failure: asFailure(error) }));
+  }
+  useLayoutEffect(read, []);
+  const offer = preview.data?.offers[index];
+  /** @param {OfferedAction} action */
+  async function carryOut(action) {
+    setSending(true);
+    try {
+      const answer = await send(action.request);
+      confirmation.set(`Done: ${action.title} · ${object.name}`);
+      onClose();
+      refresh();
+      if (name === 'retry') go(linkTo({ ...object, kind: answer.kind, name: answer.metadata.name }) ?? '#/jobs');
+    } catch (error) {
+      const failure = asFailure(error);
+      setProblem(failure.passing ? `${failure.message} The action may have taken effect.` : failure.message);
+    }
+    setSending(false);
+  }
+  const title = `${words(name)}: ${object.name}`;
+  return html`<${Dialog} label=${title} onClose=${onClose}>
+    <header><h2>${title}</h2></header>
+    ${loaded(preview, ({ offers, plans }) => html`
+      <div class="body">
+        ${offers.length > 1 && choices(offers, index, setIndex)}
+        ${offer ? effects(offer) : html`<${Notice} text="This action no longer applies." />`}
+        ${problem && html`<${Notice} tone="failed" text=${problem} />`}
+      </div>
+      ${plans[index] && html`<${Plan} plan=${plans[index]} />`}`)}
+    <footer>
+      <span class="muted">The audit log records this in your name.</span>
+      <button onClick=${onClose} autofocus>Close</button>
+      ${problem && html`<button onClick=${read}>Preview again</button>`}
+      ${offer && !problem && html`<button class=${offer.destructive ? 'danger' : 'primary'} disabled=${isSending}
+        onClick=${() => carryOut(offer)}>${offer.title}</button>`}
+    </footer>
+  <//>`;
+}
+
+/**
+ * @param {OfferedAction[]} offers
+ * @param {number} chosen
+ * @param {(index: number) => void} choose
+ */
+function choices(offers, chosen, choose) {
+  const options = offers.map((offer, index) => html`<label>
+    <input type="radio" name="choice" checked=${index === chosen} onChange=${() => choose(index)} />${offer.title}
+  </label>`);
+  return html`<div class="choices" role="radiogroup" aria-label="Choices">${options}</div>`;
+}
+
+/** @param {OfferedAction} offer */
+function effects({ effects: sentences, affected, affectedCount }) {
+  const others = affectedCount - affected.length;
+  const names = [...affected.map((job) => objectLink(job)), ...(others > 0 ? [`${others} not listed`] : [])];
+  return html`
+    ${sentences.map((text) => html`<p><${Message} text=${text} /></p>`)}
+    ${affectedCount > 0 && html`<p><strong>Affects ${counted(affectedCount, 'job')}:</strong> ${joined(names)}</p>`}`;
+}

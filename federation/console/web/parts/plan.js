@@ -1,0 +1,74 @@
+// Where a job would run, at what price, and whom it would evict.
+
+import { NONE, counted, money, number } from '../lib/format.js';
+import { html } from '../lib/html.js';
+import { post } from '../lib/http.js';
+import * as routes from '../lib/routes.js';
+import { words } from '../lib/text.js';
+import { Message, Notice } from './layout.js';
+import { jobLink, joined } from './links.js';
+import { State } from './state.js';
+import { LeftOut, table } from './table.js';
+
+/** @import { ClusterPlan, JobPlan, SplitPart } from 'api' */
+/** @import { Column } from './table.js' */
+
+const MOST_CLUSTERS = 12;
+
+/** @type {Record<string, [import('./state.js').Tone, string]>} */
+const VERDICTS = { now: ['done', 'Starts now'], wait: ['waiting', 'Waits'], never: ['failed', 'Cannot start'] };
+
+/** @type {Column<ClusterPlan>[]} */
+const CLUSTERS = [
+  { title: 'Cluster', cell: (cluster) => cluster.name, style: 'whole' },
+  { title: 'GPU', cell: (cluster) => cluster.gpuModel ?? NONE, style: 'minor whole' },
+  { title: 'Details', cell: details, style: 'muted' },
+  { title: 'Price', cell: (cluster) => money(cluster.total), style: 'number' },
+];
+
+/** @type {Column<SplitPart>[]} */
+const PARTS = [
+  { title: 'Part on', cell: (part) => part.cluster },
+  { title: 'Pods', cell: (part) => number(part.pods), style: 'number' },
+  { title: 'Duration', cell: (part) => part.duration, style: 'number' },
+  { title: 'Price', cell: (part) => money(part.total), style: 'number' },
+];
+
+/** @param {ClusterPlan} cluster */
+function details({ rejected, lines }) {
+  if (rejected) return html`<${Message} text=${rejected.reason} /> <${Message} text=${rejected.fix} />`;
+  const charged = lines?.filter((line) => Number(line.amount) > 0) ?? [];
+  return charged.map((line) => html`<div>${words(line.kind)} ${money(line.amount)}: ${line.basis}</div>`);
+}
+
+/**
+ * Plans jobs together, so that each sees the GPUs that those before it take.
+ * @param {string} namespace
+ * @param {unknown[]} items
+ */
+export async function planJobs(namespace, items) {
+  const review = await post(routes.placementReviews(namespace), { apiVersion: 'v1', kind: 'List', items });
+  return review.jobs;
+}
+
+/** @param {{ plan: JobPlan }} props */
+export function Plan({ plan }) {
+  const [tone, verdict] = VERDICTS[plan.verdict] ?? ['plain', plan.verdict];
+  const victims = plan.queue?.victims ?? [];
+  const evicted = html`Evicts ${counted(victims.length, 'job')}: ${joined(victims.map((job) => jobLink(job)))}`;
+  const clusters = plan.clusters.toSorted((a, b) => Number(b.name === plan.chosen) - Number(a.name === plan.chosen));
+  /** @param {ClusterPlan} cluster */
+  const mark = (cluster) => (cluster.name === plan.chosen ? 'chosen' : '');
+  return html`<div class="plan">
+    <div class="body">
+      <p><strong><${State} tone=${tone}>${verdict}<//></strong> <span class="muted">${plan.job}</span></p>
+      <p><${Message} text=${plan.summary} /> ${victims.length === 0 && 'It evicts no job.'}</p>
+      ${victims.length > 0 && html`<p class="notice warning"><span>${evicted}</span></p>`}
+      ${plan.smallestFix && html`<${Notice} text=${plan.smallestFix} />`}
+      ${plan.deadline && html`<p><${Message} text=${plan.deadline.summary} /></p>`}
+    </div>
+    ${plan.split && table(PARTS, plan.split.parts)}
+    ${clusters.length > 0 && table(CLUSTERS, clusters.slice(0, MOST_CLUSTERS), { mark })}
+    <${LeftOut} count=${clusters.length - MOST_CLUSTERS} />
+  </div>`;
+}

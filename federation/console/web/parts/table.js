@@ -1,0 +1,60 @@
+// Tables. The server sorts and pages their rows.
+
+import { linkWith } from '../lib/address.js';
+import { number } from '../lib/format.js';
+import { html } from '../lib/html.js';
+
+/** @import { Content } from '../lib/html.js' */
+
+/**
+ * @template T
+ * @typedef {object} Column
+ * @property {string} title
+ * @property {(row: T) => Content} cell
+ * @property {string} [style] Classes: `number` aligns right, `minor` hides on phones, and `extra` also on small screens.
+ * @property {string} [sort] The order that a first click on the title chooses, such as `name` or `-cost`.
+ */
+
+/** @type {(column: Column<any>, order: string | undefined) => Content} */
+function header({ title, style, sort }, order = '') {
+  if (!sort) return html`<th scope="col" class=${style}>${title}</th>`;
+  const key = sort.replace('-', '');
+  const direction = { [key]: 'ascending', [`-${key}`]: 'descending' }[order];
+  const reversed = order.startsWith('-') ? key : `-${key}`;
+  const link = linkWith({ sort: direction ? reversed : sort, offset: undefined });
+  return html`<th scope="col" class=${style} aria-sort=${direction}><a href=${link}>${title}</a></th>`;
+}
+
+/**
+ * @template T
+ * @param {Column<T>[]} columns
+ * @param {T[]} rows
+ * @param {{ key?: (row: T) => string | number, mark?: (row: T) => string, order?: string, style?: string }} [options]
+ *   `mark` returns a row's class.
+ */
+export function table(columns, rows, { key, mark, order, style } = {}) {
+  /** @param {T} row */
+  const cells = (row) => columns.map((column) => html`<td class=${column.style}>${column.cell(row)}</td>`);
+  return html`<table class=${style}>
+    <thead><tr>${columns.map((column) => header(column, order))}</tr></thead>
+    <tbody>${rows.map((row) => html`<tr key=${key?.(row)} class=${mark?.(row)}>${cells(row)}</tr>`)}</tbody>
+  </table>`;
+}
+
+/**
+ * Says how many rows a table lacks.
+ * @param {{ count: number, children?: Content }} props
+ */
+export function LeftOut({ count, children }) {
+  return count > 0 && html`<footer>${number(count)} more not shown. ${children}</footer>`;
+}
+
+/**
+ * Moves the focus to the first link of the next or the previous row.
+ * @param {1 | -1} step
+ */
+export function focusRow(step) {
+  const rows = [...document.querySelectorAll('main tbody tr:has(a)')];
+  const current = rows.findIndex((row) => row.contains(document.activeElement));
+  rows[Math.max(current + step, 0)]?.querySelector('a')?.focus();
+}
