@@ -3,7 +3,8 @@
 
 use muster_model::{
     Answer, Attempt, AttemptOutcome, AttemptState, AuditVerb, Awaited, ClusterStatus, DeclareJobLost, Epoch,
-    FenceReason, Incarnation, Key, MemberName, PartitionPolicy, Principal, Readiness, Rejection,
+    EventSeverity, FenceReason, Incarnation, Key, MemberName, PartitionPolicy, Principal, Readiness,
+    Rejection, level,
 };
 
 use super::Step;
@@ -53,6 +54,10 @@ impl Step<'_> {
                 self.release_reservation(&object);
             }
             self.end_unreported(member, &job, |_| true, &AttemptOutcome::Lost);
+        }
+        if self.state.feature_level >= level::GPU_USE {
+            let message = format!("{principal} declared the member lost");
+            self.note(&cluster, "DeclaredLost", &message, EventSeverity::Warning);
         }
         // Attempts from before a restore are lost too, so stop waiting for the member's report.
         let told = self.change_member(member, |cluster| cluster.status.awaited = Awaited::default());
