@@ -54,7 +54,7 @@ fn measure_in(folder: &std::path::Path, context: &Context) -> anyhow::Result<Vec
             ("by label", By::Label("team".to_owned())),
         ] {
             let asked = Instant::now();
-            let rows = history.cost(CostQuery { by, since, until: TimeMs(u64::MAX), up_to: runs })?;
+            let rows = history.cost(CostQuery::new(by, since, runs))?;
             samples.push(sample(metric, "ms", asked.elapsed().as_secs_f64() * 1_000.0));
             let booked: u64 = rows.iter().map(|row| row.sums.runs).sum();
             anyhow::ensure!(booked > runs * 9 / 10 && booked < runs, "{booked} of {runs} were added up");

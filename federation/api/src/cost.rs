@@ -45,6 +45,8 @@ pub struct CostReport {
     pub ledger: Ledger,
     /// The part of the total that was spent on idle GPUs. Older hubs leave it out.
     pub idle: String,
+    /// Whether any of the measured GPUs was simulated.
+    pub simulated: bool,
 }
 
 /// The cost of one group of attempts.

@@ -97,6 +97,13 @@ fn title(answer: &CostReport) -> String {
     harmless(answer.by.split_once(':').map_or(&answer.by, |(_, key)| key))
 }
 
+/// Whether any of a row's GPUs has samples. Without them the idle money is unknown, not zero.
+fn is_measured(row: &CostRow) -> bool {
+    [&row.measured_gpu_hours, &row.idle]
+        .iter()
+        .any(|amount| amount.contains(|digit| matches!(digit, '1'..='9')))
+}
+
 fn gap_warnings(answer: &CostReport) -> impl Iterator<Item = String> {
     answer.ledger.missing.iter().map(|gap| {
         format!(
@@ -121,6 +128,7 @@ fn table(answer: &CostReport, wide: bool, paint: Paint) -> String {
             cells.extend(LINES.map(|(kind, _)| line(kind.word())));
             cells.extend([harmless(&row.lost_gpu_hours), dollars(&harmless(&row.open_total))]);
         }
+        cells.push(if is_measured(row) { dollars(&harmless(&row.idle)) } else { "-".to_owned() });
         cells
     };
     let rows: Vec<_> = answer.rows.iter().map(row).collect();
@@ -128,6 +136,7 @@ fn table(answer: &CostReport, wide: bool, paint: Paint) -> String {
     let mut header = vec![title.as_str(), "RUNS", "OPEN", "GPU HOURS", "COST"];
     let more = LINES.map(|(_, title)| title).into_iter().chain(["LOST GPU H", "OF IT OPEN"]);
     header.extend(wide.then_some(more).into_iter().flatten());
+    header.push("IDLE");
     let mut out = grid(&header, &rows);
     // A job with two labels counts under both, so a total would be meaningless.
     if answer.by != "label" {
@@ -137,6 +146,10 @@ fn table(answer: &CostReport, wide: bool, paint: Paint) -> String {
             harmless(&answer.since),
             harmless(&answer.until)
         ));
+        if answer.rows.iter().any(is_measured) {
+            let label = if answer.simulated { " (simulated)" } else { "" };
+            out.push_str(&format!("{} of it on idle GPUs{label}\n", dollars(&harmless(&answer.idle))));
+        }
     }
     for warning in gap_warnings(answer) {
         out.push_str(&format!("{}\n", paint.tone(Tone::Warn, &warning)));
@@ -155,26 +168,27 @@ mod tests {
     #[test]
     fn costs_in_a_table() {
         let answer = sample(
-            json!({"by": "label:team", "since": "2026-10-22T00:00:00Z", "until": "2026-11-01T00:00:00Z", "total": "15.500001", "rows": [
+            json!({"by": "label:team", "since": "2026-10-22T00:00:00Z", "until": "2026-11-01T00:00:00Z", "total": "15.500001", "idle": "4.20", "rows": [
             {"name": "vision", "runs": 3, "open": 1, "gpuHours": "12.500", "lostGpuHours": "0.000", "booked": "12.00", "openTotal": "3.00",
-             "total": "15.00", "lines": {"compute": "14.00", "egress": "1.00"}},
+             "total": "15.00", "measuredGpuHours": "12.000", "idle": "4.20", "lines": {"compute": "14.00", "egress": "1.00"}},
             {"name": "", "runs": 1, "open": 0, "gpuHours": "0.100", "lostGpuHours": "0.100", "booked": "0.500001", "openTotal": "0.00",
              "total": "0.500001", "lines": {"compute": "0.500001"}}],
             "ledger": {"sequence": 4, "missing": [{"from": 1, "to": 2}]}}),
         );
         expect![[r#"
-            TEAM     RUNS   OPEN   GPU HOURS   COST
-            vision   3      1      12.500      $15.00
-            <none>   1      0      0.100       $0.50
+            TEAM     RUNS   OPEN   GPU HOURS   COST     IDLE
+            vision   3      1      12.500      $15.00   $4.20
+            <none>   1      0      0.100       $0.50    -
 
             $15.50 since 2026-10-22T00:00:00Z until 2026-11-01T00:00:00Z
+            $4.20 of it on idle GPUs
             bookings 1 to 2 are not on this replica yet: the sum lacks them; ask again, or another replica
         "#]]
         .assert_eq(&table(&answer, false, Paint::default()));
         expect![[r#"
-            TEAM     RUNS   OPEN   GPU HOURS   COST     COMPUTE   EGRESS   WASTE   TRANSFER   QUEUE   LOST GPU H   OF IT OPEN
-            vision   3      1      12.500      $15.00   $14.00    $1.00    -       -          -       0.000        $3.00
-            <none>   1      0      0.100       $0.50    $0.50     -        -       -          -       0.100        $0.00
+            TEAM     RUNS   OPEN   GPU HOURS   COST     COMPUTE   EGRESS   WASTE   TRANSFER   QUEUE   LOST GPU H   OF IT OPEN   IDLE
+            vision   3      1      12.500      $15.00   $14.00    $1.00    -       -          -       0.000        $3.00        $4.20
+            <none>   1      0      0.100       $0.50    $0.50     -        -       -          -       0.100        $0.00        -
         "#]]
         .assert_eq(&table(&answer, true, Paint::default()).lines().take(3).map(|l| format!("{l}\n")).collect::<String>());
     }

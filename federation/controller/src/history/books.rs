@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use jiff::Timestamp;
+use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use muster_kubeapi::access::split_audit_name;
 use muster_model::{CostKind, CostLine, IntentId, Run, TimeMs};
@@ -18,6 +19,8 @@ use super::stream::Page;
 const DAY_MS: u64 = 24 * 3600 * 1000;
 /// Maximum rows of a result by job or run; a larger query must be narrowed.
 pub const ROWS_MAX: usize = 20_000;
+/// Maximum amounts by period in one result, over all rows.
+const PERIODS_MAX: usize = 200_000;
 /// Stands for the tenant in the rows of the pools' overhead. No namespace, queue or label can have this name.
 const POOLS: &str = "<pools>";
 
@@ -72,6 +75,25 @@ impl By {
     }
 }
 
+/// The periods over which a row's total is divided, in a time zone.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Per {
+    /// Hours, such as `2026-01-31T09`.
+    Hour(TimeZone),
+    /// Calendar days.
+    Day(TimeZone),
+}
+
+impl Per {
+    /// Returns the name of the period that contains `time`.
+    pub fn period_of(&self, time: TimeMs) -> String {
+        match self {
+            Per::Hour(zone) => local(time, zone).strftime("%Y-%m-%dT%H").to_string(),
+            Per::Day(zone) => day_of(time, zone),
+        }
+    }
+}
+
 /// Totals of bookings, in integers wide enough never to overflow.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Sums {
@@ -85,16 +107,30 @@ pub struct Sums {
     pub gpu_ms: u128,
     /// GPU-milliseconds of work that was lost.
     pub lost_gpu_ms: u128,
+    /// GPU-milliseconds that have samples.
+    pub measured_gpu_ms: u128,
+    /// GPU-milliseconds that were idle.
+    pub idle_gpu_ms: u128,
+    /// Micro-dollars of the compute line that were spent on idle GPUs.
+    pub idle: i128,
+    /// Number of attempts whose samples were simulated.
+    pub simulated: u64,
 }
 
 impl Sums {
     /// Returns the totals of one run.
     pub fn of(run: &Run, gpu_ms: u64) -> Sums {
+        let used = run.gpu_use.as_deref().copied().unwrap_or_default();
         let mut sums = Sums {
             bookings: 1,
             runs: u64::from(!run.is_pool_overhead()),
             gpu_ms: gpu_ms.into(),
             lost_gpu_ms: run.lost_gpu_ms.into(),
+            // The agent's clock and the hub's differ a little, and a part must not exceed the whole.
+            measured_gpu_ms: used.measured_gpu_ms.min(gpu_ms).into(),
+            idle_gpu_ms: used.idle_gpu_ms.min(gpu_ms).into(),
+            idle: run.idle_cost(gpu_ms).0.into(),
+            simulated: u64::from(used.is_simulated),
             ..Sums::default()
         };
         sums.add_lines(&run.cost);
@@ -125,6 +161,10 @@ impl Sums {
         self.lines.iter_mut().zip(other.lines).for_each(|(line, more)| *line += more);
         self.gpu_ms += other.gpu_ms;
         self.lost_gpu_ms += other.lost_gpu_ms;
+        self.measured_gpu_ms += other.measured_gpu_ms;
+        self.idle_gpu_ms += other.idle_gpu_ms;
+        self.idle += other.idle;
+        self.simulated += other.simulated;
     }
 
     fn minus(&mut self, other: &Sums) {
@@ -133,6 +173,10 @@ impl Sums {
         self.lines.iter_mut().zip(other.lines).for_each(|(line, less)| *line -= less);
         self.gpu_ms = self.gpu_ms.saturating_sub(other.gpu_ms);
         self.lost_gpu_ms = self.lost_gpu_ms.saturating_sub(other.lost_gpu_ms);
+        self.measured_gpu_ms = self.measured_gpu_ms.saturating_sub(other.measured_gpu_ms);
+        self.idle_gpu_ms = self.idle_gpu_ms.saturating_sub(other.idle_gpu_ms);
+        self.idle -= other.idle;
+        self.simulated = self.simulated.saturating_sub(other.simulated);
     }
 }
 
@@ -147,12 +191,36 @@ pub struct CostQuery {
     pub until: TimeMs,
     /// The last booking to include, so that the result matches one state even if the books are ahead.
     pub up_to: u64,
+    /// Keeps only the attempts in this row of another grouping.
+    pub only: Option<(By, Arc<str>)>,
+    /// Also divides each row's total over time.
+    pub per: Option<Per>,
 }
 
 impl CostQuery {
+    /// Creates a query for all attempts from `since` on.
+    pub fn new(by: By, since: TimeMs, up_to: u64) -> CostQuery {
+        CostQuery { by, since, until: TimeMs(u64::MAX), up_to, only: None, per: None }
+    }
+
+    /// Returns the rows of a run like [`By::rows_of`], or none if `only` leaves it out.
+    pub fn rows_of(&self, run: &Run, time: TimeMs, labels: &BTreeMap<Arc<str>, Arc<str>>) -> Vec<Arc<str>> {
+        match &self.only {
+            Some((by, name)) if !by.rows_of(run, time, labels).contains(name) => Vec::new(),
+            _ => self.by.rows_of(run, time, labels),
+        }
+    }
+
+    /// Whether the rows depend on the labels of jobs.
+    pub fn needs_labels(&self) -> bool {
+        let is_label = |by: &By| matches!(by, By::Label(_) | By::Labels);
+        is_label(&self.by) || self.only.as_ref().is_some_and(|(by, _)| is_label(by))
+    }
+
     /// Returns the whole days of the period, counted since 1970 in UTC, if their totals can be used.
     fn summed_days(&self) -> Range<u64> {
-        if self.by.is_summed() { self.since.0.div_ceil(DAY_MS)..self.until.0 / DAY_MS } else { 0..0 }
+        let is_summed = self.by.is_summed() && self.only.is_none() && self.per.is_none();
+        if is_summed { self.since.0.div_ceil(DAY_MS)..self.until.0 / DAY_MS } else { 0..0 }
     }
 }
 
@@ -162,6 +230,8 @@ pub struct CostRow {
     /// The value that the row is grouped by.
     pub name: Arc<str>,
     pub sums: Sums,
+    /// Micro-dollars by period, if the query asks for them.
+    pub periods: BTreeMap<String, i128>,
 }
 
 /// Day since 1970, namespace, member.
@@ -227,10 +297,11 @@ impl Question {
     /// # Errors
     /// If disk I/O fails.
     pub fn answer(self, shows: &dyn Fn(&str) -> bool) -> io::Result<Option<Vec<CostRow>>> {
-        let CostQuery { by, since, until, up_to } = &self.query;
+        let CostQuery { since, until, up_to, per, .. } = &self.query;
         let summed_days = self.query.summed_days();
         let is_in_sums = |time_ms: u64| summed_days.contains(&(time_ms / DAY_MS));
         let mut rows = self.days;
+        let mut periods = Periods::default();
         let ends = self.pages.iter().skip(1).map(|next| (next.segment.first_time_ms, next.name.0));
         for (page, (end_ms, next_key)) in self.pages.iter().zip(ends.chain([(u64::MAX, u64::MAX)])) {
             let start_ms = page.segment.first_time_ms;
@@ -250,17 +321,39 @@ impl Question {
                     continue;
                 }
                 let sums = sums_of(&booked);
-                for name in by.rows_of(&booked.booking.run, booked.booking.time, &booked.labels) {
+                for name in self.query.rows_of(&booked.booking.run, booked.booking.time, &booked.labels) {
+                    if let Some(per) = per {
+                        periods.add(&name, per.period_of(booked.booking.time), sums.total());
+                    }
                     let row = rows.entry(name).or_default();
                     if is_newer { row.minus(&sums) } else { row.plus(&sums) }
                 }
-                if rows.len() > ROWS_MAX {
+                if rows.len() > ROWS_MAX || periods.count > PERIODS_MAX {
                     return Ok(None);
                 }
             }
         }
         let rows = rows.into_iter().filter(|(_, sums)| sums.bookings > 0);
-        Ok(Some(rows.map(|(name, sums)| CostRow { name, sums }).collect()))
+        Ok(Some(rows.map(|(name, sums)| CostRow { periods: periods.take(&name), name, sums }).collect()))
+    }
+}
+
+/// Micro-dollars by row and period.
+#[derive(Default)]
+struct Periods {
+    rows: BTreeMap<Arc<str>, BTreeMap<String, i128>>,
+    count: usize,
+}
+
+impl Periods {
+    fn add(&mut self, row: &Arc<str>, period: String, amount: i128) {
+        let row = self.rows.entry(Arc::clone(row)).or_default();
+        self.count += usize::from(!row.contains_key(&period));
+        *row.entry(period).or_default() += amount;
+    }
+
+    fn take(&mut self, row: &str) -> BTreeMap<String, i128> {
+        self.rows.remove(row).unwrap_or_default()
     }
 }
 
@@ -269,8 +362,11 @@ fn tenant(namespace: &Arc<str>) -> Arc<str> {
 }
 
 fn day_of(time: TimeMs, zone: &TimeZone) -> String {
-    let time = Timestamp::from_millisecond(time.0.cast_signed()).unwrap_or(Timestamp::MAX);
-    zone.to_datetime(time).date().to_string()
+    local(time, zone).date().to_string()
+}
+
+fn local(time: TimeMs, zone: &TimeZone) -> DateTime {
+    zone.to_datetime(Timestamp::from_millisecond(time.0.cast_signed()).unwrap_or(Timestamp::MAX))
 }
 
 fn cell_of(booked: &Booked) -> Cell {

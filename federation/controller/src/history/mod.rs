@@ -24,7 +24,7 @@ mod tests;
 mod verify;
 mod writer;
 
-pub use books::{By, CostQuery, CostRow, Sums};
+pub use books::{By, CostQuery, CostRow, Per, Sums};
 pub use frame::records as frame_records;
 pub use item::{Item, items_of, labels_of};
 pub use segment::{SegmentName, StreamName};

@@ -280,7 +280,7 @@ proptest! {
         let page = store.page(StreamName::Ledger, SegmentName(0)).unwrap().read().unwrap();
         prop_assert_eq!(store.merge(StreamName::Ledger, SegmentName(0), &page).unwrap(), 0);
         for by in [By::Namespace, By::Cluster, By::Job, By::Label("team".to_owned())] {
-            let query = CostQuery { by, since: TimeMs(since), until: TimeMs(since + length), up_to };
+            let query = CostQuery { until: TimeMs(since + length), ..CostQuery::new(by, TimeMs(since), up_to) };
             let question = Question::new(query.clone(), store.books(), store.pages(StreamName::Ledger), &|_| true);
             let rows = question.answer(&|_| true).unwrap().expect("few rows");
             let found: BTreeMap<Arc<str>, i128> =
@@ -311,7 +311,7 @@ fn bookings_are_grouped_by_their_origin_and_pools_have_their_own_rows() {
     let older = [booking(1, 0, "old", "east", 1), booking(2, 0, "old", "east", 1)];
     store.append(older.iter().chain([&of_job, &of_pool]).map(encoded).collect::<Vec<_>>()).unwrap();
     let rows = |by: By| {
-        let query = CostQuery { by, since: TimeMs(0), until: TimeMs(u64::MAX), up_to: 4 };
+        let query = CostQuery::new(by, TimeMs(0), 4);
         let question = Question::new(query, store.books(), store.pages(StreamName::Ledger), &|_| true);
         let rows = question.answer(&|_| true).unwrap().unwrap();
         let cells = rows.iter().map(|row| format!("{}:{}:{}", row.name, row.sums.runs, row.sums.total()));

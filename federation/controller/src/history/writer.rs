@@ -30,7 +30,7 @@ pub enum HistoryError {
     Ended,
     /// The answer would be too long.
     #[error(
-        "the answer has more than 20000 rows; narrow it with --since, or ask by namespace, cluster or one label"
+        "the answer has more than 20000 rows or 200000 amounts by period; narrow it with --since, or ask by namespace, cluster or one label"
     )]
     TooManyRows,
 }

@@ -27,7 +27,8 @@ pub fn csv(report: &CostReport) -> anyhow::Result<String> {
     let mut writer = WriterBuilder::new().quote_style(QuoteStyle::NonNumeric).from_writer(Vec::new());
     writer.write_field(as_text(title(report)))?;
     let columns = ["runs", "open", "gpuHours", "lostGpuHours", "booked", "openTotal", "total"];
-    writer.write_record(columns.into_iter().chain(LINES.map(|(kind, _)| kind.word())))?;
+    let of_use = ["measuredGpuHours", "idleGpuHours", "idle"];
+    writer.write_record(columns.into_iter().chain(LINES.map(|(kind, _)| kind.word())).chain(of_use))?;
     for row in &report.rows {
         let name = name_of(row);
         writer.write_field(if report.by == "day" { name } else { as_text(name) })?;
@@ -35,7 +36,8 @@ pub fn csv(report: &CostReport) -> anyhow::Result<String> {
         writer.write_field(row.open.to_string())?;
         let sums = [&row.gpu_hours, &row.lost_gpu_hours, &row.booked, &row.open_total, &row.total];
         let lines = LINES.map(|(kind, _)| row.lines.get(kind.word()).map_or("0.00", String::as_str));
-        writer.write_record(sums.map(String::as_str).into_iter().chain(lines).map(harmless))?;
+        let of_use = [&row.measured_gpu_hours, &row.idle_gpu_hours, &row.idle].map(String::as_str);
+        writer.write_record(sums.map(String::as_str).into_iter().chain(lines).chain(of_use).map(harmless))?;
     }
     Ok(String::from_utf8(writer.into_inner()?)?)
 }
@@ -86,27 +88,30 @@ mod tests {
             booked: "0.004".to_owned(),
             open_total: "0.00".to_owned(),
             total: "0.004".to_owned(),
+            measured_gpu_hours: "1.500".to_owned(),
+            idle_gpu_hours: "0.750".to_owned(),
+            idle: "0.002".to_owned(),
             ..CostRow::default()
         };
         let report =
             CostReport { by: "label:=x".to_owned(), rows: names.map(row).into(), ..CostReport::default() };
         expect![[r#"
-            "'=x","runs","open","gpuHours","lostGpuHours","booked","openTotal","total","compute","egress","waste","transferWait","queueWait"
-            "ada",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00
-            "<none>",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00
-            "'=1+1",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00
-            "'+1",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00
-            "'-1",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00
-            "'@SUM(A1)",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00
-            "' =1",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00
-            "'^M=1",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00
-            "a;=1",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00
-            "a,""b"" =1",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00
-            "'007",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00
-            "'1e5",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00
-            "'dec-26",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00
-            "marta",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00
-            "'true",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00
+            "'=x","runs","open","gpuHours","lostGpuHours","booked","openTotal","total","compute","egress","waste","transferWait","queueWait","measuredGpuHours","idleGpuHours","idle"
+            "ada",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00,1.500,0.750,0.002
+            "<none>",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00,1.500,0.750,0.002
+            "'=1+1",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00,1.500,0.750,0.002
+            "'+1",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00,1.500,0.750,0.002
+            "'-1",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00,1.500,0.750,0.002
+            "'@SUM(A1)",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00,1.500,0.750,0.002
+            "' =1",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00,1.500,0.750,0.002
+            "'^M=1",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00,1.500,0.750,0.002
+            "a;=1",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00,1.500,0.750,0.002
+            "a,""b"" =1",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00,1.500,0.750,0.002
+            "'007",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00,1.500,0.750,0.002
+            "'1e5",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00,1.500,0.750,0.002
+            "'dec-26",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00,1.500,0.750,0.002
+            "marta",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00,1.500,0.750,0.002
+            "'true",2,0,1.500,0.000,0.004,0.00,0.004,0.004,0.00,0.00,0.00,0.00,1.500,0.750,0.002
         "#]].assert_eq(&csv(&report).unwrap());
     }
 }

@@ -8,35 +8,29 @@
 //!  GET /muster/v1/history/STREAM/SEGMENT?bytes=N                              one segment
 //! ```
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+mod cost;
+
 use std::time::Duration;
 
 use axum::body::Body;
 use bytes::Bytes;
 use http::Response;
-use jiff::tz::TimeZone;
 use muster_api::audit::{
     self, ChainCheck, CheckQuery, ReplicaCheck, ReplicaOutcome, UncheckedChain, UncheckedReplica,
     Verification,
 };
 use muster_api::common::{FailureStatus, Gap};
-use muster_api::cost::{self, CostReport, Ledger};
 use muster_api::history::{Segment, SegmentList, SegmentQuery, SegmentsQuery};
 use muster_api::routes;
 use muster_consensus::ReplicaId;
-use muster_core::{ChainHead, OpenCost, State};
-use muster_kubeapi::access::Action;
+use muster_core::{ChainHead, State};
 use muster_kubeapi::status::Status;
-use muster_model::{CostKind, Key, MicroUsd, TimeMs, kinds};
 
-use crate::api::access::authz;
+pub use self::cost::cost;
 use crate::api::http::call::{Call, read_body};
 use crate::api::http::respond::{self, Answered};
 use crate::api::http::{proxy_out, query, refusal};
-use crate::history::{
-    By, CostQuery, CostRow, HistoryError, SegmentName, StreamName, Sums, Verdict, hex, labels_of,
-};
+use crate::history::{HistoryError, SegmentName, StreamName, Verdict, hex};
 use crate::upkeep::history_fetch::sha256;
 
 /// How long another replica may take to read its history.
@@ -73,162 +67,6 @@ pub async fn caught_up(call: &Call) -> Result<State, Status> {
 /// Returns the parts of a stream that this replica lacks.
 pub fn gaps(call: &Call, stream: StreamName) -> Vec<Gap> {
     call.api.hub.history().gaps(stream).iter().map(|gap| Gap { from: gap.from, to: gap.to }).collect()
-}
-
-/// Reports costs: from the ledger for finished attempts, and accrued so far for live ones.
-///
-/// # Errors
-/// 400 for an invalid query, 403 for a namespace that the user may not see, 503 without a leader or history.
-pub async fn cost(call: &Call) -> Answered {
-    let query: cost::CostQuery = query::of(call)?;
-    let grouping = query.by.as_deref().unwrap_or("namespace");
-    let time_zone = query.time_zone.as_deref().unwrap_or("UTC");
-    let by = by(grouping, time_zone)?;
-    let (since, until) = period(&query)?;
-    let shows = shown_namespaces(call, query.namespace.clone())?;
-    let state = caught_up(call).await?;
-    let (history, up_to) = (call.api.hub.history().clone(), state.ledger().sequence);
-    let question = CostQuery { by: by.clone(), since, until, up_to };
-    let (booked, shows) = blocking(move || Ok((history.cost_within(question, &shows)?, shows))).await?;
-    let now = state.time().max(crate::clock::now());
-    // Live attempts belong to the period in which they end, so that consecutive periods add up.
-    let open = state.open_costs(now).take_while(|_| now < until);
-    let rows = with_open(booked, open.filter(|cost| shows(&cost.run.job.namespace)), &by, now);
-    let total: i128 = rows.values().map(|row| row.all().total()).sum();
-    let missing = gaps(call, StreamName::Ledger);
-    let report = CostReport {
-        by: grouping.to_owned(),
-        since: since.to_string(),
-        until: until.min(now).to_string(),
-        time_zone: time_zone.to_owned(),
-        currency: "USD".to_owned(),
-        rows: rows.iter().map(|(name, row)| row.shown(name)).collect(),
-        total: money(total),
-        ledger: Ledger { sequence: up_to, hash: hex(&state.ledger().hash), missing },
-        ..CostReport::default()
-    };
-    respond::answer(&routes::COST, &report)
-}
-
-fn by(text: &str, time_zone: &str) -> Result<By, Status> {
-    let zone = TimeZone::get(time_zone).map_err(|_| {
-        Status::bad_request(format!("timeZone: {time_zone:?} is not known; use a name such as Europe/Berlin"))
-    })?;
-    match text {
-        "namespace" => Ok(By::Namespace),
-        "cluster" => Ok(By::Cluster),
-        "job" => Ok(By::Job),
-        "run" => Ok(By::Run),
-        "user" => Ok(By::User),
-        "queue" => Ok(By::Queue),
-        "day" => Ok(By::Day(zone)),
-        "label" => Ok(By::Labels),
-        _ => match text.strip_prefix("label:").filter(|key| !key.is_empty()) {
-            Some(key) => Ok(By::Label(key.to_owned())),
-            None => Err(Status::bad_request(format!(
-                "by: {text:?} is not known; use namespace, cluster, job, run, user, queue, day, label or label:KEY"
-            ))),
-        },
-    }
-}
-
-/// Returns the start and the exclusive end of the queried period.
-fn period(query: &cost::CostQuery) -> Result<(TimeMs, TimeMs), Status> {
-    let since = query::time("since", query.since.as_deref())?.unwrap_or_default();
-    let until = query::time("until", query.until.as_deref())?.unwrap_or(TimeMs(u64::MAX));
-    if until <= since {
-        return Err(Status::bad_request(format!("until: {until} must be later than since, {since}")));
-    }
-    Ok((since, until))
-}
-
-/// Returns the test for the namespaces of a report. The overhead of pools has none, so it needs the right in all of them.
-fn shown_namespaces(call: &Call, only: Option<String>) -> Result<impl Fn(&str) -> bool + use<>, Status> {
-    let visible = authz::grants(call).visibility("cost");
-    // An empty report would say that the namespace has spent nothing.
-    if let Some(namespace) = &only
-        && !visible.shows(&Key::job(namespace, ""))
-    {
-        let action = Action::new("cost", kinds::JOB).within(namespace);
-        return Err(action.forbidden(&authz::missing(&call.api, &call.user.identity, &action)));
-    }
-    let all = visible.shows(&Key::job("", ""));
-    Ok(move |namespace: &str| match &only {
-        Some(only) => only == namespace,
-        None => all || visible.shows(&Key::job(namespace, "")),
-    })
-}
-
-/// A cost row with booked and still accruing amounts.
-#[derive(Default)]
-struct Row {
-    booked: Sums,
-    open: Sums,
-}
-
-impl Row {
-    fn all(&self) -> Sums {
-        let mut all = self.booked;
-        all.plus(&self.open);
-        all
-    }
-
-    fn shown(&self, name: &str) -> cost::CostRow {
-        let all = self.all();
-        let lines = CostKind::ALL
-            .into_iter()
-            .filter(|kind| all.line(*kind) != 0)
-            .map(|kind| (kind.word().to_owned(), money(all.line(kind))))
-            .collect();
-        cost::CostRow {
-            name: name.to_owned(),
-            runs: self.booked.runs,
-            open: self.open.runs,
-            gpu_hours: thousandths(all.gpu_ms / 3600),
-            lost_gpu_hours: thousandths(all.lost_gpu_ms / 3600),
-            lines,
-            booked: money(self.booked.total()),
-            open_total: money(self.open.total()),
-            total: money(all.total()),
-            ..cost::CostRow::default()
-        }
-    }
-}
-
-/// Adds the costs that are not booked yet to the booked rows.
-fn with_open<'a>(
-    booked: Vec<CostRow>,
-    open: impl Iterator<Item = OpenCost<'a>>,
-    by: &By,
-    now: TimeMs,
-) -> BTreeMap<Arc<str>, Row> {
-    let mut rows: BTreeMap<Arc<str>, Row> =
-        booked.into_iter().map(|row| (row.name, Row { booked: row.sums, ..Row::default() })).collect();
-    let needs_labels = matches!(by, By::Label(_) | By::Labels);
-    for OpenCost { owner, run, gpu_ms } in open {
-        let labels = if needs_labels { labels_of(owner) } else { BTreeMap::new() };
-        for name in by.rows_of(&run, now, &labels) {
-            rows.entry(name).or_default().open.plus(&Sums::of(&run, gpu_ms));
-        }
-    }
-    rows
-}
-
-/// Micro-dollars as an exact decimal text.
-fn money(micro: i128) -> String {
-    match i64::try_from(micro) {
-        Ok(amount) => MicroUsd(amount).to_string(),
-        Err(_) => format!(
-            "{}{}.{:06}",
-            if micro < 0 { "-" } else { "" },
-            micro.abs() / 1_000_000,
-            micro.abs() % 1_000_000
-        ),
-    }
-}
-
-fn thousandths(amount: u128) -> String {
-    format!("{}.{:03}", amount / 1000, amount % 1000)
 }
 
 /// Verifies that every replica's history is intact and that all agree.

@@ -1,0 +1,230 @@
+//! The cost report: the ledger's bookings, and the live attempts with their cost so far.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use jiff::tz::TimeZone;
+use muster_api::cost::{self, CostReport, Ledger};
+use muster_api::routes;
+use muster_core::OpenCost;
+use muster_kubeapi::access::Action;
+use muster_kubeapi::status::Status;
+use muster_model::{CostKind, FleetUse, Key, MicroUsd, Run, TimeMs, UseTotals, kinds, level};
+
+use super::{blocking, caught_up, gaps};
+use crate::api::access::authz;
+use crate::api::http::call::Call;
+use crate::api::http::respond::{self, Answered};
+use crate::api::http::{proxy_out, query};
+use crate::history::{By, CostQuery, CostRow, Per, StreamName, Sums, hex, labels_of};
+
+/// Reports costs: from the ledger for finished attempts, and accrued so far for live ones.
+///
+/// # Errors
+/// 400 for an invalid query, 403 for a namespace that the user may not see, 503 without a leader or history.
+pub async fn cost(call: &Call) -> Answered {
+    let query: cost::CostQuery = query::of(call)?;
+    let mut question = question(&query)?;
+    let shows = shown_namespaces(call, query.namespace.clone())?;
+    let state = caught_up(call).await?;
+    let now = state.time().max(crate::clock::now());
+    // Live attempts belong to the period in which they end, so that consecutive periods add up.
+    let counts_open = now < question.until;
+    // Only the leader knows how idle the live attempts have been.
+    let needs_use =
+        counts_open && state.feature_level() >= level::GPU_USE && state.live_jobs().next().is_some();
+    if needs_use && let Some(answered) = proxy_out::at_leader(call, &Bytes::new()).await {
+        return answered;
+    }
+    question.up_to = state.ledger().sequence;
+    let history = call.api.hub.history().clone();
+    let asked = question.clone();
+    let (booked, shows) = blocking(move || Ok((history.cost_within(asked, &shows)?, shows))).await?;
+    let open = state.open_costs(now).filter(|cost| counts_open && shows(&cost.run.job.namespace));
+    let rows = with_open(booked, open, &question, &call.api.hub.gpu_use(), now);
+    let mut all = Sums::default();
+    rows.values().for_each(|row| all.plus(&row.all()));
+    let missing = gaps(call, StreamName::Ledger);
+    let report = CostReport {
+        by: query.by.unwrap_or_else(|| "namespace".to_owned()),
+        since: question.since.to_string(),
+        until: question.until.min(now).to_string(),
+        time_zone: query.time_zone.unwrap_or_else(|| "UTC".to_owned()),
+        currency: "USD".to_owned(),
+        rows: rows.iter().map(|(name, row)| row.shown(name)).collect(),
+        total: money(all.total()),
+        ledger: Ledger { sequence: question.up_to, hash: hex(&state.ledger().hash), missing },
+        idle: money(all.idle),
+        simulated: all.simulated > 0,
+    };
+    respond::answer(&routes::COST, &report)
+}
+
+/// Checks a query. The caller sets `up_to`.
+fn question(query: &cost::CostQuery) -> Result<CostQuery, Status> {
+    let time_zone = query.time_zone.as_deref().unwrap_or("UTC");
+    let zone = TimeZone::get(time_zone).map_err(|_| {
+        Status::bad_request(format!("timeZone: {time_zone:?} is not known; use a name such as Europe/Berlin"))
+    })?;
+    let by = grouping("by", query.by.as_deref().unwrap_or("namespace"), &zone)?;
+    let (since, until) = period(query)?;
+    let only = query.only.as_deref().map(|text| only(text, &zone)).transpose()?;
+    let per = match query.per.as_deref() {
+        None => None,
+        Some("hour") => Some(Per::Hour(zone)),
+        Some("day") => Some(Per::Day(zone)),
+        Some(other) => {
+            return Err(Status::bad_request(format!("per: {other:?} is not known; use hour or day")));
+        }
+    };
+    Ok(CostQuery { by, since, until, up_to: 0, only, per })
+}
+
+fn only(text: &str, zone: &TimeZone) -> Result<(By, Arc<str>), Status> {
+    let (by, name) = text.split_once('=').ok_or_else(|| {
+        Status::bad_request(format!("only: {text:?} names no row; write GROUPING=NAME, such as user=ada"))
+    })?;
+    Ok((grouping("only", by, zone)?, name.into()))
+}
+
+fn grouping(field: &str, text: &str, zone: &TimeZone) -> Result<By, Status> {
+    match text {
+        "namespace" => Ok(By::Namespace),
+        "cluster" => Ok(By::Cluster),
+        "job" => Ok(By::Job),
+        "run" => Ok(By::Run),
+        "user" => Ok(By::User),
+        "queue" => Ok(By::Queue),
+        "day" => Ok(By::Day(zone.clone())),
+        "label" => Ok(By::Labels),
+        _ => match text.strip_prefix("label:").filter(|key| !key.is_empty()) {
+            Some(key) => Ok(By::Label(key.to_owned())),
+            None => Err(Status::bad_request(format!(
+                "{field}: {text:?} is not known; use namespace, cluster, job, run, user, queue, day, label or label:KEY"
+            ))),
+        },
+    }
+}
+
+/// Returns the start and the exclusive end of the queried period.
+fn period(query: &cost::CostQuery) -> Result<(TimeMs, TimeMs), Status> {
+    let since = query::time("since", query.since.as_deref())?.unwrap_or_default();
+    let until = query::time("until", query.until.as_deref())?.unwrap_or(TimeMs(u64::MAX));
+    if until <= since {
+        return Err(Status::bad_request(format!("until: {until} must be later than since, {since}")));
+    }
+    Ok((since, until))
+}
+
+/// Returns the test for the namespaces of a report. The overhead of pools has none, so it needs the right in all of them.
+fn shown_namespaces(call: &Call, only: Option<String>) -> Result<impl Fn(&str) -> bool + use<>, Status> {
+    let visible = authz::grants(call).visibility("cost");
+    // An empty report would say that the namespace has spent nothing.
+    if let Some(namespace) = &only
+        && !visible.shows(&Key::job(namespace, ""))
+    {
+        let action = Action::new("cost", kinds::JOB).within(namespace);
+        return Err(action.forbidden(&authz::missing(&call.api, &call.user.identity, &action)));
+    }
+    let all = visible.shows(&Key::job("", ""));
+    Ok(move |namespace: &str| match &only {
+        Some(only) => only == namespace,
+        None => all || visible.shows(&Key::job(namespace, "")),
+    })
+}
+
+/// A cost row with booked and still accruing amounts.
+#[derive(Default)]
+struct Row {
+    booked: Sums,
+    open: Sums,
+    periods: BTreeMap<String, i128>,
+}
+
+impl Row {
+    fn all(&self) -> Sums {
+        let mut all = self.booked;
+        all.plus(&self.open);
+        all
+    }
+
+    fn shown(&self, name: &str) -> cost::CostRow {
+        let all = self.all();
+        let lines = CostKind::ALL
+            .into_iter()
+            .filter(|kind| all.line(*kind) != 0)
+            .map(|kind| (kind.word().to_owned(), money(all.line(kind))))
+            .collect();
+        cost::CostRow {
+            name: name.to_owned(),
+            runs: self.booked.runs,
+            open: self.open.runs,
+            gpu_hours: thousandths(all.gpu_ms / 3600),
+            lost_gpu_hours: thousandths(all.lost_gpu_ms / 3600),
+            lines,
+            booked: money(self.booked.total()),
+            open_total: money(self.open.total()),
+            total: money(all.total()),
+            measured_gpu_hours: thousandths(all.measured_gpu_ms / 3600),
+            idle_gpu_hours: thousandths(all.idle_gpu_ms / 3600),
+            idle: money(all.idle),
+            periods: self.periods.iter().map(|(period, amount)| (period.clone(), money(*amount))).collect(),
+        }
+    }
+}
+
+/// Adds the costs that are not booked yet to the booked rows.
+fn with_open<'a>(
+    booked: Vec<CostRow>,
+    open: impl Iterator<Item = OpenCost<'a>>,
+    question: &CostQuery,
+    fleet: &FleetUse,
+    now: TimeMs,
+) -> BTreeMap<Arc<str>, Row> {
+    let row =
+        |row: CostRow| (row.name, Row { booked: row.sums, open: Sums::default(), periods: row.periods });
+    let mut rows: BTreeMap<Arc<str>, Row> = booked.into_iter().map(row).collect();
+    let period = question.per.as_ref().map(|per| per.period_of(now));
+    for OpenCost { owner, mut run, gpu_ms } in open {
+        run.gpu_use = totals_so_far(fleet, &run).map(Box::new);
+        let sums = Sums::of(&run, gpu_ms);
+        let labels = if question.needs_labels() { labels_of(owner) } else { BTreeMap::new() };
+        for name in question.rows_of(&run, now, &labels) {
+            let row = rows.entry(name).or_default();
+            row.open.plus(&sums);
+            if let Some(period) = &period {
+                *row.periods.entry(period.clone()).or_default() += sums.total();
+            }
+        }
+    }
+    rows
+}
+
+/// Returns the totals that a live run's member has last reported.
+fn totals_so_far(fleet: &FleetUse, run: &Run) -> Option<UseTotals> {
+    // The epoch of a pool's overhead is the number of an intent.
+    if run.is_pool_overhead() {
+        return None;
+    }
+    let reported = &fleet.0.get(&run.cluster)?.attempts;
+    let found = reported.binary_search_by_key(&run.epoch, |one| one.epoch).ok()?;
+    Some(reported[found].totals)
+}
+
+/// Micro-dollars as an exact decimal text.
+fn money(micro: i128) -> String {
+    match i64::try_from(micro) {
+        Ok(amount) => MicroUsd(amount).to_string(),
+        Err(_) => format!(
+            "{}{}.{:06}",
+            if micro < 0 { "-" } else { "" },
+            micro.abs() / 1_000_000,
+            micro.abs() % 1_000_000
+        ),
+    }
+}
+
+fn thousandths(amount: u128) -> String {
+    format!("{}.{:03}", amount / 1000, amount % 1000)
+}
