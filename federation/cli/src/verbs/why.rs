@@ -64,6 +64,9 @@ fn render(answer: &Explanation, paint: Paint) -> String {
     if let Some(warning) = &answer.warning {
         facts.push(("Warning", paint.tone(Tone::Warn, &harmless(warning))));
     }
+    if let Some(idle) = &answer.idle {
+        facts.push(("Idle", paint.tone(Tone::Warn, &harmless(idle))));
+    }
     if !facts.is_empty() {
         out.push_str(&format!("\n{}", pairs(&facts)));
     }

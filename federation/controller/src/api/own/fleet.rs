@@ -5,13 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use muster_api::common::NamespaceQuery;
-use muster_api::members::{GpuUsage, MemberUsage, Top, Usage};
+use muster_api::members::{GpuUsage, MemberUsage, TeamUsage, Top, Usage};
 use muster_api::queues::{Queue, QueueQuery, WaitingJob};
 use muster_api::routes;
-use muster_core::State;
+use muster_core::{GpuStates, State};
 use muster_kubeapi::access::Visibility;
-use muster_model::{Availability, Key, Kind, MemberName, MicroUsd, Object, Readiness, kinds};
+use muster_model::{
+    Availability, FleetUse, JobPhase, Key, Kind, MemberName, MicroUsd, Object, Readiness, kinds, level,
+};
 
+use super::gpu_counts::gpu_counts;
+use super::gpu_use::{is_simulated, placed_jobs};
 use super::queues;
 use crate::api::access::authz;
 use crate::api::http::call::Call;
@@ -40,7 +44,7 @@ pub async fn queue(call: &Call) -> Answered {
     let queue = call
         .api
         .leader
-        .queue(usize::try_from(limit).unwrap_or_default(), visible.clone())
+        .waiting(usize::try_from(limit).unwrap_or_default(), visible.clone(), query.queue.clone())
         .await
         .ok_or_else(changed)?;
     let waiting = queue.first.iter().filter_map(|job| {
@@ -52,16 +56,20 @@ pub async fn queue(call: &Call) -> Answered {
             &lost::about_job(&state, object).unwrap_or_else(|| job.reason.clone()),
         ))
     });
-    let answer =
-        Queue { waiting: queue.total, jobs: waiting.collect(), reserved: reserved(&state, &visible) };
-    respond::answer(&routes::QUEUE, &answer)
+    let reserved = reserved(&state, &visible, query.queue.as_deref());
+    respond::answer(&routes::QUEUE, &Queue { waiting: queue.total, jobs: waiting.collect(), reserved })
 }
 
 /// Jobs that have a place once the attempts in the way have ended.
-fn reserved(state: &State, visible: &Visibility) -> Vec<WaitingJob> {
-    let jobs = state.live_jobs().filter(|key| visible.shows(key)).filter_map(|key| {
+fn reserved(state: &State, visible: &Visibility, queue: Option<&str>) -> Vec<WaitingJob> {
+    let placed = placed_jobs(state);
+    let jobs = placed.iter().filter(|key| visible.shows(key)).filter_map(|key| {
         let object = state.get(key)?;
         let reservation = object.job()?.reservation()?;
+        let charged = reservation.assignment.charge.as_deref().map(|charge| &*charge.cluster_queue);
+        if queue.is_some() && charged != queue {
+            return None;
+        }
         let reason = format!(
             "has a place on {} once the attempts in the way have ended",
             reservation.assignment.member
@@ -93,46 +101,109 @@ fn shown_job(state: &State, object: &Object, position: Option<u64>, reason: &str
 /// # Errors
 /// 503 without a leader.
 pub async fn top(call: &Call) -> Answered {
-    let state = call.newest().await?;
-    let (mut members, visible) = (Vec::new(), authz::grants(call).visibility("list"));
-    let query: NamespaceQuery = query::of(call)?;
-    let visible_jobs = visible.clone().within(query.namespace.as_deref());
-    let (mut jobs, mut hourly) = (BTreeSet::new(), MicroUsd(0));
-    let mut models: BTreeMap<String, (u64, u64)> = BTreeMap::new();
-    for object in state.list(&Kind::new(kinds::CLUSTER), None, None) {
-        let Some(cluster) = object.cluster() else { continue };
-        let member = MemberName::new(std::sync::Arc::clone(&object.key.name));
-        let (running, price) = running_on(&state, &member, &visible_jobs);
-        jobs.extend(running.iter().cloned());
-        hourly += price;
-        if !visible.shows(&object.key) {
-            continue;
-        }
-        let gpus = cluster.status.nodes.gpus().into_iter().map(|(model, total, free)| {
-            let sums = models.entry(model.to_string()).or_default();
-            *sums = (sums.0 + total, sums.1 + free);
-            shown_gpus(&model.to_string(), total, free)
-        });
-        members.push(MemberUsage {
-            name: object.key.name.to_string(),
-            ready: matches!(cluster.status.ready, Readiness::Ready { .. }),
-            status: Availability::of(object).unwrap_or_default().words(),
-            out_of_contact: lost::about_member(&state, &member),
-            cordoned: cluster.spec.unschedulable,
-            location: cluster.spec.location.to_string(),
-            price_class: cluster.spec.price_class.word().to_owned(),
-            usage: Usage {
-                gpus: gpus.collect(),
-                jobs: running.len(),
-                hourly: price.to_string(),
-                states: None,
-            },
-        });
+    // Only the leader has the reports on use. A leader of an older version would know less than this replica.
+    if call.api.hub.feature_level() >= level::GPU_USE
+        && let Some(answered) = proxy_out::at_leader(call, &Bytes::new()).await
+    {
+        return answered;
     }
-    let gpus = models.iter().map(|(model, (total, free))| shown_gpus(model, *total, *free)).collect();
-    let all_members = visible.shows(&Key::cluster(""));
-    let total = Usage { gpus, jobs: jobs.len(), hourly: hourly.to_string(), states: None };
-    respond::answer(&routes::TOP, &Top { members, total, all_members, ..Top::default() })
+    let state = call.newest().await?;
+    let query: NamespaceQuery = query::of(call)?;
+    let visible = authz::grants(call).visibility("list");
+    let visible_jobs = visible.clone().within(query.namespace.as_deref());
+    let fleet = call.api.hub.gpu_use();
+    let mut top = Top { all_members: visible.shows(&Key::cluster("")), ..Top::default() };
+    let mut total = Load::default();
+    for object in state.list(&Kind::new(kinds::CLUSTER), None, None) {
+        let member = MemberName::new(&*object.key.name);
+        let mut load = Load::of_jobs(&state, &member, &visible_jobs, &fleet);
+        let is_shown = visible.shows(&object.key);
+        if is_shown {
+            load.add_gpus(&state, object, &fleet);
+            top.members.extend(member_usage(&state, object, &load));
+        }
+        top.simulated |= (is_shown || !load.jobs.is_empty()) && is_simulated(&state, &member, &fleet);
+        total.add(load);
+    }
+    top.total = total.shown();
+    top.teams = teams(&state, &visible_jobs, &fleet);
+    respond::answer(&routes::TOP, &top)
+}
+
+fn member_usage(state: &State, object: &Object, load: &Load) -> Option<MemberUsage> {
+    let cluster = object.cluster()?;
+    Some(MemberUsage {
+        name: object.key.name.to_string(),
+        ready: matches!(cluster.status.ready, Readiness::Ready { .. }),
+        status: Availability::of(object).unwrap_or_default().words(),
+        out_of_contact: lost::about_member(state, &MemberName::new(&*object.key.name)),
+        cordoned: cluster.spec.unschedulable,
+        location: cluster.spec.location.to_string(),
+        price_class: cluster.spec.price_class.word().to_owned(),
+        usage: load.shown(),
+    })
+}
+
+/// The visible jobs and GPUs of one member, or of several.
+#[derive(Default)]
+struct Load {
+    jobs: BTreeSet<Key>,
+    hourly: MicroUsd,
+    /// The price of the visible jobs' idle GPUs. That in `states` includes other teams' money.
+    idle_hourly: MicroUsd,
+    /// All and free thousandths of GPUs, by model.
+    models: BTreeMap<String, (u64, u64)>,
+    states: GpuStates,
+}
+
+impl Load {
+    fn of_jobs(state: &State, member: &MemberName, visible: &Visibility, fleet: &FleetUse) -> Load {
+        let mut load = Load::default();
+        for (holder, attempt) in lost::attempts_on(state, member) {
+            let job = holder.whole();
+            if visible.shows(&job) {
+                load.jobs.insert(job);
+                load.hourly += attempt.hourly();
+                load.idle_hourly += GpuStates::of(attempt, fleet).idle_hourly;
+            }
+        }
+        load
+    }
+
+    fn add_gpus(&mut self, state: &State, member: &Object, fleet: &FleetUse) {
+        let Some(cluster) = member.cluster() else { return };
+        for (model, total, free) in cluster.status.nodes.gpus() {
+            self.add_model(model.to_string(), total, free);
+        }
+        for states in state.gpu_states(member, fleet).into_values() {
+            self.states += states;
+        }
+    }
+
+    fn add_model(&mut self, model: String, total: u64, free: u64) {
+        let sums = self.models.entry(model).or_default();
+        sums.0 += total;
+        sums.1 += free;
+    }
+
+    fn add(&mut self, other: Load) {
+        self.jobs.extend(other.jobs);
+        self.hourly += other.hourly;
+        self.idle_hourly += other.idle_hourly;
+        self.states += other.states;
+        for (model, (total, free)) in other.models {
+            self.add_model(model, total, free);
+        }
+    }
+
+    fn shown(&self) -> Usage {
+        Usage {
+            gpus: self.models.iter().map(|(model, (total, free))| shown_gpus(model, *total, *free)).collect(),
+            jobs: self.jobs.len(),
+            hourly: self.hourly.to_string(),
+            states: Some(gpu_counts(&GpuStates { idle_hourly: self.idle_hourly, ..self.states })),
+        }
+    }
 }
 
 fn shown_gpus(model: &str, total_milli: u64, free_milli: u64) -> GpuUsage {
@@ -145,15 +216,39 @@ fn shown_gpus(model: &str, total_milli: u64, free_milli: u64) -> GpuUsage {
     }
 }
 
-/// The visible jobs on a member, and their price per hour there.
-fn running_on(state: &State, member: &MemberName, visible: &Visibility) -> (BTreeSet<Key>, MicroUsd) {
-    let (mut jobs, mut hourly) = (BTreeSet::new(), MicroUsd(0));
-    for (holder, attempt) in lost::attempts_on(state, member) {
-        let job = holder.whole();
-        if visible.shows(&job) {
-            jobs.insert(job);
-            hourly += attempt.hourly();
+/// The jobs of one namespace.
+#[derive(Default)]
+struct Team {
+    running: u64,
+    waiting: u64,
+    states: GpuStates,
+    hourly: MicroUsd,
+}
+
+/// Returns the namespaces that have visible running or waiting jobs. O(jobs in memory)
+fn teams(state: &State, visible: &Visibility, fleet: &FleetUse) -> Vec<TeamUsage> {
+    let mut teams = BTreeMap::<&str, Team>::new();
+    for object in kinds::WORK.iter().flat_map(|(kind, ..)| state.list(&Kind::new(*kind), None, None)) {
+        let Some(job) = object.job() else { continue };
+        let is_running = state.attempts_of(object).next().is_some();
+        let waits = matches!(job.phase, JobPhase::Queued | JobPhase::Reserved(_));
+        if !(is_running || waits) || !visible.shows(&object.key) {
+            continue;
+        }
+        let team = teams.entry(&object.key.namespace).or_default();
+        team.running += u64::from(is_running);
+        team.waiting += u64::from(!is_running);
+        for (_, attempt) in state.attempts_of(object) {
+            team.states += GpuStates::of(attempt, fleet);
+            team.hourly += attempt.hourly();
         }
     }
-    (jobs, hourly)
+    let shown = teams.into_iter().map(|(namespace, team)| TeamUsage {
+        namespace: namespace.to_owned(),
+        running: team.running,
+        waiting: team.waiting,
+        gpus: gpu_counts(&team.states),
+        hourly: team.hourly.to_string(),
+    });
+    shown.collect()
 }

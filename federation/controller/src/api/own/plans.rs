@@ -23,6 +23,7 @@ use muster_model::{
 use muster_placement::{ClusterReport, DeadlineOutlook, Hold, PlacementReport, Verdict};
 use serde_json::{Map, Value};
 
+use super::gpu_use::finding;
 use super::{evidence, job_names, queues};
 use crate::api::access::pod_security;
 use crate::api::http::call::Call;
@@ -129,6 +130,7 @@ fn stored_facts(call: &Call, state: &State, object: &Object, job: &Job) -> Expla
         queue: queues::stored_standing(state, object).as_ref().map(queues::standing),
         evicted: object.workload().and_then(|workload| Some(workload.evicted.as_ref()?.message.to_string())),
         warning: crate::pricing::cap_warning(state, key),
+        idle: finding::about(key, job, &call.api.hub.gpu_use(), now()),
         ..Explanation::default()
     }
 }
