@@ -1,10 +1,11 @@
-//! The folders and URLs that the hub's configuration allows price feeds to read. The default is none.
+//! The folders and URLs that the hub's configuration allows for price feeds, stores or webhooks. The default is none.
 
 use std::path::{Component, Path, PathBuf};
 
 use reqwest::Url;
 
 const RULE: &str = "is not allowed as a price feed; add it to priceFeeds in the configuration of every replica, or to MUSTER_PRICE_FEEDS";
+const WEBHOOK_RULE: &str = "is not allowed as a webhook; add it to notifierUrls in the configuration of every replica, or to MUSTER_NOTIFIER_URLS";
 
 /// Folders and URLs, each with everything below it.
 #[derive(Clone, Debug)]
@@ -41,6 +42,11 @@ impl Allowed {
             |base: &Url| base.origin() == url.origin() && Path::new(url.path()).starts_with(base.path());
         let is_plain = !["%2f", "%5c", ";"].iter().any(|odd| url.path().to_lowercase().contains(odd));
         if self.urls.contains(url) || is_plain && self.urls.iter().any(is_below) { Ok(()) } else { Err(RULE) }
+    }
+
+    /// Parses and checks the URL of a Notifier's webhook.
+    pub fn webhook(&self, address: &str) -> Result<Url, &'static str> {
+        web_url(address).filter(|url| self.url(url).is_ok()).ok_or(WEBHOOK_RULE)
     }
 
     /// The real path of a file, if symbolic links do not lead out of the allowed folders.

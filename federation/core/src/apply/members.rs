@@ -96,7 +96,26 @@ impl Step<'_> {
         if object.as_deref().and_then(contact) != before {
             self.follow_contact(&change.member);
         }
-        object.map(Answer::Stored).ok_or(Rejection::NotFound(key))
+        let object = object.ok_or(Rejection::NotFound(key))?;
+        if before.is_some_and(|(silence, _)| silence.is_none()) {
+            self.tell_unreachable(&object);
+        }
+        Ok(Answer::Stored(object))
+    }
+
+    /// Records an Event if a member's agent has just lost its API server, because no lease lapses then.
+    fn tell_unreachable(&mut self, object: &Object) {
+        let member = name_of(&object.key);
+        if self.state.feature_level >= level::GPU_USE
+            && let Some(silence) = self.state.silence(&member)
+        {
+            self.note(
+                object,
+                silence.cause.reason(),
+                &silence.of_member(&member, None),
+                EventSeverity::Warning,
+            );
+        }
     }
 
     /// Applies a partial Node update, if it comes from the incarnation whose Nodes are stored.

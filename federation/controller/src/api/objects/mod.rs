@@ -13,6 +13,7 @@ pub mod members;
 mod missing_owners;
 pub mod namespace_rules;
 pub mod node_requests;
+mod notifier_checks;
 pub mod policy_checks;
 pub mod price_checks;
 pub mod queue_checks;
