@@ -82,7 +82,8 @@ async fn stored_files_outlive_the_leader_and_its_packs_and_are_in_a_backup() {
 
     let leader = federation.leader().await;
     let emptied = data_dir(&leader);
-    fs::remove_dir_all(emptied.join("store")).unwrap();
+    // The replica may still be writing its copy of a pack, which would make a deletion fail.
+    fs::rename(emptied.join("store"), folder.join("lost")).unwrap();
     assert!(federation.signal(&leader, Signal::SIGKILL));
     until("the restarted replica to fetch its packs", || async { (packs_in(&emptied) == all).then_some(()) })
         .await;
