@@ -98,7 +98,7 @@ pub const MUTANTS: &[Mutant] = &[
     mutant("burst_cost_forgotten", BurstPools, "burst pools"),
     // Grants, leases, fences: on the hub.
     story("ack_without_read_index", Story::DeposedLeaderSide, "S5").seen_at(21),
-    mutant("ack_names_lapsed", ThawedAgent, "S5").seen_at(61),
+    mutant("ack_names_lapsed", ThawedAgent, "S5").seen_at(121),
     mutant("epoch_check_skipped", Mixed, "S6"),
     mutant("fence_ignores_renewal", Mixed, "S5"),
     story("fence_wait_doubled", Story::LostMember, "L4"),

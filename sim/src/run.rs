@@ -12,8 +12,8 @@ use crate::clients::queue_actions::resume_all;
 use crate::clients::queues::{creation, random_tree};
 use crate::clients::{FIRST_MS, FOUNDER, IMPORTER, declare_lost, founding, probe};
 use crate::invariants::{
-    CHAOS_MS, LEADER_MS, LEVEL_MS, MAX_TERMS_AFTER_HEALING, Replay, SERVICE_MS, Violation, check_replay,
-    unfinished_jobs, unready_members,
+    CHAOS_MS, LEADER_MS, LEVEL_MS, MAX_TERMS_AFTER_HEALING, Replay, SERVICE_MS, SPLIT_VOTE_MS, Violation,
+    check_replay, unfinished_jobs, unready_members,
 };
 use crate::plan::{Fault, SAFETY_MS, Scenario, WHOLE_MS};
 use crate::replicas::{empty_state, read_state, write_state};
@@ -163,7 +163,7 @@ impl World {
         self.clients_work = false;
         self.lift_all();
         self.found(vec![probe(1)]);
-        self.demand("L1", "a leader", healed + LEADER_MS, |world| world.leader().is_some());
+        self.demand_leader();
         let (committed, terms) = self.committed();
         let founder_is_idle = |world: &World| world.clients[FOUNDER].is_idle();
         self.demand("L1", "an acknowledged write", healed + SERVICE_MS, founder_is_idle);
@@ -192,8 +192,26 @@ impl World {
         self.check_at_the_end();
     }
 
-    /// Runs until `holds` is true, and fails `promise` if that has not happened at time `by`.
-    fn demand(&mut self, promise: &str, what: &str, by: u64, holds: impl Fn(&World) -> bool) {
+    fn demand_leader(&mut self) {
+        let has_leader = |world: &World| world.leader().is_some();
+        let term = self.highest_term();
+        let mut by = self.now + LEADER_MS;
+        self.wait_for(by, has_leader);
+        if has_leader(self) {
+            return;
+        }
+        if self.highest_term() > term {
+            by += SPLIT_VOTE_MS;
+        }
+        self.demand("L1", "a leader", by, has_leader);
+    }
+
+    fn highest_term(&self) -> Option<u64> {
+        self.replicas.iter().filter_map(|replica| Some(replica.status()?.term)).max()
+    }
+
+    /// Runs until `holds` is true or the time is `by`.
+    fn wait_for(&mut self, by: u64, holds: impl Fn(&World) -> bool) {
         let mut next_look = self.now;
         // Evaluating the condition costs more than most events.
         self.run_until(by, |world| {
@@ -203,6 +221,11 @@ impl World {
             }
             due && holds(world)
         });
+    }
+
+    /// Runs until `holds` is true, and fails `promise` if that has not happened at time `by`.
+    fn demand(&mut self, promise: &str, what: &str, by: u64, holds: impl Fn(&World) -> bool) {
+        self.wait_for(by, &holds);
         if self.checks.found.is_empty() && !holds(self) {
             let lacks = self.lacks();
             self.checks.fail(

@@ -49,7 +49,7 @@ mod tests;
 pub use burst_pools::{
     PoolMachine, check_machine_made, check_machine_removed, check_no_strays, check_pool_books,
 };
-pub use l01_service_returns::{LEADER_MS, SERVICE_MS};
+pub use l01_service_returns::{LEADER_MS, SERVICE_MS, SPLIT_VOTE_MS};
 pub use l02_hub_gone::{
     EndedAlone, FencedAlone, RanAlone, check_ended_alone, check_fenced_alone, check_ran_once,
 };

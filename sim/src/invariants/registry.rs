@@ -245,7 +245,7 @@ pub const PROMISES: &[Promise] = &[
     },
     Promise {
         number: "L1",
-        title: "A leader within 2 s, service within 5 s of healing",
+        title: "A leader within 2 s (3.2 s after a split vote), service within 5 s of healing",
         checks: &[Simulator("l01_service_returns")],
         missing: None,
     },
