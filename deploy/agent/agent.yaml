@@ -32,6 +32,7 @@ spec:
         - --ca-pin=$(MUSTER_CA_PIN)
         - --members-entry=/join/entry.json
         - --state=/state
+        - --metrics-address=0.0.0.0:9464
         env:
         - {name: MUSTER_MEMBER, valueFrom: {secretKeyRef: {name: muster-join, key: member}}}
         - {name: MUSTER_HUB, valueFrom: {secretKeyRef: {name: muster-join, key: hub}}}
@@ -42,6 +43,7 @@ spec:
         - {name: MIMALLOC_ALLOW_THP, value: "0"}
         ports:
         - {name: fence, containerPort: 7460, protocol: UDP}
+        - {name: metrics, containerPort: 9464}
         resources:
           requests: {cpu: 20m, memory: 64Mi}
           limits: {memory: 512Mi}

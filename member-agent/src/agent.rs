@@ -44,6 +44,7 @@ use crate::identity::identity;
 use crate::inventory::default_spec;
 use crate::join::{Renewal, declare};
 use crate::journal::Journal;
+use crate::metrics::Metrics;
 use crate::mirror::PodDetail;
 use crate::nodes::{own_nodes, send_nodes};
 use crate::pods::{Pods, backend_id, machine_id, watch as watch_pods};
@@ -73,7 +74,12 @@ pub fn run(config: AgentConfig, shutdown: CancellationToken) -> BoxFuture<'stati
 }
 
 async fn work_when_elected(config: AgentConfig, shutdown: CancellationToken) -> anyhow::Result<()> {
-    let Some(pod) = &config.replica else { return Box::pin(work(config, shutdown)).await };
+    let metrics = Metrics::new(&config.name);
+    let _server = match config.metrics_address {
+        Some(address) => Some(metrics.serve(address).await?),
+        None => None,
+    };
+    let Some(pod) = &config.replica else { return Box::pin(work(config, metrics, shutdown)).await };
     let turn = LeaderElection::open(&config.access, pod).await?;
     let taken = tokio::select! {
         taken = turn.wait() => taken,
@@ -82,14 +88,14 @@ async fn work_when_elected(config: AgentConfig, shutdown: CancellationToken) -> 
     let ended = tokio::select! {
         biased;
         () = turn.hold(taken) => return Err(anyhow!("another agent of this member takes over: {TURN_OVER}")),
-        ended = Box::pin(work(config, shutdown)) => ended,
+        ended = Box::pin(work(config, metrics, shutdown)) => ended,
     };
     turn.release().await;
     ended
 }
 
 /// Runs the agent after any leader election is won.
-async fn work(config: AgentConfig, shutdown: CancellationToken) -> anyhow::Result<()> {
+async fn work(config: AgentConfig, metrics: Metrics, shutdown: CancellationToken) -> anyhow::Result<()> {
     let unusable = || UnusableFolder(config.state.clone());
     let (folder, _lock) = StateFolder::open(&config.state).with_context(unusable)?;
     let member = MemberName::new(config.name.as_str());
@@ -123,8 +129,8 @@ async fn work(config: AgentConfig, shutdown: CancellationToken) -> anyhow::Resul
     let (dataset_task, datasets) = Datasets::new(trees.clone(), member.clone(), events.clone());
     let pods = Pods::new(backend.clone(), trees, member.clone(), gpus.names(), events.clone(), look.clone());
     let mut gpus = GpuWatch::new(capacity.clone(), gpus, folder.path());
-    let source = Source::of(&opened, capacity.gpu_source, gpus.gpus(), folder.path());
-    let measuring = Measuring::start(source, config.gpu_sample_interval, folder.path(), events.clone());
+    let source = Source::of(&opened, capacity.gpu_source, gpus.gpus(), &config);
+    let measuring = Measuring::start(source, &config, metrics, events.clone());
     let machine = Machine::recover(capacity.clone(), records);
     let mut agent = Agent::new(machine, journal, pods, files, measuring, folder.clone(), give_up);
     agent.begin(&mut gpus).await?;
@@ -276,7 +282,7 @@ impl Agent {
                 },
                 _ = tick.tick() => {
                     self.step(Input::Tick)?;
-                    self.sample_if_due();
+                    self.measure();
                 }
                 () = shutdown.cancelled(), if ending.is_none() => {
                     ending = Some(tokio::time::Instant::now());
@@ -307,6 +313,7 @@ impl Agent {
                 self.step(Input::SessionOpened { session })?;
                 self.send_data();
                 self.show_all();
+                self.measuring.metrics.session_opened();
                 self.send_use();
             }
             Event::Input(input) => {

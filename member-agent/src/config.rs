@@ -1,5 +1,6 @@
 //! The agent's configuration and startup errors.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -42,6 +43,8 @@ pub struct AgentConfig {
     pub contact_file: Option<PathBuf>,
     /// The time between two samples of GPU use: above zero, and at most ten minutes.
     pub gpu_sample_interval: Duration,
+    /// Where to serve metrics for Prometheus, if anywhere.
+    pub metrics_address: Option<SocketAddr>,
 }
 
 /// The address and credentials for joining a hub.

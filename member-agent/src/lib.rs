@@ -35,6 +35,7 @@ mod identity;
 mod inventory;
 mod join;
 mod journal;
+mod metrics;
 mod mirror;
 mod nodes;
 mod outputs;

@@ -90,6 +90,9 @@ pub struct AgentArgs {
     #[arg(long, value_name = "DURATION", value_parser = sample_interval)]
     #[arg(env = "MUSTER_GPU_SAMPLE_INTERVAL", default_value = "30s")]
     gpu_sample_interval: Duration,
+    /// Address at which to serve /metrics for Prometheus, without authentication: IP:PORT
+    #[arg(long, value_name = "IP:PORT", conflicts_with = "group")]
+    metrics_address: Option<SocketAddr>,
     /// File that gets the Unix time whenever the hub acknowledges a heartbeat, for watchdogs
     #[arg(long, value_name = "FILE")]
     contact_file: Option<PathBuf>,
@@ -300,6 +303,7 @@ fn config(args: &AgentArgs) -> anyhow::Result<AgentConfig> {
         hub_addresses: args.hub.clone(),
         nvml: None,
         contact_file: args.contact_file.clone(),
+        metrics_address: args.metrics_address,
         gpu_sample_interval: args.gpu_sample_interval,
         spot_notices: cloud.map(|cloud| MetadataConfig { cloud, url: args.metadata_url.clone() }),
         guard: GuardCommand { program: exe.clone(), args: guard },

@@ -1,7 +1,6 @@
 //! Starts the samples of GPU use, and sends their results to the hub.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,13 +14,16 @@ use tokio_util::task::AbortOnDropHandle;
 use super::{Agent, now};
 use crate::backend::ContainerState;
 use crate::backend::simulated::GPU_ACTIVITY;
+use crate::config::AgentConfig;
 use crate::events::{Events, News};
 use crate::gpu_use::{Holder, Meter, Readings, Round, Source, TotalsFile};
+use crate::metrics::Metrics;
 use crate::mirror::{PodDetail, template};
 use crate::pods::backend_id;
 
 /// The agent's part in measuring. A task of its own asks the source, which may hang.
 pub(super) struct Measuring {
+    pub(super) metrics: Metrics,
     meter: Meter,
     file: Arc<Mutex<TotalsFile>>,
     interval: DurationMs,
@@ -32,7 +34,12 @@ pub(super) struct Measuring {
 }
 
 impl Measuring {
-    pub(super) fn start(mut source: Source, interval: Duration, state: &Path, events: Events) -> Measuring {
+    pub(super) fn start(
+        mut source: Source,
+        config: &AgentConfig,
+        metrics: Metrics,
+        events: Events,
+    ) -> Measuring {
         let (rounds, mut asked) = mpsc::channel::<Round>(1);
         let sampler = tokio::spawn(async move {
             while let Some(round) = asked.recv().await {
@@ -40,9 +47,10 @@ impl Measuring {
                 events.tell(News::Sampled { round, readings });
             }
         });
-        let interval = DurationMs(interval.as_millis() as u64);
-        let file = TotalsFile::open(state);
+        let interval = DurationMs(config.gpu_sample_interval.as_millis() as u64);
+        let file = TotalsFile::open(&config.state);
         Measuring {
+            metrics,
             meter: Meter::new(interval, file.totals().clone()),
             file: Arc::new(Mutex::new(file)),
             interval,
@@ -81,9 +89,13 @@ impl Measuring {
 }
 
 impl Agent {
-    /// Starts a sample if one is due and the last one has finished.
-    pub(super) fn sample_if_due(&mut self) {
+    /// Updates the metrics, and starts a sample if one is due and the last one has finished.
+    pub(super) fn measure(&mut self) {
         let now_ms = now().boot_ms;
+        self.measuring.metrics.set_connected(self.outbox.is_some());
+        if self.measuring.meter.report(now_ms).is_none() {
+            self.measuring.metrics.forget_sample();
+        }
         if self.measuring.is_sampling || now_ms < self.measuring.due_ms {
             return;
         }
@@ -98,7 +110,17 @@ impl Agent {
 
     pub(super) fn take_sample(&mut self, round: &Round, readings: &Readings) {
         self.measuring.is_sampling = false;
+        let now_ms = now().boot_ms;
+        if let Some(problem) = &readings.problem
+            && self.measuring.meter.report(now_ms).is_none_or(|last| last.problem.is_empty())
+        {
+            tracing::warn!(problem, "the use of some GPUs is unknown");
+        }
         self.measuring.meter.add(round, readings);
+        if let Some(report) = self.measuring.meter.report(now_ms) {
+            let took = Duration::from_millis(now_ms.saturating_sub(round.at_ms));
+            self.measuring.metrics.sampled(report, self.machine.live_pods().count(), took);
+        }
         self.measuring.meter.keep_totals(|epoch| self.machine.owes_end(epoch));
         self.measuring.save();
         self.send_use();

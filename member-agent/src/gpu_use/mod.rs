@@ -7,10 +7,14 @@
 //! A GPU without a sample is unknown, never idle. Nothing here may delay the agent's loop.
 
 mod cpu;
+mod exporters;
+#[cfg(test)]
+mod exporters_tests;
 mod meter;
 #[cfg(test)]
 mod meter_tests;
 mod nvml;
+mod page;
 mod processes;
 mod sample;
 mod source;

@@ -1,16 +1,18 @@
 //! Chooses where a member's samples come from.
 
-use std::path::Path;
 use std::sync::Arc;
 
 use muster_model::GpuSource;
 use parking_lot::Mutex;
 
 use super::cpu::CpuSource;
+use super::exporters::{Route, Scraper};
 use super::nvml::NvmlSource;
 use super::sample::{Holder, Readings};
 use crate::backend::Opened;
+use crate::backend::kubernetes::KubernetesBackend;
 use crate::backend::simulated::Activity;
+use crate::config::AgentConfig;
 use crate::gpus::MachineGpus;
 
 /// The origin of a member's samples.
@@ -20,7 +22,7 @@ pub(crate) enum Source {
     /// Processes have GPUs that are only declared.
     Cpu(CpuSource),
     Nvml(NvmlSource),
-    Cluster,
+    Exporters(KubernetesBackend, Scraper),
 }
 
 impl Source {
@@ -28,13 +30,17 @@ impl Source {
         opened: &Opened,
         kind: GpuSource,
         gpus: Arc<Mutex<MachineGpus>>,
-        state: &Path,
+        config: &AgentConfig,
     ) -> Source {
         match opened {
-            Opened::Cluster(_) => Source::Cluster,
+            Opened::Cluster(cluster) => {
+                let is_inside = config.access.is_in_cluster();
+                let route = if is_inside { Route::direct() } else { Route::ApiServer(cluster.client()) };
+                Source::Exporters(cluster.clone(), Scraper::new(route, config.gpu_sample_interval))
+            }
             Opened::Here(backend) if backend.capabilities().simulated => Source::Script,
-            Opened::Here(_) if kind == GpuSource::Nvml => Source::Nvml(NvmlSource::new(gpus, state)),
-            Opened::Here(_) => Source::Cpu(CpuSource::new(state)),
+            Opened::Here(_) if kind == GpuSource::Nvml => Source::Nvml(NvmlSource::new(gpus, &config.state)),
+            Opened::Here(_) => Source::Cpu(CpuSource::new(&config.state)),
         }
     }
 
@@ -44,7 +50,7 @@ impl Source {
             Source::Script => Readings::simulated(holders, scripted),
             Source::Cpu(cpu) => tokio::task::block_in_place(|| cpu.read(holders)),
             Source::Nvml(nvml) => tokio::task::block_in_place(|| nvml.read(holders)),
-            Source::Cluster => Readings::default(),
+            Source::Exporters(cluster, scraper) => scraper.read(cluster.exporters(), holders).await,
         }
     }
 }

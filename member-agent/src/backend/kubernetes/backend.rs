@@ -18,6 +18,7 @@ use super::connect::{Access, ConnectError};
 use super::courier::Courier;
 use super::device_watch::follow_devices;
 use super::documents::ClusterDocuments;
+use super::exporters::Exporter;
 use super::fenced::open_deadlines;
 use super::fencing::{FenceConfig, Fencing, serve};
 use super::files::NO_IMAGE;
@@ -196,6 +197,15 @@ impl KubernetesBackend {
     pub fn pod_copy_mib(&self) -> Option<u64> {
         let copies = self.inner.dataset_volume.is_none() && self.inner.helper_image.is_some();
         copies.then_some(datasets::POD_COPY_MIB)
+    }
+
+    /// Returns the GPU exporters that run on the cluster.
+    pub(crate) fn exporters(&self) -> Vec<Exporter> {
+        self.inner.view.exporters()
+    }
+
+    pub(crate) fn client(&self) -> kube::Client {
+        self.inner.calls.client.clone()
     }
 
     pub fn inventory(&self) -> Inventory {

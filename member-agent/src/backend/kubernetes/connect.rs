@@ -54,7 +54,7 @@ pub enum ConnectError {
 
 impl Access {
     /// Whether the cluster is the one that the agent runs in.
-    fn is_in_cluster(&self) -> bool {
+    pub(crate) fn is_in_cluster(&self) -> bool {
         let inside = std::env::var_os("KUBERNETES_SERVICE_HOST").is_some();
         *self == Access::default() && inside && std::env::var_os("KUBECONFIG").is_none()
     }

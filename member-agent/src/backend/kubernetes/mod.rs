@@ -27,6 +27,7 @@ mod device_watch;
 mod devices;
 mod documents;
 mod exec;
+mod exporters;
 #[cfg(test)]
 mod fake_cluster;
 mod features;
@@ -80,6 +81,7 @@ use serde_json::Value;
 
 pub use backend::{KubernetesBackend, PodExtras};
 pub use connect::{Access, ConnectError};
+pub(crate) use exporters::Exporter;
 pub use fencing::{FenceConfig, Fencing};
 pub use files::run_files_helper;
 pub use inventory::{ClusterNodes, Inventory};

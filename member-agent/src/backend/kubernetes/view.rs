@@ -10,6 +10,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use super::devices::Devices;
+use super::exporters::Exporter;
 use super::interruptions::Interruptions;
 use super::labels::OWNER;
 use super::node::{Interner, NodeView};
@@ -80,6 +81,7 @@ struct GpusFailed {
 pub(super) struct Taken {
     node: Arc<str>,
     takes: Amounts,
+    exporter: Option<Box<Exporter>>,
 }
 
 /// The part of a Pod that the view caches.
@@ -117,7 +119,8 @@ impl View {
         let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref());
         match node {
             Some(node) if !matches!(phase, Some("Succeeded" | "Failed")) => {
-                PodNews::Other(key, Taken { node: node.into(), takes: requests::of_pod(pod) })
+                let exporter = Exporter::of(pod).map(Box::new);
+                PodNews::Other(key, Taken { node: node.into(), takes: requests::of_pod(pod), exporter })
             }
             _ => PodNews::Nothing(key),
         }
@@ -271,6 +274,11 @@ impl View {
     /// Our Pods, by id.
     pub(super) fn own(&self) -> Vec<Seen> {
         self.lock().own.values().cloned().collect()
+    }
+
+    /// The GPU exporters that run on the cluster.
+    pub(super) fn exporters(&self) -> Vec<Exporter> {
+        self.lock().others.values().filter_map(|taken| taken.exporter.as_deref().cloned()).collect()
     }
 
     /// One of our Pods.

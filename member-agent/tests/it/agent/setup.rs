@@ -27,6 +27,7 @@ pub fn config(state: &Path, hub: &TestHub, backend: Backend) -> AgentConfig {
     AgentConfig {
         spot_notices: None,
         contact_file: None,
+        metrics_address: None,
         gpu_sample_interval: Duration::from_secs(1),
         replica: None,
         extras: PodExtras::default(),
