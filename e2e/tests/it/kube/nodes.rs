@@ -7,8 +7,9 @@ use muster_e2e::local::until_within;
 use serde_json::{Value, json};
 
 use super::gpus::books;
-use super::{LASTS, PATIENCE, World};
+use super::{LASTS, PATIENCE, TURN, World};
 use crate::chaos::verbs::{fault as fault_of, json as shown};
+use crate::console_routes::site::{User, entry};
 
 pub(super) async fn all(world: &World) {
     nodes_are_seen_through_the_hub(world).await;
@@ -16,6 +17,30 @@ pub(super) async fn all(world: &World) {
     a_node_is_drained_through_the_hub(world).await;
     a_node_that_is_killed_on_purpose_loses_no_job(world).await;
     pods_that_are_killed_on_purpose_start_again(world).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_console_shows_and_cordons_a_node() {
+    let _alone = TURN.lock().await;
+    let Some(world) = World::new().await else { return };
+    let admin = User(world.federation.api());
+    let here = runs(&world, "shown").await;
+    let name = here.node();
+    let page = admin.wait_for_job("team", "shown", "Running").await;
+    assert_eq!(json!([page["clusters"][0], page["pods"][0]["node"]]), json!([here.name, name]));
+
+    let _cordoned = world.at_end(here, &["uncordon", &name]);
+    let member = format!("clusters/{}", here.name);
+    for (action, status) in [("cordon", "Cordoned"), ("uncordon", "Ready")] {
+        let offers = admin.view(&format!("actions?kind=Node&name={name}")).await;
+        admin.send(&entry(&offers["actions"], "name", action)["request"]).await;
+        admin.wait_for(&member, |member| entry(&member["nodeList"], "name", &name)["status"] == status).await;
+        let audit = admin.view(&format!("audit?name={name}&last=1")).await;
+        assert_eq!(audit["records"][0]["detail"], action, "{audit}");
+    }
+    let gpus = entry(&admin.view(&member).await["nodeList"], "name", &name)["gpus"].clone();
+    assert_eq!(json!(gpus.as_array().map(Vec::len)), json!(COUNT));
+    world.finish("shown").await;
 }
 
 async fn nodes_are_seen_through_the_hub(world: &World) {

@@ -1,1 +1,77 @@
-//! The views of the console: filters, rights and previews.
+//! The table of jobs beyond one batch and in the archive, and the rights behind shared scans.
+
+use muster_proto::log::FEATURE_LEVEL;
+use serde_json::{Value, json};
+
+use super::identity::by;
+use super::world::{World, job};
+use crate::upkeep::upgrade::raise_to;
+
+const JOBS: &str = "/apis/batch/v1/namespaces/default/jobs";
+
+fn names(answer: &Value, list: &str) -> Vec<String> {
+    answer[list].as_array().unwrap().iter().map(|row| row["name"].as_str().unwrap().to_owned()).collect()
+}
+
+#[tokio::test]
+async fn a_scan_that_drops_rows_keeps_the_best() {
+    let world = World::new().await;
+    for batch in 0..11 {
+        let names: Vec<String> = (0..100).map(|number| format!("j{:04}", batch * 100 + number)).collect();
+        futures::future::join_all(names.iter().map(|name| world.make_job(name))).await;
+    }
+    for (query, want) in [
+        ("sort=name&offset=3&limit=2", ["j0003", "j0004"]),
+        ("sort=-name&offset=3&limit=2", ["j1096", "j1095"]),
+        ("sort=-gpus&limit=2", ["j0000", "j0001"]),
+        ("sort=name&offset=1098", ["j1098", "j1099"]),
+    ] {
+        let table = world.get(&format!("/muster/v1/jobs?{query}")).await.json();
+        assert_eq!(names(&table, "rows"), want, "{query}");
+        assert_eq!(table["total"], 1_100);
+    }
+}
+
+#[tokio::test]
+async fn archived_jobs_are_found_by_their_name() {
+    let world = World::new().await;
+    raise_to(&world.hub, FEATURE_LEVEL).await.unwrap();
+    let mut finished: Value = serde_json::from_str(&job("old")).unwrap();
+    finished["spec"]["completions"] = json!(0);
+    finished["spec"]["suspend"] = json!(false);
+    world.ask("POST", JOBS, finished.to_string()).await;
+    world.make_job("bold").await;
+    assert_eq!(world.hub.stale().archived_count(), 1);
+
+    assert_eq!(names(&world.get("/muster/v1/jobs").await.json(), "rows"), ["bold"]);
+    assert_eq!(
+        names(&world.get("/muster/v1/jobs?search=old&sort=name").await.json(), "rows"),
+        ["bold", "old"]
+    );
+    assert_eq!(names(&world.get("/muster/v1/search?text=old").await.json(), "hits"), ["old", "bold"]);
+    assert_eq!(world.get("/muster/v1/namespaces/default/jobs/old").await.text("/state"), "Complete");
+}
+
+#[tokio::test]
+async fn a_user_gets_no_rows_of_another_namespace() {
+    let world = World::with_dana("view").await;
+    world.ask("POST", "/api/v1/namespaces", json!({"metadata": {"name": "other"}}).to_string()).await;
+    world.ask("POST", "/apis/batch/v1/namespaces/other/jobs", job("theirs")).await;
+    world.make_job("ours").await;
+    for view in ["jobs?sort=name", "jobs/rows?ids=Job/default/ours,Job/other/theirs"] {
+        let path = format!("/muster/v1/{view}");
+        assert_eq!(names(&world.get(&path).await.json(), "rows"), ["ours", "theirs"]);
+        let request = by("dana", &[]).uri(path).body(String::new().into()).unwrap();
+        assert_eq!(names(&world.send(request).await.json(), "rows"), ["ours"], "{view}");
+    }
+}
+
+#[cfg(debug_assertions)]
+#[test]
+fn mutants_that_show_other_teams_rows_are_caught() {
+    let test: fn() = a_user_gets_no_rows_of_another_namespace;
+    muster_model::mutants::assert_each_is_caught(&[
+        ("scans_shared_between_teams", test),
+        ("rows_of_other_teams", test),
+    ]);
+}
