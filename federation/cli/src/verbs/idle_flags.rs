@@ -7,7 +7,7 @@ use clap::parser::ValueSource;
 use super::pick::JobName;
 
 /// Commands, with all their subcommands, whose subject has no namespace.
-const FLEET_WIDE: [&str; 17] = [
+const FLEET_WIDE: [&str; 18] = [
     "audit verify",
     "auth oidc",
     "auth whoami",
@@ -16,6 +16,7 @@ const FLEET_WIDE: [&str; 17] = [
     "ca",
     "chaos",
     "cluster",
+    "console",
     "gameday",
     "prices",
     "replicas",
@@ -172,6 +173,7 @@ mod tests {
         expect![[r#"
             apply
             run
+            notebook
             retry
             outputs
             new
@@ -193,6 +195,9 @@ mod tests {
             queue stop
             queue resume
             top
+            idle
+            idle postpone
+            idle resume
             cost
             events
             audit
