@@ -10,6 +10,9 @@ mod data_tests;
 mod growth_tests;
 #[cfg(test)]
 mod history_tests;
+pub mod idle;
+#[cfg(test)]
+mod idle_tests;
 #[cfg(test)]
 mod kueue_tests;
 #[cfg(test)]
