@@ -12,7 +12,7 @@ use nix::unistd::Pid;
 use serde_json::{Value, json};
 use tokio::process::Command;
 
-use super::{IMAGE, LASTS, PATIENCE, TURN, World};
+use super::{IMAGE, LASTS, PATIENCE, TURN, World, gpu_use};
 use crate::kubectl::run::Kubectl;
 
 /// The hub's address as seen from the first cluster.
@@ -44,6 +44,8 @@ async fn an_agent_runs_in_its_own_cluster() {
     let state = tempfile::tempdir().expect("a folder");
     by_kustomize(&world, cluster, state.path()).await;
     ready(&world, cluster, MEMBER).await;
+    gpu_use::an_agent_inside_needs_no_further_right(&world, cluster, job_on(&world, "near", LASTS, MEMBER))
+        .await;
 
     world.kubectl.ok_with("apply -f -", job_on(&world, "lasting", LASTS, MEMBER)).await;
     world.kubectl.ok("wait --for=jsonpath={.status.ready}=1 job/lasting --timeout=90s").await;
@@ -74,7 +76,13 @@ async fn by_kustomize(world: &World, cluster: &Handle, state: &Path) {
     let secret = printed.split("---\n").find(|object| object.contains("\"muster-join\"")).expect("a Secret");
     std::fs::write(folder.join("join.yaml"), secret).expect("written");
     let (name, tag) = MUSTER.rsplit_once(':').expect("a tag");
-    let own = json!({"resources": ["base", "join.yaml"], "images": [{"name": "muster", "newName": name, "newTag": tag}]});
+    let path = "/spec/template/spec/containers/0/args/-";
+    let often = json!([{"op": "add", "path": path, "value": "--gpu-sample-interval=2s"}]);
+    let own = json!({
+        "resources": ["base", "join.yaml"],
+        "images": [{"name": "muster", "newName": name, "newTag": tag}],
+        "patches": [{"target": {"kind": "StatefulSet"}, "patch": often.to_string()}],
+    });
     std::fs::write(folder.join("kustomization.yaml"), own.to_string()).expect("written");
     let said = world.on(cluster, &["apply", "-k", &folder.display().to_string()]).await;
     assert!(said.contains("statefulset.apps/muster-agent created"), "{said}");

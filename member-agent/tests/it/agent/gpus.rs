@@ -7,7 +7,7 @@ use muster_model::*;
 use tempfile::TempDir;
 
 use super::hub::{Seen, TestHub};
-use super::setup::{Agent, HUB, config, job, shell};
+use super::setup::{Agent, HUB, config, job, outcome, shell};
 
 const A100: &str = "NVIDIA A100-SXM4-80GB";
 
@@ -131,5 +131,101 @@ async fn errors_count_for_as_long_as_the_agent_lives_and_a_lost_driver_may_come_
     // The first GPU's ECC counts persist across later checks.
     machine.has(&[("GPU-a", A100, "ecc"), ("GPU-b", A100, "ecc")]);
     hub.until("none is left", has(0)).await;
+    agent.stop().await;
+}
+
+/// Returns the last report on an attempt's GPUs.
+fn use_of(seen: &Seen, epoch: u64) -> Option<&AttemptUse> {
+    seen.uses.last()?.attempts.iter().find(|attempt| attempt.epoch == Epoch(epoch))
+}
+
+/// Returns the pid of `tail -f FILE` as NVML names it. In the pod's own PID namespace it has another.
+fn follower_of(file: &Path) -> Option<u32> {
+    let line = format!("tail\0-f\0{}\0", file.display());
+    let mut processes = std::fs::read_dir("/proc").unwrap().flatten();
+    let found = processes.find(|process| {
+        std::fs::read(process.path().join("cmdline")).is_ok_and(|its| its == line.as_bytes())
+    })?;
+    found.file_name().to_str()?.parse().ok()
+}
+
+async fn until_percents(hub: &TestHub, epoch: u64, expected: &[Option<u8>]) -> Seen {
+    let is_expected = |used: &AttemptUse| used.gpus.iter().map(GpuUse::percent).eq(expected.iter().copied());
+    hub.until(&format!("{expected:?}"), |seen| use_of(seen, epoch).is_some_and(is_expected)).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nvml_gives_each_gpu_its_activity_and_no_answer_is_not_idle() {
+    let machine = Machine::new(&[("GPU-a", A100, "0"), ("GPU-b", A100, "87")]);
+    let hub = TestHub::start(HUB).await;
+    let agent = machine.agent(&hub);
+    hub.want(vec![machine.job(7, 2, "exec sleep 600")]).await;
+    let seen = until_percents(&hub, 7, &[Some(0), Some(87)]).await;
+    let used = use_of(&seen, 7).unwrap();
+    assert_eq!(seen.uses.last().unwrap().source, Some(UseSource::Nvml));
+    assert_eq!((used.gpus[1].memory_bytes, used.gpus[1].memory_total_bytes), (Some(1 << 30), Some(80 << 30)));
+    assert_eq!(used.quiet.at_most(IDLE_PERCENT), None);
+
+    machine.has(&[("GPU-a", A100, "0"), ("GPU-b", A100, "ok")]);
+    let seen = until_percents(&hub, 7, &[Some(0), None]).await;
+    assert_eq!(use_of(&seen, 7).unwrap().quiet.at_most(100), None);
+    assert!(seen.uses.last().unwrap().problem.contains("no activity for GPU 1"));
+    agent.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn halves_of_a_gpu_have_the_activity_of_their_own_processes() {
+    let machine = Machine::new(&[("GPU-a", A100, "70")]);
+    let hub = TestHub::start(HUB).await;
+    let agent = machine.agent(&hub);
+    let file = |epoch: u64| machine.0.path().join(epoch.to_string());
+    let half = |epoch: u64| {
+        let mut job = machine.job(epoch, 1, &format!("exec tail -f {}", file(epoch).display()));
+        job.requests[0].gpu_milli = 500;
+        job
+    };
+    hub.want(vec![half(7), half(8)]).await;
+    until_percents(&hub, 7, &[Some(70)]).await;
+    hub.until("both programs", |_| follower_of(&file(7)).is_some() && follower_of(&file(8)).is_some()).await;
+    let [busy, idle] = [7, 8].map(|epoch| follower_of(&file(epoch)).unwrap());
+    std::fs::write(machine.0.path().join("processes"), format!("{busy} 68\n{idle} 2\n")).unwrap();
+    until_percents(&hub, 7, &[Some(68)]).await;
+    until_percents(&hub, 8, &[Some(2)]).await;
+    agent.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_agent_continues_the_totals_and_starts_the_quiet_period_anew() {
+    let machine = Machine::new(&[("GPU-a", A100, "0")]);
+    let hub = TestHub::start(HUB).await;
+    let agent = machine.agent(&hub);
+    hub.want(vec![machine.job(7, 1, "exec sleep 600")]).await;
+    let has_rested = |used: &AttemptUse| used.quiet.at_most(0) >= Some(DurationMs::from_secs(3));
+    hub.until("three idle seconds", |seen| use_of(seen, 7).is_some_and(has_rested)).await;
+    agent.kill().await;
+
+    let agent = machine.agent(&hub);
+    let seen =
+        hub.until("the new agent's report", |seen| seen.hellos.len() > 1 && use_of(seen, 7).is_some()).await;
+    let first = seen.uses.iter().find_map(|report| report.attempts.first()).unwrap();
+    assert!(first.quiet.at_most(0) < Some(DurationMs::from_secs(3)), "{first:?}");
+    assert!(first.totals.idle_gpu_ms > 0, "{first:?}");
+    agent.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_older_hub_gets_no_samples() {
+    let machine = Machine::new(&[("GPU-a", A100, "50")]);
+    let hub = TestHub::start(HUB).await;
+    *hub.shared.takes_use.lock().unwrap() = false;
+    let agent = machine.agent(&hub);
+    // The job ends once the agent has measured it.
+    let totals = machine.0.path().join("state/gpu-use.json");
+    let script =
+        format!("until grep -qs 'measured_gpu_ms\": *[1-9]' {}; do sleep 0.1; done", totals.display());
+    hub.want(vec![machine.job(7, 1, &script)]).await;
+    let seen = hub.until("the end", |seen| outcome(seen.reports.get(&Epoch(7))).is_some()).await;
+    assert_eq!(seen.reports[&Epoch(7)].gpu_use.as_ref().unwrap().percent(), Some(50));
+    assert!(seen.uses.is_empty());
     agent.stop().await;
 }

@@ -37,6 +37,8 @@ pub struct Seen {
     pub log: Vec<u8>,
     pub log_end: Option<StreamChunk>,
     pub faults: Vec<(String, FaultNews)>,
+    /// The reports of GPU use since the last hello.
+    pub uses: Vec<UseReport>,
 }
 
 /// Everything shared with the test.
@@ -50,6 +52,8 @@ pub struct Shared {
     pub hint: Mutex<Option<String>>,
     /// The orders returned when the agent polls for faults.
     pub fault_orders: Mutex<Vec<FaultOrder>>,
+    /// Whether the hub announces that it knows reports of GPU use.
+    pub takes_use: Mutex<bool>,
     address: String,
     ahead: SignedDuration,
 }
@@ -94,6 +98,7 @@ impl TestHub {
             certificate_life: Mutex::new(Duration::from_secs(3600)),
             hint: Mutex::default(),
             fault_orders: Mutex::default(),
+            takes_use: Mutex::new(true),
             address: address.clone(),
             ahead,
         });
@@ -192,6 +197,7 @@ impl Shared {
                     seen.reports.extend(hello.attempts.iter().map(|report| (report.epoch, report.clone())));
                     seen.capacity = Some(hello.capacity.clone());
                     seen.hellos.push(hello);
+                    seen.uses.clear();
                 });
                 self.ack(0).await;
                 self.send_full().await;
@@ -224,7 +230,7 @@ impl Shared {
                 seen.log_end = chunk.eof.then_some(chunk);
             }),
             MemberMessage::Note(note) => self.seen.send_modify(|seen| seen.notes.push(note)),
-            MemberMessage::Use(_) => {}
+            MemberMessage::Use(report) => self.seen.send_modify(|seen| seen.uses.push(report)),
         }
     }
 
@@ -315,7 +321,12 @@ impl Federation for Service {
                 }
             }
         });
-        Ok(Response::new(Box::pin(ReceiverStream::new(receiver))))
+        let mut response: Response<Self::SessionStream> =
+            Response::new(Box::pin(ReceiverStream::new(receiver)));
+        if *self.0.takes_use.lock().unwrap() {
+            response.metadata_mut().insert(TAKES_USE, "1".parse().unwrap());
+        }
+        Ok(response)
     }
 
     /// Members call only when they were asked to, which this hub does not.

@@ -1,16 +1,20 @@
 // A simulated libnvidia-ml.so: the machine's GPUs are the lines of the file `gpus` beside this library.
 //
-//   UUID;NAME;STATE     STATE: ok, unopenable, mig, ecc
+//   UUID;NAME;STATE     STATE: ok, unopenable, mig, ecc, or the activity of a sound GPU in percent
+//
+// The lines of the file `processes` are the processes on every GPU: PID PERCENT
 //
 // As with the real library, the memory query is not supported by GPUs that share the machine's memory (here: GB10), errors are
 // counted only while a client is there, and the counts go with the last client.
 #define _GNU_SOURCE
+#include <ctype.h>
 #include <dlfcn.h>
 #include <libgen.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
-enum { SUCCESS = 0, UNINITIALIZED = 1, NOT_SUPPORTED = 3, NOT_FOUND = 6, DRIVER_NOT_LOADED = 9, UNKNOWN = 999 };
+enum { SUCCESS = 0, UNINITIALIZED = 1, NOT_SUPPORTED = 3, NOT_FOUND = 6, TOO_SMALL = 7, DRIVER_NOT_LOADED = 9, UNKNOWN = 999 };
 enum { MAX = 16 };
 
 struct gpu {
@@ -22,14 +26,18 @@ struct gpu {
 static struct gpu gpus[MAX];
 static int clients;
 
-// The number of GPUs in the file; below zero: there is no driver.
-static int read_gpus(void) {
+static FILE *open_beside(const char *name) {
     Dl_info self;
     char path[4096], folder[4096];
-    if (!dladdr((void *)read_gpus, &self)) return -1;
+    if (!dladdr((void *)open_beside, &self)) return NULL;
     snprintf(folder, sizeof folder, "%s", self.dli_fname);
-    snprintf(path, sizeof path, "%s/gpus", dirname(folder));
-    FILE *file = fopen(path, "r");
+    snprintf(path, sizeof path, "%s/%s", dirname(folder), name);
+    return fopen(path, "r");
+}
+
+// The number of GPUs in the file; below zero: there is no driver.
+static int read_gpus(void) {
+    FILE *file = open_beside("gpus");
     if (!file) return -1;
     struct gpu now[MAX] = {0};
     int count = 0;
@@ -100,10 +108,45 @@ int nvmlDeviceGetName(struct gpu *device, char *name, unsigned length) {
     return SUCCESS;
 }
 
-// All fields but the version stay 0.
-int nvmlDeviceGetMemoryInfo_v2(struct gpu *device, void *memory) {
-    (void)memory;
-    return strstr(device->name, "GB10") ? NOT_SUPPORTED : SUCCESS;
+struct memory {
+    unsigned version;
+    unsigned long long total, reserved, free, used;
+};
+
+// A GPU with an activity uses 1 of 80 GiB. For the others, all amounts stay 0.
+int nvmlDeviceGetMemoryInfo_v2(struct gpu *device, struct memory *memory) {
+    if (strstr(device->name, "GB10")) return NOT_SUPPORTED;
+    if (isdigit(device->state[0])) {
+        memory->total = 80ULL << 30;
+        memory->used = 1ULL << 30;
+    }
+    return SUCCESS;
+}
+
+int nvmlDeviceGetUtilizationRates(struct gpu *device, unsigned rates[2]) {
+    if (!isdigit(device->state[0])) return NOT_SUPPORTED;
+    rates[0] = (unsigned)atoi(device->state);
+    return SUCCESS;
+}
+
+struct process {
+    unsigned pid;
+    unsigned long long at;
+    unsigned percent, memory, encoder, decoder;
+};
+
+int nvmlDeviceGetProcessUtilization(struct gpu *device, struct process *processes, unsigned *count, unsigned long long since) {
+    (void)device, (void)since;
+    FILE *file = open_beside("processes");
+    if (!file) return NOT_FOUND;
+    struct process found[MAX] = {0};
+    unsigned room = *count;
+    *count = 0;
+    while (*count < MAX && fscanf(file, "%u %u", &found[*count].pid, &found[*count].percent) == 2) ++*count;
+    fclose(file);
+    if (!processes || room < *count) return TOO_SMALL;
+    memcpy(processes, found, *count * sizeof *found);
+    return SUCCESS;
 }
 
 int nvmlDeviceGetMigMode(struct gpu *device, unsigned *current, unsigned *pending) {
