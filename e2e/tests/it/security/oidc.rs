@@ -7,6 +7,7 @@ use muster_e2e::tools::in_ci;
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
+use crate::console_login::Browser;
 use crate::manual::block;
 use crate::terminal::{PATIENCE, Terminal};
 
@@ -61,8 +62,15 @@ async fn id_tokens_survive_an_outage_and_follow_key_rotation() {
     provider("up").await;
     shell.ok("sso", &list(&second), "JobList").await;
     shell.refused("sso", &list(&first), "not signed").await;
+    let browser = Browser::new(&shell, "cookies");
+    shell.ok("sso", &format!("kubectl config set-credentials id --token {second}"), "").await;
+    shell.ok("sso", "kubectl config set-context --current --user id", "").await;
+    let link = shell.ok("sso", "muster console --code", "oidc:ada").await;
+    let origin = browser.log_in(&link).await;
+    browser.get(&origin, "/muster/v1/session").await.assert(200, "oidc:ada");
     shell.ok("admin", "muster user disable oidc:ada", "").await;
     shell.wait_for("sso", &list(&second), "is disabled").await;
+    browser.get(&origin, "/muster/v1/session").await.assert(401, "is disabled");
     shell.ok("admin", "muster auth oidc remove", "").await;
     shell.wait_for("sso", &list(&second), "Unauthorized").await;
 }
