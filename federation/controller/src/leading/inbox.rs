@@ -113,11 +113,6 @@ impl LeaderInbox {
         lease.await.ok()?
     }
 
-    /// The first visible jobs that wait, with their reasons; `None` if this replica does not lead.
-    pub async fn queue(&self, limit: usize, visible: Visibility) -> Option<Waiting> {
-        self.waiting(limit, visible, None).await
-    }
-
     /// The first visible jobs that wait, in one ClusterQueue or anywhere; `None` if this replica does not lead.
     pub async fn waiting(&self, limit: usize, visible: Visibility, queue: Option<String>) -> Option<Waiting> {
         let (reply, waiting) = oneshot::channel();

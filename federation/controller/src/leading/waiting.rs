@@ -1,11 +1,12 @@
 //! The part of the queue that one user may see.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use muster_core::State;
 use muster_kubeapi::access::Visibility;
 use muster_leader::Leader;
-use muster_model::Key;
+use muster_model::{Key, kinds};
 
 use crate::clock::monotonic;
 
@@ -34,6 +35,8 @@ pub struct WaitingJob {
 pub(super) struct Filter<'a> {
     state: &'a State,
     visible: &'a Visibility,
+    /// The namespaces with visible jobs, unless all may have some. They rule out other teams' jobs faster than the rules do.
+    namespaces: Option<BTreeSet<&'a str>>,
     /// The LocalQueues of the ClusterQueue that is asked for.
     local_queues: Option<Vec<Key>>,
 }
@@ -42,7 +45,10 @@ impl<'a> Filter<'a> {
     pub(super) fn new(state: &'a State, visible: &'a Visibility, queue: Option<&str>) -> Filter<'a> {
         let queue: Option<Arc<str>> = queue.map(Arc::from);
         let local_queues = queue.as_ref().map(|queue| state.quotas().local_queues(queue).cloned().collect());
-        Filter { state, visible, local_queues }
+        let all: BTreeSet<&str> =
+            kinds::WORK.into_iter().flat_map(|(kind, ..)| visible.namespaces(kind)).collect();
+        let namespaces = (!all.contains("")).then_some(all);
+        Filter { state, visible, namespaces, local_queues }
     }
 
     fn shows(&self, job: &Key) -> bool {
@@ -52,7 +58,9 @@ impl<'a> Filter<'a> {
             local.namespace == job.namespace
                 && workload().is_some_and(|workload| workload.queue == local.name)
         };
-        self.local_queues.as_ref().is_none_or(|all| all.iter().any(is_in)) && self.visible.shows(job)
+        self.namespaces.as_ref().is_none_or(|all| all.contains(&*job.namespace))
+            && self.local_queues.as_ref().is_none_or(|all| all.iter().any(is_in))
+            && self.visible.shows(job)
     }
 }
 

@@ -3,5 +3,7 @@
 pub mod item;
 pub mod node_polls;
 pub mod pod;
+pub mod roster;
 pub mod scans;
+pub mod shared;
 pub mod templates;

@@ -1,70 +1,65 @@
 //! Lets the viewers of the console share scans of the state, so that their number costs little.
-//!
-//! A result is kept under the rights that it was made for. A user whose rights have changed therefore never gets an old one.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use muster_api::overview::Overview;
-use muster_kubeapi::access::Visibility;
 use muster_kubeapi::status::Status;
-use muster_model::{Key, mutant};
-use parking_lot::Mutex;
-use tokio::sync::{OnceCell, Semaphore};
+use tokio::sync::{Mutex, Semaphore};
 use tokio::time::Instant;
 
-/// How long a scan is shared.
-const LIFETIME: Duration = Duration::from_secs(2);
+use super::roster::Roster;
+use super::shared::{LIFETIME, Shared};
+
 /// How long the month's cost is shared. It reads the ledger, and changes slowly.
 const MONTH_LIFETIME: Duration = Duration::from_secs(15);
-/// The most results that one [`Shared`] keeps. Further ones are made for each request.
-const RESULTS_MAX: usize = 256;
 /// The most scans at a time, so that they leave cores for the hub's work.
 const RUNNING_MAX: usize = 2;
 
 /// The shared results of one replica.
 pub struct Scans {
-    pub pages: Shared<Arc<JobPage>>,
-    pub overviews: Shared<Arc<Overview>>,
     pub months: Shared<Option<String>>,
     /// Whole answers, as JSON.
     pub answers: Shared<Bytes>,
+    /// The newest roster, and the time until which it answers requests.
+    roster: Mutex<(Weak<Roster>, Instant)>,
     running: Arc<Semaphore>,
-}
-
-/// The order and the counts of one page of jobs. Its rows are read for each request.
-pub struct JobPage {
-    pub keys: Vec<Key>,
-    pub total: u64,
-    pub states: BTreeMap<String, u64>,
-}
-
-/// Recent results, by the viewer's rights and the request.
-pub struct Shared<T> {
-    lifetime: Duration,
-    slots: Mutex<BTreeMap<(String, Visibility), Slot<T>>>,
-}
-
-struct Slot<T> {
-    began: Instant,
-    result: Arc<OnceCell<T>>,
 }
 
 impl Default for Scans {
     fn default() -> Scans {
         Scans {
-            pages: Shared::new(LIFETIME),
-            overviews: Shared::new(LIFETIME),
             months: Shared::new(MONTH_LIFETIME),
             answers: Shared::new(LIFETIME),
+            roster: Mutex::new((Weak::new(), Instant::now())),
             running: Arc::new(Semaphore::new(RUNNING_MAX)),
         }
     }
 }
 
 impl Scans {
+    /// Returns a recent roster, or else makes one. Requests that arrive meanwhile wait for it.
+    ///
+    /// # Errors
+    /// Those of `make`.
+    pub async fn roster(
+        &self,
+        make: impl Future<Output = Result<Roster, Status>>,
+    ) -> Result<Arc<Roster>, Status> {
+        let asked = Instant::now();
+        let mut newest = self.roster.lock().await;
+        if asked < newest.1
+            && let Some(roster) = newest.0.upgrade()
+        {
+            return Ok(roster);
+        }
+        let began = Instant::now();
+        let roster = Arc::new(make.await?);
+        *newest = (Arc::downgrade(&roster), began + roster.lifetime());
+        tokio::spawn(keep(Arc::clone(&roster)));
+        Ok(roster)
+    }
+
     /// Runs a scan on the blocking thread pool, when it has its turn.
     ///
     /// # Errors
@@ -82,43 +77,7 @@ impl Scans {
     }
 }
 
-impl<T: Clone> Shared<T> {
-    fn new(lifetime: Duration) -> Shared<T> {
-        Shared { lifetime, slots: Mutex::default() }
-    }
-
-    /// Returns a recent result for the same rights and request, or else makes one. Errors are not kept.
-    pub async fn get(
-        &self,
-        visible: &Visibility,
-        request: &str,
-        make: impl Future<Output = Result<T, Status>>,
-    ) -> Result<T, Status> {
-        let result = self.slot(visible, request);
-        result.get_or_try_init(|| make).await.cloned()
-    }
-
-    fn slot(&self, visible: &Visibility, request: &str) -> Arc<OnceCell<T>> {
-        let mut slots = self.slots.lock();
-        let now = Instant::now();
-        // A slow scan stays while it runs, or else its viewers would start further ones.
-        slots.retain(|_, slot| now - slot.began < self.lifetime || slot.is_running());
-        let key = (request.to_owned(), visible.clone());
-        if mutant!(scans_shared_between_teams)
-            && let Some((_, slot)) = slots.iter().find(|((other, _), _)| other == request)
-        {
-            return Arc::clone(&slot.result);
-        }
-        if slots.len() >= RESULTS_MAX && !slots.contains_key(&key) {
-            return Arc::default();
-        }
-        let slot = slots.entry(key).or_insert_with(|| Slot { began: now, result: Arc::default() });
-        Arc::clone(&slot.result)
-    }
-}
-
-impl<T> Slot<T> {
-    fn is_running(&self) -> bool {
-        !self.result.initialized() && Arc::strong_count(&self.result) > 1
-    }
+/// Holds a roster for its lifetime. Without viewers, a replica thus keeps no old state in memory.
+async fn keep(roster: Arc<Roster>) {
+    tokio::time::sleep(roster.lifetime()).await;
 }

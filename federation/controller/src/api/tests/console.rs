@@ -1,5 +1,7 @@
 //! The table of jobs beyond one batch and in the archive, and the rights behind shared scans.
 
+use std::time::Duration;
+
 use muster_proto::log::FEATURE_LEVEL;
 use serde_json::{Value, json};
 
@@ -30,6 +32,15 @@ async fn a_scan_that_drops_rows_keeps_the_best() {
         assert_eq!(names(&table, "rows"), want, "{query}");
         assert_eq!(table["total"], 1_100);
     }
+
+    // So many jobs make viewers share a roster, which must not outlast a change.
+    world.make_job("k").await;
+    let newest = async {
+        while world.get("/muster/v1/jobs?limit=1").await.json()["total"] != 1_101 {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), newest).await.unwrap();
 }
 
 #[tokio::test]
@@ -58,11 +69,14 @@ async fn a_user_gets_no_rows_of_another_namespace() {
     world.ask("POST", "/api/v1/namespaces", json!({"metadata": {"name": "other"}}).to_string()).await;
     world.ask("POST", "/apis/batch/v1/namespaces/other/jobs", job("theirs")).await;
     world.make_job("ours").await;
-    for view in ["jobs?sort=name", "jobs/rows?ids=Job/default/ours,Job/other/theirs"] {
+    let rows = "jobs/rows?ids=Job/default/ours,Job/other/theirs";
+    for (view, list) in
+        [("jobs?sort=name", "rows"), (rows, "rows"), ("search?text=r", "hits"), ("search?text=rs", "hits")]
+    {
         let path = format!("/muster/v1/{view}");
-        assert_eq!(names(&world.get(&path).await.json(), "rows"), ["ours", "theirs"]);
+        assert_eq!(names(&world.get(&path).await.json(), list), ["ours", "theirs"]);
         let request = by("dana", &[]).uri(path).body(String::new().into()).unwrap();
-        assert_eq!(names(&world.send(request).await.json(), "rows"), ["ours"], "{view}");
+        assert_eq!(names(&world.send(request).await.json(), list), ["ours"], "{view}");
     }
 }
 

@@ -6,10 +6,10 @@ use muster_api::overview::Attention;
 use muster_core::State;
 use muster_kubeapi::access::Visibility;
 use muster_model::{
-    DurationMs, IdleAction, IdleWarning, Job, JobPhase, Key, MemberName, Object, PendingReason, TimeMs, kinds,
+    DurationMs, IdleAction, IdleWarning, Job, JobPhase, Key, MemberName, Object, SilenceCause, TimeMs, kinds,
 };
 
-use super::{fleet, listing};
+use super::{fleet, listing, rows};
 use crate::api::own::job_names;
 
 const FINDINGS_MAX: usize = 50;
@@ -81,7 +81,7 @@ impl Findings {
                 && self.now.since(finish.at) < DurationMs::HOUR
             {
                 self.add(Reason::JobFailed, key, || Wording {
-                    message: format!("Failed: {}", failure.message),
+                    message: failure.message.to_string(),
                     next_step: format!("Read its log with `muster logs {}`.", arguments(key)),
                     since: Some(finish.at),
                 });
@@ -97,17 +97,15 @@ impl Findings {
                 next_step: format!("See the cause with `muster why {}`, or cancel the job.", arguments(key)),
                 since: Some(waiting.since),
             });
-        } else if let Some(pending) = job.workload.as_ref().and_then(|workload| workload.pending.as_ref())
-            && is_lasting(pending.reason)
-        {
-            self.add_never_starts(key, job.queued_at, &pending.message, None);
+        } else if let Some(obstacle) = rows::lasting_obstacle(job) {
+            self.add_never_starts(key, job.queued_at, obstacle, None);
         }
     }
 
     pub fn add_never_starts(&mut self, job: &Key, since: TimeMs, reason: &str, fix: Option<String>) {
         let ask = || format!("See the smallest change with `muster why {}`", arguments(job));
         self.add(Reason::NeverStarts, job, || Wording {
-            message: format!("Cannot start: {reason}"),
+            message: reason.to_owned(),
             next_step: fleet::sentence(&fix.unwrap_or_else(ask)),
             since: Some(since),
         });
@@ -179,8 +177,9 @@ impl Findings {
         let name = &object.key.name;
         if let Some(silence) = status.silence() {
             let fact = silence.fact(&MemberName::new(&**name), Some(self.now));
+            let subject = if silence.cause == SilenceCause::Agent { "Member " } else { "" };
             self.add(Reason::MemberLost, &object.key, || Wording {
-                message: format!("No contact: {fact}"),
+                message: format!("{subject}{fact}"),
                 next_step: format!(
                     "Check its agent and network. If its jobs no longer run, release them with `muster declare-lost cluster/{name}`."
                 ),
@@ -209,14 +208,6 @@ impl Findings {
             alike.insert(key.clone(), wording());
         }
     }
-}
-
-/// Whether a job waits for a change of its own spec or of its queue.
-fn is_lasting(reason: PendingReason) -> bool {
-    matches!(
-        reason,
-        PendingReason::ExceedsMaxQuota | PendingReason::NoMatchingFlavor | PendingReason::Misconfigured
-    )
 }
 
 fn idle(key: &Key, warning: &IdleWarning, now: TimeMs) -> Wording {

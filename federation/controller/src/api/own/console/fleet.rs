@@ -10,7 +10,7 @@ use muster_core::{GpuStates, State};
 use muster_kubeapi::access::Visibility;
 use muster_kubeapi::cron::Schedule;
 use muster_model::{
-    Availability, ClockDrift, Cluster, ClusterStatus, FleetUse, GameDayPhase, GpuSource, MemberName,
+    Availability, ClockDrift, Cluster, ClusterStatus, FleetUse, GameDayPhase, GpuSource, Key, MemberName,
     MicroUsd, Object, PoolConditionKind, TimeMs, TransferPhase, UseSource, kinds,
 };
 use muster_placement::{View, member_price};
@@ -35,6 +35,14 @@ pub struct Members<'a> {
     prices: View,
     /// The burst pools by the members that they made.
     pools: BTreeMap<&'a MemberName, &'a str>,
+}
+
+/// The visible jobs on one member, and their prices there.
+#[derive(Default)]
+struct Running {
+    jobs: BTreeSet<Key>,
+    hourly: MicroUsd,
+    idle_hourly: MicroUsd,
 }
 
 /// Answers with the parts of the fleet that the user may list.
@@ -88,7 +96,9 @@ impl<'a> Members<'a> {
             let price = member_price(&self.prices, cluster, &model).map(|price| price.to_string());
             models.push(FleetModel { model: model.to_string(), gpus: gpus(of_model.total()), price });
         }
-        let (jobs, hourly) = self.running_on(&name);
+        let own = self.running_on(&name);
+        // The price of other teams' idle GPUs is their money.
+        states.idle_hourly = own.idle_hourly;
         let location = &cluster.spec.location;
         Some(FleetMember {
             name: name.to_string(),
@@ -102,26 +112,25 @@ impl<'a> Members<'a> {
             gpus: gpu_counts(&states),
             fragmented: gpus(fragmented(cluster).min(states.free)),
             models,
-            jobs,
-            hourly: hourly.to_string(),
+            jobs: own.jobs.len() as u64,
+            hourly: own.hourly.to_string(),
             conditions: self.conditions(&name, cluster),
             pool: self.pools.get(&name).map(|pool| (*pool).to_owned()),
             simulated: is_simulated(object, self.fleet),
         })
     }
 
-    /// Returns the number of visible jobs on a member, and their price per hour there.
-    fn running_on(&self, member: &MemberName) -> (u64, MicroUsd) {
-        let mut jobs = BTreeSet::new();
-        let mut hourly = MicroUsd(0);
+    fn running_on(&self, member: &MemberName) -> Running {
+        let mut running = Running::default();
         for (holder, attempt) in lost::attempts_on(self.state, member) {
             let job = holder.whole();
             if self.visible.shows(&job) {
-                jobs.insert(job);
-                hourly += attempt.hourly();
+                running.jobs.insert(job);
+                running.hourly += attempt.hourly();
+                running.idle_hourly += GpuStates::of(attempt, self.fleet).idle_hourly;
             }
         }
-        (jobs.len() as u64, hourly)
+        running
     }
 
     fn conditions(&self, name: &MemberName, cluster: &Cluster) -> Vec<MemberCondition> {
@@ -208,9 +217,14 @@ pub fn drift(drift: &ClockDrift) -> String {
     format!("Its clock drifts by {} ppm, so its jobs are not replaced after a timeout", drift.ppm)
 }
 
-/// Gives a message a capital and a full stop.
+/// Gives a message a full stop, and a capital unless it starts with a name such as `gpu-2` or `site:`.
 pub fn sentence(message: &str) -> String {
-    let mut letters = message.trim_end_matches('.').chars();
+    let message = message.trim_end_matches('.');
+    let first_word = message.split(' ').next().unwrap_or_default();
+    if !first_word.chars().all(char::is_alphabetic) {
+        return format!("{message}.");
+    }
+    let mut letters = message.chars();
     let first = letters.next().map(|letter| letter.to_ascii_uppercase().to_string()).unwrap_or_default();
     format!("{first}{}.", letters.as_str())
 }

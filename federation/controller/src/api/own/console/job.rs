@@ -14,7 +14,7 @@ use muster_kubeapi::kinds::labels;
 use muster_kubeapi::status::Status;
 use muster_model::{
     Attempt, CostKind, CostLine, Epoch, FleetUse, IndexSet, Job, Key, MicroUsd, Object, Rejection, Run,
-    TimeMs, kinds,
+    RunPhase, TimeMs, kinds,
 };
 use muster_proto::federation::PodPhase;
 
@@ -53,7 +53,7 @@ pub async fn answer(call: &Call, namespace: &str, name: &str) -> Answered {
     let mut detail = stored(&state, &call.api.hub.gpu_use(), &object, now()).ok_or_else(missing)?;
     detail.headline = headline::of(call, &state, &object, &detail.row).await;
     lookup::settled(call).await?;
-    let pods = pods_of(call, &object);
+    let pods = pods_of(call, &object, &detail.runs);
     detail.indexes = object.job().and_then(|job| indexes(job, &pods));
     if authz::has(call, &Action::new("list", kinds::POD).within(namespace)) {
         detail.pods_left_out = pods.len().saturating_sub(PODS_MAX) as u64;
@@ -172,10 +172,15 @@ fn line(kind: CostKind, amount: MicroUsd, basis: &str) -> PriceLine {
 }
 
 /// Returns a job's pods: failed ones first, and then the newest attempt's.
-fn pods_of(call: &Call, object: &Object) -> Vec<Arc<MirroredPod>> {
+fn pods_of(call: &Call, object: &Object, runs: &[JobRun]) -> Vec<Arc<MirroredPod>> {
+    // A preemption, a drain or a suspension also leaves failed pods, which must not hide the running ones.
+    let stopped = runs.iter().filter(|run| run.phase == RunPhase::Stopped.word());
+    let stopped: BTreeSet<u64> = stopped.filter_map(|run| run.epoch.parse().ok()).collect();
     let mut pods = call.api.mirrors.of_job(&object.key, object.meta.uid);
     pods.sort_by_key(|mirror| {
-        (mirror.pod.phase != PodPhase::Failed, Reverse(mirror.pod.epoch), mirror.pod.index)
+        let pod = &mirror.pod;
+        let has_failed = pod.phase == PodPhase::Failed && !stopped.contains(&pod.epoch.0);
+        (!has_failed, Reverse(pod.epoch), pod.index)
     });
     pods
 }

@@ -12,9 +12,11 @@ use muster_kubeapi::status::Status;
 use muster_model::{Key, Kind, Object, kinds};
 use serde::Serialize;
 
+use super::rows;
 use crate::api::access::authz;
 use crate::api::http::call::Call;
 use crate::api::http::respond::{self, Answered};
+use crate::api::items::roster::{Brief, Roster};
 
 /// Returns what the request's user may list.
 pub fn visibility(call: &Call) -> Visibility {
@@ -34,9 +36,32 @@ pub fn listed<'a>(
     })
 }
 
-/// Returns the visible jobs of all kinds that are in memory.
-pub fn jobs<'a>(state: &'a State, visible: &'a Visibility) -> impl Iterator<Item = &'a Arc<Object>> {
-    kinds::WORK.into_iter().flat_map(move |(kind, ..)| listed(state, visible, kind))
+/// Returns the jobs in memory as they were at most two seconds ago.
+///
+/// # Errors
+/// 503 without a leader.
+pub async fn roster(call: &Call) -> Result<Arc<Roster>, Status> {
+    let walk = async {
+        let state = call.newest().await?;
+        call.api.scans.run(move || Roster::new(state, brief)).await
+    };
+    call.api.scans.roster(Box::pin(walk)).await
+}
+
+/// Sums up a job for the roster.
+pub fn brief(object: &Arc<Object>) -> Option<Brief> {
+    let job = object.job()?;
+    let state = rows::state_of(object, job);
+    Some(Brief {
+        object: Arc::clone(object),
+        created: object.meta.created,
+        queued_at: job.queued_at,
+        gpu_milli: job.spec.total_request().gpu_milli,
+        rank: rows::STATES.iter().position(|known| *known == state)?,
+        is_live: job.is_live(),
+        has_run: rows::has_run(job),
+        has_trouble: rows::has_trouble(job),
+    })
 }
 
 /// Returns the visible archived jobs with exactly this name.

@@ -9,16 +9,17 @@ use muster_api::routes;
 use muster_core::{GpuStates, State};
 use muster_kubeapi::access::Visibility;
 use muster_kubeapi::status::Status;
-use muster_model::{FleetUse, Job, Key, MicroUsd, Object, TimeMs, kinds};
+use muster_model::{FleetUse, Key, MicroUsd, Object, TimeMs, kinds};
 use muster_placement::Verdict;
 
 use super::attention::Findings;
-use super::rows::{self, Columns};
+use super::rows::STATES;
 use super::{fleet, listing, requests};
 use crate::api::access::authz;
 use crate::api::http::call::Call;
 use crate::api::http::query;
 use crate::api::http::respond::{self, Answered};
+use crate::api::items::roster::{Brief, Roster};
 use crate::api::own::gpu_counts::{gpu_counts, gpus};
 use crate::api::own::history;
 use crate::api::own::other_teams::hidden_in;
@@ -49,29 +50,30 @@ pub async fn answer(call: &Call) -> Answered {
     let query: NamespaceQuery = query::of(call)?;
     let namespace = query.namespace.as_deref();
     let visible = listing::visibility(call);
-    let scan = Box::pin(scanned(call, &visible, namespace));
-    let shared = call.api.scans.overviews.get(&visible, listing::request_of(call), scan).await?;
+    let roster = listing::roster(call).await?;
+    let scan = Box::pin(scanned(call, &roster, &visible, namespace));
+    let shared = roster.overviews.get(&visible, listing::request_of(call), scan).await?;
     let overview = Overview { month: Box::pin(month(call, namespace)).await, ..Overview::clone(&shared) };
     respond::answer(&routes::OVERVIEW, &overview)
 }
 
 async fn scanned(
     call: &Call,
+    roster: &Arc<Roster>,
     visible: &Visibility,
     namespace: Option<&str>,
 ) -> Result<Arc<Overview>, Status> {
-    let state = call.newest().await?;
     let scan = {
-        let state = state.clone();
+        let roster = Arc::clone(roster);
         let fleet = call.api.hub.gpu_use();
         let within = visible.clone().within(namespace);
         let visible = visible.clone();
         move || {
             let mut findings = Findings::new(now());
-            let sums = JobSums::of(&state, &fleet, &within, &mut findings);
-            findings.look_at_budgets(&state, &within);
-            findings.look_at_fleet(&state, &visible);
-            (overview(&state, &fleet, &visible, &sums), sums.oldest, findings)
+            let sums = JobSums::of(&roster, &fleet, &within, &mut findings);
+            findings.look_at_budgets(&roster.state, &within);
+            findings.look_at_fleet(&roster.state, &visible);
+            (overview(&roster.state, &fleet, &visible, &sums), sums.oldest, findings)
         }
     };
     let (mut overview, oldest, mut findings) = call.api.scans.run(scan).await?;
@@ -89,8 +91,8 @@ async fn scanned(
     }
     overview.attention = findings.most_urgent();
     for item in &mut overview.attention {
-        item.message = hidden_in(&item.message, &state, visible, "");
-        item.next_step = hidden_in(&item.next_step, &state, visible, "");
+        item.message = hidden_in(&item.message, &roster.state, visible, "");
+        item.next_step = hidden_in(&item.next_step, &roster.state, visible, "");
     }
     Ok(Arc::new(overview))
 }
@@ -104,6 +106,8 @@ fn overview(state: &State, fleet: &FleetUse, visible: &Visibility, sums: &JobSum
         simulated |= fleet::is_simulated(member, fleet);
         state.gpu_states(member, fleet).into_values().for_each(|states| of_members += states);
     }
+    // The price of other teams' idle GPUs is their money.
+    of_members.idle_hourly = sums.gpus.idle_hourly;
     Overview {
         gpus: gpu_counts(if visible.shows(&Key::cluster("")) { &of_members } else { &sums.gpus }),
         members,
@@ -140,31 +144,41 @@ async fn month(call: &Call, namespace: Option<&str>) -> Option<String> {
 }
 
 impl JobSums {
-    fn of(state: &State, fleet: &FleetUse, visible: &Visibility, findings: &mut Findings) -> JobSums {
-        let columns = Columns::new(state, fleet, now());
+    fn of(roster: &Roster, fleet: &FleetUse, visible: &Visibility, findings: &mut Findings) -> JobSums {
         let mut sums = JobSums::default();
-        for object in listing::jobs(state, visible) {
-            let Some(job) = object.job() else { continue };
-            findings.look_at_job(object, job);
-            if job.is_live() {
-                sums.running += 1;
-                sums.hourly += columns.hourly(object);
-                sums.gpus += columns.gpu_states(object);
-                let member = rows::clusters(job).next().and_then(|name| state.get(&Key::cluster(name)));
-                sums.is_simulated |= member.is_some_and(|member| fleet::is_simulated(member, fleet));
-            } else if matches!(rows::state_of(object, job), "Queued" | "Reserved") {
-                sums.add_waiting(object, job);
+        for brief in roster.jobs(visible) {
+            if brief.has_trouble
+                && let Some(job) = brief.object.job()
+            {
+                findings.look_at_job(&brief.object, job);
+            }
+            if brief.is_live {
+                sums.add_running(&roster.state, fleet, &brief.object);
+            } else if matches!(STATES[brief.rank], "Queued" | "Reserved") {
+                sums.add_waiting(brief);
             }
         }
         sums
     }
 
-    fn add_waiting(&mut self, object: &Object, job: &Job) {
+    fn add_running(&mut self, state: &State, fleet: &FleetUse, object: &Object) {
+        self.running += 1;
+        for (_, attempt) in state.attempts_of(object) {
+            self.hourly += attempt.hourly();
+            self.gpus += GpuStates::of(attempt, fleet);
+            if !self.is_simulated {
+                let member = state.get(&Key::cluster(attempt.assignment.member.as_str()));
+                self.is_simulated = member.is_some_and(|member| fleet::is_simulated(member, fleet));
+            }
+        }
+    }
+
+    fn add_waiting(&mut self, job: &Brief) {
         self.waiting += 1;
-        self.waiting_gpu_milli = self.waiting_gpu_milli.saturating_add(job.spec.total_request().gpu_milli);
+        self.waiting_gpu_milli = self.waiting_gpu_milli.saturating_add(job.gpu_milli);
         let place = self.oldest.partition_point(|(since, _)| *since <= job.queued_at);
         if place < EXPLAINED_MAX {
-            self.oldest.insert(place, (job.queued_at, object.key.clone()));
+            self.oldest.insert(place, (job.queued_at, job.object.key.clone()));
             self.oldest.truncate(EXPLAINED_MAX);
         }
     }

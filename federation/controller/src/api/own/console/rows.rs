@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use muster_api::job_table::JobRow;
 use muster_core::{Bill, GpuStates, State};
 use muster_kubeapi::kinds::job_state;
-use muster_model::{FleetUse, Job, JobPhase, Key, MicroUsd, Object, TimeMs};
+use muster_model::{FleetUse, Job, JobPhase, Key, MicroUsd, Object, PendingReason, TimeMs};
 
 use crate::api::own::gpu_counts::{gpus, job_ref};
 
@@ -97,7 +97,7 @@ impl<'a> Columns<'a> {
     /// Returns the cost so far, as `muster why` shows it.
     pub fn cost(&self, object: &Object) -> MicroUsd {
         // Most jobs of a large table have never run, and need no search for Runs.
-        if object.job().is_none_or(|job| job.attempts == 0 && job.spread.is_none() && !job.is_live()) {
+        if object.job().is_none_or(|job| !has_run(job)) {
             return MicroUsd(0);
         }
         let open = self.state.attempts_of(object).map(|(_, attempt)| Bill::of(attempt, self.now).total());
@@ -115,6 +115,30 @@ pub fn state_of(object: &Object, job: &Job) -> &'static str {
 
 pub fn is_deactivated(job: &Job) -> bool {
     job.workload.as_ref().is_some_and(|workload| workload.deactivated.is_some())
+}
+
+/// Whether a job may have Runs.
+pub fn has_run(job: &Job) -> bool {
+    job.attempts > 0 || job.spread.is_some() || job.is_live()
+}
+
+/// Whether a job has failed, is idle, or cannot start.
+pub fn has_trouble(job: &Job) -> bool {
+    if let JobPhase::Finished(finish) = &job.phase {
+        return finish.failure.is_some();
+    }
+    let has_waiting_pods = job.attempt.as_ref().is_some_and(|attempt| attempt.waiting.is_some());
+    has_waiting_pods || job.idle_warning().is_some() || lasting_obstacle(job).is_some()
+}
+
+/// Returns why a job waits, if only a change of its spec or of its queue can help.
+pub fn lasting_obstacle(job: &Job) -> Option<&str> {
+    let pending = job.workload.as_ref()?.pending.as_ref()?;
+    let is_lasting = matches!(
+        pending.reason,
+        PendingReason::ExceedsMaxQuota | PendingReason::NoMatchingFlavor | PendingReason::Misconfigured
+    );
+    is_lasting.then_some(&*pending.message)
 }
 
 pub fn user(object: &Object) -> &str {

@@ -44,10 +44,11 @@ fn search(state: &State, visible: &Visibility, text: &str, limit: usize) -> Sear
         return SearchResult::default();
     }
     let archived = listing::archived(state, visible, text);
-    let others = KINDS.into_iter().flat_map(|kind| listing::listed(state, visible, kind));
+    let all_kinds = KINDS.into_iter().chain(kinds::WORK.map(|(kind, ..)| kind));
+    let in_memory = all_kinds.flat_map(|kind| listing::listed(state, visible, kind));
     // Exact names, beginnings, and other parts.
     let mut ranks: [Vec<&Object>; 3] = Default::default();
-    for object in others.chain(listing::jobs(state, visible)).chain(&archived) {
+    for object in in_memory.chain(&archived) {
         let name = &*object.key.name;
         if !name.contains(text) {
             continue;

@@ -5,19 +5,18 @@ use std::sync::Arc;
 
 use muster_api::job_table::{JobRow, JobRows, JobRowsQuery, JobTable, JobTableQuery};
 use muster_api::routes;
-use muster_core::State;
 use muster_kubeapi::access::Visibility;
 use muster_kubeapi::kinds::labels;
 use muster_kubeapi::select::LabelSelector;
 use muster_kubeapi::status::Status;
-use muster_model::{FleetUse, Job, Key, Object, mutant};
+use muster_model::{FleetUse, Key, Object, mutant};
 
 use super::listing;
 use super::rows::{self, Columns, STATES};
 use crate::api::http::call::Call;
 use crate::api::http::query;
 use crate::api::http::respond::{self, Answered};
-use crate::api::items::scans::JobPage;
+use crate::api::items::roster::{Brief, JobPage, Roster};
 use crate::api::own::job_names;
 use crate::clock::now;
 
@@ -89,13 +88,14 @@ struct Candidate<'a> {
 pub async fn page(call: &Call) -> Answered {
     let selection = Selection::of(query::of(call)?)?;
     let visible = listing::visibility(call).within(selection.query.namespace.as_deref());
+    let roster = listing::roster(call).await?;
     let scan = async {
-        let state = call.newest().await?;
+        let roster = Arc::clone(&roster);
         let fleet = call.api.hub.gpu_use();
         let visible = visible.clone();
-        call.api.scans.run(move || Arc::new(selection.scan(&state, &fleet, &visible))).await
+        call.api.scans.run(move || Arc::new(selection.scan(&roster, &fleet, &visible))).await
     };
-    let page = call.api.scans.pages.get(&visible, listing::request_of(call), Box::pin(scan)).await?;
+    let page = roster.pages.get(&visible, listing::request_of(call), Box::pin(scan)).await?;
     let table = JobTable { rows: current(call, &page.keys), total: page.total, states: page.states.clone() };
     respond::answer(&routes::JOBS, &table)
 }
@@ -165,26 +165,23 @@ impl Selection {
     }
 
     /// Takes O(jobs) time and O(offset + limit) memory.
-    fn scan(&self, state: &State, fleet: &FleetUse, visible: &Visibility) -> JobPage {
-        let archived = listing::archived(state, visible, &self.search);
-        let columns = Columns::new(state, fleet, now());
+    fn scan(&self, roster: &Roster, fleet: &FleetUse, visible: &Visibility) -> JobPage {
+        let archived = listing::archived(&roster.state, visible, &self.search);
+        let archived: Vec<Brief> = archived.iter().filter_map(listing::brief).collect();
+        let columns = Columns::new(&roster.state, fleet, now());
         let mut counts = [0_u64; STATES.len()];
         let mut total = 0;
         let mut best = Vec::new();
-        for (position, object) in listing::jobs(state, visible).chain(&archived).enumerate() {
-            let Some(job) = object.job().filter(|job| self.matches(&columns, object, job)) else { continue };
-            let word = rows::state_of(object, job);
-            let rank = STATES.iter().position(|known| *known == word).unwrap_or_default();
-            counts[rank] += 1;
-            if !self.states.is_empty() && !self.states.contains(&rank) {
+        for (position, job) in roster.jobs(visible).chain(&archived).enumerate() {
+            if !self.matches(&columns, &job.object) {
+                continue;
+            }
+            counts[job.rank] += 1;
+            if !self.states.is_empty() && !self.states.contains(&job.rank) {
                 continue;
             }
             total += 1;
-            best.push(Candidate {
-                value: self.value(&columns, object, job, rank),
-                position,
-                key: &object.key,
-            });
+            best.push(Candidate { value: self.value(&columns, job), position, key: &job.object.key });
             if best.len() > 2 * (self.offset + self.limit) + SLACK {
                 self.drop_worst(&mut best);
             }
@@ -199,8 +196,8 @@ impl Selection {
         }
     }
 
-    /// Applies all filters but that of the state, the cheapest first.
-    fn matches<'a>(&self, columns: &Columns<'a>, object: &'a Object, job: &Job) -> bool {
+    /// Applies all filters but that of the state, the cheapest first. Without any, it does not read the object.
+    fn matches<'a>(&self, columns: &Columns<'a>, object: &'a Object) -> bool {
         let JobTableQuery { user, cluster, queue, .. } = &self.query;
         let has_labels = || {
             let labels = labels(object);
@@ -209,37 +206,34 @@ impl Selection {
         (self.search.is_empty() || object.key.name.contains(&self.search))
             && self.kind.is_none_or(|kind| object.key.is(kind))
             && user.as_ref().is_none_or(|user| user == rows::user(object))
-            && cluster.as_ref().is_none_or(|cluster| rows::clusters(job).any(|name| name == cluster))
+            && cluster.as_ref().is_none_or(|cluster| clusters(object).any(|name| name == cluster))
             && queue.as_ref().is_none_or(|queue| queue == columns.queue(object))
             && (self.labels.is_empty() || has_labels())
     }
 
-    fn value<'a>(
-        &self,
-        columns: &Columns<'a>,
-        object: &'a Object,
-        job: &'a Job,
-        rank: usize,
-    ) -> (i64, &'a str) {
+    fn value<'a>(&self, columns: &Columns<'a>, job: &'a Brief) -> (i64, &'a str) {
+        let object = &*job.object;
         let number = |number: u64| (i64::try_from(number).unwrap_or(i64::MAX), "");
+        // Unmeasured jobs come last in both directions, so that `use` starts with the idlest job.
+        let unmeasured = if self.is_descending { i64::MIN } else { i64::MAX };
         match self.column {
-            Column::Created => number(object.meta.created.0),
+            Column::Created => number(job.created.0),
             Column::Name => (0, &*object.key.name),
             Column::Namespace => (0, &*object.key.namespace),
             Column::Kind => (0, object.key.work().unwrap_or_default().1),
-            Column::State => number(rank as u64),
+            Column::State => number(job.rank as u64),
             Column::User => (0, rows::user(object)),
             Column::Queue => (0, columns.queue(object)),
-            Column::Priority => (job.priority.into(), ""),
-            Column::Cluster => (0, rows::clusters(job).next().unwrap_or_default()),
-            Column::Gpus => number(job.spec.total_request().gpu_milli),
-            Column::Use => {
-                // Unmeasured jobs come last in both directions, so that `use` starts with the idlest job.
-                let unknown = if self.is_descending { i64::MIN } else { i64::MAX };
-                (columns.gpu_states(object).percent().map_or(unknown, i64::from), "")
+            Column::Priority => (object.job().map_or(0, |job| job.priority).into(), ""),
+            Column::Cluster => (0, clusters(object).next().unwrap_or_default()),
+            Column::Gpus => number(job.gpu_milli),
+            Column::Use if job.is_live => {
+                (columns.gpu_states(object).percent().map_or(unmeasured, i64::from), "")
             }
-            Column::Hourly => (columns.hourly(object).0, ""),
-            Column::Cost => (columns.cost(object).0, ""),
+            Column::Use => (unmeasured, ""),
+            Column::Hourly if job.is_live => (columns.hourly(object).0, ""),
+            Column::Cost if job.has_run => (columns.cost(object).0, ""),
+            Column::Hourly | Column::Cost => (0, ""),
         }
     }
 
@@ -254,6 +248,10 @@ impl Selection {
         let by_value = if self.is_descending { ascending.reverse() } else { ascending };
         by_value.then(one.position.cmp(&other.position))
     }
+}
+
+fn clusters(object: &Object) -> impl Iterator<Item = &str> {
+    object.job().into_iter().flat_map(rows::clusters)
 }
 
 fn state_position(word: &str) -> Result<usize, Status> {

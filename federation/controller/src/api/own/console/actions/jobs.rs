@@ -8,6 +8,7 @@ use muster_api::routes;
 use muster_core::State;
 use muster_kubeapi::kinds::{StoredKind, annotation, render};
 use muster_kubeapi::manifests::retry;
+use muster_leader::idle_action;
 use muster_model::{DurationMs, IdleAction, Job, JobPhase, Key, MicroUsd, Object, QuotaSpec, kinds};
 use serde_json::{Value, json};
 
@@ -71,7 +72,7 @@ impl Subject<'_> {
     fn suspend(&self) -> Option<OfferedAction> {
         let is_open = !self.job.is_finished() && !self.job.spec.is_held() && !rows::is_deactivated(self.job);
         // The kinds that idle reclaim cannot suspend cannot be suspended by hand either.
-        if !is_open || self.object.idle_action(IdleAction::Suspend) != IdleAction::Suspend {
+        if !is_open || idle_action(self.state, self.object, IdleAction::Suspend) != IdleAction::Suspend {
             return None;
         }
         let is_overridden =
