@@ -11,7 +11,7 @@ use muster_proto::history::{Booked, encode_audit, encode_booking};
 use proptest::prelude::*;
 use tempfile::TempDir;
 
-use super::books::{By, CostQuery, Question, Sums};
+use super::books::{By, CostQuery, Per, Question, Sums};
 use super::item::Encoded;
 use super::segment::{SegmentName, StreamName};
 use super::store::{Gap, Heads, HistoryConfig, Store};
@@ -324,6 +324,30 @@ fn bookings_are_grouped_by_their_origin_and_pools_have_their_own_rows() {
     assert_eq!(rows(By::Queue), ":2:2 <pools>:0:7 vision:1:5");
     assert_eq!(rows(day_in("UTC")), "1970-01-01:3:7 1970-01-02:0:7");
     assert_eq!(rows(day_in("Europe/Berlin")), "1970-01-01:2:2 1970-01-02:1:12");
+}
+
+#[test]
+fn a_row_is_narrowed_and_divided_over_local_days() {
+    let folder = TempDir::new().unwrap();
+    let mut store = open(&folder);
+    // The second booking is on the next day in Berlin.
+    let all = [
+        booking(1, 0, "a", "east", 1),
+        booking(2, DAY_MS - 1_800_000, "a", "east", 2),
+        booking(3, DAY_MS, "a", "east", 4),
+        booking(4, DAY_MS, "a", "west", 8),
+    ];
+    store.append(all.iter().map(encoded).collect::<Vec<_>>()).unwrap();
+    let query = CostQuery {
+        only: Some((By::Cluster, "east".into())),
+        per: Some(Per::Day(jiff::tz::TimeZone::get("Europe/Berlin").unwrap())),
+        ..CostQuery::new(By::Cluster, TimeMs(0), 4)
+    };
+    let question = Question::new(query, store.books(), store.pages(StreamName::Ledger), &|_| true);
+    let rows = question.answer(&|_| true).unwrap().unwrap();
+    let shown: Vec<_> =
+        rows.iter().map(|row| format!("{} {} {:?}", row.name, row.sums.total(), row.periods)).collect();
+    assert_eq!(shown, [r#"east 7 {"1970-01-01": 1, "1970-01-02": 6}"#]);
 }
 
 #[test]

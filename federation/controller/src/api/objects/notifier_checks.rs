@@ -1,10 +1,12 @@
 //! Checks of Notifiers that depend on the hub's configuration and state.
 
+use muster_kubeapi::access::Action;
 use muster_kubeapi::field::FieldError;
 use muster_kubeapi::kinds::StoredKind;
 use muster_kubeapi::status::Status;
-use muster_model::{Put, PutMode, Spec};
+use muster_model::{Put, PutMode, Spec, kinds};
 
+use crate::api::access::secret_use;
 use crate::api::http::call::Call;
 use crate::config::Allowed;
 
@@ -14,10 +16,14 @@ const NOTIFIERS_PER_NAMESPACE_MAX: usize = 20;
 /// Refuses a Notifier whose URL is not allowed, or whose namespace has too many.
 ///
 /// # Errors
-/// 422 with the field.
+/// 403 if the user may not use its Secret, 422 with the field.
 pub fn check(call: &Call, put: &Put) -> Result<(), Status> {
     let Spec::Notifier(spec) = &put.spec else { return Ok(()) };
     let state = call.api.hub.stale();
+    if let Some(secret) = &spec.secret {
+        let action = Action::new("create", kinds::NOTIFIER).within(&put.key.namespace);
+        secret_use::check_import(call, &state, &action, secret)?;
+    }
     let stored = state.get(&put.key).and_then(|object| object.notifier());
     let mut errors = Vec::new();
     // A Notifier stays editable after its URL has left the list. It delivers nothing then.

@@ -75,3 +75,78 @@ impl Batch {
 fn next_gap(history: &History, after: Revision) -> Option<Gap> {
     history.gaps(StreamName::Events).into_iter().filter(|gap| gap.to > after.0).min_by_key(|gap| gap.from)
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use muster_core::ChainHead;
+    use muster_model::{Document, EventSeverity, EventSpec, Key, Meta, Object, Status, TimeMs, Uid, kinds};
+    use tempfile::TempDir;
+
+    use super::*;
+    use crate::history::{Heads, HistoryConfig, Item};
+
+    fn fail_job(history: &History, revision: u64) {
+        let event = EventSpec {
+            involved: Key::job("a", "train"),
+            involved_uid: Uid(1),
+            reason: "Failed".into(),
+            message: "".into(),
+            severity: EventSeverity::Warning,
+            count: 1,
+            first: TimeMs(0),
+            last: TimeMs(0),
+            source: "muster".into(),
+        };
+        let object = Object {
+            key: Key::new(kinds::EVENT, "a", "train.1"),
+            meta: Meta::new(Uid(2), TimeMs(0)),
+            document: Document::default(),
+            status: Status::Event(Box::new(event)),
+        };
+        history.append(vec![Item::Told(Arc::new(object), Revision(revision))], revision);
+    }
+
+    /// Returns the revisions of the messages, and the ranges that are lost.
+    async fn read_all(history: &History, mut after: u64, to: u64) -> Vec<String> {
+        history.flush().await.unwrap();
+        let mut found = Vec::new();
+        while after < to {
+            let batch = Batch::read_now(history, Revision(after), Revision(to)).unwrap();
+            assert!(batch.to.0 > after, "{batch:?}");
+            found.extend(batch.messages.iter().map(|message| message.revision.0.to_string()));
+            if batch.is_lost {
+                found.push(format!("lost {}-{}", after + 1, batch.to.0));
+            }
+            after = batch.to.0;
+        }
+        found
+    }
+
+    #[tokio::test]
+    async fn each_event_is_read_once_across_segments_and_gaps() {
+        let folder = TempDir::new().unwrap();
+        let history = History::start(folder.path(), HistoryConfig::default()).unwrap();
+        for revision in [5, 6, 16_383, 16_384, 50_000] {
+            fail_job(&history, revision);
+        }
+        let head = ChainHead::default();
+        history.restored(Heads { audit: head, ledger: head, revision: 50_010 });
+        fail_job(&history, 50_011);
+        fail_job(&history, 50_012);
+        let expected = ["6", "16383", "16384", "50000", "lost 50001-50010", "50011"];
+        assert_eq!(read_all(&history, 5, 50_011).await, expected);
+    }
+
+    #[tokio::test]
+    async fn events_that_retention_has_dropped_are_lost() {
+        let folder = TempDir::new().unwrap();
+        let mut config = HistoryConfig::default();
+        config.events.max_bytes = 1;
+        let history = History::start(folder.path(), config).unwrap();
+        fail_job(&history, 5);
+        fail_job(&history, 20_000);
+        assert_eq!(read_all(&history, 1, 20_000).await, ["lost 2-16383", "20000"]);
+    }
+}

@@ -143,6 +143,13 @@ mod tests {
         assert_eq!(receivers(Key::cluster("east"), "Lapsed"), [false, false, true]);
     }
 
+    #[cfg(debug_assertions)]
+    #[test]
+    fn a_mutant_that_tells_other_teams_is_caught() {
+        let test: fn() = a_team_gets_only_its_namespace;
+        muster_model::mutants::assert_each_is_caught(&[("notifier_sees_other_teams", test)]);
+    }
+
     #[test]
     fn markup_stays_text() {
         let body =
