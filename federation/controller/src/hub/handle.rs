@@ -69,7 +69,7 @@ struct Inner {
     drifts: watch::Sender<BTreeMap<MemberName, Drift>>,
     level_since: TimeMs,
     use_table: UseTable,
-    meters: Meters,
+    meters: Arc<Meters>,
 }
 
 /// The parts a [`Hub`] is made of.
@@ -95,6 +95,8 @@ impl Hub {
     pub fn new(parts: HubParts) -> Hub {
         let HubParts { id, handle, view, watch_cache, answers, history, peers, level_since } = parts;
         let status = handle.status();
+        let meters = Arc::clone(&view.borrow().meters);
+        meters.follow(status.clone());
         let clock_off_ms = watch::channel(None).0;
         let drifts = watch::channel(BTreeMap::new()).0;
         let inner = Inner {
@@ -110,7 +112,7 @@ impl Hub {
             drifts,
             level_since,
             use_table: UseTable::default(),
-            meters: Meters::default(),
+            meters,
         };
         Hub { inner: Arc::new(inner) }
     }

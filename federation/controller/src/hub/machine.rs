@@ -20,6 +20,7 @@ use tokio::sync::watch;
 
 use super::applied_batches::{self, AppliedBatch, BatchReceiver, BatchSender};
 use super::archive::Archive;
+use super::meters::Meters;
 use super::watch_cache::WatchCache;
 use crate::history::{Heads, History, Item, items_of};
 
@@ -32,6 +33,8 @@ pub struct View {
     pub state: State,
     /// Index of the last applied entry.
     pub applied: u64,
+    /// The meters that follow the applied entries. All views share them.
+    pub meters: Arc<Meters>,
 }
 
 /// The state machine's outputs, read by the rest of the replica.
@@ -75,6 +78,7 @@ pub struct HubMachine {
     watch_cache: Arc<WatchCache>,
     batches: BatchSender,
     answers: Arc<RecentAnswers>,
+    meters: Arc<Meters>,
     history: History,
     archive: Archive,
     emitted: Vec<Item>,
@@ -86,7 +90,9 @@ impl HubMachine {
     /// Creates a machine with an empty state, and its outputs. Emitted records are written to `history`.
     pub fn new(history: History, archive: Archive) -> (HubMachine, Published) {
         let state = State::new(0);
-        let (view, view_receiver) = watch::channel(View { state: state.clone(), applied: 0 });
+        let meters = Arc::<Meters>::default();
+        let first = View { state: state.clone(), applied: 0, meters: Arc::clone(&meters) };
+        let (view, view_receiver) = watch::channel(first);
         let (batches, happened_receiver) = applied_batches::channel();
         let watch_cache = Arc::<WatchCache>::default();
         let answers = Arc::<RecentAnswers>::default();
@@ -105,6 +111,7 @@ impl HubMachine {
             watch_cache,
             batches,
             answers,
+            meters,
             history,
             archive,
             emitted,
@@ -124,7 +131,7 @@ impl HubMachine {
         if muster_model::mutant!(woken_before_the_view) {
             self.watch_cache.wake();
         }
-        self.view.send_replace(View { state: self.state.clone(), applied });
+        self.view.send_replace(View { state: self.state.clone(), applied, meters: Arc::clone(&self.meters) });
         self.watch_cache.wake();
         self.batches.send(AppliedBatch { applied, state: Arc::new(self.state.clone()), events });
     }
@@ -134,11 +141,12 @@ impl StateMachine for HubMachine {
     type Answer = Answer;
     type Frozen = Frozen;
 
-    fn apply(&mut self, index: u64, _term: u64, bytes: &Bytes) -> Result<Answer, MachineError> {
+    fn apply(&mut self, index: u64, term: u64, bytes: &Bytes) -> Result<Answer, MachineError> {
         let entry = log::decode_entry(bytes)?;
         self.reopened |= self.state.is_just_restored();
         let applied = self.state.apply(&entry);
         items_of(&applied.events, &self.state, &mut self.emitted);
+        self.meters.applied(term, entry.time, &applied.events, &self.state);
         self.events.extend(applied.events);
         self.answers.push(index, applied.answer.clone());
         Ok(applied.answer)
@@ -167,6 +175,7 @@ impl StateMachine for HubMachine {
         })??;
         self.events.clear();
         self.emitted.clear();
+        self.meters.restored(&self.state);
         self.history.restored(heads_of(&self.state));
         self.watch_cache.reset(self.state.revision());
         self.publish(index, None);

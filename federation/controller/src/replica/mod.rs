@@ -1,10 +1,11 @@
 //! Starts one replica and connects its ports to the other modules.
 
+mod metrics;
 mod ops;
 mod proxy;
 mod raft_service;
 mod run;
 
 #[cfg(test)]
-pub(crate) use ops::metrics;
+pub(crate) use metrics::Metrics;
 pub use run::run;

@@ -21,6 +21,7 @@ use muster_proto::raft::pb::peer_transport_server::PeerTransportServer;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
+use super::metrics::Metrics;
 use super::ops;
 use super::proxy::Proxy;
 use super::raft_service::RaftService;
@@ -326,7 +327,8 @@ impl Edges {
         for port in ports.api {
             tokio::spawn(serve(port, ClientAuth::Optional, self.api.clone()));
         }
-        tokio::spawn(ops::serve(ports.ops, store, self.denials, cancel.clone()));
+        let metrics = Metrics { store, denials: self.denials, data_dir: config.data_dir.clone() };
+        tokio::spawn(ops::serve(ports.ops, metrics, cancel.clone()));
     }
 }
 

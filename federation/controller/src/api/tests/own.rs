@@ -1,13 +1,9 @@
 //! Our own endpoints.
 
-use std::collections::BTreeSet;
-
 use muster_model::{Key, kinds};
 
 use super::world::{World, job};
-use crate::api::http::denials::Denials;
 use crate::random::token_hash;
-use crate::replica;
 
 #[tokio::test]
 async fn how_the_replicas_stand() {
@@ -29,18 +25,6 @@ async fn a_hub_gives_no_backup_before_it_has_stored_its_authority() {
     let answer = World::new().await.get("/muster/v1/backup").await;
     assert_eq!(answer.code, 503);
     assert!(answer.text("/message").contains("certificate authority"), "{answer:?}");
-}
-
-#[tokio::test]
-async fn every_metric_is_in_the_reference_and_the_other_way_round() {
-    let world = World::new().await;
-    let served = replica::metrics(&world.uploads.store, &Denials::default());
-    let names = served.lines().filter_map(|line| line.strip_prefix("# TYPE "));
-    let served: BTreeSet<&str> = names.filter_map(|line| line.split(' ').next()).collect();
-    let reference = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/embedded/reference/metrics.md"));
-    let told = reference.split('`').filter(|part| part.starts_with("muster_"));
-    let told: BTreeSet<&str> = told.filter_map(|part| part.split('{').next()).collect();
-    assert_eq!(served, told);
 }
 
 #[tokio::test]
