@@ -2,10 +2,10 @@
 
 import { address, replace } from '../lib/address.js';
 import { html } from '../lib/html.js';
-import { asFailure, post, session } from '../lib/http.js';
+import { asFailure, get, post, session } from '../lib/http.js';
 import { usePoll } from '../lib/poll.js';
 import * as routes from '../lib/routes.js';
-import { useStore } from '../lib/store.js';
+import { tabVisible, useStore } from '../lib/store.js';
 import { loaded } from '../parts/layout.js';
 import { useLayoutEffect, useRef, useState } from '../vendor/hooks.js';
 import { Frame } from './frame.js';
@@ -25,7 +25,7 @@ export function Console() {
     setLoggingIn(true);
     setProblem('');
     try {
-      session.set(await post(routes.SESSION, { code }));
+      session.set(await post(routes.session(), { code }));
     } catch (error) {
       setProblem(asFailure(error).message);
     }
@@ -40,10 +40,17 @@ export function Console() {
     if (query.code) logIn(query.code);
   }, [isLoginLink]);
 
-  const polled = usePoll(isLoginLink || isLoggingIn || user === null ? null : routes.SESSION, 30_000);
+  const polled = usePoll(isLoginLink || isLoggingIn || user === null ? null : routes.session(), 30_000);
   useLayoutEffect(() => {
     if (polled.data) session.set(polled.data);
   }, [polled.data]);
+
+  // The user may have opened a login link in another tab, to come back to a shared link in this one.
+  const isVisible = useStore(tabVisible);
+  useLayoutEffect(() => {
+    if (!isVisible || user !== null) return;
+    get(routes.session()).then((current) => session.set(current), () => undefined);
+  }, [isVisible]);
 
   if (user === null) return html`<${Login} hasEnded=${hadSession.current} problem=${problem} onCode=${logIn} />`;
   if (user && !isLoginLink) return html`<${Frame} key=${user.user} user=${user} />`;

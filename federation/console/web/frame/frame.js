@@ -64,7 +64,7 @@ export function Frame({ user }) {
 
 async function logOut() {
   try {
-    await send({ method: 'DELETE', path: routes.SESSION, contentType: '', body: null });
+    await send({ method: 'DELETE', path: routes.session(), contentType: '', body: null });
     session.set(null);
   } catch (error) {
     if (session.value) confirmation.set(`You are still logged in. ${sentence(asFailure(error).message)}`);

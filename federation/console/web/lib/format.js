@@ -3,11 +3,15 @@
 export const NONE = '–';
 
 const NUMBER = new Intl.NumberFormat('en-US', { maximumFractionDigits: 2 });
+const HOURS = new Intl.NumberFormat('en-US', { minimumFractionDigits: 2, maximumFractionDigits: 2 });
 const DOLLARS = new Intl.NumberFormat('en-US', { style: 'currency', currency: 'USD' });
 const MOMENT = new Intl.DateTimeFormat('sv-SE', { dateStyle: 'short', timeStyle: 'medium' });
 
 /** @param {number | string | null | undefined} value */
 export const number = (value) => (value == null || value === '' ? NONE : NUMBER.format(Number(value)));
+
+/** @param {number | string} value */
+export const hours = (value) => HOURS.format(Number(value));
 
 /** @param {number | null | undefined} value */
 export const percent = (value) => (value == null ? NONE : `${value}%`);
@@ -34,12 +38,12 @@ export function bytes(count) {
 export function duration(seconds) {
   const whole = Math.max(0, Math.floor(seconds));
   const minutes = Math.floor(whole / 60);
-  const hours = Math.floor(minutes / 60);
+  const fullHours = Math.floor(minutes / 60);
   if (minutes === 0) return `${whole}s`;
-  if (minutes < 10) return `${minutes}m ${whole % 60}s`;
-  if (hours === 0) return `${minutes}m`;
-  if (hours < 48) return `${hours}h ${minutes % 60}m`;
-  return `${Math.floor(hours / 24)}d`;
+  if (minutes < 10 && whole % 60 > 0) return `${minutes}m${whole % 60}s`;
+  if (fullHours === 0) return `${minutes}m`;
+  if (fullHours < 48) return `${fullHours}h${minutes % 60}m`;
+  return `${Math.floor(fullHours / 24)}d`;
 }
 
 /** @param {string | null | undefined} time */
@@ -50,6 +54,12 @@ export const age = (time) => (time ? duration((Date.now() - Date.parse(time)) / 
  * @param {string | number | null | undefined} time
  */
 export const moment = (time) => (time ? MOMENT.format(new Date(time)) : NONE);
+
+/**
+ * Shortens a name such as `NVIDIA-A100-SXM4-80GB` to `A100`.
+ * @param {string} model
+ */
+export const gpuModel = (model) => /^(?:NVIDIA|Tesla|AMD)[-_](?:Instinct[-_])?([A-Z]+\d+[A-Z]*)(?:[-_]|$)/.exec(model)?.[1] ?? model;
 
 /** @type {Record<string, number>} */
 const SCALES = { n: 1e-9, u: 1e-6, m: 1e-3, k: 1e3, M: 1e6, G: 1e9, T: 1e12, P: 1e15, E: 1e18 };

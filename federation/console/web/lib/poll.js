@@ -1,10 +1,10 @@
 // Keeps the answer of a route current. Each poll has at most one request under way.
 
 import { useLayoutEffect, useMemo, useState } from '../vendor/hooks.js';
-import { asFailure, get } from './http.js';
+import { Failure, asFailure, get } from './http.js';
 import { Store, tabVisible, useStore } from './store.js';
 
-/** @import { Failure, Url } from './http.js' */
+/** @import { Url } from './http.js' */
 
 /**
  * The latest answer. It outlasts a passing failure, but not a refusal.
@@ -16,6 +16,8 @@ import { Store, tabVisible, useStore } from './store.js';
 export const ONCE = Infinity;
 
 const RETRY_MS = 2000;
+/** A hub that takes longer to renew an answer is reported, although the request goes on. */
+const LATE_MS = 5000;
 
 /** The polls whose last request got no useful answer. */
 export const failing = new Store(/** @type {Polled<unknown>[]} */ ([]));
@@ -35,8 +37,13 @@ export const refresh = () => changes.set(changes.value + 1);
 function start(url, intervalMs, publish) {
   const stopped = new AbortController();
   let timer = 0;
+  function reportLate() {
+    const failure = new Failure(0, 'The hub is slow to answer.');
+    publish((before) => (before.url === url && before.data ? { ...before, failure } : before));
+  }
   async function poll() {
     const startedAt = Date.now();
+    timer = setTimeout(reportLate, LATE_MS);
     let waitMs;
     try {
       const data = await get(url, stopped.signal);
@@ -49,6 +56,7 @@ function start(url, intervalMs, publish) {
       publish((before) => (failure.passing && before.url === url ? { ...before, failure } : { failure, url }));
       waitMs = failure.passing ? RETRY_MS : Math.max(intervalMs, 5 * RETRY_MS);
     }
+    clearTimeout(timer);
     if (waitMs !== ONCE) timer = setTimeout(poll, waitMs);
   }
   poll();
@@ -63,15 +71,17 @@ function start(url, intervalMs, publish) {
  * @template T
  * @param {Url<T> | null} url Null to ask nothing.
  * @param {number} intervalMs
+ * @param {string} [version] A change of it reads the answer again at once.
  * @returns {Polled<T>}
  */
-export function usePoll(url, intervalMs) {
+export function usePoll(url, intervalMs, version) {
   const [polled, setPolled] = useState(/** @type {Polled<T>} */ ({}));
   const isVisible = useStore(tabVisible);
   const generation = useStore(changes);
   useLayoutEffect(() => {
-    if (url && isVisible) return start(url, intervalMs, setPolled);
-  }, [url, intervalMs, isVisible, generation]);
+    if (!url) setPolled({});
+    else if (isVisible) return start(url, intervalMs, setPolled);
+  }, [url, intervalMs, isVisible, generation, version]);
   const result = useMemo(() => (url ? polled : {}), [url, polled]);
   useLayoutEffect(() => {
     if (!result.failure?.passing) return;

@@ -1,69 +1,73 @@
-// The routes that the console calls, with the types of their queries and answers.
+// The routes that the console calls. `tsc` checks each path, query and answer against the API's types.
 
 import { path, withQuery } from './query.js';
 
-/** @import * as api from 'api' */
-/** @import { Url } from './http.js' */
+/** @import { ObjectRef, Routes } from 'api' */
 
-/** @type {Url<api.Session>} */
-export const SESSION = '/muster/v1/session';
-/** @type {Url<api.Fleet>} */
-export const FLEET = '/muster/v1/fleet';
-/** @type {Url<api.ReplicaList>} */
-export const REPLICAS = '/muster/v1/replicas';
-/** @type {Url<api.Upgrade>} */
-export const UPGRADE = '/muster/v1/upgrade';
+/**
+ * The names in the braces of a path.
+ * @template {string} P
+ * @typedef {P extends `${string}{${infer Name}}${infer Rest}` ? Name | Placeholders<Rest> : never} Placeholders
+ */
 
-/** @type {(query: api.NamespaceQuery) => Url<api.Overview>} */
-export const overview = (query) => withQuery('/muster/v1/overview', query);
-/** @type {(query: api.UseQuery) => Url<api.UseList>} */
-export const gpuUse = (query) => withQuery('/muster/v1/use', query);
-/** @type {(query: api.SearchQuery) => Url<api.SearchResult>} */
-export const search = (query) => withQuery('/muster/v1/search', query);
-/** @type {(query: api.JobTableQuery) => Url<api.JobTable>} */
-export const jobs = (query) => withQuery('/muster/v1/jobs', query);
-/** @type {(query: api.JobRowsQuery) => Url<api.JobRows>} */
-export const jobRows = (query) => withQuery('/muster/v1/jobs/rows', query);
-/** @type {(query: api.EventsQuery) => Url<api.EventList>} */
-export const events = (query) => withQuery('/muster/v1/events', query);
-/** @type {(query: api.NamespaceQuery) => Url<api.QuotaTrees>} */
-export const quotas = (query) => withQuery('/muster/v1/quotas', query);
-/** @type {(query: api.QueueQuery) => Url<api.Queue>} */
-export const queue = (query) => withQuery('/muster/v1/queue', query);
-/** @type {(query: api.CostQuery) => Url<api.CostReport>} */
-export const cost = (query) => withQuery('/muster/v1/cost', query);
-/** @type {(query: api.NamespaceQuery) => Url<api.BudgetList>} */
-export const budgets = (query) => withQuery('/muster/v1/budgets', query);
-/** @type {(query: api.AuditQuery) => Url<api.AuditPage>} */
-export const audit = (query) => withQuery('/muster/v1/audit', query);
-/** @type {(object: api.ObjectRef) => Url<api.ActionList>} */
-export const actions = ({ kind, namespace, name }) => withQuery('/muster/v1/actions', { kind, namespace, name });
+/**
+ * Makes an address from the values of a route's path and query.
+ * @template {keyof Routes} N
+ * @typedef {(values: Record<Placeholders<Routes[N]['path']>, string>, query?: Routes[N]['query']) => UrlOf<N>} Route
+ */
 
-/** @type {(name: string) => Url<api.MemberDetail>} */
-export const member = (name) => path`/muster/v1/clusters/${name}`;
-/** @type {(name: string) => Url<api.PoolExplanation>} */
-export const pool = (name) => path`/muster/v1/burstpools/${name}/why`;
-/** @type {(name: string) => Url<api.GameDayPlan>} */
-export const gameDayPlan = (name) => path`/muster/v1/gamedays/${name}/plan`;
+/**
+ * @template {keyof Routes} N
+ * @typedef {import('./http.js').Url<Routes[N]['answer']>} UrlOf
+ */
 
-/** @type {(object: api.ObjectRef, suffix: string) => string} */
-const ofJob = ({ kind, namespace, name }, suffix) =>
-  withQuery(path`/muster/v1/namespaces/${namespace}/jobs/${name}` + suffix, { kind });
+/** @type {<N extends keyof Routes>(name: N, template: Routes[N]['path']) => Route<N>} */
+function route(_name, template) {
+  return (/** @type {Record<string, string>} */ values, query) => {
+    const filled = template.replace(/\{(\w+)\}/g, (_, key) => encodeURIComponent(values[key]));
+    return withQuery(filled, query);
+  };
+}
 
-/** @type {(object: api.ObjectRef) => Url<api.JobDetail>} */
-export const job = (object) => ofJob(object, '');
-/** @type {(object: api.ObjectRef) => Url<api.Explanation>} */
-export const why = (object) => ofJob(object, '/why');
-/** @type {(object: api.ObjectRef) => Url<api.JobUseDetail>} */
-export const jobUse = (object) => ofJob(object, '/use');
-/** @type {(object: api.ObjectRef) => Url<api.OutputList>} */
-export const outputs = (object) => ofJob(object, '/outputs');
-/** @type {(namespace: string, pod: string, query: object) => string} */
+/** @type {<N extends keyof Routes>(name: N, template: Routes[N]['path']) => (query?: Routes[N]['query']) => UrlOf<N>} */
+const view = (_name, template) => (query) => withQuery(template, query);
+
+/** @type {<N extends 'JOB' | 'EXPLAIN_JOB' | 'JOB_USE' | 'OUTPUTS'>(name: N, template: Routes[N]['path']) => (job: ObjectRef) => UrlOf<N>} */
+const ofJob = (name, template) => (object) => route(name, template)(/** @type {any} */ (object), { kind: object.kind });
+
+export const session = view('SESSION', '/muster/v1/session');
+export const overview = view('OVERVIEW', '/muster/v1/overview');
+export const search = view('SEARCH', '/muster/v1/search');
+export const actions = view('ACTIONS', '/muster/v1/actions');
+export const events = view('EVENTS', '/muster/v1/events');
+
+export const fleet = view('FLEET', '/muster/v1/fleet');
+export const member = route('MEMBER', '/muster/v1/clusters/{name}');
+export const pool = route('EXPLAIN_POOL', '/muster/v1/burstpools/{name}/why');
+export const gameDayPlan = route('PLAN_GAME_DAY', '/muster/v1/gamedays/{name}/plan');
+
+export const jobs = view('JOBS', '/muster/v1/jobs');
+export const jobRows = view('JOB_ROWS', '/muster/v1/jobs/rows');
+export const gpuUse = view('GPU_USE', '/muster/v1/use');
+export const job = ofJob('JOB', '/muster/v1/namespaces/{namespace}/jobs/{name}');
+export const why = ofJob('EXPLAIN_JOB', '/muster/v1/namespaces/{namespace}/jobs/{name}/why');
+export const jobUse = ofJob('JOB_USE', '/muster/v1/namespaces/{namespace}/jobs/{name}/use');
+export const outputs = ofJob('OUTPUTS', '/muster/v1/namespaces/{namespace}/jobs/{name}/outputs');
+
+export const templates = route('TEMPLATES', '/muster/v1/namespaces/{namespace}/templates');
+export const manifestReviews = route('REVIEW_MANIFEST', '/muster/v1/namespaces/{namespace}/manifestreviews');
+export const placementReviews = route('REVIEW_PLACEMENT', '/apis/muster.sh/v1alpha1/namespaces/{namespace}/placementreviews');
+
+export const quotas = view('QUOTAS', '/muster/v1/quotas');
+export const queue = view('QUEUE', '/muster/v1/queue');
+export const cost = view('COST', '/muster/v1/cost');
+export const budgets = view('BUDGETS', '/muster/v1/budgets');
+export const audit = view('AUDIT', '/muster/v1/audit');
+export const replicas = view('REPLICAS', '/muster/v1/replicas');
+export const upgrade = view('UPGRADE', '/muster/v1/upgrade');
+
+/**
+ * A pod's log, as in Kubernetes.
+ * @type {(namespace: string, pod: string, query: object) => string}
+ */
 export const log = (namespace, pod, query) => withQuery(path`/api/v1/namespaces/${namespace}/pods/${pod}/log`, query);
-
-/** @type {(namespace: string) => Url<api.TemplateList>} */
-export const templates = (namespace) => path`/muster/v1/namespaces/${namespace}/templates`;
-/** @type {(namespace: string) => Url<api.ManifestReview>} */
-export const manifestReviews = (namespace) => path`/muster/v1/namespaces/${namespace}/manifestreviews`;
-/** @type {(namespace: string) => Url<api.PlacementReview>} */
-export const placementReviews = (namespace) => path`/apis/muster.sh/v1alpha1/namespaces/${namespace}/placementreviews`;

@@ -1,11 +1,11 @@
 // The audit log, newest first.
 
 import { linkWith } from '../lib/address.js';
-import { NONE, moment, number } from '../lib/format.js';
+import { moment, number } from '../lib/format.js';
 import { html } from '../lib/html.js';
 import { usePoll } from '../lib/poll.js';
 import * as routes from '../lib/routes.js';
-import { ActiveFilters, Choice, TeamChoice, TextFilter } from '../parts/filters.js';
+import { ActiveFilters, Choice, TeamChoice, TextFilter, narrowing } from '../parts/filters.js';
 import { Empty, Heading, Notice, loaded } from '../parts/layout.js';
 import { State } from '../parts/state.js';
 import { table } from '../parts/table.js';
@@ -19,12 +19,22 @@ const WINDOW = { plain: 100, filtered: 1000 };
 const COLUMNS = [
   { title: 'Record', cell: (record) => number(record.sequence), style: 'number minor muted' },
   { title: 'Time', cell: (record) => moment(record.time), style: 'whole minor muted' },
-  { title: 'User', cell: (record) => record.principal, style: 'roomy' },
+  { title: 'User', cell: userOf, style: 'roomy' },
   { title: 'Verb', cell: (record) => record.verb, style: 'whole' },
-  { title: 'Resource', cell: ({ resource }) => html`<a class="subtle" href=${linkWith({ resource })}>${resource}</a>`, style: 'roomy minor' },
-  { title: 'Object', cell: (record) => [record.namespace, record.name].filter(Boolean).join('/') || NONE, style: 'roomy' },
+  { title: 'Resource', cell: ({ resource }) => narrowing('resource', resource), style: 'roomy minor' },
+  { title: 'Object', cell: objectOf, style: 'wide' },
   { title: 'Outcome', cell: outcome, style: 'grow' },
 ];
+
+/** @param {AuditRecord} record */
+function userOf({ principal, time }) {
+  return html`${narrowing('user', principal)}<div class="narrow small muted">${moment(time).slice(5)}</div>`;
+}
+
+/** @param {AuditRecord} record */
+function objectOf({ namespace, name }) {
+  return html`${namespace && html`<span class="muted">${namespace}/</span>`}${narrowing('name', name)}`;
+}
 
 /** @param {AuditRecord} record */
 function outcome({ refused, detail }) {

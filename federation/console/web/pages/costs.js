@@ -1,14 +1,16 @@
 // Spending over time. Each total opens into its jobs, and each job into its lines.
 
 import { linkWith } from '../lib/address.js';
-import { NONE, counted, money, number } from '../lib/format.js';
+import { NONE, counted, hours, money, number } from '../lib/format.js';
 import { html } from '../lib/html.js';
 import { usePoll } from '../lib/poll.js';
 import * as routes from '../lib/routes.js';
 import { words } from '../lib/text.js';
+import { bar } from '../parts/bars.js';
 import { ActiveFilters, Choice, DayChoice, TeamChoice } from '../parts/filters.js';
-import { Empty, Figure, Heading, Notice, Panel, loaded } from '../parts/layout.js';
+import { Empty, Figure, Heading, Notice, loaded } from '../parts/layout.js';
 import { jobLink } from '../parts/links.js';
+import { Simulated } from '../parts/state.js';
 import { LeftOut, table } from '../parts/table.js';
 import { Budgets } from './costs/budgets.js';
 import { Chart } from './costs/chart.js';
@@ -24,12 +26,15 @@ const MOST_ROWS = 100;
 /** @type {Record<string, string>} */
 const GROUPINGS = { namespace: 'Team', user: 'User', cluster: 'Cluster', queue: 'Queue', label: 'Label', job: 'Job', run: 'Attempt' };
 
+/** @param {number} days */
+const daysAgo = (days) => new Date(Date.now() - days * DAY_MS).toISOString().slice(0, 10);
+
 /**
  * Returns the days of the address, both included. The default is this month.
  * @param {Query} query
  */
 function daysOf({ from, to }) {
-  const today = new Date().toISOString().slice(0, 10);
+  const today = daysAgo(0);
   /** @param {string} [day] */
   const valid = (day = '') => (/^\d{4}-\d\d-\d\d$/.test(day) && Date.parse(day) > 0 ? day : undefined);
   return { from: valid(from) ?? `${today.slice(0, 8)}01`, to: valid(to) ?? today };
@@ -46,7 +51,8 @@ export function Costs({ query }) {
   const polled = usePoll(url, 5000);
   const report = polled.data;
   return html`
-    <${Heading} title="Costs">
+    <${Heading} title="Costs" beside=${html`<${Simulated} when=${report?.simulated} />`}>
+      ${spans(from, to)}
       <${DayChoice} name="from" label="From" value=${from} /><${DayChoice} name="to" label="To" value=${to} />
       <${TeamChoice} />
       ${report && html`<button onClick=${() => download(report, `muster-cost-${from}-${to}.csv`)}>Download CSV</button>`}
@@ -58,6 +64,17 @@ export function Costs({ query }) {
       ${loaded(polled, (data) => spending(data, per, query))}
     </section>
     <${Budgets} namespace=${namespace} />`;
+}
+
+/** @type {(from: string, to: string) => Content} */
+function spans(from, to) {
+  const today = daysAgo(0);
+  const starts = { 'Today': today, '7 days': daysAgo(6), 'This month': daysOf({}).from };
+  const tabs = Object.entries(starts).map(([title, start]) => {
+    const isCurrent = start === from && to === today;
+    return html`<a href=${linkWith({ from: start, to: today })} aria-current=${isCurrent ? 'true' : undefined}>${title}</a>`;
+  });
+  return html`<nav class="tabs" aria-label="Days, in UTC">${tabs}</nav>`;
 }
 
 /** @param {string} by */
@@ -83,14 +100,14 @@ function figures({ rows, total, idle, by }) {
   const sum = (value) => rows.reduce((all, row) => all + Number(value(row)), 0);
   // A job with several labels is in several rows, which therefore have no sum.
   const hasSums = by !== 'label';
-  const share = Number(total) > 0 ? Math.round((100 * Number(idle)) / Number(total)) : 0;
+  const idlePercent = Number(total) > 0 ? Math.round((100 * Number(idle)) / Number(total)) : 0;
   return html`<div class="figures">
     <${Figure} label="Total" value=${money(total)}>${hasSums && counted(sum((row) => row.runs + row.open), 'attempt')}<//>
-    <${Figure} label="Idle money" value=${money(idle)}>${share}% of the total<//>
-    <${Figure} label="GPU hours" value=${hasSums ? number(sum((row) => row.gpuHours)) : NONE}>
-      ${hasSums && `${number(sum((row) => row.idleGpuHours))} of them idle`}
+    <${Figure} label="Idle money" value=${money(idle)}>${idlePercent}% of the total<//>
+    <${Figure} label="GPU hours" value=${hasSums ? hours(sum((row) => row.gpuHours)) : NONE}>
+      ${hasSums && `${hours(sum((row) => row.idleGpuHours))} of them idle`}
     <//>
-    <${Figure} label="Lost GPU hours" value=${hasSums ? number(sum((row) => row.lostGpuHours)) : NONE}>in interrupted attempts<//>
+    <${Figure} label="Lost GPU hours" value=${hasSums ? hours(sum((row) => row.lostGpuHours)) : NONE}>in interrupted attempts<//>
   </div>`;
 }
 
@@ -106,16 +123,27 @@ function nameOf(name, by, query) {
   return html`<a href=${linkWith({ only: by === 'label' ? `label:${name}` : `${by}=${name}`, by: 'job' })}>${name}</a>`;
 }
 
+/** @type {(row: CostRow, largest: number) => Content} */
+function share(row, largest) {
+  const idle = Number(row.idle);
+  const parts = [
+    { fill: 'busy', amount: Number(row.total) - idle, label: 'USD not idle' },
+    { fill: 'idle', amount: idle, label: 'USD idle' },
+  ];
+  return html`<div class="thin">${bar(parts, largest)}</div>`;
+}
+
 /** @type {(report: CostReport, per: string, query: Query) => Content} */
 function spending(report, per, query) {
-  if (report.rows.length === 0) return html`<${Empty} title="No cost in these days">An attempt counts on the day of its end.<//>`;
+  if (report.rows.length === 0) return html`<${Empty} title="No cost in these days">An attempt counts on the day of its end, in UTC.<//>`;
   const rows = report.rows.toSorted((a, b) => Number(b.total) - Number(a.total));
   const lines = [...new Set(rows.flatMap((row) => Object.keys(row.lines)))].sort();
   /** @type {import('../parts/table.js').Column<CostRow>[]} */
   const columns = [
-    { title: GROUPINGS[report.by] ?? report.by, cell: (row) => nameOf(row.name, report.by, query), style: 'grow' },
+    { title: GROUPINGS[report.by] ?? report.by, cell: (row) => nameOf(row.name, report.by, query), style: 'wide' },
+    { title: 'Share', cell: (row) => share(row, Number(rows[0].total)), style: 'grow minor' },
     { title: 'Attempts', cell: (row) => number(row.runs + row.open), style: 'number minor' },
-    { title: 'GPU hours', cell: (row) => Number(row.gpuHours).toFixed(2), style: 'number minor' },
+    { title: 'GPU hours', cell: (row) => hours(row.gpuHours), style: 'number minor' },
     ...lines.map((line) => ({ title: words(line), cell: (/** @type {CostRow} */ row) => money(row.lines[line]), style: 'number minor' })),
     { title: 'Idle', cell: (row) => (Number(row.measuredGpuHours) > 0 ? money(row.idle) : NONE), style: 'number' },
     { title: 'Total', cell: (row) => html`<strong>${money(row.total)}</strong>`, style: 'number' },

@@ -1,24 +1,23 @@
 // The members by location, and everything else that the fleet has.
 
-import { linkTo } from '../lib/address.js';
-import { NONE, age, counted, money, number } from '../lib/format.js';
+import { age, counted, money, number } from '../lib/format.js';
 import { html } from '../lib/html.js';
 import { usePoll } from '../lib/poll.js';
 import * as routes from '../lib/routes.js';
-import { words } from '../lib/text.js';
-import { bar, describe, gpuLegend, gpuParts, meter } from '../parts/bars.js';
+import { gpuLegend, meter } from '../parts/bars.js';
 import { TextFilter } from '../parts/filters.js';
 import { Empty, Heading, Message, Panel, loaded } from '../parts/layout.js';
 import { memberLink } from '../parts/links.js';
-import { Sign, Simulated, State, toneOf } from '../parts/state.js';
+import { Simulated, State } from '../parts/state.js';
 import { LeftOut, table } from '../parts/table.js';
+import { partsOf, smallTile, tile } from '../parts/tiles.js';
 import { inventory } from './fleet/inventory.js';
-import { locationOf, pricesOf } from './fleet/member.js';
+import { locationOf, priceClassOf, pricesOf } from './fleet/member.js';
 
 /** @import { FleetMember, MemberCondition } from 'api' */
 /** @import { Column } from '../parts/table.js' */
 
-/** A larger fleet has tiles without text, so that 500 members fit on one screen. */
+/** A larger fleet has tiles without text. */
 const MOST_LABELLED = 30;
 const MOST_ROWS = 50;
 
@@ -27,8 +26,9 @@ const MEMBERS = [
   { title: 'Member', cell: (member) => memberLink(member.name) },
   { title: 'State', cell: (member) => html`<${State} state=${member.status} />` },
   { title: 'Location', cell: locationOf, style: 'minor' },
-  { title: 'Class', cell: (member) => member.priceClass || NONE, style: 'extra' },
-  { title: 'Price per GPU hour', cell: pricesOf, style: 'minor' },
+  { title: 'Class', cell: (member) => priceClassOf(member), style: 'extra' },
+  { title: 'GPU model', cell: (member) => member.models.map(({ model }) => html`<div>${model}</div>`), style: 'extra' },
+  { title: 'Per GPU hour', cell: pricesOf, style: 'number minor' },
   { title: 'Nodes', cell: (member) => number(member.nodes), style: 'number extra' },
   { title: 'GPUs', cell: (member) => number(member.gpus.total), style: 'number' },
   { title: 'Free', cell: (member) => number(member.gpus.free), style: 'number' },
@@ -40,14 +40,14 @@ const MEMBERS = [
 /** @type {Column<MemberCondition & { member: string }>[]} */
 const CONDITIONS = [
   { title: 'Member', cell: (row) => memberLink(row.member), style: 'whole' },
-  { title: 'Condition', cell: (row) => html`<${State} state=${row.kind}>${words(row.kind)}<//>`, style: 'whole minor' },
+  { title: 'Condition', cell: (row) => html`<${State} state=${row.kind} />`, style: 'whole minor' },
   { title: 'Details', cell: (row) => html`<${Message} text=${row.message} />`, style: 'grow' },
   { title: 'For', cell: (row) => age(row.since), style: 'number minor' },
 ];
 
 /** @param {{ query: import('../lib/query.js').Query }} props */
 export function Fleet({ query }) {
-  const polled = usePoll(routes.FLEET, 3000);
+  const polled = usePoll(routes.fleet(), 3000);
   const wanted = query.search?.trim().toLowerCase() ?? '';
   /** @param {string[]} texts */
   const matches = (...texts) => texts.some((text) => text.toLowerCase().includes(wanted));
@@ -66,9 +66,6 @@ export function Fleet({ query }) {
     })}`;
 }
 
-/** @param {FleetMember} member */
-const partsOf = (member) => gpuParts(member.gpus, member.fragmented);
-
 /** @param {FleetMember[]} members */
 function panels(members) {
   const totals = members.map(partsOf).reduce((sums, parts) =>
@@ -77,8 +74,8 @@ function panels(members) {
   const conditions = members.flatMap(({ name, conditions: own }) => own.map((condition) => ({ ...condition, member: name })));
   const isDense = members.length > MOST_LABELLED;
   const locations = [...Map.groupBy(members, locationOf)].sort(([a], [b]) => a.localeCompare(b));
-  const groups = locations.map(([location, own]) => html`<div key=${location}>
-    <h3>${location}</h3><div class="tiles">${own.map((member) => tile(member, isDense))}</div>
+  const groups = locations.map(([location, own]) => html`<div key=${location} style=${{ '--members': own.length }}>
+    <h3>${location}</h3><div class="tiles">${own.map(isDense ? smallTile : tile)}</div>
   </div>`);
   return html`
     <${Panel} title="Locations" note="${counted(gpus, 'GPU')} on ${counted(members.length, 'member')}">
@@ -92,19 +89,4 @@ function panels(members) {
       ${table(MEMBERS, members.slice(0, MOST_ROWS), { key: (member) => member.name })}
       <${LeftOut} count=${members.length - MOST_ROWS}>Filter to find them.<//>
     <//>`;
-}
-
-/** @type {(member: FleetMember, isDense: boolean) => import('../lib/html.js').Content} */
-function tile(member, isDense) {
-  const parts = partsOf(member);
-  const link = linkTo({ kind: 'Cluster', namespace: '', name: member.name });
-  const summary = `${member.name}, ${member.status}: ${describe(parts)}`;
-  if (isDense) return html`<a key=${member.name} href=${link} title=${summary} aria-label=${summary}>${bar(parts)}</a>`;
-  const models = member.models.map(({ model, gpus }) => `${number(gpus)} ${model}`).join(', ');
-  const remark = member.status === 'Ready' ? `${number(member.gpus.free)} free` : member.status;
-  return html`<a key=${member.name} class="tile" href=${link} title=${summary}>
-    <strong><${Sign} tone=${toneOf(member.status)} /> ${member.name}</strong>
-    ${bar(parts)}
-    <span class="muted"><span>${models || 'No GPUs'}</span><span>${remark}</span></span>
-  </a>`;
 }

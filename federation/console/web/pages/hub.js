@@ -25,15 +25,15 @@ const COLUMNS = [
 /** @param {ReplicaList} list */
 function headline({ leader, replicas }) {
   const answering = replicas.filter((replica) => replica.role !== 'unreachable').length;
-  const count = `${answering} of ${replicas.length} replicas answer`;
+  const count = replicas.length === 1 ? 'It is the only replica' : `${answering} of ${replicas.length} replicas answer`;
   if (!leader) return html`<p class="headline failed">The hub has no leader, so nothing can change. ${count}.</p>`;
-  return html`<p class="headline ${answering < replicas.length ? 'warning' : 'active'}">${count}, and ${leader} leads.</p>`;
+  return html`<p class="headline ${answering < replicas.length ? 'warning' : 'active'}">${leader} leads. ${count}.</p>`;
 }
 
 /** Shows the replicas. */
 export function Hub() {
-  const polled = usePoll(routes.REPLICAS, 2000);
-  const upgrade = usePoll(routes.UPGRADE, 10_000).data;
+  const polled = usePoll(routes.replicas(), 2000);
+  const upgrade = usePoll(routes.upgrade(), 10_000).data;
   return html`<${Heading} title="Hub" />
     ${loaded(polled, (list) => html`
       ${headline(list)}

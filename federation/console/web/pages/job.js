@@ -3,6 +3,7 @@
 import { moment, money, number } from '../lib/format.js';
 import { html } from '../lib/html.js';
 import { usePoll } from '../lib/poll.js';
+import { withQuery } from '../lib/query.js';
 import * as routes from '../lib/routes.js';
 import { Actions } from '../parts/actions.js';
 import { Events } from '../parts/events.js';
@@ -27,7 +28,7 @@ export function Job({ object, query }) {
   const list = query.list ? `#/jobs?${query.list}` : '#/jobs';
   return html`
     <${Heading} title=${object.name} parent=${['Jobs', list]} beside=${job && html`<${State} state=${job.state} />`}>
-      ${job && html`<${Actions} object=${job} state=${job.state} />`}
+      ${job && html`<${Actions} object=${job} state="${job.state} ${job.priority} ${job.idleDueAt}" />`}
       <${Neighbours} object=${object} list=${query.list} listLink=${list} />
     <//>
     ${loaded(polled, (detail) => html`<${Details} key=${detail.uid} job=${detail} query=${query} />`)}
@@ -51,9 +52,9 @@ function Details({ job, query }) {
         <${Events} object=${job} />
       </div>
       <div class="stack">
-        <${Panel} title="Details"><${Facts} facts=${factsOf(job)} /><//>
+        <${Panel} title="Details"><${Facts} facts=${factsOf(job)} />${labelList(job.labels)}<//>
         <${CostLines} job=${job} />
-        <${Outputs} object=${job} />
+        <${Outputs} object=${job} state=${job.state} />
       </div>
     </div>`;
 }
@@ -62,7 +63,7 @@ function Details({ job, query }) {
 function factsOf(job) {
   return {
     Kind: job.kind,
-    Team: job.namespace,
+    Team: html`<a href=${withQuery('#/jobs', { namespace: job.namespace })}>${job.namespace}</a>`,
     User: job.user,
     Owner: job.owner && `${job.owner.kind} ${job.owner.name}`,
     Queue: queueLink(job.queue),
@@ -73,6 +74,5 @@ function factsOf(job) {
     Created: moment(job.createdAt),
     Started: job.startedAt && moment(job.startedAt),
     Finished: job.finishedAt && moment(job.finishedAt),
-    Labels: labelList(job.labels),
   };
 }

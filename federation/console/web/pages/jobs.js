@@ -5,8 +5,9 @@ import { NONE, age, counted, money, number } from '../lib/format.js';
 import { html } from '../lib/html.js';
 import { session } from '../lib/http.js';
 import { withQuery } from '../lib/query.js';
+import { words } from '../lib/text.js';
 import { meter } from '../parts/bars.js';
-import { ActiveFilters, Choice, TeamChoice, TextFilter } from '../parts/filters.js';
+import { ActiveFilters, Choice, TeamChoice, TextFilter, narrowing } from '../parts/filters.js';
 import { Empty, Heading, loaded } from '../parts/layout.js';
 import { State } from '../parts/state.js';
 import { table } from '../parts/table.js';
@@ -19,15 +20,26 @@ import { DELETED, MOST_OFFSET, PAGE_SIZE, tableQuery, useRows } from './jobs/row
 const KINDS = ['Job', 'JobSet', 'Pod', 'PyTorchJob', 'TrainJob', 'RayJob'];
 const USUAL_STATES = ['Running', 'Queued', 'Failed', 'Complete'];
 
-/** @type {(name: string, value: string) => import('../lib/html.js').Content} */
-const narrowing = (name, value) =>
-  value ? html`<a class="subtle" href=${linkWith({ [name]: value, offset: undefined })} title="Only ${value}">${value}</a>` : NONE;
+/** Short words for the usual reasons, which follow the state. */
+const REASONS = new Map([
+  ['TopologyPlacementFailed', 'no room'],
+  ['WaitingForQuota', 'no quota'],
+  ['ExceedsMaxQuota', 'above quota'],
+  ['NoMatchingFlavor', 'no flavor'],
+  ['WaitingForPreemptedWorkloads', 'preempting'],
+  ['WaitingForPodsReady', 'behind a start'],
+  ['PendingEvaluation', ''],
+  ['BackoffLimitExceeded', 'no retry left'],
+  ['DeadlineExceeded', 'out of time'],
+]);
 
 /** @param {JobRow} row */
 function stateOf(row) {
-  const progress = (row.completions ?? 0) > 1 ? `${number(row.succeeded)} of ${number(row.completions)}` : '';
-  const detail = row.idleDueAt ? 'idle' : row.reason || progress;
-  return html`<${State} state=${row.state} /> <span class="muted minor" title=${detail}>${detail}</span>`;
+  const reason = REASONS.get(row.reason) ?? words(row.reason).toLowerCase();
+  const hasProgress = row.succeeded > 0 && (row.completions ?? 0) > 1;
+  const progress = hasProgress ? `${number(row.succeeded)} of ${number(row.completions)}` : '';
+  const detail = row.idleDueAt ? 'idle' : reason || progress;
+  return html`<${State} state=${row.state} /> <span class="muted minor" title=${row.reason || detail}>${detail}</span>`;
 }
 
 /**
@@ -43,16 +55,16 @@ function columns(list) {
     { title: 'Name', sort: 'name', cell: name },
     { title: 'State', sort: 'state', cell: stateOf, style: 'state-column' },
     { title: 'Team', sort: 'namespace', cell: (row) => narrowing('namespace', row.namespace), style: 'w2 minor' },
-    { title: 'User', sort: 'user', cell: (row) => narrowing('user', row.user), style: 'w1 extra' },
+    { title: 'User', sort: 'user', cell: (row) => narrowing('user', row.user), style: 'w4 extra' },
     { title: 'Kind', sort: 'kind', cell: (row) => row.kind, style: 'w1 extra' },
     { title: 'Queue', sort: 'queue', cell: (row) => narrowing('queue', row.queue), style: 'w2 extra' },
     { title: 'Cluster', sort: 'cluster', cell: place, style: 'w3 minor' },
-    { title: 'Priority', sort: '-priority', cell: (row) => number(row.priority), style: 'w1 number extra' },
+    { title: 'Priority', sort: '-priority', cell: (row) => number(row.priority), style: 'w0 number extra' },
     { title: 'GPUs', sort: '-gpus', cell: (row) => number(row.gpus), style: 'w0 number' },
     { title: 'Use', sort: 'use', cell: (row) => meter(row.usePercent), style: 'w2 number minor' },
     { title: 'Hourly', sort: '-hourly', cell: (row) => (Number(row.hourly) ? money(row.hourly) : NONE), style: 'w1 number extra' },
-    { title: 'Cost', sort: '-cost', cell: (row) => money(row.cost), style: 'w2 number minor' },
-    { title: 'Age', sort: '-created', cell: (row) => age(row.createdAt), style: 'w1 number minor' },
+    { title: 'Cost', sort: '-cost', cell: (row) => (Number(row.cost) ? money(row.cost) : NONE), style: 'w2 number minor' },
+    { title: 'Age', sort: '-created', cell: (row) => age(row.createdAt), style: 'w1 number minor', isInverse: true },
   ];
 }
 

@@ -6,17 +6,20 @@ import { usePoll } from '../lib/poll.js';
 import { withQuery } from '../lib/query.js';
 import * as routes from '../lib/routes.js';
 import { words } from '../lib/text.js';
-import { bar, gpuLegend, gpuParts, meter } from '../parts/bars.js';
+import { bar, gpuLegend, gpuParts } from '../parts/bars.js';
 import { TeamChoice } from '../parts/filters.js';
 import { Empty, Figure, Heading, Message, Panel, loaded } from '../parts/layout.js';
 import { jobLink, maySee, objectLink } from '../parts/links.js';
 import { Simulated, State } from '../parts/state.js';
 import { table } from '../parts/table.js';
+import { tile } from '../parts/tiles.js';
 
 /** @import * as api from 'api' */
 /** @import { Column } from '../parts/table.js' */
 
-const SHORT_LIST = 6;
+const SHORT_LIST = 5;
+/** A small fleet is also shown member by member. */
+const MOST_TILES = 16;
 
 /** @type {Column<api.WaitingJob>[]} */
 const WAITING = [
@@ -28,7 +31,6 @@ const WAITING = [
 /** @type {Column<api.JobUse>[]} */
 const IDLE = [
   { title: 'Job', cell: (use) => objectLink(use.job), style: 'grow' },
-  { title: 'Use', cell: (use) => meter(use.gpus.percent), style: 'number minor' },
   { title: 'Idle GPUs', cell: (use) => number(use.gpus.idle), style: 'number' },
   { title: 'Per hour', cell: (use) => money(use.gpus.idleHourly), style: 'number' },
 ];
@@ -40,11 +42,13 @@ export function Overview({ query: { namespace } }) {
     <${Heading} title="Overview" beside=${html`<${Simulated} when=${polled.data?.simulated} />`}><${TeamChoice} /><//>
     ${loaded(polled, (overview) => html`
       ${figures(overview, namespace)}
-      ${gpus(overview)}
-      ${attention(overview.attention)}
-      <div class="columns">
-        ${maySee('queues') && html`<${NextInLine} namespace=${namespace} />`}
-        ${maySee('jobs') && html`<${IdleJobs} namespace=${namespace} />`}
+      ${gpus(overview, namespace)}
+      <div class="columns with-wide-side">
+        ${attention(overview.attention)}
+        <div class="stack">
+          ${maySee('queues') && html`<${NextInLine} namespace=${namespace} />`}
+          ${maySee('jobs') && html`<${IdleJobs} namespace=${namespace} />`}
+        </div>
       </div>`)}`;
 }
 
@@ -70,15 +74,25 @@ function figures(overview, namespace) {
   </div>`;
 }
 
-/** @param {api.Overview} overview */
-function gpus({ gpus: counts, members }) {
+/** @type {(overview: api.Overview, namespace?: string) => import('../lib/html.js').Content} */
+function gpus({ gpus: counts, members }, namespace) {
   const parts = gpuParts(counts);
-  const scope = maySee('fleet') && members > 0 ? `on ${counted(members, 'member')}` : 'in your jobs';
+  const scope = maySee('fleet') ? `on ${counted(members, 'member')}` : 'in your jobs';
+  const hasTiles = maySee('fleet') && !namespace && members > 1 && members <= MOST_TILES;
+  const none = html`<${Empty} title="No members yet">Add a cluster with <code>muster cluster join</code>.<//>`;
+  if (maySee('fleet') && members === 0) return html`<${Panel} title="GPUs">${none}<//>`;
   const activity = counts.percent == null ? '' : `, ${counts.percent}% mean activity`;
   return html`<${Panel} title="GPUs" note="${number(counts.total)} ${scope}${activity}"
     controls=${maySee('fleet') && html`<a href="#/fleet">Fleet</a>`}>
     <div class="body tall">${bar(parts)}${gpuLegend(parts)}</div>
+    ${hasTiles && html`<${Members} />`}
   <//>`;
+}
+
+function Members() {
+  const members = usePoll(routes.fleet(), 5000).data?.members ?? [];
+  // The legend of this page does not tell fragmented GPUs from other free ones.
+  return html`<div class="member-strip minor">${members.map((member) => tile({ ...member, fragmented: 0 }))}</div>`;
 }
 
 /** @param {api.Attention[]} findings */
@@ -87,9 +101,9 @@ function attention(findings) {
     <div>
       <strong><${State} state=${words(finding.severity)}>${words(finding.reason)}<//></strong>
       <span>${finding.object && objectLink(finding.object)}</span>
+      <span class="muted whole minor">${finding.since && `for ${age(finding.since)}`}</span>
     </div>
-    <div><${Message} text=${finding.message} /><span class="muted"><${Message} text=${finding.nextStep} /></span></div>
-    <span class="muted whole minor">${finding.since && `for ${age(finding.since)}`}</span>
+    <p><${Message} text=${finding.message} /> <span class="muted"><${Message} text=${finding.nextStep} /></span></p>
   </li>`);
   return html`<${Panel} title="Needs attention" note=${items.length > 0 && number(items.length)}>
     ${items.length > 0

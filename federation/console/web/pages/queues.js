@@ -12,14 +12,18 @@ import { jobLink } from '../parts/links.js';
 import { LeftOut, table } from '../parts/table.js';
 import { quotaTree } from './queues/tree.js';
 
+/** @import { WaitingJob } from 'api' */
 /** @import { Query } from '../lib/query.js' */
 
-/** @type {import('../parts/table.js').Column<import('api').WaitingJob>[]} */
+/** @param {WaitingJob} row */
+const reasonOf = (row) => html`<span class="muted"><${Message} text=${row.reason} /></span>`;
+
+/** @type {import('../parts/table.js').Column<WaitingJob>[]} */
 const WAITING = [
   { title: 'Place', cell: (row) => (row.position == null ? NONE : number(row.position)), style: 'number' },
-  { title: 'Job', cell: (row) => jobLink(row.job, row.kind), style: 'roomy' },
+  { title: 'Job', cell: (row) => html`${jobLink(row.job, row.kind)}<div class="narrow small">${reasonOf(row)}</div>`, style: 'roomy' },
   { title: 'Queue', cell: (row) => row.queue?.clusterQueue ?? NONE, style: 'whole minor' },
-  { title: 'Reason', cell: (row) => html`<${Message} text=${row.reason} />`, style: 'grow minor muted' },
+  { title: 'Reason', cell: reasonOf, style: 'grow minor' },
   { title: 'Priority', cell: (row) => number(row.queue?.priority), style: 'number minor' },
   { title: 'GPUs', cell: (row) => number(row.gpus), style: 'number' },
   { title: 'Waiting', cell: (row) => age(row.since), style: 'number' },
@@ -34,11 +38,12 @@ export function Queues({ query }) {
   const resource = query.resource ?? resources.find((name) => name.includes('gpu')) ?? resources[0];
   const choice = html`<${Choice} name="resource" label="Resource" value=${resource} options=${resources.map((name) => [name, name])} />`;
   const chosen = nodes.find((node) => node.kind === 'ClusterQueue' && node.name === queue);
+  const selected = local || queue;
   const none = html`<${Empty} title="No queues">
     Jobs start in the order of their arrival. <code>muster queue create</code> gives a team a quota.
   <//>`;
   return html`
-    <${Heading} title="Queues">
+    <${Heading} title=${selected || 'Queues'} parent=${selected && ['Queues', '#/queues']}>
       ${chosen && html`<${Actions} object=${{ kind: chosen.kind, namespace: '', name: chosen.name }} state=${chosen.status} />`}
       ${local && html`<${Actions} object=${{ kind: 'LocalQueue', namespace, name: local }} />`}
       <${TeamChoice} />
@@ -52,7 +57,7 @@ export function Queues({ query }) {
 
 /** @param {{ query: Query }} props */
 function WaitingOrder({ query: { namespace, queue } }) {
-  const polled = usePoll(routes.queue({ namespace, queue, limit: 30 }), 4000);
+  const polled = usePoll(routes.queue({ namespace, queue, limit: 30 }), 3000);
   const all = withQuery('#/jobs', { namespace, queue, state: 'Queued', sort: 'created' });
   return html`<${Panel} title="Waiting order" note=${polled.data && counted(polled.data.waiting, 'job')}>
     ${loaded(polled, ({ waiting, jobs, reserved }) => {

@@ -25,7 +25,7 @@ const CHANGES = [
 
 /** @type {(namespace: string, text: string) => Promise<Review>} */
 async function reviewOf(namespace, text) {
-  const { objects } = await post(routes.manifestReviews(namespace), { text });
+  const { objects } = await post(routes.manifestReviews({ namespace }), { text });
   const jobs = objects.filter((object) => object.isJob && object.request);
   const plans = [];
   for (const [team, own] of Map.groupBy(jobs, (job) => job.namespace)) {
@@ -69,7 +69,7 @@ export function Submit({ query }) {
 
 /** @param {{ namespace: string, templateName?: string }} props */
 function Editor({ namespace, templateName = '' }) {
-  const templates = usePoll(routes.templates(namespace), ONCE).data?.templates ?? [];
+  const templates = usePoll(routes.templates({ namespace }), ONCE).data?.templates ?? [];
   const template = templates.find(({ name }) => name === templateName);
   const [text, setText] = useState('');
   const [review, setReview] = useState(/** @type {Review | null} */ (null));
@@ -78,6 +78,11 @@ function Editor({ namespace, templateName = '' }) {
   useLayoutEffect(() => {
     if (template) setText(template.manifest);
   }, [template?.manifest]);
+
+  // On a narrow screen the plan is below the editor.
+  useLayoutEffect(() => {
+    if (review || problem) document.querySelector('[aria-label=Plan]')?.scrollIntoView({ block: 'nearest' });
+  }, [review, problem]);
 
   /** @param {() => Promise<void>} step */
   async function attempt(step) {
@@ -107,7 +112,7 @@ function Editor({ namespace, templateName = '' }) {
       ${!current && !problem && html`<${Empty} title="No plan yet">It shows prices, evictions and changes. Nothing is stored before you submit.<//>`}
       ${current?.objects.map(reviewed)}
       ${current?.plans.map((job) => html`<${Plan} plan=${job} />`)}
-      ${isValid && html`<footer>
+      ${isValid && html`<footer class="pinned">
         <span>The audit log records this in your name.</span>
         <button class="primary" disabled=${isBusy} onClick=${() => attempt(() => store(current.objects))}>Submit</button>
       </footer>`}

@@ -21,19 +21,20 @@ import { Plan, planJobs } from './plan.js';
 /** The confirmation of the user's last action. */
 export const confirmation = new Store('');
 
+/** The hub tries each action as a dry run, so the offers are read seldom. */
+const OFFERS_MS = 20_000;
+
+/** @param {ObjectRef} object */
+const offersOf = ({ kind, namespace, name }) => routes.actions({ kind, namespace, name });
+
 /** @param {{ object: ObjectRef, state?: string }} props A change of `state` reads the offers again at once. */
 export function Actions({ object, state }) {
-  const url = routes.actions(object);
-  const polled = usePoll(url, 5000);
+  const url = offersOf(object);
+  const polled = usePoll(url, OFFERS_MS, state);
   const [chosen, setChosen] = useState('');
-  const [offeredIn, setOfferedIn] = useState(state);
-  useLayoutEffect(() => {
-    if (state !== offeredIn) refresh();
-    setOfferedIn(state);
-  }, [state]);
   const offers = polled.url === url ? (polled.data?.actions ?? []) : [];
-  const buttons = [...Map.groupBy(offers, (offer) => offer.name)].map(([name, choices]) => {
-    const title = choices.length === 1 ? choices[0].title : words(name);
+  const buttons = [...Map.groupBy(offers, (offer) => offer.name)].map(([name, alike]) => {
+    const title = alike.length === 1 ? alike[0].title : words(name);
     return html`<button key=${name} onClick=${() => setChosen(name)}>${title}…</button>`;
   });
   return html`${buttons}${chosen && html`<${Confirm} object=${object} name=${chosen} onClose=${() => setChosen('')} />`}`;
@@ -41,7 +42,7 @@ export function Actions({ object, state }) {
 
 /** @type {(object: ObjectRef, name: string) => Promise<Preview>} */
 async function readPreview(object, name) {
-  const { actions } = await get(routes.actions(object));
+  const { actions } = await get(offersOf(object));
   const offers = actions.filter((offer) => offer.name === name);
   const bodies = name === 'retry' ? offers.map((offer) => offer.request.body) : [];
   return { offers, plans: bodies.length > 0 ? await planJobs(object.namespace, bodies) : [] };
@@ -78,7 +79,8 @@ function Confirm({ object, name, onClose }) {
     }
     setSending(false);
   }
-  const title = `${words(name)}: ${object.name}`;
+  const verb = preview.data?.offers.length === 1 ? preview.data.offers[0].title : words(name);
+  const title = `${verb}: ${object.name}`;
   return html`<${Dialog} label=${title} onClose=${onClose}>
     <header><h2>${title}</h2></header>
     ${loaded(preview, ({ offers, plans }) => html`
@@ -88,7 +90,7 @@ function Confirm({ object, name, onClose }) {
         ${problem && html`<${Notice} tone="failed" text=${problem} />`}
       </div>
       ${plans[index] && html`<${Plan} plan=${plans[index]} />`}`)}
-    <footer>
+    <footer class="pinned">
       <span class="muted">The audit log records this in your name.</span>
       <button onClick=${onClose} autofocus>Close</button>
       ${problem && html`<button onClick=${read}>Preview again</button>`}
@@ -113,7 +115,7 @@ function choices(offers, chosen, choose) {
 /** @param {OfferedAction} offer */
 function effects({ effects: sentences, affected, affectedCount }) {
   const others = affectedCount - affected.length;
-  const names = [...affected.map((job) => objectLink(job)), ...(others > 0 ? [`${others} not listed`] : [])];
+  const names = [...affected.map((job) => objectLink(job)), ...(others > 0 ? [`${others} more`] : [])];
   return html`
     ${sentences.map((text) => html`<p><${Message} text=${text} /></p>`)}
     ${affectedCount > 0 && html`<p><strong>Affects ${counted(affectedCount, 'job')}:</strong> ${joined(names)}</p>`}`;

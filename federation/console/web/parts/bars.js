@@ -7,6 +7,8 @@ import { words } from '../lib/text.js';
 /** @import { GpuCounts } from 'api' */
 /** @typedef {{ fill: string, amount: number, label?: string }} Part */
 
+const MOST_SAMPLES = 60;
+
 /** @param {Part} part */
 const nameOf = (part) => part.label ?? words(part.fill);
 
@@ -70,7 +72,7 @@ export function meter(value) {
 
 /** @param {(number | null)[]} samples In percent, oldest first. A missing sample leaves a gap. */
 export function sparkline(samples) {
-  const slots = Math.max(samples.length, 30);
+  const slots = Math.max(samples.length, MOST_SAMPLES);
   const first = slots - samples.length;
   const columns = samples.map((value, index) => (value == null ? '' : `M${first + index + 0.5} 104V${100 - value}`));
   return html`<svg class="sparkline" viewBox="0 0 ${slots} 104" preserveAspectRatio="none" role="img"

@@ -4,7 +4,7 @@ import { moment } from '../lib/format.js';
 import { html } from '../lib/html.js';
 import { usePoll } from '../lib/poll.js';
 import * as routes from '../lib/routes.js';
-import { Empty, Panel, loaded } from './layout.js';
+import { Empty, Message, Panel, loaded } from './layout.js';
 import { State } from './state.js';
 import { LeftOut, table } from './table.js';
 
@@ -18,7 +18,7 @@ const COLUMNS = [
     cell: (event) => html`<${State} state=${event.type}>${event.reason}${event.count > 1 && ` ×${event.count}`}<//>`,
     style: 'whole',
   },
-  { title: 'Message', cell: (event) => event.message, style: 'grow' },
+  { title: 'Message', cell: (event) => html`<${Message} text=${event.message} />`, style: 'grow' },
 ];
 
 /** @param {{ object: ObjectRef }} props */

@@ -1,6 +1,7 @@
 // Controls whose values live in the address.
 
 import { address, go, linkWith, replace } from '../lib/address.js';
+import { NONE } from '../lib/format.js';
 import { html } from '../lib/html.js';
 import { session } from '../lib/http.js';
 import { useLayoutEffect, useRef, useState } from '../vendor/hooks.js';
@@ -11,6 +12,14 @@ const TYPING_MS = 120;
 
 /** @type {(name: string, value: string | undefined) => string} */
 const filtered = (name, value) => linkWith({ [name]: value, offset: undefined, before: undefined });
+
+/**
+ * A value of a table, as a link that keeps only the rows with it.
+ * @type {(name: string, value: string) => import('../lib/html.js').Content}
+ */
+export function narrowing(name, value) {
+  return value ? html`<a class="subtle" href=${filtered(name, value)} title="Only ${value}">${value}</a>` : NONE;
+}
 
 /** @param {{ name: string, label: string }} props */
 export function TextFilter({ name, label }) {

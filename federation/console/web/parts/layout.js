@@ -1,5 +1,6 @@
 // The skeleton of a page: its heading, its panels, and their loading, empty and failed states.
 
+import { moment } from '../lib/format.js';
 import { html } from '../lib/html.js';
 import { sentence, visible } from '../lib/text.js';
 import { useLayoutEffect } from '../vendor/hooks.js';
@@ -40,13 +41,18 @@ export function Empty({ title, children }) {
   return html`<div class="empty"><strong>${title}</strong>${children && html`<p>${children}</p>`}</div>`;
 }
 
+const TIME = /\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ/g;
+
+/** @param {string} text */
+const withLocalTimes = (text) => text.replace(TIME, (time) => (Date.parse(time) ? moment(time) : time));
+
 /**
- * A message of the hub, with the commands that it quotes set as code.
+ * A message of the hub, with its commands set as code, and its times in the browser's time zone.
  * @param {{ text: string }} props
  */
 export function Message({ text }) {
   const parts = sentence(text).split(/`([^`]+)`/);
-  return html`<span>${parts.map((part, index) => (index % 2 === 1 ? html`<code>${part}</code>` : part))}</span>`;
+  return html`<span>${parts.map((part, index) => (index % 2 === 1 ? html`<code>${part}</code>` : withLocalTimes(part)))}</span>`;
 }
 
 /** @param {{ tone?: Tone, text: string }} props */
@@ -92,5 +98,5 @@ export function Facts({ facts }) {
 /** @param {Record<string, string>} labels */
 export function labelList(labels) {
   const tags = Object.entries(labels).map(([key, value]) => html`<span class="tag">${key}=${value}</span>`);
-  return tags.length > 0 && html`<div class="tags">${tags}</div>`;
+  return tags.length > 0 && html`<div class="body tags">${tags}</div>`;
 }

@@ -1,6 +1,6 @@
 // Where a job would run, at what price, and whom it would evict.
 
-import { NONE, counted, money, number } from '../lib/format.js';
+import { counted, money, number } from '../lib/format.js';
 import { html } from '../lib/html.js';
 import { post } from '../lib/http.js';
 import * as routes from '../lib/routes.js';
@@ -20,10 +20,8 @@ const VERDICTS = { now: ['done', 'Starts now'], wait: ['waiting', 'Waits'], neve
 
 /** @type {Column<ClusterPlan>[]} */
 const CLUSTERS = [
-  { title: 'Cluster', cell: (cluster) => cluster.name, style: 'whole' },
-  { title: 'GPU', cell: (cluster) => cluster.gpuModel ?? NONE, style: 'minor whole' },
-  { title: 'Details', cell: details, style: 'muted' },
-  { title: 'Price', cell: (cluster) => money(cluster.total), style: 'number' },
+  { title: 'Cluster', cell: offer, style: 'grow' },
+  { title: 'Price', cell: (cluster) => money(cluster.total), style: 'number top' },
 ];
 
 /** @type {Column<SplitPart>[]} */
@@ -35,10 +33,24 @@ const PARTS = [
 ];
 
 /** @param {ClusterPlan} cluster */
+function offer(cluster) {
+  return html`<strong>${cluster.name}</strong> <span class="muted">${cluster.gpuModel}</span>
+    <div class="small muted">${details(cluster)}</div>`;
+}
+
+/** @param {ClusterPlan} cluster */
 function details({ rejected, lines }) {
   if (rejected) return html`<${Message} text=${rejected.reason} /> <${Message} text=${rejected.fix} />`;
   const charged = lines?.filter((line) => Number(line.amount) > 0) ?? [];
   return charged.map((line) => html`<div>${words(line.kind)} ${money(line.amount)}: ${line.basis}</div>`);
+}
+
+/** @type {(clusters: ClusterPlan[], chosen: string | null) => import('../lib/html.js').Content} */
+function prices(clusters, chosen) {
+  /** @param {ClusterPlan} cluster */
+  const mark = (cluster) => (cluster.name === chosen ? 'chosen' : '');
+  const ordered = clusters.toSorted((a, b) => Number(b.name === chosen) - Number(a.name === chosen));
+  return html`${table(CLUSTERS, ordered.slice(0, MOST_CLUSTERS), { mark })}<${LeftOut} count=${clusters.length - MOST_CLUSTERS} />`;
 }
 
 /**
@@ -47,7 +59,7 @@ function details({ rejected, lines }) {
  * @param {unknown[]} items
  */
 export async function planJobs(namespace, items) {
-  const review = await post(routes.placementReviews(namespace), { apiVersion: 'v1', kind: 'List', items });
+  const review = await post(routes.placementReviews({ namespace }), { apiVersion: 'v1', kind: 'List', items });
   return review.jobs;
 }
 
@@ -56,9 +68,8 @@ export function Plan({ plan }) {
   const [tone, verdict] = VERDICTS[plan.verdict] ?? ['plain', plan.verdict];
   const victims = plan.queue?.victims ?? [];
   const evicted = html`Evicts ${counted(victims.length, 'job')}: ${joined(victims.map((job) => jobLink(job)))}`;
-  const clusters = plan.clusters.toSorted((a, b) => Number(b.name === plan.chosen) - Number(a.name === plan.chosen));
-  /** @param {ClusterPlan} cluster */
-  const mark = (cluster) => (cluster.name === plan.chosen ? 'chosen' : '');
+  const possible = plan.clusters.filter((cluster) => !cluster.rejected);
+  const rejected = plan.clusters.filter((cluster) => cluster.rejected);
   return html`<div class="plan">
     <div class="body">
       <p><strong><${State} tone=${tone}>${verdict}<//></strong> <span class="muted">${plan.job}</span></p>
@@ -68,7 +79,9 @@ export function Plan({ plan }) {
       ${plan.deadline && html`<p><${Message} text=${plan.deadline.summary} /></p>`}
     </div>
     ${plan.split && table(PARTS, plan.split.parts)}
-    ${clusters.length > 0 && table(CLUSTERS, clusters.slice(0, MOST_CLUSTERS), { mark })}
-    <${LeftOut} count=${clusters.length - MOST_CLUSTERS} />
+    ${possible.length > 0 && prices(possible, plan.chosen)}
+    ${rejected.length > 0 && html`<details open=${possible.length === 0}>
+      <summary>${counted(rejected.length, 'cluster')} cannot take it now</summary>${prices(rejected, plan.chosen)}
+    </details>`}
   </div>`;
 }

@@ -1,6 +1,7 @@
 // A state as a word with a sign, so that it differs from others without colour.
 
 import { html } from '../lib/html.js';
+import { words } from '../lib/text.js';
 
 /** @import { Content } from '../lib/html.js' */
 
@@ -21,8 +22,8 @@ const STATES = {
   active: ['Running', 'Ready', 'Active', 'Leader'],
   done: ['Complete', 'Succeeded', 'Within', 'Passed', 'Follower'],
   waiting: ['Queued', 'Pending', 'Granted'],
-  changing: ['Reserved', 'Starting', 'Stopping', 'Terminating', 'Learner'],
-  paused: ['Suspended', 'Stopped', 'Cordoned', 'Drained', 'Draining'],
+  changing: ['Reserved', 'Starting', 'Stopping', 'Terminating', 'Learner', 'Open'],
+  paused: ['Suspended', 'Stopped', 'Cordoned', 'Drained', 'Draining', 'Aborted'],
   warning: ['Unknown', 'Low', 'Warning', 'SpotNotice', 'Fenced', 'Fault', 'ClockDrift', 'NotMeasured'],
   failed: ['Failed', 'Lost', 'NotReady', 'OutOfContact', 'Exhausted', 'Unreachable', 'Critical', 'Refused'],
 };
@@ -42,7 +43,7 @@ export function Sign({ tone }) {
 
 /** @param {{ state: string, tone?: Tone, children?: Content }} props */
 export function State({ state, tone = toneOf(state), children }) {
-  return html`<span class="state"><${Sign} tone=${tone} />${children ?? state.replaceAll(',', ', ')}</span>`;
+  return html`<span class="state"><${Sign} tone=${tone} />${children ?? state.split(',').map(words).join(', ')}</span>`;
 }
 
 /** @param {{ when: boolean | undefined }} props */

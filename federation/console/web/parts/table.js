@@ -13,13 +13,15 @@ import { html } from '../lib/html.js';
  * @property {(row: T) => Content} cell
  * @property {string} [style] Classes: `number` aligns right, `minor` hides on phones, and `extra` also on small screens.
  * @property {string} [sort] The order that a first click on the title chooses, such as `name` or `-cost`.
+ * @property {boolean} [isInverse] Whether the cells fall as the sort key rises, like an age.
  */
 
 /** @type {(column: Column<any>, order: string | undefined) => Content} */
-function header({ title, style, sort }, order = '') {
+function header({ title, style, sort, isInverse }, order = '') {
   if (!sort) return html`<th scope="col" class=${style}>${title}</th>`;
   const key = sort.replace('-', '');
-  const direction = { [key]: 'ascending', [`-${key}`]: 'descending' }[order];
+  const directions = isInverse ? ['descending', 'ascending'] : ['ascending', 'descending'];
+  const direction = directions[[key, `-${key}`].indexOf(order)];
   const reversed = order.startsWith('-') ? key : `-${key}`;
   const link = linkWith({ sort: direction ? reversed : sort, offset: undefined });
   return html`<th scope="col" class=${style} aria-sort=${direction}><a href=${link}>${title}</a></th>`;

@@ -19,7 +19,7 @@ const HEIGHT = 220;
  */
 function periodsOf(report, per) {
   const stepMs = per === 'hour' ? 3_600_000 : 86_400_000;
-  const last = Math.floor(Math.min(Date.parse(report.until) - 1, Date.now()) / stepMs);
+  const last = Math.floor((Date.parse(report.until) - 1) / stepMs);
   const first = Math.max(Math.floor(Date.parse(report.since) / stepMs), last - MOST_PERIODS + 1);
   const keyLength = per === 'hour' ? 13 : 10;
   return Array.from({ length: last - first + 1 }, (_, index) => new Date((first + index) * stepMs).toISOString().slice(0, keyLength));
@@ -39,6 +39,12 @@ function seriesOf(report, periods) {
   });
 }
 
+/**
+ * Null keeps a period without cost from being drawn.
+ * @type {(series: Series[], at: number) => number | null}
+ */
+const heightOf = (series, at) => series.reduce((sum, one) => sum + one.amounts[at], 0) || null;
+
 /** @param {string} period */
 const labelOf = (period) => (period.length > 10 ? `${period.slice(5, 10)} ${period.slice(11)}:00` : period.slice(5));
 
@@ -54,7 +60,7 @@ function draw(Plot, element, { periods, series, onPoint }) {
   const axis = { stroke: colour('--muted'), font: `12px ${style.fontFamily}`, ticks: { show: false } };
   const paths = Plot.paths.bars?.({ size: [0.7, 48] });
   // Each column starts at zero, so the highest is drawn first.
-  const tops = series.map((_, count) => periods.map((__, at) => series.slice(0, count + 1).reduce((sum, one) => sum + one.amounts[at], 0)));
+  const tops = series.map((_, count) => periods.map((__, at) => heightOf(series.slice(0, count + 1), at)));
   const columns = series.map((_, index) => ({ paths, fill: colour(`--series-${index}`), stroke: colour('--surface'), width: 1, points: { show: false } }));
   /** @type {uPlot.Options} */
   const options = {
@@ -65,7 +71,7 @@ function draw(Plot, element, { periods, series, onPoint }) {
     scales: { x: { time: false, range: [-0.5, periods.length - 0.5] }, y: { range: (_, __, max) => [0, max * 1.08 || 1] } },
     axes: [
       { ...axis, size: 28, space: 90, grid: { show: false }, incrs: [1, 2, 3, 6, 12, 24, 48, 120, 480], values: (_, ticks) => ticks.map((at) => labelOf(periods[at] ?? '')) },
-      { ...axis, size: 72, grid: { stroke: colour('--line'), width: 1 }, values: (_, ticks) => ticks.map(money) },
+      { ...axis, size: 64, grid: { stroke: colour('--line'), width: 1 }, values: (_, ticks) => ticks.map(money) },
     ],
     series: [{}, ...columns.toReversed()],
     hooks: { setCursor: [(plot) => onPoint(plot.cursor.idx ?? null)] },
@@ -100,11 +106,12 @@ export function Chart({ report, per }) {
   }, [report, per]);
   const period = point == null ? undefined : periods[point];
   const names = series.map(({ name, amounts }, index) => {
-    const label = period ? `${name} ${money(amounts[point ?? 0])}` : name;
-    return { fill: `series-${index}`, label };
+    const amount = period ? amounts[point ?? 0] : amounts.reduce((sum, one) => sum + one, 0);
+    return { fill: `series-${index}`, label: `${name} ${money(amount)}` };
   });
   return html`<div class="body">
+    <span class="small muted">${period ? labelOf(period) : `Cost per ${per}`}, in UTC</span>
     <div class="chart" ref=${element} role="img" aria-label="Cost per ${per}. The table below has the totals." />
-    <div class="chips">${legend(names)}${period && html`<strong>${labelOf(period)}</strong>`}</div>
+    ${legend(names)}
   </div>`;
 }

@@ -21,7 +21,7 @@ export function textCell(name) {
 
 /** @param {import('api').CostReport} report */
 export function csv(report) {
-  const header = [report.by, ...SUMS, ...LINES, ...IDLE].map(textCell);
+  const header = [report.by.replace(/^label:/, ''), ...SUMS, ...LINES, ...IDLE].map(textCell);
   const rows = report.rows.map((row) => [
     textCell(row.name || '<none>'),
     ...SUMS.map((sum) => row[sum]),

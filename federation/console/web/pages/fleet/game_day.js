@@ -19,10 +19,10 @@ const STEPS = [
 
 /** @param {{ name: string }} props */
 export function GameDay({ name }) {
-  const polled = usePoll(routes.gameDayPlan(name), 5000);
+  const polled = usePoll(routes.gameDayPlan({ name }), 5000);
   const object = { kind: 'GameDay', namespace: '', name };
   return html`
-    <${Heading} title=${name} parent=${['Fleet', '#/fleet']}>${polled.data && html`<${Actions} object=${object} />`}<//>
+    <${Heading} title=${name} parent=${['Fleet', '#/fleet']}>${polled.data && html`<${Actions} object=${object} state=${polled.data.refused} />`}<//>
     ${loaded(polled, ({ refused, steps, next }) => html`
       ${refused && html`<${Notice} text=${refused} />`}
       <${Panel} title="Fault plan" note=${next.length > 0 && `Next run ${moment(next[0])}`}>

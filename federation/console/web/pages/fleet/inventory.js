@@ -2,6 +2,7 @@
 
 import { NONE, bytes, moment, money, number } from '../../lib/format.js';
 import { html } from '../../lib/html.js';
+import { words } from '../../lib/text.js';
 import { meter } from '../../parts/bars.js';
 import { Message, Panel } from '../../parts/layout.js';
 import { joined, memberLink, objectLink } from '../../parts/links.js';
@@ -14,9 +15,9 @@ import { table } from '../../parts/table.js';
 
 /** @type {Column<api.Fault>[]} */
 const FAULTS = [
-  { title: 'Fault', cell: (fault) => fault.kind },
+  { title: 'Fault', cell: (fault) => words(fault.kind) },
   { title: 'Target', cell: (fault) => fault.target },
-  { title: 'State', cell: (fault) => fault.state },
+  { title: 'State', cell: (fault) => words(fault.state) },
   { title: 'Injected by', cell: (fault) => fault.owner, style: 'minor' },
   { title: 'Ends', cell: (fault) => moment(fault.expiresAt), style: 'number minor' },
 ];
@@ -32,16 +33,15 @@ const POOLS = [
 /** @type {Column<api.FleetDataset>[]} */
 const DATASETS = [
   { title: 'Dataset', cell: (dataset) => `${dataset.namespace}/${dataset.name}` },
-  { title: 'Copies on', cell: (dataset) => joined(dataset.clusters.map(memberLink)) },
+  { title: 'Copies on', cell: ({ clusters }) => (clusters.length > 0 ? joined(clusters.map(memberLink)) : 'No member') },
   { title: 'Size', cell: (dataset) => bytes(dataset.bytes), style: 'number' },
 ];
 
 /** @type {Column<api.FleetTransfer>[]} */
 const TRANSFERS = [
   { title: 'Dataset', cell: (transfer) => `${transfer.namespace}/${transfer.dataset}` },
-  { title: 'From', cell: (transfer) => transfer.source, style: 'minor' },
-  { title: 'To', cell: (transfer) => memberLink(transfer.target) },
-  { title: 'Phase', cell: (transfer) => transfer.phase, style: 'minor' },
+  { title: 'Route', cell: (transfer) => html`<span class="minor">${transfer.source} </span>→ ${memberLink(transfer.target)}` },
+  { title: 'Phase', cell: (transfer) => html`<${State} state=${transfer.phase} />`, style: 'minor' },
   { title: 'Size', cell: (transfer) => bytes(transfer.bytes), style: 'number minor' },
   { title: 'Done', cell: (transfer) => meter(Math.floor((100 * transfer.bytesDone) / (transfer.bytes || 1))), style: 'number' },
   { title: 'Egress', cell: (transfer) => money(transfer.egress), style: 'number minor' },
@@ -60,11 +60,12 @@ const list = (title, columns, rows) => rows.length > 0 && html`<${Panel} title=$
 
 /** @type {(fleet: api.Fleet, matches: (...texts: string[]) => boolean) => Content} */
 export function inventory({ faults, pools, datasets, transfers, gameDays }, matches) {
-  return [
+  const panels = [
     list('Faults', FAULTS, faults.filter((fault) => matches(fault.target, fault.kind))),
     list('Burst pools', POOLS, pools.filter((pool) => matches(pool.name))),
     list('Datasets', DATASETS, datasets.filter((dataset) => matches(dataset.name, ...dataset.clusters))),
     list('Transfers', TRANSFERS, transfers.filter((transfer) => matches(transfer.dataset, transfer.target))),
     list('Game days', GAME_DAYS, gameDays.filter((day) => matches(day.name))),
   ];
+  return html`<div class="columns">${panels}</div>`;
 }

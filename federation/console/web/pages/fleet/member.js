@@ -1,11 +1,12 @@
 // One member, down to its Nodes and their GPUs.
 
 import { linkTo, linkWith } from '../../lib/address.js';
-import { NONE, counted, money, number } from '../../lib/format.js';
+import { NONE, counted, gpuModel, money, number } from '../../lib/format.js';
 import { html } from '../../lib/html.js';
 import { usePoll } from '../../lib/poll.js';
 import { withQuery } from '../../lib/query.js';
 import * as routes from '../../lib/routes.js';
+import { words } from '../../lib/text.js';
 import { Actions } from '../../parts/actions.js';
 import { bar, gpuLegend, gpuParts } from '../../parts/bars.js';
 import { Events } from '../../parts/events.js';
@@ -24,15 +25,18 @@ const MOST_NODES = 100;
 export const locationOf = (member) => [member.provider, member.region].filter(Boolean).join(' / ') || 'No location';
 
 /** @param {FleetMember} member */
-export const pricesOf = (member) => member.models.map(({ model, price }) => `${model} ${money(price)}`).join(', ') || NONE;
+export const pricesOf = (member) => member.models.map(({ model, price }) => html`<div title=${model}>${money(price)}</div>`);
+
+/** @param {FleetMember} member */
+export const priceClassOf = ({ priceClass }) => (priceClass === 'onPrem' ? 'On premises' : words(priceClass) || NONE);
 
 /** @type {import('../../parts/table.js').Column<FleetNode>[]} */
 const NODES = [
-  { title: 'Node', cell: ({ name }) => (name ? html`<a href=${linkWith({ node: name })}>${name}</a>` : NONE) },
+  { title: 'Node', cell: ({ name }) => (name ? html`<a href=${linkWith({ node: name })}>${name}</a>` : NONE), style: 'whole' },
   { title: 'State', cell: (node) => html`<${State} state=${node.status} />`, style: 'whole' },
-  { title: 'Model', cell: (node) => node.model ?? NONE, style: 'whole minor' },
-  { title: 'GPUs', cell: (node) => html`<div class="cells">${node.gpus.map(gpuCell)}</div>` },
-  { title: 'Jobs', cell: jobsOn, style: 'minor' },
+  { title: 'Model', cell: (node) => node.model ?? NONE, style: 'whole extra' },
+  { title: 'GPUs', cell: (node) => html`<div class="cells">${node.gpus.map(gpuCell)}</div>`, style: 'roomy' },
+  { title: 'Jobs', cell: jobsOn, style: 'grow minor' },
 ];
 
 /** @type {(gpu: FleetGpu, index: number) => import('../../lib/html.js').Content} */
@@ -50,7 +54,7 @@ function jobsOn(node) {
 
 /** @param {{ name: string, query: Query }} props */
 export function Member({ name, query }) {
-  const polled = usePoll(routes.member(name), 2000);
+  const polled = usePoll(routes.member({ name }), 2000);
   const status = polled.data?.status;
   const object = { kind: 'Cluster', namespace: '', name };
   const beside = status && html`<${State} state=${status} /><${Simulated} when=${polled.data?.simulated} />`;
@@ -62,7 +66,7 @@ export function Member({ name, query }) {
       ${member.conditions.map(({ kind, message }) => html`<${Notice} tone=${toneOf(kind)} text=${message} />`)}
       <div class="columns with-side">
         <div class="stack">${gpus(member)}${nodes(member.nodeList, query.node ?? '')}<${Events} object=${object} /></div>
-        <${Panel} title="Details"><${Facts} facts=${factsOf(member)} /><//>
+        <${Panel} title="Details"><${Facts} facts=${factsOf(member)} />${labelList(member.labels)}<//>
       </div>`)}`;
 }
 
@@ -93,13 +97,12 @@ function factsOf(member) {
   return {
     Location: locationOf(member),
     Zone: member.zone,
-    Class: member.priceClass,
-    'GPU hour': pricesOf(member),
+    Class: priceClassOf(member),
+    'GPU hour': member.models.map(({ model, price }) => html`<div>${money(price)} for ${gpuModel(model)}</div>`),
     Running: html`<a href=${jobs}>${counted(member.jobs, 'job')}</a>`,
     Spending: `${money(member.hourly)} per hour`,
     Pool: member.pool && objectLink({ kind: 'BurstPool', namespace: '', name: member.pool }),
     Backend: member.backend,
     Agent: member.agentVersion,
-    Labels: labelList(member.labels),
   };
 }

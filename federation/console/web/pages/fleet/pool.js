@@ -20,7 +20,7 @@ const MEMBERS = [
 
 /** @param {{ name: string }} props */
 export function Pool({ name }) {
-  const polled = usePoll(routes.pool(name), 3000);
+  const polled = usePoll(routes.pool({ name }), 3000);
   return html`<${Heading} title=${name} parent=${['Fleet', '#/fleet']} />
     ${loaded(polled, (pool) => html`
       <p class="headline"><${Message} text=${pool.reason} /> ${pool.fix && html`<${Message} text=${pool.fix} />`}</p>

@@ -1,6 +1,6 @@
 // A job's attempts on one time axis, over all clusters.
 
-import { NONE, duration, moment, money, number } from '../../lib/format.js';
+import { NONE, duration, moment, money, number, percent } from '../../lib/format.js';
 import { html } from '../../lib/html.js';
 import { Panel } from '../../parts/layout.js';
 import { memberLink } from '../../parts/links.js';
@@ -36,8 +36,10 @@ export function Attempts({ job }) {
   const columns = [
     { title: 'Cluster', cell: (run) => memberLink(run.cluster), style: 'whole' },
     { title: 'Outcome', cell: outcome, style: 'whole' },
+    { title: 'Start', cell: (run) => moment(run.start).slice(5), style: 'whole extra muted' },
     { title: 'Timeline', cell: span, style: 'grow' },
     { title: 'Time', cell: (run) => duration((endOf(run) - Date.parse(run.start)) / 1000), style: 'number minor' },
+    { title: 'Use', cell: (run) => percent(run.usePercent), style: 'number extra' },
     { title: 'Lost work', cell: lostWork, style: 'number minor' },
     { title: 'Idle', cell: (run) => money(run.idleCost), style: 'number extra' },
     { title: 'Cost', cell: (run) => money(run.cost), style: 'number' },

@@ -8,6 +8,7 @@ import { legend } from '../../parts/bars.js';
 import { Panel } from '../../parts/layout.js';
 
 const MOST_CELLS = 1000;
+const MOST_LARGE_CELLS = 200;
 
 /** @param {{ grid: import('api').IndexGrid, pods: import('api').JobPod[] }} props */
 export function Indexes({ grid, pods }) {
@@ -28,7 +29,7 @@ export function Indexes({ grid, pods }) {
   const parts = Object.entries({ completed, running, failed }).map(([fill, counts]) => ({ fill, amount: sum(counts) }));
   const waiting = Math.max(grid.count - sum(parts.map((part) => part.amount)), 0);
   return html`<${Panel} title="Indexes" note="${number(grid.count)}${perCell > 1 ? `, ${perCell} per cell` : ''}">
-    <div class="body"><div class="cells">${cells}</div>${legend([...parts, { fill: 'waiting', amount: waiting }])}</div>
+    <div class="body"><div class="cells ${cells.length > MOST_LARGE_CELLS ? 'many' : ''}">${cells}</div>${legend([...parts, { fill: 'waiting', amount: waiting }])}</div>
   <//>`;
 }
 

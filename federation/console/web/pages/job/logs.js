@@ -6,7 +6,7 @@ import * as routes from '../../lib/routes.js';
 import { tabVisible, useStore } from '../../lib/store.js';
 import { Choice } from '../../parts/filters.js';
 import { Empty, Message, Panel } from '../../parts/layout.js';
-import { useLayoutEffect, useRef, useState } from '../../vendor/hooks.js';
+import { useLayoutEffect, useMemo, useRef, useState } from '../../vendor/hooks.js';
 
 /** @typedef {{ text: string, status: 'connecting' | 'live' | 'ended' | 'paused' | 'failed', problem?: string }} Tail */
 
@@ -80,9 +80,20 @@ function useTail(url, isActive) {
   return { ...tail, reconnect };
 }
 
+/**
+ * Returns a pod that shares the job's state, rather than one that an earlier attempt has left.
+ * @param {import('api').JobDetail} job
+ */
+function mostTelling({ state, pods }) {
+  const phase = state === 'Complete' ? 'Succeeded' : state;
+  return pods.find((pod) => pod.phase === phase) ?? pods[0];
+}
+
 /** @param {{ job: import('api').JobDetail, query: import('../../lib/query.js').Query }} props */
 export function Logs({ job, query }) {
-  const pod = job.pods.find(({ name }) => name === query.pod) ?? job.pods[0];
+  // The first choice holds while the pods of an array come and go.
+  const usual = useMemo(() => mostTelling(job).name, [job.state, job.runs.at(-1)?.name]);
+  const pod = job.pods.find(({ name }) => name === (query.pod ?? usual)) ?? mostTelling(job);
   const container = pod.containers.find((name) => name === query.container) ?? pod.containers[0];
   const url = routes.log(job.namespace, pod.name, { container, tailLines: TAIL_LINES, follow: true });
   const pods = job.pods.map(({ name, phase }) => [name, `${name} (${phase})`]);

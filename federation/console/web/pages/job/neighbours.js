@@ -22,7 +22,12 @@ export function Neighbours({ object, list, listLink }) {
     return linkTo(rows[index], { list: withQuery('', { ...query, offset }).slice(1) });
   });
   useKeys({ k: () => previous && go(previous), j: () => next && go(next), u: () => go(listLink) });
-  return html`
-    ${previous && html`<a class="button" href=${previous} aria-label="Previous job" title="Previous job (k)">↑</a>`}
-    ${next && html`<a class="button" href=${next} aria-label="Next job" title="Next job (j)">↓</a>`}`;
+  if (own < 0) return null;
+  return html`${step(previous, 'Previous job', '↑')}${step(next, 'Next job', '↓')}`;
+}
+
+/** @type {(link: string | undefined, label: string, arrow: string) => import('../../lib/html.js').Content} */
+function step(link, label, arrow) {
+  if (!link) return html`<button disabled aria-label=${label}>${arrow}</button>`;
+  return html`<a class="button" href=${link} aria-label=${label} title=${label}>${arrow}</a>`;
 }

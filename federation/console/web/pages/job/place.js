@@ -5,18 +5,21 @@ import { html } from '../../lib/html.js';
 import { usePoll } from '../../lib/poll.js';
 import * as routes from '../../lib/routes.js';
 import { Message, Notice, Panel, loaded } from '../../parts/layout.js';
-import { jobLink, memberLink, queueLink } from '../../parts/links.js';
+import { jobLink, joined, memberLink, queueLink } from '../../parts/links.js';
 import { LeftOut, table } from '../../parts/table.js';
 
 /** @import * as api from 'api' */
 /** @import { Column } from '../../parts/table.js' */
 
 const MOST_ROWS = 10;
+const MOST_NAMES = 3;
 
-/** @type {Column<api.ClusterReason>[]} */
+const TITLES = new Map([['Queued', 'Why it waits'], ['Failed', 'Why it failed']]);
+
+/** @type {Column<[string, api.ClusterReason[]]>[]} */
 const REASONS = [
-  { title: 'Cluster', cell: (row) => memberLink(row.cluster), style: 'whole' },
-  { title: 'Why not there', cell: (row) => html`<${Message} text=${row.reason} />`, style: 'grow' },
+  { title: 'Clusters', cell: ([, alike]) => clustersOf(alike), style: 'roomy' },
+  { title: 'Why not there', cell: ([reason]) => html`<${Message} text=${reason} />`, style: 'grow' },
 ];
 
 /** @type {Column<api.Shortage>[]} */
@@ -41,6 +44,12 @@ const PARTS = [
   { title: 'Failed', cell: (row) => number(row.failed), style: 'number' },
 ];
 
+/** @param {api.ClusterReason[]} reasons */
+function clustersOf(reasons) {
+  const names = joined(reasons.slice(0, MOST_NAMES).map((row) => memberLink(row.cluster)));
+  return html`${names}${reasons.length > MOST_NAMES && ` and ${number(reasons.length - MOST_NAMES)} more`}`;
+}
+
 /** @type {<T>(columns: Column<T>[], rows: T[] | undefined) => import('../../lib/html.js').Content} */
 function some(columns, rows = []) {
   return rows.length > 0 && html`${table(columns, rows.slice(0, MOST_ROWS))}<${LeftOut} count=${rows.length - MOST_ROWS} />`;
@@ -48,28 +57,30 @@ function some(columns, rows = []) {
 
 /** @param {{ job: api.JobDetail }} props */
 export function Place({ job }) {
-  const polled = usePoll(routes.why(job), 3000);
-  // An archived job has no explanation.
-  if (polled.failure?.status === 404) return null;
+  const polled = usePoll(routes.why(job), 3000, job.state);
+  // An archived job has no explanation, and a user may lack the right to one.
+  if (polled.failure && !polled.failure.passing) return null;
   const position = polled.data?.position;
-  const title = job.state === 'Queued' ? 'Why it waits' : 'Placement';
+  const title = TITLES.get(job.state) ?? 'Placement';
   return html`<${Panel} title=${title} note=${position != null && `Position ${number(position)} in line`}>
-    ${loaded(polled, explanation)}
+    ${loaded(polled, (why) => explanation(why, job.headline))}
   <//>`;
 }
 
-/** @param {api.Explanation} why */
-function explanation(why) {
+/** @type {(why: api.Explanation, headline: string) => import('../../lib/html.js').Content} */
+function explanation(why, headline) {
   const problems = why.pods.map((pod) => `${counted(pod.pods, 'pod')} on ${pod.cluster} (${pod.layer}): ${pod.evidence}`);
   const warnings = [why.idle, why.warning, why.evicted, why.limit, ...problems].filter(Boolean);
+  const hasMore = Boolean(why.smallestFix) || warnings.length > 0;
+  const repeatsHeadline = hasMore && headline.includes(why.summary);
   return html`
     <div class="body">
-      <p><${Message} text=${why.summary} /></p>
+      ${!repeatsHeadline && html`<p><${Message} text=${why.summary} /></p>`}
       ${why.smallestFix && html`<p><strong>Smallest fix:</strong> <${Message} text=${why.smallestFix} /></p>`}
       ${warnings.map((text) => html`<${Notice} text=${text} />`)}
     </div>
     ${some(SHORTAGES, why.queue?.missing)}
     ${some(HOLDERS, why.queue?.holders)}
-    ${some(REASONS, why.reasons)}
+    ${some(REASONS, [...Map.groupBy(why.reasons, (row) => row.reason)])}
     ${why.clusters.length > 1 && some(PARTS, why.clusters)}`;
 }

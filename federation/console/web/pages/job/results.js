@@ -15,8 +15,8 @@ const MOST_OUTPUTS = 10;
 
 /** @type {Column<api.PriceLine>[]} */
 const LINES = [
-  { title: 'Line', cell: (line) => html`${words(line.kind)}<div class="muted">${line.basis}</div>`, style: 'grow' },
-  { title: 'Amount', cell: (line) => money(line.amount), style: 'number' },
+  { title: 'Line', cell: (line) => html`${words(line.kind)}<div class="small muted">${line.basis}</div>`, style: 'grow' },
+  { title: 'Amount', cell: (line) => money(line.amount), style: 'number top' },
 ];
 
 /** @type {Column<api.PodOutput>[]} */
@@ -28,13 +28,13 @@ const OUTPUTS = [
 /** @param {{ job: api.JobDetail }} props */
 export function CostLines({ job }) {
   return html`<${Panel} title="Cost" controls=${html`<strong>${money(job.cost)}</strong>`}>
-    ${job.lines.length > 0 ? table(LINES, job.lines) : html`<${Empty} title="No cost so far" />`}
+    ${Number(job.cost) > 0 ? table(LINES, job.lines) : html`<${Empty} title="No cost so far" />`}
   <//>`;
 }
 
-/** @param {{ object: api.ObjectRef }} props */
-export function Outputs({ object }) {
-  const outputs = usePoll(routes.outputs(object), 5000).data?.items ?? [];
+/** @param {{ object: api.ObjectRef, state?: string }} props */
+export function Outputs({ object, state }) {
+  const outputs = usePoll(routes.outputs(object), 10_000, state).data?.items ?? [];
   if (outputs.length === 0) return null;
   return html`<${Panel} title="Outputs">
     ${table(OUTPUTS, outputs.slice(0, MOST_OUTPUTS))}

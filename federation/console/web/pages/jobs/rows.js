@@ -4,7 +4,7 @@ import { usePoll } from '../../lib/poll.js';
 import * as routes from '../../lib/routes.js';
 import { useRef } from '../../vendor/hooks.js';
 
-/** @import { JobRow, JobTableQuery } from 'api' */
+/** @import { JobRow, Routes } from 'api' */
 /** @import { Query } from '../../lib/query.js' */
 
 export const PAGE_SIZE = 50;
@@ -24,7 +24,7 @@ export function tableQuery({ search, namespace, kind, state, queue, cluster, use
 }
 
 /**
- * @param {JobTableQuery} query
+ * @param {Routes['JOBS']['query']} query
  * @param {boolean} isHeld Keeps the rows and their order. A new query replaces them all the same.
  */
 export function useRows(query, isHeld) {

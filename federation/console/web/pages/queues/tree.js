@@ -36,7 +36,7 @@ function nameOf({ node, quota, hasFlavors }) {
   return html`<div style=${{ paddingLeft: `${node.depth * 16}px` }}>
     ${node.kind === 'Cohort' ? html`<strong>${node.name}</strong>` : html`<a href=${link}>${node.name}</a>`}
     ${hasFlavors && html`<span class="muted"> ${quota?.flavor}</span>`}
-    ${node.status !== 'Active' && html` <${State} state=${node.status} tone="paused" />`}
+    ${node.status && node.status !== 'Active' && html` <${State} state=${node.status} tone="paused" />`}
   </div>`;
 }
 
