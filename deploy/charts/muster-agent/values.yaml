@@ -38,6 +38,9 @@ podAnnotations: {}
 env: []
 imagePullSecrets: []
 
+# A ServiceMonitor for the Prometheus Operator, with the labels by which your Prometheus selects it.
+serviceMonitor: {enabled: false, interval: 30s, labels: {}}
+
 # Resources of the agent's container; those of deploy/agent/agent.yaml unless given.
 resources: {}
 nodeSelector: {}

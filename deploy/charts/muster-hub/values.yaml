@@ -39,6 +39,9 @@ volumes: []
 volumeMounts: []
 imagePullSecrets: []
 
+# A ServiceMonitor for the Prometheus Operator, with the labels by which your Prometheus selects it.
+serviceMonitor: {enabled: false, interval: 30s, labels: {}}
+
 # Resources of the replicas' containers; those of deploy/hub/hub.yaml unless given.
 resources: {}
 nodeSelector: {}

@@ -106,3 +106,30 @@ fn one_agent_and_several_get_the_storage_class() {
         assert_eq!(claim["spec"]["storageClassName"], "gp2", "{replicas}");
     }
 }
+
+#[test]
+fn optional_service_monitors_reach_the_metrics_ports() {
+    let labels = json!({"release": "monitoring"});
+    for chart in ["muster-hub", "muster-agent"] {
+        let Some(plain) = Objects::render(chart, &json!({}), &[]) else { return };
+        assert!(plain.find("ServiceMonitor", chart).is_none());
+        let values = json!({"serviceMonitor": {"enabled": true, "labels": labels}});
+        let Some(objects) = Objects::render(chart, &values, &[]) else { return };
+        let monitor = objects.find("ServiceMonitor", chart).expect("a monitor");
+        let service = objects.find("Service", &format!("{chart}-metrics")).expect("a Service");
+        let pod = &objects.find("StatefulSet", chart).expect("the Pods")["spec"]["template"];
+        let selects = |selector: &Value, object: &Value| {
+            let mut wanted = selector.as_object().expect("a selector").iter();
+            wanted.all(|(key, value)| object["metadata"]["labels"][key] == *value)
+        };
+        assert_eq!(monitor["metadata"]["labels"], labels);
+        assert!(selects(&monitor["spec"]["selector"]["matchLabels"], service));
+        assert!(selects(&service["spec"]["selector"], pod));
+        let job_label = monitor["spec"]["jobLabel"].as_str().expect("a label");
+        assert_eq!(service["metadata"]["labels"][job_label], chart);
+        let port = &service["spec"]["ports"][0];
+        assert_eq!(monitor["spec"]["endpoints"][0]["port"], port["name"]);
+        let target = json!({"name": port["targetPort"], "containerPort": port["port"]});
+        assert!(has(&pod["spec"]["containers"][0]["ports"], &target), "{chart}");
+    }
+}
