@@ -40,8 +40,10 @@ export function Frame({ user }) {
     ...(maySubmit && { n: () => go('#/submit') }),
     ...Object.fromEntries(pages.map((page) => [`g ${page.key}`, () => go(`#/${page.name}`)])),
   });
+  const [first = 'overview'] = current.parts;
+  const section = first === 'submit' ? 'jobs' : first;
   const links = pages.map(({ name, icon }) => html`
-    <a href="#/${name}" aria-current=${name === (current.parts[0] ?? 'overview') ? 'page' : undefined}>
+    <a href="#/${name}" aria-current=${name === section ? 'page' : undefined}>
       <svg viewBox="0 0 16 16" aria-hidden="true"><path d=${icon} /></svg>${words(name)}
     </a>`);
   return html`<div class="frame">

@@ -22,6 +22,8 @@ import { csv } from './costs/sheet.js';
 
 const DAY_MS = 86_400_000;
 const MOST_ROWS = 100;
+/** A report with a row for each job can be large, so it is read less often. */
+const LONG_REPORT_MS = 20_000;
 
 /** @type {Record<string, string>} */
 const GROUPINGS = { namespace: 'Team', user: 'User', cluster: 'Cluster', queue: 'Queue', label: 'Label', job: 'Job', run: 'Attempt' };
@@ -48,7 +50,7 @@ export function Costs({ query }) {
   const until = new Date(Date.parse(to) + DAY_MS);
   const per = until.getTime() - since.getTime() > 3 * DAY_MS ? 'day' : 'hour';
   const url = routes.cost({ by, namespace, only, per, since: since.toISOString(), until: until.toISOString() });
-  const polled = usePoll(url, 5000);
+  const polled = usePoll(url, by === 'job' || by === 'run' ? LONG_REPORT_MS : 5000);
   const report = polled.data;
   return html`
     <${Heading} title="Costs" beside=${html`<${Simulated} when=${report?.simulated} />`}>

@@ -61,7 +61,7 @@ export function Fleet({ query }) {
         matches(member.name, locationOf(member), member.status, ...member.models.map(({ model }) => model)));
       const none = wanted
         ? html`<${Empty} title="No member matches"><a href="#/fleet">Remove the filter</a><//>`
-        : html`<${Empty} title="No members yet">Add a cluster with <code>muster cluster join</code>.<//>`;
+        : html`<${Empty} title="No members yet">Add a cluster with <code>muster cluster join NAME</code>.<//>`;
       return html`${members.length > 0 ? panels(members) : html`<div class="panel">${none}</div>`}${inventory(fleet, matches)}`;
     })}`;
 }
@@ -73,9 +73,9 @@ function panels(members) {
   const gpus = members.reduce((sum, member) => sum + member.gpus.total, 0);
   const conditions = members.flatMap(({ name, conditions: own }) => own.map((condition) => ({ ...condition, member: name })));
   const isDense = members.length > MOST_LABELLED;
-  const locations = [...Map.groupBy(members, locationOf)].sort(([a], [b]) => a.localeCompare(b));
+  const locations = [...Map.groupBy(members, locationOf)].sort(([a], [b]) => a.localeCompare(b, 'en', { numeric: true }));
   const groups = locations.map(([location, own]) => html`<div key=${location} style=${{ '--members': own.length }}>
-    <h3>${location}</h3><div class="tiles">${own.map(isDense ? smallTile : tile)}</div>
+    <h3 title=${location}>${location}</h3><div class="tiles">${own.map(isDense ? smallTile : tile)}</div>
   </div>`);
   return html`
     <${Panel} title="Locations" note="${counted(gpus, 'GPU')} on ${counted(members.length, 'member')}">

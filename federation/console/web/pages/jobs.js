@@ -36,7 +36,7 @@ const REASONS = new Map([
 /** @param {JobRow} row */
 function stateOf(row) {
   const reason = REASONS.get(row.reason) ?? words(row.reason).toLowerCase();
-  const hasProgress = row.succeeded > 0 && (row.completions ?? 0) > 1;
+  const hasProgress = row.succeeded > 0 && row.succeeded < (row.completions ?? 0);
   const progress = hasProgress ? `${number(row.succeeded)} of ${number(row.completions)}` : '';
   const detail = row.idleDueAt ? 'idle' : reason || progress;
   return html`<${State} state=${row.state} /> <span class="muted minor" title=${row.reason || detail}>${detail}</span>`;

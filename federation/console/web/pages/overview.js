@@ -56,17 +56,16 @@ export function Overview({ query: { namespace } }) {
 function figures(overview, namespace) {
   /** @type {(page: string, query?: object) => string | undefined} */
   const link = (page, query) => (maySee(page) ? withQuery(`#/${page}`, { namespace, ...query }) : undefined);
-  const { busy, idle, unmeasured, idleHourly } = overview.gpus;
   const longest = overview.longestWaitSeconds;
   return html`<div class="figures">
     <${Figure} label="Running jobs" value=${number(overview.running)} href=${link('jobs', { state: 'Running' })}>
-      on ${counted(busy + idle + unmeasured, 'GPU')}
+      in ${namespace || 'all your teams'}
     <//>
     <${Figure} label="Waiting jobs" value=${number(overview.waiting)} href=${link('queues')}>
       for ${counted(overview.waitingGpus, 'GPU')}${longest != null && `, longest ${duration(longest)}`}
     <//>
     <${Figure} label="Spending per hour" value=${money(overview.hourly)} href=${link('jobs', { sort: '-hourly' })}>
-      ${money(idleHourly)} of it on idle GPUs
+      ${money(overview.gpus.idleHourly)} of it on idle GPUs
     <//>
     <${Figure} label="This month" value=${money(overview.month)} href=${link('costs')}>
       ${overview.month == null ? 'You may not see costs' : 'since the 1st, in UTC'}
@@ -79,11 +78,11 @@ function gpus({ gpus: counts, members }, namespace) {
   const parts = gpuParts(counts);
   const scope = maySee('fleet') ? `on ${counted(members, 'member')}` : 'in your jobs';
   const hasTiles = maySee('fleet') && !namespace && members > 1 && members <= MOST_TILES;
-  const none = html`<${Empty} title="No members yet">Add a cluster with <code>muster cluster join</code>.<//>`;
+  const none = html`<${Empty} title="No members yet">Add a cluster with <code>muster cluster join NAME</code>.<//>`;
   if (maySee('fleet') && members === 0) return html`<${Panel} title="GPUs">${none}<//>`;
   const activity = counts.percent == null ? '' : `, ${counts.percent}% mean activity`;
   return html`<${Panel} title="GPUs" note="${number(counts.total)} ${scope}${activity}"
-    controls=${maySee('fleet') && html`<a href="#/fleet">Fleet</a>`}>
+    controls=${maySee('fleet') && html`<a class="minor" href="#/fleet">Fleet</a>`}>
     <div class="body tall">${bar(parts)}${gpuLegend(parts)}</div>
     ${hasTiles && html`<${Members} />`}
   <//>`;

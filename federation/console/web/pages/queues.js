@@ -52,17 +52,17 @@ export function Queues({ query }) {
     <${Panel} title="Quota" controls=${resources.length > 0 && choice}>
       ${loaded(trees, () => (nodes.length > 0 ? quotaTree(nodes, resource, query) : none))}
     <//>
-    <${WaitingOrder} query=${query} />`;
+    <${WaitingOrder} query=${query} othersWait=${(chosen ? [chosen] : nodes).some((node) => node.pending)} />`;
 }
 
-/** @param {{ query: Query }} props */
-function WaitingOrder({ query: { namespace, queue } }) {
+/** @param {{ query: Query, othersWait: boolean }} props */
+function WaitingOrder({ query: { namespace, queue }, othersWait }) {
   const polled = usePoll(routes.queue({ namespace, queue, limit: 30 }), 3000);
   const all = withQuery('#/jobs', { namespace, queue, state: 'Queued', sort: 'created' });
   return html`<${Panel} title="Waiting order" note=${polled.data && counted(polled.data.waiting, 'job')}>
     ${loaded(polled, ({ waiting, jobs, reserved }) => {
       const rows = [...reserved, ...jobs];
-      if (rows.length === 0) return html`<${Empty} title="No job waits" />`;
+      if (rows.length === 0) return html`<${Empty} title="No job waits">${othersWait && 'The jobs of other teams are not listed.'}<//>`;
       return html`${table(WAITING, rows)}<${LeftOut} count=${waiting - jobs.length}><a href=${all}>List them all</a><//>`;
     })}
   <//>`;

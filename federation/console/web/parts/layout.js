@@ -95,8 +95,12 @@ export function Facts({ facts }) {
   return html`<dl class="facts">${known.map(([name, value]) => html`<dt>${name}</dt><dd>${value}</dd>`)}</dl>`;
 }
 
+/** Kubernetes sets these labels to a Job's own name and uid. */
+const GENERATED = /^(batch\.kubernetes\.io\/)?(controller-uid|job-name)$/;
+
 /** @param {Record<string, string>} labels */
 export function labelList(labels) {
-  const tags = Object.entries(labels).map(([key, value]) => html`<span class="tag">${key}=${value}</span>`);
+  const given = Object.entries(labels).filter(([key]) => !GENERATED.test(key));
+  const tags = given.map(([key, value]) => html`<span class="tag">${key}=${value}</span>`);
   return tags.length > 0 && html`<div class="body tags">${tags}</div>`;
 }

@@ -38,7 +38,7 @@ const COLUMNS = [
   { title: 'Budget', cell: ({ namespace, name }) => html`<a href=${linkWith({ namespace, by: 'job' })}>${name === namespace ? name : `${namespace}/${name}`}</a>`, style: 'roomy' },
   { title: 'Outlook', cell: outlook, style: 'whole' },
   { title: 'Spent and forecast', cell: progress, style: 'grow minor' },
-  { title: 'Spent', cell: (budget) => money(budget.spent), style: 'number minor' },
+  { title: 'Spent', cell: (budget) => money(budget.spent), style: 'number' },
   { title: 'Forecast', cell: (budget) => money(budget.forecast), style: 'number minor' },
   { title: 'Limit', cell: (budget) => money(budget.limit), style: 'number' },
 ];

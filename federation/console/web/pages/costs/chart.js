@@ -12,6 +12,7 @@ import { legend } from '../../parts/bars.js';
 const MOST_SERIES = 5;
 const MOST_PERIODS = 800;
 const HEIGHT = 220;
+const COMPACT = new Intl.NumberFormat('en-US', { style: 'currency', currency: 'USD', notation: 'compact', maximumSignificantDigits: 3 });
 
 /**
  * Returns the periods of a report, oldest first, as the keys of its rows' `periods`.
@@ -45,6 +46,9 @@ function seriesOf(report, periods) {
  */
 const heightOf = (series, at) => series.reduce((sum, one) => sum + one.amounts[at], 0) || null;
 
+/** @param {number} amount */
+const tickOf = (amount) => (amount > 0 && amount < 1 ? money(amount) : COMPACT.format(amount));
+
 /** @param {string} period */
 const labelOf = (period) => (period.length > 10 ? `${period.slice(5, 10)} ${period.slice(11)}:00` : period.slice(5));
 
@@ -71,7 +75,7 @@ function draw(Plot, element, { periods, series, onPoint }) {
     scales: { x: { time: false, range: [-0.5, periods.length - 0.5] }, y: { range: (_, __, max) => [0, max * 1.08 || 1] } },
     axes: [
       { ...axis, size: 28, space: 90, grid: { show: false }, incrs: [1, 2, 3, 6, 12, 24, 48, 120, 480], values: (_, ticks) => ticks.map((at) => labelOf(periods[at] ?? '')) },
-      { ...axis, size: 64, grid: { stroke: colour('--line'), width: 1 }, values: (_, ticks) => ticks.map(money) },
+      { ...axis, size: 56, grid: { stroke: colour('--line'), width: 1 }, values: (_, ticks) => ticks.map(tickOf) },
     ],
     series: [{}, ...columns.toReversed()],
     hooks: { setCursor: [(plot) => onPoint(plot.cursor.idx ?? null)] },

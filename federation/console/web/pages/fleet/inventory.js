@@ -67,5 +67,5 @@ export function inventory({ faults, pools, datasets, transfers, gameDays }, matc
     list('Transfers', TRANSFERS, transfers.filter((transfer) => matches(transfer.dataset, transfer.target))),
     list('Game days', GAME_DAYS, gameDays.filter((day) => matches(day.name))),
   ];
-  return html`<div class="columns">${panels}</div>`;
+  return html`<div class="inventory">${panels}</div>`;
 }

@@ -4,7 +4,7 @@ import { age, money, number } from '../../lib/format.js';
 import { html } from '../../lib/html.js';
 import { usePoll } from '../../lib/poll.js';
 import * as routes from '../../lib/routes.js';
-import { Empty, Figure, Heading, Message, Notice, Panel, loaded } from '../../parts/layout.js';
+import { Empty, Figure, Heading, Message, Panel, loaded } from '../../parts/layout.js';
 import { memberLink } from '../../parts/links.js';
 import { State } from '../../parts/state.js';
 import { table } from '../../parts/table.js';
@@ -24,14 +24,13 @@ export function Pool({ name }) {
   return html`<${Heading} title=${name} parent=${['Fleet', '#/fleet']} />
     ${loaded(polled, (pool) => html`
       <p class="headline"><${Message} text=${pool.reason} /> ${pool.fix && html`<${Message} text=${pool.fix} />`}</p>
-      ${pool.terraform && html`<${Notice} tone="plain" text=${pool.terraform} />`}
       <div class="figures">
         <${Figure} label="Members" value=${number(pool.active)}>of at most ${number(pool.max)}<//>
         <${Figure} label="Waiting jobs" value=${number(pool.waiting.jobs)}>${number(pool.waiting.fitNowhereElse)} fit nowhere else<//>
         <${Figure} label="Member per hour" value=${money(pool.hourly)}>capped at ${money(pool.priceCap)}<//>
         <${Figure} label="Cost so far" value=${money(pool.costSoFar)} />
       </div>
-      <${Panel} title="Members">
+      <${Panel} title="Members" note=${pool.terraform}>
         ${pool.members.length > 0 ? table(MEMBERS, pool.members) : html`<${Empty} title="The pool has bought nothing yet" />`}
       <//>`)}`;
 }

@@ -15,7 +15,7 @@ const endOf = (run) => (run.end ? Date.parse(run.end) : Date.now());
 /** @param {JobRun} run */
 function lostWork({ lostGpuSeconds }) {
   if (lostGpuSeconds === 0) return NONE;
-  return lostGpuSeconds < 3600 ? `${number(lostGpuSeconds)} GPU s` : `${number(lostGpuSeconds / 3600)} GPU h`;
+  return lostGpuSeconds < 360 ? `${number(lostGpuSeconds)} GPU s` : `${number(lostGpuSeconds / 3600)} GPU h`;
 }
 
 /** @param {{ job: JobDetail }} props */

@@ -60,6 +60,8 @@ export function Place({ job }) {
   const polled = usePoll(routes.why(job), 3000, job.state);
   // An archived job has no explanation, and a user may lack the right to one.
   if (polled.failure && !polled.failure.passing) return null;
+  // A job that completed on one cluster has nothing left to explain. Its events say why it went there.
+  if (job.state === 'Complete' && (polled.data?.clusters.length ?? 0) <= 1) return null;
   const position = polled.data?.position;
   const title = TITLES.get(job.state) ?? 'Placement';
   return html`<${Panel} title=${title} note=${position != null && `Position ${number(position)} in line`}>

@@ -39,6 +39,6 @@ export function Outputs({ object, state }) {
   return html`<${Panel} title="Outputs">
     ${table(OUTPUTS, outputs.slice(0, MOST_OUTPUTS))}
     <${LeftOut} count=${outputs.length - MOST_OUTPUTS} />
-    <footer><span>Fetch them with <code>muster fetch ${object.name} -n ${object.namespace}</code></span></footer>
+    <footer><span>Fetch them with <code>muster outputs ${object.name} -n ${object.namespace}</code></span></footer>
   <//>`;
 }

@@ -3,9 +3,10 @@
 import { linkWith } from '../../lib/address.js';
 import { NONE, age, moment, number, quantity } from '../../lib/format.js';
 import { html } from '../../lib/html.js';
+import { withQuery } from '../../lib/query.js';
 import { bar, legend } from '../../parts/bars.js';
 import { Message } from '../../parts/layout.js';
-import { joined } from '../../parts/links.js';
+import { joined, maySee } from '../../parts/links.js';
 import { State } from '../../parts/state.js';
 import { table } from '../../parts/table.js';
 
@@ -40,6 +41,12 @@ function nameOf({ node, quota, hasFlavors }) {
   </div>`;
 }
 
+/** @type {(node: QuotaNode, count: number | null, state: string) => Content} */
+function jobCount(node, count, state) {
+  const link = withQuery('#/jobs', { queue: node.name, state });
+  return count && maySee('jobs') ? html`<a href=${link} title="List these jobs">${number(count)}</a>` : number(count);
+}
+
 /** @param {Row} row */
 const idOf = ({ node, quota }) => `${node.kind}/${node.name}/${quota?.flavor ?? ''}`;
 
@@ -69,8 +76,8 @@ export function quotaTree(nodes, resource, query) {
     { title: 'Borrowed', cell: borrowed, style: 'number' },
     { title: 'Lent', cell: ({ quota }) => amount(quota?.lent), style: 'number minor' },
     { title: 'Maximum', cell: ({ quota }) => amount(quota?.max), style: 'number minor' },
-    { title: 'Admitted', cell: ({ node }) => number(node.admitted), style: 'number extra' },
-    { title: 'Waiting', cell: ({ node }) => number(node.pending), style: 'number minor' },
+    { title: 'Admitted', cell: ({ node }) => jobCount(node, node.admitted, 'Starting,Running,Stopping'), style: 'number extra' },
+    { title: 'Waiting', cell: ({ node }) => jobCount(node, node.pending, 'Queued'), style: 'number minor' },
   ];
   /** @param {Row} row */
   const mark = ({ node }) => (node.kind !== 'Cohort' && node.name === query.queue ? 'chosen' : '');
