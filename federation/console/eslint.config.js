@@ -4,7 +4,7 @@ import globals from 'globals';
 const MARKUP = '/^(innerHTML|outerHTML|insertAdjacentHTML|dangerouslySetInnerHTML)$/';
 
 export default [
-  { ignores: ['web/vendor/'] },
+  { ignores: ['**/web/vendor/'] },
   js.configs.recommended,
   {
     rules: {
@@ -22,7 +22,7 @@ export default [
       ],
     },
   },
-  { files: ['web/**'], languageOptions: { globals: globals.browser } },
+  { files: ['**/web/**'], languageOptions: { globals: globals.browser } },
   // Tests and tools also hold functions that run in the page.
-  { files: ['tests/**', 'tools/**'], languageOptions: { globals: { ...globals.node, ...globals.browser } } },
+  { ignores: ['**/web/**'], languageOptions: { globals: { ...globals.node, ...globals.browser } } },
 ];

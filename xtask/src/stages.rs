@@ -31,7 +31,7 @@ pub const QUICK: [&str; 3] = ["tidy", BUILD, "unit"];
 
 /// Each stage with those that it follows, its niceness, its budget and its command.
 #[rustfmt::skip]
-pub static STAGES: [Stage; 19] = [
+pub static STAGES: [Stage; 20] = [
     stage("tidy",     &[],                  0,  2, "xtask tidy"),
     stage(BUILD,      &[],                  0, 18, "xtask build"),
     stage("tools",    &[],                  5, 20, TOOLS),
@@ -43,6 +43,7 @@ pub static STAGES: [Stage; 19] = [
     stage("manual",   &["kube-2"],          0,  4, "kube -- nextest --profile manual"),
     stage("bench",    &["kube-1"],          0,  2, "bench all --smoke"),
     stage("scripts",  &[BUILD],            15,  5, "xtask scripts"),
+    stage("console",  &[],                  5,  5, "federation/console/run check"),
     stage("plant",    &[BUILD],            15,  5, "xtask tidy --plant"),
     stage("check",    &[BUILD],            15, 45, "xtask check"),
     stage("examples", &["check"],          15,  2, "cargo test --doc --workspace --locked --quiet"),
