@@ -16,6 +16,9 @@ pub enum Missing {
         "{0} is built from its Go module, and `go` is not on PATH; install Go 1.26 or newer, or set MUSTER_KUBE_TOOLS to a folder that has it"
     )]
     NoGo(&'static str),
+    /// The browser is not installed.
+    #[error("`chromium` is not on PATH: apt-get install chromium fonts-liberation, or run .ci/run")]
+    Chromium,
     /// The program's build failed.
     #[error("{tool} could not be built: {reason}")]
     Build {

@@ -7,10 +7,12 @@
 //!
 //! Without a program a test is skipped with a message; in CI (`CI` is set) it fails instead.
 
+mod browser;
 mod build;
 mod conda;
 mod tool;
 
+pub use browser::browser_task;
 pub use build::{Missing, find};
 pub use conda::{Package, RCLONE, SEAWEEDFS};
 pub use tool::Tool;
@@ -24,8 +26,16 @@ use std::path::PathBuf;
 /// Panics in CI if a program is missing, because CI skips no tests.
 pub fn or_skip<const N: usize>(tools: [Tool; N]) -> Option<[PathBuf; N]> {
     let found: Result<Vec<PathBuf>, Missing> = tools.iter().map(|tool| find(*tool)).collect();
+    found_or_skip(found)?.try_into().ok()
+}
+
+/// Like [`or_skip`], for the result of any search for a program.
+///
+/// # Panics
+/// Panics in CI if the program is missing.
+pub fn found_or_skip<T>(found: Result<T, Missing>) -> Option<T> {
     match found {
-        Ok(paths) => paths.try_into().ok(),
+        Ok(program) => Some(program),
         Err(missing) if in_ci() => panic!("in CI nothing is skipped: {missing}"),
         Err(missing) => {
             // Bypass the test's output capture, so that the skip is visible.
