@@ -21,7 +21,6 @@ mod game_day;
 mod gpu_use;
 mod gpus;
 mod hub_inside;
-mod idle;
 mod in_cluster;
 mod job_sets;
 mod kinds;

@@ -83,7 +83,7 @@ pub struct IdleWarning {
 pub struct WarnIdle {
     /// The name of the IdlePolicy; empty for a job's own rule.
     pub policy: Arc<str>,
-    /// The rule's action, after [`Object::idle_action`](crate::Object::idle_action).
+    /// The rule's action, or `Report` if that action cannot apply to this job.
     pub action: IdleAction,
     /// The newest attempt that was measured.
     pub epoch: Epoch,

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use crate::{
     Attempt, Budget, BudgetSpec, BurstPool, BurstPoolSpec, Cluster, ClusterSpec, CostKind, CostLine, Dataset,
-    DatasetSpec, Document, DocumentHash, Epoch, Fault, GameDay, GameDaySpec, HourlyRate, IdleAction, Job,
-    JobSpec, Key, MemberName, Meta, MicroUsd, PlacementSpec, PriceBookSpec, Principal, Quota, QuotaSpec,
-    ResourceQuota, ResourceQuotaSpec, Spread, Submission, TimeMs, Transfer, Uid, UseTotals, Workload,
+    DatasetSpec, Document, DocumentHash, Epoch, Fault, GameDay, GameDaySpec, HourlyRate, Job, JobSpec, Key,
+    MemberName, Meta, MicroUsd, PlacementSpec, PriceBookSpec, Principal, Quota, QuotaSpec, ResourceQuota,
+    ResourceQuotaSpec, Spread, Submission, TimeMs, Transfer, Uid, UseTotals, Workload,
 };
 
 /// One stored object.
@@ -218,16 +218,6 @@ impl Object {
     /// The IdlePolicy, if it is one.
     pub fn idle_policy(&self) -> Option<&crate::IdlePolicySpec> {
         if let Status::IdlePolicy(policy) = &self.status { Some(policy) } else { None }
-    }
-
-    /// Returns the action that a rule's action becomes for this job. It never becomes a harsher one.
-    pub fn idle_action(&self, action: IdleAction) -> IdleAction {
-        // A LeaderWorkerSet would restore its group at once.
-        let is_group = self.key.is(crate::kinds::JOB_SET)
-            && self.meta.owners.iter().any(|owner| owner.controller && &*owner.kind == "LeaderWorkerSet");
-        // A Pod cannot start again.
-        let cannot_resume = action == IdleAction::Suspend && self.key.is(crate::kinds::POD);
-        if is_group || cannot_resume { IdleAction::Report } else { action }
     }
 
     /// The Notifier, if it is one.

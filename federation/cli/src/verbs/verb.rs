@@ -53,7 +53,7 @@ pub enum Verb {
     Queue(queue::QueueArgs),
     /// Print another system's configuration as objects for the hub
     Import(import::ImportArgs),
-    /// Show members: GPUs by model, jobs, and cost per hour
+    /// Show members or jobs: GPUs, their use, and cost per hour
     Top(top::TopArgs),
     /// List idle jobs and what their reclaim would save; postpone it, or resume a job
     Idle(idle::IdleArgs),

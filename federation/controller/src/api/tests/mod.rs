@@ -12,7 +12,6 @@ mod fairness;
 mod files;
 mod gpu_use;
 mod identity;
-mod idle;
 mod imports;
 mod lists;
 mod metrics;

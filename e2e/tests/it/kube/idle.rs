@@ -1,1 +1,0 @@
-//! Idle jobs on a real cluster are reclaimed.
