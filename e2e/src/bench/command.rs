@@ -102,7 +102,7 @@ enum Name {
     Transfer,
     /// Idle reclaim: its delay, healthy jobs that it spares, a replay of duty cycles, and the leader's CPU at 16,000 GPUs
     Idle,
-    /// Time of a scrape with 16,000 GPUs and 100,000 waiting jobs
+    /// Time of a scrape with 16,000 GPUs and 200,000 jobs
     Scrape,
     /// The console's routes with 200,000 jobs and 500 members, and 100 viewers
     Console,
