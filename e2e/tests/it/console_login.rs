@@ -36,7 +36,7 @@ impl<'a> Browser<'a> {
         Browser { shell, cookies }
     }
 
-    /// Does what the page of a login link does, and returns the link's origin.
+    /// Redeems the code of a printed login link, and returns the link's origin.
     pub async fn log_in(&self, printed: &str) -> String {
         let (origin, code) = parts_of_link(printed);
         self.redeem(origin, code).await.assert(201, "HttpOnly; SameSite=Strict");

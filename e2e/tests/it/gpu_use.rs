@@ -165,7 +165,7 @@ fn scripted(name: &str, gpus: u32, activity: &str) -> Value {
     job
 }
 
-/// Creates the namespace `speech`, and returns the client of a user who has rights only there.
+/// Creates the namespace `speech`, and returns a client whose rights are limited to it.
 async fn second_team(federation: &Federation) -> Api {
     federation.create("/api/v1/namespaces", &json!({"metadata": {"name": "speech"}})).await;
     let group = "rbac.authorization.k8s.io";

@@ -1,4 +1,4 @@
-//! What a user can do to an object, and the steps before a submission. The changes themselves use the other routes.
+//! Actions on objects, job templates, and the review of a manifest. These routes change nothing.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -34,7 +34,7 @@ pub struct OfferedAction {
     pub choice: Option<String>,
     /// The text of its button.
     pub title: String,
-    /// Sentences on what it would do now.
+    /// The effects of the action at this moment, one sentence each.
     pub effects: Vec<String>,
     /// The jobs that it would stop or move and that the user may list: at most 50.
     pub affected: Vec<ObjectRef>,
@@ -72,7 +72,7 @@ pub struct JobTemplate {
     /// The namespace that publishes it, or `built-in`.
     pub source: String,
     pub description: String,
-    /// In YAML.
+    /// The template as YAML text.
     pub manifest: String,
 }
 

@@ -1,4 +1,4 @@
-//! Open consoles, each with a connection of its own, which ask what the pages ask.
+//! Simulated viewers of the console. Each has its own connection, and sends the requests of one page.
 
 use std::time::Duration;
 

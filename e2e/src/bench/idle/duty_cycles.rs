@@ -29,7 +29,7 @@ struct Row {
 /// One pod's activity by the number of the sample. The trace has gaps.
 type Pod = BTreeMap<u64, u8>;
 
-/// Returns what the default thresholds would reclaim.
+/// Replays the trace in `folder`, and returns figures on the reclaims under the default thresholds.
 pub fn replay(folder: &Path) -> anyhow::Result<Vec<Sample>> {
     let path = folder.join(FILE);
     let pods = read(&path).with_context(|| format!("--data: {}", path.display()))?;

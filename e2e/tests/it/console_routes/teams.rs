@@ -117,7 +117,7 @@ async fn a_second_team_finds_no_name_of_the_first() {
     }
 }
 
-/// The second team sees that GPUs are idle, but not what they cost the first.
+/// Checks that a team sees the idle GPUs of another team, but not their cost.
 async fn money_stays_hidden(site: &Site, ada: &User) {
     for view in ["overview", "clusters/site"] {
         site.admin.wait_for(view, |all| all["gpus"]["idleHourly"] != "0.00").await;
