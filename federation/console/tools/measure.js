@@ -29,6 +29,7 @@ async function time(tab, act, isDone, argument) {
 /** Times a table from an empty page on, so that no former row counts. */
 async function openTable(tab, hash) {
   await tab.visit('#/none');
+  await pause(SHARED_MS);
   const go = () => tab.page.evaluate((link) => void (location.hash = link), hash);
   return time(tab, go, () => document.querySelector('main tbody tr') !== null);
 }
@@ -57,7 +58,7 @@ async function tables(tab) {
 
 /** Deletes a visible job right after each poll, which is the worst moment. */
 async function delays(tab) {
-  await tab.visit('#/jobs?state=Queued');
+  await openTable(tab, '#/jobs?state=Queued');
   const table = tab.panel('Jobs');
   await table.locator('tbody tr').first().hover();
   const [first, second] = await rowsOf(table);
@@ -103,7 +104,6 @@ async function measure(browser, user) {
   try {
     await tab.visit(PAGES.overview);
     report('first load', (await tab.transferredBytes()) / 1000);
-    await pause(SHARED_MS);
     await tables(tab);
     await delays(tab);
     report('tab', await megabytes(browser));
