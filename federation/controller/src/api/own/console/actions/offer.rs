@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use muster_api::actions::{ApiRequest, OfferedAction};
-use muster_kubeapi::access::Action;
-use muster_model::{Key, Object};
+use muster_api::common::ObjectRef;
+use muster_kubeapi::access::{Action, Visibility};
+use muster_model::{Key, Object, mutant};
 use serde_json::{Value, json};
 
 use crate::api::access::authz;
@@ -28,10 +29,8 @@ pub fn offer(name: &str, title: &str, request: ApiRequest, effects: Vec<String>)
 
 /// Adds the jobs that an offer stops or moves. All are counted, but only those that the user may list are named.
 pub fn stopping(call: &Call, offer: OfferedAction, jobs: &BTreeSet<Key>) -> OfferedAction {
-    let visible = listing::visibility(call);
-    let named = jobs.iter().filter(|job| visible.shows(job));
     OfferedAction {
-        affected: named.take(AFFECTED_MAX).map(job_ref).collect(),
+        affected: names(&listing::visibility(call), jobs),
         affected_count: jobs.len() as u64,
         destructive: offer.destructive || !jobs.is_empty(),
         ..offer
@@ -52,4 +51,33 @@ pub fn patch(object: &Object, mut changes: Value) -> ApiRequest {
 /// Returns `1 job` or `2 jobs`.
 pub fn counted(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+fn names(visible: &Visibility, jobs: &BTreeSet<Key>) -> Vec<ObjectRef> {
+    let named = jobs.iter().filter(|job| visible.shows(job) || mutant!(previews_name_other_teams));
+    named.take(AFFECTED_MAX).map(job_ref).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use muster_kubeapi::access::{Identity, MASTERS, Policy};
+
+    use super::*;
+
+    #[test]
+    fn a_preview_names_only_visible_jobs() {
+        let admin = Identity { groups: vec![MASTERS.to_owned()], ..Identity::default() };
+        let grants = Policy::default().grants(&admin);
+        let visible = grants.visibility("list").within(Some("lab"));
+        let jobs = BTreeSet::from([Key::job("lab", "ours"), Key::job("other", "theirs")]);
+        let named: Vec<String> = names(&visible, &jobs).into_iter().map(|job| job.name).collect();
+        assert_eq!(named, ["ours"]);
+    }
+
+    #[cfg(debug_assertions)]
+    #[test]
+    fn a_mutant_that_names_other_teams_jobs_is_caught() {
+        let test: fn() = a_preview_names_only_visible_jobs;
+        muster_model::mutants::assert_each_is_caught(&[("previews_name_other_teams", test)]);
+    }
 }
