@@ -45,6 +45,11 @@ async fn wait_for_event(hub: &Federation, name: &str, reason: &str) -> String {
     events["items"][0]["message"].as_str().unwrap().to_owned()
 }
 
+async fn assert_why(muster: &Kubectl, job: &str, words: &str) {
+    let said = muster.run(&["why", job], "").await;
+    assert!(said.out.contains(words), "{words}: {}{}", said.out, said.err);
+}
+
 #[tokio::test]
 async fn an_idle_job_gets_its_signal_frees_its_quota_and_resumes() {
     let (hub, muster) = sampled(&["--controllers=1"]);
@@ -76,6 +81,12 @@ async fn an_idle_job_gets_its_signal_frees_its_quota_and_resumes() {
     assert!(warning.contains("`muster idle postpone job/idler -n default`"), "{warning}");
     let notice = wait_for_event(&hub, "idler", "IdleSuspended").await;
     assert!(notice.contains("`muster idle resume job/idler -n default`"), "{notice}");
+    assert_why(
+        &muster,
+        "idler",
+        "suspended because its GPUs were idle; `muster idle resume job/idler -n default`",
+    )
+    .await;
 
     idler["metadata"]["labels"]["seen"] = json!("true");
     muster.ok_with("apply -f -", &idler).await;
@@ -113,12 +124,17 @@ async fn a_team_postpones_only_its_own_countdown_which_outlasts_the_leader() {
     assert!(admin.refused("idle --window 0s", "").await.contains("window: must be longer than 0"));
     assert!(admin.refused("idle --threshold 100", "").await.contains("--threshold"));
 
+    assert_why(&ada, "sleeper", "its GPUs are idle; IdlePolicy cv deletes it in ").await;
+    let due = before["jobs"][0]["dueAt"].as_str().unwrap();
+    assert_why(&ada, "sleeper", &format!(", at {due}; `muster idle postpone job/sleeper -n cv`")).await;
     ada.ok("idle postpone sleeper").await;
     let refused = ada.refused("idle postpone sleeper --for 31m", "").await;
     assert!(refused.contains("30m are left"), "{refused}");
     let is_postponed = |list: &Value| list["jobs"][0]["state"] == "Postponed";
     let postponed = wait_for(&hub, "/muster/v1/idle", is_postponed).await["jobs"][0].clone();
     assert!(postponed["postponedUntil"].as_str() > before["jobs"][0]["dueAt"].as_str(), "{postponed}");
+    let until = postponed["postponedUntil"].as_str().unwrap();
+    assert_why(&ada, "sleeper", &format!("idle GPUs are not reclaimed before {until}")).await;
 
     // The new leader reclaims the other team's job, and keeps the postponement.
     bob.ok_with("apply -f -", simulated("forgotten", "0")).await;
@@ -170,6 +186,7 @@ async fn each_kind_is_suspended_by_its_own_field_or_reported() {
         let report = wait_for_event(&hub, name, "IdleWarning").await;
         assert!(report.ends_with("only reports this"), "{name}: {report}");
     }
+    assert_why(&muster, "pod/pod", "its GPUs are idle; IdlePolicy all only reports this").await;
     let suspended = [
         ("job", "spread", "/spec/suspend"),
         ("jobset", "set", "/spec/suspend"),
@@ -187,7 +204,7 @@ async fn each_kind_is_suspended_by_its_own_field_or_reported() {
     wait_for(&hub, "/muster/v1/idle", |list| list["jobs"].as_array().unwrap().len() == 5).await;
 }
 
-fn idle_jobs_of_several_kinds() -> [Value; 5] {
+pub fn idle_jobs_of_several_kinds() -> [Value; 5] {
     let object = |version: &str, kind: &str, name: &str, spec: Value| {
         let metadata = json!({"name": name});
         json!({"apiVersion": version, "kind": kind, "metadata": metadata, "spec": spec})

@@ -4,6 +4,7 @@ use muster_e2e::local::job;
 use serde_json::{Value, json};
 
 use super::site::{SLEEP, Site, User, array, column, entry, inputs, queued, suspended};
+use crate::idle::{idle_jobs_of_several_kinds, sampled};
 
 const CLASSES: &str = "/apis/kueue.x-k8s.io/v1beta2/workloadpriorityclasses";
 
@@ -78,6 +79,38 @@ async fn actions_on_jobs_do_what_they_say() {
     assert_eq!(ada.wait_for_job("lab", "sweep-retry-1", "Failed").await["completions"], 1);
     assert_eq!(offer(&ada, sweep, "Retry").await["request"]["body"]["metadata"]["name"], "sweep-retry-2");
     assert_eq!(titles(&ada, sweep).await, "Retry, Delete");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn other_kinds_are_submitted_suspended_resumed_and_cancelled() {
+    let (federation, _) = sampled(&["--controllers=1", "--simulate=1"]);
+    let site = Site { admin: User(federation.api()), federation };
+    let ada = site.team("lab", "ada").await;
+    for manifest in idle_jobs_of_several_kinds() {
+        let review = ada.review("lab", &manifest.to_string()).await;
+        ada.send(&review["objects"][0]["request"]).await;
+    }
+    let audit = site.admin.view("audit?user=ada").await;
+    assert_eq!(column(&audit["records"], "name"), ["pod", "spread", "set", "torch", "serve"]);
+    assert_eq!(column(&audit["records"], "verb"), ["create"; 5]);
+
+    for name in ["spread", "set", "torch", "pod", "serve-0"] {
+        let page = ada.wait_for_job("lab", name, "Running").await;
+        let object = format!("kind={}&namespace=lab&name={name}", page["kind"].as_str().unwrap());
+        if matches!(name, "pod" | "serve-0") {
+            assert!(!titles(&ada, &object).await.contains("Suspend"), "{name}");
+        } else {
+            take(&site, &ada, &object, "Suspend").await;
+            ada.wait_for_job("lab", name, "Suspended").await;
+            take(&site, &ada, &object, "Resume").await;
+            ada.wait_for_job("lab", name, "Running").await;
+        }
+        // The group of a LeaderWorkerSet would be created again.
+        if page["owner"].is_null() {
+            take(&site, &ada, &object, "Cancel").await;
+        }
+    }
+    ada.wait_for("jobs", |table| column(&table["rows"], "name") == ["serve-0"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
