@@ -106,6 +106,10 @@ async fn idle_money_is_booked(shell: &Terminal, federation: &Federation) {
     );
     let periods: Vec<&Value> = booked["periods"].as_object().unwrap().values().collect();
     assert_eq!(periods, [&booked["total"]]);
+    let hourly = federation.get("/muster/v1/cost?per=hour&only=job%3Ddefault/idle").await.unwrap();
+    let (hour, amount) = hourly["rows"][0]["periods"].as_object().unwrap().iter().next().unwrap();
+    let (day, _) = hour.split_once('T').expect(hour);
+    assert_eq!(*amount, booked["periods"][day]);
     for job in ["busy", "unknown"] {
         assert_eq!(row(job).await["idle"], "0.00", "{job}");
     }

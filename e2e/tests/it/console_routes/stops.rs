@@ -1,9 +1,27 @@
-//! The page of a job that is preempted, and of a spread Job whose member is drained.
+//! The page and `muster top` for a job that is preempted, and for a spread Job whose member is drained.
 
 use muster_e2e::local::job;
 use serde_json::{Value, json};
 
 use super::site::{SLEEP, Site, array, column, entry, queued};
+
+/// Waits until this sleeping job holds all allocated GPUs, and checks that each form of `muster top` counts them once.
+async fn wait_for_top(site: &Site, namespace: &str, name: &str, gpus: u32) {
+    let is_measured =
+        |list: &Value| list["jobs"][0]["gpus"]["idle"] == f64::from(gpus) && list["jobs"][1].is_null();
+    site.admin.wait_for("use", is_measured).await;
+    let top: Value = serde_json::from_str(&site.muster("top -o json").await).unwrap();
+    assert_eq!(top["total"]["jobs"], 1, "{top}");
+    assert_eq!(top["total"]["states"]["idle"], f64::from(gpus), "{top}");
+    for (line, words) in [
+        ("top jobs".to_owned(), format!("{namespace}/{name} {gpus} $")),
+        (format!("top job/{name} -n {namespace}"), format!("GPUs: {gpus}: {gpus} idle")),
+    ] {
+        let screen = site.muster(&line).await;
+        let cells: Vec<&str> = screen.split_whitespace().collect();
+        assert!(cells.join(" ").contains(&words), "{words}: {screen}");
+    }
+}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_preempted_job_keeps_its_timeline_and_learns_no_names() {
@@ -22,6 +40,8 @@ async fn a_preempted_job_keeps_its_timeline_and_learns_no_names() {
     assert!(!waiting.to_string().contains("zebra"), "{waiting}");
     assert_eq!(column(&waiting["runs"], "phase"), ["Stopped"]);
     assert_eq!(json!([waiting["hourly"], waiting["cost"]]), json!(["0.00", waiting["runs"][0]["cost"]]));
+    wait_for_top(&site, "default", "zebra", 6).await;
+    assert!(site.muster("top job/borrower -n lab").await.contains("holds no GPUs"));
 
     let offers = site.admin.view("actions?kind=Job&namespace=default&name=zebra").await;
     site.admin.send(&entry(&offers["actions"], "name", "cancel")["request"]).await;
@@ -29,6 +49,7 @@ async fn a_preempted_job_keeps_its_timeline_and_learns_no_names() {
     assert_eq!(column(&again["runs"], "phase"), ["Stopped", "Running"]);
     assert_eq!(again["runs"][0], waiting["runs"][0]);
     ada.wait_for(page, |job| column(&job["pods"], "phase") == ["Running", "Failed"]).await;
+    wait_for_top(&site, "lab", "borrower", 8).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -48,6 +69,7 @@ async fn a_spread_job_is_one_row_and_one_job_of_a_drain() {
     }
     let overview = admin.view("overview").await;
     assert_eq!(json!([overview["running"], overview["hourly"]]), json!([1, spread["hourly"]]));
+    wait_for_top(&site, "default", "sweep", 32).await;
 
     let offers = admin.view("actions?kind=Cluster&name=cloud").await;
     let drain = entry(&offers["actions"], "name", "drain");
@@ -60,4 +82,5 @@ async fn a_spread_job_is_one_row_and_one_job_of_a_drain() {
     let member = admin.wait_for("clusters/cloud", |member| member["jobs"] == 0).await;
     assert_eq!(column(&member["conditions"], "kind"), ["Drained"]);
     assert_eq!(member["nodeList"][0]["gpus"][0]["state"], "closed");
+    wait_for_top(&site, "default", "sweep", 16).await;
 }

@@ -327,7 +327,7 @@ fn bookings_are_grouped_by_their_origin_and_pools_have_their_own_rows() {
 }
 
 #[test]
-fn a_row_is_narrowed_and_divided_over_local_days() {
+fn a_row_is_narrowed_and_divided_over_local_days_and_hours() {
     let folder = TempDir::new().unwrap();
     let mut store = open(&folder);
     // The second booking is on the next day in Berlin.
@@ -338,16 +338,22 @@ fn a_row_is_narrowed_and_divided_over_local_days() {
         booking(4, DAY_MS, "a", "west", 8),
     ];
     store.append(all.iter().map(encoded).collect::<Vec<_>>()).unwrap();
-    let query = CostQuery {
-        only: Some((By::Cluster, "east".into())),
-        per: Some(Per::Day(jiff::tz::TimeZone::get("Europe/Berlin").unwrap())),
-        ..CostQuery::new(By::Cluster, TimeMs(0), 4)
-    };
-    let question = Question::new(query, store.books(), store.pages(StreamName::Ledger), &|_| true);
-    let rows = question.answer(&|_| true).unwrap().unwrap();
-    let shown: Vec<_> =
-        rows.iter().map(|row| format!("{} {} {:?}", row.name, row.sums.total(), row.periods)).collect();
-    assert_eq!(shown, [r#"east 7 {"1970-01-01": 1, "1970-01-02": 6}"#]);
+    let berlin = jiff::tz::TimeZone::get("Europe/Berlin").unwrap();
+    for (per, want) in [
+        (Per::Day(berlin.clone()), r#"east 7 {"1970-01-01": 1, "1970-01-02": 6}"#),
+        (Per::Hour(berlin), r#"east 7 {"1970-01-01T01": 1, "1970-01-02T00": 2, "1970-01-02T01": 4}"#),
+    ] {
+        let query = CostQuery {
+            only: Some((By::Cluster, "east".into())),
+            per: Some(per),
+            ..CostQuery::new(By::Cluster, TimeMs(0), 4)
+        };
+        let question = Question::new(query, store.books(), store.pages(StreamName::Ledger), &|_| true);
+        let rows = question.answer(&|_| true).unwrap().unwrap();
+        let shown: Vec<_> =
+            rows.iter().map(|row| format!("{} {} {:?}", row.name, row.sums.total(), row.periods)).collect();
+        assert_eq!(shown, [want]);
+    }
 }
 
 #[test]
