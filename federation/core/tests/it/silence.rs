@@ -48,6 +48,28 @@ fn jobs_are_unknown_while_their_member_is_silent() {
 }
 
 #[test]
+fn a_member_gets_one_event_when_it_is_unreachable_and_one_when_it_is_declared_lost() {
+    let both = vec![("ClusterUnreachable", 1), ("DeclaredLost", 1)];
+    for (level, want) in [(level::GPU_USE - 1, Vec::new()), (level::GPU_USE, both)] {
+        let mut world = running(level);
+        for trouble in ["no answer", "connection refused"] {
+            report_capacity(&mut world, |told| told.trouble = trouble.into());
+        }
+        world.ok(Command::DeclareLost { member: MemberName::new("a"), principal: Principal::new("admin") });
+        let mut warnings = Vec::new();
+        for object in world.state.list(&Kind::new(kinds::EVENT), None, None) {
+            if let Status::Event(event) = &object.status
+                && event.involved == Key::cluster("a")
+                && event.severity == EventSeverity::Warning
+            {
+                warnings.push((&*event.reason, event.count));
+            }
+        }
+        assert_eq!(warnings, want, "level {level}");
+    }
+}
+
+#[test]
 fn jobs_stay_unknown_after_their_machine_restarted() {
     let mut world = running(12);
     let since = TimeMs(world.now + 10);
