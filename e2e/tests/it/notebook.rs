@@ -7,7 +7,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use http::Method;
-use muster_e2e::local::{Federation, job, job_path};
+use muster_e2e::local::{Federation, job, job_path, until_within};
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::net::TcpStream;
@@ -97,6 +97,19 @@ async fn set_window(hub: &Federation, window: &str) {
     hub.api().request_as(Method::PATCH, &path, "application/json", body).await.unwrap().json().unwrap();
 }
 
+/// Drains the notebook's member. Returns in the pod's grace period, or after it on a slow machine.
+async fn drain_and_wait_for_signal(hub: &Federation, admin: &Kubectl) {
+    let page = "/muster/v1/namespaces/cv/jobs/notebook-ada";
+    let member = hub.get(page).await.unwrap()["clusters"][0].take();
+    admin.ok(&format!("cluster drain {}", member.as_str().unwrap())).await;
+    until_within(PATIENCE, "the pod's signal", || async {
+        let job = hub.get("/apis/batch/v1/namespaces/cv/jobs/notebook-ada").await?;
+        let has_left = hub.get(page).await?["clusters"][0] != member;
+        (job["status"]["terminating"] == 1 || has_left).then_some(())
+    })
+    .await;
+}
+
 #[tokio::test]
 async fn the_folder_outlasts_a_drain_and_a_suspension() {
     let (hub, admin) = sampled(&["--controllers=1"]);
@@ -129,6 +142,13 @@ async fn the_folder_outlasts_a_drain_and_a_suspension() {
     assert!(resumed.fetch("work/notes.txt").await.ends_with("before the drain\nafter the drain\n"));
     assert_ne!(resumed.token, first.token);
     assert_eq!(ada.get("job notebook-ada").await["status"]["failed"].as_u64().unwrap_or(0), 0);
+
+    notebook.child.kill().await.unwrap();
+    drain_and_wait_for_signal(&hub, &admin).await;
+    let mut notebook = Notebook::open(&hub, &ada);
+    let next = notebook.link().await;
+    assert_ne!(next.token, resumed.token, "the link leads to the stopping pod");
+    assert!(next.fetch("work/notes.txt").await.ends_with("after the drain\n"));
 
     ada.ok_with("apply -f -", job("train", "true", 0)).await;
     assert!(ada.refused("notebook --name train --port 0", "").await.contains("is no notebook"));

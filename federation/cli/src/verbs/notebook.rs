@@ -151,7 +151,7 @@ async fn serve(job: &mut TrackedJob, listener: &TcpListener) -> anyhow::Result<E
     let api = job.api.clone();
     let uid = job.uid().to_owned();
     loop {
-        let pod = Pod { name: wait_for_pod(job).await?, api: api.clone() };
+        let pod = Pod { name: wait_for_active_pod(job).await?, api: api.clone() };
         let server = match Box::pin(start(job, &pod)).await {
             Ok(server) => server,
             Err(failure) => return Err(failure.about(&how_to_see_log(&job.name)).into()),
@@ -173,6 +173,18 @@ async fn serve(job: &mut TrackedJob, listener: &TcpListener) -> anyhow::Result<E
         }
         warn("the notebook's pod was stopped; the next one gets its folder, and a new address");
         wait_for_exit(job, &pod.name).await?;
+    }
+}
+
+/// Waits for a pod that has not been told to stop. Only the Job's counts tell it from one in its grace period.
+async fn wait_for_active_pod(job: &mut TrackedJob) -> Result<String, Failure> {
+    loop {
+        let pod = wait_for_pod(job).await?;
+        let count = |field: &str| job.object["status"][field].as_u64().unwrap_or(0);
+        if count("active") > 0 && count("terminating") == 0 {
+            return Ok(pod);
+        }
+        tokio::time::sleep(POLL).await;
     }
 }
 
