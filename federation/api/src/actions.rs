@@ -43,6 +43,8 @@ pub struct OfferedAction {
     /// Whether work can be lost.
     pub destructive: bool,
     pub request: ApiRequest,
+    /// The evictions of a Node's drain, to be sent after `request`. A 404 means that the pod has ended meanwhile.
+    pub evictions: Vec<ApiRequest>,
 }
 
 /// A request to this API. It names the object's uid or version where the route can check one.

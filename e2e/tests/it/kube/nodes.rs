@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::gpus::books;
 use super::{LASTS, PATIENCE, TURN, World};
 use crate::chaos::verbs::{fault as fault_of, json as shown};
-use crate::console_routes::site::{User, entry};
+use crate::console_routes::site::{User, column, entry};
 
 pub(super) async fn all(world: &World) {
     nodes_are_seen_through_the_hub(world).await;
@@ -20,7 +20,7 @@ pub(super) async fn all(world: &World) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_console_shows_and_cordons_a_node() {
+async fn the_console_shows_cordons_and_drains_a_node() {
     let _alone = TURN.lock().await;
     let Some(world) = World::new().await else { return };
     let admin = User(world.federation.api());
@@ -40,7 +40,17 @@ async fn the_console_shows_and_cordons_a_node() {
     }
     let gpus = entry(&admin.view(&member).await["nodeList"], "name", &name)["gpus"].clone();
     assert_eq!(json!(gpus.as_array().map(Vec::len)), json!(COUNT));
+
+    let view = format!("actions?kind=Node&name={name}");
+    let offers = admin.view(&view).await;
+    let drain = entry(&offers["actions"], "name", "drain");
+    assert_eq!(column(&drain["affected"], "name"), ["shown"]);
+    admin.send(&drain["request"]).await;
+    admin.send(&drain["evictions"][0]).await;
+    admin.wait_for(&view, |offers| column(&offers["actions"], "name") == ["uncordon"]).await;
     world.finish("shown").await;
+    let pods = world.pods("shown").await;
+    assert!(pods.len() == 1 && pods[0].0 != here.name, "one Pod, elsewhere: {pods:?}");
 }
 
 async fn nodes_are_seen_through_the_hub(world: &World) {

@@ -181,6 +181,27 @@ test('quality 10: an administrator cordons and drains a member, and stops a queu
   await shows(tab.panel('Records'), first);
 });
 
+test("a Node's drain tries every eviction, and reports a refusal", async (t) => {
+  const tab = await site.logIn(t);
+  tab.expected.push(/status of 4(04|29)/);
+  // Only Nodes of real clusters get this offer. `e2e/tests/it/kube/nodes.rs` tests the hub's side.
+  const codes = { cordon: 200, kept: 429, ended: 404, evicted: 201 };
+  const [request, ...evictions] = Object.keys(codes).map((step) => ({ method: 'POST', path: `/steps/${step}`, body: {} }));
+  const drain = { name: 'drain', title: 'Drain', effects: [], affected: [], affectedCount: 0, request, evictions };
+  await tab.page.route(/actions\?.*kind=Node/, (route) => route.fulfill({ json: { actions: [drain] } }));
+  const sent = [];
+  await tab.page.route('**/steps/*', (route) => {
+    const step = route.request().url().split('/').at(-1);
+    sent.push(step);
+    return route.fulfill({ status: codes[step], json: { message: `the pod is ${step}` } });
+  });
+  await tab.visit('#/fleet/members/sim-001?node=sim-001-0');
+  await tab.panel('Nodes').getByRole('button', { name: 'Drain…' }).click();
+  await tab.dialog.getByRole('button', { name: 'Drain', exact: true }).click();
+  await shows(tab.dialog, 'the eviction of 1 pod failed: the pod is kept');
+  assert.deepEqual(sent, Object.keys(codes));
+});
+
 test('quality 10: a game day runs after its preview', async (t) => {
   const [{ metadata: { name } }] = (await site.hub.admin.json('get clusters')).items;
   const faults = [{ kind: 'drain', for: '5m', targets: { members: { names: [name] } } }];

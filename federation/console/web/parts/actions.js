@@ -3,7 +3,7 @@
 import { go, linkTo } from '../lib/address.js';
 import { counted } from '../lib/format.js';
 import { html } from '../lib/html.js';
-import { asFailure, get, send } from '../lib/http.js';
+import { Failure, asFailure, get, send } from '../lib/http.js';
 import { refresh, usePoll } from '../lib/poll.js';
 import * as routes from '../lib/routes.js';
 import { Store } from '../lib/store.js';
@@ -14,7 +14,7 @@ import { Message, Notice, loaded } from './layout.js';
 import { joined, objectLink } from './links.js';
 import { Plan, planJobs } from './plan.js';
 
-/** @import { JobPlan, ObjectRef, OfferedAction } from 'api' */
+/** @import { ApiRequest, JobPlan, ObjectRef, OfferedAction } from 'api' */
 /** @import { Polled } from '../lib/poll.js' */
 /** @typedef {{ offers: OfferedAction[], plans: JobPlan[] }} Preview */
 
@@ -49,6 +49,20 @@ async function readPreview(object, name) {
 }
 
 /**
+ * Sends all evictions of a Node's drain, because a disruption budget that keeps one pod must not keep the others.
+ * @param {ApiRequest[]} [evictions]
+ */
+async function evict(evictions = []) {
+  const refusals = [];
+  for (const eviction of evictions) {
+    const failure = await send(eviction).then(() => undefined, asFailure);
+    if (failure && failure.status !== 404) refusals.push(failure.message);
+  }
+  if (refusals.length === 0) return;
+  throw new Failure(409, `The Node is cordoned, but the eviction of ${counted(refusals.length, 'pod')} failed: ${refusals[0]}`);
+}
+
+/**
  * The preview is read once, so that the user confirms exactly what is shown.
  * @param {{ object: ObjectRef, name: string, onClose: () => void }} props
  */
@@ -69,6 +83,7 @@ function Confirm({ object, name, onClose }) {
     setSending(true);
     try {
       const answer = await send(action.request);
+      await evict(action.evictions);
       confirmation.set(`Done: ${action.title} · ${object.name}`);
       onClose();
       refresh();

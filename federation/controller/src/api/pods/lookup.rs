@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use muster_kubeapi::path::Request;
 use muster_kubeapi::status::Status;
-use muster_model::{MemberName, Revision};
+use muster_model::{MemberName, Revision, Uid};
 
 use crate::api::http::call::Call;
 use crate::api::http::refusal;
@@ -55,8 +55,13 @@ pub fn find(call: &Call, request: &Request) -> Result<Arc<MirroredPod>, Status> 
 /// # Errors
 /// 409 if the uid differs.
 pub fn has_uid(request: &Request, pod: &MirroredPod, expected: &str) -> Result<(), Status> {
-    let derived = || shown(pod, &Template::default()).uid();
-    let found = pod.stored.as_ref().map_or_else(derived, |stored| stored.meta.uid).to_string();
+    let found = uid_of(pod).to_string();
     let changed = || refusal::uid_differs(request.resource, pod.name(), expected, &found);
     if found == expected { Ok(()) } else { Err(changed()) }
+}
+
+/// Returns the uid that clients see.
+pub fn uid_of(pod: &MirroredPod) -> Uid {
+    let derived = || shown(pod, &Template::default()).uid();
+    pod.stored.as_ref().map_or_else(derived, |stored| stored.meta.uid)
 }

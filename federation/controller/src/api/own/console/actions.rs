@@ -2,6 +2,7 @@
 
 mod fleet;
 mod jobs;
+mod node_drain;
 mod offer;
 
 use muster_api::actions::{ActionList, ActionsQuery, OfferedAction};

@@ -12,6 +12,7 @@ use muster_kubeapi::status::{Reason, Status};
 use muster_model::{Backend, DurationMs, GameDayPhase, Key, MemberName, Object, QuotaSpec, StopPolicy};
 use serde_json::{Value, json};
 
+use super::node_drain;
 use super::offer::{counted, may, offer, patch, stopping};
 use crate::api::http::call::Call;
 use crate::api::objects::{lost, node_requests};
@@ -48,7 +49,7 @@ pub fn of_member(call: &Call, state: &State, object: &Object) -> Vec<OfferedActi
     offers
 }
 
-/// Returns the offer for a Node of a Kubernetes cluster. Other members are cordoned as a whole.
+/// Returns the offers for a Node of a Kubernetes cluster. Other members are cordoned as a whole.
 ///
 /// # Errors
 /// 404 if no member that answers has the Node.
@@ -70,10 +71,10 @@ pub async fn of_node(call: &Call, key: &Key) -> Result<Vec<OfferedAction>, Statu
     let told: Value = serde_json::from_str(&node.json).unwrap_or_default();
     let is_cordoned = told["spec"]["unschedulable"] == true;
     let path = format!("/api/v1/nodes/{}", escape(&key.name));
-    Ok(vec![cordon(
-        is_cordoned,
-        requests::merge_patch(&path, json!({"spec": {"unschedulable": !is_cordoned}})),
-    )])
+    let set_cordon = |wanted: bool| requests::merge_patch(&path, json!({"spec": {"unschedulable": wanted}}));
+    let mut offers = vec![cordon(is_cordoned, set_cordon(!is_cordoned))];
+    offers.extend(node_drain::of(call, node, set_cordon(true)).await?);
+    Ok(offers)
 }
 
 pub fn of_queue(call: &Call, state: &State, object: &Object) -> Vec<OfferedAction> {
