@@ -10,7 +10,8 @@ use super::site::{SLEEP, Site, User, column, entry, queued};
 const MARK: &str = "zebra";
 
 /// The views in which the administrator finds the mark. The second team gets each, without it.
-const VIEWS: [&str; 12] = [
+const VIEWS: [&str; 13] = [
+    "events?kind=Job&name=noted",
     "overview",
     "search?text=zeb",
     "budgets",
@@ -46,6 +47,9 @@ async fn fill(site: &Site, zoe: &User) {
     let local = named("zebra-queue", json!({"clusterQueue": "shared"}));
     site.admin.post("/apis/kueue.x-k8s.io/v1beta2/namespaces/zebra/localqueues", &local).await;
     site.admin.post(&format!("{own}/budgets"), &named("zebra-budget", json!({"monthlyLimit": "1000"}))).await;
+    let involved = json!({"kind": "Job", "namespace": "zebra", "name": "noted"});
+    let event = json!({"metadata": {"name": "note"}, "involvedObject": involved});
+    site.admin.post("/api/v1/namespaces/zebra/events", &event).await;
     let data =
         json!({"version": "v1", "size": "1Gi", "replicas": [{"provider": "onprem", "region": "berlin"}]});
     zoe.post(&format!("{own}/datasets"), &named("zebra-data", data)).await;

@@ -53,6 +53,10 @@ test('HTML, scripts and terminal codes stay text', async (t) => {
   const script = `printf '%s\\033[31mred\\033]0;title\\007\\n' '${MARKUP}'; exit 1`;
   // An event repeats the name of the image.
   await author.apply(job('lab/hostile', { script, image: `${MARKUP}\x1b[2J\u202e` }));
+  await site.hub.admin.apply({
+    apiVersion: 'v1', kind: 'Event', metadata: { namespace: 'lab', name: 'note' },
+    involvedObject: { kind: 'Job', namespace: 'lab', name: 'hostile' }, reason: 'Note\x1b[1m', message: `Applied ${MARKUP}`,
+  });
   const tab = await site.logIn(t, author);
   tab.expected.push(/status of 4(00|04|22)/);
   async function assertText(text) {
@@ -62,6 +66,7 @@ test('HTML, scripts and terminal codes stay text', async (t) => {
     assert.deepEqual(hidden, [], tab.hash);
   }
   await tab.visit('#/jobs/lab/hostile');
+  await assertText(`Applied ${MARKUP}`);
   await assertText(`${MARKUP}\\x1b[31mred\\x1b]0;title\\x07`);
   await assertText(`${MARKUP}\\x1b[2J`);
   for (const hash of [PAGES.jobs, PAGES.audit, '#/costs?by=user']) {

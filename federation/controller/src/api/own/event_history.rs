@@ -1,5 +1,7 @@
 //! Events from history, which outlast the hour for which an Event object exists.
 //!
+//! History has only typed Events. Those that were written as documents are added from the state while they exist.
+//!
 //! ```text
 //!  GET /muster/v1/events?namespace=NS&kind=KIND&name=NAME&since=TIME&limit=N     muster events
 //! ```
@@ -9,9 +11,10 @@ use std::sync::Arc;
 
 use muster_api::history::{Event, EventList, EventsQuery};
 use muster_api::routes;
+use muster_core::State;
 use muster_kubeapi::access::Visibility;
-use muster_kubeapi::kinds::StoredKind;
-use muster_model::{EventSeverity, Key, TimeMs, kinds};
+use muster_kubeapi::kinds::{StoredKind, parse_time, render};
+use muster_model::{EventSeverity, EventSpec, Key, Kind, Object, Status, TimeMs, Uid, kinds};
 use muster_proto::history::{Told, decode_event};
 
 use super::history::{blocking, caught_up};
@@ -42,6 +45,7 @@ pub async fn events(call: &Call) -> Answered {
     };
     caught_up(call).await?;
     let history = call.api.hub.history().clone();
+    let state = call.api.hub.stale();
     let mut told = blocking(move || {
         let pages = history.pages(StreamName::Events)?;
         let ends = pages.iter().skip(1).map(|next| next.segment.first_time_ms).chain([u64::MAX]);
@@ -53,7 +57,7 @@ pub async fn events(call: &Call) -> Answered {
                 last.insert((Arc::clone(&told.namespace), Arc::clone(&told.name)), told);
             }
         }
-        Ok(last.into_values().collect::<Vec<_>>())
+        Ok(last.into_values().chain(wanted.documents(&state)).collect::<Vec<_>>())
     })
     .await?;
     told.sort_by_key(|told| told.revision);
@@ -72,6 +76,12 @@ struct Wanted {
 }
 
 impl Wanted {
+    fn documents(&self, state: &State) -> Vec<Told> {
+        let events = state.list(&Kind::new(kinds::EVENT), self.namespace.as_deref(), None);
+        let documents = events.filter(|object| matches!(object.status, Status::Opaque));
+        documents.map(|object| read_document(object)).filter(|told| self.holds(told)).collect()
+    }
+
     fn holds(&self, told: &Told) -> bool {
         let is_of = |kind: &str| {
             StoredKind::of(&told.event.involved.kind)
@@ -82,6 +92,41 @@ impl Wanted {
             && self.namespace.as_deref().is_none_or(|namespace| *namespace == *told.namespace)
             && self.name.as_deref().is_none_or(|name| *name == *told.event.involved.name)
             && self.kind.as_deref().is_none_or(is_of)
+    }
+}
+
+/// Reads an Event that was written as a document, in which every field is optional.
+fn read_document(object: &Object) -> Told {
+    let body = render::body(object);
+    let text = |pointer: &str| body.pointer(pointer).and_then(|value| value.as_str()).unwrap_or_default();
+    let time = |pointer: &str| {
+        let written = parse_time(text(pointer)).or_else(|_| parse_time(text("/eventTime")));
+        written.unwrap_or(object.meta.created)
+    };
+    let kind = StoredKind::named(text("/involvedObject/kind")).map(StoredKind::model_kind);
+    let kind = kind.as_ref().map_or("", |kind| kind.as_str());
+    let source = match text("/source/component") {
+        "" => text("/reportingComponent"),
+        component => component,
+    };
+    let event = EventSpec {
+        involved: Key::new(kind, text("/involvedObject/namespace"), text("/involvedObject/name")),
+        // Neither the query nor the answer has a uid.
+        involved_uid: Uid(0),
+        reason: text("/reason").into(),
+        message: text("/message").into(),
+        severity: if text("/type") == "Warning" { EventSeverity::Warning } else { EventSeverity::Normal },
+        count: body["count"].as_u64().and_then(|count| u32::try_from(count).ok()).unwrap_or(1),
+        first: time("/firstTimestamp"),
+        last: time("/lastTimestamp"),
+        source: source.into(),
+    };
+    let key = &object.key;
+    Told {
+        revision: object.meta.revision,
+        namespace: Arc::clone(&key.namespace),
+        name: Arc::clone(&key.name),
+        event,
     }
 }
 
