@@ -27,6 +27,7 @@ mod identity;
 pub mod inspect;
 mod leading;
 mod members;
+mod placed_jobs;
 mod policies;
 mod pricing;
 mod random;

@@ -11,6 +11,7 @@ use serde_json::json;
 
 use crate::clock::now;
 use crate::hub::{Hub, hub_principal};
+use crate::placed_jobs::placed_jobs;
 use crate::random::random_uid;
 
 /// The time between two checks while no book and no Placement changes.
@@ -58,7 +59,8 @@ fn view(state: &State) -> View {
 
 fn missing_events(state: &State) -> Vec<Command> {
     let view = view(state);
-    let jobs = state.live_jobs().filter_map(|key| state.get(key));
+    let placed = placed_jobs(state, |_| true);
+    let jobs = placed.iter().filter_map(|key| state.get(key));
     jobs.filter_map(|job| event(state, job, &over_cap(&view, job, state.attempts_of(job))?))
         .take(EVENTS_MAX)
         .collect()

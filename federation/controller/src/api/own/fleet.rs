@@ -15,13 +15,14 @@ use muster_model::{
 };
 
 use super::gpu_counts::gpu_counts;
-use super::gpu_use::{is_simulated, placed_jobs};
+use super::gpu_use::is_simulated;
 use super::queues;
 use crate::api::access::authz;
 use crate::api::http::call::Call;
 use crate::api::http::respond::{self, Answered};
 use crate::api::http::{proxy_out, query, refusal};
 use crate::api::objects::lost;
+use crate::placed_jobs::placed_jobs;
 
 /// Maximum jobs explained per response; each is priced on every cluster.
 const EXPLAINED_MAX: u64 = 200;
@@ -62,8 +63,8 @@ pub async fn queue(call: &Call) -> Answered {
 
 /// Jobs that have a place once the attempts in the way have ended.
 fn reserved(state: &State, visible: &Visibility, queue: Option<&str>) -> Vec<WaitingJob> {
-    let placed = placed_jobs(state);
-    let jobs = placed.iter().filter(|key| visible.shows(key)).filter_map(|key| {
+    let placed = placed_jobs(state, |key| visible.shows(key));
+    let jobs = placed.iter().filter_map(|key| {
         let object = state.get(key)?;
         let reservation = object.job()?.reservation()?;
         let charged = reservation.assignment.charge.as_deref().map(|charge| &*charge.cluster_queue);

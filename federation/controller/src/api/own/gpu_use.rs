@@ -11,10 +11,9 @@ use muster_api::gpu_use::{DeviceUse, JobUse, JobUseDetail, UseList, UseQuery};
 use muster_api::routes;
 use muster_core::{Bill, GpuStates, State};
 use muster_kubeapi::access::{Action, split_audit_name};
-use muster_model::kinds::{CLUSTER, JOB};
+use muster_model::kinds::JOB;
 use muster_model::{
-    Attempt, FleetUse, GpuSource, GpuUse, Key, Kind, MemberName, MicroUsd, Object, Rejection, TimeMs,
-    UseSource,
+    Attempt, FleetUse, GpuSource, GpuUse, Key, MemberName, MicroUsd, Object, Rejection, TimeMs, UseSource,
 };
 
 use super::gpu_counts::{gpu_counts, job_ref};
@@ -25,6 +24,7 @@ use crate::api::http::call::Call;
 use crate::api::http::respond::{self, Answered};
 use crate::api::http::{proxy_out, query, refusal};
 use crate::clock::now;
+use crate::placed_jobs::placed_jobs;
 
 /// The default number of jobs in a list.
 const JOBS: u64 = 100;
@@ -90,22 +90,13 @@ pub fn is_simulated(state: &State, member: &MemberName, fleet: &FleetUse) -> boo
         || fleet.0.get(member).is_some_and(|report| report.source == Some(UseSource::Simulated))
 }
 
-/// Returns the jobs that have an attempt or a reservation. It looks at no waiting job.
-pub fn placed_jobs(state: &State) -> BTreeSet<Key> {
-    let mut jobs = BTreeSet::new();
-    for member in state.list(&Kind::new(CLUSTER), None, None) {
-        jobs.extend(state.jobs_on(&MemberName::new(&*member.key.name)).map(Key::whole));
-    }
-    jobs
-}
-
 fn list(call: &Call, moment: &Moment<'_>, query: &UseQuery) -> UseList {
     let visible = authz::grants(call).visibility("list").within(query.namespace.as_deref());
     let is_there = |attempt: &Attempt| {
         query.cluster.as_deref().is_none_or(|cluster| cluster == attempt.assignment.member.as_str())
     };
     let mut found = Vec::new();
-    for key in placed_jobs(moment.state).iter().filter(|key| visible.shows(key)) {
+    for key in &placed_jobs(moment.state, |key| visible.shows(key)) {
         let Some(job) = moment.state.get(key) else { continue };
         let attempts = moment.attempts(job);
         let states = moment.states(&attempts);

@@ -1,7 +1,6 @@
 //! Lists idle jobs, and postpones their reclaim.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use http::Method;
@@ -12,10 +11,10 @@ use muster_kubeapi::access::{Action, Visibility};
 use muster_kubeapi::kinds::parse_duration;
 use muster_kubeapi::status::{Reason, Status};
 use muster_leader::{Activity, IdleFinding, IdleRules, JobRule};
-use muster_model::kinds::{CLUSTER, JOB};
+use muster_model::kinds::JOB;
 use muster_model::{
-    Answer, Command, DurationMs, FleetUse, IdleAction, IdleCommand, IdleStep, Key, Kind, MemberName,
-    MicroUsd, Object, PostponeIdle, Rejection, UseSource, level,
+    Answer, Command, DurationMs, FleetUse, IdleAction, IdleCommand, IdleStep, MicroUsd, Object, PostponeIdle,
+    Rejection, UseSource, level,
 };
 
 use super::gpu_counts::{gpus, job_ref};
@@ -26,6 +25,7 @@ use crate::api::http::call::{Call, check_level, parsed};
 use crate::api::http::respond::{self, Answered};
 use crate::api::http::{proxy_out, query, refusal};
 use crate::clock::now;
+use crate::placed_jobs::placed_jobs;
 use crate::upkeep::idle::{own_window, rule_of};
 
 /// The jobs of one answer.
@@ -136,7 +136,7 @@ fn idle_list(state: &State, fleet: &FleetUse, visible: &Visibility, trial: &Tria
     let rules = IdleRules::new(state, own_window);
     let mut idle = Vec::new();
     let mut unmeasured = 0;
-    for key in placed_jobs(state).iter().filter(|key| visible.shows(key)) {
+    for key in &placed_jobs(state, |key| visible.shows(key)) {
         let Some(job) = state.get(key) else { continue };
         let attempts = || state.attempts_of(job).map(|(_, attempt)| attempt);
         let gpu_milli: u64 = attempts().map(|attempt| GpuStates::of(attempt, fleet).total()).sum();
@@ -161,15 +161,6 @@ fn idle_list(state: &State, fleet: &FleetUse, visible: &Visibility, trial: &Tria
         saving_per_hour: due().map(|one| one.hourly).sum::<MicroUsd>().to_string(),
         unmeasured,
     }
-}
-
-/// Returns the jobs that hold something on a member. Waiting jobs cost nothing here.
-fn placed_jobs(state: &State) -> BTreeSet<Key> {
-    let mut jobs = BTreeSet::new();
-    for member in state.list(&Kind::new(CLUSTER), None, None) {
-        jobs.extend(state.jobs_on(&MemberName::new(&*member.key.name)).map(Key::whole));
-    }
-    jobs
 }
 
 fn shown(state: &State, fleet: &FleetUse, listed: &Listed<'_>) -> IdleJob {
