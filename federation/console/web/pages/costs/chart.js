@@ -47,7 +47,7 @@ function seriesOf(report, periods) {
 const heightOf = (series, at) => series.reduce((sum, one) => sum + one.amounts[at], 0) || null;
 
 /** @param {number} amount */
-const tickOf = (amount) => (amount > 0 && amount < 1 ? money(amount) : COMPACT.format(amount));
+const tickOf = (amount) => (amount < 1000 && !Number.isInteger(amount) ? money(amount) : COMPACT.format(amount));
 
 /** @param {string} period */
 const labelOf = (period) => (period.length > 10 ? `${period.slice(5, 10)} ${period.slice(11)}:00` : period.slice(5));
