@@ -26,6 +26,7 @@ mod data;
 mod entry;
 mod error;
 mod field;
+mod game_days;
 mod gpu_use;
 mod jobs;
 mod objects;
