@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::{Location, NodeLabels, Nodes, Notices, Taint, TimeMs};
+use crate::node_keys::{HOSTNAME, NAME};
+use crate::{IndexSet, Location, MemberName, NodeLabels, Nodes, Notices, Taint, TimeMs};
 
 /// A member as the hub knows it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -266,6 +267,23 @@ impl Cluster {
 }
 
 impl ClusterStatus {
+    /// Returns the names of the Nodes by position. That of a removed Node is empty.
+    pub fn node_names(&self, member: &MemberName) -> Vec<Arc<str>> {
+        let count = self.nodes.free.len();
+        if !self.node_labels.are_told() {
+            return (0..count).map(|position| format!("{member}-{position}").into()).collect();
+        }
+        let mut names = vec![Arc::from(""); count];
+        // Agents report names only if some differ from the host names.
+        let key = if self.node_labels.has_key(NAME) { NAME } else { HOSTNAME };
+        for label in self.node_labels.of_key(key) {
+            for position in IndexSet::parse(&label.nodes, count as u32).iter() {
+                names[position as usize] = Arc::clone(&label.value);
+            }
+        }
+        names
+    }
+
     /// Whether this agent has the same data folder as before the hub was lost, and so knows all the member's attempts.
     pub fn may_tell(&self, incarnation: &Incarnation) -> bool {
         self.incarnation.as_ref().is_none_or(|known| known.folder == incarnation.folder)

@@ -11,6 +11,7 @@
 #![deny(clippy::float_arithmetic)]
 #![warn(missing_docs)]
 
+mod added;
 mod amount;
 mod assignment;
 mod attempt;
@@ -82,6 +83,7 @@ mod tree;
 mod words;
 mod workload;
 
+pub use added::Added;
 pub use amount::{Amount, USD_PER_HOUR};
 pub use assignment::{Assignment, CostKind, CostLine, GrantPolicy};
 pub use attempt::{

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use muster_model::Added;
+
 use super::FieldError;
 
 /// A type with a durable form. `read(form())` gives the same value for every value.
@@ -182,6 +184,19 @@ impl<T: Durable> Durable for Box<T> {
 
     fn read(form: T::Form) -> Result<Box<T>, FieldError> {
         T::read(form).map(Box::new)
+    }
+}
+
+impl<T: Durable + Default + PartialEq> Durable for Added<T> {
+    type Form = Option<T::Form>;
+
+    fn form(&self) -> Option<T::Form> {
+        self.is_set().then(|| self.0.form())
+    }
+
+    fn read(form: Option<T::Form>) -> Result<Added<T>, FieldError> {
+        let value = form.map(T::read).transpose()?;
+        Ok(Added(value.unwrap_or_default()))
     }
 }
 
