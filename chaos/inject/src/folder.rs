@@ -135,7 +135,7 @@ fn parsed(bytes: &[u8]) -> Result<FaultRecord, String> {
 
 #[cfg(test)]
 mod tests {
-    use muster_model::{DurationMs, FaultKind, FaultOrder, TimeMs, Uid};
+    use muster_model::{Added, DurationMs, FaultKind, FaultOrder, TimeMs, Uid};
 
     use super::*;
 
@@ -144,6 +144,7 @@ mod tests {
             id: id.into(),
             uid: Uid(7),
             kind: FaultKind::Partition,
+            options: Added::default(),
             wanted: true,
             left: DurationMs(left_ms),
             expires: TimeMs(u64::MAX),

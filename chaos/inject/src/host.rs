@@ -205,7 +205,7 @@ impl<L: FaultLink> Host<L> {
                     false
                 }
             },
-            Some(FaultKind::Drain) | None => false,
+            Some(_) | None => false,
         };
         Input::Injected { id, done }
     }

@@ -324,7 +324,7 @@ impl HostMachine {
         for (id, held) in &mut self.held {
             let news = match &held.stage {
                 Stage::Asking(_) => FaultNews::Injecting,
-                Stage::Over { at } => FaultNews::Reverted { at: *at },
+                Stage::Over { at } => FaultNews::Reverted { at: *at, missed: false },
                 Stage::Injecting(_) | Stage::InEffect(_) => continue,
             };
             if !matches!(held.report, Report::Due(at) if at <= now.boot_ms) {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use muster_model::{DurationMs, FaultKind, FaultNews, FaultOrder, TimeMs, Uid};
+use muster_model::{Added, DurationMs, FaultKind, FaultNews, FaultOrder, TimeMs, Uid};
 
 use crate::clock::Moment;
 use crate::link::{LinkError, ReportReply};
@@ -20,6 +20,7 @@ fn order(kind: FaultKind, left_ms: u64, wanted: bool) -> FaultOrder {
         id: "f".into(),
         uid: UID,
         kind,
+        options: Added::default(),
         wanted,
         left: DurationMs(left_ms),
         expires: TimeMs(1_000_100 + left_ms),
@@ -76,7 +77,7 @@ fn a_partition_is_written_down_first_and_ends_by_the_hosts_own_clock() {
     // The hub stays unreachable.
     let actions = host.step(Input::Tick, &at(5_100));
     assert!(matches!(&*actions, [Action::Note(_), Action::Gate { closed: false }, Action::Report { .. }]));
-    let reverted = FaultNews::Reverted { at: TimeMs(1_005_100) };
+    let reverted = FaultNews::Reverted { at: TimeMs(1_005_100), missed: false };
     assert_eq!(news(&actions), [reverted]);
     let unheard = host.step(reported(reverted, Err(LinkError("late".to_owned()))), &at(6_000));
     assert_eq!(unheard, []);
@@ -148,7 +149,7 @@ fn an_abort_and_a_guard_that_dies_end_it_early() {
     assert!(matches!(&*actions, [Action::Release { .. }, Action::Note(_), Action::Report { .. }]));
     let (mut host, _) = with(FaultKind::Partition);
     let actions = host.step(Input::Orders(vec![order(FaultKind::Partition, 4_000, false)]), &at(300));
-    assert_eq!(news(&actions), [FaultNews::Reverted { at: TimeMs(1_000_300) }]);
+    assert_eq!(news(&actions), [FaultNews::Reverted { at: TimeMs(1_000_300), missed: false }]);
     assert_eq!(host.in_effect().count(), 0);
 }
 
@@ -174,6 +175,6 @@ fn what_was_never_here_is_said_to_be_over() {
     let mut host = HostMachine::default();
     let id: Arc<str> = "f".into();
     let actions = host.step(Input::Orders(vec![order(FaultKind::Kill, 0, false)]), &at(50));
-    let news = FaultNews::Reverted { at: TimeMs(1_000_050) };
+    let news = FaultNews::Reverted { at: TimeMs(1_000_050), missed: false };
     assert_eq!(actions, [Action::Report { id, uid: UID, news }]);
 }

@@ -13,6 +13,18 @@ pub struct InjectRequest {
     pub target: String,
     /// The longest duration of the fault, such as `60s`.
     pub r#for: String,
+    /// The traffic that `silence`, `delay` or `bandwidth` affects, as the target sees it: `both` (default), `in` or `out`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub direction: Option<String>,
+    /// The time that `delay` or `slow-disk` adds, such as `200ms`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub delay: Option<String>,
+    /// The bytes per second of `bandwidth`, such as `64Ki`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rate: Option<String>,
+    /// The affected Nodes of the member.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub nodes: Vec<String>,
 }
 
 /// The faults of the last day, oldest first.
@@ -47,6 +59,12 @@ pub struct Fault {
     /// The cause of the end: `Expired`, `Aborted` or `EndedByHost`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
+    /// The fault's options in words, if it has any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub options: Option<String>,
+    /// True if the target has reported that the fault touched nothing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub missed: Option<bool>,
 }
 
 /// A fault that a replica must inject into itself or revert.
@@ -62,6 +80,13 @@ pub struct FaultOrder {
     pub left_ms: u64,
     /// The end, in milliseconds since 1970.
     pub expires_ms: u64,
+    /// The affected traffic: `both`, `in` or `out`.
+    #[serde(default)]
+    pub direction: String,
+    #[serde(default)]
+    pub delay_ms: u64,
+    #[serde(default)]
+    pub bytes_per_second: u64,
 }
 
 /// The dry run of a game day.

@@ -207,6 +207,7 @@ impl State {
                 id: Arc::clone(&object.key.name),
                 uid: object.meta.uid,
                 kind: fault.spec.kind,
+                options: fault.spec.options.clone(),
                 wanted: fault.is_wanted() && fault.expires > now,
                 left: fault.expires.since(now),
                 expires: fault.expires,

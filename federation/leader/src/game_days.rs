@@ -10,7 +10,7 @@ use std::sync::Arc;
 use muster_chaos_plan::{Fleet, FleetMember, PlanError, judge, missing_probe, over, plan_hash, resolve};
 use muster_core::State;
 use muster_model::{
-    Answer, Command, DocumentHash, DurationMs, Event, FaultOwner, FaultPlan, FaultSpec, GameDay,
+    Added, Answer, Command, DocumentHash, DurationMs, Event, FaultOwner, FaultPlan, FaultSpec, GameDay,
     GameDayPhase, GameDayRun, Key, Kind, MemberName, Principal, ProbeGameDay, ProbeKind, ProbeSample,
     Readiness, Ruling, SkipGameDay, SkippedRun, StartFault, StartGameDay, StopGameDay, TimeMs, Uid, Verdict,
     kinds,
@@ -271,7 +271,12 @@ impl GameDays {
             let start = StartFault {
                 uid: step_uid(run, number),
                 id: fault_id(&day, run, number),
-                spec: FaultSpec { kind: step.kind, target: step.target.clone(), ttl: step.ttl },
+                spec: FaultSpec {
+                    kind: step.kind,
+                    target: step.target.clone(),
+                    ttl: step.ttl,
+                    options: Added::default(),
+                },
                 owner: FaultOwner::GameDay { day: Arc::clone(&day), run: run.number, step: number },
                 principal: run.by.clone(),
                 replicas: self.replicas.clone(),

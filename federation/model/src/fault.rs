@@ -8,9 +8,13 @@
 //! The *host* injects a fault and reverts it by its own timer. It is the member's agent, the replica, or, for a drain,
 //! the hub's state.
 
+mod options;
+
 use std::sync::Arc;
 
-use crate::{DurationMs, MemberName, Principal, TimeMs, Uid};
+use crate::{Added, DurationMs, MemberName, Principal, StopCause, TimeMs, Uid};
+
+pub use options::{Direction, FaultOptions};
 
 /// The kind of an injected fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -31,6 +35,24 @@ pub enum FaultKind {
     NodeKill,
     /// Pods on a Kubernetes cluster are killed, one after the other.
     PodKill,
+    /// The target's connections pass nothing, and get no reset.
+    Silence,
+    /// The target's connections deliver late.
+    Delay,
+    /// The target's connections share a limited rate.
+    Bandwidth,
+    /// Each write to the target's log or journal takes longer.
+    SlowDisk,
+    /// The target cannot write its log or journal.
+    FullDisk,
+    /// One GPU of a member is unhealthy, and the pod that uses it ends.
+    GpuFailure,
+    /// Nodes get a final spot notice.
+    SpotNotice,
+    /// Nodes are lost with all their pods. Without named Nodes, the whole member is lost and silent.
+    ZoneLoss,
+    /// The target cannot reach the file store.
+    StoreOutage,
 }
 
 /// The target of a fault.
@@ -51,6 +73,8 @@ pub struct FaultSpec {
     pub target: FaultTarget,
     /// The fault's duration.
     pub ttl: DurationMs,
+    /// The settings of its kind.
+    pub options: Added<FaultOptions>,
 }
 
 /// The originator of a fault.
@@ -111,6 +135,8 @@ pub struct FaultEnd {
     pub cause: FaultEndCause,
     /// When the host reverted the fault, according to its report.
     pub confirmed: Option<TimeMs>,
+    /// Whether the host knows that the fault touched nothing.
+    pub missed: Added<bool>,
 }
 
 /// Why a fault is over.
@@ -133,6 +159,8 @@ pub enum FaultNews {
     Reverted {
         /// The time of the revert, by the host's clock.
         at: TimeMs,
+        /// Whether the host knows that the fault touched nothing.
+        missed: bool,
     },
 }
 
@@ -208,6 +236,8 @@ pub struct FaultOrder {
     pub uid: Uid,
     /// The kind of fault.
     pub kind: FaultKind,
+    /// The settings of its kind.
+    pub options: Added<FaultOptions>,
     /// Whether the fault should be in effect. If not, the hub awaits confirmation of the revert.
     pub wanted: bool,
     /// The fault's remaining time.
@@ -219,37 +249,59 @@ pub struct FaultOrder {
 impl FaultKind {
     /// Whether a process has to do it, rather than the hub's state alone.
     pub fn needs_host(self) -> bool {
+        self != Self::Drain
+    }
+
+    /// Whether its target must be a Kubernetes cluster.
+    pub fn needs_cluster(self) -> bool {
+        matches!(self, Self::Outage | Self::NodeDrain | Self::NodeKill | Self::PodKill)
+    }
+
+    /// Whether the fault halts its target process, which then cannot revert other faults.
+    pub fn stops_process(self) -> bool {
+        matches!(self, Self::Kill | Self::Pause)
+    }
+
+    /// Whether it holds back the bytes of connections, in a [`Direction`].
+    pub fn shapes_link(self) -> bool {
+        matches!(self, Self::Silence | Self::Delay | Self::Bandwidth)
+    }
+
+    /// Whether its target may be a replica of the hub.
+    pub fn fits_replica(self) -> bool {
+        let hits_storage = matches!(self, Self::SlowDisk | Self::FullDisk | Self::StoreOutage);
+        self.stops_process() || self.shapes_link() || hits_storage
+    }
+
+    /// Whether it may be limited to named Nodes.
+    pub fn takes_nodes(self) -> bool {
+        matches!(
+            self,
+            Self::NodeDrain
+                | Self::NodeKill
+                | Self::PodKill
+                | Self::GpuFailure
+                | Self::SpotNotice
+                | Self::ZoneLoss
+        )
+    }
+
+    /// Returns the cause with which the fault itself ends pods, if it ends any.
+    pub fn stop_cause(self) -> Option<StopCause> {
         match self {
+            Self::Drain | Self::NodeDrain => Some(StopCause::Drained),
+            Self::SpotNotice => Some(StopCause::Noticed),
+            Self::NodeKill | Self::PodKill | Self::GpuFailure | Self::ZoneLoss => Some(StopCause::Lost),
             Self::Partition
             | Self::Kill
             | Self::Pause
             | Self::Outage
-            | Self::NodeDrain
-            | Self::NodeKill
-            | Self::PodKill => true,
-            Self::Drain => false,
-        }
-    }
-
-    /// Whether it is done to a member's Kubernetes cluster.
-    pub fn needs_cluster(self) -> bool {
-        match self {
-            Self::Outage | Self::NodeDrain | Self::NodeKill | Self::PodKill => true,
-            Self::Drain | Self::Partition | Self::Kill | Self::Pause => false,
-        }
-    }
-
-    /// Whether the fault halts its target process, which then cannot revert other faults. Hub replicas accept only
-    /// these kinds.
-    pub fn stops_process(self) -> bool {
-        match self {
-            Self::Kill | Self::Pause => true,
-            Self::Drain
-            | Self::Partition
-            | Self::Outage
-            | Self::NodeDrain
-            | Self::NodeKill
-            | Self::PodKill => false,
+            | Self::Silence
+            | Self::Delay
+            | Self::Bandwidth
+            | Self::SlowDisk
+            | Self::FullDisk
+            | Self::StoreOutage => None,
         }
     }
 }

@@ -4,12 +4,13 @@
 //! version therefore never meet an entry that they would apply differently. Levels are stored, so they never change.
 
 use crate::{
-    Assignment, AttemptReport, BurstCommand, Command, CostKind, DataFetch, FaultKind, FenceReason, IdleStep,
-    JobSpec, PROCESS_MODULE, PlacementSpec, Plan, ReportedState, Requirement, Spec, kinds,
+    Assignment, AttemptReport, BurstCommand, Command, CostKind, DataFetch, FaultKind, FaultNews,
+    FaultOptions, FenceReason, IdleStep, JobSpec, PROCESS_MODULE, PlacementSpec, Plan, ReportedState,
+    Requirement, Spec, kinds,
 };
 
 /// The highest level that this version supports. An entry that needs more stops the replica.
-pub const FEATURE_LEVEL: u32 = 24;
+pub const FEATURE_LEVEL: u32 = 25;
 
 /// Members whose clocks drift get a condition.
 pub const DRIFT_ALARMS: u32 = 1;
@@ -97,6 +98,8 @@ pub const DEVICE_CLAIMS: u32 = 22;
 pub const ADMISSION_POLICIES: u32 = 23;
 /// Runs record the use of their GPUs, idle jobs are reclaimed, Notifiers have cursors, and the console has login codes.
 pub const GPU_USE: u32 = 24;
+/// Faults have options, may affect links, disks, GPUs, zones and the file store, and report that they touched nothing.
+pub const FAULT_OPTIONS: u32 = 25;
 
 /// Returns the feature level needed to apply a command. Above 0, the proposer must have seen that level committed.
 pub fn level_of(command: &Command) -> u32 {
@@ -142,12 +145,19 @@ pub fn level_of(command: &Command) -> u32 {
         Command::ChangeCapacity(change) if change.node_labels.are_told() => NODE_LABELS,
         Command::Drain(drain) if drain.deadline.is_some() => DRAIN_DEADLINES,
         Command::FenceAttempts { reason: FenceReason::NotAccepted, .. } => ACCEPTED_ATTEMPTS,
-        Command::StartFault(start) => level_of_fault(start.spec.kind),
+        Command::StartFault(start) => level_of_fault(start.spec.kind, &start.spec.options),
+        Command::ReportFault(report) if matches!(report.news, FaultNews::Reverted { missed: true, .. }) => {
+            FAULT_OPTIONS
+        }
         Command::Connect(connect) if !connect.kind.is_empty() => ADMISSION_POLICIES,
         Command::Connect(connect) if connect.namespace.is_empty() => NODE_AUDIT,
-        Command::StartGameDay(start) => {
-            start.plan.steps.iter().map(|step| level_of_fault(step.kind)).max().unwrap_or(0)
-        }
+        Command::StartGameDay(start) => start
+            .plan
+            .steps
+            .iter()
+            .map(|step| level_of_fault(step.kind, &FaultOptions::default()))
+            .max()
+            .unwrap_or(0),
         Command::Tick
         | Command::Delete(_)
         | Command::FenceAttempts { .. }
@@ -223,11 +233,24 @@ fn level_of_burst(command: &BurstCommand) -> u32 {
     }
 }
 
-fn level_of_fault(kind: FaultKind) -> u32 {
+/// Returns the feature level that a fault needs.
+pub fn level_of_fault(kind: FaultKind, options: &FaultOptions) -> u32 {
+    if *options != FaultOptions::default() {
+        return FAULT_OPTIONS;
+    }
     match kind {
         FaultKind::Drain | FaultKind::Partition | FaultKind::Kill | FaultKind::Pause => 0,
         FaultKind::Outage => OUTAGE_FAULTS,
         FaultKind::NodeDrain | FaultKind::NodeKill | FaultKind::PodKill => NODE_FAULTS,
+        FaultKind::Silence
+        | FaultKind::Delay
+        | FaultKind::Bandwidth
+        | FaultKind::SlowDisk
+        | FaultKind::FullDisk
+        | FaultKind::GpuFailure
+        | FaultKind::SpotNotice
+        | FaultKind::ZoneLoss
+        | FaultKind::StoreOutage => FAULT_OPTIONS,
     }
 }
 
@@ -242,7 +265,12 @@ fn level_of_spec(spec: &Spec) -> u32 {
         Spec::PriceBook(book) if book.has_details() => PRICE_DETAILS,
         Spec::BurstPool(pool) if pool.power_off_after.0.is_some() => POOL_SAFEGUARDS,
         Spec::BurstPool(pool) if pool.host.0.is_some() || &*pool.module != PROCESS_MODULE => BURST_MODULES,
-        Spec::GameDay(spec) => spec.faults.iter().map(|fault| level_of_fault(fault.kind)).max().unwrap_or(0),
+        Spec::GameDay(spec) => spec
+            .faults
+            .iter()
+            .map(|fault| level_of_fault(fault.kind, &FaultOptions::default()))
+            .max()
+            .unwrap_or(0),
         Spec::Opaque
         | Spec::Namespace(_)
         | Spec::Cluster(_)

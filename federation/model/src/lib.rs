@@ -123,8 +123,8 @@ pub use device_claim::{DeviceClaim, device_keys};
 pub use document::{Document, NAME_MARK, UID_MARK};
 pub use event::{Answer, AuditRecord, AuditVerb, Booking, Denial, Event, PlanAnswer};
 pub use fault::{
-    AbortFaults, Drain, Fault, FaultEnd, FaultEndCause, FaultKind, FaultNews, FaultOrder, FaultOwner,
-    FaultPhase, FaultSpec, FaultTarget, ReportFault, ResumeChaos, StartFault,
+    AbortFaults, Direction, Drain, Fault, FaultEnd, FaultEndCause, FaultKind, FaultNews, FaultOptions,
+    FaultOrder, FaultOwner, FaultPhase, FaultSpec, FaultTarget, ReportFault, ResumeChaos, StartFault,
 };
 pub use file_support::FileSupport;
 pub use finish::{Finish, FinishReason, WrittenStatus};

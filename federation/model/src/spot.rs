@@ -31,7 +31,17 @@ impl Hash for Notices {
     }
 }
 
+impl Notice {
+    /// The start of the cause of a notice that a fault gave. The fault's name follows.
+    pub const INJECTED: &str = "Injected spot notice";
+}
+
 impl Notices {
+    /// Returns the notices that came from a cloud, not from a fault.
+    pub fn real(&self) -> Notices {
+        Notices(self.0.iter().filter(|notice| !notice.cause.starts_with(Notice::INJECTED)).cloned().collect())
+    }
+
     /// Returns the notice about a Node.
     pub fn of(&self, node: u32) -> Option<&Notice> {
         self.0.binary_search_by_key(&node, |notice| notice.node).ok().map(|at| &self.0[at])

@@ -1,9 +1,9 @@
 //! The words by which the API, files and messages name the variants of an enum.
 
 use crate::{
-    Backend, CostKind, FailureAction, FairStrategy, FaultKind, GpuSource, IdleAction, NotifierFormat,
-    NotifierTopic, PartitionPolicy, PendingReason, PreemptionPolicy, PriceClass, ProbeKind, RunPhase,
-    SpotUse, SpreadOver, StopPolicy, UseSource, Verdict,
+    Backend, CostKind, Direction, FailureAction, FairStrategy, FaultKind, GpuSource, IdleAction,
+    NotifierFormat, NotifierTopic, PartitionPolicy, PendingReason, PreemptionPolicy, PriceClass, ProbeKind,
+    RunPhase, SpotUse, SpreadOver, StopPolicy, UseSource, Verdict,
 };
 
 /// Implements `ALL`, `word` and `of_word`. A variant without a word does not compile.
@@ -35,6 +35,7 @@ words! {
         TransferWait: "transferWait",
         QueueWait: "queueWait",
     }
+    Direction { Both: "both", Inbound: "in", Outbound: "out" }
     FailureAction { Count: "Count", FailIndex: "FailIndex", FailJob: "FailJob", Ignore: "Ignore" }
     FaultKind {
         Drain: "drain",
@@ -45,6 +46,15 @@ words! {
         NodeDrain: "node-drain",
         NodeKill: "node-kill",
         PodKill: "pod-kill",
+        Silence: "silence",
+        Delay: "delay",
+        Bandwidth: "bandwidth",
+        SlowDisk: "slow-disk",
+        FullDisk: "full-disk",
+        GpuFailure: "gpu-failure",
+        SpotNotice: "spot-notice",
+        ZoneLoss: "zone-loss",
+        StoreOutage: "store-outage",
     }
     GpuSource { Nvml: "nvml", Simulated: "simulated", Kubernetes: "kubernetes" }
     IdleAction { Report: "Report", Suspend: "Suspend", Delete: "Delete" }

@@ -4,6 +4,7 @@ use muster_model::{DurationMs, FaultKind, FaultNews, FaultOrder, TimeMs, Uid};
 
 use super::field::{FieldError, UNKNOWN_VALUE, convert_all, id_bytes, nonempty, uid};
 use super::pb;
+use crate::log::LogForm;
 
 /// A member's request for fault orders, with an optional report.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,8 +39,9 @@ impl From<FaultsRequest> for pb::FaultsRequest {
             uid: id_bytes(report.uid.0),
             reverted_ms: match report.news {
                 FaultNews::Injecting => None,
-                FaultNews::Reverted { at } => Some(at.0),
+                FaultNews::Reverted { at, .. } => Some(at.0),
             },
+            missed: matches!(report.news, FaultNews::Reverted { missed: true, .. }),
         };
         Self { report: request.report.map(report) }
     }
@@ -55,7 +57,7 @@ impl TryFrom<pb::FaultsRequest> for FaultsRequest {
                 uid: uid(&report.uid, "report.uid")?,
                 news: match report.reverted_ms {
                     None => FaultNews::Injecting,
-                    Some(at) => FaultNews::Reverted { at: TimeMs(at) },
+                    Some(at) => FaultNews::Reverted { at: TimeMs(at), missed: report.missed },
                 },
             })
         };
@@ -88,11 +90,21 @@ impl From<&FaultOrder> for pb::FaultOrder {
             FaultKind::NodeDrain => pb::FaultKind::NodeDrain,
             FaultKind::NodeKill => pb::FaultKind::NodeKill,
             FaultKind::PodKill => pb::FaultKind::PodKill,
+            FaultKind::Silence => pb::FaultKind::Silence,
+            FaultKind::Delay => pb::FaultKind::Delay,
+            FaultKind::Bandwidth => pb::FaultKind::Bandwidth,
+            FaultKind::SlowDisk => pb::FaultKind::SlowDisk,
+            FaultKind::FullDisk => pb::FaultKind::FullDisk,
+            FaultKind::GpuFailure => pb::FaultKind::GpuFailure,
+            FaultKind::SpotNotice => pb::FaultKind::SpotNotice,
+            FaultKind::ZoneLoss => pb::FaultKind::ZoneLoss,
+            FaultKind::StoreOutage => pb::FaultKind::StoreOutage,
         };
         Self {
             id: order.id.to_string(),
             uid: id_bytes(order.uid.0),
             kind: kind.into(),
+            options: order.options.form(),
             wanted: order.wanted,
             left_ms: order.left.0,
             expires_ms: order.expires.0,
@@ -113,12 +125,22 @@ impl TryFrom<pb::FaultOrder> for FaultOrder {
             pb::FaultKind::NodeDrain => FaultKind::NodeDrain,
             pb::FaultKind::NodeKill => FaultKind::NodeKill,
             pb::FaultKind::PodKill => FaultKind::PodKill,
+            pb::FaultKind::Silence => FaultKind::Silence,
+            pb::FaultKind::Delay => FaultKind::Delay,
+            pb::FaultKind::Bandwidth => FaultKind::Bandwidth,
+            pb::FaultKind::SlowDisk => FaultKind::SlowDisk,
+            pb::FaultKind::FullDisk => FaultKind::FullDisk,
+            pb::FaultKind::GpuFailure => FaultKind::GpuFailure,
+            pb::FaultKind::SpotNotice => FaultKind::SpotNotice,
+            pb::FaultKind::ZoneLoss => FaultKind::ZoneLoss,
+            pb::FaultKind::StoreOutage => FaultKind::StoreOutage,
             pb::FaultKind::Unspecified => return Err(FieldError::new("kind", UNKNOWN_VALUE)),
         };
         Ok(Self {
             id: nonempty(order.id, "id")?.into(),
             uid: uid(&order.uid, "uid")?,
             kind,
+            options: LogForm::read(order.options).map_err(|_| FieldError::new("options", UNKNOWN_VALUE))?,
             wanted: order.wanted,
             left: DurationMs(order.left_ms),
             expires: TimeMs(order.expires_ms),

@@ -291,6 +291,7 @@ fn fault_order(left: u64, wanted: bool) -> FaultOrder {
         id: "f-1".into(),
         uid: Uid(9),
         kind: FaultKind::Partition,
+        options: Added(FaultOptions { bytes_per_second: left, ..FaultOptions::default() }),
         wanted,
         left: DurationMs(left),
         expires: TimeMs(7),
@@ -420,7 +421,7 @@ fn what_is_said_of_faults_comes_back() {
     for request in [
         FaultsRequest { report: None },
         report(FaultNews::Injecting),
-        report(FaultNews::Reverted { at: TimeMs(0) }),
+        report(FaultNews::Reverted { at: TimeMs(0), missed: true }),
     ] {
         assert_eq!(FaultsRequest::try_from(pb::FaultsRequest::from(request.clone())), Ok(request));
     }

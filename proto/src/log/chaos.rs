@@ -1,8 +1,9 @@
 //! Durable forms of injected faults.
 
 use muster_model::{
-    AbortFaults, ChaosStop, Drain, Fault, FaultEnd, FaultEndCause, FaultKind, FaultNews, FaultOwner,
-    FaultPhase, FaultSpec, FaultTarget, ReportFault, ResumeChaos, StartFault, TimeMs,
+    AbortFaults, ChaosStop, Direction, Drain, Fault, FaultEnd, FaultEndCause, FaultKind, FaultNews,
+    FaultOptions, FaultOwner, FaultPhase, FaultSpec, FaultTarget, ReportFault, ResumeChaos, StartFault,
+    TimeMs,
 };
 
 use super::FieldError;
@@ -10,17 +11,22 @@ use super::durable::{Durable, message, value};
 use super::pb::{self, fault, fault_owner, fault_target, report_fault};
 
 durable_enums! {
-    FaultKind { Drain, Partition, Kill, Pause, Outage, NodeDrain, NodeKill, PodKill }
+    FaultKind {
+        Drain, Partition, Kill, Pause, Outage, NodeDrain, NodeKill, PodKill,
+        Silence, Delay, Bandwidth, SlowDisk, FullDisk, GpuFailure, SpotNotice, ZoneLoss, StoreOutage,
+    }
+    Direction { Both, Inbound, Outbound }
     FaultEndCause { Expired, Aborted, Host }
 }
 
 durable_structs! {
-    FaultSpec => FaultSpec { kind: kind, target: target required, ttl: ttl_ms }
+    FaultSpec => FaultSpec { kind: kind, target: target required, ttl: ttl_ms, options: options }
     FaultEnd => FaultEnd {
         at: at_ms,
         active_since: active_since_ms,
         cause: cause,
         confirmed: confirmed_ms,
+        missed: missed,
     }
     ChaosStop => ChaosStop { by: by, at: at_ms }
     StartFault => StartFault {
@@ -34,6 +40,30 @@ durable_structs! {
     AbortFaults => AbortFaults { id: id, stop: stop, principal: principal }
     ResumeChaos => ResumeChaos { principal: principal }
     Drain => Drain { member: member, owner: owner, on: on, principal: principal, deadline: deadline_ms }
+}
+
+impl Durable for FaultOptions {
+    type Form = pb::FaultOptions;
+
+    fn form(&self) -> pb::FaultOptions {
+        pb::FaultOptions {
+            direction: self.direction.form(),
+            delay_ms: self.delay.form(),
+            bytes_per_second: self.bytes_per_second,
+            nodes: self.nodes.form(),
+            jobs: self.jobs.form().map(|uids| pb::FaultJobs { uids }),
+        }
+    }
+
+    fn read(form: pb::FaultOptions) -> Result<FaultOptions, FieldError> {
+        Ok(FaultOptions {
+            direction: value("direction", form.direction)?,
+            delay: value("delay_ms", form.delay_ms)?,
+            bytes_per_second: form.bytes_per_second,
+            nodes: value("nodes", form.nodes)?,
+            jobs: value("jobs.uids", form.jobs.map(|jobs| jobs.uids))?,
+        })
+    }
 }
 
 impl Durable for FaultTarget {
@@ -122,7 +152,9 @@ impl Durable for ReportFault {
     fn form(&self) -> pb::ReportFault {
         let news = match self.news {
             FaultNews::Injecting => report_fault::News::Injecting(pb::FaultInjecting {}),
-            FaultNews::Reverted { at } => report_fault::News::Reverted(pb::FaultReverted { at_ms: at.0 }),
+            FaultNews::Reverted { at, missed } => {
+                report_fault::News::Reverted(pb::FaultReverted { at_ms: at.0, missed })
+            }
         };
         pb::ReportFault {
             id: self.id.form(),
@@ -135,7 +167,9 @@ impl Durable for ReportFault {
     fn read(form: pb::ReportFault) -> Result<ReportFault, FieldError> {
         let news = match form.news.ok_or_else(|| FieldError::missing("news"))? {
             report_fault::News::Injecting(pb::FaultInjecting {}) => FaultNews::Injecting,
-            report_fault::News::Reverted(reverted) => FaultNews::Reverted { at: TimeMs(reverted.at_ms) },
+            report_fault::News::Reverted(reverted) => {
+                FaultNews::Reverted { at: TimeMs(reverted.at_ms), missed: reverted.missed }
+            }
         };
         Ok(ReportFault {
             id: value("id", form.id)?,

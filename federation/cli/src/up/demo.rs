@@ -108,7 +108,12 @@ async fn users(layout: &Layout, admin: &Api, teams: &[Team]) -> anyhow::Result<U
 
 async fn play(layout: &Layout, script: &Script, admin: &Api, users: &Users) -> anyhow::Result<()> {
     let target = script.unreachable.clone();
-    let fault = InjectRequest { kind: "partition".to_owned(), target, r#for: "1h".to_owned() };
+    let fault = InjectRequest {
+        kind: "partition".to_owned(),
+        target,
+        r#for: "1h".to_owned(),
+        ..InjectRequest::default()
+    };
     admin.call(&routes::INJECT_FAULT).body(&fault).ask().await?;
     let objects: Vec<Value> = script.teams.iter().flat_map(Team::objects).collect();
     for object in objects.iter().chain(&documents(defaults::DEMO_OBJECTS)?) {

@@ -5,7 +5,7 @@ use http::StatusCode;
 use muster_api::chaos::{Fault, FaultList, InjectRequest};
 use muster_api::common::Empty;
 use muster_api::{Verbatim, routes, to_json};
-use muster_model::FaultKind;
+use muster_model::{Direction, FaultKind};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -28,6 +28,10 @@ struct PrintedFault<'a> {
     /// Only `list` and `abort` print the state.
     #[serde(skip_serializing_if = "Option::is_none")]
     state: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    options: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    missed: Option<bool>,
 }
 
 /// Arguments of `muster chaos`.
@@ -49,12 +53,48 @@ enum ChaosVerb {
     Pause(InjectArgs),
     /// Disconnect the agent of a Kubernetes cluster from its API server; its jobs keep running
     Outage(InjectArgs),
-    /// Give one Node of a Kubernetes cluster no new pods and evict those there, as `kubectl drain` does
-    NodeDrain(InjectArgs),
-    /// Give one Node of a Kubernetes cluster no new pods and kill those there
-    NodeKill(InjectArgs),
+    /// Give Nodes of a Kubernetes cluster no new pods and evict those there, as `kubectl drain` does
+    NodeDrain(NodeArgs),
+    /// Give Nodes of a Kubernetes cluster no new pods and kill those there
+    NodeKill(NodeArgs),
     /// Kill a pod on a Kubernetes cluster, and another one each 10 s
-    PodKill(InjectArgs),
+    PodKill(NodeArgs),
+    /// Let nothing pass between an agent or replica and the hub, without closing a connection
+    Silence(LinkArgs),
+    /// Delay the traffic between an agent or replica and the hub
+    Delay {
+        /// Added time in each direction, such as 200ms
+        #[arg(long, value_name = "DURATION")]
+        delay: String,
+        #[command(flatten)]
+        link: LinkArgs,
+    },
+    /// Limit the traffic between an agent or replica and the hub
+    Bandwidth {
+        /// Bytes per second in each direction, such as 64Ki
+        #[arg(long, value_name = "BYTES")]
+        rate: String,
+        #[command(flatten)]
+        link: LinkArgs,
+    },
+    /// Slow down the writes to an agent's journal or a replica's log
+    SlowDisk {
+        /// Added time for each write, such as 200ms
+        #[arg(long, value_name = "DURATION")]
+        delay: String,
+        #[command(flatten)]
+        fault: InjectArgs,
+    },
+    /// Refuse the writes to an agent's journal or a replica's log
+    FullDisk(InjectArgs),
+    /// Make one GPU of a member unhealthy, and kill the pod that uses it
+    GpuFailure(NodeArgs),
+    /// Give a member's Nodes a final spot notice; no machine is terminated
+    SpotNotice(NodeArgs),
+    /// Close Nodes and kill their pods; without --node, the whole member also falls silent
+    ZoneLoss(NodeArgs),
+    /// Make the file store unreachable for an agent or replica
+    StoreOutage(InjectArgs),
     /// Show the faults of the last day
     List(ListArgs),
     /// End a fault, or all of them and every game day
@@ -75,6 +115,24 @@ struct InjectArgs {
     r#for: String,
     #[command(flatten)]
     shown: ListArgs,
+}
+
+#[derive(Args)]
+struct LinkArgs {
+    /// Affected traffic, as the target sees it [default: both]
+    #[arg(long, value_parser = Direction::ALL.map(Direction::word))]
+    direction: Option<String>,
+    #[command(flatten)]
+    fault: InjectArgs,
+}
+
+#[derive(Args)]
+struct NodeArgs {
+    /// An affected Node; may be repeated [default: one Node for node-drain and node-kill, otherwise all]
+    #[arg(long = "node", value_name = "NAME")]
+    nodes: Vec<String>,
+    #[command(flatten)]
+    fault: InjectArgs,
 }
 
 #[derive(Args)]
@@ -106,15 +164,31 @@ struct PlainArgs {
 
 /// Runs a verb about faults.
 pub async fn run(args: ChaosArgs) -> anyhow::Result<Exit> {
+    let plain = InjectRequest::default();
     match args.verb {
-        ChaosVerb::Drain(args) => inject(FaultKind::Drain, &args).await,
-        ChaosVerb::Partition(args) => inject(FaultKind::Partition, &args).await,
-        ChaosVerb::Kill(args) => inject(FaultKind::Kill, &args).await,
-        ChaosVerb::Pause(args) => inject(FaultKind::Pause, &args).await,
-        ChaosVerb::Outage(args) => inject(FaultKind::Outage, &args).await,
-        ChaosVerb::NodeDrain(args) => inject(FaultKind::NodeDrain, &args).await,
-        ChaosVerb::NodeKill(args) => inject(FaultKind::NodeKill, &args).await,
-        ChaosVerb::PodKill(args) => inject(FaultKind::PodKill, &args).await,
+        ChaosVerb::Drain(args) => inject(FaultKind::Drain, &args, plain).await,
+        ChaosVerb::Partition(args) => inject(FaultKind::Partition, &args, plain).await,
+        ChaosVerb::Kill(args) => inject(FaultKind::Kill, &args, plain).await,
+        ChaosVerb::Pause(args) => inject(FaultKind::Pause, &args, plain).await,
+        ChaosVerb::Outage(args) => inject(FaultKind::Outage, &args, plain).await,
+        ChaosVerb::NodeDrain(args) => inject_on_nodes(FaultKind::NodeDrain, args).await,
+        ChaosVerb::NodeKill(args) => inject_on_nodes(FaultKind::NodeKill, args).await,
+        ChaosVerb::PodKill(args) => inject_on_nodes(FaultKind::PodKill, args).await,
+        ChaosVerb::GpuFailure(args) => inject_on_nodes(FaultKind::GpuFailure, args).await,
+        ChaosVerb::SpotNotice(args) => inject_on_nodes(FaultKind::SpotNotice, args).await,
+        ChaosVerb::ZoneLoss(args) => inject_on_nodes(FaultKind::ZoneLoss, args).await,
+        ChaosVerb::Silence(link) => inject_on_link(FaultKind::Silence, link, plain).await,
+        ChaosVerb::Delay { delay, link } => {
+            inject_on_link(FaultKind::Delay, link, InjectRequest { delay: Some(delay), ..plain }).await
+        }
+        ChaosVerb::Bandwidth { rate, link } => {
+            inject_on_link(FaultKind::Bandwidth, link, InjectRequest { rate: Some(rate), ..plain }).await
+        }
+        ChaosVerb::SlowDisk { delay, fault } => {
+            inject(FaultKind::SlowDisk, &fault, InjectRequest { delay: Some(delay), ..plain }).await
+        }
+        ChaosVerb::FullDisk(args) => inject(FaultKind::FullDisk, &args, plain).await,
+        ChaosVerb::StoreOutage(args) => inject(FaultKind::StoreOutage, &args, plain).await,
         ChaosVerb::List(args) => list(&args).await,
         ChaosVerb::Abort(args) => abort(&args).await,
         ChaosVerb::Stop(args) => {
@@ -130,16 +204,29 @@ pub async fn run(args: ChaosArgs) -> anyhow::Result<Exit> {
     }
 }
 
-async fn inject(kind: FaultKind, args: &InjectArgs) -> anyhow::Result<Exit> {
+async fn inject_on_link(kind: FaultKind, args: LinkArgs, options: InjectRequest) -> anyhow::Result<Exit> {
+    inject(kind, &args.fault, InjectRequest { direction: args.direction, ..options }).await
+}
+
+async fn inject_on_nodes(kind: FaultKind, args: NodeArgs) -> anyhow::Result<Exit> {
+    inject(kind, &args.fault, InjectRequest { nodes: args.nodes, ..InjectRequest::default() }).await
+}
+
+async fn inject(kind: FaultKind, args: &InjectArgs, options: InjectRequest) -> anyhow::Result<Exit> {
     let kind = kind.word();
     let api = args.shown.hub.api()?;
-    let body =
-        InjectRequest { kind: kind.to_owned(), target: args.target.clone(), r#for: args.r#for.clone() };
+    let body = InjectRequest {
+        kind: kind.to_owned(),
+        target: args.target.clone(),
+        r#for: args.r#for.clone(),
+        ..options
+    };
     let fault = granted(&api.call(&routes::INJECT_FAULT).body(&body).send().await?)?;
     let text = match args.shown.output {
         Some(format) => format.render(&to_json(&printed(&fault, false)))?,
         None => {
             let Fault { id, target, expires_at, .. } = &*fault;
+            let kind = kind_with_options(&fault);
             format!("{id}: {kind} of {target} until {expires_at}; `muster chaos abort {id}` ends it\n")
         }
     };
@@ -176,12 +263,32 @@ async fn abort(args: &AbortArgs) -> anyhow::Result<Exit> {
 
 fn printed(fault: &Fault, with_state: bool) -> PrintedFault<'_> {
     let Fault { id, kind, target, owner, expires_at, state, .. } = fault;
-    PrintedFault { id, kind, target, owner, expires_at, state: with_state.then_some(state) }
+    PrintedFault {
+        id,
+        kind,
+        target,
+        owner,
+        expires_at,
+        state: with_state.then_some(state),
+        options: fault.options.as_deref(),
+        missed: fault.missed,
+    }
+}
+
+fn kind_with_options(fault: &Fault) -> String {
+    match &fault.options {
+        Some(options) => format!("{} ({options})", fault.kind),
+        None => fault.kind.clone(),
+    }
 }
 
 fn table(answer: &FaultList) -> String {
     let row = |fault: &Fault| {
-        let Fault { id, kind, target, state, owner, expires_at, reverted_at, .. } = fault.clone();
+        let Fault { id, target, mut state, owner, expires_at, reverted_at, .. } = fault.clone();
+        let kind = kind_with_options(fault);
+        if fault.missed == Some(true) {
+            state.push_str(" (no effect)");
+        }
         vec![id, kind, target, state, owner, expires_at, reverted_at.unwrap_or_else(|| "-".to_owned())]
     };
     let rows: Vec<_> = answer.faults.iter().map(row).collect();

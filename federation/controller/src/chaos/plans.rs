@@ -67,13 +67,8 @@ fn effect(step: &FaultStep, state: &State) -> String {
     let FaultTarget::Member(member) = &step.target else {
         return match step.kind {
             FaultKind::Kill => "the replica is down and stays down; another one leads if it led".to_owned(),
-            FaultKind::Pause
-            | FaultKind::Partition
-            | FaultKind::Drain
-            | FaultKind::Outage
-            | FaultKind::NodeDrain
-            | FaultKind::NodeKill
-            | FaultKind::PodKill => "the replica stands still; another one leads if it led".to_owned(),
+            FaultKind::Pause => "the replica stands still; another one leads if it led".to_owned(),
+            kind => format!("the replica is under {}", kind.word()),
         };
     };
     let attempts = state.jobs_on(member).count();
@@ -97,6 +92,7 @@ fn effect(step: &FaultStep, state: &State) -> String {
         }
         FaultKind::NodeKill => format!("has one Node less, whose pods are killed; {attempts} jobs are there"),
         FaultKind::PodKill => format!("loses a pod each 10 s; {attempts} jobs are there"),
+        kind => format!("is under {}; {attempts} jobs are there", kind.word()),
     };
     format!("{member} ({gpus} GPUs) {what}")
 }

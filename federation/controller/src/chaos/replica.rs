@@ -12,7 +12,8 @@ use muster_chaos_inject::{
 };
 use muster_consensus::ReplicaId;
 use muster_model::{
-    Answer, Command, FaultKind, FaultNews, FaultOrder, FaultTarget, Kind, ReportFault, Uid, kinds,
+    Added, Answer, Command, Direction, DurationMs, FaultKind, FaultNews, FaultOptions, FaultOrder,
+    FaultTarget, Kind, ReportFault, Uid, kinds, level,
 };
 use muster_proto::hub::pb::HttpRequest;
 use muster_proto::hub::pb::http_chunk::Part;
@@ -36,16 +37,26 @@ pub fn sent_order(order: &FaultOrder) -> SentOrder {
         wanted: order.wanted,
         left_ms: order.left.0,
         expires_ms: order.expires.0,
+        direction: order.options.direction.word().to_owned(),
+        delay_ms: order.options.delay.0,
+        bytes_per_second: order.options.bytes_per_second,
     }
 }
 
 fn received_order(order: SentOrder) -> Option<FaultOrder> {
+    let options = FaultOptions {
+        direction: Direction::of_word(&order.direction).unwrap_or_default(),
+        delay: DurationMs(order.delay_ms),
+        bytes_per_second: order.bytes_per_second,
+        ..FaultOptions::default()
+    };
     Some(FaultOrder {
         uid: order.uid.parse().ok()?,
         kind: FaultKind::of_word(&order.kind)?,
         id: order.id.into(),
+        options: Added(options),
         wanted: order.wanted,
-        left: muster_model::DurationMs(order.left_ms),
+        left: DurationMs(order.left_ms),
         expires: muster_model::TimeMs(order.expires_ms),
     })
 }
@@ -68,7 +79,11 @@ impl FaultLink for OwnLink {
 }
 
 /// Commits a host's fault report and returns the fault's remaining time.
-pub async fn report_fault(hub: &Hub, report: ReportFault) -> Result<ReportReply, LinkError> {
+pub async fn report_fault(hub: &Hub, mut report: ReportFault) -> Result<ReportReply, LinkError> {
+    if let FaultNews::Reverted { missed, .. } = &mut report.news {
+        // An older replica would stop at this field.
+        *missed &= hub.stale().feature_level() >= level::FAULT_OPTIONS;
+    }
     let (id, host) = (Arc::clone(&report.id), report.host.clone());
     let answer = hub.propose(Command::ReportFault(report)).await;
     match answer.map_err(|error| LinkError(error.to_string()))? {

@@ -7,9 +7,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use muster_model::{
-    AbortFaults, Answer, AuditVerb, Backend, ChaosStop, Document, Drain, EventSeverity, Fault, FaultEnd,
-    FaultEndCause, FaultKind, FaultNews, FaultOwner, FaultPhase, FaultTarget, Key, MemberName, Meta, Object,
-    Principal, Readiness, Rejection, ReportFault, StartFault, Status, TimeMs, Uid, level,
+    AbortFaults, Added, Answer, AuditVerb, Backend, ChaosStop, ClusterStatus, Document, Drain, EventSeverity,
+    Fault, FaultEnd, FaultEndCause, FaultKind, FaultNews, FaultOwner, FaultPhase, FaultSpec, FaultTarget,
+    Key, MemberName, Meta, Object, Principal, Readiness, Rejection, ReportFault, StartFault, Status, TimeMs,
+    Uid, level,
 };
 
 use super::Step;
@@ -47,6 +48,7 @@ impl Step<'_> {
         if self.state.indexes.open_faults.len() >= FAULTS_MAX {
             return Err(Rejection::TooMany { what: "open faults", limit: FAULTS_MAX as u64 });
         }
+        start.spec.options.check(start.spec.kind).map_err(|(field, why)| invalid(field, why))?;
         self.check_target(start)?;
         self.check_quorum(start)?;
         self.check_host(start)?;
@@ -86,12 +88,16 @@ impl Step<'_> {
                     let why = format!("{member} is out of contact: nobody could inject it there");
                     return Err(invalid("target", why));
                 }
-                Ok(())
+                check_agent(&start.spec, member, &cluster.status)
             }
             FaultTarget::Replica(name) if !start.replicas.contains(name) => {
                 Err(invalid("target", format!("there is no replica {name}")))
             }
-            FaultTarget::Replica(_) if start.spec.kind.stops_process() => Ok(()),
+            FaultTarget::Replica(_) if start.spec.kind.fits_replica() => Ok(()),
+            FaultTarget::Replica(name) if self.state.feature_level >= level::FAULT_OPTIONS => {
+                let kind = start.spec.kind.word();
+                Err(invalid("target", format!("{name} is a replica of the hub: name a member for {kind}")))
+            }
             FaultTarget::Replica(name) => {
                 let why = format!(
                     "{name} is a replica of the hub, which takes kill and pause; others are for members"
@@ -120,8 +126,8 @@ impl Step<'_> {
 
     fn silenced_replicas(&self) -> BTreeSet<Arc<str>> {
         let name = |fault: &Fault| match &fault.spec.target {
-            FaultTarget::Replica(name) if fault.spec.kind.stops_process() => Some(Arc::clone(name)),
-            _ => None,
+            FaultTarget::Replica(name) => Some(Arc::clone(name)),
+            FaultTarget::Member(_) => None,
         };
         self.state.open_faults().filter_map(|object| name(object.fault()?)).collect()
     }
@@ -197,11 +203,11 @@ impl Step<'_> {
                 self.activate(&key);
                 Ok(Answer::Done)
             }
-            FaultNews::Reverted { at } => {
+            FaultNews::Reverted { at, missed } => {
                 let cause =
                     if fault.aborted.is_some() { FaultEndCause::Aborted } else { FaultEndCause::Host };
                 self.end_fault(&key, cause);
-                self.confirm(&key, *at);
+                self.confirm(&key, *at, *missed);
                 Ok(Answer::Done)
             }
         }
@@ -229,7 +235,13 @@ impl Step<'_> {
         // A drain, or a fault that was never active, needs no confirmation from a host.
         let is_ours = active_since.is_none() || !fault.spec.kind.needs_host();
         let confirmed = is_ours.then_some(self.time);
-        fault.phase = FaultPhase::Reverted(FaultEnd { at: self.time, active_since, cause, confirmed });
+        fault.phase = FaultPhase::Reverted(FaultEnd {
+            at: self.time,
+            active_since,
+            cause,
+            confirmed,
+            missed: Added(false),
+        });
         if let (FaultKind::Drain, Some(member)) = (fault.spec.kind, fault.spec.target.member())
             && !muster_model::mutant!(ended_faults_keep_drains)
         {
@@ -241,12 +253,13 @@ impl Step<'_> {
     }
 
     /// Records the host's confirmation of the revert. The time is clamped, since the host's clock may be wrong.
-    fn confirm(&mut self, key: &Key, at: TimeMs) {
+    fn confirm(&mut self, key: &Key, at: TimeMs, missed: bool) {
         let Some((object, mut fault)) = self.fault_of(key) else { return };
         let FaultPhase::Reverted(end) = &mut fault.phase else { return };
         if end.confirmed.is_none() {
             let earliest = end.active_since.unwrap_or(end.at);
             end.confirmed = Some(at.clamp(earliest, self.time.max(earliest)));
+            end.missed = Added(missed);
             let object = self.store_fault(&object, fault);
             self.step_moved(&object);
         }
@@ -370,6 +383,28 @@ impl Step<'_> {
 
     fn store_fault(&mut self, object: &Object, fault: Fault) -> Arc<Object> {
         self.store(Object { status: Status::Fault(Box::new(fault)), ..object.clone() })
+    }
+}
+
+/// Checks that a member's agent knows the fault's kind, options and Nodes.
+fn check_agent(spec: &FaultSpec, member: &MemberName, status: &ClusterStatus) -> Result<(), Rejection> {
+    let needed = level::level_of_fault(spec.kind, &spec.options);
+    // Released agents report no level, but know all older faults.
+    if needed >= level::FAULT_OPTIONS && status.agent_level.0 < needed {
+        return Err(invalid(
+            "target",
+            format!("the agent of {member} is too old for this fault: upgrade it"),
+        ));
+    }
+    if spec.options.nodes.is_empty() {
+        return Ok(());
+    }
+    let known: BTreeSet<Arc<str>> = status.node_names(member).into_iter().collect();
+    match spec.options.nodes.iter().find(|name| !known.contains(*name)) {
+        Some(name) => {
+            Err(invalid("nodes", format!("{member} has no Node {name:?}: `muster get nodes` lists them")))
+        }
+        None => Ok(()),
     }
 }
 

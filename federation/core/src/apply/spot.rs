@@ -37,7 +37,7 @@ impl Step<'_> {
             return;
         }
         let (nodes, mut by_model) = (Nodes::new(change.shapes.clone()), BTreeMap::<&GpuModel, u64>::new());
-        for notice in change.notices.newly_final(&status.notices) {
+        for notice in change.notices.real().newly_final(&status.notices.real()) {
             if let Some(model) = nodes.shape(notice.node).and_then(|shape| shape.gpu_model.as_ref()) {
                 *by_model.entry(model).or_default() += 1;
             }

@@ -98,7 +98,7 @@ fn a_fault_ends_in_time_whatever_the_next_entry_is() {
     assert_eq!(state_of(&world, "p"), "reverted, Expired, confirmed false");
     assert_eq!(state_of(&world, "d"), "reverted, Expired, confirmed true");
     let at = TimeMs(world.now);
-    assert_eq!(says(&mut world, "p", A(), FaultNews::Reverted { at }), "Done");
+    assert_eq!(says(&mut world, "p", A(), FaultNews::Reverted { at, missed: false }), "Done");
     assert_eq!(state_of(&world, "p"), "reverted, Expired, confirmed true");
     let refused = says(&mut world, "p", A(), FaultNews::Injecting);
     assert_eq!(refused, "fault: is over: it must not be injected any more");
@@ -136,7 +136,7 @@ fn an_abort_waits_for_the_host_of_what_is_active_and_for_nobody_else() {
     let told: Vec<_> = orders.iter().map(|order| (&*order.id, order.wanted)).collect();
     assert_eq!(told, [("active", false)]);
     let at = TimeMs(world.now);
-    says(&mut world, "active", A(), FaultNews::Reverted { at });
+    says(&mut world, "active", A(), FaultNews::Reverted { at, missed: false });
     assert_eq!(state_of(&world, "active"), "reverted, Aborted, confirmed true");
 }
 
@@ -318,7 +318,7 @@ fn a_run_does_what_was_agreed_to_and_ends_with_a_report() {
     };
     assert!(status(&world).run.is_some(), "the host of s1 has not taken it back");
     let at = TimeMs(world.now);
-    says(&mut world, "s1", A(), FaultNews::Reverted { at });
+    says(&mut world, "s1", A(), FaultNews::Reverted { at, missed: false });
     let report = *status(&world).last.expect("a report");
     let lines: Vec<&str> = report.timeline.iter().map(|entry| &*entry.what).collect();
     expect![[r#"

@@ -193,7 +193,7 @@ fn host_says(world: &mut World, n: u8, injecting: bool) {
     let Some(object) = world.state.get(&key).cloned() else { return };
     let Some(fault) = object.fault() else { return };
     let at = TimeMs(world.now);
-    let news = if injecting { FaultNews::Injecting } else { FaultNews::Reverted { at } };
+    let news = if injecting { FaultNews::Injecting } else { FaultNews::Reverted { at, missed: false } };
     let host = fault.spec.target.clone();
     let report = ReportFault { id: key.name.clone(), uid: object.meta.uid, host, news };
     world.apply(Command::ReportFault(report));
@@ -225,7 +225,12 @@ fn step_of_day(world: &mut World, step: u8, kind: u8, uid: u128) {
     let Some(run) = day.status.run.as_deref() else { return };
     let (number, plan) = (run.number, std::sync::Arc::clone(&run.plan));
     let mut spec = match plan.steps.get(usize::from(step)) {
-        Some(step) => FaultSpec { kind: step.kind, target: step.target.clone(), ttl: step.ttl },
+        Some(step) => FaultSpec {
+            kind: step.kind,
+            target: step.target.clone(),
+            ttl: step.ttl,
+            options: Added::default(),
+        },
         None => fault_spec(kind, 0, 5_000),
     };
     if kind == 3 {

@@ -229,7 +229,12 @@ pub fn fault_spec(kind: u8, target: u8, ttl_ms: u64) -> FaultSpec {
         4 => FaultTarget::Replica("c3".into()),
         _ => member("nobody"),
     };
-    FaultSpec { kind: FaultKind::ALL[usize::from(kind)], target, ttl: DurationMs(ttl_ms) }
+    FaultSpec {
+        kind: FaultKind::ALL[usize::from(kind)],
+        target,
+        ttl: DurationMs(ttl_ms),
+        options: Added::default(),
+    }
 }
 
 pub fn start_fault(id: &str, uid: u128, spec: FaultSpec, owner: FaultOwner) -> Command {
@@ -253,7 +258,7 @@ pub fn game_day() -> GameDaySpec {
 pub fn day_plan(world: &World) -> FaultPlan {
     let uid = |name: &str| world.state.get(&Key::cluster(name)).map_or(Uid(0), |object| object.meta.uid);
     let step = |kind, target, uid| {
-        let FaultSpec { kind, target, ttl } = fault_spec(kind, target, 5_000);
+        let FaultSpec { kind, target, ttl, .. } = fault_spec(kind, target, 5_000);
         FaultStep { kind, target, target_uid: uid, after: DurationMs(0), ttl }
     };
     FaultPlan { steps: vec![step(0, 0, uid("a")), step(1, 0, uid("a")), step(2, 2, Uid(0))] }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use muster_model::{
-    Assignment, Attempt, AttemptState, ContentDigest, CostKind, CostLine, DataUse, DurationMs, Epoch,
+    Added, Assignment, Attempt, AttemptState, ContentDigest, CostKind, CostLine, DataUse, DurationMs, Epoch,
     EventSeverity, EventSpec, Fault, FaultEnd, FaultEndCause, FaultKind, FaultOwner, FaultPhase, FaultSpec,
     FaultTarget, GrantPolicy, Job, Key, MemberName, Meta, MicroUsd, Object, Revision, Run, RunPhase,
     Status as State, TimeMs, Transfer, TransferPhase, TransferProgress, Uid,
@@ -362,6 +362,7 @@ pub(super) fn fault() -> Object {
             kind: FaultKind::Partition,
             target: FaultTarget::Member(MemberName::new("onprem-a")),
             ttl: DurationMs(60_000),
+            options: Added::default(),
         },
         owner: FaultOwner::GameDay { day: "sites".into(), run: 2, step: 0 },
         expires: TimeMs(NOW.0 + 60_000),
@@ -372,6 +373,7 @@ pub(super) fn fault() -> Object {
             active_since: Some(TimeMs(NOW.0 + 100)),
             cause: FaultEndCause::Aborted,
             confirmed: None,
+            missed: Added(false),
         }),
     };
     typed(&fault::KIND, "sites-2-0", State::Fault(Box::new(fault)))

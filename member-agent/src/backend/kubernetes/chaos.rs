@@ -82,12 +82,7 @@ impl UnderWay {
                     }
                     kill(inner, chosen.into_iter().collect()).await;
                 }
-                FaultKind::PodKill
-                | FaultKind::Outage
-                | FaultKind::Drain
-                | FaultKind::Partition
-                | FaultKind::Kill
-                | FaultKind::Pause => {}
+                _ => {}
             }
         }
     }

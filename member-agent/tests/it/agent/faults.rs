@@ -21,6 +21,7 @@ fn partition(id: &str, left_ms: u64) -> FaultOrder {
         id: id.into(),
         uid: Uid(5),
         kind: FaultKind::Partition,
+        options: Added::default(),
         wanted: true,
         left: DurationMs(left_ms),
         expires: TimeMs(now_ms() + left_ms),
@@ -54,7 +55,7 @@ async fn reverted(hub: &TestHub, id: &str) -> u64 {
     let seen = hub.until("the end of the fault", |seen| seen.faults.iter().any(is_it)).await;
     let found = seen.faults.iter().find(|fault| is_it(fault));
     match found.map(|(_, news)| *news) {
-        Some(FaultNews::Reverted { at }) => at.0,
+        Some(FaultNews::Reverted { at, .. }) => at.0,
         _ => unreachable!("it was waited for"),
     }
 }

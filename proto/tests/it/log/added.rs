@@ -3,6 +3,7 @@
 //! Give neighbouring fields different values, so that a swap shows. `UPDATE_EXPECT=1` fills in the bytes of a new sample;
 //! those of the other samples must stay the same.
 
+mod faults;
 mod gpu_use;
 mod lines;
 mod quotas;

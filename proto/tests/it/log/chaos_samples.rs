@@ -21,7 +21,12 @@ fn member() -> FaultTarget {
 }
 
 fn spec() -> FaultSpec {
-    FaultSpec { kind: FaultKind::Partition, target: member(), ttl: DurationMs(60_000) }
+    FaultSpec {
+        kind: FaultKind::Partition,
+        target: member(),
+        ttl: DurationMs(60_000),
+        options: Added::default(),
+    }
 }
 
 fn owner() -> FaultOwner {
@@ -41,6 +46,7 @@ pub fn fault() -> Fault {
             active_since: Some(at(1)),
             cause: FaultEndCause::Aborted,
             confirmed: Some(at(7)),
+            missed: Added(false),
         }),
     }
 }
@@ -155,7 +161,7 @@ pub fn commands() -> Vec<Command> {
         id: "sites-2-1".into(),
         uid: uid(8),
         host: FaultTarget::Replica("controller-1".into()),
-        news: FaultNews::Reverted { at: at(61) },
+        news: FaultNews::Reverted { at: at(61), missed: false },
     };
     let drain = Drain {
         member: MemberName::new("onprem-a"),

@@ -137,14 +137,7 @@ impl World {
                 true
             }
             Some(FaultKind::Pause) => self.hold_still(host, record),
-            Some(
-                FaultKind::Drain
-                | FaultKind::Outage
-                | FaultKind::NodeDrain
-                | FaultKind::NodeKill
-                | FaultKind::PodKill,
-            )
-            | None => false,
+            Some(_) | None => false,
         };
         Input::Injected { id, done }
     }

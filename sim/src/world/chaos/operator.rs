@@ -7,10 +7,10 @@ use muster_consensus::Input as RaftInput;
 use muster_core::State;
 use muster_leader::{ChaosFacts, Input as LeaderInput};
 use muster_model::{
-    AbortFaults, Command, DurationMs, Event as Happening, FaultKind, FaultOwner, FaultPhase, FaultSpec,
-    FaultTarget, GameDayFault, GameDayLimits, GameDaySpec, Key, MemberName, Principal, ProbeKind, PutMode,
-    ResumeChaos, Ruling, Selector, Spec, StartFault, StartGameDay, StopGameDay, TargetChoice, Uid, Verdict,
-    kinds,
+    AbortFaults, Added, Command, DurationMs, Event as Happening, FaultKind, FaultOwner, FaultPhase,
+    FaultSpec, FaultTarget, GameDayFault, GameDayLimits, GameDaySpec, Key, MemberName, Principal, ProbeKind,
+    PutMode, ResumeChaos, Ruling, Selector, Spec, StartFault, StartGameDay, StopGameDay, TargetChoice, Uid,
+    Verdict, kinds,
 };
 
 use super::replica_names;
@@ -33,7 +33,7 @@ pub fn start_fault(id: &str, uid: u128, kind: FaultKind, target: FaultTarget, tt
     Command::StartFault(Box::new(StartFault {
         id: id.into(),
         uid: Uid(uid),
-        spec: FaultSpec { kind, target, ttl: DurationMs(ttl_ms) },
+        spec: FaultSpec { kind, target, ttl: DurationMs(ttl_ms), options: Added::default() },
         owner: FaultOwner::Principal(operator()),
         principal: operator(),
         replicas: replica_names(),
@@ -62,7 +62,8 @@ pub fn game_day(name: &str, uid: u128, faults: Vec<GameDayFault>, limits: GameDa
 /// Generates a random game day on these members. It may exceed its own limits.
 pub fn random_day(random: &mut Random, members: &Selector) -> (Vec<GameDayFault>, GameDayLimits) {
     let fault = |random: &mut Random| {
-        let kind = *random.pick(&FaultKind::ALL);
+        // The later kinds act on real sockets, disks and backends. The simulator has its own faults for those.
+        let kind = *random.pick(&FaultKind::ALL[..=FaultKind::PodKill as usize]);
         let of_hub = matches!(kind, FaultKind::Kill | FaultKind::Pause) && random.chance(400);
         GameDayFault {
             kind,

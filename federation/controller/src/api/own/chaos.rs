@@ -19,11 +19,13 @@ use muster_api::common::Success;
 use muster_api::members::DrainRequest;
 use muster_api::{Route, routes};
 use muster_kubeapi::kinds::{exact_time, parse_duration};
+use muster_kubeapi::quantity;
 use muster_kubeapi::status::Status;
 use muster_model::{
-    AbortFaults, Answer, Approval, ApproveGameDay, Command, DocumentHash, Drain, DurationMs, Fault,
-    FaultEndCause, FaultKind, FaultOwner, FaultPhase, FaultSpec, FaultTarget, Key, Kind, MemberName, Object,
-    Rejection, ResumeChaos, Ruling, StartFault, StartGameDay, StopGameDay, Verdict, kinds,
+    AbortFaults, Added, Answer, Approval, ApproveGameDay, Command, Direction, DocumentHash, Drain,
+    DurationMs, Fault, FaultEndCause, FaultKind, FaultOptions, FaultOwner, FaultPhase, FaultSpec,
+    FaultTarget, Key, Kind, MemberName, Object, Rejection, ResumeChaos, Ruling, StartFault, StartGameDay,
+    StopGameDay, Verdict, kinds,
 };
 use muster_proto::log::level_of;
 
@@ -154,6 +156,7 @@ async fn inject(call: &Call, body: &[u8]) -> Answered {
         refused("kind", format!("must be one of {}", FaultKind::ALL.map(FaultKind::word).join(", ")))
     })?;
     let ttl = parse_duration(&request.r#for).map_err(|why| refused("for", why))?;
+    let options = Added(options(&request)?);
     let target = target(call, &request.target).await?;
     if let FaultTarget::Replica(name) = &target {
         keeps_quorum(call, name).await?;
@@ -163,7 +166,7 @@ async fn inject(call: &Call, body: &[u8]) -> Answered {
         // The id is short because people read it aloud. A collision only rejects the second fault.
         id: format!("{}-{}-{:06x}", kind.word(), target.name(), random_id() & 0xff_ffff).into(),
         uid: random_uid(),
-        spec: FaultSpec { kind, target, ttl },
+        spec: FaultSpec { kind, target, ttl, options },
         owner: FaultOwner::Principal(principal.clone()),
         principal,
         replicas: call.api.replicas.values().map(|name| name.as_str().into()).collect(),
@@ -171,6 +174,24 @@ async fn inject(call: &Call, body: &[u8]) -> Answered {
     let command = Command::StartFault(Box::new(start));
     check_level(level_of(&command), call.api.hub.stale().feature_level())?;
     respond::answer(&routes::INJECT_FAULT, &fault_of(call, command).await?)
+}
+
+/// Parses the options of a request. Apply checks that they suit the fault's kind.
+fn options(request: &InjectRequest) -> Result<FaultOptions, Status> {
+    let nodes = request.nodes.iter().map(|name| name.as_str().into()).collect();
+    let mut options = FaultOptions { nodes, ..FaultOptions::default() };
+    if let Some(word) = &request.direction {
+        options.direction =
+            Direction::of_word(word).ok_or_else(|| refused("direction", "must be both, in or out"))?;
+    }
+    if let Some(text) = &request.delay {
+        options.delay = parse_duration(text).map_err(|why| refused("delay", why))?;
+    }
+    if let Some(text) = &request.rate {
+        options.bytes_per_second = quantity::units(text)
+            .map_err(|_| refused("rate", "must be a number of bytes per second, such as 64Ki"))?;
+    }
+    Ok(options)
 }
 
 /// Parses `member/NAME`, `replica/NAME` or a bare name, for which members take precedence.
@@ -319,6 +340,8 @@ pub fn shown(id: &str, fault: &Fault) -> api::Fault {
         reverted_at: end.map(|end| exact_time(end.confirmed.unwrap_or(end.at))),
         confirmed: end.map(|end| end.confirmed.is_some()),
         cause: cause.map(str::to_owned),
+        options: Some(fault.spec.options.text()).filter(|text| !text.is_empty()),
+        missed: end.is_some_and(|end| *end.missed).then_some(true),
     }
 }
 
@@ -332,7 +355,13 @@ mod tests {
     #[test]
     fn an_answer_agrees_with_the_status_of_the_fault_object() {
         let reverted = |cause, active_since, confirmed| {
-            FaultPhase::Reverted(FaultEnd { at: TimeMs(3), active_since, cause, confirmed })
+            FaultPhase::Reverted(FaultEnd {
+                at: TimeMs(3),
+                active_since,
+                cause,
+                confirmed,
+                missed: Added(cause == FaultEndCause::Host),
+            })
         };
         for phase in [
             FaultPhase::Pending,
@@ -342,8 +371,14 @@ mod tests {
             reverted(FaultEndCause::Host, Some(TimeMs(1)), Some(TimeMs(4))),
         ] {
             let target = FaultTarget::Replica("a".into());
+            let options = FaultOptions { delay: DurationMs(5), ..FaultOptions::default() };
             let fault = Fault {
-                spec: FaultSpec { kind: FaultKind::Kill, target, ttl: DurationMs(9) },
+                spec: FaultSpec {
+                    kind: FaultKind::Delay,
+                    target,
+                    ttl: DurationMs(9),
+                    options: Added(options),
+                },
                 owner: FaultOwner::Principal(Principal::new("dana")),
                 expires: TimeMs(9),
                 aborted: Some(TimeMs(2)),

@@ -61,6 +61,10 @@ pub fn fault_json(id: &str, fault: &Fault) -> Value {
         "expiresAt": exact_time(fault.expires),
         "state": fault.state(),
     });
+    let options = fault.spec.options.text();
+    if !options.is_empty() {
+        out["options"] = json!(options);
+    }
     if let Some(at) = fault.aborted {
         out["abortedAt"] = json!(exact_time(at));
     }
@@ -74,6 +78,9 @@ pub fn fault_json(id: &str, fault: &Fault) -> Value {
             out["revertedAt"] = json!(exact_time(end.confirmed.unwrap_or(end.at)));
             out["confirmed"] = json!(end.confirmed.is_some());
             out["cause"] = json!(cause(end.cause));
+            if *end.missed {
+                out["missed"] = json!(true);
+            }
         }
     }
     out
@@ -85,18 +92,21 @@ fn show(object: &Object, _: &Live<'_>, out: &mut String) {
         FaultTarget::Member(_) => "member",
         FaultTarget::Replica(_) => "replica",
     };
-    let spec = json!({
+    let mut spec = json!({
         "fault": fault.spec.kind.word(),
         "target": fault.spec.target.name(),
         "scope": scope,
         "for": duration_text(fault.spec.ttl),
         "owner": fault.owner.text(),
     });
-    show_field(out, "spec").push_str(&spec.to_string());
     let mut status = fault_json(&object.key.name, fault);
     if let Some(map) = status.as_object_mut() {
         ["id", "kind", "target", "owner"].iter().for_each(|field| drop(map.remove(*field)));
+        if let Some(options) = map.remove("options") {
+            spec["options"] = options;
+        }
     }
+    show_field(out, "spec").push_str(&spec.to_string());
     show_field(out, "status").push_str(&status.to_string());
 }
 

@@ -18,8 +18,19 @@ fn target() -> Of<FaultTarget> {
     prop_oneof![member().prop_map(FaultTarget::Member), text().prop_map(FaultTarget::Replica)].boxed()
 }
 
+fn fault_options() -> Of<Added<FaultOptions>> {
+    let options = each!(FaultOptions {
+        direction: prop::sample::select(Direction::ALL.to_vec()),
+        delay: duration(),
+        bytes_per_second: any::<u64>(),
+        nodes: texts(),
+        jobs: option::of(vec(uid(), 0..3)),
+    });
+    prop_oneof![Just(Added::default()), options.prop_map(Added)].boxed()
+}
+
 fn fault_spec() -> Of<FaultSpec> {
-    each!(FaultSpec { kind: kind(), target: target(), ttl: duration() })
+    each!(FaultSpec { kind: kind(), target: target(), ttl: duration(), options: fault_options() })
 }
 
 fn owner() -> Of<FaultOwner> {
@@ -40,6 +51,7 @@ pub fn fault() -> Of<Fault> {
         active_since: option::of(time()),
         cause: one_of![FaultEndCause::Expired, FaultEndCause::Aborted, FaultEndCause::Host],
         confirmed: option::of(time()),
+        missed: any::<bool>().prop_map(Added),
     });
     let phase = prop_oneof![
         Just(FaultPhase::Pending),
@@ -174,7 +186,10 @@ pub fn command() -> Of<Command> {
         principal: principal(),
         replicas: texts(),
     });
-    let news = prop_oneof![Just(FaultNews::Injecting), time().prop_map(|at| FaultNews::Reverted { at })];
+    let news = prop_oneof![
+        Just(FaultNews::Injecting),
+        (time(), any::<bool>()).prop_map(|(at, missed)| FaultNews::Reverted { at, missed })
+    ];
     let report = each!(ReportFault { id: text(), uid: uid(), host: target(), news: news });
     let abort = each!(AbortFaults { id: option::of(text()), stop: any::<bool>(), principal: principal() });
     let drain = each!(Drain {
