@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use muster_model::{
-    Answer, AuditVerb, BurstCommand, BurstPool, BurstPoolSpec, EventSeverity, FailedJoins, Intent, IntentId,
-    IntentPhase, IntentStep, Key, Kind, MemberName, MicroUsd, Object, PoolCondition, PoolConditionKind,
-    Principal, Propagation, Rejection, Status, TerminatedMachines, Uid, kinds, level,
+    Answer, AuditVerb, BurstCommand, BurstPool, BurstPoolSpec, EventSeverity, FailedJoins, FaultKind,
+    FaultSpec, Intent, IntentId, IntentPhase, IntentStep, Key, Kind, MemberName, MicroUsd, Object,
+    PoolCondition, PoolConditionKind, Principal, Propagation, Rejection, Status, TerminatedMachines, Uid,
+    kinds, level,
 };
 
 use super::Step;
@@ -17,14 +18,26 @@ use crate::digest::hash128;
 const OVER_MAX: usize = 16;
 
 impl State {
-    /// Whether jobs hold the member or Node group of this name. O(jobs of the host) for a group.
+    /// Whether jobs or a fault hold the member or Node group of this name. O(jobs of the host) for a group.
     pub fn is_intent_busy(&self, pool: &BurstPoolSpec, name: &MemberName) -> bool {
+        if self.has_injected_loss(pool.host.0.as_ref().unwrap_or(name)) {
+            return true;
+        }
         let Some(host) = &pool.host.0 else { return self.jobs_on(name).next().is_some() };
         let cluster = self.get(&Key::cluster(host.as_str())).and_then(|object| object.cluster());
         let nodes = cluster.map(|cluster| cluster.status.group_nodes(name)).unwrap_or_default();
         let jobs = self.jobs_on(host).filter_map(|key| self.get(key)?.job());
         let mut claims = jobs.flat_map(|job| held_assignments(job, host)).flat_map(|held| &held.claims);
         !nodes.is_empty() && claims.any(|claim| nodes.contains(&claim.node))
+    }
+
+    /// Whether a fault makes machines of this member look lost, although they work and must not be terminated.
+    fn has_injected_loss(&self, member: &MemberName) -> bool {
+        let is_loss = |spec: &FaultSpec| {
+            matches!(spec.kind, FaultKind::SpotNotice | FaultKind::ZoneLoss | FaultKind::GpuFailure)
+        };
+        let mut faults = self.open_faults().filter_map(|object| object.fault());
+        faults.any(|fault| fault.spec.target.member() == Some(member) && is_loss(&fault.spec))
     }
 }
 

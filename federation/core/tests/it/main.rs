@@ -8,6 +8,7 @@ mod checkpoints;
 mod costs;
 mod decisions;
 mod exchanges;
+mod fault_options;
 mod faults;
 mod gangs;
 mod histories;
