@@ -9,6 +9,7 @@
 mod files;
 mod found;
 mod measure;
+mod node_faults;
 mod shown;
 
 use std::collections::BTreeMap;
@@ -21,12 +22,12 @@ use muster_member_machine::{Absent, Action, Clock, Input, Machine, Observation, 
 use muster_model::{CapacityChange, DataReport, HeldCopy, MemberName, Notice, ToHub, Uid};
 use muster_proto::federation::{MemberMessage, PodRef, PodUpdates};
 use tokio::sync::{Notify, watch};
-use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use self::files::Files;
 use self::found::{found, placed};
 use self::measure::Measuring;
+use self::node_faults::NodeFaults;
 use crate::answers::{Answers, Purpose};
 use crate::backend::kubernetes::LeaderElection;
 use crate::backend::{Backend, ObservedPod, Opened, Opening, PodState, open_backend};
@@ -110,8 +111,8 @@ async fn work(config: AgentConfig, metrics: Metrics, shutdown: CancellationToken
     let addresses = faults::addresses(&config.hub_addresses, &identity);
     anyhow::ensure!(!addresses.is_empty(), BadFlag(NO_HUB.to_owned()));
     let (link, backend) = (ControlLink::new(addresses.clone(), tls.clone()), opened.backend());
-    let (host, faults) =
-        faults::host(folder.path(), link, &config.guard, backend.faults(), &shutdown).await?;
+    let (mut tasks, faults) =
+        faults::host(folder.path(), link, &config.guard, backend.outage(), &shutdown).await?;
     let data_folder = DataFolder::of_state(folder.path()).with_context(unusable)?;
     let (capacity, gpus) = tokio::select! {
         biased;
@@ -121,6 +122,7 @@ async fn work(config: AgentConfig, metrics: Metrics, shutdown: CancellationToken
     };
     let (mut journal, records) = Journal::open(folder.path()).with_context(unusable)?;
     journal.syncs = spec.backend != muster_model::Backend::Simulated;
+    journal.effects = faults.effects.clone();
     let (events, inbox) = Events::new();
     let (give_up, given_up) = watch::channel(GiveUp::default());
     let (look, renew) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
@@ -134,7 +136,6 @@ async fn work(config: AgentConfig, metrics: Metrics, shutdown: CancellationToken
     let machine = Machine::recover(capacity.clone(), records);
     let mut agent = Agent::new(machine, journal, pods, files, measuring, folder.clone(), give_up);
     agent.begin(&mut gpus).await?;
-    let mut tasks = JoinSet::new();
     tasks.spawn(watch_pods(backend, look, events.clone()));
     tasks.spawn(dataset_task.run());
     tasks.spawn(gpus.run(events.clone()));
@@ -144,16 +145,16 @@ async fn work(config: AgentConfig, metrics: Metrics, shutdown: CancellationToken
     if let Some(service) = &config.spot_notices {
         tasks.spawn(report_notices(service, events.clone())?);
     }
-    tasks.spawn(host.run());
-    let (seed, gate) = (folder.id(), faults.gate.clone());
+    let seed = folder.id();
     tasks.spawn({
         let (addresses, tls, events, renew) = (addresses.clone(), tls.clone(), events.clone(), renew.clone());
+        let faults = faults.clone();
         let contact_file = config.contact_file.clone();
         Sessions { addresses, tls, events, give_up: given_up, renew, seed, faults, datasets, contact_file }
             .run()
     });
     tasks.extend(config.entry.clone().map(|entry| declare(entry, addresses.clone(), tls.clone(), seed)));
-    let renewal = Renewal { folder, name: member, credentials, tls, addresses, gate, asked: renew, events };
+    let renewal = Renewal { folder, name: member, credentials, tls, addresses, faults, asked: renew, events };
     tasks.spawn(renewal.run(identity));
     let result = match config.on_shutdown {
         OnShutdown::StopPods => agent.run(inbox, shutdown).await,
@@ -192,9 +193,10 @@ struct Agent {
     data: DataReport,
     /// Why GPUs of this machine are not offered.
     gpu_faults: Vec<String>,
-    /// The capacity without a notice about this machine.
+    /// The capacity without a notice about this machine, and without injected faults.
     capacity: CapacityChange,
     notice: Option<Notice>,
+    node_faults: NodeFaults,
     /// The spread job whose start warnings were sent last.
     warned_job: Option<Uid>,
 }
@@ -219,6 +221,7 @@ impl Agent {
             capacity: machine.capacity().clone(),
             member: machine.capacity().member.clone(),
             notice: None,
+            node_faults: NodeFaults::new(&journal.effects),
             machine,
             journal,
             backend: pods.backend(),
@@ -240,6 +243,8 @@ impl Agent {
 
     /// Prepares for the first session. The hub must never count on a GPU that is known to be broken.
     async fn begin(&mut self, gpus: &mut GpuWatch) -> anyhow::Result<()> {
+        // No pod may start on a Node that a continued fault has closed.
+        self.follow_faults()?;
         self.adopt().await?;
         gpus.look().map_or(Ok(()), |news| self.take(news))
     }
@@ -276,20 +281,21 @@ impl Agent {
         let mut ending: Option<tokio::time::Instant> = None;
         loop {
             tokio::select! {
-                heard = inbox.next() => match heard {
-                    Heard::FromHub(event) => self.hear(event)?,
-                    Heard::Here(news) => self.take(news)?,
-                },
-                _ = tick.tick() => {
-                    self.step(Input::Tick)?;
-                    self.measure();
-                }
-                () = shutdown.cancelled(), if ending.is_none() => {
-                    ending = Some(tokio::time::Instant::now());
-                    let grace_cap_ms = u64::try_from(SHUTDOWN_GRACE.as_millis()).unwrap_or(u64::MAX);
-                    self.step(Input::Shutdown { grace_cap_ms })?;
-                }
-            }
+                            heard = inbox.next() => match heard {
+                                Heard::FromHub(event) => self.hear(event)?,
+                                Heard::Here(news) => self.take(news)?,
+                            },
+                            _ = tick.tick() => {
+            self.follow_faults()?;
+                                self.step(Input::Tick)?;
+                                self.measure();
+                            }
+                            () = shutdown.cancelled(), if ending.is_none() => {
+                                ending = Some(tokio::time::Instant::now());
+                                let grace_cap_ms = u64::try_from(SHUTDOWN_GRACE.as_millis()).unwrap_or(u64::MAX);
+                                self.step(Input::Shutdown { grace_cap_ms })?;
+                            }
+                        }
             if ending.is_some_and(|since| self.may_leave(since.elapsed())) {
                 return Ok(());
             }
@@ -379,7 +385,8 @@ impl Agent {
             }
             News::Gpus { failed, capacity, reasons } => {
                 self.gpu_faults = reasons;
-                self.step(Input::GpusFailed { gpus: failed })?;
+                self.node_faults.broken_gpus = failed;
+                self.tell_failed_gpus()?;
                 self.change_capacity(Some(capacity))?;
             }
             News::Sampled { round, readings } => self.take_sample(&round, &readings),
@@ -396,13 +403,6 @@ impl Agent {
             }
         }
         Ok(())
-    }
-
-    /// Gives the machine the member's capacity under the current notice.
-    fn change_capacity(&mut self, capacity: Option<CapacityChange>) -> anyhow::Result<()> {
-        self.capacity = capacity.unwrap_or_else(|| self.capacity.clone());
-        let left = self.notice.iter().fold(self.capacity.clone(), CapacityChange::under_notice);
-        self.step(Input::CapacityChanged(left))
     }
 
     /// Returns the backend id of the pod with this user-facing name.

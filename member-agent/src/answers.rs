@@ -200,7 +200,12 @@ mod tests {
     fn outbox(bulk: mpsc::Sender<MemberMessage>) -> Outbox {
         let (control, _) = mpsc::channel(1);
         let tls = pinned(&format!("sha256:{}", "0".repeat(64)), crate::tls::Times::Checked).unwrap();
-        Outbox { session: 1, control, bulk, replica: Replica { address: String::new(), tls } }
+        Outbox {
+            session: 1,
+            control,
+            bulk,
+            replica: Replica { address: String::new(), tls, effects: Default::default() },
+        }
     }
 
     #[tokio::test]

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
+use muster_chaos_inject::{Effects, FaultyStream};
 use muster_proto::federation::pb::federation_client::FederationClient;
 use muster_proto::federation::pb::files_client::FilesClient;
 use muster_proto::federation::{MAX_FILES_MESSAGE_BYTES, MAX_FRAME_BYTES};
@@ -35,28 +36,34 @@ pub(crate) struct Replica {
     pub(crate) address: String,
     /// The session's TLS configuration.
     pub(crate) tls: Arc<ClientConfig>,
+    /// The injected faults that its connections obey.
+    pub(crate) effects: Effects,
 }
 
 impl Replica {
+    pub(crate) async fn dial(&self) -> anyhow::Result<FederationClient<Channel>> {
+        connected(endpoint(&self.address)?, self.clone()).await
+    }
+
     /// Opens a separate connection, whose flow control blocks nothing else.
     pub(crate) async fn dial_bulk(&self) -> anyhow::Result<FederationClient<Channel>> {
-        connected(endpoint(&self.address)?.initial_stream_window_size(BULK_WINDOW_BYTES), self.tls.clone())
-            .await
+        let endpoint = endpoint(&self.address)?.initial_stream_window_size(BULK_WINDOW_BYTES);
+        connected(endpoint, self.clone()).await
     }
 
     /// Opens a separate connection to the file store.
     pub(crate) async fn dial_files(&self) -> anyhow::Result<FilesClient<Channel>> {
         let endpoint =
             endpoint(&self.address)?.keep_alive_timeout(FILES_PING_TIMEOUT).http2_adaptive_window(true);
-        Ok(FilesClient::new(channel(endpoint, self.tls.clone()).await?)
+        Ok(FilesClient::new(channel(endpoint, self.clone()).await?)
             .max_decoding_message_size(MAX_FILES_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_FILES_MESSAGE_BYTES))
     }
 }
 
-/// Connects to `HOST:PORT`.
+/// Connects to `HOST:PORT`, past any injected fault.
 pub(crate) async fn dial(address: &str, tls: Arc<ClientConfig>) -> anyhow::Result<FederationClient<Channel>> {
-    connected(endpoint(address)?, tls).await
+    Replica { address: address.to_owned(), tls, effects: Effects::default() }.dial().await
 }
 
 fn endpoint(address: &str) -> anyhow::Result<Endpoint> {
@@ -69,26 +76,28 @@ fn endpoint(address: &str) -> anyhow::Result<Endpoint> {
         .keep_alive_while_idle(true))
 }
 
-async fn connected(endpoint: Endpoint, tls: Arc<ClientConfig>) -> anyhow::Result<FederationClient<Channel>> {
-    Ok(FederationClient::new(channel(endpoint, tls).await?)
+async fn connected(endpoint: Endpoint, replica: Replica) -> anyhow::Result<FederationClient<Channel>> {
+    Ok(FederationClient::new(channel(endpoint, replica).await?)
         .max_decoding_message_size(MAX_FRAME_BYTES)
         .max_encoding_message_size(MAX_FRAME_BYTES))
 }
 
-async fn channel(endpoint: Endpoint, tls: Arc<ClientConfig>) -> anyhow::Result<Channel> {
-    let connector = tower::service_fn(move |uri: Uri| connect(uri, tls.clone()));
+async fn channel(endpoint: Endpoint, replica: Replica) -> anyhow::Result<Channel> {
+    let connector = tower::service_fn(move |uri: Uri| connect(uri, replica.clone()));
     Ok(tokio::time::timeout(CONNECT_TIMEOUT, endpoint.connect_with_connector(connector)).await??)
 }
 
-type Stream = TokioIo<tokio_rustls::client::TlsStream<TcpStream>>;
+type Stream = TokioIo<tokio_rustls::client::TlsStream<FaultyStream<TcpStream>>>;
 
 /// Opens a TLS connection. Errors keep their TLS cause, for [`crate::clock_off`].
-async fn connect(uri: Uri, tls: Arc<ClientConfig>) -> io::Result<Stream> {
+async fn connect(uri: Uri, replica: Replica) -> io::Result<Stream> {
     let host = uri.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
     let port = uri.port_u16().unwrap_or(443);
+    replica.effects.wait_to_connect().await;
     let tcp = TcpStream::connect((host.as_str(), port)).await?;
     tcp.set_nodelay(true)?;
     let name = ServerName::try_from(host).map_err(io::Error::other)?;
-    let stream = TlsConnector::from(tls).connect(name, tcp).await?;
+    let stream =
+        TlsConnector::from(replica.tls).connect(name, FaultyStream::new(tcp, replica.effects)).await?;
     Ok(TokioIo::new(stream))
 }

@@ -6,15 +6,17 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::Context;
+use futures::future::select_ok;
 use muster_chaos_inject::{
-    ClusterFaults, FaultFolder, FaultLink, Gate, GuardArgs, GuardCommand, Host, LinkError, ReportReply,
-    Wires, guard, hold,
+    Effects, FaultFolder, FaultLink, Gate, GuardArgs, GuardCommand, Host, LinkError, ReportReply, Wires,
+    guard, hold,
 };
 use muster_model::{FaultNews, FaultOrder, Uid};
 use muster_proto::federation::pb;
 use muster_proto::federation::{FaultReport, FaultsRequest, FaultsResponse, Identity};
 use rustls::ClientConfig;
 use tokio::sync::watch;
+use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::dial::dial;
@@ -23,21 +25,37 @@ use crate::tls::Credentials;
 
 /// Timeout for one request to the hub.
 const PATIENCE: Duration = Duration::from_secs(4);
+/// The time after which a report also goes to the next replica.
+const HEAD_START: Duration = Duration::from_millis(300);
 
 /// Sends fault requests to any replica, each on its own connection, independently of sessions and their gate.
 pub(crate) struct ControlLink {
     addresses: Vec<String>,
     tls: Arc<ClientConfig>,
-    next: AtomicUsize,
+    next_polled: AtomicUsize,
+    last_answered: AtomicUsize,
 }
 
 impl ControlLink {
     pub(crate) fn new(addresses: Vec<String>, tls: Arc<ClientConfig>) -> ControlLink {
-        ControlLink { addresses, tls, next: AtomicUsize::new(0) }
+        ControlLink { addresses, tls, next_polled: AtomicUsize::new(0), last_answered: AtomicUsize::new(0) }
     }
 
-    async fn ask(&self, report: Option<FaultReport>) -> Result<FaultsResponse, LinkError> {
-        let at = self.next.load(Ordering::Relaxed);
+    /// Reports to one replica after another without waiting for failures, because one under a fault may never answer.
+    async fn report_to_any(&self, report: &FaultReport) -> Result<FaultsResponse, LinkError> {
+        let first = self.last_answered.load(Ordering::Relaxed);
+        let ask_in_turn = |turn: usize| async move {
+            tokio::time::sleep(HEAD_START * turn as u32).await;
+            let response = self.ask(first + turn, Some(report.clone())).await?;
+            self.last_answered.store(first + turn, Ordering::Relaxed);
+            Ok::<_, LinkError>(response)
+        };
+        let calls: Vec<_> = (0..self.addresses.len().max(1)).map(ask_in_turn).map(Box::pin).collect();
+        let (response, _) = select_ok(calls).await?;
+        Ok(response)
+    }
+
+    async fn ask(&self, at: usize, report: Option<FaultReport>) -> Result<FaultsResponse, LinkError> {
         let address = self.addresses.get(at % self.addresses.len().max(1)).map(String::as_str);
         let request = pb::FaultsRequest::from(FaultsRequest { report });
         let asked = async {
@@ -47,24 +65,22 @@ impl ControlLink {
         };
         let answer = tokio::time::timeout(PATIENCE, asked).await;
         let answer = answer.map_err(|_| LinkError("no answer in time".to_owned()))?;
-        answer.map_err(|error| {
-            // Another replica next time.
-            self.next.store(at.wrapping_add(1), Ordering::Relaxed);
-            LinkError(format!("{error:#}"))
-        })
+        answer.map_err(|error| LinkError(format!("{error:#}")))
     }
 }
 
 impl FaultLink for ControlLink {
     async fn report(&self, id: &str, uid: Uid, news: FaultNews) -> Result<ReportReply, LinkError> {
         let report = FaultReport { id: id.to_owned(), uid, news };
-        let response = self.ask(Some(report)).await?;
+        let response = self.report_to_any(&report).await?;
         let taken = || ReportReply::taken(id, &response.orders);
         Ok(response.refused.map_or_else(taken, ReportReply::Refused))
     }
 
     async fn orders(&self) -> Result<Vec<FaultOrder>, LinkError> {
-        Ok(self.ask(None).await?.orders)
+        // Replicas take turns, because one that is cut off answers with old orders.
+        let at = self.next_polled.fetch_add(1, Ordering::Relaxed);
+        Ok(self.ask(at, None).await?.orders)
     }
 }
 
@@ -73,26 +89,31 @@ impl FaultLink for ControlLink {
 pub(crate) struct Faults {
     /// Closed while a partition is in effect.
     pub(crate) gate: Gate,
+    pub(crate) effects: Effects,
     /// The sender for the hub's fault orders.
     pub(crate) orders: Arc<watch::Sender<Vec<FaultOrder>>>,
 }
 
-/// Creates the agent's fault host and the handles for sessions, after waiting for any active kill fault to end.
-/// `cluster` receives the faults for the Kubernetes cluster, if there is one.
+/// Starts the agent's fault host and returns its tasks and handles, after waiting for any active kill fault to end.
+/// `outage` cuts off the Kubernetes cluster, if there is one.
 pub(crate) async fn host(
     state: &Path,
     link: ControlLink,
     guard: &GuardCommand,
-    cluster: Option<watch::Sender<ClusterFaults>>,
+    outage: Option<watch::Sender<bool>>,
     shutdown: &CancellationToken,
-) -> anyhow::Result<(Host<ControlLink>, Faults)> {
+) -> anyhow::Result<(JoinSet<()>, Faults)> {
     let folder = FaultFolder::open(state)?;
     hold(&folder, &link, shutdown).await?;
     let (closed, gate) = Gate::new();
     let (orders, wanted) = watch::channel(Vec::new());
-    let wires = Wires { closed, cluster, orders: wanted };
+    let effects = Effects::default();
+    let wires = Wires { closed, outage, effects: effects.clone(), orders: wanted };
     let host = Host::recover(folder, link, guard.clone(), wires)?;
-    Ok((host, Faults { gate, orders: Arc::new(orders) }))
+    let mut tasks = JoinSet::new();
+    tasks.spawn(host.run());
+    tasks.spawn(effects.clone().release_disk_at(shutdown.clone().cancelled_owned()));
+    Ok((tasks, Faults { gate, effects, orders: Arc::new(orders) }))
 }
 
 /// The configuration of an agent's fault guard.

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
-use muster_chaos_inject::Gate;
 use muster_model::{ClusterSpec, MemberName, TimeMs};
 use muster_proto::federation::{Identity, JoinRequest, pb};
 use rustls::ClientConfig;
@@ -15,8 +14,9 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 use crate::backoff::Backoff;
 use crate::clock_off::{ClockOff, wall_clock};
 use crate::config::{BadFlag, JoinInfo};
-use crate::dial::dial;
+use crate::dial::{Replica, dial};
 use crate::events::{Events, News};
+use crate::faults::Faults;
 use crate::inventory::MemberEntry;
 use crate::state_folder::StateFolder;
 use crate::tls::{Credentials, Times, TlsError, pinned};
@@ -167,8 +167,7 @@ pub(crate) struct Renewal {
     pub(crate) credentials: Arc<Credentials>,
     pub(crate) tls: Arc<ClientConfig>,
     pub(crate) addresses: Vec<String>,
-    /// Closed during an injected partition.
-    pub(crate) gate: Gate,
+    pub(crate) faults: Faults,
     /// Notified when the hub requests an immediate renewal.
     pub(crate) asked: Arc<Notify>,
     pub(crate) events: Events,
@@ -186,7 +185,7 @@ impl Renewal {
             let mut backoff =
                 Backoff::new(self.folder.id(), Duration::from_secs(1), Duration::from_secs(300));
             identity = loop {
-                self.gate.clone().opened().await;
+                self.faults.gate.clone().opened().await;
                 match self.renew().await {
                     Ok(identity) => break identity,
                     Err(error) => {
@@ -207,7 +206,9 @@ impl Renewal {
         let csr_der = request(&key, &self.name)?;
         let mut last = None;
         for address in &self.addresses {
-            let mut client = match dial(address, self.tls.clone()).await {
+            let effects = self.faults.effects.clone();
+            let replica = Replica { address: address.clone(), tls: self.tls.clone(), effects };
+            let mut client = match replica.dial().await {
                 Ok(client) => client,
                 Err(error) => {
                     last = Some(error);

@@ -48,6 +48,7 @@ pub mod shim;
 mod spot;
 mod state_folder;
 mod store;
+mod strikes;
 mod tls;
 
 pub use crate::config::JoinInfo;

@@ -132,6 +132,11 @@ impl Pods {
         self.call(pod, Call::Stop(Stop { grace_ms: grace.0, reason, is_move }));
     }
 
+    /// Kills a pod for an injected fault. Its end has the reason `Evicted`.
+    pub(crate) fn kill(&mut self, pod: PodId) {
+        self.call(pod, Call::Stop(Stop { grace_ms: 0, reason: StopReason::Evicted, is_move: false }));
+    }
+
     /// Asks the backend whether it can start new pods.
     pub(crate) fn ask_to_accept(&self, epoch: Epoch) {
         let (backend, events) = (self.backend.clone(), self.events.clone());

@@ -29,7 +29,7 @@ use tonic::Streaming;
 use crate::backoff::Backoff;
 use crate::clock_off::ClockOff;
 use crate::data::DatasetsLink;
-use crate::dial::{Replica, dial};
+use crate::dial::Replica;
 use crate::events::{Event, Events};
 use crate::execs::ExecCall;
 use crate::faults::Faults;
@@ -102,7 +102,7 @@ impl Sessions {
             session += 1;
             tracing::info!(address, session, "session open");
             let began = tokio::time::Instant::now();
-            let replica = Replica { address: address.clone(), tls: self.tls.clone() };
+            let replica = self.replica(&address);
             let end = self.hold(session, replica, stream, out).await;
             self.events.hear(Event::Input(Input::SessionLost { session })).await;
             tracing::info!(address, session, "session over");
@@ -126,8 +126,12 @@ impl Sessions {
         hint
     }
 
+    fn replica(&self, address: &str) -> Replica {
+        Replica { address: address.to_owned(), tls: self.tls.clone(), effects: self.faults.effects.clone() }
+    }
+
     async fn open(&self, address: &str) -> anyhow::Result<(Streaming<pb::HubMessage>, Wire)> {
-        let mut client = dial(address, self.tls.clone()).await?;
+        let mut client = self.replica(address).dial().await?;
         let (sender, receiver) = mpsc::channel(FRAMES);
         let call = client.session(ReceiverStream::new(receiver));
         let response = tokio::time::timeout(OPEN_TIMEOUT, call).await??;

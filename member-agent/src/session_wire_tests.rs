@@ -202,7 +202,11 @@ impl Member {
             renew: Arc::default(),
             seed: 7,
             contact_file: None,
-            faults: Faults { gate, orders: Arc::new(watch::channel(Vec::new()).0) },
+            faults: Faults {
+                gate,
+                effects: Default::default(),
+                orders: Arc::new(watch::channel(Vec::new()).0),
+            },
             datasets: DatasetsLink { orders: Arc::new(orders) },
         };
         tokio::spawn(sessions.run());

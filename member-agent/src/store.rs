@@ -12,7 +12,7 @@ use http::{Method, StatusCode};
 use muster_api::files::StoredTree;
 use muster_api::routes;
 use muster_files::{Client, Error, Hub, RemoteTree};
-use muster_model::ContentDigest;
+use muster_model::{ContentDigest, FaultKind};
 use muster_proto::federation::pb::FilesRequest;
 use muster_proto::federation::pb::files_client::FilesClient;
 use tokio::sync::{OnceCell, watch};
@@ -78,6 +78,9 @@ impl StoreRoute {
 
 impl Leader {
     async fn send(&self, request: FilesRequest) -> Result<(StatusCode, Bytes), Error> {
+        if self.replica.effects.refuses(FaultKind::StoreOutage) {
+            return Err(unavailable("a fault is injected; see `muster chaos list`"));
+        }
         let dialled = self.client.get_or_try_init(|| Box::pin(self.replica.dial_files())).await;
         let mut client = dialled.map_err(|error| unavailable(&format!("{error:#}")))?.clone();
         let answer = client.send(request).await.map_err(|status| unavailable(status.message()))?.into_inner();

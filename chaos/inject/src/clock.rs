@@ -57,6 +57,10 @@ impl Moment {
     }
 }
 
+pub(crate) fn wall_time() -> TimeMs {
+    TimeMs(read_ms(ClockId::CLOCK_REALTIME))
+}
+
 fn read_ms(clock: ClockId) -> u64 {
     let time = clock_gettime(clock).expect("BOOTTIME and REALTIME exist on every Linux");
     let seconds = u64::try_from(time.tv_sec()).unwrap_or(0);

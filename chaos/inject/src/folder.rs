@@ -127,8 +127,8 @@ impl FaultFolder {
 
 fn parsed(bytes: &[u8]) -> Result<FaultRecord, String> {
     let record: FaultRecord = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
-    if record.kind().is_none() || record.uid().is_none() {
-        return Err("unknown kind or malformed uid".to_owned());
+    if record.kind().is_none() || record.uid().is_none() || record.options().is_none() {
+        return Err("unknown kind, or malformed uid or options".to_owned());
     }
     Ok(record)
 }
@@ -169,6 +169,15 @@ mod tests {
         folder.remove("a").unwrap();
         folder.remove("a").unwrap();
         assert_eq!(again.all().unwrap(), [done]);
+    }
+
+    #[test]
+    fn a_record_without_options_keeps_the_released_form() {
+        let released = concat!(
+            r#"{"id":"f","uid":"00000000-0000-0000-0000-000000000007","kind":"partition","#,
+            r#""deadline":{"boot_id":"a","boot_ms":1,"real_ms":2},"revertedMs":null}"#
+        );
+        assert_eq!(serde_json::to_string(&parsed(released.as_bytes()).unwrap()).unwrap(), released);
     }
 
     #[test]

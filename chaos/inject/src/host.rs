@@ -1,22 +1,23 @@
 //! The task that injects faults into its own process. It executes the actions of [`HostMachine`] and feeds the results
 //! back.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::Child;
 use std::sync::Arc;
 use std::time::Duration;
 
-use muster_model::{FaultKind, FaultOrder};
+use muster_model::{FaultKind, FaultNews, FaultOrder, TimeMs, Uid};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tokio::sync::{mpsc, watch};
 
 use crate::clock::Moment;
+use crate::effects::{ActiveFault, Effects};
 use crate::folder::{FaultFolder, FolderError};
 use crate::guard::{GuardArgs, GuardCommand};
 use crate::lease::{Lease, lease};
 use crate::link::FaultLink;
-use crate::machine::{Action, ClusterFaults, HostMachine, Input};
+use crate::machine::{Action, HostMachine, Input};
 use crate::process::Target;
 use crate::record::FaultRecord;
 
@@ -27,8 +28,10 @@ const LOOK: Duration = Duration::from_millis(50);
 pub struct Wires {
     /// True while a partition is in effect.
     pub closed: watch::Sender<bool>,
-    /// Faults to apply to the member's Kubernetes cluster; `None` without a cluster.
-    pub cluster: Option<watch::Sender<ClusterFaults>>,
+    /// True while the API server of the member's cluster is unreachable; `None` without a cluster.
+    pub outage: Option<watch::Sender<bool>>,
+    /// The faults on links, disks, the store, Nodes and pods.
+    pub effects: Effects,
     /// The hub's latest orders.
     pub orders: watch::Receiver<Vec<FaultOrder>>,
 }
@@ -42,6 +45,10 @@ pub struct Host<L> {
     machine: HostMachine,
     began: Moment,
     pauses: BTreeMap<Arc<str>, Pause>,
+    /// The faults that were announced to the hub, but not injected.
+    announced: BTreeSet<Arc<str>>,
+    active: BTreeMap<Arc<str>, Arc<ActiveFault>>,
+    reverts: BTreeMap<Arc<str>, watch::Receiver<Option<FaultNews>>>,
     replies: (mpsc::UnboundedSender<Input>, mpsc::UnboundedReceiver<Input>),
 }
 
@@ -72,6 +79,9 @@ impl<L: FaultLink> Host<L> {
             machine,
             began: now,
             pauses: BTreeMap::new(),
+            announced: BTreeSet::new(),
+            active: BTreeMap::new(),
+            reverts: BTreeMap::new(),
             replies: mpsc::unbounded_channel(),
         };
         for action in first {
@@ -81,6 +91,9 @@ impl<L: FaultLink> Host<L> {
                 action => drop(host.act(action)),
             }
         }
+        host.publish();
+        // The effects on the earlier process are unknown.
+        host.active.values().for_each(|fault| fault.touch());
         Ok(host)
     }
 
@@ -109,10 +122,58 @@ impl<L: FaultLink> Host<L> {
         let mut inputs = vec![input];
         while let Some(input) = inputs.pop() {
             let now = self.began.again();
-            for action in self.machine.step(input, &now) {
+            let actions = self.machine.step(input, &now);
+            // A revert must not wait for the disk, so it comes before the actions.
+            self.publish();
+            for action in actions {
                 inputs.extend(self.act(action));
             }
         }
+    }
+
+    /// Gives the rest of the process the faults that are in effect, if they have changed.
+    fn publish(&mut self) {
+        self.announced.retain(|id| self.machine.tracks(id));
+        self.reverts.retain(|id, _| self.machine.tracks(id));
+        let ids = self.machine.in_effect().map(|record| record.id.as_str());
+        if ids.eq(self.active.keys().map(|id| &**id)) {
+            return;
+        }
+        let mut before = std::mem::take(&mut self.active);
+        for record in self.machine.in_effect() {
+            let Some(fault) = before.remove(record.id.as_str()).or_else(|| activate(record)) else {
+                continue;
+            };
+            self.announced.remove(&fault.id);
+            self.reverts.insert(Arc::clone(&fault.id), fault.revert());
+            self.active.insert(Arc::clone(&fault.id), fault);
+        }
+        self.wires.effects.set(self.active.values().cloned().collect());
+        if let Some(outage) = &self.wires.outage {
+            let is_out = self.wires.effects.refuses(FaultKind::Outage);
+            outage.send_if_modified(|was| std::mem::replace(was, is_out) != is_out);
+        }
+    }
+
+    /// Sends a report. That of a revert waits until every part of the process has let go of the fault.
+    fn report(&mut self, id: Arc<str>, uid: Uid, mut news: FaultNews) {
+        match &mut news {
+            FaultNews::Injecting => drop(self.announced.insert(Arc::clone(&id))),
+            FaultNews::Reverted { missed, .. } => *missed = self.announced.contains(&id),
+        }
+        let revert = self.reverts.get(&id).cloned();
+        let link = Arc::clone(&self.link);
+        let replies = self.replies.0.clone();
+        tokio::spawn(async move {
+            if let Some(mut revert) = revert
+                && let Ok(reverted) = revert.wait_for(Option::is_some).await
+            {
+                news = reverted.unwrap_or(news);
+            }
+            let reply = link.report(&id, uid, news).await;
+            // Sending fails only if the host was dropped.
+            let _ = replies.send(Input::Reported { id, news, reply });
+        });
     }
 
     /// Finds a pause whose guard has exited, which made the kernel resume this process.
@@ -152,19 +213,8 @@ impl<L: FaultLink> Host<L> {
                 self.wires.closed.send_if_modified(|is| std::mem::replace(is, closed) != closed);
                 None
             }
-            Action::Cluster(faults) => {
-                if let Some(cluster) = &self.wires.cluster {
-                    cluster.send_replace(faults);
-                }
-                None
-            }
             Action::Report { id, uid, news } => {
-                let (link, replies) = (Arc::clone(&self.link), self.replies.0.clone());
-                tokio::spawn(async move {
-                    let reply = link.report(&id, uid, news).await;
-                    // Sending fails only if the host was dropped.
-                    let _ = replies.send(Input::Reported { id, news, reply });
-                });
+                self.report(id, uid, news);
                 None
             }
             Action::Ask => {
@@ -189,10 +239,7 @@ impl<L: FaultLink> Host<L> {
         }
         tracing::warn!(fault = %id, kind = record.kind().map(FaultKind::word), "fault injected");
         let done = match record.kind() {
-            Some(FaultKind::Partition) => true,
-            Some(FaultKind::Outage | FaultKind::NodeDrain | FaultKind::NodeKill | FaultKind::PodKill) => {
-                self.wires.cluster.is_some()
-            }
+            Some(kind) if kind.needs_cluster() => self.wires.outage.is_some(),
             Some(FaultKind::Kill) => {
                 // Killing our own process cannot fail, and nothing runs afterwards.
                 let _ = kill(Pid::this(), Signal::SIGKILL);
@@ -205,7 +252,9 @@ impl<L: FaultLink> Host<L> {
                     false
                 }
             },
-            Some(_) | None => false,
+            Some(FaultKind::Drain) | None => false,
+            // The other kinds take effect when they are published.
+            Some(_) => true,
         };
         Input::Injected { id, done }
     }
@@ -216,4 +265,21 @@ impl<L: FaultLink> Host<L> {
         let args = GuardArgs { folder, id: record.id.clone(), target: Target::of_self()? };
         Ok(Pause { guard: self.guard.spawn(&args, given)?, _lease: kept })
     }
+}
+
+/// No timer is left to end the faults of a dropped host.
+impl<L> Drop for Host<L> {
+    fn drop(&mut self) {
+        self.wires.effects.set(Vec::new());
+    }
+}
+
+fn activate(record: &FaultRecord) -> Option<Arc<ActiveFault>> {
+    let fault =
+        ActiveFault::new(&record.id, record.kind()?, record.options()?, TimeMs(record.deadline.real_ms));
+    // The host itself carries these out.
+    if fault.kind.stops_process() || fault.kind == FaultKind::Partition {
+        fault.touch();
+    }
+    Some(Arc::new(fault))
 }

@@ -3,7 +3,7 @@
 //! ```text
 //!  hub --FaultOrder--> Host --may I?--> hub --yes--> FaultFolder (on disk) --> inject --> own timer --> revert --> hub
 //!                       |                                                  partition: Gate
-//!                       |                                                  at a cluster: the way to its API server, Nodes, pods
+//!                       |                                                  links, disks, the store, Nodes and pods: Effects
 //!                       |                                                  kill:      SIGKILL, and Hold at the next start
 //!                       |                                                  pause:     a guard process: SIGSTOP .. SIGCONT
 //! ```
@@ -16,6 +16,7 @@
 //! Only the hub decides which faults may be injected, and for how long.
 
 mod clock;
+mod effects;
 mod folder;
 mod gate;
 mod guard;
@@ -26,17 +27,22 @@ mod link;
 mod machine;
 mod process;
 mod record;
+mod stream;
 
+#[cfg(test)]
+mod effects_tests;
 #[cfg(test)]
 mod machine_tests;
 
 pub use clock::{Deadline, Moment};
+pub use effects::{ActiveFault, Effects};
 pub use folder::{FaultFolder, FolderError};
 pub use gate::Gate;
 pub use guard::{GuardArgs, GuardCommand, guard, is_due};
 pub use hold::{hold, is_held};
 pub use host::{Host, Wires};
 pub use link::{FaultLink, LinkError, ReportReply};
-pub use machine::{Action, ClusterFaults, HostMachine, Input};
+pub use machine::{Action, HostMachine, Input};
 pub use process::Target;
 pub use record::FaultRecord;
+pub use stream::{FaultyStream, Socket};

@@ -15,15 +15,12 @@ use crate::clock::Moment;
 use crate::link::{LinkError, ReportReply};
 use crate::record::FaultRecord;
 
-/// Interval for polling the hub while a partition cuts the session that delivers orders.
+/// Interval for polling the hub while a fault may keep its orders from arriving.
 const ASK_MS: u64 = 500;
 /// Delay before a failed report is retried.
 const REPEAT_MS: u64 = 250;
 /// Maximum number of concurrent faults; the hub admits fewer.
 const FAULTS_MAX: usize = 64;
-
-/// Faults to apply to a member's Kubernetes cluster: the kind of each, by fault name.
-pub type ClusterFaults = BTreeMap<Arc<str>, FaultKind>;
 
 /// An input to the host's state machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -83,8 +80,6 @@ pub enum Action {
         /// Whether the gate is closed.
         closed: bool,
     },
-    /// Replace the set of faults applied to the member's Kubernetes cluster.
-    Cluster(ClusterFaults),
     /// Report to the hub and feed back its reply.
     Report {
         /// The fault's name.
@@ -102,7 +97,6 @@ pub enum Action {
 pub struct HostMachine {
     held: BTreeMap<Arc<str>, TrackedFault>,
     is_cut: bool,
-    at_cluster: ClusterFaults,
     asked_at: Option<u64>,
     out: Vec<Action>,
 }
@@ -139,14 +133,13 @@ enum Report {
 }
 
 impl HostMachine {
-    /// Restores the machine from stored records and returns its first actions. A partition continues. Pauses and
-    /// cluster faults ended with the process, and a kill ended in [`crate::hold()`].
+    /// Restores the machine from stored records and returns its first actions.
     pub fn recover(records: Vec<FaultRecord>, now: &Moment) -> (HostMachine, Vec<Action>) {
         let mut host = HostMachine::default();
         for record in records {
             let Some(uid) = record.uid() else { continue };
             let id = Arc::<str>::from(record.id.as_str());
-            let goes_on = record.is_in_effect() && record.kind() == Some(FaultKind::Partition);
+            let goes_on = record.is_in_effect() && survives_restart(&record, now);
             let (stage, report) = match record.reverted() {
                 Some(at) => (Stage::Over { at }, Report::Due(now.boot_ms)),
                 None if goes_on => (Stage::InEffect(record), Report::None),
@@ -158,7 +151,7 @@ impl HostMachine {
             };
             host.held.insert(id, TrackedFault { uid, stage, report });
         }
-        host.move_gates();
+        host.move_gate();
         let actions = std::mem::take(&mut host.out);
         (host, actions)
     }
@@ -166,6 +159,11 @@ impl HostMachine {
     /// Whether the host tracks no fault and only waits for orders.
     pub fn is_idle(&self) -> bool {
         self.held.is_empty()
+    }
+
+    /// Whether the host still has something to do or to report for this fault.
+    pub fn tracks(&self, id: &str) -> bool {
+        self.held.contains_key(id)
     }
 
     /// Faults in effect.
@@ -198,7 +196,7 @@ impl HostMachine {
                 None if order.wanted => self.ask_for(order, now),
                 // The record was wiped or the fault never began, but the hub still waits for a report of its end.
                 None => self.say_over(order.id, order.uid, now),
-                Some(_) if order.wanted => {}
+                Some(_) if order.wanted || (order.left.0 == 0 && is_stuck(Some(order.kind))) => {}
                 Some(_) => self.end(&order.id, now),
             }
         }
@@ -264,13 +262,15 @@ impl HostMachine {
         if !done {
             self.end(id, now);
         }
-        self.move_gates();
+        self.move_gate();
     }
 
     fn end_what_is_over(&mut self, now: &Moment) {
         let is_over = |held: &TrackedFault| match &held.stage {
             Stage::InEffect(record) => {
-                record.deadline.is_over(now) && !muster_model::mutant!(host_waits_for_the_hub)
+                record.deadline.is_over(now)
+                    && !muster_model::mutant!(host_waits_for_the_hub)
+                    && !is_stuck(record.kind())
             }
             Stage::Asking(_) | Stage::Injecting(_) | Stage::Over { .. } => false,
         };
@@ -295,7 +295,7 @@ impl HostMachine {
                 self.out.push(Action::Note(record.ended(at)));
             }
         }
-        self.move_gates();
+        self.move_gate();
     }
 
     fn removed(&mut self, id: &Arc<str>, done: bool, now: &Moment) {
@@ -306,17 +306,10 @@ impl HostMachine {
         }
     }
 
-    fn move_gates(&mut self) {
-        let kinds =
-            || self.in_effect().filter_map(|record| Some((record.id.as_str().into(), record.kind()?)));
-        let closed = kinds().any(|(_, kind): (Arc<str>, _)| kind == FaultKind::Partition);
-        let at_cluster: ClusterFaults = kinds().filter(|(_, kind)| kind.needs_cluster()).collect();
+    fn move_gate(&mut self) {
+        let closed = self.in_effect().any(|record| record.kind() == Some(FaultKind::Partition));
         if std::mem::replace(&mut self.is_cut, closed) != closed {
             self.out.push(Action::Gate { closed });
-        }
-        if self.at_cluster != at_cluster {
-            self.at_cluster.clone_from(&at_cluster);
-            self.out.push(Action::Cluster(at_cluster));
         }
     }
 
@@ -335,12 +328,46 @@ impl HostMachine {
         }
     }
 
-    /// Polls the hub for an abort during a partition, when no orders are pushed.
+    /// Polls the hub for an abort while pushed orders may not arrive.
     fn ask_if_cut(&mut self, now: &Moment) {
         let recently = self.asked_at.is_some_and(|at| now.boot_ms.saturating_sub(at) < ASK_MS);
-        if !recently && self.is_cut {
+        if !recently && self.in_effect().filter_map(FaultRecord::kind).any(holds_up_orders) {
             self.asked_at = Some(now.boot_ms);
             self.out.push(Action::Ask);
         }
     }
+}
+
+/// Whether a restarted process continues a fault.
+fn survives_restart(record: &FaultRecord, now: &Moment) -> bool {
+    let Some(kind) = record.kind() else { return false };
+    match kind {
+        FaultKind::Partition => true,
+        FaultKind::Silence
+        | FaultKind::Delay
+        | FaultKind::Bandwidth
+        | FaultKind::SlowDisk
+        | FaultKind::FullDisk
+        | FaultKind::SpotNotice
+        | FaultKind::ZoneLoss
+        | FaultKind::StoreOutage => !record.deadline.is_over(now),
+        // A new process would choose other victims.
+        FaultKind::NodeDrain | FaultKind::NodeKill | FaultKind::PodKill | FaultKind::GpuFailure => false,
+        // These ended with the process, or in `hold`.
+        FaultKind::Drain | FaultKind::Kill | FaultKind::Pause | FaultKind::Outage => false,
+    }
+}
+
+fn is_link_fault(kind: FaultKind) -> bool {
+    kind.shapes_link() || matches!(kind, FaultKind::Partition | FaultKind::ZoneLoss)
+}
+
+/// Whether a fault can stall the session or the log that delivers orders.
+fn holds_up_orders(kind: FaultKind) -> bool {
+    is_link_fault(kind) || matches!(kind, FaultKind::SlowDisk | FaultKind::FullDisk)
+}
+
+/// Whether a deliberate bug keeps a fault in effect after its end.
+fn is_stuck(kind: Option<FaultKind>) -> bool {
+    muster_model::mutant!(link_faults_are_not_reverted) && kind.is_some_and(is_link_fault)
 }

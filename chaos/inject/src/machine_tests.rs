@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use muster_model::{Added, DurationMs, FaultKind, FaultNews, FaultOrder, TimeMs, Uid};
+use muster_model::{
+    Added, Direction, DurationMs, FaultKind, FaultNews, FaultOptions, FaultOrder, TimeMs, Uid,
+};
 
 use crate::clock::Moment;
 use crate::link::{LinkError, ReportReply};
@@ -95,13 +97,46 @@ fn an_outage_ends_by_the_hosts_own_clock_and_cuts_nothing_else() {
     host.step(Input::Orders(vec![order(FaultKind::Outage, 5_000, true)]), &at(100));
     host.step(agreed(5_000), &at(120));
     let actions = host.step(injected(true), &at(130));
-    let [Action::Cluster(faults)] = &*actions else { panic!("{actions:?}") };
-    assert_eq!(faults.values().collect::<Vec<_>>(), [&FaultKind::Outage]);
+    assert_eq!((actions, host.in_effect().count()), (vec![], 1));
     let actions = host.step(Input::Tick, &at(5_100));
-    let [Action::Note(_), Action::Cluster(faults), Action::Report { .. }] = &*actions else {
-        panic!("{actions:?}")
-    };
-    assert!(faults.is_empty(), "{faults:?}");
+    assert!(matches!(&*actions, [Action::Note(_), Action::Report { .. }]), "{actions:?}");
+    assert_eq!(host.in_effect().count(), 0);
+}
+
+#[test]
+fn link_and_disk_faults_poll_for_an_abort_and_end_on_time() {
+    for kind in [FaultKind::Silence, FaultKind::Delay, FaultKind::ZoneLoss, FaultKind::FullDisk] {
+        let (mut host, _) = with(kind);
+        assert_eq!(host.step(Input::Tick, &at(5_099)), [Action::Ask], "{kind:?}");
+        assert_eq!(news(&host.step(Input::Tick, &at(5_100))).len(), 1, "{kind:?}");
+        assert_eq!(host.in_effect().count(), 0, "{kind:?}");
+    }
+}
+
+#[test]
+#[cfg(debug_assertions)]
+fn mutants_of_the_host_are_caught() {
+    muster_model::mutants::assert_each_is_caught(&[(
+        "link_faults_are_not_reverted",
+        link_and_disk_faults_poll_for_an_abort_and_end_on_time,
+    )]);
+}
+
+#[test]
+fn a_restart_continues_a_fault_with_its_options_unless_it_has_expired() {
+    let none = FaultOptions::default;
+    for (kind, options) in [
+        (FaultKind::Delay, FaultOptions { direction: Direction::Inbound, delay: DurationMs(7), ..none() }),
+        (FaultKind::Bandwidth, FaultOptions { bytes_per_second: 900, ..none() }),
+        (FaultKind::ZoneLoss, FaultOptions { nodes: vec!["n".into()], jobs: Some(vec![UID]), ..none() }),
+    ] {
+        let order = FaultOrder { options: Added(options.clone()), ..order(kind, 5_000, true) };
+        let stored = serde_json::to_string(&FaultRecord::new(&order, &at(100))).unwrap();
+        for (now, want) in [(2_000, Some(options)), (5_100, None)] {
+            let (host, _) = HostMachine::recover(vec![serde_json::from_str(&stored).unwrap()], &at(now));
+            assert_eq!(host.in_effect().find_map(FaultRecord::options), want);
+        }
+    }
 }
 
 #[test]

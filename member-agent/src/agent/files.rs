@@ -77,6 +77,7 @@ impl Agent {
             return Ok(());
         }
         let Observation::Ended(end) = seen else { return self.step(Input::PodChanged { pod, seen }) };
+        let end = self.node_faults.name_cause(pod, end);
         let containers = self.details.get(&pod).map(|detail| detail.containers.clone()).unwrap_or_default();
         if self.hold_end(pod, &end, &containers) { Ok(()) } else { self.end_pod(pod, end) }
     }

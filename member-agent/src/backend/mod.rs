@@ -29,7 +29,6 @@ pub mod process;
 pub mod simulated;
 
 use futures::future::BoxFuture;
-use muster_chaos_inject::ClusterFaults;
 use tokio::sync::watch;
 
 pub use crate::shim::deadline::FenceGrant;
@@ -123,8 +122,8 @@ pub trait Backend: Send + Sync {
         Box::pin(async { Ok(()) })
     }
 
-    /// Returns the sender for injecting faults into the Kubernetes cluster, if there is one.
-    fn faults(&self) -> Option<watch::Sender<ClusterFaults>> {
+    /// Returns the switch for an injected outage of the Kubernetes cluster, if there is one.
+    fn outage(&self) -> Option<watch::Sender<bool>> {
         None
     }
 

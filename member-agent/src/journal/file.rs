@@ -4,6 +4,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use muster_chaos_inject::Effects;
 use muster_member_machine::Record;
 
 use super::codec::{decode, encode};
@@ -47,6 +48,8 @@ pub struct Journal {
     compacted_bytes: u64,
     /// Whether appended records are synced. Simulated pods leave nothing running that a lost record could hide.
     pub syncs: bool,
+    /// The injected faults that hold up appends.
+    pub effects: Effects,
 }
 
 impl Journal {
@@ -68,12 +71,16 @@ impl Journal {
         }
         sync_folder(folder)?;
         let bytes = sound as u64;
-        Ok((Journal { path, file, bytes, compacted_bytes: bytes, syncs: true }, records))
+        Ok((
+            Journal { path, file, bytes, compacted_bytes: bytes, syncs: true, effects: Effects::default() },
+            records,
+        ))
     }
 
     /// Appends the records, and syncs them unless that is switched off.
     pub fn append(&mut self, records: &[Record]) -> Result<(), JournalError> {
         let content = frames(records);
+        self.effects.wait_for_disk();
         self.file.write_all(&content).map_err(io_error("append to", &self.path))?;
         if self.syncs {
             self.file.sync_data().map_err(io_error("sync", &self.path))?;

@@ -65,6 +65,8 @@ fn received_order(order: SentOrder) -> Option<FaultOrder> {
 struct OwnLink {
     hub: Hub,
     own: FaultTarget,
+    /// A replica that is cut off, or cannot write its log, learns of an abort only from the others.
+    peers: PeerLink,
 }
 
 impl FaultLink for OwnLink {
@@ -74,7 +76,7 @@ impl FaultLink for OwnLink {
     }
 
     async fn orders(&self) -> Result<Vec<FaultOrder>, LinkError> {
-        Ok(self.hub.stale().fault_orders(&self.own, now()))
+        self.peers.orders().await
     }
 }
 
@@ -92,7 +94,7 @@ pub async fn report_fault(hub: &Hub, mut report: ReportFault) -> Result<ReportRe
     }
 }
 
-/// The fault link of a stopped replica, through its peers' raft ports.
+/// The fault link through the raft ports of a replica's peers. It has its own connections, which no link fault affects.
 struct PeerLink {
     peers: Peers,
     others: Vec<ReplicaId>,
@@ -162,14 +164,22 @@ pub async fn hold_replica(
 ///
 /// # Errors
 /// If the replica's folder is unusable.
-pub fn start_host(hub: &Hub, config: &ControllerConfig, guard: &GuardCommand) -> anyhow::Result<()> {
+pub fn start_host(
+    hub: &Hub,
+    config: &ControllerConfig,
+    certificates: &Certificates,
+    guard: &GuardCommand,
+    cancel: &CancellationToken,
+) -> anyhow::Result<()> {
     let own = FaultTarget::Replica(config.name.as_str().into());
     let (orders, wanted) = watch::channel(Vec::new());
-    // Replicas are never partitioned, so the gate is unused.
+    // Replicas have no sessions to close, so the gate is unused.
     let (closed, _gate) = Gate::new();
-    let link = OwnLink { hub: hub.clone(), own: own.clone() };
+    let link = OwnLink { hub: hub.clone(), own: own.clone(), peers: PeerLink::new(config, certificates) };
     let folder = FaultFolder::open(&config.data_dir)?;
-    let wires = Wires { closed, cluster: None, orders: wanted };
+    let effects = hub.peers().effects().clone();
+    tokio::spawn(effects.clone().release_disk_at(cancel.clone().cancelled_owned()));
+    let wires = Wires { closed, outage: None, effects, orders: wanted };
     let host = Host::recover(folder, link, guard.clone(), wires)?;
     tokio::spawn(host.run());
     tokio::spawn(follow(hub.clone(), own, orders));

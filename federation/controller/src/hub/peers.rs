@@ -10,6 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use hyper_util::rt::TokioIo;
 use muster_api::Route;
+use muster_chaos_inject::{Effects, FaultyStream};
 use muster_consensus::{Outbound, Outbox, ReplicaId};
 use muster_proto::hub::pb::http_chunk::Part;
 use muster_proto::hub::pb::propose_reply::End;
@@ -72,6 +73,7 @@ pub struct Peers {
     /// Packs have connections of their own, so that they never delay raft.
     store_channels: Arc<BTreeMap<ReplicaId, Channel>>,
     dials: Arc<BTreeMap<ReplicaId, Dial>>,
+    effects: Effects,
 }
 
 /// How a replica is dialled.
@@ -80,18 +82,21 @@ struct Dial {
     address: Address,
     replica: Arc<str>,
     certificates: Certificates,
+    effects: Effects,
 }
 
 impl Peers {
     /// Lazy connections to every replica of the configuration but this one.
     pub fn new(config: &ControllerConfig, certificates: &Certificates) -> Peers {
         let (mut channels, mut dials) = (BTreeMap::new(), BTreeMap::new());
+        let effects = Effects::default();
         for replica in config.replicas.iter().filter(|replica| replica.name != config.name) {
             let Some(id) = ReplicaId::new(replica.id) else { continue };
             let dial = Dial {
                 address: replica.raft.clone(),
                 replica: replica.name.as_str().into(),
                 certificates: certificates.clone(),
+                effects: effects.clone(),
             };
             channels.insert(id, lazy_channel(dial.clone()));
             dials.insert(id, dial);
@@ -101,7 +106,13 @@ impl Peers {
             channels: Arc::new(channels),
             store_channels: Arc::new(store_channels),
             dials: Arc::new(dials),
+            effects,
         }
+    }
+
+    /// Returns the injected faults that these connections obey. Those of a running hub are the replica's faults.
+    pub fn effects(&self) -> &Effects {
+        &self.effects
     }
 
     /// Returns the file store's connection to each of the other replicas.
@@ -298,16 +309,18 @@ fn endpoint(address: &Address) -> Endpoint {
 }
 
 fn lazy_channel(dial: Dial) -> Channel {
-    let Dial { address, replica, certificates } = dial;
+    let Dial { address, replica, certificates, effects } = dial;
     endpoint(&address).connect_with_connector_lazy(tower::service_fn(move |_: http::Uri| {
         // The certificate and trust roots may have changed since the last dial.
         let tls = certificates.client_to_replica(&replica).map_err(std::io::Error::other);
         let Address { host, port } = address.clone();
+        let effects = effects.clone();
         async move {
             let connector = TlsConnector::from(Arc::new(tls?));
+            effects.wait_to_connect().await;
             let tcp = TcpStream::connect((&*host.to_str(), port)).await?;
             tcp.set_nodelay(true)?;
-            let tls = connector.connect(host, tcp).await?;
+            let tls = connector.connect(host, FaultyStream::new(tcp, effects)).await?;
             Ok::<_, std::io::Error>(TokioIo::new(tls))
         }
     }))

@@ -10,6 +10,7 @@ use std::time::Duration;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
+use muster_chaos_inject::{Effects, FaultyStream};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
@@ -37,11 +38,12 @@ pub struct Connection {
     pub peer: Option<Peer>,
 }
 
-/// Serves a TLS port until it is cancelled.
+/// Serves a TLS port until it is cancelled. Its connections obey the link faults of `effects`.
 pub async fn serve(
     listener: TcpListener,
     certificates: Certificates,
     auth: ClientAuth,
+    effects: Effects,
     router: axum::Router,
     cancel: CancellationToken,
 ) {
@@ -49,8 +51,9 @@ pub async fn serve(
         let acceptor = TlsAcceptor::from(certificates.server(auth));
         let router = router.clone();
         let cancel = cancel.clone();
+        let effects = effects.clone();
         async move {
-            let Some((tls, connection)) = handshake(tcp, address, acceptor).await else { return };
+            let Some((tls, connection)) = handshake(tcp, address, acceptor, effects).await else { return };
             // The API admits a user's connection itself, once it has checked the credential.
             let is_own = matches!(connection.peer, Some(Peer::Member(_) | Peer::Replica(_)));
             if is_own && auth != ClientAuth::Optional {
@@ -106,8 +109,10 @@ async fn handshake(
     tcp: TcpStream,
     address: SocketAddr,
     acceptor: TlsAcceptor,
-) -> Option<(tokio_rustls::server::TlsStream<TcpStream>, Connection)> {
+    effects: Effects,
+) -> Option<(tokio_rustls::server::TlsStream<FaultyStream<TcpStream>>, Connection)> {
     tcp.set_nodelay(true).ok()?;
+    let tcp = FaultyStream::new(tcp, effects);
     let tls = match tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(tcp)).await {
         Ok(Ok(tls)) => tls,
         Ok(Err(error)) => {

@@ -1,5 +1,6 @@
 //! Starts one replica and connects its ports to the other modules.
 
+mod faulty_disk;
 mod metrics;
 mod ops;
 mod proxy;

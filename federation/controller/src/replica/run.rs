@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use futures::future::LocalBoxFuture;
-use muster_chaos_inject::GuardCommand;
+use muster_chaos_inject::{Effects, GuardCommand};
 use muster_consensus::log_store::{self, SegmentLogStore, SegmentOptions};
 use muster_consensus::{
     ClusterId, Driver, DriverConfig, Identity, Membership, ReplicaId, Runtime, RuntimeConfig,
@@ -21,6 +21,7 @@ use muster_proto::raft::pb::peer_transport_server::PeerTransportServer;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
+use super::faulty_disk::FaultyDisk;
 use super::metrics::Metrics;
 use super::ops;
 use super::proxy::Proxy;
@@ -89,8 +90,8 @@ async fn run_unboxed(
         .with_context(|| StartError::Folder(config.data_dir.clone()))?;
     let archive = Archive::new(&config.data_dir, config.finished_jobs_bytes());
     let (machine, published) = HubMachine::new(history.clone(), archive);
-    let driver = open_driver(&config, identity, machine)?;
     let peers = Peers::new(&config, &certificates);
+    let driver = open_driver(&config, identity, machine, peers.effects())?;
     let outbox = peers.start_outbox(id, group);
     let (handle, stopped) = Runtime::start(driver, RuntimeConfig::default(), outbox);
     let parts = HubParts {
@@ -106,7 +107,7 @@ async fn run_unboxed(
     };
     let hub = Hub::new(parts);
     start_upkeep(&config, &hub, &vault, &cancel);
-    chaos::start_host(&hub, &config, &guard)?;
+    chaos::start_host(&hub, &config, &certificates, &guard, &cancel)?;
     let sealing = Sealing::start(&config, &hub, vault, certificates.clone(), &cancel);
     let edges = Edges::start(&config, &own, &hub, published.batches, sealing, &cancel)?;
     edges.serve(ports, &config, group, &certificates, &cancel);
@@ -145,10 +146,13 @@ fn open_driver(
     config: &ControllerConfig,
     identity: Identity,
     machine: HubMachine,
+    effects: &Effects,
 ) -> anyhow::Result<Driver<SegmentLogStore, HubMachine>> {
     let folder = config.data_dir.join("raft");
     let unusable = || StartError::Folder(config.data_dir.clone());
-    let store = SegmentLogStore::open(&SegmentOptions::new(&folder, identity)).with_context(unusable)?;
+    let disk = Box::new(FaultyDisk(effects.clone()));
+    let store =
+        SegmentLogStore::open_with(&SegmentOptions::new(&folder, identity), disk).with_context(unusable)?;
     let voters = config.names().into_keys();
     let mut settings =
         DriverConfig { bootstrap: Some(Membership::of_voters(voters)), ..DriverConfig::default() };
@@ -320,12 +324,14 @@ impl Edges {
         let agents = FederationServer::new(self.agents).max_decoding_message_size(AGENT_MESSAGE_MAX);
         let agents =
             tonic::service::Routes::new(agents).add_service(files_service(self.uploads)).into_axum_router();
-        let serve =
-            |port, auth, router| listen::serve(port, certificates.clone(), auth, router, cancel.clone());
-        tokio::spawn(serve(ports.raft, ClientAuth::Required, raft));
-        tokio::spawn(serve(ports.agents, ClientAuth::Members, agents));
+        let serve = |port, auth, effects, router| {
+            listen::serve(port, certificates.clone(), auth, effects, router, cancel.clone())
+        };
+        tokio::spawn(serve(ports.raft, ClientAuth::Required, store.hub.peers().effects().clone(), raft));
+        // The other ports carry aborts, so no link fault applies to them.
+        tokio::spawn(serve(ports.agents, ClientAuth::Members, Effects::default(), agents));
         for port in ports.api {
-            tokio::spawn(serve(port, ClientAuth::Optional, self.api.clone()));
+            tokio::spawn(serve(port, ClientAuth::Optional, Effects::default(), self.api.clone()));
         }
         let metrics = Metrics { store, denials: self.denials, data_dir: config.data_dir.clone() };
         tokio::spawn(ops::serve(ports.ops, metrics, cancel.clone()));

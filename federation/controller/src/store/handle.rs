@@ -13,7 +13,7 @@ use muster_files::{
 };
 use muster_kubeapi::kinds::secret_data;
 use muster_kubeapi::status::{Reason, Status};
-use muster_model::{BucketSource, ContentDigest, Key, Kind, TimeMs, kinds};
+use muster_model::{BucketSource, ContentDigest, FaultKind, Key, Kind, TimeMs, kinds};
 use muster_proto::federation::pb::{FilesRequest, FilesResponse};
 use parking_lot::Mutex;
 use tokio::sync::RwLock;
@@ -144,6 +144,7 @@ impl Store {
 
     /// Returns a verified pack.
     pub async fn read(&self, key: &PackKey) -> Result<Bytes, Error> {
+        self.check_outage()?;
         if let Some(bytes) = read_or_discard(&self.disk.packs, key).await? {
             return Ok(bytes);
         }
@@ -174,10 +175,12 @@ impl Store {
 
     /// Stores a verified pack in the bucket, or on a majority of the disks.
     pub async fn write(&self, key: &PackKey, bytes: Bytes) -> Result<(), Error> {
+        self.check_outage()?;
         self.protect([key.clone()]).await;
         if let Some(bucket) = &self.bucket {
             return bucket.packs().write(key, bytes).await;
         }
+        self.check_full_disk()?;
         tokio::try_join!(self.disk.write_upload(key, bytes.clone()), self.replicas.push(key, &bytes))
             .map(drop)
     }
@@ -215,6 +218,7 @@ impl Store {
     }
 
     async fn serve_replica(&self, request: FilesRequest) -> Result<Bytes, Error> {
+        self.check_outage()?;
         let key = parse_uri(&request.uri).ok_or_else(|| Error::invalid("the URI names no pack"))?;
         match request.method.as_str() {
             "GET" => {
@@ -224,6 +228,7 @@ impl Store {
             "PUT" if request.body.len() <= PACK_BYTES_MAX => {
                 let bytes = verified(key.digest, request.body).await.ok_or(Error::Damaged(key.digest))?;
                 self.protect([key.clone()]).await;
+                self.check_full_disk()?;
                 self.disk.write_upload(&key, bytes).await?;
             }
             "POST" => {
@@ -233,6 +238,23 @@ impl Store {
             _ => return Err(Error::invalid("the method is unknown, or the pack is too large")),
         }
         Ok(Bytes::new())
+    }
+
+    fn check_outage(&self) -> Result<(), Error> {
+        if self.hub.peers().effects().refuses(FaultKind::StoreOutage) {
+            return Err(Error::Unavailable(
+                "an injected fault makes the store unreachable; see `muster chaos list`".to_owned(),
+            ));
+        }
+        Ok(())
+    }
+
+    fn check_full_disk(&self) -> Result<(), Error> {
+        if self.hub.peers().effects().refuses(FaultKind::FullDisk) {
+            let message = "an injected fault makes the disk full; see `muster chaos list`".to_owned();
+            return Err(Error::Refused { status: 507, message });
+        }
+        Ok(())
     }
 
     /// Brings all packs of a tree to this replica's disk.
@@ -250,6 +272,7 @@ impl Store {
         if bytes.len() != size as usize {
             return Err(wrong_size(&key));
         }
+        self.check_full_disk()?;
         self.disk.write(&key, bytes).await
     }
 

@@ -23,6 +23,10 @@ pub fn ready(hub: &Hub) -> (StatusCode, &'static str) {
     if status.replica.leader.is_none() {
         return (StatusCode::SERVICE_UNAVAILABLE, "no leader");
     }
+    // A leader with a stalled disk never learns that it was replaced, and would keep attracting the requests that abort the fault.
+    if hub.peers().effects().may_stall() {
+        return (StatusCode::SERVICE_UNAVAILABLE, "a fault is injected into its link or disk");
+    }
     if hub.view().borrow().state.get(&muster_model::Key::namespace("default")).is_none() {
         return (StatusCode::SERVICE_UNAVAILABLE, "the log is being applied");
     }

@@ -6,14 +6,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use kube::api::Api;
-use muster_chaos_inject::ClusterFaults;
 use muster_model::{Location, PriceClass};
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::calls::{CallError, Calls};
-use super::chaos::carry_out;
 use super::connect::{Access, ConnectError};
 use super::courier::Courier;
 use super::device_watch::follow_devices;
@@ -79,7 +77,6 @@ impl KubernetesBackend {
         state: &Path,
         PodExtras { fence, dataset_volume, namespaces }: PodExtras,
     ) -> Result<KubernetesBackend, ConnectError> {
-        let (faults, wanted) = watch::channel(ClusterFaults::default());
         let marks = Marks::open(state).map_err(ConnectError::State)?;
         let view = Arc::new(View::new(owner));
         marks.all().iter().filter(|(_, mark)| !mark.has_ended).for_each(|(id, _)| view.look_again(id));
@@ -127,16 +124,12 @@ impl KubernetesBackend {
             recorded: Mutex::default(),
             gone_since: Timers::default(),
             owner_requested: Timers::default(),
-            faults,
+            outage,
             listed,
             tasks: Mutex::new(tasks),
         });
-        let (sweeper, breaker) =
-            (sweep(Arc::downgrade(&inner)), carry_out(Arc::downgrade(&inner), wanted, outage));
-        let mut tasks = inner.tasks.lock().unwrap_or_else(PoisonError::into_inner);
-        tasks.spawn(sweeper);
-        tasks.spawn(breaker);
-        drop(tasks);
+        let sweeper = sweep(Arc::downgrade(&inner));
+        inner.tasks.lock().unwrap_or_else(PoisonError::into_inner).spawn(sweeper);
         Ok(KubernetesBackend { inner })
     }
 
@@ -292,8 +285,8 @@ impl Backend for KubernetesBackend {
         .boxed()
     }
 
-    fn faults(&self) -> Option<watch::Sender<ClusterFaults>> {
-        Some(self.inner.faults.clone())
+    fn outage(&self) -> Option<watch::Sender<bool>> {
+        Some(self.inner.outage.clone())
     }
 
     fn nodes(&self, query: NodeQuery) -> BoxFuture<'_, Result<Option<NodeList>, BackendError>> {

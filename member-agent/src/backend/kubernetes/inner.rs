@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use muster_chaos_inject::ClusterFaults;
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -52,8 +51,8 @@ pub(super) struct Inner {
     pub(super) gone_since: Timers,
     /// When an owner Job was last requested for a pod.
     pub(super) owner_requested: Timers,
-    /// The faults injected into the cluster.
-    pub(super) faults: watch::Sender<ClusterFaults>,
+    /// True while an injected fault fails all calls to the cluster.
+    pub(super) outage: watch::Sender<bool>,
     /// Whether the first lists of Pods and Nodes came.
     pub(super) listed: [watch::Receiver<bool>; 2],
     pub(super) tasks: Mutex<JoinSet<()>>,

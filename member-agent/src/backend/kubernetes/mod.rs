@@ -16,7 +16,6 @@ mod budgets;
 mod calls;
 mod causes;
 mod channels;
-mod chaos;
 mod claim_templates;
 mod connect;
 mod contact;

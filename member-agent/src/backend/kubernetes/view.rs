@@ -59,8 +59,6 @@ struct Known {
     words: Interner,
     /// Counts Node additions, removals and label changes.
     relabelled: u64,
-    /// Nodes closed by an injected fault.
-    struck: BTreeSet<String>,
     /// Whether the API server is unresponsive, so that the cache may be stale and nothing can start.
     is_silent: bool,
     /// The reason for the most recent failed call.
@@ -244,16 +242,6 @@ impl View {
         if known.is_silent { Arc::clone(&known.failure) } else { Arc::default() }
     }
 
-    /// Replaces the set of Nodes closed by injected faults.
-    pub(super) fn set_struck(&self, nodes: BTreeSet<String>) {
-        let mut known = self.lock();
-        if known.struck != nodes {
-            known.struck = nodes;
-            drop(known);
-            self.capacity_changed.send_replace(());
-        }
-    }
-
     /// Makes the agent and the sweeper recheck a pod whose mark changed.
     pub(super) fn look_again(&self, id: &PodId) {
         self.unreported.add(id);
@@ -374,11 +362,6 @@ impl View {
         }
         if known.is_silent && !mutant!(silent_nodes_stay_open) {
             nodes.values_mut().for_each(|node| node.closed = Some("its cluster does not answer".to_owned()));
-        }
-        for name in &known.struck {
-            if let Some(node) = nodes.get_mut(name) {
-                node.closed = Some("an injected fault makes it unschedulable".to_owned());
-            }
         }
         for taken in known.others.values() {
             if let Some(node) = nodes.get_mut(&*taken.node) {

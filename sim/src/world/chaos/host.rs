@@ -112,8 +112,6 @@ impl World {
                 return Some(Input::Removed { id, done: true });
             }
             Action::Gate { closed } => self.move_gate(host, closed),
-            // Simulated members run no clusters, and the hub admits no cluster faults for them.
-            Action::Cluster(_) => {}
             Action::Report { id, uid, news } => self.report_fault(host, id, uid, news),
             Action::Ask => self.ask_for_orders(host),
         }
