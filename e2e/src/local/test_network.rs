@@ -56,8 +56,20 @@ impl Namespace {
     /// Drops TCP connections that arrive through the cable, until the guard is dropped.
     #[must_use]
     pub fn refuse_inbound(&self) -> Firewall {
-        self.run("iptables", &format!("-w -I {INBOUND}")).expect("a rule");
-        Firewall(self.same())
+        self.filter(INBOUND)
+    }
+
+    /// Drops the packets between this member's namespace and the hub, until the guards are dropped.
+    #[must_use]
+    pub fn drop_packets(&self, cut: Cut) -> Vec<Firewall> {
+        let rules = [(Cut::FromHub, "INPUT -i hub -j DROP"), (Cut::FromMember, "OUTPUT -o hub -j DROP")];
+        let chosen = rules.into_iter().filter(|(direction, _)| cut == Cut::Both || cut == *direction);
+        chosen.map(|(_, rule)| self.filter(rule)).collect()
+    }
+
+    fn filter(&self, rule: &'static str) -> Firewall {
+        self.run("iptables", &format!("-w -I {rule}")).expect("a rule");
+        Firewall(self.same(), rule)
     }
 
     fn ip(&self, line: &str) -> Result<(), String> {
@@ -78,13 +90,13 @@ impl Namespace {
     }
 }
 
-/// Guard that keeps inbound connections out of a namespace.
-pub struct Firewall(Namespace);
+/// Guard that keeps a rule in the packet filter of a namespace.
+pub struct Firewall(Namespace, &'static str);
 
 impl Drop for Firewall {
     fn drop(&mut self) {
-        if let Err(reason) = self.0.run("iptables", &format!("-w -D {INBOUND}")) {
-            eprintln!("inbound connections stay refused: {reason}");
+        if let Err(reason) = self.0.run("iptables", &format!("-w -D {}", self.1)) {
+            eprintln!("packets are still dropped: {reason}");
         }
     }
 }

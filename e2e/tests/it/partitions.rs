@@ -9,6 +9,7 @@
 
 mod breaker;
 mod election;
+mod injected;
 
 use std::time::Duration;
 

@@ -4,17 +4,18 @@
 //! MUSTER_CHAOS_FAULTS=300 MUSTER_SEED=7 cargo test -p muster-e2e --test it chaos::many -- --nocapture
 //! ```
 //!
-//! The default is two rounds with a fixed seed. The test polls the hosts' own records and the process states instead of
-//! trusting the hub.
+//! The number applies to the faults on processes together, and to each of the other kinds. The default is a few rounds
+//! with a fixed seed. The tests poll the hosts' own records and the process states instead of trusting the hub.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use futures::future::join_all;
 use muster_e2e::local::{Federation, Options, until, until_within};
 use muster_sim::splitmix::SplitMix64;
 use nix::sys::signal::Signal;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::faults::{is_ready, state_of};
 use super::verbs::{faults, ms, muster, records};
@@ -24,6 +25,19 @@ const SLACK_MS: i64 = 1_000;
 
 /// How long a process that was started may take to read what its folder holds.
 const BOOT: Duration = Duration::from_millis(400);
+
+/// The faults that one host can have at the same time. The first six also fit replicas.
+const OVERLAPPING: [&str; 9] = [
+    "store-outage",
+    "delay",
+    "bandwidth",
+    "slow-disk",
+    "full-disk",
+    "silence",
+    "gpu-failure",
+    "spot-notice",
+    "zone-loss",
+];
 
 struct Begun {
     id: String,
@@ -42,15 +56,8 @@ async fn all_faults_end_in_time_whoever_is_killed() {
     let (mut late, mut kills) = (Vec::new(), 0);
     while late.len() < wanted as usize {
         let begun = begin_a_round(&federation, &mut random).await;
-        let ends = begun.iter().map(|fault| fault.expires).max().expect("five faults");
-        let mut last_seen = BTreeMap::new();
-        while now_ms() < ends + SLACK_MS {
-            if now_ms() < ends && random.below(12) == 0 {
-                kills += kill_some(&federation, &mut random);
-            }
-            look(&federation, &begun, &mut last_seen);
-            tick().await;
-        }
+        let (last_seen, killed) = watch_and_kill(&federation, &begun, &mut random).await;
+        kills += killed;
         let overdue = |fault: &Begun| last_seen.get(&fault.id).map_or(0, |seen: &i64| seen - fault.expires);
         late.extend(begun.iter().map(overdue));
         let worst = begun.iter().max_by_key(|fault| overdue(fault)).expect("five faults");
@@ -66,6 +73,103 @@ async fn all_faults_end_in_time_whoever_is_killed() {
     );
     assert!(kills as usize >= late.len() / 5, "{kills} kills");
     until("no residue", || async { records(&federation).is_empty().then_some(()) }).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn faults_on_links_disks_and_nodes_end_in_time_whoever_is_killed() {
+    let wanted = from_environment("MUSTER_CHAOS_FAULTS", 2) as usize;
+    let seed = from_environment("MUSTER_SEED", 5);
+    println!("MUSTER_CHAOS_FAULTS={wanted} MUSTER_SEED={seed}");
+    let federation = Federation::start_in_memory(&Options::default());
+    let mut random = SplitMix64(seed);
+    let mut late = BTreeMap::from(OVERLAPPING.map(|kind| (kind, Vec::new())));
+    let mut kills = 0;
+    let mut rounds = 0;
+    while kills == 0 || late.values().any(|times| times.len() < wanted) {
+        rounds += 1;
+        assert!(rounds <= wanted + 5, "too few faults were injected: {late:?}");
+        let begun = begin_overlapping(&federation, &mut random).await;
+        let pids: Vec<i32> = begun.iter().map(|fault| federation.pid(&fault.target)).collect();
+        let (last_seen, killed) = watch_and_kill(&federation, &begun, &mut random).await;
+        kills += killed;
+        all_is_told(&federation, &begun).await;
+        let told =
+            until("the faults", || async { Some(faults(&federation).await).filter(|all| !all.is_empty()) })
+                .await;
+        for (fault, pid) in begun.iter().zip(pids) {
+            // A fault that was never seen in effect proves nothing.
+            let Some(mut end) = last_seen.get(&fault.id).copied() else { continue };
+            // A host that has lived throughout also reports when its last effect was undone.
+            if federation.pid(&fault.target) == pid {
+                end = end.max(ms(&told.iter().find(|it| it["id"] == fault.id).unwrap()["revertedAt"]));
+            }
+            assert!(end - fault.expires < SLACK_MS, "{}: {} ms", fault.id, end - fault.expires);
+            late.entry(fault.kind).or_default().push(end - fault.expires);
+        }
+    }
+    for (kind, times) in late {
+        println!(
+            "{kind}: {} faults, the latest reverted {} ms after its end",
+            times.len(),
+            times.iter().max().unwrap()
+        );
+    }
+    println!("{kills} kills");
+    until("no residue", || async { records(&federation).is_empty().then_some(()) }).await;
+}
+
+/// Starts every kind on each member, and one kind on a replica.
+async fn begin_overlapping(federation: &Federation, random: &mut SplitMix64) -> Vec<Begun> {
+    let mut requests = Vec::new();
+    for member in federation.names("agent") {
+        until_within(Duration::from_secs(60), "contact", || is_ready(federation, &member)).await;
+        for kind in OVERLAPPING {
+            requests.push(request(federation, kind, member.clone(), 3_000 + random.below(1_500)));
+        }
+    }
+    let mut begun = join_all(requests).await;
+    let replicas = federation.names("controller");
+    let replica = replicas[random.index(replicas.len())].clone();
+    begun.push(request(federation, OVERLAPPING[random.index(6)], replica, 3_000).await);
+    begun.into_iter().flatten().collect()
+}
+
+/// Asks the API for a fault. It may refuse one while a killed process is still away.
+async fn request(federation: &Federation, kind: &'static str, target: String, millis: u64) -> Option<Begun> {
+    let mut body = json!({"kind": kind, "target": target, "for": format!("{millis}ms")});
+    match kind {
+        "delay" | "slow-disk" => body["delay"] = json!("100ms"),
+        "bandwidth" => body["rate"] = json!("16Ki"),
+        _ => {}
+    }
+    let body = Some(("application/json", body.to_string().into()));
+    let api = federation.api();
+    let reply = api.request_as(http::Method::POST, "/muster/v1/faults", "application/json", body).await;
+    let told = reply.ok()?.json().ok()?;
+    Some(Begun { id: told["id"].as_str()?.to_owned(), kind, target, expires: ms(&told["expiresAt"]) })
+}
+
+/// Kills processes at random until the faults expire. Returns when each was last seen in effect, and the number of kills.
+async fn watch_and_kill(
+    federation: &Federation,
+    begun: &[Begun],
+    random: &mut SplitMix64,
+) -> (BTreeMap<String, i64>, u64) {
+    let ends = begun.iter().map(|fault| fault.expires).max().unwrap_or(0);
+    let mut last_seen = BTreeMap::new();
+    let mut kills = 0;
+    loop {
+        // The last look comes after the slack, so that a late fault shows.
+        let is_last = now_ms() >= ends + SLACK_MS;
+        look(federation, begun, &mut last_seen);
+        if is_last {
+            return (last_seen, kills);
+        }
+        if !last_seen.is_empty() && now_ms() < ends && random.below(12) == 0 {
+            kills += kill_some(federation, random);
+        }
+        tick().await;
+    }
 }
 
 /// One fault for each member and one for a replica, of 2 to 5 seconds.

@@ -2,7 +2,7 @@
 
 use std::process::{Command, Output};
 
-use muster_e2e::local::{Federation, muster_exe};
+use muster_e2e::local::{Federation, muster_exe, until};
 use serde_json::Value;
 
 /// Runs `muster ARGS`.
@@ -52,4 +52,19 @@ pub fn records(federation: &Federation) -> Vec<std::path::PathBuf> {
         processes.iter().filter_map(|process| process["dataDir"].as_str().map(std::path::PathBuf::from));
     let entries = folders.filter_map(|folder| std::fs::read_dir(folder.join("faults")).ok());
     entries.flatten().flatten().map(|entry| entry.path()).collect()
+}
+
+/// Runs `muster chaos WORDS --for 5m`, and returns the fault's ID once its host, a child of `muster up`, has injected it.
+pub async fn inject(federation: &Federation, words: &str) -> String {
+    let line = format!("chaos {words} --for 5m");
+    let begun = json(federation, &line.split(' ').collect::<Vec<_>>());
+    let id = begun["id"].as_str().expect("an id").to_owned();
+    until(&format!("the injection of {id}"), || async {
+        let logs = std::fs::read_dir(federation.dir.join("logs")).ok()?;
+        let text: String =
+            logs.flatten().filter_map(|log| std::fs::read_to_string(log.path()).ok()).collect();
+        text.lines().any(|line| line.contains("fault injected") && line.contains(&id)).then_some(())
+    })
+    .await;
+    id
 }
