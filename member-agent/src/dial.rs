@@ -93,7 +93,7 @@ type Stream = TokioIo<tokio_rustls::client::TlsStream<FaultyStream<TcpStream>>>;
 async fn connect(uri: Uri, replica: Replica) -> io::Result<Stream> {
     let host = uri.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
     let port = uri.port_u16().unwrap_or(443);
-    replica.effects.wait_to_connect().await;
+    replica.effects.wait_for_round_trip().await;
     let tcp = TcpStream::connect((host.as_str(), port)).await?;
     tcp.set_nodelay(true)?;
     let name = ServerName::try_from(host).map_err(io::Error::other)?;

@@ -86,8 +86,8 @@ impl Effects {
         self.0.is_stopping.store(true, Ordering::Relaxed);
     }
 
-    /// Waits as long as the handshake of a new TCP connection would, which needs both directions.
-    pub async fn wait_to_connect(&self) {
+    /// Waits as long as a TCP handshake or acknowledgement would, which needs both directions.
+    pub async fn wait_for_round_trip(&self) {
         for direction in [Direction::Outbound, Direction::Inbound] {
             self.pass(direction, Instant::now(), 0).await;
         }
@@ -103,6 +103,11 @@ impl Effects {
     #[inline]
     pub(crate) fn has_link_fault(&self) -> bool {
         self.0.has_link_fault.load(Ordering::Acquire)
+    }
+
+    /// Returns the name of a fault that silences either direction.
+    pub(crate) fn silence(&self) -> Option<Arc<str>> {
+        self.0.faults.borrow().iter().find(|fault| fault.is_silence()).map(|fault| Arc::clone(&fault.id))
     }
 
     /// Waits until some of the bytes that entered the link at `entered` may leave it, and returns their number.

@@ -62,11 +62,24 @@ async fn silence_holds_bytes_and_the_close_in_its_direction_until_it_ends() {
             let inbound = tokio::spawn(transfer(peer, own, count));
             let (own, peer) = connect(&effects);
             let outbound = tokio::spawn(transfer(own, peer, count));
-            assert!(timeout(LONG, effects.wait_to_connect()).await.is_err());
+            assert!(timeout(LONG, effects.wait_for_round_trip()).await.is_err());
             assert!(!end(&effects));
             assert_eq!((inbound.await.unwrap(), outbound.await.unwrap()), want, "{direction:?} {count}");
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn silence_in_one_direction_stalls_the_other_after_its_first_bytes() {
+    let effects = silence(Direction::Outbound);
+    let (mut own, mut peer) = connect(&effects);
+    peer.write_u8(1).await.unwrap();
+    assert_eq!(own.read_u8().await.unwrap(), 1);
+    tokio::time::advance(LONG).await;
+    peer.write_u8(2).await.unwrap();
+    assert!(timeout(LONG, own.read_u8()).await.is_err());
+    assert!(!end(&effects));
+    assert_eq!(own.read_u8().await.unwrap(), 2);
 }
 
 #[tokio::test(start_paused = true)]

@@ -6,11 +6,13 @@
 //! ```
 //!
 //! Bytes are held and never dropped, as TCP repeats lost packets. The end of a connection is held like its bytes.
+//! A silence in one direction also loses the acknowledgements for the other, which stalls after its first bytes.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -26,6 +28,8 @@ const LANE_BYTES: usize = 1 << 20;
 const LANE_CHUNKS: usize = 4_096;
 /// The longest time for which a dropped connection stays open. Muster's keepalives give up sooner.
 const LINGER: Duration = Duration::from_secs(60);
+/// The time for which TCP sends new bytes without an acknowledgement: Linux's shortest retransmission timeout.
+const UNACKNOWLEDGED_MAX: Duration = Duration::from_millis(200);
 
 /// The socket under a [`FaultyStream`].
 pub trait Socket: AsyncRead + AsyncWrite + Unpin + Send + 'static {}
@@ -56,6 +60,8 @@ struct Lane {
     /// The bytes of the first chunk that may leave.
     allowed: Option<usize>,
     waiting: Option<Pin<Box<dyn Future<Output = usize> + Send>>>,
+    /// The last silence, and the time of the first chunk under it.
+    unacknowledged: Option<(Arc<str>, Instant)>,
 }
 
 impl<S: Socket> FaultyStream<S> {
@@ -225,7 +231,17 @@ impl Lane {
             let effects = effects.clone();
             let entered = *entered;
             let count = bytes.len();
-            Box::pin(async move { effects.pass(direction, entered, count).await })
+            let is_stalled = effects.silence().is_some_and(|silence| {
+                self.unacknowledged.take_if(|(earlier, _)| *earlier != silence);
+                let (_, first) = self.unacknowledged.get_or_insert((silence, entered));
+                entered > *first + UNACKNOWLEDGED_MAX
+            });
+            Box::pin(async move {
+                if is_stalled {
+                    effects.wait_for_round_trip().await;
+                }
+                effects.pass(direction, entered, count).await
+            })
         });
         let allowed = ready!(waiting.as_mut().poll(cx));
         self.waiting = None;

@@ -5,7 +5,7 @@
 //! MUSTER_PARTITIONS=all cargo test -p muster-e2e --test it partitions -- --nocapture
 //! ```
 //!
-//! By default the breaker test is skipped, because it takes a minute.
+//! By default the breaker test and the injected silences in one direction are skipped, because each takes a minute.
 
 mod breaker;
 mod election;

@@ -51,12 +51,14 @@ async fn compare(network: &TestNetwork, cut: Cut, direction: &str) {
     println!(
         "{direction}, ms with the filter and injected: suspected and granted again {lost:?}, ready {back:?}"
     );
-    for (real, injected) in [(lost[0].0, lost[1].0), (lost[0].1, lost[1].1), (back[0], back[1])] {
+    for (real, injected) in [(lost[0].0, lost[1].0), (lost[0].1, lost[1].1)] {
         assert!(
             real.abs_diff(injected) <= SAME_WITHIN_MS,
             "{real} ms with the filter, {injected} ms injected"
         );
     }
+    // Behind the filter, a new connection also waits for the kernel to repeat its SYN, so only one bound is certain.
+    assert!(back[1] <= back[0] + SAME_WITHIN_MS, "{back:?}");
     until("the same attempts", || async {
         let phases = first.phases(federation).await;
         (phases.len() == 2 && phases == second.phases(federation).await).then_some(())

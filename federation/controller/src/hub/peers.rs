@@ -317,7 +317,7 @@ fn lazy_channel(dial: Dial) -> Channel {
         let effects = effects.clone();
         async move {
             let connector = TlsConnector::from(Arc::new(tls?));
-            effects.wait_to_connect().await;
+            effects.wait_for_round_trip().await;
             let tcp = TcpStream::connect((&*host.to_str(), port)).await?;
             tcp.set_nodelay(true)?;
             let tls = connector.connect(host, FaultyStream::new(tcp, effects)).await?;
