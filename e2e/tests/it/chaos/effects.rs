@@ -116,7 +116,7 @@ async fn gpus_nodes_and_zones_fail_on_process_and_simulated_members() {
     let names: Vec<&str> = members.iter().filter_map(|member| member["name"].as_str()).collect();
     let ids = futures::future::join_all(names.iter().map(|name| strike(federation, name))).await;
     heal_effective(federation, &ids).await;
-    for name in names {
+    for (name, id) in names.into_iter().zip(&ids) {
         until_gpus(federation, name, 4).await;
         until_member(federation, name, "to have no notice", |it| it["status"]["notices"].is_null()).await;
         if name.ends_with("spot") {
@@ -125,6 +125,11 @@ async fn gpus_nodes_and_zones_fail_on_process_and_simulated_members() {
                 0
             );
         } else {
+            let cause = format!("InjectedFault: killed by {id}");
+            until(&cause, || async {
+                pod_of(federation, name).await.to_string().contains(&cause).then_some(())
+            })
+            .await;
             // Only the rule for lost pods fails the job.
             until(&format!("{name} to fail"), || async {
                 condition(&federation.get(&job_path(name)).await?, "Failed")

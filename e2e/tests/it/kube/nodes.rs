@@ -17,6 +17,7 @@ pub(super) async fn all(world: &World) {
     a_node_is_drained_through_the_hub(world).await;
     a_node_that_is_killed_on_purpose_loses_no_job(world).await;
     pods_that_are_killed_on_purpose_start_again(world).await;
+    a_failed_gpu_costs_its_pod_and_comes_back(world).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -163,6 +164,23 @@ async fn pods_that_are_killed_on_purpose_start_again(world: &World) {
     assert_eq!(fault["state"], "reverted", "{fault:#}");
 }
 
+async fn a_failed_gpu_costs_its_pod_and_comes_back(world: &World) {
+    let mut job = world.job("burnt", LASTS);
+    job["spec"]["template"]["spec"]["containers"][0]["resources"]["limits"]["nvidia.com/gpu"] = json!("1");
+    let here = start(world, "burnt", job).await;
+    let words = ["chaos", "gpu-failure", &here.name, "--node", &here.node(), "--for", "5m"];
+    let fault = shown(&world.federation, &words);
+    world.kubectl.ok("wait --for=jsonpath={.status.failed}=1 job/burnt --timeout=90s").await;
+    until_within(PATIENCE, "one GPU less, and the cause in an Event", || async {
+        let is_named = world.kubectl.ok("get events").await.contains("InjectedFault: killed by gpu-failure");
+        (is_named && books(world, here).await["total"] == COUNT - 1).then_some(())
+    })
+    .await;
+    shown(&world.federation, &["chaos", "abort", fault["id"].as_str().expect("an id")]);
+    whole_again(world, here).await;
+    world.finish("burnt").await;
+}
+
 /// Injects a fault at a cluster.
 async fn strike(world: &World, cluster: &Handle, kind: &str, time: &str) -> String {
     let fault = shown(&world.federation, &["chaos", kind, &cluster.name, "--for", time]);
@@ -171,7 +189,10 @@ async fn strike(world: &World, cluster: &Handle, kind: &str, time: &str) -> Stri
 
 /// Submits an unpinned job that runs until it is finished, and returns its cluster.
 async fn runs<'a>(world: &'a World, name: &str) -> &'a Handle {
-    let mut job = world.job(name, LASTS);
+    start(world, name, world.job(name, LASTS)).await
+}
+
+async fn start<'a>(world: &'a World, name: &str, mut job: Value) -> &'a Handle {
     job["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] = json!(1);
     world.kubectl.ok_with("apply -f -", job).await;
     world.kubectl.ok(&format!("wait --for=jsonpath={{.status.ready}}=1 job/{name} --timeout=90s")).await;
