@@ -27,7 +27,6 @@ mod identity;
 pub mod inspect;
 mod leading;
 mod members;
-mod placed_jobs;
 mod policies;
 mod pricing;
 mod random;

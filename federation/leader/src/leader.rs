@@ -14,7 +14,7 @@ use muster_model::{
     Answer, Cluster, Command, Epoch, Event, JobSpec, Key, MemberName, Object, Readiness, TimeMs, ToMember,
     kinds,
 };
-use muster_placement::{PlacementReport, View, explain, explain_job};
+use muster_placement::{PlacementReport, View, explain, explain_job, summarize_job};
 
 use crate::breaker::Breaker;
 use crate::burst::{BurstTracker, PoolOutlook};
@@ -166,6 +166,16 @@ impl Leader {
         Some(explain_job(&self.planner.view, job, self.state.get(job)?.job()?, now))
     }
 
+    /// Returns only the summary of that explanation, which is cheaper.
+    pub fn summarize_stored(&self, job: &Key, now: TimeMs) -> Option<String> {
+        Some(summarize_job(&self.planner.view, job, self.state.get(job)?.job()?, now))
+    }
+
+    /// How many jobs wait, by kind and namespace. The keys have no name.
+    pub fn waiting_counts(&self) -> &BTreeMap<Key, u64> {
+        self.planner.view.waiting_counts()
+    }
+
     /// The jobs that wait for a place, the next one first.
     pub fn waiting_in_order(&self) -> impl Iterator<Item = &Key> {
         self.planner.view.waiting_in_order()
@@ -174,11 +184,6 @@ impl Leader {
     /// A waiting job's number in the queue, from 1. O(jobs ahead).
     pub fn position(&self, job: &Key) -> Option<u64> {
         self.planner.view.position(job)
-    }
-
-    /// How many jobs wait for a place.
-    pub fn waiting(&self) -> usize {
-        self.planner.view.waiting()
     }
 
     /// Returns a burst pool's price, demand and scale-up decision. `None` if it does not exist.

@@ -27,7 +27,7 @@ mod report;
 mod request;
 
 pub use burst::{PoolDemand, pool_demand, pool_price};
-pub use cycle::explain::{explain, explain_job, explain_queue};
+pub use cycle::explain::{explain, explain_job, explain_queue, summarize_job};
 pub use cycle::plan;
 pub use cycle::prefetch::plan_prefetch;
 pub use known::outcome::PlacementPlan;

@@ -8,7 +8,7 @@ import { useLayoutEffect, useRef, useState } from '../vendor/hooks.js';
 
 /** @typedef {{ currentTarget: HTMLInputElement }} FieldEvent */
 
-const TYPING_MS = 120;
+const TYPING_MS = 60;
 
 /** @type {(name: string, value: string | undefined) => string} */
 const filtered = (name, value) => linkWith({ [name]: value, offset: undefined, before: undefined });

@@ -51,6 +51,23 @@ impl<'a> Filter<'a> {
         Filter { state, visible, namespaces, local_queues }
     }
 
+    /// Counts the selected jobs without a search, unless the selection depends on their queues or names.
+    fn count(&self, leader: &Leader) -> Option<u64> {
+        if self.local_queues.is_some() {
+            return None;
+        }
+        let mut total = 0;
+        for (group, count) in leader.waiting_counts() {
+            let covers = |namespace: &str| namespace.is_empty() || *namespace == *group.namespace;
+            if self.visible.shows(group) {
+                total += count;
+            } else if self.visible.namespaces(group.kind.as_str()).into_iter().any(covers) {
+                return None;
+            }
+        }
+        Some(total)
+    }
+
     fn shows(&self, job: &Key) -> bool {
         // The namespace comes first, because it rules out most jobs without a look at the state.
         let is_in = |local: &Key| {
@@ -69,12 +86,11 @@ impl Waiting {
     pub(super) fn of(leader: &Leader, limit: usize, filter: &Filter<'_>) -> Waiting {
         let shown =
             || leader.waiting_in_order().take(SEARCHED_MAX).zip(1..).filter(|(key, _)| filter.shows(key));
-        let first = shown().take(limit).filter_map(|(key, position)| {
-            let reason = leader.explain_stored(key, monotonic())?.summary();
+        let total = filter.count(leader).unwrap_or_else(|| shown().count() as u64);
+        let first = shown().take(limit.min(total as usize)).filter_map(|(key, position)| {
+            let reason = leader.summarize_stored(key, monotonic())?;
             Some(WaitingJob { key: key.clone(), position, reason })
         });
-        let is_whole = filter.visible.shows_everything() && filter.local_queues.is_none();
-        let total = if is_whole { leader.waiting() } else { shown().count() };
-        Waiting { total: total as u64, first: first.collect() }
+        Waiting { total, first: first.collect() }
     }
 }

@@ -11,7 +11,6 @@ use serde_json::json;
 
 use crate::clock::now;
 use crate::hub::{Hub, hub_principal};
-use crate::placed_jobs::placed_jobs;
 use crate::random::random_uid;
 
 /// The time between two checks while no book and no Placement changes.
@@ -59,7 +58,7 @@ fn view(state: &State) -> View {
 
 fn missing_events(state: &State) -> Vec<Command> {
     let view = view(state);
-    let placed = placed_jobs(state, |_| true);
+    let placed = state.placed_jobs(|_| true);
     let jobs = placed.iter().filter_map(|key| state.get(key));
     jobs.filter_map(|job| event(state, job, &over_cap(&view, job, state.attempts_of(job))?))
         .take(EVENTS_MAX)

@@ -1,5 +1,6 @@
 //! Finds the live attempts of a job, whether it holds one itself or has shares.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use muster_model::{
@@ -10,6 +11,11 @@ use muster_model::{
 use super::State;
 
 impl State {
+    /// Returns the wanted jobs that have an attempt or a reservation, without a look at the waiting ones.
+    pub fn placed_jobs(&self, is_wanted: impl Fn(&Key) -> bool) -> BTreeSet<Key> {
+        self.indexes.by_member.iter().map(|(_, holder)| holder.whole()).filter(is_wanted).collect()
+    }
+
     /// Returns a job's live shares.
     pub fn shares_of<'a>(&'a self, job: &'a Key) -> impl Iterator<Item = &'a Arc<Object>> {
         let start = Key::new(kinds::SHARE, &job.namespace, &format!("{}:", job.name));

@@ -35,9 +35,9 @@ fn an_attempt_that_a_silent_member_never_accepted_is_taken_back() {
     let word = hub.report("j", ReportedState::Accepted);
     let said = hub.wait(9_100);
     assert!(show(&said).contains("propose fence on a by NotAccepted: j"), "{}", show(&said));
-    let before = hub.leader.waiting();
+    let before = hub.leader.waiting_counts().values().sum::<u64>();
     hub.commit();
-    assert_eq!((before, hub.leader.waiting()), (0, 1), "the job waits again");
+    assert_eq!((before, hub.leader.waiting_counts().values().sum::<u64>()), (0, 1), "the job waits again");
     // A late acceptance changes nothing.
     tell(&mut hub, word);
     assert_ne!(state(&hub), Some(AttemptState::Accepted));

@@ -68,7 +68,7 @@ fn a_job_is_planned_as_soon_as_it_is_there_and_one_plan_is_under_way() {
         propose plan two on a
     "#]]
     .assert_eq(&show(&hub.commit()));
-    assert_eq!(hub.leader.waiting(), 0);
+    assert_eq!(hub.leader.waiting_counts().values().sum::<u64>(), 0);
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use muster_model::{DurationMs, Job, JobSpec, Key, MemberName, PriceClass, TimeMs};
+use muster_model::{DurationMs, Job, JobSpec, Key, MemberName, PendingReason, PriceClass, TimeMs};
 use muster_quota::Quotas;
 
 use super::admission::Growth;
@@ -75,6 +75,27 @@ pub fn explain_job(view: &View, key: &Key, job: &Job, now: TimeMs) -> PlacementR
     report
 }
 
+/// Returns the summary of [`explain_job`]. For a job that waits for quota, it skips the report on each member.
+pub fn summarize_job(view: &View, key: &Key, job: &Job, now: TimeMs) -> String {
+    let of_whole_report = || explain_job(view, key, job, now).summary();
+    let Some(summary) = wait_for_quota(view, key, job, now) else { return of_whole_report() };
+    debug_assert_eq!(summary, of_whole_report());
+    summary
+}
+
+fn wait_for_quota(view: &View, key: &Key, job: &Job, now: TimeMs) -> Option<String> {
+    let queue = explain_queue(view, key, job, now)?;
+    if queue.obstacle.as_ref()?.reason == PendingReason::TopologyPlacementFailed {
+        return None;
+    }
+    let own_spec = queued_spec(job, view.queue().uid(key).unwrap_or_default());
+    let spec = within_flavors(view, &own_spec, &queue.flavors);
+    if Hold::of(&spec).is_some() || Cycle::new(view, now).demand_of(key, &spec).is_err() {
+        return None;
+    }
+    queue.summary(None)
+}
+
 /// Explains only a job's standing in its queue. Returns `None` if it has no queue.
 pub fn explain_queue(view: &View, key: &Key, job: &Job, now: TimeMs) -> Option<QueueReport> {
     job.workload.as_ref()?;
@@ -84,6 +105,19 @@ pub fn explain_queue(view: &View, key: &Key, job: &Job, now: TimeMs) -> Option<Q
 }
 
 impl Cycle<'_> {
+    /// Returns a job's requirements, or the obstacle that holds it back on every member.
+    fn demand_of(&self, job: &Key, spec: &Arc<JobSpec>) -> Result<Demand, Rejected> {
+        let held_by = self.view.queue().held_by(job);
+        match held_by {
+            Some(member) if self.view.is_awaited(member) => Err(Rejected::NotTold(Arc::clone(&member.0))),
+            Some(member) => Err(Rejected::AttemptNotOver {
+                member: member.clone(),
+                is_drained: self.view.member(member).is_some_and(|it| it.cluster().is_draining()),
+            }),
+            None => self.resolve_within_quotas(job, spec, 1),
+        }
+    }
+
     /// Returns the split of all independent pods that could start now.
     fn explain_spread(&mut self, key: &Key, job: &Job, spec: &Arc<JobSpec>) -> Option<Split> {
         let priced = self.price(&key.namespace, spec, Scope::Everywhere).ok()?;
@@ -148,15 +182,7 @@ impl Cycle<'_> {
 
     fn explain(&self, position: &Position, spec: &Arc<JobSpec>) -> PlacementReport {
         let job = &position.job;
-        let held_by = self.view.queue().held_by(job);
-        let demand = match held_by {
-            Some(member) if self.view.is_awaited(member) => Err(Rejected::NotTold(Arc::clone(&member.0))),
-            Some(member) => Err(Rejected::AttemptNotOver {
-                member: member.clone(),
-                is_drained: self.view.member(member).is_some_and(|it| it.cluster().is_draining()),
-            }),
-            None => self.resolve_within_quotas(job, spec, 1),
-        };
+        let demand = self.demand_of(job, spec);
         let precedence = Precedence { position, bucket: &Bucket::of(spec) };
         let mut clusters: Vec<(Option<Score>, ClusterReport)> = match &demand {
             Ok(demand) => {

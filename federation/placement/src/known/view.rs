@@ -175,6 +175,11 @@ impl View {
         self.queue.len()
     }
 
+    /// How many jobs wait, by kind and namespace. The keys have no name.
+    pub fn waiting_counts(&self) -> &BTreeMap<Key, u64> {
+        self.queue.counts()
+    }
+
     /// The jobs that wait for a place, the next one first.
     pub fn waiting_in_order(&self) -> impl Iterator<Item = &Key> {
         self.queue.in_order()

@@ -86,6 +86,8 @@ pub struct Queue {
     pub lanes: Lanes,
     waiting: BTreeMap<Key, Waiting>,
     order: BTreeSet<Position>,
+    /// The number of jobs by kind and namespace, under a key without a name.
+    counts: BTreeMap<Key, u64>,
     classes: BTreeMap<ClassId, Class>,
     /// The first job of each class that still has to be tried.
     open: BTreeMap<Position, ClassId>,
@@ -112,6 +114,7 @@ impl Queue {
         held_by: Option<&MemberName>,
     ) {
         self.remove(key);
+        *self.counts.entry(group_of(key)).or_default() += 1;
         let class = match held_by {
             Some(member) => Slot::Held(member.clone()),
             None if job.workload.as_ref().is_some_and(|workload| workload.is_paused()) => Slot::Paused,
@@ -137,6 +140,12 @@ impl Queue {
     pub fn remove(&mut self, key: &Key) {
         let Some(Waiting { position, class, .. }) = self.waiting.remove(key) else { return };
         self.order.remove(&position);
+        match self.counts.get_mut(&group_of(key)) {
+            Some(count) if *count > 1 => *count -= 1,
+            _ => {
+                self.counts.remove(&group_of(key));
+            }
+        }
         let Slot::Class(id) = class else { return };
         self.change(id, |class| {
             let mut class = class?;
@@ -334,11 +343,20 @@ impl Queue {
         self.waiting.len()
     }
 
+    /// How many jobs wait, by kind and namespace.
+    pub fn counts(&self) -> &BTreeMap<Key, u64> {
+        &self.counts
+    }
+
     /// A job's number in the queue, from 1. O(jobs ahead).
     pub fn number(&self, key: &Key) -> Option<u64> {
         let waiting = self.waiting.get(key)?;
         Some(self.order.range(..&waiting.position).count() as u64 + 1)
     }
+}
+
+fn group_of(job: &Key) -> Key {
+    Key { name: Arc::default(), ..job.clone() }
 }
 
 impl Bucket {

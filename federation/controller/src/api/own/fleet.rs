@@ -22,7 +22,6 @@ use crate::api::http::call::Call;
 use crate::api::http::respond::{self, Answered};
 use crate::api::http::{proxy_out, query, refusal};
 use crate::api::objects::lost;
-use crate::placed_jobs::placed_jobs;
 
 /// Maximum jobs explained per response; each is priced on every cluster.
 const EXPLAINED_MAX: u64 = 200;
@@ -63,7 +62,7 @@ pub async fn queue(call: &Call) -> Answered {
 
 /// Jobs that have a place once the attempts in the way have ended.
 fn reserved(state: &State, visible: &Visibility, queue: Option<&str>) -> Vec<WaitingJob> {
-    let placed = placed_jobs(state, |key| visible.shows(key));
+    let placed = state.placed_jobs(|key| visible.shows(key));
     let jobs = placed.iter().filter_map(|key| {
         let object = state.get(key)?;
         let reservation = object.job()?.reservation()?;

@@ -24,7 +24,6 @@ use crate::api::http::call::Call;
 use crate::api::http::respond::{self, Answered};
 use crate::api::http::{proxy_out, query, refusal};
 use crate::clock::now;
-use crate::placed_jobs::placed_jobs;
 
 /// The default number of jobs in a list.
 const JOBS: u64 = 100;
@@ -96,7 +95,7 @@ fn list(call: &Call, moment: &Moment<'_>, query: &UseQuery) -> UseList {
         query.cluster.as_deref().is_none_or(|cluster| cluster == attempt.assignment.member.as_str())
     };
     let mut found = Vec::new();
-    for key in &placed_jobs(moment.state, |key| visible.shows(key)) {
+    for key in &moment.state.placed_jobs(|key| visible.shows(key)) {
         let Some(job) = moment.state.get(key) else { continue };
         let attempts = moment.attempts(job);
         let states = moment.states(&attempts);

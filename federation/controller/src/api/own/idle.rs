@@ -25,7 +25,6 @@ use crate::api::http::call::{Call, check_level, parsed};
 use crate::api::http::respond::{self, Answered};
 use crate::api::http::{proxy_out, query, refusal};
 use crate::clock::now;
-use crate::placed_jobs::placed_jobs;
 use crate::upkeep::idle::{own_window, rule_of};
 
 /// The jobs of one answer.
@@ -136,7 +135,7 @@ fn idle_list(state: &State, fleet: &FleetUse, visible: &Visibility, trial: &Tria
     let rules = IdleRules::new(state, own_window);
     let mut idle = Vec::new();
     let mut unmeasured = 0;
-    for key in &placed_jobs(state, |key| visible.shows(key)) {
+    for key in &state.placed_jobs(|key| visible.shows(key)) {
         let Some(job) = state.get(key) else { continue };
         let attempts = || state.attempts_of(job).map(|(_, attempt)| attempt);
         let gpu_milli: u64 = attempts().map(|attempt| GpuStates::of(attempt, fleet).total()).sum();

@@ -73,9 +73,18 @@ struct Selection {
     limit: usize,
 }
 
+/// The value of a job in one column.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum SortValue<'a> {
+    Number(i64),
+    /// An empty text. Most waiting jobs have one as their cluster, and this compares faster.
+    Empty,
+    Text(&'a str),
+}
+
 /// A matching job with its value in the sorted column.
 struct Candidate<'a> {
-    value: (i64, &'a str),
+    value: SortValue<'a>,
     /// The position in the scan, which orders equal values without a look at the jobs.
     position: usize,
     key: &'a Key,
@@ -172,6 +181,7 @@ impl Selection {
         let mut counts = [0_u64; STATES.len()];
         let mut total = 0;
         let mut best = Vec::new();
+        let mut best_dropped = None;
         for (position, job) in roster.jobs(visible).chain(&archived).enumerate() {
             if !self.matches(&columns, &job.object) {
                 continue;
@@ -181,9 +191,13 @@ impl Selection {
                 continue;
             }
             total += 1;
-            best.push(Candidate { value: self.value(&columns, job), position, key: &job.object.key });
+            let candidate = Candidate { value: self.value(&columns, job), position, key: &job.object.key };
+            if best_dropped.as_ref().is_some_and(|dropped| self.compare(&candidate, dropped).is_gt()) {
+                continue;
+            }
+            best.push(candidate);
             if best.len() > 2 * (self.offset + self.limit) + SLACK {
-                self.drop_worst(&mut best);
+                best_dropped = self.drop_worst(&mut best);
             }
         }
         best.sort_unstable_by(|one, other| self.compare(one, other));
@@ -211,36 +225,39 @@ impl Selection {
             && (self.labels.is_empty() || has_labels())
     }
 
-    fn value<'a>(&self, columns: &Columns<'a>, job: &'a Brief) -> (i64, &'a str) {
+    fn value<'a>(&self, columns: &Columns<'a>, job: &'a Brief) -> SortValue<'a> {
+        use SortValue::{Empty, Number, Text};
         let object = &*job.object;
-        let number = |number: u64| (i64::try_from(number).unwrap_or(i64::MAX), "");
+        let number = |number: u64| Number(i64::try_from(number).unwrap_or(i64::MAX));
+        let text = |text: &'a str| if text.is_empty() { Empty } else { Text(text) };
         // Unmeasured jobs come last in both directions, so that `use` starts with the idlest job.
         let unmeasured = if self.is_descending { i64::MIN } else { i64::MAX };
         match self.column {
             Column::Created => number(job.created.0),
-            Column::Name => (0, &*object.key.name),
-            Column::Namespace => (0, &*object.key.namespace),
-            Column::Kind => (0, object.key.work().unwrap_or_default().1),
+            Column::Name => text(&object.key.name),
+            Column::Namespace => text(&object.key.namespace),
+            Column::Kind => text(object.key.work().unwrap_or_default().1),
             Column::State => number(job.rank as u64),
-            Column::User => (0, rows::user(object)),
-            Column::Queue => (0, columns.queue(object)),
-            Column::Priority => (object.job().map_or(0, |job| job.priority).into(), ""),
-            Column::Cluster => (0, clusters(object).next().unwrap_or_default()),
+            Column::User => text(rows::user(object)),
+            Column::Queue => text(columns.queue(object)),
+            Column::Priority => Number(object.job().map_or(0, |job| job.priority).into()),
+            Column::Cluster => text(clusters(object).next().unwrap_or_default()),
             Column::Gpus => number(job.gpu_milli),
             Column::Use if job.is_live => {
-                (columns.gpu_states(object).percent().map_or(unmeasured, i64::from), "")
+                Number(columns.gpu_states(object).percent().map_or(unmeasured, i64::from))
             }
-            Column::Use => (unmeasured, ""),
-            Column::Hourly if job.is_live => (columns.hourly(object).0, ""),
-            Column::Cost if job.has_run => (columns.cost(object).0, ""),
-            Column::Hourly | Column::Cost => (0, ""),
+            Column::Use => Number(unmeasured),
+            Column::Hourly if job.is_live => Number(columns.hourly(object).0),
+            Column::Cost if job.has_run => Number(columns.cost(object).0),
+            Column::Hourly | Column::Cost => Number(0),
         }
     }
 
-    fn drop_worst(&self, best: &mut Vec<Candidate<'_>>) {
+    /// Keeps the needed candidates, and returns the best of the others.
+    fn drop_worst<'a>(&self, best: &mut Vec<Candidate<'a>>) -> Option<Candidate<'a>> {
         let needed = self.offset + self.limit;
         best.select_nth_unstable_by(needed, |one, other| self.compare(one, other));
-        best.truncate(needed);
+        best.drain(needed..).next()
     }
 
     fn compare(&self, one: &Candidate<'_>, other: &Candidate<'_>) -> Ordering {
