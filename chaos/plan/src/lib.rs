@@ -3,7 +3,8 @@
 //! ```text
 //!  GameDaySpec + Fleet --resolve--> FaultPlan --hash--> the hash that is approved
 //!                                       |----over-----> the first limit it would break, by field
-//!  GameDayRun --judge--> Ruling
+//!  FaultSpec + Job --stop_of, Retries--> whether the job stops, and whether it fails for good
+//!  GameDayRun --violation, unrecovered, judge--> Ruling
 //! ```
 //!
 //! This crate is pure. A runner gets its plan from here and does nothing beyond that plan.
@@ -12,6 +13,7 @@
 
 mod draw;
 mod fleet;
+mod harm;
 mod hash;
 mod limits;
 mod resolve;
@@ -20,8 +22,10 @@ mod verdict;
 #[cfg(test)]
 mod tests;
 
+pub use draw::Draw;
 pub use fleet::{Fleet, FleetMember};
+pub use harm::{Retries, stop_of};
 pub use hash::plan_hash;
 pub use limits::over;
-pub use resolve::{PlanError, resolve};
-pub use verdict::{MissingProbe, judge, missing_probe};
+pub use resolve::{PlanError, picks_one_node, resolve};
+pub use verdict::{had_effect, judge, unrecovered, violation};

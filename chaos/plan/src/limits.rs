@@ -31,7 +31,7 @@ pub fn over(plan: &FaultPlan, limits: &GameDayLimits, fleet: &Fleet) -> Result<(
         }
         clash(step, &at_once)?;
     }
-    let end = plan.steps.iter().map(|step| step.after.0.saturating_add(step.ttl.0)).max().unwrap_or_default();
+    let end = plan.steps.iter().map(|step| step.end().0).max().unwrap_or_default();
     if end > limits.duration.0 {
         let reason = format!("the last fault ends after {end} ms, at most {} ms may pass", limits.duration.0);
         return Err(PlanError::new("spec.limits.duration", reason));
@@ -41,7 +41,7 @@ pub fn over(plan: &FaultPlan, limits: &GameDayLimits, fleet: &Fleet) -> Result<(
 
 /// Whether `other` is in effect when `step` begins.
 fn overlaps(other: &FaultStep, step: &FaultStep) -> bool {
-    other.after <= step.after && step.after.0 < other.after.0.saturating_add(other.ttl.0)
+    other.after <= step.after && step.after < other.end()
 }
 
 /// Rejects overlapping faults on a paused or killed process, which could not revert the other fault on time.

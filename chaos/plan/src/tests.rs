@@ -12,10 +12,13 @@ fn fleet(members: &[(&str, &str, u64)]) -> Fleet {
     let member = |(i, (name, region, gpus)): (usize, &(&str, &str, u64))| {
         let labels = [("region".into(), Arc::from(*region))].into();
         let uid = Uid(i as u128 + 1);
-        (MemberName::new(*name), FleetMember { uid, labels, is_ready: true, gpus: *gpus })
+        (
+            MemberName::new(*name),
+            FleetMember { uid, labels, is_ready: true, gpus: *gpus, ..FleetMember::default() },
+        )
     };
     let replicas = ["c1", "c2", "c3"].map(Arc::from).to_vec();
-    Fleet { members: members.iter().enumerate().map(member).collect(), replicas }
+    Fleet { members: members.iter().enumerate().map(member).collect(), replicas, leader: "c1".into() }
 }
 
 fn small() -> Fleet {
@@ -30,6 +33,8 @@ fn of_members(kind: FaultKind, count: u32, region: Option<&str>) -> GameDayFault
         ttl: DurationMs(10_000),
         count,
         targets: TargetChoice::Members { selector: Selector(selector.into_iter().collect()), names: vec![] },
+        draw: Added::default(),
+        options: Added::default(),
     }
 }
 
@@ -42,7 +47,13 @@ fn day(faults: Vec<GameDayFault>) -> GameDaySpec {
         seed: 7,
         faults,
         probes: vec![ProbeKind::NoLostJob],
-        limits: GameDayLimits { members: 2, replicas: 2, gpus: Some(24), duration: DurationMs(60_000) },
+        limits: GameDayLimits {
+            members: 2,
+            replicas: 2,
+            gpus: Some(24),
+            duration: DurationMs(60_000),
+            jobs: Added::default(),
+        },
         ..GameDaySpec::default()
     }
 }
@@ -56,7 +67,9 @@ fn text(spec: &GameDaySpec, fleet: &Fleet) -> String {
         return format!("{error}\n");
     }
     let line = |step: &FaultStep| {
-        format!("+{} {} {} for {}\n", step.after.0, step.kind.word(), step.target.name(), step.ttl.0)
+        let nodes =
+            if step.options.nodes.is_empty() { String::new() } else { format!(" {:?}", step.options.nodes) };
+        format!("+{} {} {}{nodes} for {}\n", step.after.0, step.kind.word(), step.target.name(), step.ttl.0)
     };
     plan.steps.iter().map(line).collect()
 }
@@ -99,8 +112,8 @@ fn plans_and_what_is_wrong_with_them() {
     check(
         vec![of_replicas(Drain, 1)],
         &expect![[r#"
-        spec.faults[0].kind: replicas take kill and pause; others are for members
-    "#]],
+            spec.faults[0].kind: drain is for members, not for replicas
+        "#]],
     );
     let late = GameDayFault { after: DurationMs(55_000), ..of_members(Drain, 1, None) };
     check(
@@ -162,59 +175,136 @@ fn the_hash_is_of_what_is_done_to_whom_and_what_stops_it() {
     assert!(others.iter().all(|other| *other != before), "{others:?}");
 }
 
-fn run(spec: &GameDaySpec) -> GameDayRun {
-    let plan = resolve(spec, &small()).unwrap();
-    let step = StepState {
-        fault: Some("f".into()),
-        active: Some(TimeMs(1_000)),
-        expires: Some(TimeMs(11_000)),
-        reverted: Some(TimeMs(12_000)),
-    };
-    GameDayRun {
-        number: 1,
-        started: TimeMs(1_000),
-        by: Principal::new("remi"),
-        seed: spec.seed,
-        hash: plan_hash(spec, &plan),
-        steps: vec![step; plan.steps.len()],
-        plan: Arc::new(plan),
-        probes: vec![ProbeState {
-            kind: ProbeKind::NoLostJob,
-            samples: 9,
-            failures: 0,
-            at: TimeMs(12_000),
-            holds: true,
-        }],
-        timeline: vec![],
-        phase: GameDayPhase::Running,
+/// The digest was computed apart from this code, by the rule of the releases.
+#[test]
+fn the_hash_of_a_released_spec_stays() {
+    let spec = day(vec![of_members(FaultKind::Kill, 1, Some("us"))]);
+    assert_eq!(
+        format!("{:032x}", plan_hash(&spec, &resolve(&spec, &small()).unwrap()).0),
+        "b33d1a5e5437f4a602865275f685e8a1"
+    );
+}
+
+#[test]
+fn the_hash_covers_each_new_setting_but_not_the_leaders_name() {
+    let mut spec = day(vec![of_replicas(FaultKind::Silence, 1)]);
+    spec.faults[0].draw.leader = true;
+    let hash = |spec: &GameDaySpec, fleet: &Fleet| plan_hash(spec, &resolve(spec, fleet).unwrap());
+    let after_election = Fleet { leader: "c3".into(), ..small() };
+    assert_eq!(text(&spec, &after_election), "+0 silence c3 for 10000\n");
+    assert_eq!(hash(&spec, &after_election), hash(&spec, &small()));
+    let changes: [fn(&mut GameDaySpec); 5] = [
+        |spec| spec.limits.jobs.failed = Some(0),
+        |spec| spec.scope.spared_queues.push("q".into()),
+        |spec| spec.steady_state.canary = Some(Canary::default()),
+        |spec| spec.faults[0].options.direction = Direction::Inbound,
+        |spec| spec.faults[0].draw.leader = false,
+    ];
+    for change in changes {
+        let mut changed = spec.clone();
+        change(&mut changed);
+        assert_ne!(hash(&changed, &small()), hash(&spec, &small()), "{changed:?}");
     }
 }
 
-#[test]
-fn verdicts() {
-    let spec = day(vec![of_members(FaultKind::Kill, 1, Some("us"))]);
-    let check = |change: &dyn Fn(&mut GameDayRun), want: &Expect| {
-        let mut run = run(&spec);
-        change(&mut run);
-        let ruling = judge(&spec, &run);
-        want.assert_eq(&format!("{}: {}", ruling.verdict.word(), ruling.reason));
-    };
-    check(&|_| {}, &expect!["Passed: 1 faults injected and taken back; every probe held, 9 samples each"]);
-    check(&|run| run.probes[0].failures = 2, &expect!["Failed: noLostJob failed 2 of 9 times"]);
-    check(&|run| run.probes.clear(), &expect!["Failed: noLostJob never reported"]);
-    check(&|run| run.steps[0].active = None, &expect!["Failed: f: kill of c was never injected"]);
-    check(&|run| run.steps[0].reverted = Some(TimeMs(12_001)), &expect!["Failed: f was taken back too late"]);
+/// `a` is a cluster over the zones x and y, and `b` is a machine in x.
+fn zoned() -> Fleet {
+    let zone = "topology.kubernetes.io/zone";
+    let mut fleet = fleet(&[("a", "eu", 8), ("b", "eu", 8)]);
+    let a = fleet.members.get_mut(&MemberName::new("a")).unwrap();
+    a.is_cluster = true;
+    a.nodes = ["a0", "a1", "a2", ""].map(Arc::from).to_vec();
+    let labels = [("pool", "big", "1,2"), (zone, "x", "0,1"), (zone, "y", "2")];
+    let labels = labels.map(|(key, value, nodes)| NodeLabel {
+        key: key.into(),
+        value: value.into(),
+        nodes: nodes.into(),
+    });
+    a.node_labels = NodeLabels(Arc::new(labels.to_vec()));
+    let b = fleet.members.get_mut(&MemberName::new("b")).unwrap();
+    b.nodes = vec!["b0".into()];
+    b.labels.insert(zone.into(), "x".into());
+    fleet
 }
 
 #[test]
-fn a_probe_that_says_nothing_is_missing() {
-    let spec = day(vec![of_members(FaultKind::Kill, 1, Some("us"))]);
-    let run = run(&spec);
-    let at = |since, now| missing_probe(&spec, &run, TimeMs(since)..TimeMs(now), DurationMs(5_000));
-    assert_eq!(at(1_000, 17_000), None);
-    assert_eq!(at(1_000, 17_001), Some(MissingProbe(ProbeKind::NoLostJob)));
-    // A new leader restarts the probe's timeout.
-    assert_eq!(at(16_000, 21_000), None);
+fn nodes_and_zones_are_drawn() {
+    let check = |kind, draw: TargetDraw, want: Expect| {
+        let fault = GameDayFault { draw: Added(draw), ..of_members(kind, 1, None) };
+        want.assert_eq(&text(&day(vec![fault]), &zoned()));
+    };
+    let nodes =
+        |choice: NodeChoice, percent| TargetDraw { nodes: Some(choice), percent, ..TargetDraw::default() };
+    let named = |name: &str| NodeChoice { names: vec![name.into()], ..NodeChoice::default() };
+    let zone = |name: &str| TargetDraw { zones: vec![name.into()], ..TargetDraw::default() };
+    let big = NodeChoice { selector: Selector(vec![Requirement::Exists("pool".into())]), names: vec![] };
+    let rolling = TargetDraw { every: DurationMs(10_000), ..nodes(NodeChoice::default(), Some(100)) };
+    check(
+        FaultKind::NodeKill,
+        nodes(named("a1"), None),
+        expect![[r#"
+        +0 node-kill a ["a1"] for 10000
+    "#]],
+    );
+    check(
+        FaultKind::NodeKill,
+        nodes(named("gone"), Some(50)),
+        expect![[r#"
+        spec.faults[0].targets: 1 wanted, 0 in contact match
+    "#]],
+    );
+    check(
+        FaultKind::NodeKill,
+        nodes(big, Some(100)),
+        expect![[r#"
+        +0 node-kill a ["a1", "a2"] for 10000
+    "#]],
+    );
+    check(
+        FaultKind::NodeDrain,
+        rolling,
+        expect![[r#"
+        +0 node-drain a ["a0"] for 10000
+        +10000 node-drain a ["a1"] for 10000
+        +20000 node-drain a ["a2"] for 10000
+    "#]],
+    );
+    check(
+        FaultKind::SpotNotice,
+        nodes(NodeChoice::default(), Some(26)),
+        expect![[r#"
+        +0 spot-notice a ["a0"] for 10000
+        +0 spot-notice b ["b0"] for 10000
+    "#]],
+    );
+    check(
+        FaultKind::ZoneLoss,
+        zone("x"),
+        expect![[r#"
+        +0 zone-loss a ["a0", "a1"] for 10000
+        +0 zone-loss b for 10000
+    "#]],
+    );
+    check(
+        FaultKind::Partition,
+        zone("x"),
+        expect![[r#"
+        +0 partition b for 10000
+    "#]],
+    );
+}
+
+#[test]
+fn different_faults_cannot_break_the_quorum_together() {
+    let of = |kind, name: &str| {
+        GameDayFault::new(kind, DurationMs(5_000), TargetChoice::Replicas { names: vec![name.into()] })
+    };
+    check(
+        vec![of(FaultKind::Silence, "c1"), of(FaultKind::FullDisk, "c2")],
+        &expect![[r#"
+        hub quorum: 2 would be under a fault at one time, at most 1 may
+    "#]],
+    );
 }
 
 proptest! {

@@ -3,6 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::common::ObjectRef;
+
 /// Injects a fault.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -106,6 +108,43 @@ pub struct GameDayPlan {
     /// The reason why the game day may not run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refused: Option<String>,
+    /// The predicted harm to the jobs that run now. Absent if there is no plan.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub prediction: Option<Prediction>,
+}
+
+/// The harm that a game day would do now.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Prediction {
+    /// The jobs that would be hit and that the user may list, the worst first, and at most 2,000.
+    pub jobs: Vec<PredictedJob>,
+    /// The number of all jobs that would be hit.
+    pub affected: u64,
+    /// The number of jobs that would fail for good.
+    pub failed: u64,
+    /// The unsaved work of the jobs that would stop.
+    pub gpu_hours: String,
+    /// The price of that work in USD.
+    pub cost: String,
+}
+
+/// A job that a game day would hit.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct PredictedJob {
+    pub job: ObjectRef,
+    /// The faults that would hit it, such as `drain of berlin`.
+    pub faults: Vec<String>,
+    /// `RunsOn`, `Restarts` or `Fails`.
+    pub outcome: String,
+    /// The reason why it would fail for good.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// The work that it would not have saved at the start of the fault.
+    pub gpu_hours: String,
+    /// The price of that work in USD.
+    pub cost: String,
 }
 
 /// One fault of a game day.

@@ -46,6 +46,9 @@ pub struct Explanation {
     pub warning: Option<String>,
     /// A finding on its GPUs, with the next step: a countdown, a reclaim, or a rank that is idle while the others are active.
     pub idle: Option<String>,
+    /// A sentence on the game day that has hit the job, in its current or last run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub game_day: Option<String>,
 }
 
 /// One execution of a job on one cluster.

@@ -22,6 +22,7 @@ pub mod common;
 pub mod cost;
 pub mod files;
 pub mod fleet;
+pub mod game_day_report;
 pub mod gpu_use;
 pub mod history;
 pub mod idle;

@@ -18,6 +18,9 @@ pub struct Top {
     pub teams: Vec<TeamUsage>,
     /// Whether any of the GPUs is simulated.
     pub simulated: bool,
+    /// The name of the game day that is under way.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub game_day: Option<String>,
 }
 
 /// The first release showed all members to everyone.

@@ -18,6 +18,7 @@ use crate::files::{
     StoredTree, UploadRequest, UrlQuery,
 };
 use crate::fleet::{Fleet, MemberDetail};
+use crate::game_day_report::GameDayRuns;
 use crate::gpu_use::{JobUseDetail, UseList, UseQuery};
 use crate::history::{EventList, EventsQuery, SegmentList, SegmentQuery, SegmentsQuery};
 use crate::idle::{IdleList, IdleQuery, PostponeRequest, Postponement};
@@ -224,6 +225,8 @@ routes! {
     FAULT_ORDERS: GET "/muster/v1/replicas/{name}/faults", (), () => OK Vec<FaultOrder>;
     /// Plans a game day without running it.
     PLAN_GAME_DAY: GET "/muster/v1/gamedays/{name}/plan", (), () => OK GameDayPlan;
+    /// Reports the current and the last run of a game day.
+    GAME_DAY_RUNS: GET "/muster/v1/gamedays/{name}/runs", (), () => OK GameDayRuns;
     /// Runs a reviewed plan.
     RUN_GAME_DAY: POST "/muster/v1/gamedays/{name}/run", (), PlanHashRequest => OK Success;
     /// Approves a plan to run on its schedule.

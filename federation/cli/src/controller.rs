@@ -61,6 +61,7 @@ impl ReplicaArgs {
         }
         config.price_feeds.extend(list_in("MUSTER_PRICE_FEEDS"));
         config.notifier_urls.extend(list_in("MUSTER_NOTIFIER_URLS"));
+        config.probe_urls.extend(list_in("MUSTER_PROBE_URLS"));
         config.check().map_err(|reason| bad(&reason))?;
         Ok(config)
     }

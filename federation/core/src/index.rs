@@ -47,6 +47,8 @@ pub struct Indexes {
     pub finished_bytes: u64,
     /// Open faults by expiry time.
     pub open_faults: OrdSet<(TimeMs, Key)>,
+    /// The game days that have a run under way: one at most.
+    pub running_days: OrdSet<Key>,
     /// Transfers that are open, by their target.
     pub open_transfers: OrdSet<(MemberName, Key)>,
     /// Datasets by the members that hold a full or partial copy.
@@ -91,6 +93,9 @@ impl Indexes {
         }
         if let Some(fault) = object.fault().filter(|fault| fault.is_open()) {
             self.open_faults.insert((fault.expires, key.clone()));
+        }
+        if object.game_day().is_some_and(|day| day.status.run.is_some()) {
+            self.running_days.insert(key.clone());
         }
         if let Some(transfer) = object.transfer().filter(|transfer| transfer.is_open()) {
             self.open_transfers.insert((transfer.target.clone(), key.clone()));
@@ -150,6 +155,9 @@ impl Indexes {
         }
         if let Some(fault) = object.fault() {
             self.open_faults.remove(&(fault.expires, key.clone()));
+        }
+        if object.game_day().is_some() {
+            self.running_days.remove(key);
         }
         if let Some(transfer) = object.transfer() {
             self.open_transfers.remove(&(transfer.target.clone(), key.clone()));

@@ -3,6 +3,7 @@
 pub(crate) mod archive;
 mod attempts;
 pub(crate) mod costs;
+pub(crate) mod exposure;
 pub(crate) mod gpu_states;
 mod transfers;
 mod trees;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use muster_core::State;
-use muster_model::{Answer, Command, Event, MemberName, TimeMs, ToHub, ToMember};
+use muster_model::{Answer, Command, Epoch, Event, ImpactPods, MemberName, Probe, TimeMs, ToHub, ToMember};
 
 /// Id of a member's stream, assigned by the edge. Ids increase and are never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -20,7 +20,6 @@ pub struct ProposalId(pub u64);
 
 /// An input to the leader.
 #[derive(Clone, Debug)]
-#[expect(clippy::large_enum_variant, reason = "most inputs are messages, and a box would allocate for each")]
 pub enum Input {
     /// Entries were applied.
     StateChanged {
@@ -46,6 +45,8 @@ pub enum Input {
     ProposalDone { id: ProposalId, outcome: Outcome },
     /// Facts for game days, sent by the edge about once a second.
     ChaosFacts(ChaosFacts),
+    /// The edge has checked a probe of the current game day.
+    Probed { probe: Probe, reading: Reading },
     /// Time passed. At least ten times a second.
     Tick,
 }
@@ -83,6 +84,31 @@ pub struct ChaosFacts {
     pub replicas: Vec<Arc<str>>,
     /// The next time of each schedule that is not held.
     pub next: BTreeMap<Arc<str>, TimeMs>,
-    /// Whether a job could be submitted, if that was tried since the last facts.
-    pub submitted: Option<Result<(), Arc<str>>>,
+    /// The name of this replica.
+    pub leader: Arc<str>,
+    /// The replicas that have just answered. They are asked only during a run.
+    pub answering: Vec<Arc<str>>,
+    /// The game days that are in a blackout, with its end.
+    pub blackouts: BTreeMap<Arc<str>, TimeMs>,
+    /// The pods of those impacts that do not name theirs yet.
+    pub pods: Vec<ImpactPods>,
+    /// The longest life among the pods of each replaced attempt, as far as its member has reported them.
+    pub replaced: BTreeMap<Epoch, PodLife>,
+}
+
+/// The end of a pod, by its member's report. A longer life is greater.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PodLife {
+    Ended(TimeMs),
+    Running,
+}
+
+/// The result of one check by a probe.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Reading {
+    Holds,
+    /// The condition is violated, with what was seen.
+    Fails(Arc<str>),
+    /// The check gave no sample, with the reason.
+    Unknown(Arc<str>),
 }

@@ -86,6 +86,7 @@ impl Leader {
     /// (L2).
     pub fn new(term: u64, state: &Arc<State>, now: TimeMs, config: Config) -> Leader {
         let view = View::with_start_patience(state.objects(), state.revision(), config.start_patience);
+        let days = GameDays::new(state, config.lease, now);
         let mut leader = Leader {
             config,
             term,
@@ -109,7 +110,7 @@ impl Leader {
             queue_status: QueueStatusTracker::default(),
             prices: PriceTracker::default(),
             drains: Drains::default(),
-            days: GameDays::new(state, now),
+            days,
         };
         for object in state.objects() {
             leader.inherit(object);
@@ -144,6 +145,7 @@ impl Leader {
                 self.days.facts(facts, &self.state, self.now, &mut self.out);
             }
             Input::ChaosFacts(_) => {}
+            Input::Probed { probe, reading } => self.days.probed(probe, reading),
             Input::Tick => self.tick(),
         }
         self.follow_up();
@@ -214,12 +216,7 @@ impl Leader {
 
     /// The plan of a game day as it is now. None if there is no such game day.
     pub fn day_plan(&self, day: &str) -> Option<Result<DayPlan, PlanError>> {
-        self.days.plan(day, &self.state)
-    }
-
-    /// Whether a game-day run needs test submissions.
-    pub fn wants_submissions(&self) -> bool {
-        self.days.wants_submissions(&self.state)
+        self.days.plan(day, &self.state, self.now)
     }
 
     /// Starts tracking a member, pool or grant that existed before the election.
@@ -264,7 +261,6 @@ impl Leader {
             self.planner.update(event);
             self.queue_status.update(event);
             self.prices.update(event, &self.state);
-            self.days.update(event, &self.state, self.now);
             if let Event::Changed { key, old, new, .. } = event {
                 self.object_changed(key, new.as_deref(), &mut touched);
                 self.tell_uploaders(new.as_deref().or(old.as_deref()));
@@ -273,7 +269,7 @@ impl Leader {
         if awaited && self.state.awaited().is_none() {
             self.planner.release(&self.state);
         }
-        self.days.probes().stored(&self.state);
+        self.days.update(events, &self.state, self.now);
         self.tell_changes(&touched);
     }
 
@@ -459,7 +455,7 @@ impl Leader {
                 let epochs: Vec<Epoch> = self.grants.of(&member).map(|(epoch, _)| epoch).collect();
                 self.tell_member(&member, &epochs);
             }
-            self.days.run(&self.state, self.now, &mut self.out);
+            self.days.run(&self.state, &self.sessions, self.now, &mut self.out);
         }
     }
 }

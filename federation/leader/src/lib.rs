@@ -51,7 +51,6 @@ mod listing;
 mod outbox;
 mod planner;
 mod prices;
-mod probes;
 mod queue_status;
 mod reports;
 mod rounds;
@@ -62,12 +61,12 @@ pub use burst::{PoolOutlook, Verdict as PoolVerdict};
 pub use clocks::{CLOCK_LIMIT_MS, ClockSample, Clocks};
 pub use config::Config;
 pub use drift_meter::Drift;
-pub use game_days::DayPlan;
+pub use game_days::{DayPlan, PredictedHarm};
 pub use holder::Holder;
 pub use idle::{
     Activity, IdleDecision, IdleFinding, IdleRules, IdleTracker, JobRule, OwnWindow, idle_action,
 };
-pub use input::{Action, ChaosFacts, Input, Outcome, ProposalId, RoundId, SessionId};
+pub use input::{Action, ChaosFacts, Input, Outcome, PodLife, ProposalId, Reading, RoundId, SessionId};
 pub use leader::Leader;
 pub use lease::LeaseTimes;
 pub use listing::Listing;

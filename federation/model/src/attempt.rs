@@ -68,6 +68,14 @@ impl Attempt {
         }
     }
 
+    /// Returns the time of its last checkpoint before `at`, or else of its start. A silent member is assumed to save nothing.
+    pub fn saved_until(&self, at: TimeMs) -> Option<TimeMs> {
+        let start = self.state.started()?;
+        let Some(checkpoint) = &self.checkpoint else { return Some(start) };
+        let heard_until = self.silence.as_ref().map_or(at, |silence| silence.since.min(at));
+        Some(start.plus(checkpoint.saved(heard_until.since(start))))
+    }
+
     /// Whether the hub has asked the member to end the attempt.
     pub fn is_stopping(&self) -> bool {
         matches!(self.state, AttemptState::Stopping { .. })
@@ -82,7 +90,7 @@ impl PlacementSpec {
             return DurationMs(0);
         };
         let stopped = if let AttemptState::Stopping { since, .. } = attempt.state { since } else { at };
-        let last_seen = attempt.silence.map_or(at, |silence| silence.since);
+        let last_seen = attempt.silence.as_ref().map_or(at, |silence| silence.since);
         let worked =
             at.min(stopped).min(last_seen).since(started.max(attempt.granted_at.plus(self.restart())));
         DurationMs(worked.0 - worked.0 % checkpoint.interval.0.max(1))

@@ -131,6 +131,8 @@ pub struct ClusterStatus {
     pub file_support: crate::FileSupport,
     /// The Nodes that their cloud is taking back.
     pub notices: Notices,
+    /// The game day whose current run has hit the member; empty if there is none.
+    pub game_day: crate::Added<Arc<str>>,
 }
 
 /// A member's drain deadlines, sorted by owner. After the earliest one, disruption budgets no longer delay evictions.

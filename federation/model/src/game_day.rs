@@ -4,9 +4,22 @@
 //!  spec --resolved against the fleet--> FaultPlan (hash) --approved by hash--> run: steps, probes, timeline --> verdict
 //! ```
 
+mod commands;
+mod impact;
+mod settings;
+
 use std::sync::Arc;
 
-use crate::{DocumentHash, DurationMs, FaultKind, FaultTarget, MemberName, Principal, Selector, TimeMs, Uid};
+pub use self::commands::{ApproveGameDay, ProbeGameDay, SkipGameDay, StartGameDay, StopGameDay};
+pub use self::impact::{Fate, Impact, ImpactPods, JobObservations, Replacement, RunTotals, Work};
+pub use self::settings::{
+    Blackout, Calendar, Canary, JobLimits, JobScope, NodeChoice, RecurringBlackout, SteadyState,
+    StopCondition, TargetDraw,
+};
+use crate::{
+    Added, DocumentHash, DurationMs, FaultKind, FaultOptions, FaultSpec, FaultTarget, MemberName, Principal,
+    Selector, TimeMs, Uid,
+};
 
 /// A game day's spec and status.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -34,6 +47,12 @@ pub struct GameDaySpec {
     pub probes: Vec<ProbeKind>,
     /// The limits that a run must not exceed.
     pub limits: GameDayLimits,
+    /// A single run, and the blackouts.
+    pub calendar: Added<Calendar>,
+    /// The canary and the user's own probes.
+    pub steady_state: Added<SteadyState>,
+    /// The jobs that may be hit.
+    pub scope: Added<JobScope>,
 }
 
 /// A game day's schedule, validated by the API layer.
@@ -58,6 +77,10 @@ pub struct GameDayFault {
     pub count: u32,
     /// The candidate targets.
     pub targets: TargetChoice,
+    /// The way of drawing among them.
+    pub draw: Added<TargetDraw>,
+    /// The fault's direction, delay or rate.
+    pub options: Added<FaultOptions>,
 }
 
 /// The targets that may be drawn.
@@ -86,6 +109,21 @@ pub enum ProbeKind {
     NoDoubleRun,
     /// A job can be submitted.
     SubmitWorks,
+    /// A new job runs.
+    Canary,
+    /// An address of the user's answers well.
+    Http,
+    /// A query of the user's stays within its bounds.
+    Prometheus,
+}
+
+/// One probe of a run.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Probe {
+    /// The kind of probe.
+    pub kind: ProbeKind,
+    /// The name of a stop condition; empty for the built-in probes.
+    pub name: Arc<str>,
 }
 
 /// The limits that a game day must not exceed.
@@ -99,6 +137,8 @@ pub struct GameDayLimits {
     pub gpus: Option<u64>,
     /// Maximum time from the start of a run to the end of its last fault.
     pub duration: DurationMs,
+    /// The limits on the harm to jobs.
+    pub jobs: Added<JobLimits>,
 }
 
 /// A game day's faults with their targets.
@@ -121,6 +161,10 @@ pub struct FaultStep {
     pub after: DurationMs,
     /// The fault's duration.
     pub ttl: DurationMs,
+    /// The fault's options, with its Nodes if the spec chooses them.
+    pub options: Added<FaultOptions>,
+    /// The position of its fault in the spec, from 1, if that has a [`TargetDraw`]. The steps of a group count as one fault.
+    pub group: Added<u32>,
 }
 
 /// The status of a game day.
@@ -136,6 +180,8 @@ pub struct GameDayStatus {
     pub last: Option<Box<GameDayRun>>,
     /// The last scheduled run that was skipped.
     pub skipped: Option<SkippedRun>,
+    /// The totals of the run before `last`.
+    pub previous: Added<RunTotals>,
 }
 
 /// The approval of a plan.
@@ -181,6 +227,8 @@ pub struct GameDayRun {
     pub timeline: Vec<TimelineEntry>,
     /// The current phase.
     pub phase: GameDayPhase,
+    /// The effects on jobs.
+    pub observed: Added<JobObservations>,
 }
 
 /// The progress of one step.
@@ -194,6 +242,10 @@ pub struct StepState {
     pub expires: Option<TimeMs>,
     /// When the fault ended.
     pub reverted: Option<TimeMs>,
+    /// Whether the revert is known to have happened.
+    pub is_confirmed: Added<bool>,
+    /// Whether the fault's host has reported that the fault touched nothing.
+    pub has_missed: Added<bool>,
 }
 
 /// The accumulated results of one probe.
@@ -209,6 +261,21 @@ pub struct ProbeState {
     pub at: TimeMs,
     /// Whether the last sample passed.
     pub holds: bool,
+    /// The name of a stop condition.
+    pub name: Added<Arc<str>>,
+    /// The samples by stage, and the first failure.
+    pub history: Added<ProbeHistory>,
+}
+
+/// The course of one probe.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct ProbeHistory {
+    /// The samples before the first fault.
+    pub before: u32,
+    /// The samples after the last fault.
+    pub after: u32,
+    /// The first failed sample.
+    pub failure: Option<TimelineEntry>,
 }
 
 /// One sample of one probe.
@@ -220,6 +287,8 @@ pub struct ProbeSample {
     pub holds: bool,
     /// The observation, if the sample failed.
     pub seen: Arc<str>,
+    /// The name of a stop condition.
+    pub name: Added<Arc<str>>,
 }
 
 /// Something that happened in a run.
@@ -265,65 +334,97 @@ pub enum Verdict {
     Failed,
     /// The run was aborted.
     Aborted,
+    /// The run proves nothing, because a fault had no effect or a probe had no samples.
+    Inconclusive,
 }
 
-/// Begin a run of a game day.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StartGameDay {
-    /// The game day's name.
-    pub day: Arc<str>,
-    /// The game day's uid.
-    pub uid: Uid,
-    /// The current plan.
-    pub plan: FaultPlan,
-    /// The plan's hash.
-    pub hash: DocumentHash,
-    /// The approved hash. If absent, the stored approval is used.
-    pub approved: Option<DocumentHash>,
-    /// The requesting principal.
-    pub principal: Principal,
+impl GameDaySpec {
+    /// Returns the canary of a run. A submission works only if its job runs, so `submitWorks` has one too.
+    pub fn canary(&self) -> Option<Canary> {
+        let implied = || self.probes.contains(&ProbeKind::SubmitWorks).then(Canary::default);
+        self.steady_state.canary.clone().or_else(implied)
+    }
+
+    /// Returns the probes that a run samples.
+    pub fn probes_of(&self, run: &GameDayRun) -> Vec<Probe> {
+        let mut all: Vec<Probe> = self.probes.iter().copied().map(Probe::from).collect();
+        if run.observed.is_on {
+            all.extend(self.canary().map(|_| Probe::from(ProbeKind::Canary)));
+            all.extend(self.steady_state.conditions.iter().map(StopCondition::probe));
+        }
+        all
+    }
 }
 
-/// Record the probe samples of a run.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ProbeGameDay {
-    /// The game day's name.
-    pub day: Arc<str>,
-    /// The run's number.
-    pub run: u32,
-    /// One sample per probe.
-    pub samples: Vec<ProbeSample>,
+impl GameDayFault {
+    /// Creates a fault of one target, at the start of the run.
+    pub fn new(kind: FaultKind, ttl: DurationMs, targets: TargetChoice) -> GameDayFault {
+        GameDayFault {
+            kind,
+            after: DurationMs(0),
+            ttl,
+            count: 1,
+            targets,
+            draw: Added::default(),
+            options: Added::default(),
+        }
+    }
 }
 
-/// Stop a run with this ruling: start no more steps and revert open faults.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StopGameDay {
-    /// The game day's name.
-    pub day: Arc<str>,
-    /// The run's number. If absent, the current run.
-    pub run: Option<u32>,
-    /// The verdict and its reason.
-    pub ruling: Ruling,
-    /// The requesting principal.
-    pub principal: Principal,
+impl ProbeKind {
+    /// The kinds that `spec.probes` may list.
+    pub const LISTED: [ProbeKind; 3] = [ProbeKind::NoLostJob, ProbeKind::NoDoubleRun, ProbeKind::SubmitWorks];
 }
 
-/// Agree that a plan of a game day may run by schedule.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ApproveGameDay {
-    /// The game day's name.
-    pub day: Arc<str>,
-    /// The approval to store.
-    pub approval: Approval,
+impl From<ProbeKind> for Probe {
+    fn from(kind: ProbeKind) -> Probe {
+        Probe { kind, name: "".into() }
+    }
 }
 
-/// Record that a scheduled run was skipped.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SkipGameDay {
-    /// The game day's name.
-    pub day: Arc<str>,
-    /// The scheduled time and the reason.
-    pub skipped: SkippedRun,
+impl std::fmt::Display for Probe {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(if self.name.is_empty() { self.kind.word() } else { &self.name })
+    }
+}
+
+impl ProbeState {
+    /// Returns the probe that has these results.
+    pub fn probe(&self) -> Probe {
+        Probe { kind: self.kind, name: Arc::clone(&self.name) }
+    }
+}
+
+impl FaultStep {
+    /// Returns the fault as it is planned.
+    pub fn spec(&self) -> FaultSpec {
+        FaultSpec {
+            kind: self.kind,
+            target: self.target.clone(),
+            ttl: self.ttl,
+            options: self.options.clone(),
+        }
+    }
+
+    /// Whether a fault carries out this step. The leader may narrow it to jobs, and to Nodes if the plan names none.
+    pub fn allows(&self, fault: &FaultSpec) -> bool {
+        let mut widened = fault.clone();
+        widened.options.jobs = None;
+        if self.options.nodes.is_empty() {
+            widened.options.nodes.clear();
+        }
+        widened == self.spec()
+    }
+
+    /// Returns the time from the start of the plan to the fault's end.
+    pub fn end(&self) -> DurationMs {
+        DurationMs(self.after.0.saturating_add(self.ttl.0))
+    }
+
+    /// Names the step for messages: `drain of berlin`.
+    pub fn title(&self) -> String {
+        format!("{} of {}", self.kind.word(), self.target.name())
+    }
 }
 
 impl GameDayRun {
@@ -334,6 +435,24 @@ impl GameDayRun {
     pub fn tell(&mut self, at: TimeMs, what: impl Into<Arc<str>>) {
         if self.timeline.len() < Self::TIMELINE_MAX {
             self.timeline.push(TimelineEntry { at, what: what.into() });
+        }
+    }
+
+    /// Returns the time from which the plan's times count, once the steps may begin.
+    pub fn origin(&self) -> Option<TimeMs> {
+        if self.observed.is_on { self.observed.steady_at } else { Some(self.started) }
+    }
+
+    /// Returns the results of a probe that has samples.
+    pub fn results_of(&self, probe: &Probe) -> Option<&ProbeState> {
+        self.probes.iter().find(|state| state.probe() == *probe)
+    }
+
+    /// Returns the verdict, once there is one.
+    pub fn ruling(&self) -> Option<&Ruling> {
+        match &self.phase {
+            GameDayPhase::Running => None,
+            GameDayPhase::Stopping(ruling) | GameDayPhase::Ended { ruling, .. } => Some(ruling),
         }
     }
 

@@ -5,12 +5,12 @@
 
 use crate::{
     Assignment, AttemptReport, BurstCommand, Command, CostKind, DataFetch, FaultKind, FaultNews,
-    FaultOptions, FenceReason, IdleStep, JobSpec, PROCESS_MODULE, PlacementSpec, Plan, ReportedState,
-    Requirement, Spec, kinds,
+    FaultOptions, FaultStep, FenceReason, GameDaySpec, IdleStep, JobSpec, PROCESS_MODULE, PlacementSpec,
+    Plan, ProbeGameDay, ProbeKind, ReportedState, Requirement, Spec, Verdict, kinds,
 };
 
 /// The highest level that this version supports. An entry that needs more stops the replica.
-pub const FEATURE_LEVEL: u32 = 25;
+pub const FEATURE_LEVEL: u32 = 26;
 
 /// Members whose clocks drift get a condition.
 pub const DRIFT_ALARMS: u32 = 1;
@@ -100,6 +100,8 @@ pub const ADMISSION_POLICIES: u32 = 23;
 pub const GPU_USE: u32 = 24;
 /// Faults have options, may affect links, disks, GPUs, zones and the file store, and report that they touched nothing.
 pub const FAULT_OPTIONS: u32 = 25;
+/// Game days follow the jobs that they hit, can be inconclusive, and have finer targets, stop conditions and blackouts.
+pub const GAME_DAY_VERDICTS: u32 = 26;
 
 /// Returns the feature level needed to apply a command. Above 0, the proposer must have seen that level committed.
 pub fn level_of(command: &Command) -> u32 {
@@ -151,13 +153,9 @@ pub fn level_of(command: &Command) -> u32 {
         }
         Command::Connect(connect) if !connect.kind.is_empty() => ADMISSION_POLICIES,
         Command::Connect(connect) if connect.namespace.is_empty() => NODE_AUDIT,
-        Command::StartGameDay(start) => start
-            .plan
-            .steps
-            .iter()
-            .map(|step| level_of_fault(step.kind, &FaultOptions::default()))
-            .max()
-            .unwrap_or(0),
+        Command::StartGameDay(start) => start.plan.steps.iter().map(level_of_step).max().unwrap_or(0),
+        Command::ProbeGameDay(findings) => level_of_findings(findings),
+        Command::StopGameDay(stop) if stop.ruling.verdict == Verdict::Inconclusive => GAME_DAY_VERDICTS,
         Command::Tick
         | Command::Delete(_)
         | Command::FenceAttempts { .. }
@@ -175,7 +173,6 @@ pub fn level_of(command: &Command) -> u32 {
         | Command::AbortFaults(_)
         | Command::ResumeChaos(_)
         | Command::Drain(_)
-        | Command::ProbeGameDay(_)
         | Command::StopGameDay(_)
         | Command::ApproveGameDay(_)
         | Command::SkipGameDay(_)
@@ -254,6 +251,33 @@ pub fn level_of_fault(kind: FaultKind, options: &FaultOptions) -> u32 {
     }
 }
 
+fn level_of_step(step: &FaultStep) -> u32 {
+    if step.options.is_set() || step.group.is_set() {
+        GAME_DAY_VERDICTS
+    } else {
+        level_of_fault(step.kind, &step.options)
+    }
+}
+
+fn level_of_findings(findings: &ProbeGameDay) -> u32 {
+    let has_new_probe = findings
+        .samples
+        .iter()
+        .any(|sample| sample.name.is_set() || !ProbeKind::LISTED.contains(&sample.kind));
+    highest([(has_new_probe || !findings.pods.is_empty() || !findings.doubles.is_empty(), GAME_DAY_VERDICTS)])
+}
+
+fn level_of_game_day(spec: &GameDaySpec) -> u32 {
+    let has_settings = spec.calendar.is_set()
+        || spec.steady_state.is_set()
+        || spec.scope.is_set()
+        || spec.limits.jobs.is_set();
+    if has_settings || spec.faults.iter().any(|fault| fault.draw.is_set() || fault.options.is_set()) {
+        return GAME_DAY_VERDICTS;
+    }
+    spec.faults.iter().map(|fault| level_of_fault(fault.kind, &fault.options)).max().unwrap_or(0)
+}
+
 fn level_of_spec(spec: &Spec) -> u32 {
     match spec {
         Spec::Job(spec) => level_of_job(spec).max(spec.inline_placement().map_or(0, level_of_placement)),
@@ -265,12 +289,7 @@ fn level_of_spec(spec: &Spec) -> u32 {
         Spec::PriceBook(book) if book.has_details() => PRICE_DETAILS,
         Spec::BurstPool(pool) if pool.power_off_after.0.is_some() => POOL_SAFEGUARDS,
         Spec::BurstPool(pool) if pool.host.0.is_some() || &*pool.module != PROCESS_MODULE => BURST_MODULES,
-        Spec::GameDay(spec) => spec
-            .faults
-            .iter()
-            .map(|fault| level_of_fault(fault.kind, &FaultOptions::default()))
-            .max()
-            .unwrap_or(0),
+        Spec::GameDay(spec) => level_of_game_day(spec),
         Spec::Opaque
         | Spec::Namespace(_)
         | Spec::Cluster(_)

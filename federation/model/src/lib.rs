@@ -130,10 +130,12 @@ pub use file_support::FileSupport;
 pub use finish::{Finish, FinishReason, WrittenStatus};
 pub use fleet_use::FleetUse;
 pub use game_day::{
-    Approval, ApproveGameDay, FaultPlan, FaultStep, GameDay, GameDayFault, GameDayLimits, GameDayPhase,
-    GameDayRun, GameDaySchedule, GameDaySpec, GameDayStatus, ProbeGameDay, ProbeKind, ProbeSample,
-    ProbeState, Ruling, SkipGameDay, SkippedRun, StartGameDay, StepState, StopGameDay, TargetChoice,
-    TimelineEntry, Verdict,
+    Approval, ApproveGameDay, Blackout, Calendar, Canary, Fate, FaultPlan, FaultStep, GameDay, GameDayFault,
+    GameDayLimits, GameDayPhase, GameDayRun, GameDaySchedule, GameDaySpec, GameDayStatus, Impact, ImpactPods,
+    JobLimits, JobObservations, JobScope, NodeChoice, Probe, ProbeGameDay, ProbeHistory, ProbeKind,
+    ProbeSample, ProbeState, RecurringBlackout, Replacement, Ruling, RunTotals, SkipGameDay, SkippedRun,
+    StartGameDay, SteadyState, StepState, StopCondition, StopGameDay, TargetChoice, TargetDraw,
+    TimelineEntry, Verdict, Work,
 };
 pub use gpu_product::gpu_product;
 pub use gpu_use::{AttemptUse, GpuUse, IDLE_PERCENT, Quiet, QuietStep, UseReport, UseSource, UseTotals};

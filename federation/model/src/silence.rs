@@ -1,14 +1,18 @@
 //! The hub's lack of news from a member. Every view that reports a silent member takes its facts and its wording from here.
 
-use crate::{Attempt, ClusterStatus, DurationMs, Key, MemberName, PartitionPolicy, Readiness, TimeMs};
+use std::sync::Arc;
+
+use crate::{Added, Attempt, ClusterStatus, DurationMs, Key, MemberName, PartitionPolicy, Readiness, TimeMs};
 
 /// The hub does not know the state of a member's jobs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Silence {
     /// About when the hub last had news.
     pub since: TimeMs,
     /// The part that stopped answering.
     pub cause: SilenceCause,
+    /// The game day that has hit the member; empty if there is none.
+    pub game_day: Added<Arc<str>>,
 }
 
 /// The part of a member that stopped answering.
@@ -28,9 +32,9 @@ impl ClusterStatus {
         match (self.ready, &self.trouble.0) {
             (Readiness::Lapsed { since: noticed }, _) => {
                 let since = TimeMs(noticed.0.saturating_sub(Silence::NOTICED_AFTER.0));
-                Some(Silence { since, cause: SilenceCause::Agent })
+                Some(self.silent(since, SilenceCause::Agent))
             }
-            (_, Some(trouble)) => Some(Silence { since: trouble.since, cause: SilenceCause::ApiServer }),
+            (_, Some(trouble)) => Some(self.silent(trouble.since, SilenceCause::ApiServer)),
             (Readiness::Ready { .. } | Readiness::Unknown, None) => None,
         }
     }
@@ -39,8 +43,12 @@ impl ClusterStatus {
     pub fn silence_of(&self, attempt: &Attempt, now: TimeMs) -> Option<Silence> {
         let is_replaced = attempt.incarnation.is_some() && attempt.incarnation != self.incarnation;
         let silence =
-            self.silence().or(is_replaced.then_some(Silence { since: now, cause: SilenceCause::Replaced }))?;
-        Some(Silence { since: attempt.silence.unwrap_or(silence).since, ..silence })
+            self.silence().or_else(|| is_replaced.then(|| self.silent(now, SilenceCause::Replaced)))?;
+        Some(Silence { since: attempt.silence.as_ref().unwrap_or(&silence).since, ..silence })
+    }
+
+    fn silent(&self, since: TimeMs, cause: SilenceCause) -> Silence {
+        Silence { since, cause, game_day: self.game_day.clone() }
     }
 }
 
@@ -61,10 +69,10 @@ impl Silence {
 
     /// The message about a whole member. With `now` it includes the duration, which stored texts leave out.
     pub fn of_member(&self, member: &MemberName, now: Option<TimeMs>) -> String {
-        format!(
-            "{}; the state of its jobs is unknown; if they no longer run, release them with `muster declare-lost cluster/{member}`",
-            self.fact(member, now)
-        )
+        let advice = self.game_day_advice().unwrap_or_else(|| {
+            format!("if they no longer run, release them with `muster declare-lost cluster/{member}`")
+        });
+        format!("{}; the state of its jobs is unknown; {advice}", self.fact(member, now))
     }
 
     /// The message about one job.
@@ -83,11 +91,21 @@ impl Silence {
         let kind = job.work().map_or("Job", |(_, kind)| kind).to_ascii_lowercase();
         let namespace =
             if &*job.namespace == "default" { String::new() } else { format!(" -n {}", job.namespace) };
-        format!(
-            "{}; the job's state is unknown{outlook}; if it no longer runs, release it with `muster declare-lost {kind}/{}{namespace}`",
-            self.fact(member, now),
-            job.name
-        )
+        let name = &job.name;
+        let advice = self.game_day_advice().unwrap_or_else(|| {
+            format!("if it no longer runs, release it with `muster declare-lost {kind}/{name}{namespace}`")
+        });
+        format!("{}; the job's state is unknown{outlook}; {advice}", self.fact(member, now))
+    }
+
+    /// The next step during a game day. The jobs probably still run then, so releasing them would run them twice.
+    pub fn game_day_advice(&self) -> Option<String> {
+        let day = &*self.game_day;
+        self.game_day.is_set().then(|| {
+            format!(
+                "game day {day} has hit the member, so wait for its end or run `muster gameday abort {day}`"
+            )
+        })
     }
 
     /// The first part of each message: the silent part and the start of the silence.

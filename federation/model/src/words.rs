@@ -1,7 +1,7 @@
 //! The words by which the API, files and messages name the variants of an enum.
 
 use crate::{
-    Backend, CostKind, Direction, FailureAction, FairStrategy, FaultKind, GpuSource, IdleAction,
+    Backend, CostKind, Direction, FailureAction, FairStrategy, Fate, FaultKind, GpuSource, IdleAction,
     NotifierFormat, NotifierTopic, PartitionPolicy, PendingReason, PreemptionPolicy, PriceClass, ProbeKind,
     RunPhase, SpotUse, SpreadOver, StopPolicy, UseSource, Verdict,
 };
@@ -37,6 +37,10 @@ words! {
     }
     Direction { Both: "both", Inbound: "in", Outbound: "out" }
     FailureAction { Count: "Count", FailIndex: "FailIndex", FailJob: "FailJob", Ignore: "Ignore" }
+    Fate {
+        Exposed: "Exposed", Unharmed: "Unharmed", Stopped: "Stopped", Recovered: "Recovered", Failed: "Failed",
+        RanTwice: "RanTwice", Excused: "Excused",
+    }
     FaultKind {
         Drain: "drain",
         Partition: "partition",
@@ -69,7 +73,10 @@ words! {
     }
     PartitionPolicy { Keep: "Keep", Fence: "Fence", DuplicateOk: "DuplicateOk" }
     PriceClass { OnPrem: "onPrem", OnDemand: "onDemand", Spot: "spot" }
-    ProbeKind { NoLostJob: "noLostJob", NoDoubleRun: "noDoubleRun", SubmitWorks: "submitWorks" }
+    ProbeKind {
+        NoLostJob: "noLostJob", NoDoubleRun: "noDoubleRun", SubmitWorks: "submitWorks", Canary: "canary", Http: "http",
+        Prometheus: "prometheus",
+    }
     RunPhase {
         Granted: "Granted", Running: "Running", Succeeded: "Succeeded", Failed: "Failed", Stopped: "Stopped",
         Fenced: "Fenced", Lost: "Lost",
@@ -103,5 +110,5 @@ words! {
         Suspended: "Suspended",
     }
     UseSource { Nvml: "nvml", Dcgm: "dcgm-exporter", Amd: "amd-exporter", Simulated: "simulated" }
-    Verdict { Passed: "Passed", Failed: "Failed", Aborted: "Aborted" }
+    Verdict { Passed: "Passed", Failed: "Failed", Aborted: "Aborted", Inconclusive: "Inconclusive" }
 }

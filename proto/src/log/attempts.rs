@@ -38,7 +38,7 @@ durable_structs! {
         at: at_ms, failure: failure, member: member, because: because, granted_at: granted_at_ms
     }
     FinishReason => FinishReason { reason: reason, message: message }
-    Silence => Silence { since: since_ms, cause: cause }
+    Silence => Silence { since: since_ms, cause: cause, game_day: game_day }
     Waiting => Waiting { reason: reason, message: message, since: since_ms }
     PodCounts => PodCounts { active: active, ready: ready, succeeded: succeeded, failed: failed, terminating: terminating }
 }

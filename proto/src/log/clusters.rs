@@ -63,6 +63,7 @@ durable_structs! {
         data_refusal: data_refusal,
         file_support: file_support,
         notices: notices,
+        game_day: game_day,
     }
     Notice => Notice { node: node, is_final: is_final, until: until_ms, cause: cause }
     Interruptions => Interruptions {

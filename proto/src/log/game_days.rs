@@ -1,10 +1,12 @@
 //! Durable forms of game days.
 
 use muster_model::{
-    Approval, ApproveGameDay, FaultPlan, FaultStep, GameDay, GameDayFault, GameDayLimits, GameDayPhase,
-    GameDayRun, GameDaySchedule, GameDaySpec, GameDayStatus, ProbeGameDay, ProbeKind, ProbeSample,
-    ProbeState, Ruling, SkipGameDay, SkippedRun, StartGameDay, StepState, StopGameDay, TargetChoice, TimeMs,
-    TimelineEntry, Verdict,
+    Approval, ApproveGameDay, Blackout, Calendar, Canary, Fate, FaultPlan, FaultStep, GameDay, GameDayFault,
+    GameDayLimits, GameDayPhase, GameDayRun, GameDaySchedule, GameDaySpec, GameDayStatus, Impact, ImpactPods,
+    JobLimits, JobObservations, JobScope, NodeChoice, ProbeGameDay, ProbeHistory, ProbeKind, ProbeSample,
+    ProbeState, RecurringBlackout, Replacement, Ruling, RunTotals, SkipGameDay, SkippedRun, StartGameDay,
+    SteadyState, StepState, StopCondition, StopGameDay, TargetChoice, TargetDraw, TimeMs, TimelineEntry,
+    Verdict, Work,
 };
 
 use super::FieldError;
@@ -12,8 +14,9 @@ use super::durable::{Durable, message, value};
 use super::pb::{self, game_day_run, target_choice};
 
 durable_enums! {
-    ProbeKind { NoLostJob, NoDoubleRun, SubmitWorks }
-    Verdict { Passed, Failed, Aborted }
+    ProbeKind { NoLostJob, NoDoubleRun, SubmitWorks, Canary, Http, Prometheus }
+    Verdict { Passed, Failed, Aborted, Inconclusive }
+    Fate { Exposed, Unharmed, Stopped, Recovered, Failed, RanTwice, Excused }
 }
 
 durable_structs! {
@@ -25,6 +28,9 @@ durable_structs! {
         faults: faults,
         probes: probes,
         limits: limits required,
+        calendar: calendar,
+        steady_state: steady_state,
+        scope: scope,
     }
     GameDaySchedule => GameDaySchedule { cron: cron, zone: zone }
     GameDayFault => GameDayFault {
@@ -33,12 +39,15 @@ durable_structs! {
         ttl: ttl_ms,
         count: count,
         targets: targets required,
+        draw: draw,
+        options: options,
     }
     GameDayLimits => GameDayLimits {
         members: members,
         replicas: replicas,
         gpus: gpus,
         duration: duration_ms,
+        jobs: jobs,
     }
     FaultPlan => FaultPlan { steps: steps }
     FaultStep => FaultStep {
@@ -47,6 +56,8 @@ durable_structs! {
         target_uid: target_uid,
         after: after_ms,
         ttl: ttl_ms,
+        options: options,
+        group: group,
     }
     GameDay => GameDay { spec: spec required, status: status required }
     GameDayStatus => GameDayStatus {
@@ -55,6 +66,7 @@ durable_structs! {
         run: run,
         last: last,
         skipped: skipped,
+        previous: previous,
     }
     Approval => Approval { plan: plan, by: by, expires: expires_ms }
     SkippedRun => SkippedRun { at: at_ms, reason: reason }
@@ -63,6 +75,8 @@ durable_structs! {
         active: active_ms,
         expires: expires_ms,
         reverted: reverted_ms,
+        is_confirmed: is_confirmed,
+        has_missed: has_missed,
     }
     ProbeState => ProbeState {
         kind: kind,
@@ -70,6 +84,8 @@ durable_structs! {
         failures: failures,
         at: at_ms,
         holds: holds,
+        name: name,
+        history: history,
     }
     TimelineEntry => TimelineEntry { at: at_ms, what: what }
     Ruling => Ruling { verdict: verdict, reason: reason }
@@ -81,11 +97,75 @@ durable_structs! {
         approved: approved,
         principal: principal,
     }
-    ProbeSample => ProbeSample { kind: kind, holds: holds, seen: seen }
-    ProbeGameDay => ProbeGameDay { day: day, run: run, samples: samples }
+    ProbeSample => ProbeSample { kind: kind, holds: holds, seen: seen, name: name }
+    ProbeGameDay => ProbeGameDay { day: day, run: run, samples: samples, pods: pods, doubles: doubles }
     StopGameDay => StopGameDay { day: day, run: run, ruling: ruling required, principal: principal }
     ApproveGameDay => ApproveGameDay { day: day, approval: approval required }
     SkipGameDay => SkipGameDay { day: day, skipped: skipped required }
+    Calendar => Calendar { at: at_ms, blackouts: blackouts, recurring_blackouts: recurring_blackouts }
+    Blackout => Blackout { from: from_ms, to: to_ms }
+    RecurringBlackout => RecurringBlackout { schedule: schedule required, duration: duration_ms }
+    SteadyState => SteadyState { duration: duration_ms, canary: canary, conditions: conditions }
+    Canary => Canary { namespace: namespace, image: image, within: within_ms }
+    StopCondition => StopCondition {
+        name: name,
+        url: url,
+        contains: contains,
+        query: query,
+        min: min,
+        max: max,
+    }
+    JobScope => JobScope {
+        namespaces: namespaces,
+        queues: queues,
+        spared_namespaces: spared_namespaces,
+        spared_queues: spared_queues,
+    }
+    JobLimits => JobLimits { affected: affected, failed: failed, gpu_ms: gpu_ms, recovery: recovery_ms }
+    TargetDraw => TargetDraw {
+        nodes: nodes,
+        zones: zones,
+        leader: leader,
+        percent: percent,
+        every: every_ms,
+    }
+    NodeChoice => NodeChoice { selector: selector required, names: names }
+    ProbeHistory => ProbeHistory { before: before, after: after, failure: failure }
+    JobObservations => JobObservations { is_on: is_on, steady_at: steady_at_ms, impacts: impacts, is_cut: is_cut }
+    Impact => Impact {
+        steps: steps,
+        since: since_ms,
+        job: job required,
+        uid: uid,
+        epoch: epoch,
+        indexes: indexes,
+        member: member,
+        nodes: nodes,
+        pods: pods,
+        may_duplicate: may_duplicate,
+        healthy_pods: healthy_pods,
+        current: current,
+        detected: detected_ms,
+        stopped: stopped_ms,
+        replacement: replacement,
+        resumed: resumed_ms,
+        lost: lost required,
+        fate: fate,
+        reason: reason,
+    }
+    Replacement => Replacement { member: member, granted: granted_ms }
+    Work => Work { gpu_ms: gpu_ms, cost: cost_micro_usd }
+    ImpactPods => ImpactPods { impact: impact, pods: pods }
+    RunTotals => RunTotals {
+        number: number,
+        verdict: verdict,
+        affected: affected,
+        failed: failed,
+        detect: detect_ms,
+        place: place_ms,
+        resume: resume_ms,
+        lost: lost required,
+    }
 }
 
 impl Durable for TargetChoice {
@@ -139,6 +219,7 @@ impl Durable for GameDayRun {
             probes: self.probes.form(),
             timeline: self.timeline.form(),
             phase: Some(phase),
+            observed: self.observed.form(),
         }
     }
 
@@ -162,6 +243,7 @@ impl Durable for GameDayRun {
             probes: value("probes", form.probes)?,
             timeline: value("timeline", form.timeline)?,
             phase,
+            observed: value("observed", form.observed)?,
         })
     }
 }

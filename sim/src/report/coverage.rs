@@ -243,7 +243,7 @@ names! {
         LeaderInput::ReadDone { .. } => "read done",
         LeaderInput::ProposalDone { outcome: muster_leader::Outcome::Answered(_), .. } => "proposal answered",
         LeaderInput::ProposalDone { .. } => "proposal unknown",
-        LeaderInput::ChaosFacts(_) => "chaos facts",
+        LeaderInput::ChaosFacts(_) | LeaderInput::Probed { .. } => "chaos facts",
         LeaderInput::Tick => "tick",
     }
 }

@@ -5,10 +5,12 @@
 use std::sync::Arc;
 
 use muster_model::{
-    DurationMs, FaultKind, GameDay, GameDayFault, GameDayLimits, GameDayPhase, GameDayRun, Key, MemberName,
-    Ruling, Selector, TargetChoice, Verdict,
+    Added, DurationMs, FaultKind, GameDay, GameDayFault, GameDayLimits, Key, MemberName, PartitionPolicy,
+    Selector, TargetChoice, Verdict,
 };
 
+use super::stage_actions::{job, stubborn};
+use super::thaw_before_timer::runs;
 use crate::base::{MEMBER_NAMES, REPLICA_NAMES, member_host};
 use crate::clients::{Ask, CHAOS};
 use crate::world::chaos::{abort, game_day};
@@ -18,6 +20,8 @@ const FIRST: &str = "first";
 const SECOND: &str = "second";
 
 pub(super) const STAGES: &[Stage] = &[
+    Stage { name: "a job is submitted", within_ms: 20_000, step: submit },
+    Stage { name: "it runs", within_ms: 10_000, step: runs },
     Stage { name: "two game days exist, and the first starts", within_ms: 20_000, step: begin },
     Stage { name: "it runs; the second is asked for", within_ms: 20_000, step: first_runs },
     Stage {
@@ -32,21 +36,31 @@ pub(super) const STAGES: &[Stage] = &[
 
 fn fault(kind: FaultKind, after_s: u64, ttl_s: u64, targets: TargetChoice) -> GameDayFault {
     let (after, ttl) = (DurationMs::from_secs(after_s), DurationMs::from_secs(ttl_s));
-    GameDayFault { kind, after, ttl, count: 1, targets }
+    GameDayFault { after, ..GameDayFault::new(kind, ttl, targets) }
 }
 
 fn member(index: usize) -> TargetChoice {
     TargetChoice::Members { selector: Selector::default(), names: vec![MemberName::new(MEMBER_NAMES[index])] }
 }
 
+fn submit(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
+    world.begins(&memory.job, stubborn(60_000), job(PartitionPolicy::Keep, 30_000, 1))
+}
+
 fn begin(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
     let Some(leader) = world.leader().filter(|_| world.stands()) else { return false };
     memory.replica = leader;
-    let limits = GameDayLimits { members: 1, replicas: 1, gpus: None, duration: DurationMs::from_secs(60) };
+    let limits = GameDayLimits {
+        members: 1,
+        replicas: 1,
+        gpus: None,
+        duration: DurationMs::from_secs(60),
+        jobs: Added::default(),
+    };
     let of_hub = TargetChoice::Replicas { names: vec![REPLICA_NAMES[leader].into()] };
     let first = vec![
         fault(FaultKind::Kill, 0, memory.random.between(6, 12), of_hub),
-        fault(FaultKind::Drain, 1, memory.random.between(10, 20), member(0)),
+        fault(FaultKind::Drain, 1, memory.random.between(10, 20), member(memory.member)),
     ];
     let second = vec![fault(FaultKind::Pause, 0, 30, member(1))];
     let days = [game_day(FIRST, 71, first, limits), game_day(SECOND, 72, second, limits)];
@@ -79,7 +93,7 @@ fn first_ends(world: &mut World, _memory: &mut Memory, _sign: &Sign) -> bool {
     }
     let ended = day(world, FIRST).and_then(|day| day.status.last.clone());
     let Some(run) = ended else { return false };
-    let verdict = ruling(&run).map(|ruling| (ruling.verdict, Arc::clone(&ruling.reason)));
+    let verdict = run.ruling().map(|ruling| (ruling.verdict, Arc::clone(&ruling.reason)));
     if !matches!(verdict, Some((Verdict::Passed, _))) {
         world.checks.fail("scenario", format!("the first game day ended otherwise: {verdict:?}"));
     }
@@ -97,17 +111,10 @@ fn second_runs(world: &mut World, _memory: &mut Memory, _sign: &Sign) -> bool {
 
 fn nothing_left(world: &mut World, _memory: &mut Memory, _sign: &Sign) -> bool {
     let last = day(world, SECOND).and_then(|day| day.status.last.clone());
-    let is_aborted = last.is_some_and(|run| ruling(&run).is_some_and(|r| r.verdict == Verdict::Aborted));
+    let is_aborted = last.is_some_and(|run| run.ruling().is_some_and(|r| r.verdict == Verdict::Aborted));
     is_aborted && world.chaos_is_over()
 }
 
 fn day<'a>(world: &'a World, name: &str) -> Option<&'a GameDay> {
     world.object(&Key::game_day(name))?.game_day()
-}
-
-fn ruling(run: &GameDayRun) -> Option<&Ruling> {
-    match &run.phase {
-        GameDayPhase::Ended { ruling, .. } => Some(ruling),
-        GameDayPhase::Running | GameDayPhase::Stopping(_) => None,
-    }
 }

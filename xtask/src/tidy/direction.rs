@@ -59,6 +59,7 @@ pub const ARROWS: [Arrow; 24] = [
             "muster-files",
             "muster-proto",
             "muster-chaos-inject",
+            "muster-chaos-plan",
         ],
     },
     Arrow {

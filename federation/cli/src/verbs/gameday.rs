@@ -1,17 +1,23 @@
-//! `muster gameday`: dry run, approval, run, abort and report of game days.
+//! `muster gameday`: templates, dry run, approval, run, abort and report of game days.
+
+mod junit;
+#[cfg(test)]
+mod tests;
+mod text;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
 use http::{Method, StatusCode};
+use indicatif::ProgressBar;
 use muster_api::chaos::PlanHashRequest;
 use muster_api::common::Empty;
+use muster_api::game_day_report::{GameDayReport, GameDayRuns};
 use muster_api::routes;
-use serde_json::Value;
 
+use self::text::{plan_text, report_text};
 use super::chaos::granted;
-use super::gameday_text::{plan_text, report_text};
 use super::hub::HubArgs;
 use super::output::{DataFormat, to_json, to_yaml};
 use super::screen;
@@ -33,7 +39,13 @@ pub struct GameDayArgs {
 
 #[derive(Subcommand)]
 enum GameDayVerb {
-    /// Dry run: show the targets, the effects and the plan's hash
+    /// Print a ready-made game day, to edit and apply
+    New {
+        /// The game day
+        #[arg(value_name = "NAME", value_enum)]
+        template: Template,
+    },
+    /// Dry run: show the targets, the jobs that would be hit, and the plan's hash
     Plan(PlanArgs),
     /// Run a reviewed plan; without its hash only the dry run is printed
     Run(RunArgs),
@@ -43,6 +55,18 @@ enum GameDayVerb {
     Abort(NameArgs),
     /// Print the report of the last run
     Report(ReportArgs),
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Template {
+    /// One member loses all pods and its contact
+    LostSite,
+    /// Half of the spot Nodes get a notice
+    SpotStorm,
+    /// Nodes are drained one after the other
+    RollingDrain,
+    /// The hub's leader is killed
+    LostLeader,
 }
 
 #[derive(Args)]
@@ -97,6 +121,9 @@ struct ReportArgs {
     /// Write the report to a file
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
+    /// Report the run under way, as far as it has come
+    #[arg(long)]
+    current: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -104,11 +131,27 @@ enum ReportFormat {
     Text,
     Json,
     Yaml,
+    Junit,
+}
+
+impl Template {
+    fn manifest(self) -> &'static str {
+        match self {
+            Template::LostSite => include_str!("gameday/lost-site.yaml"),
+            Template::SpotStorm => include_str!("gameday/spot-storm.yaml"),
+            Template::RollingDrain => include_str!("gameday/rolling-drain.yaml"),
+            Template::LostLeader => include_str!("gameday/lost-leader.yaml"),
+        }
+    }
 }
 
 /// Runs a verb about game days.
 pub async fn run(args: GameDayArgs) -> anyhow::Result<Exit> {
     match args.verb {
+        GameDayVerb::New { template } => {
+            screen::print(template.manifest())?;
+            Ok(Exit::Done)
+        }
         GameDayVerb::Plan(args) => plan(&args.day, args.output).await,
         GameDayVerb::Run(args) => begin(&args).await,
         GameDayVerb::Approve(args) => approve(&args).await,
@@ -147,15 +190,19 @@ async fn begin(args: &RunArgs) -> anyhow::Result<Exit> {
     }
     let ended = wait_for_end(&api, name).await?;
     screen::print(&report_text(name, &ended))?;
-    Ok(if ended["verdict"] == "Passed" { Exit::Done } else { Exit::No })
+    Ok(exit_of(&ended))
 }
 
 /// Waits until no run is in progress and returns the report.
-async fn wait_for_end(api: &Api, name: &str) -> Result<Value, Failure> {
+async fn wait_for_end(api: &Api, name: &str) -> Result<GameDayReport, Failure> {
+    let spinner = ProgressBar::new_spinner();
     loop {
-        match status(api, name).await {
-            Ok(status) if status["phase"] == "Idle" => return Ok(status["report"].clone()),
-            Ok(_) => {}
+        match runs(api, name).await {
+            Ok(GameDayRuns { run: None, report }) => return Ok(report.unwrap_or_default()),
+            Ok(GameDayRuns { run: Some(run), .. }) => {
+                spinner.set_message(text::headline(name, &run));
+                spinner.tick();
+            }
             // A game day may make the hub unreachable for a while.
             Err(failure) if failure.is_unreachable() => {}
             Err(failure) => return Err(failure),
@@ -164,13 +211,18 @@ async fn wait_for_end(api: &Api, name: &str) -> Result<Value, Failure> {
     }
 }
 
-async fn status(api: &Api, name: &str) -> Result<Value, Failure> {
+async fn runs(api: &Api, name: &str) -> Result<GameDayRuns, Failure> {
+    let response = api.call(&routes::GAME_DAY_RUNS).name(name).send().await?;
+    if response.reply.status != StatusCode::NOT_FOUND {
+        return Ok(GameDayRuns::clone(&*response.answer()?));
+    }
+    // An older hub lacks the route. Its objects have the same reports, without jobs.
     let reply = api.request(Method::GET, &format!("{GAME_DAYS}/{}", escape(name)), None).await?;
     if reply.status == StatusCode::NOT_FOUND {
         let hint = "`muster get gamedays` lists them";
         return Err(Failure::negative(format!("there is no game day {name:?}; {hint}")));
     }
-    Ok(reply.json()?["status"].clone())
+    Ok(serde_json::from_value(reply.json()?["status"].take()).unwrap_or_default())
 }
 
 async fn approve(args: &ApproveArgs) -> anyhow::Result<Exit> {
@@ -185,20 +237,35 @@ async fn approve(args: &ApproveArgs) -> anyhow::Result<Exit> {
 
 async fn report(args: &ReportArgs) -> anyhow::Result<Exit> {
     let name = &args.day.name;
-    let found = status(&args.day.hub.api()?, name).await?["report"].clone();
-    if found.is_null() {
-        let hint = format!("`muster gameday run {name}` begins one");
-        return Err(Failure::negative(format!("no run of {name} has ended yet; {hint}")).into());
-    }
+    let GameDayRuns { run, report } = runs(&args.day.hub.api()?, name).await?;
+    let found = match (run, report) {
+        (Some(run), _) if args.current => run,
+        (Some(run), last) => {
+            let notice = format!("{}; --current shows it so far", text::headline(name, &run));
+            let last = last.ok_or_else(|| Failure::negative(notice.clone()))?;
+            screen::warn(&format!("muster: {notice}"));
+            last
+        }
+        (None, Some(last)) => last,
+        (None, None) => {
+            let hint = format!("`muster gameday run {name}` begins one");
+            return Err(Failure::negative(format!("no run of {name} has ended yet; {hint}")).into());
+        }
+    };
     let text = match args.output {
         ReportFormat::Text => report_text(name, &found),
-        ReportFormat::Json => to_json(&found),
-        ReportFormat::Yaml => to_yaml(&found)?,
+        ReportFormat::Json => to_json(&muster_api::to_json(&found)),
+        ReportFormat::Yaml => to_yaml(&muster_api::to_json(&found))?,
+        ReportFormat::Junit => junit::render(name, &found),
     };
     match &args.file {
         None => screen::print(&text)?,
         Some(path) => std::fs::write(path, text)
             .map_err(|error| Failure::usage(format!("--file {}: {error}", path.display())))?,
     }
-    Ok(if found["verdict"] == "Passed" { Exit::Done } else { Exit::No })
+    Ok(exit_of(&found))
+}
+
+fn exit_of(report: &GameDayReport) -> Exit {
+    if report.verdict.as_deref() == Some("Passed") { Exit::Done } else { Exit::No }
 }

@@ -34,7 +34,6 @@ mod events;
 mod exec;
 mod files;
 mod gameday;
-mod gameday_text;
 mod get;
 mod gone;
 mod grid;

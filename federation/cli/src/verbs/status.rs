@@ -57,6 +57,7 @@ pub async fn run(args: StatusArgs) -> anyhow::Result<Exit> {
         }
         None => {
             [hub(&replicas, paint), members(&top, paint), queue(&jobs)].join("\n")
+                + &game_day(&top)
                 + &top::silent_members(&top, paint)
         }
     };
@@ -111,6 +112,13 @@ fn members(top: &Top, paint: Paint) -> String {
     let table = grid(&["NAME", "STATUS", "LOCATION", "PRICE", "GPUS USED"], &rows);
     let all = top.members.len();
     format!("Members: {} of {all} ready; GPUs free for jobs: {free}\n{}", ready.len(), indent(&table))
+}
+
+fn game_day(top: &Top) -> String {
+    let Some(name) = top.game_day.as_deref().map(harmless) else { return String::new() };
+    format!(
+        "\nGame day: {name} is injecting faults on purpose; see `muster gameday report {name} --current`\n"
+    )
 }
 
 fn queue(jobs: &BTreeMap<String, u64>) -> String {

@@ -64,6 +64,9 @@ fn render(answer: &Explanation, paint: Paint) -> String {
     if let Some(warning) = &answer.warning {
         facts.push(("Warning", paint.tone(Tone::Warn, &harmless(warning))));
     }
+    if let Some(game_day) = &answer.game_day {
+        facts.push(("Fault", harmless(game_day)));
+    }
     if let Some(idle) = &answer.idle {
         facts.push(("Idle", paint.tone(Tone::Warn, &harmless(idle))));
     }

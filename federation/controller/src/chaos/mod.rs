@@ -3,17 +3,18 @@
 //! ```text
 //!  state --orders--> push: members by their sessions      agents port: Faults, reports and orders beside the session
 //!        --orders--> replica: this one's own host, and what holds it after a kill
-//!  schedules, submissions --facts--> the pure leader's game-day timer
+//!  calendar, test_jobs, conditions, hit_pods --probing--> the pure leader's game days
 //! ```
 
-mod facts;
-mod plans;
+mod calendar;
+mod conditions;
+mod hit_pods;
+mod probing;
 mod push;
 mod replica;
-mod submit;
+mod test_jobs;
 
-pub use facts::facts;
-pub use plans::DayAnswer;
+pub use calendar::next_run;
+pub use probing::Prober;
 pub use push::{late_members, orders_of, tell, told_members};
 pub use replica::{guard_replica, hold_replica, report_fault, sent_order, start_host};
-pub use submit::submit;

@@ -64,6 +64,9 @@ pub struct ControllerConfig {
     /// The URLs to which Notifiers may post, each with everything below it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notifier_urls: Vec<String>,
+    /// The URLs that the stop conditions of game days may ask, each with everything below it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub probe_urls: Vec<String>,
     /// MiB of finished jobs that stay in memory; older ones move to disk. Absent: 256.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub finished_jobs_memory_mib: Option<u32>,
@@ -208,6 +211,9 @@ impl ControllerConfig {
         let is_url = |entry: &str| Allowed::is_entry(entry) && !entry.starts_with('/');
         if let Some(entry) = self.notifier_urls.iter().find(|entry| !is_url(entry)) {
             return Err(format!("notifierUrls or MUSTER_NOTIFIER_URLS: {entry:?} must be an http(s) URL"));
+        }
+        if let Some(entry) = self.probe_urls.iter().find(|entry| !is_url(entry)) {
+            return Err(format!("probeUrls or MUSTER_PROBE_URLS: {entry:?} must be an http(s) URL"));
         }
         if let Some(ms) = self.election_timeout_ms.filter(|ms| !ELECTION_TIMEOUTS_MS.contains(ms)) {
             let (least, most) = ELECTION_TIMEOUTS_MS.into_inner();

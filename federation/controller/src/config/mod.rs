@@ -14,7 +14,7 @@ pub use controller::{
 };
 pub use limits::BODY_MAX_BYTES;
 pub(crate) use limits::Limits;
-pub use price_feeds::Allowed;
+pub use price_feeds::{Allowed, client_for};
 pub use start_error::StartError;
 pub use store::StoreConfig;
 pub(crate) use store::{STORE_FOLDER, parse_region};

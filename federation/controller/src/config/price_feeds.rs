@@ -1,11 +1,14 @@
-//! The folders and URLs that the hub's configuration allows for price feeds, stores or webhooks. The default is none.
+//! The folders and URLs that the hub's configuration allows for price feeds, stores, webhooks or probes. The default is none.
 
 use std::path::{Component, Path, PathBuf};
+use std::time::Duration;
 
-use reqwest::Url;
+use reqwest::redirect::Policy;
+use reqwest::{Client, Url};
 
 const RULE: &str = "is not allowed as a price feed; add it to priceFeeds in the configuration of every replica, or to MUSTER_PRICE_FEEDS";
 const WEBHOOK_RULE: &str = "is not allowed as a webhook; add it to notifierUrls in the configuration of every replica, or to MUSTER_NOTIFIER_URLS";
+const PROBE_RULE: &str = "is not allowed for a probe; add it to probeUrls in the configuration of every replica, or to MUSTER_PROBE_URLS";
 
 /// Folders and URLs, each with everything below it.
 #[derive(Clone, Debug)]
@@ -49,6 +52,11 @@ impl Allowed {
         web_url(address).filter(|url| self.url(url).is_ok()).ok_or(WEBHOOK_RULE)
     }
 
+    /// Parses and checks the URL of a game day's stop condition.
+    pub fn probe(&self, address: &str) -> Result<Url, &'static str> {
+        self.webhook(address).map_err(|_| PROBE_RULE)
+    }
+
     /// The real path of a file, if symbolic links do not lead out of the allowed folders.
     pub fn file(&self, path: &Path) -> std::io::Result<PathBuf> {
         let real = path.canonicalize()?;
@@ -59,6 +67,19 @@ impl Allowed {
             Err(std::io::Error::other(format!("the link's target {RULE}")))
         }
     }
+}
+
+/// Builds a client for an allowed URL. It follows no redirect, which could leave the allowed addresses.
+pub fn client_for(url: &Url, timeout: Duration) -> reqwest::Result<Client> {
+    let mut builder = Client::builder().redirect(Policy::none()).user_agent("muster").timeout(timeout);
+    if matches!(url.host_str(), Some("localhost" | "127.0.0.1" | "[::1]")) {
+        builder = builder.no_proxy();
+    }
+    // A system without root certificates can still use plain HTTP.
+    if url.scheme() == "http" {
+        builder = builder.tls_certs_only([]);
+    }
+    builder.build()
 }
 
 fn web_url(text: &str) -> Option<Url> {

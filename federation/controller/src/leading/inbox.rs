@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
+use muster_chaos_plan::PlanError;
 use muster_kubeapi::access::Visibility;
-use muster_leader::{LeaseTimes, PoolOutlook, SessionId};
+use muster_leader::{DayPlan, LeaseTimes, PoolOutlook, SessionId};
 use muster_model::{JobSpec, Key, MemberName, ToHub};
 use muster_placement::PlacementReport;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
 use super::waiting::Waiting;
-use crate::chaos::DayAnswer;
 use crate::identity::peer::MemberCertificate;
 use crate::members::{HandshakeSlot, SessionOutbox};
 
@@ -79,7 +79,7 @@ pub(super) enum Message {
     },
     DayPlan {
         day: Arc<str>,
-        reply: oneshot::Sender<Option<DayAnswer>>,
+        reply: oneshot::Sender<Option<Result<DayPlan, PlanError>>>,
     },
 }
 
@@ -128,7 +128,7 @@ impl LeaderInbox {
     }
 
     /// The plan of a game day as it is now; `None` if this replica does not lead, or there is no such game day.
-    pub async fn day_plan(&self, day: Arc<str>) -> Option<DayAnswer> {
+    pub async fn day_plan(&self, day: Arc<str>) -> Option<Result<DayPlan, PlanError>> {
         let (reply, plan) = oneshot::channel();
         self.0.send(Message::DayPlan { day, reply }).await.ok()?;
         plan.await.ok()?

@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::inbox::{Explained, JobQuery, LeaderInbox, Message, Opened, Taken};
 use super::waiting::{Filter, Waiting};
-use crate::chaos::{self, DayAnswer};
+use crate::chaos::{self, Prober};
 use crate::clock::{monotonic, now};
 use crate::hub::{AppliedBatch, BatchReceiver, Hub, HubError};
 use crate::members::{HandshakeSlot, Mirrors, SessionOutbox, Sessions, TravellingDocuments};
@@ -48,8 +48,8 @@ pub struct LeaderParts {
     pub mirrors: Arc<Mirrors>,
     /// Settings of the pure leader.
     pub config: Config,
-    /// Names of all replicas.
-    pub replicas: Vec<Arc<str>>,
+    /// The source of facts and readings for game days.
+    pub prober: Prober,
     /// Decrypts the Secrets that pods reference.
     pub vault: Vault,
 }
@@ -58,7 +58,6 @@ pub struct LeaderParts {
 enum Ended {
     Read { round: RoundId, index: u64, reign: u64 },
     Proposal { id: ProposalId, outcome: muster_leader::Outcome, reign: u64 },
-    Submission { outcome: Result<(), Arc<str>>, reign: u64 },
 }
 
 /// A session as this task holds it.
@@ -81,8 +80,6 @@ struct Task {
     documents: TravellingDocuments,
     ended: (mpsc::UnboundedSender<Ended>, mpsc::UnboundedReceiver<Ended>),
     proposals: mpsc::UnboundedSender<Proposal>,
-    /// The last probe submission's result, until it is passed to the leader. `Some(None)` while one is running.
-    submission: Option<Option<Result<(), Arc<str>>>>,
 }
 
 /// A proposal on its way into the log.
@@ -120,7 +117,6 @@ pub fn start(parts: LeaderParts, cancel: CancellationToken) -> LeaderInbox {
         documents,
         ended,
         proposals,
-        submission: None,
     };
     tokio::spawn(task.run(inbox, cancel));
     LeaderInbox(sender)
@@ -142,6 +138,7 @@ impl Task {
                 batches = self.parts.batches.recv() => self.applied(&batches),
                 Some(ended) = self.ended.1.recv() => self.ended(ended),
                 Some(message) = inbox.recv() => self.message(message),
+                Some(reading) = self.parts.prober.reading() => self.step(reading),
                 _ = ticks.tick() => self.step(Input::Tick),
                 _ = looks.tick() => {
                     self.tell_facts();
@@ -179,6 +176,7 @@ impl Task {
     }
 
     fn step_down(&mut self) {
+        self.parts.prober.stop();
         if let Some(reign) = self.leader.take() {
             tracing::info!(term = reign.term, "leads no more");
             self.parts.mirrors.follow(&Arc::default(), &[]);
@@ -199,11 +197,16 @@ impl Task {
             Some(events) => {
                 self.forget_jobs(events);
                 self.parts.mirrors.follow(&batches.state, events);
-                for member in chaos::told_members(events) {
-                    chaos::tell(&self.parts.sessions, &batches.state, &member);
+                let faulted = chaos::told_members(events);
+                for member in &faulted {
+                    chaos::tell(&self.parts.sessions, &batches.state, member);
                 }
                 let state = Arc::clone(&batches.state);
                 self.step(Input::StateChanged { state, events: events.to_vec() });
+                // The pods that a fault hits must be looked up before it removes them.
+                if !faulted.is_empty() {
+                    self.tell_facts();
+                }
                 for (session, message) in self.documents.changed(events, &batches.state) {
                     self.send(session, message);
                 }
@@ -261,10 +264,6 @@ impl Task {
             Ended::Proposal { id, outcome, reign: number } if reign.number == number => {
                 self.step(Input::ProposalDone { id, outcome });
             }
-            Ended::Submission { outcome, reign: number } if reign.number == number => {
-                self.submission = Some(Some(outcome));
-            }
-            Ended::Submission { .. } => self.submission = None,
             Ended::Read { .. } | Ended::Proposal { .. } => {}
         }
     }
@@ -307,7 +306,9 @@ impl Task {
                     reply.send(self.leader.as_ref().map(|reign| Waiting::of(&reign.leader, limit, &filter)));
             }
             Message::DayPlan { day, reply } => {
-                let plan = self.leader.as_ref().and_then(|reign| DayAnswer::of(&reign.leader, &day));
+                self.catch_up();
+                self.tell_facts();
+                let plan = self.leader.as_ref().and_then(|reign| reign.leader.day_plan(&day));
                 let _ = reply.send(plan);
             }
         }
@@ -337,29 +338,18 @@ impl Task {
 
     /// Passes the leader's game-day timer the facts that it cannot compute itself.
     fn tell_facts(&mut self) {
-        let Some(Reign { leader, number: reign, .. }) = &self.leader else {
-            self.submission = None;
+        let Some(Reign { leader, .. }) = &self.leader else {
             self.parts.hub.set_drifts(BTreeMap::new());
             return;
         };
-        let (reign, wanted) = (*reign, leader.wants_submissions());
         let drifts = leader.drifts().map(|(member, drift)| (member.clone(), drift));
         self.parts.hub.set_drifts(drifts.collect());
         let state = self.parts.hub.stale();
         for member in chaos::late_members(&state) {
             chaos::tell(&self.parts.sessions, &state, &member);
         }
-        let submitted = self.submission.take_if(|outcome| outcome.is_some()).flatten();
-        let facts = chaos::facts(&state, &self.parts.replicas, submitted, now());
+        let facts = self.parts.prober.facts(&state, &self.parts.mirrors);
         self.step(Input::ChaosFacts(facts));
-        if wanted && self.submission.is_none() {
-            self.submission = Some(None);
-            let (hub, ended) = (self.parts.hub.clone(), self.ended.0.clone());
-            tokio::spawn(async move {
-                let outcome = chaos::submit(hub).await;
-                let _ = ended.send(Ended::Submission { outcome, reign });
-            });
-        }
     }
 
     fn follow_keys(&mut self) {

@@ -261,7 +261,7 @@ impl Edges {
             sessions: sessions.clone(),
             mirrors: Arc::clone(&mirrors),
             config: leader_config(config),
-            replicas: config.replicas.iter().map(|replica| replica.name.as_str().into()).collect(),
+            prober: crate::chaos::Prober::new(hub.clone(), config.names(), Allowed::new(&config.probe_urls)),
             vault: vault.clone(),
         };
         let leader = leading::start(parts, cancel.clone());

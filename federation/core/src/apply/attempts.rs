@@ -139,6 +139,8 @@ impl Step<'_> {
         self.grant_reserved();
         if object.meta.deletion.is_some() {
             self.remove_if_free(&object.key);
+        } else if ending.outcome == AttemptOutcome::Stopped && muster_model::mutant!(stopped_jobs_vanish) {
+            self.state.take_out(&object.key);
         }
     }
 

@@ -2,12 +2,9 @@
 
 use std::sync::Arc;
 
-use muster_model::{
-    Attempt, Checkpoint, CheckpointLayout, Job, Key, Location, Object, Status, TimeMs, kinds, level, mutant,
-};
+use muster_model::{Checkpoint, CheckpointLayout, Job, Key, Location, Object, Status, kinds, level, mutant};
 
 use super::Step;
-use crate::ledger::Bill;
 
 impl Step<'_> {
     /// Returns the checkpoint settings for a new attempt of this job.
@@ -82,11 +79,4 @@ impl Step<'_> {
         }
         self.checkpoint_path(job)
     }
-}
-
-/// Returns the GPU-milliseconds that an attempt saved in checkpoints before `end`. A silent member is assumed to save nothing.
-pub(super) fn saved_gpu_ms(attempt: &Attempt, end: TimeMs) -> u64 {
-    let (Some(checkpoint), Some(start)) = (&attempt.checkpoint, attempt.state.started()) else { return 0 };
-    let heard_until = attempt.silence.map_or(end, |silence| silence.since.min(end));
-    Bill::of(attempt, start.plus(checkpoint.saved(heard_until.since(start)))).gpu_ms
 }

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use muster_model::{
-    Answer, ApproveGameDay, AuditVerb, DocumentHash, EventSeverity, FaultOwner, FaultPhase, FaultStep,
-    FaultTarget, GameDay, GameDayPhase, GameDayRun, Key, Object, Principal, ProbeGameDay, ProbeSample,
-    ProbeState, Rejection, Ruling, SkipGameDay, StartFault, StartGameDay, Status, StepState, StopGameDay,
-    TimeMs, Verdict,
+    Added, Answer, ApproveGameDay, AuditVerb, DocumentHash, EventSeverity, Fate, FaultEndCause, FaultOwner,
+    FaultPhase, FaultStep, FaultTarget, GameDay, GameDayPhase, GameDayRun, Impact, JobObservations, Key,
+    Object, Principal, ProbeGameDay, ProbeSample, ProbeState, Rejection, Ruling, SkipGameDay, StartFault,
+    StartGameDay, Status, StepState, StopGameDay, TimeMs, TimelineEntry, Verdict, level,
 };
 
 use super::Step;
@@ -46,9 +46,7 @@ impl Step<'_> {
 
     /// The game day that has a run under way.
     fn running_day(&self) -> Option<Key> {
-        let days = self.state.list(&Key::game_day("").kind, None, None);
-        let mut running = days.filter(|o| o.game_day().is_some_and(|day| day.status.run.is_some()));
-        running.next().map(|object| object.key.clone())
+        self.state.indexes.running_days.get_min().cloned()
     }
 
     /// Returns the approver. An approval is bound to the plan hash, so adding or removing a target voids it.
@@ -82,6 +80,7 @@ impl Step<'_> {
 
     fn begin_run(&mut self, start: &StartGameDay, key: &Key, by: Principal) -> Answer {
         let now = self.time;
+        let is_on = self.state.feature_level >= level::GAME_DAY_VERDICTS;
         let object = self.change_day(key, |day| {
             day.status.runs += 1;
             let mut run = GameDayRun {
@@ -95,6 +94,7 @@ impl Step<'_> {
                 probes: Vec::new(),
                 timeline: Vec::new(),
                 phase: GameDayPhase::Running,
+                observed: Added(JobObservations { is_on, ..JobObservations::default() }),
             };
             run.tell(now, format!("begun by {}", start.principal));
             day.status.run = Some(Box::new(run));
@@ -118,10 +118,7 @@ impl Step<'_> {
         let run = run.ok_or_else(|| invalid("owner", "this run of the game day is over"))?;
         let at = usize::try_from(step).unwrap_or(usize::MAX);
         let planned = run.plan.steps.get(at);
-        let is_planned = planned.is_some_and(|planned| {
-            (planned.kind, &planned.target, planned.ttl)
-                == (start.spec.kind, &start.spec.target, start.spec.ttl)
-        });
+        let is_planned = planned.is_some_and(|planned| planned.allows(&start.spec));
         if !is_planned && !muster_model::mutant!(faults_outside_the_plan) {
             return Err(invalid("owner", "the approved plan has no such step"));
         }
@@ -168,12 +165,21 @@ impl Step<'_> {
             let what = format!("{id}: {} of {} admitted", step.kind.word(), step.target.name());
             run.tell(now, what);
         });
+        if let FaultOwner::GameDay { step, .. } = owner
+            && let Some(fault) = self.state.get(&Key::fault(id)).and_then(|object| object.fault())
+        {
+            self.record_exposed(*step, &fault.spec.clone());
+        }
     }
 
     /// Records that a run's fault became active or ended. A stopping run ends with its last fault.
     pub(super) fn step_moved(&mut self, object: &Object) {
         let Some(fault) = object.fault() else { return };
         let (now, id) = (self.time, &object.key.name);
+        // A drain has no host that could confirm its end, so the member's own state must show it.
+        let member =
+            fault.spec.target.member().and_then(|member| self.state.get(&Key::cluster(member.as_str())));
+        let still_drains = member.and_then(|it| it.cluster()).is_some_and(|it| it.status.drains.contains(id));
         self.change_step(&fault.owner, |run, at| match &fault.phase {
             FaultPhase::Pending => {}
             FaultPhase::Active { since } => {
@@ -183,9 +189,19 @@ impl Step<'_> {
             FaultPhase::Reverted(end) => {
                 let said = if run.steps[at].reverted.is_none() { "over" } else { "confirmed by its host" };
                 run.steps[at].reverted = Some(end.confirmed.unwrap_or(end.at));
+                if run.observed.is_on {
+                    *run.steps[at].is_confirmed = end.confirmed.is_some() && !still_drains;
+                    run.steps[at].has_missed = end.missed;
+                }
                 run.tell(now, format!("{id}: {said}"));
             }
         });
+        // A host's report first ends its fault and then confirms it. The run must still be there for the second part.
+        let is_reported =
+            matches!(&fault.phase, FaultPhase::Reverted(end) if end.cause != FaultEndCause::Expired);
+        if is_reported && fault.is_unconfirmed() && self.state.feature_level >= level::GAME_DAY_VERDICTS {
+            return;
+        }
         if let FaultOwner::GameDay { day, .. } = &fault.owner {
             self.end_if_healed(&Key::game_day(day));
         }
@@ -201,11 +217,22 @@ impl Step<'_> {
         });
     }
 
-    /// Records a run's probe samples.
+    /// Records a run's probe samples. The steps may begin once every probe has held.
     pub(super) fn probe_game_day(&mut self, probe: &ProbeGameDay) -> Answer {
         let now = self.time;
-        self.change_day_run(&Key::game_day(&probe.day), Some(probe.run), |run| {
+        self.change_day(&Key::game_day(&probe.day), |day| {
+            let Some(run) = day.status.run.as_deref_mut().filter(|run| run.number == probe.run) else {
+                return;
+            };
             probe.samples.iter().for_each(|sample| take_sample(run, sample, now));
+            take_findings(&mut run.observed.impacts, probe);
+            let holds = |probe| run.results_of(&probe).is_some_and(|results| results.failures == 0);
+            let is_steady = day.spec.probes_of(run).into_iter().all(holds);
+            if run.origin().is_none() && is_steady && now.since(run.started) >= day.spec.steady_state.duration
+            {
+                run.observed.steady_at = Some(now);
+                run.tell(now, "the steady state holds");
+            }
         });
         Answer::Done
     }
@@ -254,6 +281,7 @@ impl Step<'_> {
     fn end_if_healed(&mut self, key: &Key) {
         let now = self.time;
         let mut ended = None;
+        self.close_impacts();
         self.change_day(key, |day| {
             let Some(run) = day.status.run.as_deref_mut() else { return };
             let GameDayPhase::Stopping(ruling) = run.phase.clone() else { return };
@@ -262,13 +290,18 @@ impl Step<'_> {
             }
             run.tell(now, format!("ended: {}", ruling.verdict.word()));
             run.phase = GameDayPhase::Ended { at: now, ruling: ruling.clone() };
+            ended = Some((ruling, run.clone()));
+            *day.status.previous =
+                day.status.last.as_ref().and_then(|last| last.totals()).unwrap_or_default();
             day.status.last = day.status.run.take();
-            ended = Some(ruling);
         });
-        if let Some(ruling) = ended {
+        if let Some((ruling, run)) = ended {
+            if run.observed.is_on {
+                self.release_members(&run);
+            }
             let severity = match ruling.verdict {
                 Verdict::Passed => EventSeverity::Normal,
-                Verdict::Failed | Verdict::Aborted => EventSeverity::Warning,
+                Verdict::Failed | Verdict::Aborted | Verdict::Inconclusive => EventSeverity::Warning,
             };
             let message = format!("{}: {}", ruling.verdict.word(), ruling.reason);
             self.tell_day(key, "GameDayEnded", &message, severity);
@@ -300,7 +333,12 @@ impl Step<'_> {
         }
     }
 
-    fn change_day_run(&mut self, key: &Key, number: Option<u32>, change: impl FnOnce(&mut GameDayRun)) {
+    pub(super) fn change_day_run(
+        &mut self,
+        key: &Key,
+        number: Option<u32>,
+        change: impl FnOnce(&mut GameDayRun),
+    ) {
         self.change_day(key, |day| {
             let run = day.status.run.as_deref_mut();
             if let Some(run) = run.filter(|run| number.is_none_or(|number| run.number == number)) {
@@ -319,21 +357,53 @@ impl Step<'_> {
     }
 }
 
+/// Adds the facts about impacts that only the leader can see.
+fn take_findings(impacts: &mut [Arc<Impact>], findings: &ProbeGameDay) {
+    for named in &findings.pods {
+        if let Some(impact) = impacts.get_mut(named.impact as usize) {
+            Arc::make_mut(impact).pods.clone_from(&named.pods);
+        }
+    }
+    for impact in impacts {
+        if impact.replacement.is_some() && findings.doubles.contains(&impact.epoch) {
+            Arc::make_mut(impact).fate = Fate::RanTwice;
+        }
+    }
+}
+
 fn take_sample(run: &mut GameDayRun, sample: &ProbeSample, now: TimeMs) {
-    let before = run.probes.iter().position(|probe| probe.kind == sample.kind);
-    let at = before.unwrap_or(run.probes.len());
-    if before.is_none() {
-        run.probes.push(ProbeState { kind: sample.kind, samples: 0, failures: 0, at: now, holds: true });
+    let is_before = run.steps.iter().all(|step| step.active.is_none());
+    let is_after = run.is_done();
+    let known = run.probes.iter().position(|probe| probe.kind == sample.kind && probe.name == sample.name);
+    let at = known.unwrap_or(run.probes.len());
+    if known.is_none() {
+        let name = sample.name.clone();
+        run.probes.push(ProbeState {
+            kind: sample.kind,
+            samples: 0,
+            failures: 0,
+            at: now,
+            holds: true,
+            name,
+            history: Added::default(),
+        });
     }
     let probe = &mut run.probes[at];
     let turned = probe.holds != sample.holds;
     probe.samples += 1;
     probe.failures += u32::from(!sample.holds);
-    (probe.at, probe.holds) = (now, sample.holds);
+    probe.at = now;
+    probe.holds = sample.holds;
+    if run.observed.is_on {
+        probe.history.before += u32::from(is_before);
+        probe.history.after += u32::from(is_after);
+        if !sample.holds {
+            probe.history.failure.get_or_insert(TimelineEntry { at: now, what: Arc::clone(&sample.seen) });
+        }
+    }
     if turned {
-        let kind = sample.kind.word();
-        let what =
-            if sample.holds { format!("{kind}: holds again") } else { format!("{kind}: {}", sample.seen) };
+        let news = if sample.holds { "holds again" } else { &sample.seen };
+        let what = format!("{}: {news}", probe.probe());
         run.tell(now, what);
     }
 }

@@ -154,6 +154,9 @@ impl Step<'_> {
             self.tell_readiness(&object, ready);
             self.follow_contact(member);
         }
+        if !ready && muster_model::mutant!(silent_members_are_given_up) {
+            return self.declare_lost(member, &Principal::new("system:hub"));
+        }
         Ok(Answer::Stored(object))
     }
 

@@ -16,6 +16,7 @@ mod faults;
 mod game_days;
 mod grants;
 mod idle;
+mod impacts;
 mod jobs;
 mod members;
 mod notes;
@@ -72,6 +73,7 @@ impl State {
         step.end_due_faults();
         let answer = step.dispatch(&entry.command).unwrap_or_else(Answer::Rejected);
         step.follow_shares();
+        step.follow_impacts();
         step.follow_budgets();
         step.release_claims();
         step.follow_resource_quotas();

@@ -8,9 +8,9 @@ use muster_model::{
 };
 
 use super::Step;
-use super::checkpoints::saved_gpu_ms;
 use crate::digest::hash128;
 use crate::ledger::{self, Bill};
+use crate::state::exposure::unsaved_work;
 
 /// Runs kept per job, the newest. A spread job also keeps those of its live shares.
 pub(super) const RUNS_MAX: usize = 32;
@@ -115,7 +115,7 @@ impl Step<'_> {
             end: Some(end.at.max(attempt.granted_at)),
             exit_code: end.exit_code,
             cost: bill.lines,
-            lost_gpu_ms: if cut { bill.gpu_ms - saved_gpu_ms(attempt, end.at) } else { 0 },
+            lost_gpu_ms: if cut { unsaved_work(attempt, end.at).gpu_ms } else { 0 },
             gpu_use: end.gpu_use.map(Box::new),
             ..self.state.new_run(object, attempt)
         };

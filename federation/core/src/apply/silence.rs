@@ -1,6 +1,6 @@
 //! Copies a member's silence to the attempts that run there, so that conditions, events and watches of their jobs show it.
 
-use muster_model::{EventSeverity, Key, Kind, MemberName, Object, kinds, level, mutant};
+use muster_model::{EventSeverity, Key, Kind, MemberName, Object, Silence, kinds, level, mutant};
 
 use super::Step;
 use super::members::name_of;
@@ -29,7 +29,14 @@ impl Step<'_> {
         if silence == attempt.silence {
             return;
         }
-        self.change_job(object, |job| job.attempt.iter_mut().for_each(|attempt| attempt.silence = silence));
+        self.change_job(object, |job| {
+            job.attempt.iter_mut().for_each(|attempt| attempt.silence.clone_from(&silence))
+        });
+        let fact = |silence: &Silence| (silence.since, silence.cause);
+        // The end of a game day is no news about the contact.
+        if silence.as_ref().map(fact) == attempt.silence.as_ref().map(fact) {
+            return;
+        }
         if let Some(silence) = silence {
             self.note(
                 object,

@@ -21,7 +21,7 @@ fn attempt<'a>(world: &'a World, job: &str) -> Option<&'a Attempt> {
 }
 
 fn cause(world: &World, job: &str) -> Option<SilenceCause> {
-    Some(attempt(world, job)?.silence?.cause)
+    Some(attempt(world, job)?.silence.as_ref()?.cause)
 }
 
 fn set_ready(world: &mut World, ready: bool) {
@@ -77,7 +77,10 @@ fn jobs_stay_unknown_after_their_machine_restarted() {
     set_ready(&mut world, false);
     report_capacity(&mut world, |told| told.incarnation.boot += 1);
     set_ready(&mut world, true);
-    assert_eq!(attempt(&world, "x").unwrap().silence, Some(Silence { since, cause: SilenceCause::Replaced }));
+    assert_eq!(
+        attempt(&world, "x").unwrap().silence,
+        Some(Silence { since, cause: SilenceCause::Replaced, game_day: Added::default() })
+    );
 }
 
 #[test]

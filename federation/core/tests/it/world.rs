@@ -250,7 +250,13 @@ pub fn start_fault(id: &str, uid: u128, spec: FaultSpec, owner: FaultOwner) -> C
 
 /// A game day of three faults.
 pub fn game_day() -> GameDaySpec {
-    let limits = GameDayLimits { members: 1, replicas: 1, gpus: None, duration: DurationMs(60_000) };
+    let limits = GameDayLimits {
+        members: 1,
+        replicas: 1,
+        gpus: None,
+        duration: DurationMs(60_000),
+        jobs: Added::default(),
+    };
     GameDaySpec { limits, ..GameDaySpec::default() }
 }
 
@@ -259,7 +265,15 @@ pub fn day_plan(world: &World) -> FaultPlan {
     let uid = |name: &str| world.state.get(&Key::cluster(name)).map_or(Uid(0), |object| object.meta.uid);
     let step = |kind, target, uid| {
         let FaultSpec { kind, target, ttl, .. } = fault_spec(kind, target, 5_000);
-        FaultStep { kind, target, target_uid: uid, after: DurationMs(0), ttl }
+        FaultStep {
+            kind,
+            target,
+            target_uid: uid,
+            after: DurationMs(0),
+            ttl,
+            options: Added::default(),
+            group: Added::default(),
+        }
     };
     FaultPlan { steps: vec![step(0, 0, uid("a")), step(1, 0, uid("a")), step(2, 2, Uid(0))] }
 }

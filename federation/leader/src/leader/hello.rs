@@ -91,7 +91,7 @@ impl Leader {
                 "the hub was restored, and this agent's folder is not the one that {member} had: if what ran there is over, say so with `muster cluster declare-lost {member}`"
             ));
         }
-        self.days.probes().reported(member, &hello.attempts, &self.state);
+        self.days.reported(member, &hello.attempts, &self.state);
         let adoption = match self.is_awaited(member) {
             true => {
                 // Omit fields that an older replica may not know; they follow as an ordinary capacity change.
@@ -141,7 +141,7 @@ impl Leader {
 
     fn reports_arrived(&mut self, id: SessionId, seq: u64, reports: Vec<AttemptReport>) {
         if let Some(session) = self.sessions.get(id) {
-            self.days.probes().reported(&session.member, &reports, &self.state);
+            self.days.reported(&session.member, &reports, &self.state);
         }
         let Some(greeted) = self.sessions.get_mut(id).and_then(Session::greeted) else { return };
         greeted.reports.arrived(id, seq, reports);

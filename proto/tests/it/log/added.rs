@@ -4,6 +4,7 @@
 //! those of the other samples must stay the same.
 
 mod faults;
+mod game_days;
 mod gpu_use;
 mod lines;
 mod quotas;

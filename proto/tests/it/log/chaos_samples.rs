@@ -64,6 +64,8 @@ pub fn day_spec() -> GameDaySpec {
         ttl: DurationMs(60_000),
         count: 2,
         targets,
+        draw: Added::default(),
+        options: Added::default(),
     };
     GameDaySpec {
         schedule: Some(GameDaySchedule { cron: "0 10 * * MON".into(), zone: "Europe/Berlin".into() }),
@@ -77,8 +79,15 @@ pub fn day_spec() -> GameDaySpec {
             ),
             fault(FaultKind::Pause, TargetChoice::Replicas { names: vec!["controller-1".into()] }),
         ],
-        probes: ProbeKind::ALL.to_vec(),
-        limits: GameDayLimits { members: 1, replicas: 2, gpus: Some(16), duration: DurationMs(600_000) },
+        probes: ProbeKind::LISTED.to_vec(),
+        limits: GameDayLimits {
+            members: 1,
+            replicas: 2,
+            gpus: Some(16),
+            duration: DurationMs(600_000),
+            jobs: Added::default(),
+        },
+        ..GameDaySpec::default()
     }
 }
 
@@ -89,6 +98,8 @@ fn plan() -> FaultPlan {
         target_uid,
         after: DurationMs(5_000),
         ttl: DurationMs(60_000),
+        options: Added::default(),
+        group: Added::default(),
     };
     let replica = FaultTarget::Replica("controller-1".into());
     FaultPlan {
@@ -109,6 +120,7 @@ fn run(phase: GameDayPhase) -> GameDayRun {
             active: Some(at(1)),
             expires: Some(at(60)),
             reverted: Some(at(61)),
+            ..StepState::default()
         }],
         probes: vec![ProbeState {
             kind: ProbeKind::SubmitWorks,
@@ -116,9 +128,12 @@ fn run(phase: GameDayPhase) -> GameDayRun {
             failures: 1,
             at: at(8),
             holds: true,
+            name: Added::default(),
+            history: Added::default(),
         }],
         timeline: vec![TimelineEntry { at: at(0), what: "begun by ada".into() }],
         phase,
+        observed: Added::default(),
     }
 }
 
@@ -142,6 +157,7 @@ pub fn day() -> GameDay {
         run: Some(Box::new(run(GameDayPhase::Stopping(ruling())))),
         last: Some(Box::new(run(GameDayPhase::Ended { at: at(70), ruling: ruling() }))),
         skipped: Some(skipped()),
+        previous: Added::default(),
     };
     GameDay { spec: Arc::new(day_spec()), status }
 }
@@ -178,8 +194,14 @@ pub fn commands() -> Vec<Command> {
         approved: Some(hash(4)),
         principal: principal(),
     };
-    let sample = ProbeSample { kind: ProbeKind::NoDoubleRun, holds: true, seen: "team-a/train".into() };
-    let probe = ProbeGameDay { day: "sites".into(), run: 2, samples: vec![sample] };
+    let sample = ProbeSample {
+        kind: ProbeKind::NoDoubleRun,
+        holds: true,
+        seen: "team-a/train".into(),
+        name: Added::default(),
+    };
+    let probe =
+        ProbeGameDay { day: "sites".into(), run: 2, samples: vec![sample], pods: vec![], doubles: vec![] };
     let stop = StopGameDay { day: "sites".into(), run: Some(2), ruling: ruling(), principal: principal() };
     vec![
         Command::StartFault(Box::new(start)),

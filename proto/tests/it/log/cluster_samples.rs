@@ -40,6 +40,7 @@ pub fn cluster() -> Cluster {
             data_refusal: DataRefusal::default(),
             file_support: muster_model::FileSupport::default(),
             notices: Notices::default(),
+            game_day: Added::default(),
         },
     }
 }

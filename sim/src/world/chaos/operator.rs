@@ -55,6 +55,7 @@ pub fn game_day(name: &str, uid: u128, faults: Vec<GameDayFault>, limits: GameDa
         faults,
         probes: PROBES.to_vec(),
         limits,
+        ..GameDaySpec::default()
     };
     put(&Key::game_day(name), PutMode::Create { uid: Uid(uid) }, Spec::GameDay(Arc::new(spec)), None)
 }
@@ -74,6 +75,8 @@ pub fn random_day(random: &mut Random, members: &Selector) -> (Vec<GameDayFault>
                 true => TargetChoice::Replicas { names: Vec::new() },
                 false => TargetChoice::Members { selector: members.clone(), names: Vec::new() },
             },
+            draw: Added::default(),
+            options: Added::default(),
         }
     };
     let faults = (0..random.between(1, 3)).map(|_| fault(random)).collect();
@@ -82,6 +85,7 @@ pub fn random_day(random: &mut Random, members: &Selector) -> (Vec<GameDayFault>
         replicas: 1,
         gpus: random.chance(300).then_some(30),
         duration: DurationMs(40_000),
+        jobs: Added::default(),
     };
     (faults, limits)
 }
@@ -140,7 +144,8 @@ impl World {
     /// About once a second, gives the leader's game-day timer its external facts and resends orders that may have been
     /// lost.
     pub(crate) fn tell_chaos_facts(&mut self, replica: usize) {
-        let facts = ChaosFacts { replicas: replica_names(), ..ChaosFacts::default() };
+        let facts =
+            ChaosFacts { replicas: replica_names(), answering: replica_names(), ..ChaosFacts::default() };
         self.lead(replica, LeaderInput::ChaosFacts(facts));
         let Some(process) = &self.replicas[replica].process else { return };
         let state = process.driver.machine().view().0;

@@ -22,7 +22,7 @@ pub fn about_job(state: &State, job: &Object) -> Option<String> {
 
 /// The message about a member that is silent, or still has attempts of a previous agent.
 pub fn about_member(state: &State, member: &MemberName) -> Option<String> {
-    let of_attempts = || attempts_on(state, member).find_map(|(_, attempt)| attempt.silence);
+    let of_attempts = || attempts_on(state, member).find_map(|(_, attempt)| attempt.silence.clone());
     Some(state.silence(member).or_else(of_attempts)?.of_member(member, Some(now())))
 }
 
@@ -36,11 +36,11 @@ pub fn warnings(state: &State, items: &[Item]) -> Vec<String> {
         let Item::Stored(_, object, _) = item else { continue };
         let silent =
             object.spread().into_iter().flat_map(|spread| &spread.members).filter(|one| one.silent > 0);
-        members.extend(silent.map(|one| (&one.member, one.silence)));
+        members.extend(silent.map(|one| (&one.member, one.silence.clone())));
         let Some(attempt) = object.job().and_then(|job| job.attempt.as_deref()) else { continue };
         let member = &attempt.assignment.member;
         let silence = members.entry(member).or_insert_with(|| state.silence(member));
-        *silence = silence.or(attempt.silence);
+        *silence = silence.take().or_else(|| attempt.silence.clone());
     }
     bounded(members.into_iter().filter_map(|(member, silence)| Some(silence?.of_member(member, Some(now())))))
 }

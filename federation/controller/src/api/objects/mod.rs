@@ -16,6 +16,7 @@ pub mod node_requests;
 mod notifier_checks;
 pub mod policy_checks;
 pub mod price_checks;
+mod probe_checks;
 pub mod queue_checks;
 pub mod read;
 pub mod scale;

@@ -29,7 +29,10 @@ use super::admission;
 use super::change::{self, Change};
 use super::file_checks::{self, Candidate};
 use super::missing_owners::NewOwners;
-use super::{built_in, lookup, namespace_rules, notifier_checks, policy_checks, price_checks, queue_checks};
+use super::{
+    built_in, lookup, namespace_rules, notifier_checks, policy_checks, price_checks, probe_checks,
+    queue_checks,
+};
 use crate::api::access::{authz, escalation, last_admin, pod_security, secret_use};
 use crate::api::http::call::{Call, check_level};
 use crate::api::http::refusal;
@@ -335,6 +338,7 @@ async fn propose(
     };
     price_checks::check_price(call, &put.key.name, &put.spec).await?;
     notifier_checks::check(call, &put)?;
+    probe_checks::check(call, &put)?;
     let dry_run = request.options.dry_run;
     let put = crate::api::objects::price_checks::for_this_hub(call, put)?;
     let key = put.key.clone();

@@ -7,6 +7,7 @@
 //!  POST /muster/v1/chaos/abort | stop | resume   end all | and refuse new ones | take them again
 //!  POST /muster/v1/clusters/NAME/drain {owner, deadline} | undrain {owner}
 //!  GET  /muster/v1/gamedays/NAME/plan            a dry run
+//!  GET  /muster/v1/gamedays/NAME/runs            the reports of the current and the last run
 //!  POST /muster/v1/gamedays/NAME/run {planHash} | approve {planHash, for} | abort
 //!  GET  /muster/v1/replicas/NAME/faults          a replica's fault orders, read by that replica
 //! ```
@@ -18,9 +19,11 @@ use muster_api::chaos::{self as api, FaultList, InjectRequest, PlanHashRequest};
 use muster_api::common::Success;
 use muster_api::members::DrainRequest;
 use muster_api::{Route, routes};
+use muster_chaos_plan::PlanError;
 use muster_kubeapi::kinds::{exact_time, parse_duration};
 use muster_kubeapi::quantity;
 use muster_kubeapi::status::Status;
+use muster_leader::DayPlan;
 use muster_model::{
     AbortFaults, Added, Answer, Approval, ApproveGameDay, Command, Direction, DocumentHash, Drain,
     DurationMs, Fault, FaultEndCause, FaultKind, FaultOptions, FaultOwner, FaultPhase, FaultSpec,
@@ -29,11 +32,14 @@ use muster_model::{
 };
 use muster_proto::log::level_of;
 
+use super::game_day_plans;
+use super::game_day_reports::reports;
 use super::replicas::{UNREACHABLE, all_replicas};
+use crate::api::access::authz;
 use crate::api::http::call::{Call, check_level, parsed};
 use crate::api::http::respond::{self, Answered};
 use crate::api::http::{proxy_out, refusal};
-use crate::chaos::{DayAnswer, sent_order};
+use crate::chaos::sent_order;
 use crate::clock::now;
 use crate::random::{random_id, random_uid};
 
@@ -60,6 +66,8 @@ pub enum ChaosVerb {
     Drain(String, bool),
     /// A game day's plan.
     Plan(String),
+    /// A game day's reports.
+    Runs(String),
     /// Run a game day.
     Run(String),
     /// Approve a game day's plan.
@@ -83,6 +91,7 @@ pub fn route(method: &Method, parts: &[&str]) -> Option<(ChaosVerb, Method)> {
         ["clusters", name, "drain"] => (ChaosVerb::Drain(own(name), true), Method::POST),
         ["clusters", name, "undrain"] => (ChaosVerb::Drain(own(name), false), Method::POST),
         ["gamedays", name, "plan"] => (ChaosVerb::Plan(own(name)), Method::GET),
+        ["gamedays", name, "runs"] => (ChaosVerb::Runs(own(name)), Method::GET),
         ["gamedays", name, "run"] => (ChaosVerb::Run(own(name)), Method::POST),
         ["gamedays", name, "approve"] => (ChaosVerb::Approve(own(name)), Method::POST),
         ["gamedays", name, "abort"] => (ChaosVerb::AbortDay(own(name)), Method::POST),
@@ -125,6 +134,7 @@ pub async fn answer(call: &Call, verb: ChaosVerb, body: &[u8]) -> Answered {
         }
         ChaosVerb::Drain(name, on) => drain(call, &name, on, body).await,
         ChaosVerb::Plan(name) => plan(call, &name).await,
+        ChaosVerb::Runs(name) => runs(call, &name).await,
         ChaosVerb::Run(name) => run(call, &name, body).await,
         ChaosVerb::Approve(name) => approve(call, &name, body).await,
         ChaosVerb::AbortDay(name) => {
@@ -246,10 +256,20 @@ async fn plan(call: &Call, name: &str) -> Answered {
     }
     let planned = day_plan(call, name).await?;
     let state = call.api.hub.stale();
-    respond::answer(&routes::PLAN_GAME_DAY, &planned.shown(name, &state))
+    let visible = authz::grants(call).visibility("list");
+    respond::answer(&routes::PLAN_GAME_DAY, &game_day_plans::shown(name, &planned, &state, &visible))
 }
 
-async fn day_plan(call: &Call, name: &str) -> Result<DayAnswer, Status> {
+async fn runs(call: &Call, name: &str) -> Answered {
+    let state = call.newest().await?;
+    let key = Key::game_day(name);
+    let Some(day) = state.get(&key).and_then(|object| object.game_day()) else {
+        return Err(refusal::of_apply(&Rejection::NotFound(key)));
+    };
+    respond::answer(&routes::GAME_DAY_RUNS, &reports(day, &authz::grants(call).visibility("list")))
+}
+
+async fn day_plan(call: &Call, name: &str) -> Result<Result<DayPlan, PlanError>, Status> {
     let key = Key::game_day(name);
     if call.newest().await?.get(&key).is_none() {
         return Err(refusal::of_apply(&Rejection::NotFound(key)));
@@ -270,7 +290,8 @@ async fn run(call: &Call, name: &str, body: &[u8]) -> Answered {
         return answered;
     }
     let approved = plan_hash(&parsed(body)?)?;
-    let planned = day_plan(call, name).await?.may_run().map_err(|why| refused("plan", why))?;
+    let planned = day_plan(call, name).await?.and_then(DayPlan::runnable);
+    let planned = planned.map_err(|why| refused("plan", why.to_string()))?;
     let start = StartGameDay {
         day: name.into(),
         uid: planned.uid,

@@ -113,6 +113,7 @@ pub async fn top(call: &Call) -> Answered {
     let visible_jobs = visible.clone().within(query.namespace.as_deref());
     let fleet = call.api.hub.gpu_use();
     let mut top = Top { all_members: visible.shows(&Key::cluster("")), ..Top::default() };
+    top.game_day = state.running_day().map(|day| day.name.to_string());
     let mut total = Load::default();
     for object in state.list(&Kind::new(kinds::CLUSTER), None, None) {
         let member = MemberName::new(&*object.key.name);

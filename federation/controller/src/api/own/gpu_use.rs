@@ -199,7 +199,7 @@ impl<'a> Moment<'a> {
     /// Returns the reason why some of an attempt's GPUs have no sample.
     fn problem(&self, attempt: &Attempt) -> Option<String> {
         let member = &attempt.assignment.member;
-        if let Some(silence) = attempt.silence {
+        if let Some(silence) = &attempt.silence {
             return Some(silence.of_member(member, Some(self.now)));
         }
         if GpuStates::of(attempt, self.fleet).unmeasured == 0 {

@@ -11,6 +11,8 @@ pub mod event_history;
 pub mod evidence;
 pub mod files;
 pub mod fleet;
+pub mod game_day_plans;
+pub mod game_day_reports;
 pub mod gpu_counts;
 pub mod gpu_use;
 pub mod history;

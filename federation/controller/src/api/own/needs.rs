@@ -65,7 +65,7 @@ fn of_chaos(verb: &ChaosVerb) -> Action {
         | ChaosVerb::Stop
         | ChaosVerb::Resume => Action::new("chaos", FAULT),
         ChaosVerb::Drain(name, _) => Action::new("drain", CLUSTER).named(name),
-        ChaosVerb::Plan(name) => Action::new("get", GAME_DAY).named(name),
+        ChaosVerb::Plan(name) | ChaosVerb::Runs(name) => Action::new("get", GAME_DAY).named(name),
         ChaosVerb::Run(name) | ChaosVerb::AbortDay(name) => Action::new("run", GAME_DAY).named(name),
         ChaosVerb::Approve(name) => Action::new("approve", GAME_DAY).named(name),
     }

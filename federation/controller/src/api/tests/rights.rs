@@ -104,7 +104,7 @@ async fn a_refusal_names_grantors_and_likely_mistakes() {
 #[tokio::test]
 async fn the_administrator_of_a_namespace_has_no_rights_on_the_hub() {
     let world = World::with_dana("cluster-admin").await;
-    let reads = "backup replicas credentials oidc secrets authority faults audit/verify history/audit gamedays/a/plan \
+    let reads = "backup replicas credentials oidc secrets authority faults audit/verify history/audit gamedays/a/plan gamedays/a/runs \
                  burstpools/a/why namespaces/other/jobs/a/why";
     let writes = "credentials kubeconfig users/disable jointokens upgrade/finish secrets/rotate authority/rotate faults chaos/stop \
                   clusters/a/drain clusters/a/revoke clusters/a/declare-lost namespaces/default/jobs/a/declare-lost \

@@ -122,7 +122,11 @@ impl World {
             sessions: sessions.clone(),
             mirrors: Arc::clone(&mirrors),
             config: muster_leader::Config::default(),
-            replicas: Vec::new(),
+            prober: crate::chaos::Prober::new(
+                hub.clone(),
+                [(hub.id(), "one".to_owned())].into(),
+                crate::config::Allowed::new(&[]),
+            ),
             vault: vault.clone(),
         };
         let denials = Arc::<Denials>::default();
@@ -298,6 +302,7 @@ fn config(folder: &TempDir) -> ControllerConfig {
         authority: None,
         price_feeds: Vec::new(),
         notifier_urls: Vec::new(),
+        probe_urls: Vec::new(),
         finished_jobs_memory_mib: None,
         election_timeout_ms: None,
         start_patience_seconds: None,

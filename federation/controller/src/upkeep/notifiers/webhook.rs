@@ -13,12 +13,11 @@ use http::header::CONTENT_TYPE;
 use muster_core::State;
 use muster_kubeapi::kinds::secret_data;
 use muster_model::{Key, NotifierFormat, NotifierSpec, kinds};
-use reqwest::redirect::Policy;
 use reqwest::{Client, Url};
 
 use super::message::Message;
 use crate::clock::now;
-use crate::config::Allowed;
+use crate::config::{Allowed, client_for};
 use crate::secrets::Vault;
 
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -98,15 +97,7 @@ impl Webhook {
         if let Some((_, client)) = self.client.as_ref().filter(|(last, _)| last == url) {
             return Ok(client.clone());
         }
-        let mut builder = Client::builder().redirect(Policy::none()).user_agent("muster").timeout(PATIENCE);
-        if matches!(url.host_str(), Some("localhost" | "127.0.0.1" | "[::1]")) {
-            builder = builder.no_proxy();
-        }
-        // A system without root certificates can still post plain HTTP.
-        if url.scheme() == "http" {
-            builder = builder.tls_certs_only([]);
-        }
-        let client = builder.build()?;
+        let client = client_for(url, PATIENCE)?;
         self.client = Some((url.clone(), client.clone()));
         Ok(client)
     }

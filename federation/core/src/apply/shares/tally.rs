@@ -142,10 +142,11 @@ impl Tally {
 
     /// Counts silent and blocked shares. A member is avoided once a blocked share is moved away from it.
     fn count_trouble(&mut self, before: &Attempt, after: Option<&Attempt>) {
-        let (silence, waiting) = (after.and_then(|it| it.silence), after.and_then(|it| it.waiting.clone()));
+        let (silence, waiting) =
+            (after.and_then(|it| it.silence.clone()), after.and_then(|it| it.waiting.clone()));
         let member = self.spread.on_mut(&before.assignment);
         member.silent = member.silent + u32::from(silence.is_some()) - u32::from(before.silence.is_some());
-        member.silence = silence.or(member.silence).filter(|_| member.silent > 0);
+        member.silence = silence.or(member.silence.take()).filter(|_| member.silent > 0);
         member.blocked = member.blocked + u32::from(waiting.is_some()) - u32::from(before.waiting.is_some());
         member.waiting = waiting.or(member.waiting.take()).filter(|_| member.blocked > 0);
         let is_evicted = matches!(

@@ -8,6 +8,7 @@ use proptest::option;
 use proptest::prelude::*;
 
 use super::Of;
+use super::game_days::*;
 use super::words::*;
 
 fn kind() -> Of<FaultKind> {
@@ -88,12 +89,15 @@ pub fn day_spec() -> Of<GameDaySpec> {
         ttl: duration(),
         count: any::<u32>(),
         targets: targets,
+        draw: added(draw()),
+        options: fault_options(),
     });
     let limits = each!(GameDayLimits {
         members: any::<u32>(),
         replicas: any::<u32>(),
         gpus: option::of(any::<u64>()),
         duration: duration(),
+        jobs: added(job_limits()),
     });
     let schedule = each!(GameDaySchedule { cron: text(), zone: text() });
     each!(GameDaySpec {
@@ -104,6 +108,9 @@ pub fn day_spec() -> Of<GameDaySpec> {
         faults: vec(fault, 0..3),
         probes: vec(probe_kind(), 0..3),
         limits: limits,
+        calendar: added(calendar()),
+        steady_state: added(steady_state()),
+        scope: added(scope()),
     })
 }
 
@@ -114,12 +121,14 @@ fn plan() -> Of<FaultPlan> {
         target_uid: uid(),
         after: duration(),
         ttl: duration(),
+        options: fault_options(),
+        group: added(any::<u32>().boxed()),
     });
     vec(step, 0..3).prop_map(|steps| FaultPlan { steps }).boxed()
 }
 
 fn ruling() -> Of<Ruling> {
-    let verdict = one_of![Verdict::Passed, Verdict::Failed, Verdict::Aborted];
+    let verdict = one_of![Verdict::Passed, Verdict::Failed, Verdict::Aborted, Verdict::Inconclusive];
     each!(Ruling { verdict: verdict, reason: text() })
 }
 
@@ -134,6 +143,8 @@ fn run() -> Of<Box<GameDayRun>> {
         active: option::of(time()),
         expires: option::of(time()),
         reverted: option::of(time()),
+        is_confirmed: any::<bool>().prop_map(Added),
+        has_missed: any::<bool>().prop_map(Added),
     });
     let probe = each!(ProbeState {
         kind: probe_kind(),
@@ -141,6 +152,8 @@ fn run() -> Of<Box<GameDayRun>> {
         failures: any::<u32>(),
         at: time(),
         holds: any::<bool>(),
+        name: added(text()),
+        history: added(history()),
     });
     let entry = each!(TimelineEntry { at: time(), what: text() });
     let run = each!(GameDayRun {
@@ -154,6 +167,7 @@ fn run() -> Of<Box<GameDayRun>> {
         probes: vec(probe, 0..3),
         timeline: vec(entry, 0..3),
         phase: phase,
+        observed: added(observation()),
     });
     run.prop_map(Box::new).boxed()
 }
@@ -173,6 +187,7 @@ pub fn day() -> Of<GameDay> {
         run: option::of(run()),
         last: option::of(run()),
         skipped: option::of(skipped()),
+        previous: added(totals()),
     });
     each!(GameDay { spec: day_spec().prop_map(Arc::new), status: status })
 }
@@ -219,8 +234,19 @@ fn of_days() -> Of<Command> {
         approved: option::of(hash()),
         principal: principal(),
     });
-    let sample = each!(ProbeSample { kind: probe_kind(), holds: any::<bool>(), seen: text() });
-    let probe = each!(ProbeGameDay { day: text(), run: any::<u32>(), samples: vec(sample, 0..3) });
+    let sample = each!(ProbeSample {
+        kind: prop::sample::select(ProbeKind::ALL.to_vec()),
+        holds: any::<bool>(),
+        seen: text(),
+        name: added(text())
+    });
+    let probe = each!(ProbeGameDay {
+        day: text(),
+        run: any::<u32>(),
+        samples: vec(sample, 0..3),
+        pods: vec(impact_pods(), 0..2),
+        doubles: vec(epoch(), 0..2)
+    });
     let stop = each!(StopGameDay {
         day: text(),
         run: option::of(any::<u32>()),

@@ -30,8 +30,8 @@ pub fn cluster() -> Of<Cluster> {
     let deadlines = vec(each!(DrainDeadline { owner: text(), at: time() }), 0..3).prop_map(DrainDeadlines);
     let trouble = option::of(each!(ToldTrouble { since: time(), message: text() })).prop_map(Trouble);
     let troubles = (trouble, text().prop_map(DataRefusal), notices(), super::trees::file_support());
-    let status = (contact, has, stands, deadlines, troubles, any::<u32>()).prop_map(
-        |(contact, has, stands, deadlines, troubles, agent_level)| {
+    let status = (contact, has, stands, deadlines, troubles, any::<u32>(), text()).prop_map(
+        |(contact, has, stands, deadlines, troubles, agent_level, game_day)| {
             let (trouble, data_refusal, notices, file_support) = troubles;
             let (joined_at, certificates_from, ready, incarnation, agent_version) = contact;
             let (nodes, overcommitted, gpu_source, can_fence, fence_refusal) = has;
@@ -59,6 +59,7 @@ pub fn cluster() -> Of<Cluster> {
                 data_refusal,
                 file_support,
                 notices,
+                game_day: Added(game_day),
             }
         },
     );

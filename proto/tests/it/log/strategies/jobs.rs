@@ -320,7 +320,7 @@ pub fn attempt() -> Of<Attempt> {
 
 fn silence() -> Of<Silence> {
     let cause = one_of![SilenceCause::Agent, SilenceCause::ApiServer, SilenceCause::Replaced];
-    each!(Silence { since: time(), cause: cause })
+    each!(Silence { since: time(), cause: cause, game_day: text().prop_map(Added) })
 }
 
 fn waiting() -> Of<Option<Box<Waiting>>> {

@@ -27,6 +27,7 @@ mod chaos;
 mod clusters;
 mod commands;
 mod data;
+mod game_days;
 mod gpu_use;
 mod jobs;
 mod objects;

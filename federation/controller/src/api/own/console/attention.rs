@@ -180,9 +180,12 @@ impl Findings {
             let subject = if silence.cause == SilenceCause::Agent { "Member " } else { "" };
             self.add(Reason::MemberLost, &object.key, || Wording {
                 message: format!("{subject}{fact}"),
-                next_step: format!(
-                    "Check its agent and network. If its jobs no longer run, release them with `muster declare-lost cluster/{name}`."
-                ),
+                next_step: match silence.game_day_advice() {
+                    Some(advice) => fleet::sentence(&advice),
+                    None => format!(
+                        "Check its agent and network. If its jobs no longer run, release them with `muster declare-lost cluster/{name}`."
+                    ),
+                },
                 since: Some(silence.since),
             });
         }

@@ -8,7 +8,6 @@ use muster_api::fleet::{
 };
 use muster_core::{GpuStates, State};
 use muster_kubeapi::access::Visibility;
-use muster_kubeapi::cron::Schedule;
 use muster_model::{
     Availability, ClockDrift, Cluster, ClusterStatus, FleetUse, GameDayPhase, GpuSource, Key, MemberName,
     MicroUsd, Object, PoolConditionKind, TimeMs, TransferPhase, UseSource, kinds,
@@ -297,9 +296,7 @@ fn game_day(object: &Object) -> Option<FleetGameDay> {
         Some(GameDayPhase::Ended { ruling, .. }) => Some(ruling.verdict.word().to_owned()),
         _ => None,
     };
-    let schedule = if day.spec.suspend { None } else { day.spec.schedule.as_ref() };
-    let next =
-        schedule.and_then(|schedule| Schedule::parse(&schedule.cron, &schedule.zone).ok()?.next_after(now()));
+    let next = crate::chaos::next_run(&day.spec, now());
     Some(FleetGameDay {
         name: object.key.name.to_string(),
         phase: phase.to_owned(),

@@ -8,10 +8,8 @@ use muster_api::fleet::{FleetGpu, FleetNode, MemberDetail};
 use muster_core::State;
 use muster_kubeapi::access::Visibility;
 use muster_kubeapi::status::Status;
-use muster_model::node_keys::{HOSTNAME, NAME};
 use muster_model::{
-    Attempt, Availability, Backend, Cluster, FleetUse, GpuUse, IDLE_PERCENT, IndexSet, Key, MemberName,
-    Rejection,
+    Attempt, Availability, Backend, Cluster, FleetUse, GpuUse, IDLE_PERCENT, Key, MemberName, Rejection,
 };
 use muster_proto::federation::NodesRequest;
 use serde_json::Value;
@@ -62,25 +60,6 @@ async fn detail(call: &Call, visible: &Visibility, name: MemberName) -> Result<M
     })
 }
 
-/// Returns the names of a member's Nodes by position. That of a removed Node is empty.
-fn names(member: &MemberName, cluster: &Cluster) -> Vec<String> {
-    let labels = &cluster.status.node_labels;
-    let count = cluster.status.nodes.free.len().min(NODES_MAX);
-    if !labels.are_told() {
-        return (0..count).map(|position| format!("{member}-{position}")).collect();
-    }
-    let mut names = vec![String::new(); count];
-    // Agents report names only if some differ from the host names.
-    for label in labels.of_key(if labels.has_key(NAME) { NAME } else { HOSTNAME }) {
-        for position in IndexSet::parse(&label.nodes, count as u32).iter() {
-            if let Some(name) = names.get_mut(position as usize) {
-                *name = label.value.to_string();
-            }
-        }
-    }
-    names
-}
-
 /// Returns the GPUs that attempts hold, by the position of their Node.
 fn allocated(
     state: &State,
@@ -89,7 +68,7 @@ fn allocated(
     member: &MemberName,
     cluster: &Cluster,
 ) -> BTreeMap<u32, Vec<FleetGpu>> {
-    let names = names(member, cluster);
+    let names = cluster.status.node_names(member);
     let mut by_node = BTreeMap::<u32, Vec<FleetGpu>>::new();
     for (holder, attempt) in lost::attempts_on(state, member) {
         let job = visible.shows(&holder.whole()).then(|| job_ref(holder));
@@ -136,7 +115,8 @@ fn nodes(
     };
     let unused = |state: &str| FleetGpu { state: state.to_owned(), percent: None, job: None };
     let mut all = Vec::new();
-    for ((position, name), node) in (0_u32..).zip(names(member, cluster)).zip(&cluster.status.nodes.free) {
+    let names = cluster.status.node_names(member).into_iter().take(NODES_MAX).map(|name| name.to_string());
+    for ((position, name), node) in (0_u32..).zip(names).zip(&cluster.status.nodes.free) {
         let Some(shape) = cluster.status.nodes.shape(position) else { continue };
         let mut gpus = allocated.remove(&position).unwrap_or_default();
         if shape.takes_pods() {

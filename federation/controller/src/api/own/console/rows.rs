@@ -165,7 +165,12 @@ fn reason(job: &Job) -> &str {
     }
     if let Some(attempt) = &job.attempt {
         let waiting = attempt.waiting.as_ref().map(|waiting| &*waiting.reason);
-        return attempt.silence.map(|silence| silence.cause.reason()).or(waiting).unwrap_or_default();
+        return attempt
+            .silence
+            .as_ref()
+            .map(|silence| silence.cause.reason())
+            .or(waiting)
+            .unwrap_or_default();
     }
     if job.idle.as_ref().is_some_and(|idle| idle.is_suspended) {
         return "Idle";

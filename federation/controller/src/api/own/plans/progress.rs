@@ -31,7 +31,7 @@ pub(super) fn clusters(job: &Job) -> Vec<ClusterPods> {
         return names.map(row).collect();
     };
     let rows = spread.members.iter().map(|one| {
-        let silence = one.silence.map(|silence| silence.fact(&one.member, Some(now())));
+        let silence = one.silence.as_ref().map(|silence| silence.fact(&one.member, Some(now())));
         let pause = one
             .paused_until
             .filter(|_| !job.is_finished())

@@ -1,7 +1,10 @@
 //! `muster.sh/v1alpha1 GameDay`: faults by plan, on a schedule, with probes, limits and a report.
 
+mod calendar;
+mod faults;
 mod read;
 mod show;
+mod steady_state;
 #[cfg(test)]
 mod tests;
 

@@ -1,30 +1,26 @@
-//! Reads a game day's spec. Schedules are parsed here at the API edge, never in the core.
+//! Reads a game day's spec.
 
 use std::sync::Arc;
 
-use muster_model::{
-    DurationMs, Fault, FaultKind, GameDayFault, GameDayLimits, GameDaySchedule, GameDaySpec, MemberName,
-    ProbeKind, Selector, Spec, TargetChoice,
-};
+use muster_model::{Added, DurationMs, GameDayLimits, GameDaySpec, JobLimits, JobScope, ProbeKind, Spec};
 use serde_json::{Value, json};
 
-use crate::cron::Schedule;
+use super::calendar::{calendar, schedule};
+use super::faults::{fault, names};
+use super::steady_state::steady_state;
 use crate::field::FieldError;
 use crate::kinds::fields::at::{At, object_in, objects_in, set_default};
 use crate::kinds::fields::scalar;
 use crate::kinds::stored::kind::Reading;
-use crate::kinds::template;
 
 /// Maximum number of faults in a game day.
 const FAULTS_MAX: usize = 32;
-/// Maximum number of targets of one fault.
-const COUNT_MAX: u32 = 32;
 
 /// Applies defaults to a game day: all probes, one target, small limits, and a dry run.
 pub(super) fn default(object: &mut Value) {
     let Some(spec) = object.as_object_mut().and_then(|object| object_in(object, "spec")) else { return };
     set_default(spec, "dryRun", true);
-    let probes: Vec<&str> = ProbeKind::ALL.iter().map(|kind| kind.word()).collect();
+    let probes: Vec<&str> = ProbeKind::LISTED.iter().map(|kind| kind.word()).collect();
     set_default(spec, "probes", json!(probes));
     if let Some(schedule) = spec.get_mut("schedule").and_then(Value::as_object_mut) {
         set_default(schedule, "timeZone", "UTC");
@@ -36,7 +32,9 @@ pub(super) fn default(object: &mut Value) {
     }
     for fault in objects_in(spec, "faults") {
         set_default(fault, "after", "0s");
-        set_default(fault, "count", 1);
+        if !fault.contains_key("percent") {
+            set_default(fault, "count", 1);
+        }
     }
 }
 
@@ -58,7 +56,11 @@ pub(super) fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
             gpus: limits.field("gpus").count().map(u64::from),
             duration: scalar::positive_duration(&limits.field("duration"), &mut errors)
                 .unwrap_or(DurationMs(0)),
+            jobs: Added(job_limits(&limits, &mut errors)),
         },
+        calendar: Added(calendar(&at, &mut errors)),
+        steady_state: Added(steady_state(&at, &mut errors)),
+        scope: Added(scope(&at.field("jobs"))),
     };
     let faults = at.field("faults").items().count();
     if faults == 0 {
@@ -69,75 +71,34 @@ pub(super) fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
     if errors.is_empty() { Ok(Reading::of(Spec::GameDay(Arc::new(spec)))) } else { Err(errors) }
 }
 
-fn schedule(at: &At<'_>, errors: &mut Vec<FieldError>) -> Option<GameDaySchedule> {
-    if !at.is_set() {
-        return None;
+fn job_limits(at: &At<'_>, errors: &mut Vec<FieldError>) -> JobLimits {
+    for limit in [at.field("jobs"), at.field("failedJobs")] {
+        if limit.int().is_some_and(i64::is_negative) {
+            errors.push(limit.invalid("must be 0 or more; leave it out for no limit"));
+        }
     }
-    let (cron, zone) = (at.field("cron"), at.field("timeZone"));
-    match Schedule::parse(cron.text(), zone.text()) {
-        Ok(_) => Some(GameDaySchedule { cron: cron.text().into(), zone: zone.text().into() }),
-        Err(why) if why.contains("IANA") => {
-            errors.push(zone.invalid(why));
-            None
-        }
-        Err(why) => {
-            errors.push(cron.invalid(why));
-            None
-        }
+    JobLimits {
+        affected: at.field("jobs").count(),
+        failed: at.field("failedJobs").count(),
+        gpu_ms: scalar::milli(&at.field("gpuHours"), errors)
+            .map(|thousandths| thousandths.saturating_mul(3_600)),
+        recovery: scalar::positive_duration(&at.field("recovery"), errors),
     }
 }
 
-fn fault(at: &At<'_>, errors: &mut Vec<FieldError>) -> Option<GameDayFault> {
-    let words: Vec<&str> = FaultKind::ALL.iter().map(|kind| kind.word()).collect();
-    let kind = at.field("kind");
-    let found = FaultKind::of_word(kind.text());
-    if found.is_none() {
-        errors.push(FieldError::not_supported(kind.path.clone(), kind.text(), &words));
-    }
-    let ttl = at.field("for");
-    if !ttl.is_set() {
-        errors.push(ttl.required("how long it lasts, such as 60s"));
-    }
-    let lasts = scalar::positive_duration(&ttl, errors);
-    if lasts.is_some_and(|lasts| !(Fault::TTL_MIN..=Fault::TTL_MAX).contains(&lasts)) {
-        errors.push(ttl.invalid("must be from 1s to 1h"));
-    }
-    let count = at.field("count").count().unwrap_or(1);
-    if !(1..=COUNT_MAX).contains(&count) {
-        errors.push(at.field("count").invalid(format!("must be from 1 to {COUNT_MAX}")));
-    }
-    let after = scalar::duration(&at.field("after"), errors).unwrap_or(DurationMs(0));
-    let targets = targets(&at.field("targets"), errors);
-    Some(GameDayFault { kind: found?, after, ttl: lasts?, count, targets: targets? })
-}
-
-fn targets(at: &At<'_>, errors: &mut Vec<FieldError>) -> Option<TargetChoice> {
-    let (members, replicas) = (at.field("members"), at.field("replicas"));
-    match (members.is_set(), replicas.is_set()) {
-        (true, false) => {
-            let names = members.field("names").items().map(|item| MemberName::new(item.text())).collect();
-            let selector = members.field("selector");
-            let selector = match selector.is_set() {
-                true => template::label_selector(&selector, errors),
-                false => Selector::default(),
-            };
-            Some(TargetChoice::Members { selector, names })
-        }
-        (false, true) => {
-            let names = replicas.field("names").items().map(|item| item.text().into()).collect();
-            Some(TargetChoice::Replicas { names })
-        }
-        (true, true) | (false, false) => {
-            errors.push(at.invalid("must have exactly one of members and replicas"));
-            None
-        }
+fn scope(at: &At<'_>) -> JobScope {
+    JobScope {
+        namespaces: names(&at.down(&["hit", "namespaces"])),
+        queues: names(&at.down(&["hit", "queues"])),
+        spared_namespaces: names(&at.down(&["spare", "namespaces"])),
+        spared_queues: names(&at.down(&["spare", "queues"])),
     }
 }
 
 fn probe(at: &At<'_>, errors: &mut Vec<FieldError>) -> Option<ProbeKind> {
-    let found = ProbeKind::of_word(at.text());
+    let found = ProbeKind::of_word(at.text()).filter(|kind| ProbeKind::LISTED.contains(kind));
     if found.is_none() {
-        let words: Vec<&str> = ProbeKind::ALL.iter().map(|kind| kind.word()).collect();
+        let words: Vec<&str> = ProbeKind::LISTED.iter().map(|kind| kind.word()).collect();
         errors.push(FieldError::not_supported(at.path.clone(), at.text(), &words));
     }
     found

@@ -1,8 +1,6 @@
 //! Renders a game day's status: its approval, the current run, and the report of the last run.
 
-use muster_model::{
-    GameDay, GameDayPhase, GameDayRun, GameDayStatus, Object, ProbeState, StepState, TimeMs, Verdict,
-};
+use muster_model::{GameDay, GameDayPhase, GameDayRun, GameDayStatus, Object, ProbeState, StepState, TimeMs};
 use serde_json::{Value, json};
 
 use super::COLUMNS;
@@ -108,7 +106,7 @@ fn late_ms(expires: TimeMs, reverted: TimeMs) -> u64 {
 
 fn probe_json(probe: &ProbeState) -> Value {
     json!({
-        "probe": probe.kind.word(),
+        "probe": probe.probe().to_string(),
         "samples": probe.samples,
         "failures": probe.failures,
         "holds": probe.holds,
@@ -120,14 +118,14 @@ fn probe_json(probe: &ProbeState) -> Value {
 pub(super) fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
     let Some(GameDay { spec, status }) = object.game_day() else { return vec![Value::Null; COLUMNS.len()] };
     let schedule = spec.schedule.as_ref();
-    let verdict = status.last.as_deref().map_or(NONE, |run| match &run.phase {
-        GameDayPhase::Ended { ruling, .. } => Verdict::word(ruling.verdict),
-        GameDayPhase::Running | GameDayPhase::Stopping(_) => NONE,
-    });
+    let verdict =
+        status.last.as_deref().and_then(GameDayRun::ruling).map_or(NONE, |ruling| ruling.verdict.word());
+    let times =
+        schedule.map(|schedule| schedule.cron.to_string()).or(spec.calendar.at.map(|at| at.to_string()));
     let held = if spec.suspend { " (suspended)" } else { "" };
     vec![
         json!(&*object.key.name),
-        json!(schedule.map_or(NONE.to_owned(), |schedule| format!("{}{held}", schedule.cron))),
+        json!(times.map_or(NONE.to_owned(), |times| format!("{times}{held}"))),
         json!(if spec.dry_run { "yes" } else { "no" }),
         json!(phase(status)),
         json!(verdict),

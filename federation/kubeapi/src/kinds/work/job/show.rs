@@ -158,11 +158,11 @@ fn queued(job: &Job) -> Vec<Told<'_>> {
 fn out_of_contact<'a>(object: &Object, job: &Job) -> Option<Told<'a>> {
     let (silence, message) = match job.attempt.as_deref() {
         Some(attempt) => {
-            attempt.silence.map(|silence| (silence, silence.of_job(&object.key, attempt, None)))?
+            attempt.silence.as_ref().map(|silence| (silence, silence.of_job(&object.key, attempt, None)))?
         }
-        None => {
-            members(job).find_map(|one| Some((one.silence?, one.silence?.of_member(&one.member, None))))?
-        }
+        None => members(job).find_map(|one| {
+            one.silence.as_ref().map(|silence| (silence, silence.of_member(&one.member, None)))
+        })?,
     };
     let message = message.into();
     Some(Told {

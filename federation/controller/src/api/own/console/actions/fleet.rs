@@ -16,7 +16,8 @@ use super::node_drain;
 use super::offer::{counted, may, offer, patch, stopping};
 use crate::api::http::call::Call;
 use crate::api::objects::{lost, node_requests};
-use crate::api::own::console::requests;
+use crate::api::own::console::{listing, requests};
+use crate::api::own::game_day_plans;
 
 pub fn of_member(call: &Call, state: &State, object: &Object) -> Vec<OfferedAction> {
     let Some(cluster) = object.cluster() else { return Vec::new() };
@@ -133,21 +134,24 @@ pub async fn of_game_day(call: &Call, state: &State, object: &Object) -> Vec<Off
 
 /// Offers the current plan of a game day, if it may run. The hash makes the hub refuse any other plan.
 async fn run(call: &Call, state: &State, name: &str) -> Option<OfferedAction> {
-    let plan = call.api.leader.day_plan(name.into()).await?.shown(name, state);
-    if !plan.may_run {
-        return None;
-    }
-    let steps = plan.steps?;
+    let answer = call.api.leader.day_plan(name.into()).await?;
+    let plan = game_day_plans::shown(name, &answer, state, &listing::visibility(call));
+    let jobs: BTreeSet<Key> = answer.ok()?.runnable().ok()?.jobs.into_keys().collect();
     let describe = |step: &GameDayStep| {
         let after = DurationMs::from_secs(step.after_seconds).short();
         let lasts = DurationMs::from_secs(step.for_seconds).short();
         format!("After {after}, {} for {lasts}: {}.", step.kind, step.effect)
     };
-    let jobs: BTreeSet<Key> =
-        steps.iter().flat_map(|step| jobs_on(state, &MemberName::new(step.target.as_str()))).collect();
+    let mut effects: Vec<String> = plan.steps?.iter().map(describe).collect();
+    let harm = plan.prediction?;
+    effects.push(format!(
+        "{} would fail for good, and {} GPU-hours are at risk.",
+        counted(harm.failed as usize, "job"),
+        harm.gpu_hours
+    ));
     let request =
         requests::post(routes::RUN_GAME_DAY.uri(&[name], &()), json!({"planHash": plan.plan_hash?}));
-    let offer = offer("run", "Run", request, steps.iter().map(describe).collect());
+    let offer = offer("run", "Run", request, effects);
     Some(stopping(call, OfferedAction { destructive: true, ..offer }, &jobs))
 }
 
