@@ -213,7 +213,10 @@ test('quality 10: a game day runs after its preview', async (t) => {
   await tab.visit('#/fleet');
   await shows(tab.panel('Faults'), name);
   await tab.panel('Game days').getByRole('link', { name: 'drill' }).click();
+  await shows(tab.panel('Timeline'), `drain ${name}`);
+  await shows(tab.panel('Timeline'), 'noLostJob');
   await take(tab, 'Abort');
+  await shows(tab.page.locator('main'), 'Run 1: Aborted');
 });
 
 test('actions that the user may not take are not offered', async (t) => {

@@ -45,6 +45,7 @@ export const fleet = view('FLEET', '/muster/v1/fleet');
 export const member = route('MEMBER', '/muster/v1/clusters/{name}');
 export const pool = route('EXPLAIN_POOL', '/muster/v1/burstpools/{name}/why');
 export const gameDayPlan = route('PLAN_GAME_DAY', '/muster/v1/gamedays/{name}/plan');
+export const gameDayRuns = route('GAME_DAY_RUNS', '/muster/v1/gamedays/{name}/runs');
 
 export const jobs = view('JOBS', '/muster/v1/jobs');
 export const jobRows = view('JOB_ROWS', '/muster/v1/jobs/rows');

@@ -20,12 +20,12 @@ const SIGNS = {
 /** @type {Record<string, string[]>} */
 const STATES = {
   active: ['Running', 'Ready', 'Active', 'Leader'],
-  done: ['Complete', 'Succeeded', 'Within', 'Passed', 'Follower'],
+  done: ['Complete', 'Succeeded', 'Within', 'Passed', 'Follower', 'Unharmed', 'Recovered', 'RunsOn'],
   waiting: ['Queued', 'Pending', 'Granted'],
-  changing: ['Reserved', 'Starting', 'Stopping', 'Terminating', 'Learner', 'Open'],
-  paused: ['Suspended', 'Stopped', 'Cordoned', 'Drained', 'Draining', 'Aborted'],
-  warning: ['Unknown', 'Low', 'Warning', 'SpotNotice', 'Fenced', 'Fault', 'ClockDrift', 'NotMeasured'],
-  failed: ['Failed', 'Lost', 'NotReady', 'OutOfContact', 'Exhausted', 'Unreachable', 'Critical', 'Refused'],
+  changing: ['Reserved', 'Starting', 'Stopping', 'Terminating', 'Learner', 'Open', 'Exposed', 'Restarts'],
+  paused: ['Suspended', 'Stopped', 'Cordoned', 'Drained', 'Draining', 'Aborted', 'Excused'],
+  warning: ['Unknown', 'Low', 'Warning', 'SpotNotice', 'Fenced', 'Fault', 'ClockDrift', 'NotMeasured', 'Inconclusive'],
+  failed: ['Failed', 'Lost', 'NotReady', 'OutOfContact', 'Exhausted', 'Unreachable', 'Critical', 'Refused', 'RanTwice', 'Fails'],
 };
 
 /** @typedef {keyof typeof SIGNS} Tone */

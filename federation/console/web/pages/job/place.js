@@ -72,7 +72,7 @@ export function Place({ job }) {
 /** @type {(why: api.Explanation, headline: string) => import('../../lib/html.js').Content} */
 function explanation(why, headline) {
   const problems = why.pods.map((pod) => `${counted(pod.pods, 'pod')} on ${pod.cluster} (${pod.layer}): ${pod.evidence}`);
-  const warnings = [why.idle, why.warning, why.evicted, why.limit, ...problems].filter(Boolean);
+  const warnings = [why.gameDay, why.idle, why.warning, why.evicted, why.limit, ...problems].filter(Boolean);
   const hasMore = Boolean(why.smallestFix) || warnings.length > 0;
   const repeatsHeadline = hasMore && headline.includes(why.summary);
   return html`
