@@ -102,6 +102,12 @@ async fn declared_gpus_follow_the_cpu_and_the_agent_serves_metrics() {
     for name in ["spins", "rests"] {
         federation.api().request(Method::DELETE, &job_path(name), None).await.expect("an answer");
     }
+    // Pods outlive their agent, which ends with this test.
+    until_within(PATIENCE, "the end of the pods", || async {
+        let page = metrics(address).await.ok()?;
+        page.contains(r#"muster_agent_pods{member="desk"} 0"#).then_some(())
+    })
+    .await;
 }
 
 #[test]

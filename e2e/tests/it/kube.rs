@@ -13,6 +13,7 @@ mod controllers;
 mod datasets;
 mod documents;
 mod drains;
+mod drills;
 mod drivers;
 mod elsewhere;
 mod faults;
@@ -177,13 +178,17 @@ impl World {
         World::with_replicas(1).await
     }
 
-    /// Starts a hub with all clusters as members and creates a namespace. Returns `None` without clusters.
     async fn with_replicas(replicas: u8) -> Option<World> {
+        World::with_options(replicas, Options::steady()).await
+    }
+
+    /// Starts a hub with all clusters as members and creates a namespace. Returns `None` without clusters.
+    async fn with_options(replicas: u8, options: Options) -> Option<World> {
         let clusters = clusters()?;
         let [exe] = tools::or_skip([Tool::Kubectl134])?;
         let contexts: Vec<&str> = clusters.iter().map(|cluster| &*cluster.name).collect();
         let args = vec![format!("--controllers={replicas}"), "--kube".into(), contexts.join(",")];
-        let federation = Federation::start(&Options { args, ..Options::steady() });
+        let federation = Federation::start(&Options { args, ..options });
         let kubectl = Kubectl::new(exe.clone(), &federation, "team");
         kubectl.ok("create namespace team").await;
         Some(World { kubectl, federation, clusters, exe })

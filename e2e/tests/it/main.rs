@@ -20,6 +20,7 @@ mod disk;
 mod exec;
 mod faults;
 mod fencing;
+mod game_days;
 mod gpu_use;
 mod grants;
 mod idle;

@@ -1,6 +1,6 @@
 //! A real Prometheus scrapes a running federation, with the shipped rules and dashboards.
 
-mod prometheus;
+pub mod prometheus;
 
 use std::collections::BTreeSet;
 use std::net::TcpListener;
@@ -30,7 +30,7 @@ apiVersion: muster.sh/v1alpha1
 kind: GameDay
 metadata: {name: desk}
 spec:
-  faults: [{kind: drain, for: 5s, targets: {members: {names: [desk]}}}]
+  faults: [{kind: partition, for: 2s, targets: {members: {names: [desk]}}}]
   probes: [noLostJob]
   limits: {members: 1, duration: 5m}
 ---
@@ -113,7 +113,7 @@ async fn join_desk(hub: &Federation, metrics_address: &str) -> MemberAgent {
     MemberAgent::join_with(hub, &entry, &flags).await
 }
 
-fn ops_address(hub: &Federation, replica: &str) -> String {
+pub fn ops_address(hub: &Federation, replica: &str) -> String {
     let process = hub.process(replica);
     process["addresses"]["ops"].as_str().expect("a URL").trim_start_matches("http://").to_owned()
 }

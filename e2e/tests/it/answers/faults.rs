@@ -46,6 +46,7 @@ async fn run_game_days(recorder: &mut Recorder) {
     recorder.post("gamedays/short/run", &hash).await;
     recorder.wait_for_verb("get gamedays short", |day| day["status"]["phase"] == "Idle").await;
     recorder.verb("gameday report short").await;
+    recorder.get("gamedays/short/runs").await;
 
     let hash = plan_game_day(recorder, "long").await;
     recorder.post("gamedays/long/run", &hash).await;
@@ -88,7 +89,10 @@ async fn inject_cluster_faults(recorder: &mut Recorder) {
     let api = recorder.federation.api();
     let reply = api.request_as(Method::PATCH, CLOUD, "application/json", body).await.unwrap();
     assert!(reply.status.is_success(), "{}", reply.failure());
-    for kind in ["outage", "node-drain", "node-kill", "pod-kill"] {
+    let on_pods = ["node-drain", "node-kill", "pod-kill", "gpu-failure", "spot-notice", "zone-loss"];
+    let on_storage = ["slow-disk --delay 1ms", "full-disk", "store-outage"];
+    let on_links = ["outage", "delay --delay 1ms", "bandwidth --rate 1Mi", "silence"];
+    for kind in on_pods.iter().chain(&on_storage).chain(&on_links) {
         recorder.verb(&format!("chaos {kind} cloud --for 1s")).await;
     }
 }

@@ -60,7 +60,7 @@ async fn a_small_game_day_passes_through_a_change_of_leader() {
     assert_eq!(report["planHash"], hash.as_str());
     let late = report["steps"].as_array().expect("steps").iter().map(|step| step["revertLatencyMs"].as_u64());
     assert!(late.into_iter().all(|ms| ms.is_some_and(|ms| ms <= 1_000)), "{report:#}");
-    assert!(report["probes"].as_array().is_some_and(|probes| probes.len() == 3), "{report:#}");
+    assert!(report["probes"].as_array().is_some_and(|probes| probes.len() == 4), "{report:#}");
     until("no residue", || async { records(&federation).is_empty().then_some(()) }).await;
 }
 

@@ -5,7 +5,7 @@ use muster_e2e::local::until_within;
 use serde_json::{Value, json};
 
 use super::{LASTS, PATIENCE, World};
-use crate::chaos::verbs::{json as shown, muster};
+use crate::game_days::operator::{Operator, assert_verdict};
 
 pub(super) async fn jobs_live_through_it(world: &World) {
     let kubectl = &world.kubectl;
@@ -74,25 +74,13 @@ pub(super) async fn nodes_and_pods_are_struck(world: &World) {
 
 /// Makes a game day, and runs it as it was planned.
 async fn begin(world: &World, name: &str, faults: &Value, members: u32) {
-    let day = json!({
-        "apiVersion": "muster.sh/v1alpha1", "kind": "GameDay", "metadata": {"name": name},
-        "spec": {"faults": faults, "limits": {"members": members, "replicas": 1, "duration": "2m"}},
-    });
-    world.federation.create("/apis/muster.sh/v1alpha1/gamedays", &day).await;
-    let plan = shown(&world.federation, &["gameday", "plan", name]);
-    let hash = plan["planHash"].as_str().expect("a hash");
-    assert!(muster(&world.federation, &["gameday", "run", name, "--plan-hash", hash]).status.success());
+    let spec = json!({"faults": faults, "limits": {"members": members, "replicas": 1, "duration": "2m"}});
+    Operator::new(&world.federation, "team").start(name, spec).await;
 }
 
 /// Waits for the game day to end and asserts that it passed.
 async fn passed(world: &World, name: &str, steps: usize) {
-    let path = format!("/apis/muster.sh/v1alpha1/gamedays/{name}");
-    let status = until_within(PATIENCE, "the end of the game day", || async {
-        let day = world.federation.get(&path).await?;
-        (day["status"]["phase"] == "Idle").then(|| day["status"].clone())
-    })
-    .await;
-    let report = &status["report"];
-    assert_eq!(report["verdict"], "Passed", "{report:#}");
+    let report = Operator::new(&world.federation, "team").report(name).await;
+    assert_verdict(&report, "Passed");
     assert_eq!(report["steps"].as_array().map(Vec::len), Some(steps), "{report:#}");
 }

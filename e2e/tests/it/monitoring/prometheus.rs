@@ -25,6 +25,10 @@ pub struct Prometheus {
 impl Prometheus {
     /// Starts a server that scrapes these addresses every second.
     pub fn start(replicas: &[String], agents: &[String]) -> Prometheus {
+        Prometheus::start_at(free_address(), replicas, agents)
+    }
+
+    pub fn start_at(address: String, replicas: &[String], agents: &[String]) -> Prometheus {
         let mut config = shipped_yaml("prometheus.yaml");
         config["global"] = json!({"scrape_interval": "1s", "evaluation_interval": "2s"});
         config["rule_files"] = json!([shipped("alerts.yaml")]);
@@ -33,7 +37,6 @@ impl Prometheus {
         let folder = TempDir::new().expect("a folder");
         std::fs::write(folder.path().join("prometheus.yml"), config.to_string()).expect("a file");
         let log = std::fs::File::create(folder.path().join("log")).expect("a log");
-        let address = free_address();
         let mut command = Command::new("prometheus");
         command.args([
             "--config.file=prometheus.yml",
@@ -43,6 +46,10 @@ impl Prometheus {
         ]);
         let server = command.current_dir(folder.path()).stderr(log).spawn().expect("it starts");
         Prometheus { server, address, folder }
+    }
+
+    pub fn url(&self) -> String {
+        format!("http://{}", self.address)
     }
 
     /// Returns the `data` of an answer of the HTTP API; `None` for an error.
