@@ -1,4 +1,4 @@
-//! Predicts what a fault does to a job that it reaches, by the table of stops and the job's own rules.
+//! Predicts a fault's effect on a job from the cause of the stop and the job's failure rules.
 
 use muster_model::{
     ChildFailureAction, ContainerExit, DurationMs, FailureAction, FaultKind, FaultSpec, FinishReason,

@@ -22,7 +22,7 @@ pub struct Fleet {
     pub game_days: Vec<FleetGameDay>,
 }
 
-/// One member.
+/// A member's row in the fleet view.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct FleetMember {

@@ -147,7 +147,7 @@ pub struct ReportTotals {
     pub place_ms: Option<u64>,
     pub run_ms: Option<u64>,
     pub lost_gpu_hours: String,
-    /// In USD.
+    /// The cost of the lost GPU-hours, in USD.
     pub cost: String,
 }
 

@@ -19,7 +19,7 @@ pub struct JobTableQuery {
     pub kind: Option<String>,
     /// States, separated by commas.
     pub state: Option<String>,
-    /// A ClusterQueue.
+    /// The name of the ClusterQueue whose jobs are listed.
     pub queue: Option<String>,
     pub cluster: Option<String>,
     pub user: Option<String>,

@@ -142,7 +142,7 @@ pub struct Quota {
     pub borrowed_since: Option<String>,
 }
 
-/// A cohort or a ClusterQueue that lends quota. A cohort pools what is lent, so each lender's part is proportional.
+/// A cohort or a ClusterQueue that lends quota. Lent quota is pooled, so `amount` is the lender's proportional share.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Lender {

@@ -126,7 +126,7 @@ routes! {
     JOB_ROWS: GET "/muster/v1/jobs/rows", JobRowsQuery, () => OK JobRows;
     /// Shows a job with its attempts, indexes and pods.
     JOB: GET "/muster/v1/namespaces/{namespace}/jobs/{name}", JobQuery, () => OK JobDetail;
-    /// Lists what the user can do to an object, with a preview of each action.
+    /// Lists the user's actions on an object, each with a preview.
     ACTIONS: GET "/muster/v1/actions", ActionsQuery, () => OK ActionList;
     /// Lists the templates of jobs for a namespace.
     TEMPLATES: GET "/muster/v1/namespaces/{namespace}/templates", (), () => OK TemplateList;

@@ -1,4 +1,4 @@
-//! `muster top`: members or jobs with their GPUs, the use of those, and what they cost per hour.
+//! `muster top`: shows the GPUs, GPU use and hourly cost of members or jobs.
 
 mod cells;
 mod dashboard;

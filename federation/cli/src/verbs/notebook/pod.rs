@@ -21,7 +21,7 @@ pub const RUNTIME: &str = ".notebook";
 /// The file that marks a folder as complete.
 pub const READY: &str = ".notebook/ready";
 
-/// The pod's program. The token is made here, because everybody who may view the Job can read its variables.
+/// The pod's program. It creates the token itself, because anyone who can view the Job can read its environment.
 pub const PROGRAM: &str = r#"trap 'exit 143' TERM
 cd "$MUSTER_OUTPUT" || exit
 echo 'waiting for `muster notebook` to bring the folder'
