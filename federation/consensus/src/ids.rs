@@ -12,6 +12,7 @@ pub struct ReplicaId(NonZeroU64);
 pub struct ClusterId(pub u128);
 
 /// Caller-chosen id that matches an answer to its request. Unique among the requests in flight on one replica.
+/// The highest number is reserved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Token(pub u64);
 

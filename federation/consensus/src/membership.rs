@@ -24,7 +24,7 @@ pub struct Membership {
 pub enum MembershipChange {
     /// Start replicating to a new replica.
     AddLearner(ReplicaId),
-    /// Let a learner that has caught up vote.
+    /// Let a learner vote. The caller checks that it no longer [abstains](crate::Status::abstains).
     Promote(ReplicaId),
     /// Remove a voter or learner. The leader hands over before it is removed.
     Remove(ReplicaId),

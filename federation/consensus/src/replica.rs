@@ -12,6 +12,7 @@
 //! The replica proposes only as leader, validates every peer message before raft sees it, and draws election timeouts
 //! from its seed. Campaigning and winning an election are postponed until all entries are durable, as raft requires.
 
+mod abstention;
 mod convert;
 mod election;
 mod group;
@@ -38,6 +39,7 @@ pub use self::outputs::{
 };
 pub use self::peer_error::PeerError;
 
+use self::abstention::Abstention;
 use self::election::ElectionClock;
 use self::log_view::LogView;
 use self::pending::Pending;
@@ -67,6 +69,7 @@ pub struct Replica {
     led: bool,
     leader: u64,
     held_back: bool,
+    abstention: Option<Abstention>,
     proposals: Proposals,
     settled: Vec<(Token, Settled)>,
     ended_reads: Vec<(Token, ReadOutcome)>,
@@ -112,6 +115,7 @@ impl Replica {
             led: false,
             leader: raft::INVALID_ID,
             held_back: false,
+            abstention: Abstention::of(restored),
             proposals: Proposals::default(),
             settled: Vec::new(),
             ended_reads: Vec::new(),
@@ -155,7 +159,8 @@ impl Replica {
         validate::check(&self.node.raft, from, &message)?;
         match message.get_msg_type() {
             MessageType::MsgSnapshot => return Ok(self.hold_offer(from, message)),
-            MessageType::MsgTimeoutNow if self.held_back => {}
+            MessageType::MsgTimeoutNow if !self.may_lead() => {}
+            MessageType::MsgRequestVote | MessageType::MsgRequestPreVote if !self.may_vote_on(&message) => {}
             MessageType::MsgTimeoutNow
             | MessageType::MsgRequestVoteResponse
             | MessageType::MsgRequestPreVoteResponse
@@ -217,17 +222,16 @@ impl Replica {
         self.settled.extend(never_tried.map(|(token, _)| (token, refusal.clone())));
         self.settled.extend(self.pending.drain().into_iter().map(|token| (token, Settled::Unknown)));
         self.ended_reads.extend(self.reads.drain().into_iter().map(|token| (token, ReadOutcome::TimedOut)));
-        Outputs {
-            settled: std::mem::take(&mut self.settled),
-            reads: std::mem::take(&mut self.ended_reads),
-            ..Outputs::default()
-        }
+        let mut reads = std::mem::take(&mut self.ended_reads);
+        self.take_catch_up_read(&mut reads);
+        Outputs { settled: std::mem::take(&mut self.settled), reads, ..Outputs::default() }
     }
 
     /// The next round of work, `None` when there is nothing to do until the next input.
     pub fn take_outputs(&mut self) -> Option<Outputs> {
         debug_assert!(self.writing.is_none(), "the last batch was not reported as durable");
         self.work_on_proposals();
+        self.start_catch_up_read();
         self.start_read_round();
         let mut outputs = Outputs::default();
         let ready = self.node.has_ready() || self.recorded.is_some();
@@ -236,6 +240,7 @@ impl Replica {
         }
         outputs.settled.append(&mut self.settled);
         outputs.reads.append(&mut self.ended_reads);
+        self.take_catch_up_read(&mut outputs.reads);
         (ready || !outputs.settled.is_empty() || !outputs.reads.is_empty()).then_some(outputs)
     }
 
@@ -252,6 +257,7 @@ impl Replica {
             last_index: raft.raft_log.last_index(),
             snapshot_index: self.log().snapshot_meta().index,
             membership: self.membership(),
+            abstains: self.abstention.is_some(),
             in_flight: self.pending.len() + self.proposals.waiting(),
         }
     }
@@ -302,7 +308,7 @@ impl Replica {
         let raft = &self.node.raft;
         // The clock stops just short of the timeout: far enough to vote for others, not far enough to campaign.
         let about_to_campaign = raft.election_elapsed + 1 >= raft.randomized_election_timeout();
-        if self.held_back && !self.is_leader() && about_to_campaign {
+        if !self.may_lead() && !self.is_leader() && about_to_campaign {
             return;
         }
         self.node.tick();
@@ -319,6 +325,7 @@ impl Replica {
     /// Notice changes of term, role and leader. Must follow every call that may change them.
     fn after_step(&mut self) {
         self.clock.refresh(&mut self.node.raft);
+        self.end_abstention_after_vote();
         let leads = self.is_leader();
         if self.led != leads {
             self.proposals.forget_rounds();
@@ -370,6 +377,9 @@ impl Replica {
         let number = ready.number();
         let mut batch =
             Batch { hard_state: convert::own_hard_state(&self.node.raft.hard_state()), ..Batch::default() };
+        if self.abstention.is_some() {
+            batch.hard_state.vote = abstention::NOBODY;
+        }
         if muster_mutant::mutant!(hard_state_not_in_batch) {
             (batch.hard_state.term, batch.hard_state.vote) = (0, 0);
         }

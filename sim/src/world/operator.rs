@@ -127,6 +127,7 @@ impl World {
             (status.leader, status.term) == (leader.leader, leader.term)
                 && (status.applied, status.last_index) == (leader.applied, leader.last_index)
                 && status.applied == status.last_index
+                && !status.abstains
         };
         others.iter().all(agrees)
     }

@@ -167,6 +167,8 @@ pub struct Status {
     pub snapshot_index: u64,
     /// The group as of `applied`.
     pub membership: Membership,
+    /// Whether the replica began with an empty folder, and does not vote because it has not caught up.
+    pub abstains: bool,
     /// Proposals and changes in flight.
     pub in_flight: usize,
 }

@@ -1,5 +1,6 @@
 //! Tests of the whole crate: contract of the stores, safety on a simulated network, hostile peers, real threads.
 
+mod abstention;
 mod contract;
 mod damage;
 mod faulty;

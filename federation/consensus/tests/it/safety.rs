@@ -34,6 +34,9 @@ impl Run {
     /// Three voters and a replica that is not in the group yet, all of which come and go.
     fn changing(seed: u64) -> Self {
         let mut run = Self::new(seed, 3);
+        // The hub removes no voter while the others lack a majority that has caught up.
+        run.world
+            .run_until("all founders vote", |world| world.statuses().iter().all(|status| !status.abstains));
         run.world.join(4);
         (run.voters, run.changing) = (4, true);
         run
@@ -62,6 +65,12 @@ impl Run {
             1 => MembershipChange::Promote(replica(id)),
             _ => MembershipChange::Remove(replica(id)),
         };
+        // The hub promotes only replicas that have caught up. Too many voters that abstain could elect nobody.
+        let may_vote =
+            self.world.statuses().iter().any(|status| status.id == replica(id) && !status.abstains);
+        if matches!(change, MembershipChange::Promote(_)) && !may_vote {
+            return;
+        }
         let leader = self.world.leader().unwrap_or(1);
         self.world.change(leader, change);
     }
