@@ -38,6 +38,11 @@ impl Clocks {
         Clocks { replicas, off_ms: None, may_lead: true }
     }
 
+    /// Sets the number of replicas for later rounds.
+    pub fn resize(&mut self, replicas: usize) {
+        self.replicas = replicas;
+    }
+
     /// Evaluates one round of samples, one per replica that answered.
     pub fn compare(&mut self, others: &[ClockSample]) {
         let mut ahead: Vec<i64> = others.iter().map(ClockSample::at_least).collect();

@@ -52,6 +52,7 @@ mod outbox;
 mod planner;
 mod prices;
 mod queue_status;
+pub mod replica_change;
 mod reports;
 mod rounds;
 mod run_tracker;

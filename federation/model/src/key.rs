@@ -120,6 +120,8 @@ pub mod kinds {
     pub const AUTHORITY: &str = "authorities.muster.sh";
     /// Which key new documents are sealed with; never served.
     pub const SEALING: &str = "sealing.muster.sh";
+    /// The hub's replicas, once they have changed; never served as an object.
+    pub const REPLICAS: &str = "replicas.muster.sh";
 }
 
 /// The name of an object, unique for as long as the object exists.

@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// The highest level that this version supports. An entry that needs more stops the replica.
-pub const FEATURE_LEVEL: u32 = 26;
+pub const FEATURE_LEVEL: u32 = 27;
 
 /// Members whose clocks drift get a condition.
 pub const DRIFT_ALARMS: u32 = 1;
@@ -102,6 +102,8 @@ pub const GPU_USE: u32 = 24;
 pub const FAULT_OPTIONS: u32 = 25;
 /// Game days follow the jobs that they hit, can be inconclusive, and have finer targets, stop conditions and blackouts.
 pub const GAME_DAY_VERDICTS: u32 = 26;
+/// Replicas are added, removed and moved, and agents learn their addresses.
+pub const REPLICA_CHANGES: u32 = 27;
 
 /// Returns the feature level needed to apply a command. Above 0, the proposer must have seen that level committed.
 pub fn level_of(command: &Command) -> u32 {
@@ -119,6 +121,7 @@ pub fn level_of(command: &Command) -> u32 {
             ADMISSION_POLICIES
         }
         Command::Put(put) if put.key.is(kinds::LOGIN_CODE) => GPU_USE,
+        Command::Put(put) if put.key.is(kinds::REPLICAS) => REPLICA_CHANGES,
         Command::Put(put) => level_of_spec(&put.spec),
         Command::ReportAttempts { reports, .. } => reports.iter().map(level_of_report).max().unwrap_or(0),
         Command::Idle(command) => level_of_idle(&command.step),

@@ -20,6 +20,7 @@ mod incarnations;
 mod node_groups;
 mod prices;
 mod properties;
+mod replica_change;
 mod reports;
 mod restores;
 mod run_tracker;
