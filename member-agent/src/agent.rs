@@ -108,8 +108,8 @@ async fn work(config: AgentConfig, metrics: Metrics, shutdown: CancellationToken
     let identity = identity(&folder, config.join.as_ref(), &member, &spec).await?;
     let credentials = Credentials::new(&folder.key_pem()?, &identity)?;
     let tls = credentials.config()?;
-    let addresses = faults::addresses(&config.hub_addresses, &identity);
-    anyhow::ensure!(!addresses.is_empty(), BadFlag(NO_HUB.to_owned()));
+    let addresses = faults::addresses(&config.hub_addresses, &identity, &folder);
+    anyhow::ensure!(!addresses.all().is_empty(), BadFlag(NO_HUB.to_owned()));
     let (link, backend) = (ControlLink::new(addresses.clone(), tls.clone()), opened.backend());
     let (mut tasks, faults) =
         faults::host(folder.path(), link, &config.guard, backend.outage(), &shutdown).await?;
@@ -153,7 +153,7 @@ async fn work(config: AgentConfig, metrics: Metrics, shutdown: CancellationToken
         Sessions { addresses, tls, events, give_up: given_up, renew, seed, faults, datasets, contact_file }
             .run()
     });
-    tasks.extend(config.entry.clone().map(|entry| declare(entry, addresses.clone(), tls.clone(), seed)));
+    tasks.extend(config.entry.clone().map(|entry| declare(entry, addresses.all(), tls.clone(), seed)));
     let renewal = Renewal { folder, name: member, credentials, tls, addresses, faults, asked: renew, events };
     tasks.spawn(renewal.run(identity));
     let result = match config.on_shutdown {

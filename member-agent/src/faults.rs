@@ -20,6 +20,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::dial::dial;
+use crate::hub_addresses::HubAddresses;
 use crate::state_folder::StateFolder;
 use crate::tls::Credentials;
 
@@ -30,14 +31,14 @@ const HEAD_START: Duration = Duration::from_millis(300);
 
 /// Sends fault requests to any replica, each on its own connection, independently of sessions and their gate.
 pub(crate) struct ControlLink {
-    addresses: Vec<String>,
+    addresses: HubAddresses,
     tls: Arc<ClientConfig>,
     next_polled: AtomicUsize,
     last_answered: AtomicUsize,
 }
 
 impl ControlLink {
-    pub(crate) fn new(addresses: Vec<String>, tls: Arc<ClientConfig>) -> ControlLink {
+    pub(crate) fn new(addresses: HubAddresses, tls: Arc<ClientConfig>) -> ControlLink {
         ControlLink { addresses, tls, next_polled: AtomicUsize::new(0), last_answered: AtomicUsize::new(0) }
     }
 
@@ -50,13 +51,14 @@ impl ControlLink {
             self.last_answered.store(first + turn, Ordering::Relaxed);
             Ok::<_, LinkError>(response)
         };
-        let calls: Vec<_> = (0..self.addresses.len().max(1)).map(ask_in_turn).map(Box::pin).collect();
+        let calls: Vec<_> = (0..self.addresses.all().len().max(1)).map(ask_in_turn).map(Box::pin).collect();
         let (response, _) = select_ok(calls).await?;
         Ok(response)
     }
 
     async fn ask(&self, at: usize, report: Option<FaultReport>) -> Result<FaultsResponse, LinkError> {
-        let address = self.addresses.get(at % self.addresses.len().max(1)).map(String::as_str);
+        let addresses = self.addresses.all();
+        let address = addresses.get(at % addresses.len().max(1)).map(String::as_str);
         let request = pb::FaultsRequest::from(FaultsRequest { report });
         let asked = async {
             let mut client = dial(address.unwrap_or_default(), self.tls.clone()).await?;
@@ -133,11 +135,12 @@ pub async fn guard_agent(config: AgentGuard) -> anyhow::Result<()> {
     let folder = StateFolder::read_only(&config.state)?;
     let identity = folder.identity()?.context("the agent has no identity")?;
     let tls = Credentials::new(&folder.key_pem()?, &identity)?.config()?;
-    let link = ControlLink::new(addresses(&config.hub_addresses, &identity), tls);
+    let link = ControlLink::new(addresses(&config.hub_addresses, &identity, &folder), tls);
     Ok(guard(config.args, link).await?)
 }
 
 /// The hub's agent ports: those given, or those that the hub named.
-pub(crate) fn addresses(given: &[String], identity: &Identity) -> Vec<String> {
-    if given.is_empty() { identity.hub_addresses.clone() } else { given.to_vec() }
+pub(crate) fn addresses(given: &[String], identity: &Identity, folder: &StateFolder) -> HubAddresses {
+    let initial = if given.is_empty() { identity.hub_addresses.clone() } else { given.to_vec() };
+    HubAddresses::open(initial, folder.path())
 }

@@ -17,6 +17,7 @@ use crate::config::{BadFlag, JoinInfo};
 use crate::dial::{Replica, dial};
 use crate::events::{Events, News};
 use crate::faults::Faults;
+use crate::hub_addresses::HubAddresses;
 use crate::inventory::MemberEntry;
 use crate::state_folder::StateFolder;
 use crate::tls::{Credentials, Times, TlsError, pinned};
@@ -166,7 +167,7 @@ pub(crate) struct Renewal {
     pub(crate) name: MemberName,
     pub(crate) credentials: Arc<Credentials>,
     pub(crate) tls: Arc<ClientConfig>,
-    pub(crate) addresses: Vec<String>,
+    pub(crate) addresses: HubAddresses,
     pub(crate) faults: Faults,
     /// Notified when the hub requests an immediate renewal.
     pub(crate) asked: Arc<Notify>,
@@ -205,9 +206,9 @@ impl Renewal {
         let key = self.folder.key_pem()?;
         let csr_der = request(&key, &self.name)?;
         let mut last = None;
-        for address in &self.addresses {
+        for address in self.addresses.all() {
             let effects = self.faults.effects.clone();
-            let replica = Replica { address: address.clone(), tls: self.tls.clone(), effects };
+            let replica = Replica { address, tls: self.tls.clone(), effects };
             let mut client = match replica.dial().await {
                 Ok(client) => client,
                 Err(error) => {

@@ -30,6 +30,7 @@ mod gpu_count;
 mod gpu_use;
 mod gpu_watch;
 mod gpus;
+mod hub_addresses;
 mod hub_calls;
 mod identity;
 mod inventory;

@@ -19,7 +19,7 @@ use std::time::Duration;
 use muster_member_machine::Input;
 use muster_model::ToMember;
 use muster_proto::federation::{
-    Assembler, CapacityStream, HubMessage, MemberMessage, TAKES_NODES, TAKES_USE, frames, pb,
+    Assembler, CapacityStream, HubMessage, MemberMessage, TAKES_NODES, TAKES_REPLICAS, TAKES_USE, frames, pb,
 };
 use rustls::ClientConfig;
 use tokio::sync::{Notify, mpsc, watch};
@@ -33,6 +33,7 @@ use crate::dial::Replica;
 use crate::events::{Event, Events};
 use crate::execs::ExecCall;
 use crate::faults::Faults;
+use crate::hub_addresses::HubAddresses;
 use crate::hub_calls::{EvictCall, LogCall, NodesCall, Outbox};
 use crate::shim::clock::{Clock as _, SystemClock};
 
@@ -45,7 +46,7 @@ const FRAMES: usize = 4;
 
 /// The session task's configuration and its channels to the agent.
 pub(crate) struct Sessions {
-    pub(crate) addresses: Vec<String>,
+    pub(crate) addresses: HubAddresses,
     pub(crate) tls: Arc<ClientConfig>,
     pub(crate) events: Events,
     /// The last session that shall end.
@@ -84,11 +85,11 @@ impl Sessions {
     pub(crate) async fn run(mut self) {
         let mut backoff = Backoff::new(self.seed, FIRST_DELAY, LONGEST_DELAY);
         let (mut session, mut troubles) = (0, Troubles::default());
-        let mut next = self.addresses.clone();
+        let mut next = self.addresses.all();
         loop {
             self.faults.gate.opened().await;
             if next.is_empty() {
-                next.clone_from(&self.addresses);
+                next = self.addresses.all();
                 tokio::time::sleep(backoff.next()).await;
             }
             let address = if next.is_empty() { String::new() } else { next.remove(0) };
@@ -120,7 +121,7 @@ impl Sessions {
 
     /// The hinted addresses first, the known ones after them.
     fn with_known(&self, mut hint: Vec<String>) -> Vec<String> {
-        hint.extend(self.addresses.iter().cloned());
+        hint.extend(self.addresses.all());
         let mut seen = BTreeSet::new();
         hint.retain(|address| seen.insert(address.clone()));
         hint
@@ -133,7 +134,9 @@ impl Sessions {
     async fn open(&self, address: &str) -> anyhow::Result<(Streaming<pb::HubMessage>, Wire)> {
         let mut client = self.replica(address).dial().await?;
         let (sender, receiver) = mpsc::channel(FRAMES);
-        let call = client.session(ReceiverStream::new(receiver));
+        let mut request = tonic::Request::new(ReceiverStream::new(receiver));
+        request.metadata_mut().insert(TAKES_REPLICAS, "1".parse().expect("ASCII"));
+        let call = client.session(request);
         let response = tokio::time::timeout(OPEN_TIMEOUT, call).await??;
         let capacity = response.metadata().contains_key(TAKES_NODES).then(CapacityStream::default);
         let takes_use = response.metadata().contains_key(TAKES_USE);
@@ -258,6 +261,10 @@ async fn receive(mut stream: Streaming<pb::HubMessage>, outbox: Outbox, sessions
             }
             Ok(HubMessage::Faults(orders)) => {
                 sessions.faults.orders.send_replace(orders);
+                continue;
+            }
+            Ok(HubMessage::Replicas(addresses)) => {
+                sessions.addresses.learn(addresses);
                 continue;
             }
             Ok(HubMessage::RenewNow) => {

@@ -195,7 +195,10 @@ impl Member {
         let (closed, gate) = Gate::new();
         let (orders, _) = watch::channel(Vec::new());
         let sessions = Sessions {
-            addresses: hubs.iter().map(|hub| format!("{hub}:{PORT}")).collect(),
+            addresses: HubAddresses::open(
+                hubs.iter().map(|hub| format!("{hub}:{PORT}")).collect(),
+                Path::new("no-folder"),
+            ),
             tls,
             events,
             give_up: given_up,

@@ -5,6 +5,7 @@
 //!  DIR/folder-id      made once: half of the incarnation
 //!  DIR/key.pem        0600, made here, never leaves
 //!  DIR/identity.json  certificate chain, hub CAs, hub addresses; replaced by rename
+//!  DIR/replicas.json  the addresses that the hub announced last
 //!  DIR/journal        the machine's durable state
 //!  DIR/pods/          the backend's
 //! ```

@@ -12,6 +12,9 @@ use super::pb;
 use super::pb::hub_message::Body;
 use crate::log::forms;
 
+/// The request header by which an agent announces that it knows [`HubMessage::Replicas`]. An older one would end the session.
+pub const TAKES_REPLICAS: &str = "muster-takes-replicas";
+
 /// Hub to member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HubMessage {
@@ -54,6 +57,8 @@ pub enum HubMessage {
     /// The hub's authorities changed: renew the certificate now and open a new session with it. Repeated until a
     /// session presents a renewed certificate.
     RenewNow,
+    /// `HOST:PORT` of all agent ports. Only for an agent that announces [`TAKES_REPLICAS`].
+    Replicas(Vec<String>),
 }
 
 /// A request for a pod's log, modeled on Kubernetes' `PodLogOptions`.
@@ -136,6 +141,9 @@ impl From<&HubMessage> for pb::HubMessage {
             HubMessage::Documents(attempts) => {
                 Body::Documents(pb::DesiredDocuments { attempts: attempts.iter().map(Into::into).collect() })
             }
+            HubMessage::Replicas(addresses) => {
+                Body::Replicas(pb::ReplicaAddresses { addresses: addresses.clone() })
+            }
             HubMessage::RenewNow => Body::Renew(pb::RenewNow {}),
         };
         Self { body: Some(body) }
@@ -186,6 +194,7 @@ impl TryFrom<pb::HubMessage> for HubMessage {
             Body::Faults(faults) => {
                 return convert_all(faults.orders, "faults.orders").map(HubMessage::Faults);
             }
+            Body::Replicas(replicas) => return Ok(HubMessage::Replicas(replicas.addresses)),
             Body::Renew(pb::RenewNow {}) => return Ok(HubMessage::RenewNow),
             Body::Forget(forget) => return forget_jobs(&forget.uids),
             Body::Exec(request) => {
