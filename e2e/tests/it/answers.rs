@@ -23,6 +23,7 @@ mod jobs;
 mod provider;
 mod record;
 mod recorder;
+mod replicas;
 mod sessions;
 mod store;
 
@@ -31,8 +32,9 @@ use std::collections::BTreeSet;
 use record::Record;
 
 /// The names of the files in `released`.
-const SCENARIOS: [&str; 10] =
-    ["burst", "console", "faults", "files", "gpu_use", "hub", "idle", "jobs", "sessions", "store"];
+const SCENARIOS: [&str; 11] = [
+    "burst", "console", "faults", "files", "gpu_use", "hub", "idle", "jobs", "replicas", "sessions", "store",
+];
 
 /// Routes without a JSON answer, each with a description of its answer.
 const UNRECORDED: [(&str, &str); 3] = [

@@ -35,6 +35,7 @@ pub mod overview;
 pub mod plan;
 pub mod prices;
 pub mod queues;
+pub mod replica_set;
 pub mod replicas;
 mod route;
 pub mod routes;

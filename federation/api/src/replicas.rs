@@ -14,6 +14,9 @@ pub struct ReplicaList {
     /// The committed level of the log format.
     pub feature_level: u32,
     pub replicas: Vec<Replica>,
+    /// The replica that is joining or leaving, and what it waits for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub change: Option<String>,
 }
 
 /// The status of one replica. An unreachable one has only a name and a role.

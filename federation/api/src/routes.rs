@@ -31,6 +31,10 @@ use crate::overview::{BudgetList, Overview, SearchQuery, SearchResult};
 use crate::plan::PlacementReview;
 use crate::prices::PriceReview;
 use crate::queues::{Queue, QueueQuery, QuotaTrees};
+use crate::replica_set::{
+    MoveReplica, RemoveReplica, ReplicaAddresses, ReplicaBacklog, ReplicaFiles, ReplicaInvitation,
+    ReplicaJoinRequest, ReplicaSet,
+};
 use crate::replicas::{OwnReplica, ReplicaList, Upgrade};
 use crate::route::Route;
 use crate::sessions::{LoginCode, LoginRequest, Session};
@@ -177,6 +181,20 @@ routes! {
     REPLICAS: GET "/muster/v1/replicas", (), () => OK ReplicaList;
     /// Shows the status of the answering replica.
     REPLICA: GET "/muster/v1/replica", (), () => OK OwnReplica;
+    /// Shows the set of replicas that the answering replica knows.
+    REPLICA_SET: GET "/muster/v1/replica/set", (), () => OK ReplicaSet;
+    /// Shows what the answering replica still has to fetch, once it has the whole log.
+    REPLICA_BACKLOG: GET "/muster/v1/replica/backlog", (), () => OK ReplicaBacklog;
+    /// Begins to add a replica.
+    ADD_REPLICA: POST "/muster/v1/replicas/{name}/add", (), ReplicaAddresses => OK ReplicaInvitation;
+    /// Exchanges a new replica's token for its files. It needs no other credential.
+    JOIN_REPLICA: POST "/muster/v1/replicas/join", (), ReplicaJoinRequest => OK ReplicaFiles;
+    /// Begins to remove a replica.
+    REMOVE_REPLICA: POST "/muster/v1/replicas/{name}/remove", (), RemoveReplica => OK ReplicaSet;
+    /// Changes a replica's addresses.
+    MOVE_REPLICA: POST "/muster/v1/replicas/{name}/move", (), MoveReplica => OK ReplicaSet;
+    /// Makes a replica the leader.
+    TRANSFER_LEADER: POST "/muster/v1/replicas/{name}/lead", (), Empty => OK ReplicaSet;
     /// Shows the progress of an upgrade.
     UPGRADE: GET "/muster/v1/upgrade", (), () => OK Upgrade;
     /// Enables the features of a new version. No replica can go back afterwards.

@@ -109,6 +109,8 @@ fn with_code(error: anyhow::Error) -> anyhow::Error {
     match error.downcast_ref() {
         Some(StartError::Folder(_)) => Failure::state(format!("controller: {error:#}")).into(),
         Some(StartError::Keys(_)) => Failure::state(format!("controller: {error:#}")).into(),
+        // With this code, systemd does not start it again.
+        Some(StartError::Removed(_)) => Failure::input(format!("controller: {error:#}")).into(),
         Some(StartError::Port { .. }) => Failure::port(format!("controller: {error:#}")).into(),
         None => error.context("controller"),
     }

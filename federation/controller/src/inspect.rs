@@ -102,7 +102,7 @@ pub struct SnapshotReport {
     pub objects: BTreeMap<String, u64>,
 }
 
-/// Returns the number of voting replicas according to the log in a replica's folder, or `None` if it cannot be read.
+/// Returns the number of voting replicas according to the last snapshot in a replica's folder, or `None` if it cannot be read.
 pub fn voters(folder: &Path) -> Option<usize> {
     let log = log_store::inspect(&raft_folder(folder)).ok()?.log.ok()?;
     Some(log.snapshot.membership.voters.len()).filter(|voters| *voters > 0)

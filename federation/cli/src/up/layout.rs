@@ -155,6 +155,7 @@ impl Layout {
             cluster_id: cluster_id.to_owned(),
             data_dir: dir.clone(),
             replicas: replicas.collect(),
+            join: false,
             ops: self.ports.replicas[i].ops,
             listen: None,
             loopback_api: false,

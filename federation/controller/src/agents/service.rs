@@ -14,7 +14,7 @@ use muster_model::{
 };
 use muster_proto::federation::{
     ExecFrame, FaultReport, FaultsRequest, FaultsResponse, HubMessage, Identity, JoinRequest,
-    MAX_FRAME_BYTES, RENEWAL_GRACE, TAKES_NODES, TAKES_USE, pb,
+    MAX_FRAME_BYTES, RENEWAL_GRACE, TAKES_NODES, TAKES_REPLICAS, TAKES_USE, pb,
 };
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -52,10 +52,6 @@ pub struct AgentService {
     pub hub: Hub,
     /// Signs members' certificates.
     pub certificates: Certificates,
-    /// Agent ports of all replicas, this one first, as `HOST:PORT`.
-    pub addresses: Vec<String>,
-    /// Agent port by replica number.
-    pub address_of: std::collections::BTreeMap<u64, String>,
     /// The leader task's inbox, which receives new sessions.
     pub leader: LeaderInbox,
     /// Pod mirrors served to users.
@@ -85,7 +81,7 @@ impl AgentService {
         Ok(Identity {
             certificate_chain: vec![certificate.to_vec().into()],
             hub_cas: self.certificates.trusted().iter().map(|ca| ca.to_vec().into()).collect(),
-            hub_addresses: self.addresses.clone(),
+            hub_addresses: self.hub.peers().agent_addresses(),
         })
     }
 
@@ -152,9 +148,24 @@ impl AgentService {
 
     /// Returns the addresses at which to look for the leader, most likely first.
     fn leader_hint(&self) -> HubMessage {
-        let leader = self.hub.leader().and_then(|id| self.address_of.get(&id.get()));
-        let others = self.addresses.iter().filter(|address| Some(*address) != leader);
-        HubMessage::LeaderHint { addresses: leader.into_iter().chain(others).cloned().collect() }
+        let set = self.hub.peers().set();
+        let leader = self.hub.leader().and_then(|id| set.get(id.get()));
+        let mut addresses = self.hub.peers().agent_addresses();
+        addresses.sort_by_key(|address| leader.is_none_or(|leader| leader.agents != *address));
+        HubMessage::LeaderHint { addresses }
+    }
+}
+
+/// Sends the replicas' addresses now and after each change. A hub that has never changed sends nothing.
+async fn announce_replicas(hub: Hub, outbox: SessionOutbox) {
+    let mut changes = hub.peers().subscribe();
+    changes.mark_changed();
+    while changes.changed().await.is_ok() {
+        let set = hub.peers().set();
+        if set.version > 0 {
+            let addresses = set.replicas.iter().map(|replica| replica.agents.clone()).collect();
+            outbox.send(HubMessage::Replicas(addresses)).await;
+        }
     }
 }
 
@@ -302,6 +313,10 @@ impl pb::federation_server::Federation for AgentService {
             outbox.try_send(self.leader_hint());
         } else {
             check_not_revoked(&self.hub, &member)?;
+            if request.metadata().contains_key(TAKES_REPLICAS) {
+                let announcing = announce_replicas(self.hub.clone(), outbox.clone());
+                tokio::spawn(ended.clone().run_until_cancelled_owned(announcing));
+            }
             let session = Session {
                 member,
                 outbox,

@@ -23,6 +23,7 @@ use super::http::refusal;
 use super::http::respond::{self, Answered};
 use super::http::state::{Api, ApiState};
 use super::objects::{apply, delete, discover, members, read, scale, workloads, write};
+use super::own::replica_set::{self, SetVerb};
 use super::own::{needs, terraform, verbs};
 use super::pods::{nodes, serve};
 use super::users::sessions::{self, SessionVerb};
@@ -177,7 +178,12 @@ async fn identified(api: &Arc<Api>, parts: Parts, body: Body) -> Answered {
     if let Ok(Target::Own(verbs::Verb::Session(verb))) = &target
         && verb.is_public()
     {
-        return Box::pin(log_in_or_out(api, &parts, verb, body)).await;
+        let body = read_anonymous(api, body).await?;
+        return Box::pin(log_in_or_out(api, &parts, verb, &body)).await;
+    }
+    if let Ok(Target::Own(verbs::Verb::ReplicaSet(SetVerb::Join))) = &target {
+        let body = read_anonymous(api, body).await?;
+        return Box::pin(replica_set::join(api, &body)).await;
     }
     let need = target.as_ref().map_or_else(|_| Need::Login(on_path(&parts)), |target| target.need(&parts));
     let Permit { user, decision } = permit(api, &parts, &need).await?;
@@ -211,11 +217,14 @@ async fn identified(api: &Arc<Api>, parts: Parts, body: Body) -> Answered {
     answered
 }
 
-async fn log_in_or_out(api: &Api, parts: &Parts, verb: &SessionVerb, body: Body) -> Answered {
-    let answer = async {
-        let body = read_body(body, sessions::BODY_MAX_BYTES).await?;
-        sessions::answer_anybody(api, parts, verb, &body).await
-    };
+/// Reads the small body of a request that has no credential yet.
+async fn read_anonymous(api: &Api, body: Body) -> Result<Bytes, Status> {
+    let read = tokio::time::timeout(api.limits.request_timeout, read_body(body, sessions::BODY_MAX_BYTES));
+    read.await.map_err(|_| Status::timeout("the body did not arrive in time; try again"))?
+}
+
+async fn log_in_or_out(api: &Api, parts: &Parts, verb: &SessionVerb, body: &Bytes) -> Answered {
+    let answer = sessions::answer_anybody(api, parts, verb, body);
     let late = |_| Status::timeout("the login did not complete in time; try again");
     tokio::time::timeout(api.limits.request_timeout, answer).await.map_err(late)?
 }

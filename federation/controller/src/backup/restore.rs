@@ -9,12 +9,14 @@ use aws_lc_rs::digest;
 use muster_consensus::log_store::{self, SegmentLogStore, SegmentOptions};
 use muster_consensus::{ClusterId, Identity, Membership, ReplicaId};
 use muster_core::State;
+use muster_model::{Kind, kinds};
 use muster_proto::log;
 
 use super::check::Check;
 use super::{Label, packs, write_state};
-use crate::config::{ControllerConfig, GROUP_FILE, STORE_FOLDER};
+use crate::config::{ControllerConfig, GROUP_FILE, KnownReplicas, STORE_FOLDER};
 use crate::identity::authorities::{AuthoritySet, authority_key, write_sealed};
+use crate::random::token_hash;
 use crate::secrets::{Vault, write_private};
 
 /// Size of the read buffer.
@@ -113,7 +115,7 @@ impl Backup {
         let replica = ReplicaId::new(place.id).context("replicas: id 0")?;
         let founders: Vec<ReplicaId> = place.founders.iter().filter_map(|id| ReplicaId::new(*id)).collect();
         ensure!(founders.contains(&replica), "the replica is not among the founders");
-        let group = self.group();
+        let group = self.group_of(&place.founders);
         // Use a temporary name until complete: a replica that found a partial folder would bootstrap an empty hub.
         let unfinished = folder.join("raft.restoring");
         if unfinished.exists() {
@@ -122,6 +124,7 @@ impl Backup {
         let sealed = self.state.get(&authority_key()).context("the backup holds no certificate authority")?;
         write_sealed(&folder.join("authority.sealed"), &sealed.document)?;
         write_private(&folder.join(GROUP_FILE), format!("{group:032x}\n").as_bytes())?;
+        KnownReplicas::forget(folder)?;
         self.lay_packs(folder)?;
         let identity = Identity { cluster: ClusterId(group), replica };
         let mut store = SegmentLogStore::open(&SegmentOptions::new(&unfinished, identity))?;
@@ -138,6 +141,15 @@ impl Backup {
         file.seek(SeekFrom::Start(self.packs_start))?;
         let records = BufReader::new(file).take(self.label.store_bytes);
         packs::unpack(records, &data_dir.join(STORE_FOLDER)).context("the store's packs cannot be restored")
+    }
+
+    /// The configurations of a hub whose replicas have changed list different founders. Such replicas get different groups,
+    /// because they would disagree about the majority.
+    fn group_of(&self, founders: &[u64]) -> u128 {
+        if self.state.list(&Kind::new(kinds::REPLICAS), None, None).next().is_none() {
+            return self.group();
+        }
+        founders.iter().fold(self.group(), |group, id| group ^ token_hash(&id.to_string()).0)
     }
 
     /// Derives the new hub's raft group, the same for all replicas restored from one file. It differs from the lost

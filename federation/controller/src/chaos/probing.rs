@@ -3,12 +3,10 @@
 //! Each probe of a run has a task of its own, so a probe that hangs delays no other. The tasks end with the run, and with
 //! this replica's leadership.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use muster_api::routes;
-use muster_consensus::ReplicaId;
 use muster_core::{RunningDay, State};
 use muster_leader::{ChaosFacts, Input, Reading};
 use muster_model::{GameDaySpec, Kind, Probe, ProbeKind, TimeMs, kinds};
@@ -30,7 +28,6 @@ const CANARY_EVERY: Duration = Duration::from_secs(5);
 /// The leader's source of facts and readings.
 pub struct Prober {
     hub: Hub,
-    replicas: BTreeMap<ReplicaId, String>,
     allowed: Allowed,
     run: Option<ProbedRun>,
 }
@@ -46,16 +43,17 @@ struct ProbedRun {
 
 impl Prober {
     /// `allowed` has the addresses that stop conditions may ask.
-    pub fn new(hub: Hub, replicas: BTreeMap<ReplicaId, String>, allowed: Allowed) -> Prober {
-        Prober { hub, replicas, allowed, run: None }
+    pub fn new(hub: Hub, allowed: Allowed) -> Prober {
+        Prober { hub, allowed, run: None }
     }
 
     /// Starts or ends the probes as the state demands, and returns the current facts.
     pub fn facts(&mut self, state: &State, mirrors: &Mirrors) -> ChaosFacts {
         self.follow(state.running_day());
+        let replicas = self.hub.peers().settled_names();
         let mut facts = ChaosFacts {
-            replicas: self.replicas.values().map(|name| name.as_str().into()).collect(),
-            leader: self.replicas.get(&self.hub.id()).map_or("", String::as_str).into(),
+            replicas: replicas.values().map(|name| name.as_str().into()).collect(),
+            leader: replicas.get(&self.hub.id()).map_or("", String::as_str).into(),
             answering: self.run.as_ref().map(|run| run.answering.borrow().clone()).unwrap_or_default(),
             ..ChaosFacts::default()
         };
@@ -99,7 +97,7 @@ impl Prober {
         let (sender, readings) = mpsc::channel(1);
         let (answers, answering) = watch::channel(Vec::new());
         let mut tasks = JoinSet::new();
-        tasks.spawn(call_replicas(self.hub.clone(), self.replicas.clone(), answers));
+        tasks.spawn(call_replicas(self.hub.clone(), answers));
         for probe in day.spec.probes_of(day.run) {
             let check = Check { hub: self.hub.clone(), spec: Arc::clone(day.spec), probe };
             tasks.spawn(check.repeat(conditions::Asker::new(self.allowed.clone()), sender.clone()));
@@ -144,19 +142,21 @@ impl Check {
     }
 }
 
-/// Publishes the names of the replicas that answer, this one included.
-async fn call_replicas(
-    hub: Hub,
-    replicas: BTreeMap<ReplicaId, String>,
-    answers: watch::Sender<Vec<Arc<str>>>,
-) {
+/// Publishes the names of the voters that answer, this one included.
+async fn call_replicas(hub: Hub, answers: watch::Sender<Vec<Arc<str>>>) {
     let mut turns = interval(CHECK_EVERY);
     turns.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         turns.tick().await;
         let mut answering = Vec::new();
-        for (id, name) in &replicas {
-            if *id == hub.id() || hub.peers().get(*id, &routes::REPLICA).await.is_some() {
+        for (id, name) in &hub.peers().settled_names() {
+            if *id == hub.id()
+                || hub
+                    .peers()
+                    .get(*id, &routes::REPLICA)
+                    .await
+                    .is_some_and(|answer| answer.replica.role != "learner")
+            {
                 answering.push(name.as_str().into());
             }
         }

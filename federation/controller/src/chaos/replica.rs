@@ -10,7 +10,6 @@ use muster_api::routes;
 use muster_chaos_inject::{
     FaultFolder, FaultLink, Gate, GuardArgs, GuardCommand, Host, LinkError, ReportReply, Wires, guard, hold,
 };
-use muster_consensus::ReplicaId;
 use muster_model::{
     Added, Answer, Command, Direction, DurationMs, FaultKind, FaultNews, FaultOptions, FaultOrder,
     FaultTarget, Kind, ReportFault, Uid, kinds, level,
@@ -97,22 +96,19 @@ pub async fn report_fault(hub: &Hub, mut report: ReportFault) -> Result<ReportRe
 /// The fault link through the raft ports of a replica's peers. It has its own connections, which no link fault affects.
 struct PeerLink {
     peers: Peers,
-    others: Vec<ReplicaId>,
     name: String,
     next: AtomicUsize,
 }
 
 impl PeerLink {
-    fn new(config: &ControllerConfig, certificates: &Certificates) -> PeerLink {
-        let peers = Peers::new(config, certificates);
-        let others = config.replicas.iter().filter(|replica| replica.name != config.name);
-        let others = others.filter_map(|replica| ReplicaId::new(replica.id)).collect();
-        PeerLink { peers, others, name: config.name.clone(), next: AtomicUsize::new(0) }
+    fn new(config: &ControllerConfig, peers: Peers) -> PeerLink {
+        PeerLink { peers, name: config.name.clone(), next: AtomicUsize::new(0) }
     }
 
     async fn ask(&self) -> anyhow::Result<Vec<FaultOrder>> {
         let at = self.next.fetch_add(1, Ordering::Relaxed);
-        let to = self.others.get(at % self.others.len().max(1)).context("there is no other replica")?;
+        let others = self.peers.others();
+        let to = others.get(at % others.len().max(1)).context("there is no other replica")?;
         let request = HttpRequest {
             method: "GET".to_owned(),
             // A replica's name may have any characters, and the hub compares it without unescaping it.
@@ -157,7 +153,7 @@ pub async fn hold_replica(
     cancel: &CancellationToken,
 ) -> anyhow::Result<()> {
     let folder = FaultFolder::open(&config.data_dir)?;
-    Ok(hold(&folder, &PeerLink::new(config, certificates), cancel).await?)
+    Ok(hold(&folder, &PeerLink::new(config, Peers::new(config, certificates)?), cancel).await?)
 }
 
 /// Starts the host that injects faults into this replica.
@@ -167,7 +163,6 @@ pub async fn hold_replica(
 pub fn start_host(
     hub: &Hub,
     config: &ControllerConfig,
-    certificates: &Certificates,
     guard: &GuardCommand,
     cancel: &CancellationToken,
 ) -> anyhow::Result<()> {
@@ -175,7 +170,11 @@ pub fn start_host(
     let (orders, wanted) = watch::channel(Vec::new());
     // Replicas have no sessions to close, so the gate is unused.
     let (closed, _gate) = Gate::new();
-    let link = OwnLink { hub: hub.clone(), own: own.clone(), peers: PeerLink::new(config, certificates) };
+    let link = OwnLink {
+        hub: hub.clone(),
+        own: own.clone(),
+        peers: PeerLink::new(config, hub.peers().without_faults()),
+    };
     let folder = FaultFolder::open(&config.data_dir)?;
     let effects = hub.peers().effects().clone();
     tokio::spawn(effects.clone().release_disk_at(cancel.clone().cancelled_owned()));
@@ -206,5 +205,5 @@ async fn follow(hub: Hub, own: FaultTarget, orders: watch::Sender<Vec<FaultOrder
 /// If the configuration, certificates or fault record cannot be read; the replica is then untouched.
 pub async fn guard_replica(config: &ControllerConfig, args: GuardArgs) -> anyhow::Result<()> {
     let (_, certificates) = Certificates::open(config)?;
-    Ok(guard(args, PeerLink::new(config, &certificates)).await?)
+    Ok(guard(args, PeerLink::new(config, Peers::new(config, &certificates)?)).await?)
 }

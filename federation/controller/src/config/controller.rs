@@ -33,8 +33,11 @@ pub struct ControllerConfig {
     pub cluster_id: String,
     /// Folder of this replica's log, snapshots and history.
     pub data_dir: PathBuf,
-    /// All founding replicas, this one included: 1, 3 or 5.
+    /// The replicas, this one included. A new hub has 1, 3 or 5. Once they have changed, the hub's own list counts.
     pub replicas: Vec<ReplicaConfig>,
+    /// Whether the hub exists already, so that this replica never founds one from an empty folder.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub join: bool,
     /// Address of the health and metrics port; plain HTTP.
     pub ops: SocketAddr,
     /// The local address to listen on, if peers reach this replica by name or through a proxy's address.
@@ -225,7 +228,7 @@ impl ControllerConfig {
             return Err(format!("startPatienceSeconds: {seconds} is out of range; give {least} to {most}"));
         }
         self.store.check()?;
-        if ![1, 3, 5].contains(&self.replicas.len()) {
+        if !self.join && ![1, 3, 5].contains(&self.replicas.len()) {
             return Err(format!("replicas: {} of them; 1, 3 or 5 can agree", self.replicas.len()));
         }
         if self.cluster_id.len() != 32 || u128::from_str_radix(&self.cluster_id, 16).is_err() {

@@ -2,6 +2,7 @@
 
 pub mod address;
 mod controller;
+mod known_replicas;
 mod limits;
 mod price_feeds;
 mod start_error;
@@ -12,6 +13,7 @@ pub(crate) use controller::GROUP_FILE;
 pub use controller::{
     ControllerConfig, ELECTION_TIMEOUTS_MS, ReplicaConfig, START_PATIENCES_SECONDS, TerraformConfig,
 };
+pub use known_replicas::KnownReplicas;
 pub use limits::BODY_MAX_BYTES;
 pub(crate) use limits::Limits;
 pub use price_feeds::{Allowed, client_for};

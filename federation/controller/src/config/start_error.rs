@@ -12,6 +12,12 @@ pub enum StartError {
     /// The sealing keys are missing, unreadable, or belong to another hub.
     #[error("secrets key file {}", .0.display())]
     Keys(PathBuf),
+    /// The hub has removed this replica.
+    #[error(
+        "this replica was removed from the hub; to use the machine again, delete {} and run `muster replicas add`",
+        .0.display()
+    )]
+    Removed(PathBuf),
     /// A port is already in use.
     #[error("{what} port: cannot listen on {address}")]
     Port {

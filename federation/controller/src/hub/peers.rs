@@ -4,12 +4,15 @@
 //! may be lost when it breaks; raft repeats what matters.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::{join_all, select_ok};
 use hyper_util::rt::TokioIo;
-use muster_api::Route;
+use muster_api::replica_set::{ReplicaRecord, ReplicaSet};
+use muster_api::{Route, routes};
 use muster_chaos_inject::{Effects, FaultyStream};
 use muster_consensus::{Outbound, Outbox, ReplicaId};
 use muster_proto::hub::pb::http_chunk::Part;
@@ -19,14 +22,16 @@ use muster_proto::hub::pb::{HttpChunk, HttpRequest, ProposeReply, ProposeRequest
 use muster_proto::raft::pb::frame::Body;
 use muster_proto::raft::pb::peer_transport_client::PeerTransportClient;
 use muster_proto::raft::pb::{Batch, Frame, Hello};
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status, Streaming};
 
-use crate::config::{Address, ControllerConfig};
+use crate::config::{Address, ControllerConfig, KnownReplicas};
 use crate::identity::certificates::Certificates;
 
 #[cfg(not(test))]
@@ -66,69 +71,114 @@ pub enum Forwarded {
     Unknown,
 }
 
-/// Connections to the other replicas. Clones share them.
+/// The set of replicas, and the connections to the others. Clones share them.
 #[derive(Clone)]
 pub struct Peers {
-    channels: Arc<BTreeMap<ReplicaId, Channel>>,
-    /// Packs have connections of their own, so that they never delay raft.
-    store_channels: Arc<BTreeMap<ReplicaId, Channel>>,
-    dials: Arc<BTreeMap<ReplicaId, Dial>>,
-    effects: Effects,
+    dialler: Dialler,
+    links: Arc<Mutex<BTreeMap<ReplicaId, Link>>>,
 }
 
-/// How a replica is dialled.
+/// The lazy connections to one replica.
 #[derive(Clone)]
-struct Dial {
-    address: Address,
-    replica: Arc<str>,
+struct Link {
+    channel: Channel,
+    /// Packs have a connection of their own, so that they never delay raft.
+    store: Channel,
+}
+
+/// Opens connections to the replicas' present addresses.
+#[derive(Clone)]
+struct Dialler {
+    config: Arc<ControllerConfig>,
+    set: watch::Sender<Arc<ReplicaSet>>,
     certificates: Certificates,
     effects: Effects,
 }
 
 impl Peers {
-    /// Lazy connections to every replica of the configuration but this one.
-    pub fn new(config: &ControllerConfig, certificates: &Certificates) -> Peers {
-        let (mut channels, mut dials) = (BTreeMap::new(), BTreeMap::new());
-        let effects = Effects::default();
-        for replica in config.replicas.iter().filter(|replica| replica.name != config.name) {
-            let Some(id) = ReplicaId::new(replica.id) else { continue };
-            let dial = Dial {
-                address: replica.raft.clone(),
-                replica: replica.name.as_str().into(),
-                certificates: certificates.clone(),
-                effects: effects.clone(),
-            };
-            channels.insert(id, lazy_channel(dial.clone()));
-            dials.insert(id, dial);
-        }
-        let store_channels = dials.iter().map(|(id, dial)| (*id, lazy_channel(dial.clone()))).collect();
-        Peers {
-            channels: Arc::new(channels),
-            store_channels: Arc::new(store_channels),
-            dials: Arc::new(dials),
-            effects,
-        }
+    /// Starts with the set that the replica's folder or configuration has.
+    ///
+    /// # Errors
+    /// The folder cannot be read.
+    pub fn new(config: &ControllerConfig, certificates: &Certificates) -> io::Result<Peers> {
+        let dialler = Dialler {
+            config: Arc::new(config.clone()),
+            set: watch::Sender::new(Arc::new(KnownReplicas::of(config)?.set)),
+            certificates: certificates.clone(),
+            effects: Effects::default(),
+        };
+        Ok(Peers { dialler, links: Arc::default() })
+    }
+
+    /// Returns separate connections to the same set, which no injected fault affects.
+    pub fn without_faults(&self) -> Peers {
+        let dialler = Dialler { effects: Effects::default(), ..self.dialler.clone() };
+        Peers { dialler, links: Arc::default() }
     }
 
     /// Returns the injected faults that these connections obey. Those of a running hub are the replica's faults.
     pub fn effects(&self) -> &Effects {
-        &self.effects
+        &self.dialler.effects
     }
 
-    /// Returns the file store's connection to each of the other replicas.
-    pub fn store_channels(&self) -> impl Iterator<Item = Channel> {
-        self.store_channels.values().cloned()
+    /// Returns the newest set that this replica knows.
+    pub fn set(&self) -> Arc<ReplicaSet> {
+        Arc::clone(&self.dialler.set.borrow())
+    }
+
+    pub fn subscribe(&self) -> watch::Receiver<Arc<ReplicaSet>> {
+        self.dialler.set.subscribe()
+    }
+
+    pub fn adopt(&self, set: ReplicaSet) {
+        self.dialler.set.send_replace(Arc::new(set));
+    }
+
+    /// Returns the names of all replicas, including this one and one that joins or leaves.
+    pub fn names(&self) -> BTreeMap<ReplicaId, String> {
+        names_of(self.set().replicas.iter())
+    }
+
+    /// Returns the names of the replicas that count towards a majority.
+    pub fn settled_names(&self) -> BTreeMap<ReplicaId, String> {
+        names_of(self.set().settled())
+    }
+
+    /// Returns all replicas but this one.
+    pub fn others(&self) -> Vec<ReplicaId> {
+        let mut names = self.names();
+        names.retain(|_, name| *name != self.dialler.config.name);
+        names.into_keys().collect()
+    }
+
+    /// Returns the agent ports of all replicas, this one first.
+    pub fn agent_addresses(&self) -> Vec<String> {
+        let mut replicas = self.set().replicas.clone();
+        replicas.sort_by_key(|replica| replica.name != self.dialler.config.name);
+        replicas.into_iter().map(|replica| replica.agents).collect()
+    }
+
+    /// Asks the other replicas for their sets.
+    pub async fn sets_of_others(&self) -> Vec<ReplicaSet> {
+        let answers = join_all(self.others().into_iter().map(|id| self.get(id, &routes::REPLICA_SET))).await;
+        // An older replica refuses the request.
+        answers.into_iter().flatten().filter(|set| !set.replicas.is_empty()).collect()
+    }
+
+    /// Returns the file store's connection to a replica.
+    pub fn store_channel(&self, to: ReplicaId) -> Option<Channel> {
+        Some(self.link(to)?.store)
     }
 
     /// Returns a dedicated lazy connection for streams that may be read slowly, or `None` for an unknown replica.
     pub fn connection_of_its_own(&self, to: ReplicaId) -> Option<Channel> {
-        Some(lazy_channel(self.dials.get(&to)?.clone()))
+        self.dialler.lazy_channel(to)
     }
 
     /// Proposes an encoded entry at another replica.
     pub async fn propose(&self, at: ReplicaId, entry: Vec<u8>) -> Forwarded {
-        let Some(channel) = self.channels.get(&at) else { return Forwarded::NotSent };
-        let mut client = ReplicaClient::new(channel.clone()).max_encoding_message_size(MESSAGE_MAX);
+        let Some(link) = self.link(at) else { return Forwarded::NotSent };
+        let mut client = ReplicaClient::new(link.channel).max_encoding_message_size(MESSAGE_MAX);
         match client.propose(ProposeRequest { entry }).await {
             Ok(reply) => read_reply(reply.into_inner()),
             Err(status) if never_sent(&status) => Forwarded::NotSent,
@@ -142,9 +192,9 @@ impl Peers {
         let channel = if is_log(&request.uri) {
             self.connection_of_its_own(at)
         } else if is_upload(&request.uri) {
-            self.store_channels.get(&at).cloned()
+            self.store_channel(at)
         } else {
-            self.channels.get(&at).cloned()
+            self.link(at).map(|link| link.channel)
         };
         let channel = channel.ok_or_else(|| Status::unavailable("no such replica"))?;
         let mut client = ReplicaClient::new(channel)
@@ -184,29 +234,72 @@ impl Peers {
 
     /// Starts a task per peer that carries raft's messages, and gives the outbox that feeds them.
     pub fn start_outbox(&self, own: ReplicaId, cluster_id: u128) -> RaftOutbox {
-        let mut queues = BTreeMap::new();
-        for (id, channel) in self.channels.iter() {
-            let (queue, messages) = mpsc::channel(OUTBOX_MAX);
-            let hello = Hello {
+        let mut outbox = RaftOutbox {
+            queues: BTreeMap::new(),
+            peers: self.clone(),
+            changes: self.subscribe(),
+            hello: Hello {
                 version: 1,
                 cluster_id: cluster_id.to_be_bytes().to_vec(),
                 from: own.get(),
-                to: id.get(),
-            };
-            tokio::spawn(carry(channel.clone(), hello, messages));
-            queues.insert(*id, queue);
-        }
-        RaftOutbox { queues }
+                to: 0,
+            },
+            runtime: tokio::runtime::Handle::current(),
+        };
+        outbox.follow_set();
+        outbox
     }
+
+    fn link(&self, to: ReplicaId) -> Option<Link> {
+        let set = self.set();
+        let mut links = self.links.lock();
+        links.retain(|id, _| set.get(id.get()).is_some());
+        if let Some(link) = links.get(&to) {
+            return Some(link.clone());
+        }
+        let link = Link { channel: self.dialler.lazy_channel(to)?, store: self.dialler.lazy_channel(to)? };
+        links.insert(to, link.clone());
+        Some(link)
+    }
+}
+
+fn names_of<'a>(replicas: impl Iterator<Item = &'a ReplicaRecord>) -> BTreeMap<ReplicaId, String> {
+    replicas.filter_map(|replica| Some((ReplicaId::new(replica.id)?, replica.name.clone()))).collect()
 }
 
 /// Where the consensus thread puts messages for peers.
 pub struct RaftOutbox {
     queues: BTreeMap<ReplicaId, mpsc::Sender<Bytes>>,
+    peers: Peers,
+    changes: watch::Receiver<Arc<ReplicaSet>>,
+    hello: Hello,
+    runtime: tokio::runtime::Handle,
+}
+
+impl RaftOutbox {
+    /// Starts the tasks of new peers, and ends those of removed ones.
+    fn follow_set(&mut self) {
+        // The consensus thread is outside the runtime.
+        let _entered = self.runtime.enter();
+        self.changes.mark_unchanged();
+        let others = self.peers.others();
+        self.queues.retain(|id, _| others.contains(id));
+        for id in others {
+            let Some(link) = self.peers.link(id) else { continue };
+            self.queues.entry(id).or_insert_with(|| {
+                let (queue, messages) = mpsc::channel(OUTBOX_MAX);
+                tokio::spawn(carry(link.channel, Hello { to: id.get(), ..self.hello.clone() }, messages));
+                queue
+            });
+        }
+    }
 }
 
 impl Outbox for RaftOutbox {
     fn send(&mut self, message: Outbound) {
+        if self.changes.has_changed().unwrap_or(false) {
+            self.follow_set();
+        }
         if let Some(queue) = self.queues.get(&message.to) {
             // A full queue means a peer that does not read: raft repeats what matters.
             let _ = queue.try_send(message.bytes);
@@ -285,8 +378,8 @@ pub fn never_sent(status: &Status) -> bool {
         let mut source = std::error::Error::source(status);
         while let Some(error) = source {
             if error
-                .downcast_ref::<std::io::Error>()
-                .is_some_and(|io| io.kind() == std::io::ErrorKind::ConnectionRefused)
+                .downcast_ref::<io::Error>()
+                .is_some_and(|io| io.kind() == io::ErrorKind::ConnectionRefused)
             {
                 return true;
             }
@@ -308,22 +401,37 @@ fn endpoint(address: &Address) -> Endpoint {
         .initial_connection_window_size(16 << 20)
 }
 
-fn lazy_channel(dial: Dial) -> Channel {
-    let Dial { address, replica, certificates, effects } = dial;
-    endpoint(&address).connect_with_connector_lazy(tower::service_fn(move |_: http::Uri| {
+type Connection = TokioIo<TlsStream<FaultyStream<TcpStream>>>;
+
+impl Dialler {
+    fn lazy_channel(&self, to: ReplicaId) -> Option<Channel> {
+        let address = self.set.borrow().get(to.get())?.raft.parse().ok()?;
+        let dialler = self.clone();
+        let connector = tower::service_fn(move |_: http::Uri| Box::pin(dialler.clone().connect(to)));
+        Some(endpoint(&address).connect_with_connector_lazy(connector))
+    }
+
+    /// Dials both the stored and the configured address. Only the second is right after a whole hub has moved.
+    async fn connect(self, to: ReplicaId) -> io::Result<Connection> {
+        let replica = self.set.borrow().get(to.get()).cloned().ok_or(io::ErrorKind::ConnectionRefused)?;
+        let mut addresses: Vec<Address> = vec![replica.raft.parse().map_err(io::Error::other)?];
+        let configured = self.config.replicas.iter().find(|other| other.name == replica.name);
+        addresses.extend(configured.map(|configured| configured.raft.clone()));
+        addresses.dedup();
+        let tries = addresses.into_iter().map(|address| Box::pin(self.connect_at(&replica.name, address)));
+        let (connection, _) = select_ok(tries).await?;
+        Ok(connection)
+    }
+
+    async fn connect_at(&self, name: &str, address: Address) -> io::Result<Connection> {
         // The certificate and trust roots may have changed since the last dial.
-        let tls = certificates.client_to_replica(&replica).map_err(std::io::Error::other);
-        let Address { host, port } = address.clone();
-        let effects = effects.clone();
-        async move {
-            let connector = TlsConnector::from(Arc::new(tls?));
-            effects.wait_for_round_trip().await;
-            let tcp = TcpStream::connect((&*host.to_str(), port)).await?;
-            tcp.set_nodelay(true)?;
-            let tls = connector.connect(host, FaultyStream::new(tcp, effects)).await?;
-            Ok::<_, std::io::Error>(TokioIo::new(tls))
-        }
-    }))
+        let tls = self.certificates.client_to_replica(name).map_err(io::Error::other)?;
+        self.effects.wait_for_round_trip().await;
+        let tcp = TcpStream::connect((&*address.host.to_str(), address.port)).await?;
+        tcp.set_nodelay(true)?;
+        let stream = FaultyStream::new(tcp, self.effects.clone());
+        Ok(TokioIo::new(TlsConnector::from(Arc::new(tls)).connect(address.host, stream).await?))
+    }
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Starts one replica and connects its ports to the other modules.
 
 mod faulty_disk;
+mod membership;
 mod metrics;
 mod ops;
 mod proxy;

@@ -1,11 +1,11 @@
 //! The raft port's services: raft frames, forwarded proposals, leader-only requests and packs. A caller must present a
 //! replica certificate and may act only as that replica.
 
-use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
 
 use futures::{Stream, StreamExt};
+use muster_api::routes;
 use muster_consensus::ReplicaId;
 use muster_proto::federation::pb::files_server::Files;
 use muster_proto::federation::pb::{FilesRequest, FilesResponse};
@@ -31,29 +31,20 @@ use crate::store::Store;
 pub struct RaftService {
     hub: Hub,
     cluster_id: u128,
-    names: BTreeMap<String, ReplicaId>,
     proxy: Proxy,
     store: Arc<Store>,
 }
 
 impl RaftService {
-    /// Creates the services; `names` lists the replicas that may connect.
-    pub fn new(
-        store: Arc<Store>,
-        cluster_id: u128,
-        names: BTreeMap<String, ReplicaId>,
-        proxy: Proxy,
-    ) -> RaftService {
-        RaftService { hub: store.hub.clone(), cluster_id, names, proxy, store }
+    pub fn new(store: Arc<Store>, cluster_id: u128, proxy: Proxy) -> RaftService {
+        RaftService { hub: store.hub.clone(), cluster_id, proxy, store }
     }
 
-    /// The replica that the connection's certificate names.
+    /// The replica of the set that the connection's certificate names.
     fn speaker<T>(&self, request: &Request<T>) -> Result<ReplicaId, Status> {
-        let connection = request.extensions().get::<Connection>();
-        let Some(Peer::Replica(name)) = connection.and_then(|connection| connection.peer.as_ref()) else {
-            return Err(Status::permission_denied("this port is for replicas of the hub"));
-        };
-        self.names.get(name).copied().ok_or_else(|| Status::permission_denied("no such replica"))
+        let set = self.hub.peers().set();
+        let id = set.named(replica_name(request)?).and_then(|replica| ReplicaId::new(replica.id));
+        id.ok_or_else(|| Status::permission_denied("no such replica"))
     }
 
     fn check_hello(&self, hello: &Hello, speaker: ReplicaId) -> Result<(), Status> {
@@ -67,6 +58,13 @@ impl RaftService {
             return Err(Status::failed_precondition("another federation"));
         }
         Ok(())
+    }
+}
+
+fn replica_name<T>(request: &Request<T>) -> Result<&str, Status> {
+    match request.extensions().get::<Connection>().and_then(|connection| connection.peer.as_ref()) {
+        Some(Peer::Replica(name)) => Ok(name),
+        _ => Err(Status::permission_denied("this port is for replicas of the hub")),
     }
 }
 
@@ -113,7 +111,12 @@ impl Replica for RaftService {
     }
 
     async fn http(&self, request: Request<HttpRequest>) -> Result<Response<Self::HttpStream>, Status> {
-        self.speaker(&request)?;
+        // A replica outside the set may ask for it, to learn that it was removed or is not added yet.
+        if request.get_ref().uri == routes::REPLICA_SET.path {
+            replica_name(&request)?;
+        } else {
+            self.speaker(&request)?;
+        }
         Ok(Response::new(self.proxy.answer(request.into_inner()).await.boxed()))
     }
 

@@ -8,9 +8,7 @@ use anyhow::Context;
 use futures::future::LocalBoxFuture;
 use muster_chaos_inject::{Effects, GuardCommand};
 use muster_consensus::log_store::{self, SegmentLogStore, SegmentOptions};
-use muster_consensus::{
-    ClusterId, Driver, DriverConfig, Identity, Membership, ReplicaId, Runtime, RuntimeConfig,
-};
+use muster_consensus::{ClusterId, Driver, DriverConfig, Identity, ReplicaId, Runtime, RuntimeConfig};
 use muster_leader::Config;
 use muster_model::DurationMs;
 use muster_proto::federation::MAX_FILES_MESSAGE_BYTES;
@@ -22,6 +20,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use super::faulty_disk::FaultyDisk;
+use super::membership::{find_place, follow_set, founders, keep_founders};
 use super::metrics::Metrics;
 use super::ops;
 use super::proxy::Proxy;
@@ -29,7 +28,7 @@ use super::raft_service::RaftService;
 use crate::agents::{AgentService, MESSAGE_MAX as AGENT_MESSAGE_MAX, files_service};
 use crate::api::{self, ApiState, Denials};
 use crate::chaos;
-use crate::config::{Allowed, ControllerConfig, ReplicaConfig, StartError};
+use crate::config::{Allowed, ControllerConfig, KnownReplicas, ReplicaConfig, StartError};
 use crate::history::History;
 use crate::hub::{Archive, Hub, HubMachine, HubParts, MESSAGE_MAX, Peers};
 use crate::identity::certificates::Certificates;
@@ -48,6 +47,7 @@ use crate::upkeep::history_fetch::keep_whole;
 use crate::upkeep::idle::reclaim_idle;
 use crate::upkeep::notifiers::notify;
 use crate::upkeep::reconcilers::reconcile;
+use crate::upkeep::replica_changes::change_replicas;
 use crate::upkeep::rotation::{Rotation, RotationParts};
 use crate::upkeep::upgrade::{level_since, upgrade};
 
@@ -75,12 +75,10 @@ async fn run_unboxed(
 ) -> anyhow::Result<()> {
     config.check().map_err(anyhow::Error::msg).context("the configuration is not usable")?;
     let own = config.own().context("name is not among replicas")?.clone();
-    let id = ReplicaId::new(own.id).context("replicas: id 0")?;
-    let group = config.group().with_context(|| StartError::Folder(config.data_dir.clone()))?;
-    let identity = Identity { cluster: ClusterId(group), replica: id };
-    // Check ownership first, so that another replica's folder is never opened or reported as a key error.
-    log_store::check_owner(&config.data_dir.join("raft"), identity)
-        .with_context(|| StartError::Folder(config.data_dir.clone()))?;
+    let Some(placed) = cancel.run_until_cancelled(Box::pin(find_place(&config))).await else { return Ok(()) };
+    placed?;
+    let identity = folder_identity(&config)?;
+    let Identity { cluster: ClusterId(group), replica: id } = identity;
     let (vault, certificates) = Certificates::open(&config)?;
     chaos::hold_replica(&config, &certificates, &cancel).await?;
     let ports = Ports::bind(&config, &own).await?;
@@ -90,8 +88,8 @@ async fn run_unboxed(
         .with_context(|| StartError::Folder(config.data_dir.clone()))?;
     let archive = Archive::new(&config.data_dir, config.finished_jobs_bytes());
     let (machine, published) = HubMachine::new(history.clone(), archive);
-    let peers = Peers::new(&config, &certificates);
-    let driver = open_driver(&config, identity, machine, peers.effects())?;
+    let peers = Peers::new(&config, &certificates)?;
+    let driver = open_driver(&config, identity, machine, &peers)?;
     let outbox = peers.start_outbox(id, group);
     let (handle, stopped) = Runtime::start(driver, RuntimeConfig::default(), outbox);
     let parts = HubParts {
@@ -107,7 +105,7 @@ async fn run_unboxed(
     };
     let hub = Hub::new(parts);
     start_upkeep(&config, &hub, &vault, &cancel);
-    chaos::start_host(&hub, &config, &certificates, &guard, &cancel)?;
+    chaos::start_host(&hub, &config, &guard, &cancel)?;
     let sealing = Sealing::start(&config, &hub, vault, certificates.clone(), &cancel);
     let edges = Edges::start(&config, &own, &hub, published.batches, sealing, &cancel)?;
     edges.serve(ports, &config, group, &certificates, &cancel);
@@ -115,6 +113,7 @@ async fn run_unboxed(
     let result = tokio::select! {
         result = stopped.wait() => result.context("the replica cannot go on"),
         error = history.failed() => Err(error).context("the replica cannot go on"),
+        () = Box::pin(follow_set(&hub, &config.data_dir)) => Err(StartError::Removed(config.data_dir.clone()).into()),
         () = cancel.cancelled() => {
             handle.shutdown();
             // Leadership is handed over if another replica can take it.
@@ -127,11 +126,22 @@ async fn run_unboxed(
     result
 }
 
+/// Checks that the folder is this replica's. It comes first, so that another's is never opened or reported as a key error.
+fn folder_identity(config: &ControllerConfig) -> anyhow::Result<Identity> {
+    let unusable = || StartError::Folder(config.data_dir.clone());
+    let known = KnownReplicas::of(config).with_context(unusable)?;
+    anyhow::ensure!(!known.is_removed(), StartError::Removed(config.data_dir.clone()));
+    let own = known.set.named(&config.name).and_then(|own| ReplicaId::new(own.id));
+    let replica = own.context("it belongs to a replica of another name").with_context(unusable)?;
+    let identity = Identity { cluster: ClusterId(config.group().with_context(unusable)?), replica };
+    log_store::check_owner(&config.data_dir.join("raft"), identity).with_context(unusable)?;
+    Ok(identity)
+}
+
 /// Starts the background tasks.
 fn start_upkeep(config: &ControllerConfig, hub: &Hub, vault: &Vault, cancel: &CancellationToken) {
-    let others: Vec<ReplicaId> = config.names().into_keys().filter(|other| *other != hub.id()).collect();
-    tokio::spawn(compare_clocks(hub.clone(), others.clone(), cancel.clone()));
-    tokio::spawn(upgrade(hub.clone(), others.clone(), cancel.clone()));
+    tokio::spawn(compare_clocks(hub.clone(), cancel.clone()));
+    tokio::spawn(upgrade(hub.clone(), cancel.clone()));
     tokio::spawn(cancel.clone().run_until_cancelled_owned(maintain_access(hub.clone())));
     tokio::spawn(cancel.clone().run_until_cancelled_owned(reconcile(hub.clone())));
     tokio::spawn(cancel.clone().run_until_cancelled_owned(resolve_claims(hub.clone())));
@@ -139,30 +149,30 @@ fn start_upkeep(config: &ControllerConfig, hub: &Hub, vault: &Vault, cancel: &Ca
     let webhooks = Allowed::new(&config.notifier_urls);
     tokio::spawn(cancel.clone().run_until_cancelled_owned(notify(hub.clone(), vault.clone(), webhooks)));
     crate::pricing::start(hub, config, cancel);
-    tokio::spawn(keep_whole(hub.history().clone(), hub.clone(), others, cancel.clone()));
+    tokio::spawn(keep_whole(hub.history().clone(), hub.clone(), cancel.clone()));
 }
 
 fn open_driver(
     config: &ControllerConfig,
     identity: Identity,
     machine: HubMachine,
-    effects: &Effects,
+    peers: &Peers,
 ) -> anyhow::Result<Driver<SegmentLogStore, HubMachine>> {
     let folder = config.data_dir.join("raft");
     let unusable = || StartError::Folder(config.data_dir.clone());
-    let disk = Box::new(FaultyDisk(effects.clone()));
+    let disk = Box::new(FaultyDisk(peers.effects().clone()));
     let store =
         SegmentLogStore::open_with(&SegmentOptions::new(&folder, identity), disk).with_context(unusable)?;
-    let voters = config.names().into_keys();
-    let mut settings =
-        DriverConfig { bootstrap: Some(Membership::of_voters(voters)), ..DriverConfig::default() };
+    let mut settings = DriverConfig { bootstrap: founders(config, &peers.set()), ..DriverConfig::default() };
     // Replicas that draw from different seeds seldom campaign at the same time; the clock makes restarts differ too.
     settings.replica.seed = identity.replica.get() ^ crate::clock::now().0.rotate_left(17);
     if let Some(ms) = config.election_timeout_ms {
         let tick_ms = RuntimeConfig::default().tick.as_millis();
         settings.replica.timing.election_ticks = u128::from(ms).div_ceil(tick_ms).try_into()?;
     }
-    Driver::open(&settings, store, machine).with_context(unusable)
+    let driver = Driver::open(&settings, store, machine).with_context(unusable)?;
+    keep_founders(peers, &driver.status().membership);
+    Ok(driver)
 }
 
 /// The ports of a replica, all bound before anything else starts.
@@ -217,7 +227,6 @@ impl Sealing {
             vault: vault.clone(),
             certificates: certificates.clone(),
             sessions: sessions.clone(),
-            replicas: config.names(),
             cluster_id,
         });
         let refresh = CredentialRefresh {
@@ -254,6 +263,7 @@ impl Edges {
     ) -> anyhow::Result<Edges> {
         let Sealing { vault, certificates, sessions, states, rotation } = sealing;
         let uploads = store::start(config, hub, &vault, cancel)?;
+        tokio::spawn(cancel.clone().run_until_cancelled_owned(change_replicas(Arc::clone(&uploads.store))));
         let (mirrors, streams, execs) = (Arc::<Mirrors>::default(), Streams::default(), Execs::default());
         let parts = LeaderParts {
             hub: hub.clone(),
@@ -261,7 +271,7 @@ impl Edges {
             sessions: sessions.clone(),
             mirrors: Arc::clone(&mirrors),
             config: leader_config(config),
-            prober: crate::chaos::Prober::new(hub.clone(), config.names(), Allowed::new(&config.probe_urls)),
+            prober: crate::chaos::Prober::new(hub.clone(), Allowed::new(&config.probe_urls)),
             vault: vault.clone(),
         };
         let leader = leading::start(parts, cancel.clone());
@@ -289,12 +299,6 @@ impl Edges {
         let agents = AgentService {
             hub: hub.clone(),
             certificates,
-            addresses: agent_addresses(config, own),
-            address_of: config
-                .replicas
-                .iter()
-                .map(|replica| (replica.id, replica.agents.to_string()))
-                .collect(),
             leader,
             mirrors,
             streams,
@@ -312,9 +316,8 @@ impl Edges {
         certificates: &Certificates,
         cancel: &CancellationToken,
     ) {
-        let names = config.names().into_iter().map(|(id, name)| (name, id)).collect();
         let store = Arc::clone(&self.uploads.store);
-        let raft = RaftService::new(Arc::clone(&store), group, names, self.proxy);
+        let raft = RaftService::new(Arc::clone(&store), group, self.proxy);
         let raft = tonic::service::Routes::new(
             PeerTransportServer::new(raft.clone()).max_decoding_message_size(MESSAGE_MAX),
         )
@@ -340,26 +343,18 @@ impl Edges {
 
 fn runner(own: &ReplicaConfig, shared: &ApiState) -> Runner {
     let config = &shared.config;
-    let urls = agent_addresses(config, own).into_iter().map(|address| format!("https://{address}"));
     Runner::new(RunnerParts {
         hub: shared.hub.clone(),
         store: shared.states.clone(),
         sessions: shared.sessions.clone(),
         streams: shared.streams.clone(),
         api: format!("https://{}", own.api),
-        join_urls: urls.collect::<Vec<_>>().join(","),
         certificates: shared.certificates.clone(),
         cluster_id: config.cluster(),
         terraform: config.terraform.clone(),
         folders: config.data_dir.join("terraform"),
         root: config.terraform.root.clone().unwrap_or_else(|| config.data_dir.join("burst")),
     })
-}
-
-/// Agent ports of all replicas, this one first.
-fn agent_addresses(config: &ControllerConfig, own: &ReplicaConfig) -> Vec<String> {
-    let others = config.replicas.iter().filter(|replica| replica.name != own.name);
-    std::iter::once(own).chain(others).map(|replica| replica.agents.to_string()).collect()
 }
 
 fn leader_config(config: &ControllerConfig) -> Config {

@@ -6,7 +6,8 @@
 //!  answer <--render-- Document <--Vault::open-- envelope <-- state
 //! ```
 //!
-//! Apply sees only envelopes. Keys are read from a file and never enter the log or any message.
+//! Apply sees only envelopes. Keys are read from a file and never enter the log. The only message with keys is the
+//! answer to a joining replica's token.
 
 mod envelope;
 mod key_file;

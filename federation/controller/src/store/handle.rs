@@ -30,7 +30,7 @@ const INDEXED_PACKS_MAX: usize = 1 << 20;
 /// The packs of one tree that are fetched at a time.
 const FETCHES_MAX: usize = 8;
 /// The status for a pack that is nowhere. Clients would take 404 for a tree that is still on its way.
-const GONE: u16 = 410;
+pub(super) const GONE: u16 = 410;
 
 /// One replica's part of the store.
 pub struct Store {
@@ -44,6 +44,8 @@ pub struct Store {
     pub incomplete_trees: AtomicU64,
     pub(super) disk: Disk,
     pub(super) replicas: Replicas,
+    /// The trees of which this replica has all packs, or which are lost.
+    pub(super) fetched: Mutex<BTreeSet<PackKey>>,
     /// The last time at which an upload needed each pack.
     pub(super) offered: Mutex<BTreeMap<PackKey, TimeMs>>,
     /// Orders deletions and offers, so that a pack that an upload has found stays.
@@ -81,7 +83,8 @@ impl Store {
             refusals: AtomicU64::new(0),
             incomplete_trees: AtomicU64::new(0),
             disk: Disk::open(&config.data_dir, &config.store).context("the store's folder")?,
-            replicas: Replicas::new(hub.peers()),
+            replicas: Replicas::new(hub.clone()),
+            fetched: Mutex::default(),
             offered: Mutex::default(),
             deleting: RwLock::new(()),
             indexes: Mutex::default(),
@@ -93,6 +96,11 @@ impl Store {
     /// The size of the packs on this replica's disk.
     pub fn disk_bytes(&self) -> u64 {
         self.disk.stored_bytes()
+    }
+
+    /// Returns the number of trees that this replica still has to fetch.
+    pub fn missing_trees(&self, state: &State) -> usize {
+        roots(state).difference(&self.fetched.lock()).count()
     }
 
     /// Counts a failed request if it lacked room.

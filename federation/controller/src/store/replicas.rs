@@ -6,20 +6,23 @@
 //!  POST   fetches all packs of the tree with this root, and answers when it has them
 //! ```
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::FuturesUnordered;
-use futures::{FutureExt, StreamExt, future::BoxFuture};
+use futures::{FutureExt, StreamExt, TryFutureExt, future::BoxFuture};
+use muster_consensus::ReplicaId;
 use muster_files::{Error, PackKey};
 use muster_proto::federation::MAX_FILES_MESSAGE_BYTES;
 use muster_proto::federation::pb::FilesRequest;
 use muster_proto::federation::pb::files_client::FilesClient;
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tonic::transport::Channel;
 
-use crate::hub::Peers;
+use crate::hub::Hub;
 
 const PACK_TIMEOUT: Duration = Duration::from_secs(15);
 const TREE_TIMEOUT: Duration = Duration::from_secs(600);
@@ -29,34 +32,43 @@ const PUSHES_MAX: usize = 32;
 pub type Reply = BoxFuture<'static, Result<Bytes, Error>>;
 
 pub struct Replicas {
-    others: Vec<Replica>,
+    hub: Hub,
+    pushes: Mutex<BTreeMap<ReplicaId, Arc<Semaphore>>>,
 }
 
 struct Replica {
     channel: Channel,
     pushes: Arc<Semaphore>,
+    /// Whether its copies count. Those of a replica that joins or leaves do not.
+    is_settled: bool,
 }
 
 impl Replicas {
-    pub fn new(peers: &Peers) -> Replicas {
-        let replica = |channel| Replica { channel, pushes: Arc::new(Semaphore::new(PUSHES_MAX)) };
-        Replicas { others: peers.store_channels().map(replica).collect() }
+    pub fn new(hub: Hub) -> Replicas {
+        Replicas { hub, pushes: Mutex::default() }
     }
 
-    /// The number of other replicas that make a majority together with this one.
+    /// The number of other replicas that a majority needs.
     pub fn needed(&self) -> usize {
-        self.others.len().div_ceil(2)
+        let settled = self.hub.peers().settled_names();
+        let majority = settled.len() / 2 + 1;
+        majority - usize::from(settled.contains_key(&self.hub.id()))
     }
 
     /// Returns one read of a pack for each replica. A read starts when it is awaited.
     pub fn reads(&self, pack: &PackKey) -> Vec<Reply> {
-        self.others.iter().map(|replica| replica.send("GET", pack, Bytes::new(), PACK_TIMEOUT)).collect()
+        let read = |replica: &Replica| {
+            let reply = replica.send("GET", pack, Bytes::new(), PACK_TIMEOUT);
+            // A replica that joins or leaves may have the pack, but its lack of it is no sign of a loss.
+            if replica.is_settled { reply } else { reply.map_err(|_| no_majority()).boxed() }
+        };
+        self.others().iter().map(read).collect()
     }
 
-    /// Sends a pack to all replicas, and waits for a majority. An upload thus never runs far ahead of its copies.
+    /// Sends a pack to the settled replicas, and waits for a majority. An upload thus never runs far ahead of its copies.
     pub async fn push(&self, pack: &PackKey, bytes: &Bytes) -> Result<(), Error> {
         let mut pushes = Vec::new();
-        for replica in &self.others {
+        for replica in self.settled() {
             let Ok(slot) = Arc::clone(&replica.pushes).try_acquire_owned() else { continue };
             let reply = replica.send("PUT", pack, bytes.clone(), PACK_TIMEOUT);
             let task = tokio::spawn(async move {
@@ -71,8 +83,25 @@ impl Replicas {
     /// Waits until enough replicas have all packs of a tree.
     pub async fn confirm(&self, root: &PackKey) -> Result<(), Error> {
         let ask = |replica: &Replica| replica.send("POST", root, Bytes::new(), TREE_TIMEOUT);
-        let replies = self.others.iter().map(ask).collect();
+        let replies = self.settled().iter().map(ask).collect();
         self.majority(replies).await
+    }
+
+    fn others(&self) -> Vec<Replica> {
+        let peers = self.hub.peers();
+        let others = peers.others();
+        let settled = peers.settled_names();
+        let mut pushes = self.pushes.lock();
+        pushes.retain(|id, _| others.contains(id));
+        let replica = |id| {
+            let pushes = Arc::clone(pushes.entry(id).or_insert_with(|| Arc::new(Semaphore::new(PUSHES_MAX))));
+            Some(Replica { channel: peers.store_channel(id)?, pushes, is_settled: settled.contains_key(&id) })
+        };
+        others.into_iter().filter_map(replica).collect()
+    }
+
+    fn settled(&self) -> Vec<Replica> {
+        self.others().into_iter().filter(|replica| replica.is_settled).collect()
     }
 
     async fn majority(&self, replies: Vec<Reply>) -> Result<(), Error> {

@@ -15,7 +15,7 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::handle::{Store, roots};
+use super::handle::{GONE, Store, roots};
 use super::sweep::{GRACE, Listing, Needs, Sweeper};
 use super::uploads::Uploads;
 use crate::clock::now;
@@ -29,6 +29,8 @@ const PAUSE: Duration = Duration::from_millis(500);
 const ROUND_INTERVAL: Duration = Duration::from_secs(60);
 /// The time to the next round while the hub has no leader, or no store yet.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// The time to the next round after a failed fetch, for which a change of the replicas may be waiting.
+const REFETCH_INTERVAL: Duration = Duration::from_secs(5);
 const SWEEP_INTERVAL: DurationMs = DurationMs::from_secs(600);
 /// The time after which complete trees are checked again, to replace packs that were lost or damaged.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(3600);
@@ -83,6 +85,7 @@ async fn keep_fetching(store: &Store) {
         let wanted = roots(&store.hub.stale());
         complete.retain(|root| wanted.contains(root));
         let mut failures = 0;
+        let mut lost = BTreeSet::new();
         for root in wanted {
             if complete.contains(&root) {
                 continue;
@@ -90,13 +93,19 @@ async fn keep_fetching(store: &Store) {
             if let Err(error) = fetch(store, &root).await {
                 tracing::debug!(namespace = %root.namespace, root = %root.digest, %error, "tree not fetched");
                 failures += 1;
+                if matches!(error, Error::Refused { status: GONE, .. }) {
+                    lost.insert(root);
+                }
             } else {
                 complete.insert(root);
             }
         }
         store.incomplete_trees.store(failures, Ordering::Relaxed);
+        // A lost tree must not block all changes of the replicas.
+        *store.fetched.lock() = &complete | &lost;
+        let interval = if failures > lost.len() as u64 { REFETCH_INTERVAL } else { ROUND_INTERVAL };
         sleep(PAUSE).await;
-        let _ = timeout(ROUND_INTERVAL, changes.changed()).await;
+        let _ = timeout(interval, changes.changed()).await;
     }
 }
 

@@ -48,8 +48,6 @@ pub struct RunnerParts {
     pub streams: Streams,
     /// This replica's own API, `https://HOST:PORT`.
     pub api: String,
-    /// Agents ports of all replicas, this one's first, as join URLs separated by commas.
-    pub join_urls: String,
     /// The certificates by which joining agents and Terraform verify the hub.
     pub certificates: Certificates,
     /// The federation's id.
@@ -271,7 +269,7 @@ impl Job {
             spec,
             member,
             tag: self.order.tag(),
-            join_urls: &parts.join_urls,
+            join_urls: &join_urls(&parts.hub),
             ca_pin: &ca_pin(parts.certificates.authority().certificate()),
             join_token,
             muster: &muster,
@@ -395,4 +393,11 @@ fn no_proxy(mut given: impl Iterator<Item = String>, api: &str) -> String {
 
 fn failed(part: &'static str, reason: String) -> RunError {
     RunError::Failed { part, reason }
+}
+
+/// Returns the agent ports of all replicas, this one's first, as URLs separated by commas.
+fn join_urls(hub: &Hub) -> String {
+    let urls: Vec<String> =
+        hub.peers().agent_addresses().iter().map(|address| format!("https://{address}")).collect();
+    urls.join(",")
 }

@@ -17,14 +17,17 @@ const PERIOD: Duration = Duration::from_secs(1);
 const FIRST_PERIOD: Duration = Duration::from_millis(100);
 
 /// Compares clocks with the other replicas until cancelled.
-pub async fn compare_clocks(hub: Hub, others: Vec<ReplicaId>, cancel: CancellationToken) {
-    let mut clocks = Clocks::new(others.len() + 1);
+pub async fn compare_clocks(hub: Hub, cancel: CancellationToken) {
+    let mut clocks = Clocks::new(1);
     let mut period = FIRST_PERIOD;
-    while !others.is_empty() {
-        let answers = join_all(others.iter().map(|id| ask(&hub, *id))).await;
+    loop {
+        let mut others = hub.peers().settled_names();
+        others.remove(&hub.id());
+        clocks.resize(others.len() + 1);
+        let answers = join_all(others.keys().map(|id| ask(&hub, *id))).await;
         let could_lead = clocks.may_lead();
         clocks.compare(&answers.into_iter().flatten().collect::<Vec<_>>());
-        hub.set_clock_off(clocks.off_ms());
+        hub.set_clock_off(if others.is_empty() { None } else { clocks.off_ms() });
         tell(&clocks, could_lead);
         // Repeat while this replica still leads: no other replica may have been able to take over.
         if clocks.may_lead() != could_lead || (!clocks.may_lead() && hub.leads().is_some()) {

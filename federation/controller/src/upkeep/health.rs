@@ -23,6 +23,9 @@ pub fn ready(hub: &Hub) -> (StatusCode, &'static str) {
     if status.replica.leader.is_none() {
         return (StatusCode::SERVICE_UNAVAILABLE, "no leader");
     }
+    if status.replica.abstains || status.replica.role == Role::Learner {
+        return (StatusCode::SERVICE_UNAVAILABLE, "this replica does not vote");
+    }
     // A leader with a stalled disk never learns that it was replaced, and would keep attracting the requests that abort the fault.
     if hub.peers().effects().may_stall() {
         return (StatusCode::SERVICE_UNAVAILABLE, "a fault is injected into its link or disk");

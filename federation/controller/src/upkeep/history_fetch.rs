@@ -27,13 +27,13 @@ const LIST_MAX_BYTES: usize = 8 << 20;
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Closes gaps as they are found, until it is cancelled.
-pub async fn keep_whole(history: History, hub: Hub, peers: Vec<ReplicaId>, cancel: CancellationToken) {
+pub async fn keep_whole(history: History, hub: Hub, cancel: CancellationToken) {
     let mut moved = history.gaps_moved();
     loop {
         let open: usize = StreamName::ALL.iter().map(|name| history.gaps(*name).len()).sum();
         if open > 0 {
             for name in StreamName::ALL {
-                close_gaps(&history, &hub, &peers, name).await;
+                close_gaps(&history, &hub, &hub.peers().others(), name).await;
             }
         }
         tokio::select! {

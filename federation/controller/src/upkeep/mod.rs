@@ -9,6 +9,7 @@ pub mod history_fetch;
 pub mod idle;
 pub mod notifiers;
 pub mod reconcilers;
+pub mod replica_changes;
 pub mod reseal;
 pub mod rotation;
 pub mod upgrade;

@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 
 use muster_api::keys::{Laggard, ReplicaIdentity};
 use muster_api::routes;
-use muster_consensus::ReplicaId;
 use muster_core::State;
 use muster_model::{
     Answer, Command, DurationMs, Kind, MemberName, Principal, PutMode, Rejection, TimeMs, kinds,
@@ -69,8 +68,6 @@ pub struct RotationParts {
     pub certificates: Certificates,
     /// Sessions of members with this replica.
     pub sessions: Sessions,
-    /// The names of all replicas, by id.
-    pub replicas: BTreeMap<ReplicaId, String>,
     /// The federation's id.
     pub cluster_id: u128,
 }
@@ -144,7 +141,8 @@ impl Rotation {
         let issuing = set.issuing()?;
         let pins = set.pins();
         let issuer = ca_pin(issuing.certificate());
-        let others = self.parts.replicas.iter().map(async |(id, name)| {
+        let names = self.parts.hub.peers().names();
+        let others = names.iter().map(async |(id, name)| {
             let said = if *id == self.parts.hub.id() {
                 Some(identity(&self.parts.certificates))
             } else {

@@ -16,7 +16,6 @@ use std::time::Duration;
 use futures::future::join_all;
 use muster_api::replicas::OwnReplica;
 use muster_api::routes;
-use muster_consensus::ReplicaId;
 use muster_core::State;
 use muster_kubeapi::kinds::{READING_LEVEL, StoredKind, TYPED_VERSION, reread};
 use muster_model::{Answer, Command, DurationMs, Object, Put, TimeMs, mutant};
@@ -42,7 +41,7 @@ const BATCH: usize = 256;
 const CONCURRENT: usize = 16;
 
 /// Upgrades whenever this replica leads, until it is cancelled.
-pub async fn upgrade(hub: Hub, others: Vec<ReplicaId>, cancel: CancellationToken) {
+pub async fn upgrade(hub: Hub, cancel: CancellationToken) {
     let mut rested = REST;
     loop {
         tokio::select! {
@@ -54,7 +53,7 @@ pub async fn upgrade(hub: Hub, others: Vec<ReplicaId>, cancel: CancellationToken
             continue;
         }
         let done = async {
-            raise(&hub, &others).await?;
+            raise(&hub).await?;
             if rested < REST {
                 return Ok(0);
             }
@@ -119,12 +118,12 @@ impl Agreed {
 ///
 /// # Errors
 /// If the proposal fails; it is retried.
-pub(crate) async fn raise(hub: &Hub, others: &[ReplicaId]) -> Result<(), HubError> {
+pub(crate) async fn raise(hub: &Hub) -> Result<(), HubError> {
     let committed = hub.stale().feature_level();
     if committed >= FEATURE_LEVEL {
         return Ok(());
     }
-    match agreed_level(hub, others).await {
+    match agreed_level(hub).await {
         Some(agreed) if agreed.level > committed && agreed.rises_at(committed) <= now() => {
             raise_to(hub, agreed.level).await
         }
@@ -143,7 +142,8 @@ pub(crate) async fn raise_to(hub: &Hub, level: u32) -> Result<(), HubError> {
 }
 
 /// Returns the level that all replicas support, or `None` if one does not answer.
-pub(crate) async fn agreed_level(hub: &Hub, others: &[ReplicaId]) -> Option<Agreed> {
+pub(crate) async fn agreed_level(hub: &Hub) -> Option<Agreed> {
+    let others = hub.peers().others();
     let answers = join_all(others.iter().map(|id| hub.peers().get(*id, &routes::REPLICA))).await;
     let own = Agreed { level: FEATURE_LEVEL, since: hub.level_since() };
     least(own, answers.iter().map(|answer| answer.as_ref().map(level_of_answer)))

@@ -1,6 +1,5 @@
 //! The state that all requests of a replica share.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use muster_consensus::ReplicaId;
@@ -75,8 +74,6 @@ pub struct Api {
     pub modules: Option<std::path::PathBuf>,
     /// The federation's id.
     pub cluster_id: u128,
-    /// All replicas by number.
-    pub replicas: BTreeMap<ReplicaId, String>,
     /// Keys that Secrets are sealed with.
     pub vault: Vault,
     /// The replica's certificates, which supply the CA pin for join commands.
@@ -148,7 +145,6 @@ impl Api {
             states,
             modules: config.terraform.modules(),
             cluster_id: config.cluster(),
-            replicas: config.names(),
             vault,
             certificates,
             rotation,
@@ -169,6 +165,6 @@ impl Api {
 
     /// The name of a replica.
     pub fn name_of(&self, id: ReplicaId) -> String {
-        self.replicas.get(&id).cloned().unwrap_or_else(|| id.to_string())
+        self.hub.peers().names().remove(&id).unwrap_or_else(|| id.to_string())
     }
 }

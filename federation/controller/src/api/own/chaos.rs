@@ -179,7 +179,7 @@ async fn inject(call: &Call, body: &[u8]) -> Answered {
         spec: FaultSpec { kind, target, ttl, options },
         owner: FaultOwner::Principal(principal.clone()),
         principal,
-        replicas: call.api.replicas.values().map(|name| name.as_str().into()).collect(),
+        replicas: call.api.hub.peers().settled_names().values().map(|name| name.as_str().into()).collect(),
     };
     let command = Command::StartFault(Box::new(start));
     check_level(level_of(&command), call.api.hub.stale().feature_level())?;
@@ -210,7 +210,7 @@ async fn target(call: &Call, text: &str) -> Result<FaultTarget, Status> {
         return Ok(FaultTarget::Member(MemberName::new(name)));
     }
     let replica = text.strip_prefix("replica/");
-    let is_replica = call.api.replicas.values().any(|name| name == text);
+    let is_replica = call.api.hub.peers().names().values().any(|name| name == text);
     let is_member = replica.is_none() && call.newest().await?.get(&Key::cluster(text)).is_some();
     match replica {
         Some(name) => Ok(FaultTarget::Replica(name.into())),
@@ -222,8 +222,13 @@ async fn target(call: &Call, text: &str) -> Result<FaultTarget, Status> {
 
 /// Checks that a quorum remains. Apply counts only faults; this also counts replicas that are down for other reasons.
 async fn keeps_quorum(call: &Call, name: &str) -> Result<(), Status> {
-    let all = all_replicas(call).await.replicas;
-    let left = all.iter().filter(|replica| replica.role != UNREACHABLE && replica.name != name).count();
+    let set = call.api.hub.peers().set();
+    let mut all = all_replicas(call).await.replicas;
+    all.retain(|replica| set.settled().any(|settled| settled.name == replica.name));
+    let left = all
+        .iter()
+        .filter(|replica| ![UNREACHABLE, "learner"].contains(&replica.role.as_str()) && replica.name != name)
+        .count();
     if left > all.len() / 2 {
         return Ok(());
     }

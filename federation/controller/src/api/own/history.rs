@@ -78,8 +78,8 @@ pub async fn verify(call: &Call) -> Answered {
     let (audit, ledger) = (state.audit(), state.ledger());
     let up_to = CheckQuery { audit: Some(audit.sequence), ledger: Some(ledger.sequence) };
     let path = routes::CHECK_HISTORY.uri(&[], &up_to);
-    let others = call.api.replicas.keys().filter(|id| **id != call.api.hub.id());
-    let others = others.map(|id| check_of(call, *id, path.clone()));
+    let others = call.api.hub.peers().others().into_iter();
+    let others = others.map(|id| check_of(call, id, path.clone()));
     let own = own_check(call, audit.sequence, ledger.sequence);
     let (own, others) = tokio::join!(own, futures::future::join_all(others));
     let mut replicas = others;

@@ -23,6 +23,7 @@ pub mod other_teams;
 pub mod plans;
 pub mod prices;
 pub mod queues;
+pub mod replica_set;
 pub mod replicas;
 pub mod sealing;
 pub mod terraform;

@@ -8,6 +8,7 @@ use muster_model::kinds::{
 
 use super::chaos::ChaosVerb;
 use super::files::{imports, outputs};
+use super::replica_set::SetVerb;
 use super::verbs::Verb;
 use super::{console, gpu_use, idle};
 use crate::api::access::permit::Need;
@@ -25,9 +26,14 @@ pub fn of(verb: &Verb) -> Need {
         Verb::Cost => return Need::Filtered(Action::new("cost", JOB)),
         Verb::Events => return Need::Filtered(Action::new("list", EVENT)),
         Verb::Audit => return Need::Filtered(Action::new("audit", JOB)),
-        Verb::Replicas | Verb::Replica | Verb::Upgrade => {
+        Verb::Replicas
+        | Verb::Replica
+        | Verb::Upgrade
+        | Verb::ReplicaSet(SetVerb::Show | SetVerb::Backlog) => {
             return Need::Diagnosis(Action::new("list", "replicas.muster.sh"));
         }
+        // A new replica gets the hub's keys.
+        Verb::ReplicaSet(_) => Action::everything(),
         Verb::Files(verb) => match verb.right_to_outputs() {
             Some(right) => right,
             None => return Need::Login(verb.right_to_upload()),

@@ -6,6 +6,7 @@ use muster_consensus::{ReplicaId, Role};
 
 use crate::api::http::call::Call;
 use crate::clock::now;
+use crate::upkeep::replica_changes::describe_change;
 
 /// The role of a replica that does not answer.
 pub const UNREACHABLE: &str = "unreachable";
@@ -14,6 +15,7 @@ pub(super) fn own_replica(call: &Call) -> OwnReplica {
     let status = call.api.hub.status().borrow().clone();
     let view = call.api.hub.view().borrow().clone();
     let role = match status.replica.role {
+        _ if status.replica.abstains => "learner",
         Role::Leader => "leader",
         Role::Follower | Role::Candidate => "follower",
         Role::Learner => "learner",
@@ -40,8 +42,8 @@ pub(super) fn own_replica(call: &Call) -> OwnReplica {
 
 /// Returns the status of all replicas.
 pub async fn all_replicas(call: &Call) -> ReplicaList {
-    let others = call.api.replicas.keys().filter(|id| **id != call.api.hub.id());
-    let others = others.map(|id| other_replica(call, *id));
+    let others = call.api.hub.peers().others().into_iter();
+    let others = others.map(|id| other_replica(call, id));
     let mut all = futures::future::join_all(others).await;
     all.push(own_replica(call));
     all.sort_by(|a, b| a.replica.name.cmp(&b.replica.name));
@@ -53,6 +55,7 @@ pub async fn all_replicas(call: &Call) -> ReplicaList {
         term,
         feature_level: call.api.hub.stale().feature_level(),
         replicas: all.into_iter().map(|status| status.replica).collect(),
+        change: describe_change(&call.api.uploads.store).await,
     }
 }
 

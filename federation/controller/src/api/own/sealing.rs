@@ -74,7 +74,8 @@ fn own_identity(call: &Call) -> ReplicaIdentity {
 
 /// Asks each replica for the keys in its file.
 async fn keys_of_replicas(call: &Call) -> Vec<ReplicaKeys> {
-    let asked = call.api.replicas.iter().map(async |(id, name)| {
+    let names = call.api.hub.peers().names();
+    let asked = names.iter().map(async |(id, name)| {
         let identity = if *id == call.api.hub.id() {
             Some(own_identity(call))
         } else {

@@ -6,21 +6,16 @@
 //! ```
 
 use muster_api::replicas::Upgrade;
-use muster_consensus::ReplicaId;
 use muster_kubeapi::status::Status;
 
 use crate::api::http::call::Call;
 use crate::api::http::refusal;
 use crate::upkeep::upgrade::{agreed_level, raise_to};
 
-fn others(call: &Call) -> Vec<ReplicaId> {
-    call.api.replicas.keys().copied().filter(|id| *id != call.api.hub.id()).collect()
-}
-
 /// Reports upgrade progress.
 pub async fn status(call: &Call) -> Upgrade {
     let committed = call.api.hub.stale().feature_level();
-    let agreed = agreed_level(&call.api.hub, &others(call)).await;
+    let agreed = agreed_level(&call.api.hub).await;
     let rises = agreed.filter(|agreed| agreed.level > committed).map(|agreed| agreed.rises_at(committed));
     Upgrade {
         feature_level: committed,
@@ -32,7 +27,7 @@ pub async fn status(call: &Call) -> Upgrade {
 /// Raises the feature level to the highest that all replicas support.
 pub async fn finish(call: &Call) -> Result<Upgrade, Status> {
     let hub = &call.api.hub;
-    let agreed = agreed_level(hub, &others(call)).await.ok_or_else(|| {
+    let agreed = agreed_level(hub).await.ok_or_else(|| {
         refusal::unavailable(
             "a replica does not answer, and may run an older version; `muster replicas` shows which: start it, then try again",
         )

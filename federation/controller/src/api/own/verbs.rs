@@ -19,6 +19,7 @@ use super::files::{self, FilesVerb, imports, outputs};
 use super::gpu_use::{self, UseVerb};
 use super::idle::{self, IdleVerb};
 use super::other_teams::hide_others;
+use super::replica_set::{self, SetVerb};
 use super::replicas::{all_replicas, own_replica};
 use super::{
     audit, backups, burst, datasets, declare_lost, event_history, fleet, history, plans, queues, sealing,
@@ -60,6 +61,8 @@ pub enum Verb {
     Replicas,
     /// Status of this replica.
     Replica,
+    /// Changes of the replicas.
+    ReplicaSet(SetVerb),
     /// Progress of an upgrade.
     Upgrade,
     /// Enable the features of a new version.
@@ -181,6 +184,7 @@ fn of_other_modules(method: &Method, rest: &[&str]) -> Option<(Verb, Method)> {
     as_verb(sealing::route(rest), Verb::Sealing)
         .or_else(|| as_verb(endpoints::route(method, rest), Verb::Users))
         .or_else(|| as_verb(sessions::route(method, rest), Verb::Session))
+        .or_else(|| as_verb(replica_set::route(rest), Verb::ReplicaSet))
         .or_else(|| as_verb(files::route(method, rest), Verb::Files))
         .or_else(|| as_verb(chaos::route(method, rest), Verb::Chaos))
         .or_else(|| as_verb(gpu_use::route(rest), Verb::Use))
@@ -211,6 +215,7 @@ pub async fn answer(call: &Call, verb: Verb, body: Bytes) -> Answered {
         Verb::Chaos(verb) => Box::pin(chaos::answer(call, verb, &body)).await,
         Verb::Replicas => respond::answer(&routes::REPLICAS, &all_replicas(call).await),
         Verb::Replica => respond::answer(&routes::REPLICA, &own_replica(call)),
+        Verb::ReplicaSet(verb) => Box::pin(replica_set::answer(call, verb, &body)).await,
         Verb::Upgrade => respond::answer(&routes::UPGRADE, &upgrades::status(call).await),
         Verb::FinishUpgrade => respond::answer(&routes::FINISH_UPGRADE, &upgrades::finish(call).await?),
         Verb::Backup => Box::pin(backups::answer(call)).await,

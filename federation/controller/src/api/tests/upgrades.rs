@@ -33,7 +33,7 @@ async fn what_an_older_version_read_is_read_again_once_the_level_allows_it() {
     assert_eq!(read_again(&world.hub, FEATURE_LEVEL).await, Ok(0));
     assert_eq!(of_version(&world, TYPED_VERSION - 1), JOBS, "nothing was touched");
 
-    raise(&world.hub, &[]).await.expect("committed");
+    raise(&world.hub).await.expect("committed");
     assert_eq!(world.hub.stale().feature_level(), FEATURE_LEVEL);
     let mut stored = 0;
     loop {
@@ -64,7 +64,7 @@ async fn jobs_submitted_during_an_upgrade_get_their_affinity_when_it_is_finished
     assert!(spec().constraints.is_empty(), "an older replica can read it");
     assert_eq!(spec().node_selector.0.iter().map(ToString::to_string).collect::<Vec<_>>(), ["pool=a"]);
 
-    raise(&world.hub, &[]).await.expect("committed");
+    raise(&world.hub).await.expect("committed");
     assert_eq!(read_again(&world.hub, FEATURE_LEVEL).await, Ok(1));
     assert_eq!((spec().constraints.requirements().count(), spec().constraints.fenced_on_spot), (2, false));
 }
@@ -92,7 +92,7 @@ async fn a_replica_that_meets_an_entry_of_a_later_version_stops() {
 async fn an_operator_finishes_an_upgrade() {
     let world = World::new().await;
     world.hub.propose(Command::RaiseFeatureLevel { level: 1 }).await.expect("committed");
-    raise(&world.hub, &[]).await.expect("nothing to do");
+    raise(&world.hub).await.expect("nothing to do");
     assert_eq!(world.hub.stale().feature_level(), 1, "replicas can go back for a day");
 
     let before = world.get("/muster/v1/upgrade").await.json();

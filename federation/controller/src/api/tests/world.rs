@@ -109,7 +109,7 @@ impl World {
             watch_cache: published.watch_cache,
             answers: published.answers,
             history,
-            peers: Peers::new(&config, &certificates),
+            peers: Peers::new(&config, &certificates).unwrap(),
             level_since: muster_model::TimeMs(now().0 - 60_000),
         };
         let hub = Hub::new(parts);
@@ -122,11 +122,7 @@ impl World {
             sessions: sessions.clone(),
             mirrors: Arc::clone(&mirrors),
             config: muster_leader::Config::default(),
-            prober: crate::chaos::Prober::new(
-                hub.clone(),
-                [(hub.id(), "one".to_owned())].into(),
-                crate::config::Allowed::new(&[]),
-            ),
+            prober: crate::chaos::Prober::new(hub.clone(), crate::config::Allowed::new(&[])),
             vault: vault.clone(),
         };
         let denials = Arc::<Denials>::default();
@@ -274,7 +270,6 @@ fn rotation(hub: &Hub, vault: &Vault, certificates: Certificates) -> Rotation {
         vault: vault.clone(),
         certificates,
         sessions: Sessions::default(),
-        replicas: [(hub.id(), "controller-1".to_owned())].into(),
         cluster_id: 7,
     })
 }
@@ -293,6 +288,7 @@ fn config(folder: &TempDir) -> ControllerConfig {
             raft: nowhere.into(),
         }],
         ops: nowhere,
+        join: false,
         listen: None,
         loopback_api: false,
         names: Vec::new(),
