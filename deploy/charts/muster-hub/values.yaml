@@ -1,5 +1,6 @@
 # An image with `muster` on its PATH. Written by `muster install IMAGE --values`, as are `replicas`, `membersOutside` and `hub`.
 image: ""
+# To change it later, run `muster install` with --replicas N --resize, and follow the steps that it prints.
 replicas: 3
 
 # The hub's identity and keys. Becomes the ConfigMap and the Secret `muster-hub`; without it, both have to be

@@ -2,6 +2,7 @@
 
 use std::process::Command;
 
+use muster_e2e::local::muster_exe;
 use muster_e2e::tools::{self, Tool};
 use serde_json::{Value, json};
 
@@ -75,6 +76,34 @@ fn the_hub_reads_the_stores_settings_and_restarts_when_they_change() {
         annotations.push(set["spec"]["template"]["metadata"]["annotations"].clone());
     }
     assert_ne!(annotations[0], annotations[1]);
+}
+
+#[test]
+fn the_new_pods_of_a_resized_hub_wait_to_be_added() {
+    let state = tempfile::tempdir().expect("a folder");
+    let install = |flags: &[&str]| {
+        let mut command = Command::new(muster_exe());
+        command
+            .args(["install", "ours", "--values", "--state"])
+            .arg(state.path())
+            .args(flags)
+            .output()
+            .expect("it runs")
+    };
+    assert!(install(&["--replicas=1"]).status.success());
+    assert_eq!(install(&[]).status.code(), Some(64), "a forgotten flag resizes nothing");
+    let steps = String::from_utf8(install(&["--resize"]).stderr).expect("text");
+    assert!(
+        steps.contains("replicas add muster-hub-2 --address muster-hub-2.muster-hub.muster-system.svc"),
+        "{steps}"
+    );
+
+    let values = String::from_utf8(install(&[]).stdout).expect("text");
+    let values: Value = serde_saphyr::from_str(&values).expect("YAML");
+    let Some(objects) = Objects::render("muster-hub", &values, &[]) else { return };
+    assert_eq!(objects.find("StatefulSet", "muster-hub").expect("the replicas")["spec"]["replicas"], 3);
+    let config = &objects.find("ConfigMap", "muster-hub").expect("the configuration")["data"]["config.json"];
+    assert!(config.as_str().expect("text").contains(r#""join":true"#), "{config}");
 }
 
 #[test]

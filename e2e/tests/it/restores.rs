@@ -168,19 +168,3 @@ async fn starts_again_elsewhere(mut federation: Federation, options: &Options, f
     until_complete(&federation, "newer").await;
     assert!(federation.get(&format!("{MAPS}/before")).await.is_some());
 }
-
-#[test]
-fn a_hub_keeps_its_number_of_replicas() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let state = dir.path().join("state");
-    fs::create_dir_all(&state).expect("a folder");
-    let options = |args: &[&str]| Options {
-        dir: Some(state.clone()),
-        args: args.iter().map(ToString::to_string).collect(),
-        ..Options::steady()
-    };
-    Federation::start(&options(&["--simulate=1", "--controllers=1"])).stop();
-    let (code, said) = muster(&["up", "--port-base=0", "--controllers=3", "--state", text(&state)]);
-    assert!(code == 64 && said.contains("has 1, and replicas cannot be added"), "{said}");
-    assert_eq!(Federation::start(&options(&["--simulate=1"])).names("controller"), ["controller-1"]);
-}

@@ -53,6 +53,9 @@ pub struct InstallArgs {
     /// Replicas of the hub
     #[arg(long, value_name = "N", default_value = "3", value_parser = ["1", "3", "5"])]
     replicas: String,
+    /// Allow another --replicas than before, and print the commands that change the running hub
+    #[arg(long)]
+    resize: bool,
     /// Folder for keys and kubeconfig; a new folder creates a different hub [default: ~/.local/share/muster/hub]
     #[arg(long, value_name = "DIR")]
     state: Option<PathBuf>,
@@ -75,24 +78,22 @@ pub fn run(args: &InstallArgs) -> anyhow::Result<Exit> {
     let dir = state_dir(args.state.as_ref(), "hub")?;
     private_dir(&dir)?;
     let _lock = lock(&dir)?;
-    let same = keep(&dir.join("replicas"), || Ok(args.replicas.clone()))?;
-    if same != args.replicas {
-        return Err(Failure::usage(format!(
-            "--replicas {replicas}: the hub of {} has {same}, and this number cannot be changed",
-            dir.display()
-        ))
-        .into());
-    }
+    let is_resized = record_size(&dir, replicas, args)?;
     let cluster_id =
         keep(&dir.join("cluster-id"), || Ok(format!("{:032x}", muster_controller::random_id())))?;
     let founder = dir.join("controllers").join(NAME);
     let identity = Identity::prepare(&dir, None, vec![founder.clone()], &cluster_id)?;
     let read = |path: &Path| fs::read_to_string(path).with_context(|| path.display().to_string());
+    let mut config = config(&cluster_id, replicas, args.address.as_ref(), outside);
+    if is_resized {
+        // Two new replicas of three could otherwise found a second hub.
+        config["join"] = true.into();
+    }
     let hub = Hub {
         image: &args.image,
         replicas,
         has_members_outside: !outside.is_empty(),
-        config: config(&cluster_id, replicas, args.address.as_ref(), outside),
+        config,
         keys: read(&identity.key_file)?,
         authority: read(&founder.join("authority.sealed"))?,
     };
@@ -120,6 +121,44 @@ pub fn run(args: &InstallArgs) -> anyhow::Result<Exit> {
     Ok(Exit::Done)
 }
 
+/// Records the number of replicas, and prints the steps to a new one. Returns whether it has ever changed.
+fn record_size(dir: &Path, replicas: usize, args: &InstallArgs) -> anyhow::Result<bool> {
+    let file = dir.join("replicas");
+    let mark = dir.join("resized");
+    let before: usize =
+        keep(&file, || Ok(replicas.to_string()))?.parse().with_context(|| file.display().to_string())?;
+    if before == replicas {
+        return Ok(mark.exists());
+    }
+    if !args.resize {
+        let advice = "give that number, or --resize to change it";
+        return Err(Failure::usage(format!(
+            "--replicas {replicas}: the hub of {} has {before}; {advice}",
+            dir.display()
+        ))
+        .into());
+    }
+    write_by_rename(&mark, b"", 0o600)?;
+    write_by_rename(&file, args.replicas.as_bytes(), 0o600)?;
+    for number in (replicas..before).rev() {
+        warn(&format!("before you apply this: muster replicas remove {NAME}-{number}"));
+    }
+    for number in before..replicas {
+        let outside = args.members_address.get(number);
+        let flag =
+            outside.map(|host| format!(" --members-address {}", at(host.clone(), 7451))).unwrap_or_default();
+        let inside = inside_host(number);
+        warn(&format!(
+            "after you apply this: muster replicas add {NAME}-{number} --address {inside}{flag} > /dev/null"
+        ));
+    }
+    Ok(true)
+}
+
+fn inside_host(number: usize) -> String {
+    format!("{NAME}-{number}.{NAME}.muster-system.svc")
+}
+
 fn host(text: &str) -> Result<ServerName<'static>, String> {
     let refused = |_| "neither a name nor an address; leave out scheme and port".to_owned();
     ServerName::try_from(text.to_owned()).map_err(refused)
@@ -138,7 +177,7 @@ fn config(
 ) -> Value {
     let replica = |number: usize| {
         let name = format!("{NAME}-{number}");
-        let inside = format!("{name}.{NAME}.muster-system.svc");
+        let inside = inside_host(number);
         let outside = members.get(number).map(|host| at(host.clone(), 7451));
         let agents = outside.unwrap_or_else(|| format!("{inside}:7451"));
         json!({

@@ -65,6 +65,9 @@ metadata:
 {{- end }}
 {{- with .Values.hub }}
 {{- $config := deepCopy .config }}
+{{- if and $config.replicas (gt (int $values.replicas) (len $config.replicas)) }}
+{{- fail "replicas: hub.config lists fewer; write new values with `muster install IMAGE --values --replicas N --resize`" }}
+{{- end }}
 {{- with $values.store }}{{ $_ := set $config "store" . }}{{ end }}
 ---
 apiVersion: v1

@@ -33,6 +33,23 @@ wait_for muster logs job/long
 muster wait long
 test "$(cat $starts)" = started
 
+# The hub moves to a helper, and then back into the emptied unit by the line for packages.
+is_settled() { local list; list=$(muster replicas) && [[ $list != *joining* ]]; }
+line=$(muster replicas add helper --address 127.0.0.1:7540)
+sh -c "$line" &
+helper=$!
+wait_for is_settled
+sed s/:7440/:7540/ hub/kubeconfig > helper.kubeconfig
+wait_for muster replicas remove a --kubeconfig helper.kubeconfig
+wait_for test ! -e "/proc/$(cat /run/muster-controller.pid)"
+rm -r /var/lib/muster-hub
+line=$(muster replicas add a --address 127.0.0.1 --package --kubeconfig helper.kubeconfig)
+sh -c "$line"
+wait_for is_settled
+wait_for muster replicas remove helper
+wait $helper || test $? = 65
+wait_for muster logs job/long
+
 dpkg --purge muster
 test ! -e /usr/bin/muster
 test ! -e /run/muster-agent.pid

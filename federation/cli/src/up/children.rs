@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use muster_controller::config::KnownReplicas;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use parking_lot::Mutex;
@@ -18,7 +19,8 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::files::write_by_rename;
-use super::layout::{Layout, controller_name};
+use super::layout::Layout;
+use super::slots::controller_name;
 use super::state_file::{ProcessEntry, Role, StateFile};
 use crate::parent::token_variable;
 use crate::verbs::screen::warn;
@@ -188,14 +190,14 @@ impl Table {
     }
 
     fn change(&self, name: &str, change: impl FnOnce(&mut ProcessEntry)) {
-        let ready = {
-            let mut file = self.file.lock();
-            if let Some(entry) = file.processes.iter_mut().find(|entry| entry.name == name) {
-                change(entry);
-            }
-            file.ready
-        };
-        if !ready {
+        if let Some(entry) = self.file.lock().processes.iter_mut().find(|entry| entry.name == name) {
+            change(entry);
+        }
+        self.write_if_ready();
+    }
+
+    fn write_if_ready(&self) {
+        if !self.file.lock().ready {
             return;
         }
         match self.write() {
@@ -235,6 +237,12 @@ impl Supervisor {
                 Ok(mut child) => is_clean = self.live(&mut child).await,
                 Err(error) => self.table.report_error(&self.plan.entry.name, format!("{error:#}")),
             }
+            if self.is_removed_replica() {
+                let name = &self.plan.entry.name;
+                self.table.file.lock().processes.retain(|entry| entry.name != *name);
+                self.table.write_if_ready();
+                self.stop.cancelled().await;
+            }
             if self.stop.is_cancelled() {
                 break;
             }
@@ -254,6 +262,12 @@ impl Supervisor {
         if self.plan.entry.role == Role::Agent && !is_clean {
             self.stop_orphaned_pods().await;
         }
+    }
+
+    fn is_removed_replica(&self) -> bool {
+        let ProcessEntry { role, data_dir, .. } = &self.plan.entry;
+        *role == Role::Controller
+            && matches!(KnownReplicas::read(data_dir), Ok(Some(known)) if known.is_removed())
     }
 
     /// Stops the pods left running by an agent that died before it could stop them.
@@ -318,7 +332,9 @@ impl Supervisor {
         let lived = born.elapsed();
         let is_clean = was_asked && ended.as_ref().is_ok_and(|status| status.success());
         match ended {
-            Ok(status) if !self.stop.is_cancelled() && status.signal().is_none() => {
+            Ok(status)
+                if !self.stop.is_cancelled() && status.signal().is_none() && !self.is_removed_replica() =>
+            {
                 let ProcessEntry { name, log, .. } = &self.plan.entry;
                 let why = log_exit(log, &format!("{name} ended: {status}\n"));
                 if lived >= HEALTHY_AFTER {
@@ -356,8 +372,9 @@ fn signal_child(pid: u32, signal: Signal) {
 }
 
 fn controllers(layout: &Layout) -> impl Iterator<Item = Plan> + '_ {
-    layout.ports.replicas.iter().enumerate().map(|(i, ports)| {
-        let name = controller_name(i);
+    layout.slots.started.iter().map(|slot| {
+        let ports = layout.ports.replicas[*slot];
+        let name = controller_name(*slot);
         let dir = layout.controller_dir(&name);
         let config = dir.join("config.json").display().to_string();
         let addresses = [
@@ -407,7 +424,8 @@ fn simulated_agents(layout: &Layout) -> Option<Plan> {
 }
 
 fn agent(layout: &Layout, name: &str, dir: PathBuf) -> Plan {
-    let hubs: Vec<String> = layout.ports.replicas.iter().map(|ports| ports.agents.to_string()).collect();
+    let hubs: Vec<String> =
+        layout.slots.kept.iter().map(|slot| layout.ports.replicas[*slot].agents.to_string()).collect();
     let args = [
         "agent",
         "--with-parent",

@@ -17,16 +17,15 @@ use super::front::Front;
 use super::identity::Identity;
 use super::members::MemberEntry;
 use super::ports::Ports;
+use super::slots::{Slots, controller_name, folder_of};
 use crate::client::Target;
 use crate::exit::Failure;
-
-const REPLICAS_DEFAULT: usize = 3;
-const REPLICAS_MAX: usize = 5;
 
 /// The prepared state folder of a federation.
 pub struct Layout {
     pub dir: PathBuf,
     pub ports: Ports,
+    pub slots: Slots,
     pub members: Vec<MemberEntry>,
     /// Keys, authorities, and the administrator's certificate.
     identity: Identity,
@@ -88,36 +87,23 @@ fn agreed(dir: &Path) -> bool {
         && answer.trim() == "y"
 }
 
-/// Returns the number of replicas to start. The log fixes it when a hub is created, and further replicas would never vote.
-fn replica_count(dir: &Path, wanted: Option<usize>) -> Result<usize, Failure> {
-    let mut folders = (0..REPLICAS_MAX).map(|i| dir.join("controllers").join(controller_name(i)));
-    let existing = folders.find_map(|folder| muster_controller::inspect::voters(&folder));
-    match (existing, wanted) {
-        (Some(existing), Some(wanted)) if existing != wanted => Err(Failure::usage(format!(
-            "--controllers {wanted}: the hub in {} has {existing}, and replicas cannot be added or removed; leave the flag out, \
-             or use `muster backup` and `muster restore --controllers {wanted}` with another folder",
-            dir.display()
-        ))),
-        _ => Ok(existing.or(wanted).unwrap_or(REPLICAS_DEFAULT)),
-    }
-}
-
 impl Layout {
     /// Creates any missing identity, keys, certificates and configurations in the folder.
     pub fn prepare(wanted: Wanted) -> anyhow::Result<(Layout, Front)> {
         let Wanted { dir, controllers, timeouts, store, listen, port_base, members, secrets_key } = wanted;
         private_dir(&dir)?;
         let lock = lock(&dir)?;
-        let controllers = replica_count(&dir, controllers)?;
+        let slots = Slots::prepare(&dir, controllers)
+            .map_err(|error| Failure::state(format!("{}: {error}", dir.display())))?;
         let cluster_id =
             keep(&dir.join("cluster-id"), || Ok(format!("{:032x}", muster_controller::random_id())))?;
-        let (ports, front) = Ports::choose(listen, port_base, controllers)?;
-        let copies = (0..controllers).map(|i| dir.join("controllers").join(controller_name(i))).collect();
+        let (ports, front) = Ports::choose(listen, port_base, slots.span())?;
+        let copies = slots.started.iter().map(|slot| folder_of(&dir, *slot)).collect();
         let identity = Identity::prepare(&dir, secrets_key, copies, &cluster_id)?;
-        let layout = Layout { dir, ports, members, identity, _lock: lock };
+        let layout = Layout { dir, ports, slots, members, identity, _lock: lock };
         let store = store.unwrap_or_else(|| layout.last_store());
-        for i in 0..controllers {
-            layout.prepare_controller(i, &cluster_id, timeouts, &store)?;
+        for slot in &layout.slots.started {
+            layout.prepare_controller(*slot, &cluster_id, timeouts, &store)?;
         }
         for member in &layout.members {
             private_dir(&layout.member_dir(&member.name))?;
@@ -130,7 +116,8 @@ impl Layout {
 
     /// Returns the store's settings of the last start. A start without the flag must not lose the bucket.
     fn last_store(&self) -> StoreConfig {
-        let text = fs::read(self.controller_dir(&controller_name(0)).join("config.json")).unwrap_or_default();
+        let read = |slot: &usize| fs::read(folder_of(&self.dir, *slot).join("config.json")).ok();
+        let text = self.slots.started.iter().find_map(read).unwrap_or_default();
         serde_json::from_slice::<ControllerConfig>(&text).map(|config| config.store).unwrap_or_default()
     }
 
@@ -155,7 +142,7 @@ impl Layout {
             cluster_id: cluster_id.to_owned(),
             data_dir: dir.clone(),
             replicas: replicas.collect(),
-            join: false,
+            join: self.slots.has_changed,
             ops: self.ports.replicas[i].ops,
             listen: None,
             loopback_api: false,
@@ -253,7 +240,10 @@ impl Layout {
         let shown = self.identity.shown();
         let token = fs::read_to_string(self.token_file()).context("the administrator's token")?;
         let servers = std::iter::once(("muster".to_owned(), self.ports.front)).chain(
-            self.ports.replicas.iter().enumerate().map(|(i, ports)| (format!("muster-{}", i + 1), ports.api)),
+            self.slots
+                .kept
+                .iter()
+                .map(|slot| (format!("muster-{}", slot + 1), self.ports.replicas[*slot].api)),
         );
         let servers: Vec<(String, SocketAddr)> = servers.collect();
         let ca = BASE64_STANDARD.encode(&shown.trusted);
@@ -275,9 +265,4 @@ impl Layout {
         let text = serde_json::to_vec_pretty(&kubeconfig).context("kubeconfig")?;
         Ok(write_by_rename(&self.kubeconfig(), &text, 0o600)?)
     }
-}
-
-/// `controller-1`, `controller-2`, ...
-pub fn controller_name(i: usize) -> String {
-    format!("controller-{}", i + 1)
 }

@@ -7,6 +7,7 @@
 //!  contexts    clusters that cannot be used yet
 //!  children    start, watch, restart
 //!  front       TCP pass-through, the leader first
+//!  resize      add and remove replicas of an existing hub
 //!  settle      wait until a leader is there and every member is Ready; first prices and datasets
 //!  demo        teams and jobs to look at
 //! ```
@@ -22,8 +23,10 @@ mod identity;
 mod layout;
 mod members;
 mod ports;
+mod resize;
 mod restore;
 mod settle;
+mod slots;
 mod state_file;
 
 use std::net::{IpAddr, Ipv4Addr};
@@ -73,7 +76,7 @@ pub struct UpArgs {
     /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
-    /// Replicas of the hub; an existing hub keeps its number [default: 3]
+    /// Replicas of the hub; an existing hub grows or shrinks to this number [default: as before, or 3]
     #[arg(long, value_name = "1|3|5", value_parser = ["1", "3", "5"])]
     controllers: Option<String>,
     /// Silence of the leader after which another is elected; raise it on a busy machine or a slow disk [default: 300]
@@ -201,6 +204,9 @@ async fn become_ready(
     members: &[String],
     args: &UpArgs,
 ) -> anyhow::Result<()> {
+    if layout.slots.has_changed {
+        resize::resize(layout).await?;
+    }
     let expected = if args.demo { demo::expected(&layout.dir, members) } else { members.to_vec() };
     let ready = async {
         settle::until_leader(layout).await?;

@@ -8,7 +8,7 @@ use anyhow::Context;
 use muster_controller::backup::{Backup, RestoreTarget};
 
 use super::files::{lock, private_dir, write_by_rename};
-use super::layout::controller_name;
+use super::slots::controller_name;
 use crate::exit::Failure;
 
 /// Creates all replica folders atomically, because a start with only some of them would bootstrap an empty hub.

@@ -1,5 +1,8 @@
 //! `muster replicas`: shows the leader and each replica's progress.
 
+mod change;
+mod join;
+
 use clap::Args;
 use muster_api::replicas::{Replica, ReplicaList};
 use muster_api::routes;
@@ -16,7 +19,10 @@ const DIGEST_DIGITS: usize = 12;
 
 /// Arguments of `muster replicas`.
 #[derive(Args)]
+#[command(args_conflicts_with_subcommands = true)]
 pub struct ReplicasArgs {
+    #[command(subcommand)]
+    command: Option<change::ChangeCommand>,
     /// Print the hub's answer
     #[arg(short, long, value_enum)]
     output: Option<DataFormat>,
@@ -24,14 +30,18 @@ pub struct ReplicasArgs {
     hub: HubArgs,
 }
 
-/// Fetches and prints the replicas' status.
+/// Fetches and prints the replicas' status, or runs a subcommand.
 pub async fn run(args: ReplicasArgs) -> anyhow::Result<Exit> {
+    if let Some(command) = args.command {
+        return Box::pin(change::run(command)).await;
+    }
     let answer = args.hub.api()?.call(&routes::REPLICAS).ask().await?;
     let text = match args.output {
         Some(format) => format.render(answer.json())?,
         None => {
             let paint = Paint::stdout();
-            format!("{}\n{}\n{}", headline(&answer), clocks(&answer, paint), table(&answer, paint))
+            let change = answer.change.as_ref().map(|change| format!("{change}\n")).unwrap_or_default();
+            format!("{}\n{change}{}\n{}", headline(&answer), clocks(&answer, paint), table(&answer, paint))
         }
     };
     screen::print(&text)?;

@@ -69,7 +69,7 @@ pub enum Verb {
     Dataset(dataset::DatasetArgs),
     /// Store and restore a job's checkpoints
     Checkpoint(checkpoint::CheckpointArgs),
-    /// Show the hub's replicas
+    /// Show, add, remove or move the hub's replicas
     Replicas(replicas::ReplicasArgs),
     /// Finish an upgrade of the hub, or show its progress
     Upgrade(upgrade::UpgradeArgs),
