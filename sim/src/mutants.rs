@@ -47,6 +47,9 @@ pub const MUTANTS: &[Mutant] = &[
     mutant("hard_state_not_in_batch", LeaderChurn, "S14"),
     mutant("stale_read_served", LeaderChurn, "S3"),
     mutant("snapshot_without_grants", Mixed, "S15"),
+    story("empty_replica_votes", Story::ReplicasChange, "S14"),
+    story("removal_ignores_quorum", Story::ReplicasChange, "L1"),
+    story("absent_learner_promoted", Story::ReplicasChange, "L1"),
     // Objects and books.
     mutant("retry_not_idempotent", Mixed, "S2"),
     story("last_schedule_forgotten", Story::LeaderDiesReconciling, "S2"),

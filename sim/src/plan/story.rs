@@ -73,4 +73,6 @@ stories! {
     LeaderDiesReconciling = "leader-dies-reconciling",
     /// Jobs need datasets that may go anywhere, only to members, or nowhere, and an agent restarts during the transfers.
     RelayedDataset = "relayed-dataset",
+    /// The hub shrinks to one replica and grows again with new ids, while clients work and leaders fail. Then a folder is lost.
+    ReplicasChange = "replicas-change",
 }

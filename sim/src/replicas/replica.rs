@@ -24,11 +24,12 @@ use muster_model::TimeMs;
 use super::hub_machine::{HubMachine, Outlet};
 use super::leader_task::LeaderTask;
 use super::snapshot::Frozen;
-use crate::base::Life;
+use crate::base::{Life, REPLICAS};
 use crate::clients::TryId;
 
 /// One replica's host: its disk, and its process if it runs.
 pub struct Replica {
+    pub(crate) id: ReplicaId,
     pub(crate) disk: MemoryDisk,
     pub(crate) life: Life,
     pub(crate) process: Option<Process>,
@@ -105,6 +106,7 @@ impl Replica {
     pub(crate) fn new(index: usize) -> Replica {
         let identity = Identity { cluster: ClusterId(7), replica: replica_id(index) };
         Replica {
+            id: identity.replica,
             disk: MemoryDisk::new(identity),
             life: 0,
             process: None,
@@ -112,6 +114,13 @@ impl Replica {
             care: None,
             older: None,
         }
+    }
+
+    /// Gives this host an empty disk and its next id.
+    pub(crate) fn renew(&mut self) {
+        let next = Replica::new(self.id.get() as usize - 1 + REPLICAS);
+        self.id = next.id;
+        self.disk = next.disk;
     }
 
     /// Returns the replica's raft status, if it is running.
@@ -134,6 +143,7 @@ pub(crate) fn replica_id(index: usize) -> ReplicaId {
     ReplicaId::new(index as u64 + 1).expect("it is not zero")
 }
 
+/// Returns the host of a replica.
 pub(crate) fn index_of(id: ReplicaId) -> usize {
-    id.get() as usize - 1
+    (id.get() as usize - 1) % REPLICAS
 }

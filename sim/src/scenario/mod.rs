@@ -24,6 +24,7 @@ mod lost_member;
 mod node_cut_off;
 mod older_backup;
 mod relayed_dataset;
+mod replicas_change;
 mod restored_quota;
 mod restored_shares;
 mod revoked_member;

@@ -19,7 +19,7 @@ use crate::clients::{
 };
 use crate::invariants::check_read;
 use crate::plan::Scenario;
-use crate::replicas::Waiter;
+use crate::replicas::{Waiter, index_of};
 
 /// Share of jobs restricted to the burst pool, if there is one.
 const POOL_JOBS_PERMILLE: u64 = 100;
@@ -168,7 +168,7 @@ impl World {
 
     pub(crate) fn request_arrived(&mut self, replica: usize, request: Request) {
         let Some(process) = &self.replicas[replica].process else { return };
-        let leader = process.driver.position().2.map(|id| id.get() as usize - 1);
+        let leader = process.driver.position().2.map(index_of);
         let any = matches!(request.ask, Ask::Read { .. });
         if !any && !self.replicas[replica].leads() {
             return self.respond(request.id, Reply::Elsewhere(leader));

@@ -20,7 +20,7 @@ use crate::clients::CommandText;
 use crate::invariants::FenceBeforeGrant;
 use crate::network::Down;
 use crate::plan::Scenario;
-use crate::replicas::{AppliedBatch, Ended, Leadership, TaskInput, Waiter};
+use crate::replicas::{AppliedBatch, Ended, Leadership, TaskInput, Waiter, index_of};
 use crate::report::leader_input_name;
 
 /// Interval between leader ticks.
@@ -188,7 +188,7 @@ impl World {
     fn open_at_leader(&mut self, replica: usize, stream: u64, member: MemberName, certificate_from: TimeMs) {
         let Some(process) = &mut self.replicas[replica].process else { return };
         if process.task.reign.is_none() {
-            let hint = process.driver.position().2.map(|id| id.get() as usize - 1);
+            let hint = process.driver.position().2.map(index_of);
             return self.send_down(stream, Down::Refused { hint });
         }
         process.task.next_session += 1;

@@ -47,7 +47,7 @@ impl Outbox for Wire<'_> {
     }
 }
 
-fn config(seed: u64) -> DriverConfig {
+fn config(seed: u64, is_founder: bool) -> DriverConfig {
     DriverConfig {
         replica: ReplicaConfig { seed, ..ReplicaConfig::default() },
         compaction: CompactionPolicy {
@@ -57,7 +57,7 @@ fn config(seed: u64) -> DriverConfig {
             keep_entries: 40,
             keep_bytes: 1 << 20,
         },
-        bootstrap: Some(Membership::of_voters((0..REPLICAS).map(replica_id))),
+        bootstrap: is_founder.then(|| Membership::of_voters((0..REPLICAS).map(replica_id))),
     }
 }
 
@@ -72,10 +72,12 @@ impl World {
         let outlet = Rc::<RefCell<Outlet>>::default();
         let node = &mut self.replicas[replica];
         let machine = HubMachine::new(Rc::clone(&outlet), Rc::clone(&self.apply_cache));
-        let driver = match Driver::open(&config(self.seed), node.disk.open(), machine) {
-            Ok(driver) => driver,
-            Err(error) => return self.replica_refuses(replica, &error),
-        };
+        let driver =
+            match Driver::open(&config(self.seed, node.id == replica_id(replica)), node.disk.open(), machine)
+            {
+                Ok(driver) => driver,
+                Err(error) => return self.replica_refuses(replica, &error),
+            };
         if node.care == Some(Repair::Damaged) {
             return self.checks.fail("S16", format!("replica {replica} starts from a damaged folder"));
         }
@@ -168,7 +170,7 @@ impl World {
     }
 
     pub(crate) fn peer_arrived(&mut self, from: usize, to: usize, bytes: bytes::Bytes) {
-        self.give(to, Input::Peer { from: replica_id(from), bytes });
+        self.give(to, Input::Peer { from: self.replicas[from].id, bytes });
     }
 
     pub(crate) fn turn(&mut self, replica: usize) {

@@ -13,7 +13,7 @@ use muster_model::{Answer, Command, FaultNews, FaultOrder, Key, ReportFault, Uid
 use super::message::{FaultAnswer, FaultQuestion};
 use super::target_of;
 use crate::base::{MEMBER_NAMES, REPLICAS};
-use crate::replicas::Waiter;
+use crate::replicas::{Waiter, index_of};
 use crate::world::World;
 use crate::world::event::Event;
 
@@ -58,7 +58,7 @@ impl World {
             return self.answer_question(to, &question, Ok(None));
         };
         if !self.replicas[to].leads() {
-            let leader = process.driver.position().2.map(|id| id.get() as usize - 1);
+            let leader = process.driver.position().2.map(index_of);
             question.hops += 1;
             let delay = self.network.stream_delay();
             return match leader.filter(|leader| *leader != to && question.hops <= HOPS) {
