@@ -43,6 +43,7 @@ mod power_loss;
 mod price_feed;
 mod queues;
 mod random_kills;
+mod replicas;
 mod restores;
 mod run;
 mod sandbox;
