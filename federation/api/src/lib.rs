@@ -16,6 +16,7 @@
 
 pub mod actions;
 pub mod audit;
+pub mod batch;
 pub mod burst;
 pub mod chaos;
 pub mod common;

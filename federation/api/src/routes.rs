@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use crate::actions::{ActionList, ActionsQuery, ManifestRequest, ManifestReview, TemplateList};
 use crate::audit::{AuditPage, AuditQuery, CheckQuery, ReplicaCheck, Verification};
+use crate::batch::{Batch, BatchAnswers};
 use crate::burst::{DestroyRequest, Destruction, PoolExplanation};
 use crate::chaos::{Approval, Fault, FaultList, FaultOrder, GameDayPlan, InjectRequest, PlanHashRequest};
 use crate::common::{Binary, Empty, NamespaceQuery, Success, SuccessStatus};
@@ -63,6 +64,8 @@ macro_rules! routes {
 routes! {
     /// Returns this document.
     OPENAPI: GET "/muster/v1/openapi", (), () => OK Value;
+    /// Serves up to 256 requests to jobs, ConfigMaps and Services. Each needs its usual right.
+    BATCH: POST "/muster/v1/batch", (), Batch => OK BatchAnswers;
     /// Plans a job, or a `List` of jobs, without storing it.
     REVIEW_PLACEMENT: POST "/apis/muster.sh/v1alpha1/namespaces/{namespace}/placementreviews",
         (), Value => OK PlacementReview;

@@ -13,6 +13,7 @@ async fn answers_about_the_hub_keep_their_fields() {
     compare_schema_with_router(&mut recorder).await;
     show_replicas(&mut recorder).await;
     manage_users(&mut recorder).await;
+    recorder.post("batch", &json!({"requests": []})).await;
     set_provider(&mut recorder).await;
     rotate_sealing_key(&mut recorder).await;
     read_audit_log(&mut recorder).await;

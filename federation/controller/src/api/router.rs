@@ -1,5 +1,7 @@
 //! Routes requests to their handlers.
 
+mod batch;
+
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -269,6 +271,7 @@ fn with_advice(status: Status, path: &str) -> Status {
 
 async fn dispatch(call: &Call, target: &Target, body: &Bytes) -> Answered {
     let route = match target {
+        Target::Own(verbs::Verb::Batch) => return Box::pin(batch::answer(call, body)).await,
         Target::Own(verb) => return Box::pin(verbs::answer(call, verb.clone(), body.clone())).await,
         Target::Terraform(name) => return Box::pin(terraform::answer(call, name, body)).await,
         Target::Api(route) => route,

@@ -22,6 +22,7 @@ use serde_json::Value;
 use super::gate::Ticket;
 use super::refusal;
 use super::state::Api;
+use super::turn::Turn;
 use super::user::User;
 use crate::clock::now;
 
@@ -71,12 +72,12 @@ impl Call {
     /// Hub errors and an outdated decision; any other rejection is returned as an [`Answer`].
     pub async fn propose(&self, command: Command, dry_run: bool) -> Result<Answer, Status> {
         if !dry_run {
-            let answer = self
-                .api
-                .hub
-                .propose(self.authorized(command))
-                .await
-                .map_err(|error| refusal::of_hub(&error))?;
+            let proposal = self.api.hub.propose(self.authorized(command));
+            let answer = match self.parts.extensions.get::<Turn>() {
+                Some(turn) => Box::pin(turn.take(proposal)).await,
+                None => proposal.await,
+            };
+            let answer = answer.map_err(|error| refusal::of_hub(&error))?;
             let is_outdated = matches!(answer, Answer::Rejected(Rejection::DecisionOutdated));
             return if is_outdated { Err(refusal::outdated()) } else { Ok(answer) };
         }

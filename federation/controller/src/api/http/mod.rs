@@ -11,4 +11,5 @@ pub mod refusal;
 pub mod respond;
 pub mod snapshots;
 pub mod state;
+pub mod turn;
 pub mod user;

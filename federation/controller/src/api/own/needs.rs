@@ -17,6 +17,8 @@ use crate::api::users::sessions;
 
 pub fn of(verb: &Verb) -> Need {
     Need::Right(match verb {
+        // Each request in a batch needs its own right.
+        Verb::Batch => return Need::Login(Action::on_path("post", routes::BATCH.path)),
         Verb::OpenApi => return Need::Login(Action::on_path("get", routes::OPENAPI.path)),
         Verb::Queue | Verb::Top => return Need::Filtered(Action::new("list", JOB)),
         Verb::Use(verb) => return gpu_use::need(verb),

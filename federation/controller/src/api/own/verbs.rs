@@ -45,6 +45,8 @@ static OPENAPI: LazyLock<Bytes> = LazyLock::new(|| muster_api::openapi().to_stri
 pub enum Verb {
     /// The OpenAPI document of these endpoints.
     OpenApi,
+    /// Many requests to objects.
+    Batch,
     /// Review jobs of a namespace.
     Review(String),
     /// Explain a job.
@@ -145,6 +147,7 @@ pub fn route(method: &Method, path: &str) -> Option<Result<Verb, Status>> {
             (Verb::Prefetch(own(namespace), own(name)), Method::POST)
         }
         ["muster", "v1", "namespaces", namespace, "imports"] => (Verb::Import(own(namespace)), Method::POST),
+        ["muster", "v1", "batch"] => (Verb::Batch, Method::POST),
         ["muster", "v1", "openapi"] => (Verb::OpenApi, Method::GET),
         ["muster", "v1", "replicas"] => (Verb::Replicas, Method::GET),
         ["muster", "v1", "replica"] => (Verb::Replica, Method::GET),
@@ -198,6 +201,7 @@ fn of_other_modules(method: &Method, rest: &[&str]) -> Option<(Verb, Method)> {
 /// Depends on the endpoint.
 pub async fn answer(call: &Call, verb: Verb, body: Bytes) -> Answered {
     match verb {
+        Verb::Batch => unreachable!("the router serves batches itself"),
         Verb::OpenApi => Ok(respond::json_bytes(routes::OPENAPI.status, OPENAPI.clone())),
         Verb::Review(namespace) => {
             hide_others(call, &namespace, plans::review(call, &namespace, &body).await?).await

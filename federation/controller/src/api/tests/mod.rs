@@ -3,6 +3,7 @@
 mod applies;
 mod archived;
 mod bare_pods;
+mod batches;
 mod bodies;
 mod claims;
 mod clients;

@@ -57,7 +57,7 @@ impl World {
         self.send(head.method(method).uri(path).body(body.to_string().into()).unwrap()).await
     }
 
-    async fn dana(&self, method: &str, path: &str, body: impl ToString) -> Answer {
+    pub(super) async fn dana(&self, method: &str, path: &str, body: impl ToString) -> Answer {
         self.ask_as(by("dana", &[]), method, path, body).await
     }
 }

@@ -1,0 +1,103 @@
+//! `POST /muster/v1/batch`: routes each request of a batch as if its user had sent it alone.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use http::HeaderValue;
+use http::header::{ACCEPT, CONTENT_TYPE, WARNING};
+use http::request::Parts;
+use muster_api::batch::{Batch, BatchAnswers, BatchedAnswer, BatchedRequest, KINDS, REQUESTS_MAX};
+use muster_api::routes;
+use muster_kubeapi::path::Route;
+use muster_kubeapi::resource::Verb;
+use muster_kubeapi::status::Status;
+use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::{Target, identified};
+use crate::api::http::call::{Call, parsed, read_body};
+use crate::api::http::proxy_out;
+use crate::api::http::respond::{self, Answered};
+use crate::api::http::state::Api;
+use crate::api::http::turn::Turn;
+
+/// Serves a batch at the leader, because forwarded proposals can overtake each other.
+///
+/// # Errors
+/// 400 for a batch that is malformed or too long, 503 without a leader.
+pub async fn answer(call: &Call, body: &Bytes) -> Answered {
+    let leader = proxy_out::leader(call, Instant::now() + proxy_out::PATIENCE).await?;
+    if leader != call.api.hub.id() {
+        // The leader does not see the credential, so it must be valid in the newest state.
+        call.newest().await?;
+        return proxy_out::pass_on(call, leader, body.clone()).await;
+    }
+    let Batch { requests } = parsed(body)?;
+    if requests.len() > REQUESTS_MAX {
+        return Err(Status::bad_request(format!(
+            "requests: at most {REQUESTS_MAX} are allowed; send several batches"
+        )));
+    }
+    let mut tasks = Vec::new();
+    let mut turn = Turn::default();
+    for request in requests {
+        let served = serve(Arc::clone(&call.api), head_of(call, &request, &turn), request.body, turn.clone());
+        tasks.push(AbortOnDropHandle::new(tokio::spawn(served)));
+        turn = turn.next();
+    }
+    let mut answers = Vec::new();
+    for task in tasks {
+        answers.push(task.await.map_err(|error| Status::internal(&error.to_string()))??);
+    }
+    respond::answer(&routes::BATCH, &BatchAnswers { answers })
+}
+
+/// Returns the head of one request, which has the batch's credentials.
+fn head_of(call: &Call, request: &BatchedRequest, turn: &Turn) -> Result<Parts, Status> {
+    let mut head = Parts::clone(&call.parts);
+    head.method = request.method.parse().map_err(|error| Status::bad_request(format!("method: {error}")))?;
+    head.uri = request.path.parse().map_err(|error| Status::bad_request(format!("path: {error}")))?;
+    head.headers.insert(CONTENT_TYPE, HeaderValue::from_static(request.content_type()));
+    head.headers.remove(ACCEPT);
+    // One key would make all creates with `generateName` the same.
+    head.headers.remove("idempotency-key");
+    head.extensions.insert(turn.clone());
+    if !may_be_batched(&Target::of(&call.api, &head)?) {
+        let kinds = KINDS.join(", ");
+        return Err(Status::bad_request(format!(
+            "path: a batch gets, creates, patches and deletes single objects of the kinds {kinds}; send this request alone"
+        )));
+    }
+    Ok(head)
+}
+
+fn may_be_batched(target: &Target) -> bool {
+    let Target::Api(Route::Resource(request)) = target else { return false };
+    matches!(request.verb, Verb::Get | Verb::Create | Verb::Patch | Verb::Delete)
+        && request.subresource.is_none()
+        && KINDS.contains(&request.resource.kind)
+}
+
+/// Answers one request. The future is boxed, because the router is its caller too.
+fn serve(
+    api: Arc<Api>,
+    head: Result<Parts, Status>,
+    body: String,
+    turn: Turn,
+) -> BoxFuture<'static, Result<BatchedAnswer, Status>> {
+    Box::pin(async move {
+        let answered = async { identified(&api, head?, Body::from(body)).await }.await;
+        turn.pass().await;
+        let (head, body) = answered.unwrap_or_else(|status| respond::failure(&status)).into_parts();
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        // The size limit of objects bounds the answer.
+        let body = read_body(body, usize::MAX).await?;
+        Ok(BatchedAnswer {
+            code: head.status.as_u16(),
+            warnings: head.headers.get_all(WARNING).iter().map(|warning| text(warning.as_bytes())).collect(),
+            body: text(&body),
+        })
+    })
+}
