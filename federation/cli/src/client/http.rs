@@ -149,13 +149,8 @@ impl Api {
         Ok(Ok(WebSocketStream::from_raw_socket(upgraded, Role::Client, None).await))
     }
 
-    fn build(
-        &self,
-        method: Method,
-        path: &str,
-        accept: &str,
-        body: Option<(&str, Bytes)>,
-    ) -> Result<Request, Failure> {
+    /// Refuses a path that would address something else than it names.
+    pub fn check_path(path: &str) -> Result<(), Failure> {
         // URLs resolve dot segments: the job `..` would be its namespace.
         let plain = path.split('?').next().unwrap_or_default().to_lowercase().replace("%2e", ".");
         if !path.starts_with('/') || plain.split(['/', '\\']).any(|segment| matches!(segment, "." | "..")) {
@@ -163,6 +158,17 @@ impl Api {
                 "{path:?}: a path starts with /, and a name may not be . or .."
             )));
         }
+        Ok(())
+    }
+
+    fn build(
+        &self,
+        method: Method,
+        path: &str,
+        accept: &str,
+        body: Option<(&str, Bytes)>,
+    ) -> Result<Request, Failure> {
+        Api::check_path(path)?;
         let host = self.server.authority().map_or("localhost", |authority| authority.as_str());
         let url = Url::parse(&format!("https://{host}{path}"))
             .map_err(|error| Failure::usage(error.to_string()))?;

@@ -2,18 +2,23 @@
 
 use std::path::{Path, PathBuf};
 
-use bytes::Bytes;
 use clap::{Args, ValueEnum};
 use http::{Method, StatusCode};
+use muster_api::batch::BatchedRequest;
 use serde_json::Value;
 
+use super::batch::{self, Progress};
 use super::hub::HubArgs;
-use super::kinds::{Kinds, ServedKind};
+use super::kinds::Kinds;
 use super::output::{self, DataFormat};
 use super::url::with_query;
 use super::{documents, merge, screen, warnings, workdir};
 use crate::client::{Api, Reply};
 use crate::exit::{Exit, Failure};
+
+const CREATED: &str = "created";
+const CONFIGURED: &str = "configured";
+const UNCHANGED: &str = "unchanged";
 
 /// Arguments of `muster apply`.
 #[derive(Args)]
@@ -46,11 +51,16 @@ enum Output {
 
 /// Result of applying one object.
 struct Applied {
+    /// The kind and name, as in `job.batch/train`.
+    name: String,
     verb: &'static str,
-    object: Value,
+    /// The hub's last reply, which is the object unless the write has failed.
+    reply: Reply,
+    /// Whether the object existed without the annotation of an earlier apply.
+    is_adopted: bool,
 }
 
-/// Applies each object in turn and continues after a failure. Aborts if the hub is unreachable or does not serve one of
+/// Applies the objects in the order of the files, and continues after a failure. Aborts if the hub is unreachable or does not serve one of
 /// the kinds: a job must not start without the rest of its chart.
 pub async fn run(args: ApplyArgs) -> anyhow::Result<Exit> {
     let mut objects = Vec::new();
@@ -64,26 +74,35 @@ pub async fn run(args: ApplyArgs) -> anyhow::Result<Exit> {
         kinds.to_apply(object).map_err(|failure| about(failure, object).about("nothing was applied"))?;
     }
     let mut done = Vec::new();
-    let mut failed: Option<Failure> = None;
-    for (object, folder) in &objects {
-        match apply(&api, &kinds, object, folder, &args).await {
-            Ok(applied) => {
-                report(&kinds, &applied, &args)?;
-                done.push(applied.object);
-            }
-            Err(failure) => {
-                let failure = about(failure, object);
-                if failure.is_unreachable() {
-                    return Err(failure.into());
-                }
-                if let Some(earlier) = failed.replace(failure) {
-                    eprintln!("muster: {}", screen::harmless_lines(&earlier.to_string()));
-                }
+    let mut progress = Progress::new(objects.len());
+    for group in batch::groups(&objects, |(object, _)| identity(object, &api.namespace)) {
+        let mut targets = Vec::new();
+        for (object, folder) in group {
+            match Target::new(&api, &kinds, object, folder, &args).await {
+                Err(failure) if failure.is_unreachable() => return Err(about(failure, object).into()),
+                target => targets.push(target),
             }
         }
+        let valid: Vec<&Target> = targets.iter().flatten().collect();
+        let applied = apply(&api, &valid).await.map_err(|failure| about(failure, &group[0].0))?;
+        let mut applied = applied.into_iter();
+        let lines = targets.into_iter().zip(group).map(|(target, (object, _))| {
+            let applied = target.map(|_| applied.next().expect("each valid target has a result"));
+            applied
+                .and_then(|applied| report(applied, &args, &mut done))
+                .map_err(|failure| about(failure, object))
+        });
+        progress.report(lines)?;
     }
+    let exit = progress.finish();
     print_objects(done, args.output)?;
-    failed.map_or(Ok(Exit::Done), |failure| Err(failure.into()))
+    exit
+}
+
+fn identity<'a>(object: &'a Value, default_namespace: &'a str) -> batch::Identity<'a> {
+    let metadata = &object["metadata"];
+    let namespace = metadata["namespace"].as_str().unwrap_or(default_namespace);
+    [object["kind"].as_str().unwrap_or_default(), namespace, metadata["name"].as_str().unwrap_or_default()]
 }
 
 /// Prefixes a failure with the object's kind and name, unless the hub's message already names it.
@@ -96,114 +115,147 @@ fn about(failure: Failure, object: &Value) -> Failure {
     failure.about(format!("{} {name}", text(&object["kind"])).trim_end())
 }
 
-/// Applies one object. `folder` has its file, and is where the path of a working folder starts.
-async fn apply(
-    api: &Api,
-    kinds: &Kinds,
-    object: &Value,
-    folder: &Path,
-    args: &ApplyArgs,
-) -> Result<Applied, Failure> {
-    let kind = kinds.of(object)?;
-    let metadata = &object["metadata"];
-    let name = metadata["name"].as_str().filter(|name| !name.is_empty()).ok_or_else(|| {
-        Failure::input(
-            "metadata.name: missing; apply finds an object by its name, so generateName is not enough",
-        )
-    })?;
-    let namespace = metadata["namespace"].as_str().unwrap_or(&api.namespace);
-    if args.hub.namespace.as_deref().is_some_and(|flag| kind.namespaced && flag != namespace) {
-        let flag = &api.namespace;
-        return Err(Failure::usage(format!(
-            "metadata.namespace: {namespace:?} differs from -n {flag:?}; leave one out"
-        )));
+/// Applies one group, and returns a result for each target.
+async fn apply(api: &Api, targets: &[&Target]) -> Result<Vec<Applied>, Failure> {
+    let mut results = read_and_write(api, targets).await?;
+    for (target, applied) in targets.iter().zip(&mut results) {
+        // Another client has created the object first.
+        if applied.verb == CREATED && applied.reply.status == StatusCode::CONFLICT {
+            *applied = read_and_write(api, &[*target]).await?.remove(0);
+        }
     }
-    let mut object = merge::placed(object, kind.namespaced.then_some(namespace));
-    workdir::check_hub(api, &object).await?;
-    match args.dry_run {
-        DryRun::None => workdir::send(api, &mut object, folder, &[]).await?,
-        DryRun::Server => workdir::hash(&mut object, folder).await?,
-    }
-    let object = &object;
-    let text = merge::last_applied_text(object);
-    let target =
-        Target { api, kind, path: kind.object(namespace, name), dry_run: args.dry_run == DryRun::Server };
-    let found = api.request(Method::GET, &target.path, None).await?;
-    if found.status != StatusCode::NOT_FOUND {
-        return target.change(object, &text, &found.json()?).await;
-    }
-    let created = target.create(namespace, &merge::annotated(object, &text)).await?;
-    if created.status != StatusCode::CONFLICT {
-        return Ok(Applied { verb: "created", object: created.json()? });
-    }
-    // Another client created the object first.
-    let found = api.request(Method::GET, &target.path, None).await?.json()?;
-    target.change(object, &text, &found).await
+    Ok(results)
 }
 
-/// One object on the hub.
-struct Target<'a> {
-    api: &'a Api,
-    kind: &'a ServedKind,
+async fn read_and_write(api: &Api, targets: &[&Target]) -> Result<Vec<Applied>, Failure> {
+    let reads = targets.iter().map(|target| batch::request(&Method::GET, target.path.clone(), None));
+    let mut results = Vec::new();
+    let mut writes = Vec::new();
+    for (target, found) in targets.iter().zip(batch::send(api, reads.collect()).await?) {
+        let (expected, write) = target.plan(found);
+        results.push(expected);
+        writes.extend(write);
+    }
+    let written = results.iter_mut().zip(targets).filter(|(applied, _)| applied.verb != UNCHANGED);
+    for ((applied, target), reply) in written.zip(batch::send(api, writes).await?) {
+        if applied.verb == CONFIGURED && !target.dry_run && version(&reply) == version(&applied.reply) {
+            applied.verb = UNCHANGED;
+        }
+        applied.reply = reply;
+    }
+    Ok(results)
+}
+
+fn version(reply: &Reply) -> Value {
+    reply.json().unwrap_or_default()["metadata"]["resourceVersion"].clone()
+}
+
+/// One object as the file wants it, and its place on the hub.
+struct Target {
+    object: Value,
+    name: String,
     path: String,
+    collection: String,
     dry_run: bool,
 }
 
-impl Target<'_> {
-    async fn create(&self, namespace: &str, object: &Value) -> Result<Reply, Failure> {
-        let path = with_query(&self.kind.collection(Some(namespace)), self.options());
-        let reply = self.api.request(Method::POST, &path, Some(object)).await?;
-        warnings::print(&reply);
-        Ok(reply)
+impl Target {
+    /// Checks an object and uploads its working folder, whose path starts at `folder`.
+    async fn new(
+        api: &Api,
+        kinds: &Kinds,
+        object: &Value,
+        folder: &Path,
+        args: &ApplyArgs,
+    ) -> Result<Target, Failure> {
+        let kind = kinds.of(object)?;
+        let metadata = &object["metadata"];
+        let name = metadata["name"].as_str().filter(|name| !name.is_empty()).ok_or_else(|| {
+            Failure::input(
+                "metadata.name: missing; apply finds an object by its name, so generateName is not enough",
+            )
+        })?;
+        let namespace = metadata["namespace"].as_str().unwrap_or(&api.namespace);
+        if args.hub.namespace.as_deref().is_some_and(|flag| kind.namespaced && flag != namespace) {
+            let flag = &api.namespace;
+            return Err(Failure::usage(format!(
+                "metadata.namespace: {namespace:?} differs from -n {flag:?}; leave one out"
+            )));
+        }
+        let path = kind.object(namespace, name);
+        Api::check_path(&path)?;
+        let mut object = merge::placed(object, kind.namespaced.then_some(namespace));
+        workdir::check_hub(api, &object).await?;
+        match args.dry_run {
+            DryRun::None => workdir::send(api, &mut object, folder, &[]).await?,
+            DryRun::Server => workdir::hash(&mut object, folder).await?,
+        }
+        Ok(Target {
+            name: output::full_name(kind, &object),
+            object,
+            path,
+            collection: kind.collection(Some(namespace)),
+            dry_run: args.dry_run == DryRun::Server,
+        })
     }
 
-    async fn change(&self, object: &Value, text: &str, current: &Value) -> Result<Applied, Failure> {
-        let original = merge::last_applied(current);
-        if original.is_none() {
-            let name = output::full_name(self.kind, current);
-            eprintln!(
-                "muster: warning: {name} was not created by apply; fields that the file omits are kept"
-            );
+    /// Returns the expected result and the write that it needs, given the reply to a read.
+    fn plan(&self, mut found: Reply) -> (Applied, Option<BatchedRequest>) {
+        // Only the warnings of writes concern the file.
+        found.warnings.clear();
+        let mut expected =
+            Applied { name: self.name.clone(), verb: UNCHANGED, reply: found, is_adopted: false };
+        let text = merge::last_applied_text(&self.object);
+        if expected.reply.status == StatusCode::NOT_FOUND {
+            expected.verb = CREATED;
+            let create = self.write(&Method::POST, &self.collection, &merge::annotated(&self.object, &text));
+            return (expected, Some(create));
         }
+        let Ok(current) = expected.reply.json() else { return (expected, None) };
+        let original = merge::last_applied(&current);
+        expected.is_adopted = original.is_none();
         // Keep an annotation that differs only in formatting, to avoid a needless write.
-        let text = merge::last_applied_text_of(current)
-            .filter(|_| original == serde_json::from_str(text).ok())
-            .unwrap_or(text);
-        let patch = merge::three_way(original.as_ref(), &merge::annotated(object, text), current);
+        let text = match merge::last_applied_text_of(&current) {
+            Some(stored) if original == serde_json::from_str(&text).ok() => stored,
+            _ => &text,
+        };
+        let patch = merge::three_way(original.as_ref(), &merge::annotated(&self.object, text), &current);
         if patch.as_object().is_some_and(serde_json::Map::is_empty) {
-            return Ok(Applied { verb: "unchanged", object: current.clone() });
+            return (expected, None);
         }
-        let path = with_query(&self.path, self.options());
-        let body = ("application/merge-patch+json", Bytes::from(patch.to_string()));
-        let reply = self.api.request_within_limit(Method::PATCH, &path, Some(body)).await?;
-        warnings::print(&reply);
-        let changed = reply.json()?;
-        let version = |object: &Value| object["metadata"]["resourceVersion"].clone();
-        let verb =
-            if !self.dry_run && version(&changed) == version(current) { "unchanged" } else { "configured" };
-        Ok(Applied { verb, object: changed })
+        expected.verb = CONFIGURED;
+        (expected, Some(self.write(&Method::PATCH, &self.path, &patch)))
     }
 
-    fn options(&self) -> [(&'static str, Option<String>); 3] {
-        [
+    fn write(&self, method: &Method, path: &str, body: &Value) -> BatchedRequest {
+        let options = [
             ("fieldManager", Some("muster".to_owned())),
             ("fieldValidation", Some("Strict".to_owned())),
             ("dryRun", self.dry_run.then(|| "All".to_owned())),
-        ]
+        ];
+        batch::request(method, with_query(path, options), Some(body))
     }
 }
 
-fn report(kinds: &Kinds, applied: &Applied, args: &ApplyArgs) -> anyhow::Result<()> {
-    let name = output::full_name(kinds.of(&applied.object)?, &applied.object);
-    match args.output {
-        None if args.dry_run == DryRun::Server => {
-            screen::print(&format!("{name} {} (dry run)\n", applied.verb))?
-        }
-        None => screen::print(&format!("{name} {}\n", applied.verb))?,
-        Some(Output::Name) => screen::print(&format!("{name}\n"))?,
-        Some(Output::Json | Output::Yaml) => {}
+/// Prints an object's warnings and returns its line. With JSON or YAML output, the object goes to `objects` instead.
+fn report(applied: Applied, args: &ApplyArgs, objects: &mut Vec<Value>) -> Result<String, Failure> {
+    let Applied { name, verb, reply, is_adopted } = applied;
+    if is_adopted {
+        eprintln!("muster: warning: {name} was not created by apply; fields that the file omits are kept");
     }
-    Ok(())
+    warnings::print(&reply);
+    if !reply.status.is_success() {
+        return Err(reply.failure());
+    }
+    Ok(match args.output {
+        None if args.dry_run == DryRun::Server => format!("{name} {verb} (dry run)\n"),
+        None => format!("{name} {verb}\n"),
+        Some(Output::Name) => format!("{name}\n"),
+        Some(Output::Json | Output::Yaml) => {
+            objects.push(reply.json()?);
+            String::new()
+        }
+    })
 }
 
 fn print_objects(mut objects: Vec<Value>, output: Option<Output>) -> anyhow::Result<()> {

@@ -5,16 +5,17 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use http::{Method, StatusCode};
-use serde_json::{Value, json};
+use serde_json::json;
 
+use super::batch::{self, Progress};
+use super::documents;
 use super::gone::{self, Leaving};
 use super::hub::HubArgs;
 use super::kinds::{Kinds, ServedKind};
 use super::logs::parse_duration;
 use super::pick::Pick;
 use super::url::with_query;
-use super::{documents, screen};
-use crate::client::Api;
+use crate::client::{Api, Reply};
 use crate::exit::{Exit, Failure};
 
 /// Arguments of `muster delete`.
@@ -159,42 +160,46 @@ impl Deletion {
             eprintln!("nothing to delete");
         }
         let mut leaving = Vec::new();
-        let mut failed: Option<Failure> = None;
-        for object in doomed {
-            match self.one(api, object).await {
-                Ok(left) => leaving.extend(left),
-                Err(failure) if failure.is_unreachable() => return Err(failure.into()),
-                Err(failure) => {
-                    if let Some(earlier) = failed.replace(failure) {
-                        eprintln!("muster: {earlier}");
-                    }
-                }
-            }
+        let mut progress = Progress::new(doomed.len());
+        let options =
+            json!({"kind": "DeleteOptions", "apiVersion": "v1", "propagationPolicy": self.propagation});
+        for group in batch::groups(doomed, |object| [&object.kind.kind, &object.namespace, &object.name]) {
+            let requests =
+                group.iter().map(|object| batch::request(&Method::DELETE, object.path(), Some(&options)));
+            let replies = batch::send(api, requests.collect()).await?;
+            progress.report(
+                group.iter().zip(replies).map(|(object, reply)| self.report(object, &reply, &mut leaving)),
+            )?;
         }
+        let exit = progress.finish();
         if let Some(timeout) = self.wait {
             gone::wait(api, &leaving, timeout).await?;
         }
-        failed.map_or(Ok(Exit::Done), |failure| Err(failure.into()))
+        exit
     }
 
-    async fn one(&self, api: &Api, doomed: &Doomed) -> Result<Option<Leaving>, Failure> {
-        let path = doomed.kind.object(&doomed.namespace, &doomed.name);
-        let options =
-            json!({"kind": "DeleteOptions", "apiVersion": "v1", "propagationPolicy": self.propagation});
-        let reply = api.request(Method::DELETE, &path, Some(&options)).await?;
+    /// Returns the line of one deletion, and adds the object to `leaving` unless it is gone.
+    fn report(&self, doomed: &Doomed, reply: &Reply, leaving: &mut Vec<Leaving>) -> Result<String, Failure> {
         if reply.status == StatusCode::NOT_FOUND && self.ignore_not_found {
-            return Ok(None);
+            return Ok(String::new());
         }
-        let answer = reply.json()?;
         let name = format!("{}/{}", doomed.kind.qualified(), doomed.name);
         let line = self.word.map_or(format!("{name}\n"), |word| format!("{name} {word}\n"));
-        screen::print(&line).map_err(|error| Failure::negative(format!("standard output: {error}")))?;
-        Ok(uid(&answer).map(|uid| Leaving { path, uid, name }))
+        // The answer is a Status if the object is gone already.
+        if let Some(uid) = reply.json()?["metadata"]["uid"].as_str() {
+            leaving.push(Leaving {
+                kind: doomed.kind.kind.clone(),
+                path: doomed.path(),
+                uid: uid.to_owned(),
+                name,
+            });
+        }
+        Ok(line)
     }
 }
 
-/// Returns the uid from a delete response, which is a Status if the object is already gone, else the object.
-fn uid(answer: &Value) -> Option<String> {
-    let uid = answer["details"]["uid"].as_str().or(answer["metadata"]["uid"].as_str());
-    uid.map(str::to_owned)
+impl Doomed {
+    fn path(&self) -> String {
+        self.kind.object(&self.namespace, &self.name)
+    }
 }

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use http::{Method, StatusCode};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
+use super::batch;
 use crate::client::Api;
 use crate::exit::Failure;
 
@@ -13,6 +14,7 @@ const LOOK: Duration = Duration::from_millis(100);
 
 /// An object whose deletion was requested.
 pub struct Leaving {
+    pub kind: String,
     /// API path of the object.
     pub path: String,
     /// Distinguishes the object from a later one of the same name.
@@ -28,9 +30,12 @@ pub async fn wait(api: &Api, leaving: &[Leaving], timeout: Option<Duration>) -> 
     if let Ok(style) = ProgressStyle::with_template("{spinner} {pos}/{len} gone, {elapsed}: {msg}") {
         bar.set_style(style);
     }
-    for object in leaving {
-        bar.set_message(format!("waiting for {}", object.name));
-        while !is_gone(api, object).await? {
+    for mut group in batch::groups(leaving, |object| [&object.kind, "", &object.path]) {
+        while let Some(present) = first_present(api, group).await? {
+            bar.inc(present as u64);
+            group = &group[present..];
+            let object = &group[0];
+            bar.set_message(format!("waiting for {}", object.name));
             if timeout.is_some_and(|timeout| begun.elapsed() >= timeout) {
                 bar.finish_and_clear();
                 let (name, seconds) = (&object.name, begun.elapsed().as_secs());
@@ -40,16 +45,19 @@ pub async fn wait(api: &Api, leaving: &[Leaving], timeout: Option<Duration>) -> 
             bar.tick();
             tokio::time::sleep(LOOK).await;
         }
-        bar.inc(1);
+        bar.inc(group.len() as u64);
     }
     bar.finish_and_clear();
     Ok(())
 }
 
-async fn is_gone(api: &Api, object: &Leaving) -> Result<bool, Failure> {
-    let reply = api.request(Method::GET, &object.path, None).await?;
-    if reply.status == StatusCode::NOT_FOUND {
-        return Ok(true);
+/// Returns the position of the first object that is not gone.
+async fn first_present(api: &Api, group: &[Leaving]) -> Result<Option<usize>, Failure> {
+    let reads = group.iter().map(|object| batch::request(&Method::GET, object.path.clone(), None));
+    for (position, reply) in batch::send(api, reads.collect()).await?.iter().enumerate() {
+        if reply.status != StatusCode::NOT_FOUND && reply.json()?["metadata"]["uid"] == group[position].uid {
+            return Ok(Some(position));
+        }
     }
-    Ok(reply.json()?["metadata"]["uid"] != object.uid.as_str())
+    Ok(None)
 }

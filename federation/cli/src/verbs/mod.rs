@@ -14,6 +14,7 @@ mod apply;
 mod ask;
 mod audit;
 mod backup;
+mod batch;
 mod burst;
 mod ca;
 mod call;
