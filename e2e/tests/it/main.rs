@@ -32,6 +32,7 @@ mod kubectl;
 mod leader_worker_sets;
 mod lines;
 mod manual;
+mod many_objects;
 mod members;
 mod monitoring;
 mod notebook;

@@ -11,8 +11,9 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use crate::{
-    Assignment, Attempt, AttemptState, Charge, ChildProgress, DurationMs, Finish, FinishReason, IdleState,
-    IndexFailures, IndexSet, JobSpec, MemberName, PodCounts, Spread, StopCause, TimeMs, Workload,
+    Added, Assignment, Attempt, AttemptState, Charge, ChildProgress, DurationMs, Finish, FinishReason,
+    IdleState, IndexFailures, IndexSet, JobSpec, MemberName, PodCounts, Revision, Spread, StopCause, TimeMs,
+    Workload,
 };
 
 /// A job: spec and status.
@@ -50,6 +51,8 @@ pub struct Job {
     pub saved_work: Option<DurationMs>,
     /// The decisions about its idle GPUs, if there are any.
     pub idle: Option<Box<IdleState>>,
+    /// The revision that created the job. It orders jobs that entered the queue in the same millisecond.
+    pub arrival: Added<Revision>,
 }
 
 /// Skips empty newer fields, so that state digests of older versions stay valid.
@@ -72,6 +75,7 @@ impl Hash for Job {
             workload,
             saved_work,
             idle,
+            arrival,
         } = self;
         (spec, phase, attempt, start_time, pods, completed_indexes, index_failures, children).hash(state);
         (attempts, queued_at, suspension_changed).hash(state);
@@ -87,6 +91,7 @@ impl Hash for Job {
         if let Some(idle) = idle {
             idle.hash(state);
         }
+        arrival.hash(state);
     }
 }
 
@@ -111,6 +116,7 @@ impl Job {
             workload: None,
             saved_work: None,
             idle: None,
+            arrival: Added::default(),
         };
         job.complete_if_empty(now);
         job

@@ -80,6 +80,7 @@ pub(super) fn job_form(job: &Job, share: &mut impl Share) -> pb::Job {
         workload: job.workload.form(),
         saved_work_ms: job.saved_work.form(),
         idle: job.idle.form(),
+        arrival: job.arrival.form(),
         phase: Some(phase),
     }
 }
@@ -108,6 +109,7 @@ pub(super) fn read_job(form: pb::Job, shared: &impl Shared) -> Result<Job, Field
         workload: value("workload", form.workload)?,
         saved_work: value("saved_work_ms", form.saved_work_ms)?,
         idle: value("idle", form.idle)?,
+        arrival: value("arrival", form.arrival)?,
         index_failures: value("index_failures", form.index_failures)?,
         children: value("children", form.children)?,
     })

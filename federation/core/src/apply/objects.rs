@@ -57,6 +57,14 @@ impl Step<'_> {
         Ok(Answer::Stored(self.bind_new_claim(object)))
     }
 
+    fn new_job(&self, spec: &Arc<JobSpec>) -> Job {
+        let mut job = Job::new(spec, self.time);
+        if self.state.feature_level >= level::ARRIVAL_ORDER {
+            *job.arrival = self.next_revision();
+        }
+        job
+    }
+
     /// Returns the user to whom the runs of a new object are attributed. The hub's own jobs belong to their owner's creator.
     fn creator_of(&self, put: &Put) -> Creator {
         let job_owners = [kinds::CRON_JOB, kinds::LEADER_WORKER_SET];
@@ -253,7 +261,7 @@ impl Step<'_> {
             Spec::IdlePolicy(spec) => Status::IdlePolicy(Arc::clone(spec)),
             Spec::Notifier(spec) => Status::Notifier(Box::new(Notifier::new(spec, self.state.revision))),
             Spec::Namespace(spec) => Status::Namespace(spec.clone()),
-            Spec::Job(spec) => Status::Job(Box::new(Job::new(spec, self.time))),
+            Spec::Job(spec) => Status::Job(Box::new(self.new_job(spec))),
             Spec::Cluster(spec) => {
                 Status::Cluster(Box::new(Cluster { spec: spec.clone(), status: ClusterStatus::default() }))
             }

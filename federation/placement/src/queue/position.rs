@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::hash::Hash;
 
-use muster_model::{Job, Key, TimeMs};
+use muster_model::{Job, Key, Revision, TimeMs};
 use siphasher::sip128::{Hasher128, SipHasher13};
 
 /// A job's sort key in the queue; the smallest comes first.
@@ -12,7 +12,8 @@ pub struct Position {
     pub priority: Reverse<i32>,
     /// When it entered the queue.
     pub queued_at: TimeMs,
-    /// The job's key, as a tie-breaker.
+    pub arrival: Revision,
+    /// The job's key, which orders jobs without an arrival.
     pub job: Key,
 }
 
@@ -22,7 +23,12 @@ pub struct ClassId(u128);
 
 impl Position {
     pub fn of(key: &Key, job: &Job) -> Position {
-        Position { priority: Reverse(job.priority), queued_at: job.queue_time(), job: key.clone() }
+        Position {
+            priority: Reverse(job.priority),
+            queued_at: job.queue_time(),
+            arrival: *job.arrival,
+            job: key.clone(),
+        }
     }
 }
 

@@ -343,4 +343,5 @@ pub const ADDED: &[(&str, u32)] = &[
     ("Fate.FATE_EXCUSED = 7 value", level::GAME_DAY_VERDICTS),
     ("Silence.game_day = 3 optional string", level::GAME_DAY_VERDICTS),
     ("ClusterStatus.game_day = 371 optional string", level::GAME_DAY_VERDICTS),
+    ("Job.arrival = 431 optional uint64", level::ARRIVAL_ORDER),
 ];
