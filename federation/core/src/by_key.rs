@@ -3,11 +3,10 @@
 //! A map would store each key twice, and copying a map node would update the reference counts of all its strings. This
 //! set holds one pointer per object.
 
-use std::borrow::Borrow;
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use muster_model::{Key, Object};
+use muster_model::Object;
 
 /// Equal and ordered by the object's key alone.
 #[derive(Clone, Debug)]
@@ -30,11 +29,5 @@ impl PartialOrd for ByKey {
 impl Ord for ByKey {
     fn cmp(&self, other: &ByKey) -> Ordering {
         self.0.key.cmp(&other.0.key)
-    }
-}
-
-impl Borrow<Key> for ByKey {
-    fn borrow(&self) -> &Key {
-        &self.0.key
     }
 }

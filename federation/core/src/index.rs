@@ -29,8 +29,8 @@ pub const FOREGROUND: &str = "foregroundDeletion";
 pub struct Indexes {
     /// The number of objects of each kind.
     pub counts: OrdMap<Kind, u64>,
-    /// Jobs that are not finished.
-    pub live_jobs: OrdSet<ByKey>,
+    /// The number of jobs that are not finished.
+    pub live_jobs: usize,
     /// Jobs that wait for the end of other attempts.
     pub reserved: OrdSet<Key>,
     /// Live attempts and held reservations by member.
@@ -70,13 +70,9 @@ impl Indexes {
     pub fn add(&mut self, object: &Arc<Object>) {
         let key = &object.key;
         *self.counts.entry(key.kind.clone()).or_default() += 1;
-        if let Some(job) = object.job() {
-            if !job.is_finished() && !object.is_share() {
-                self.live_jobs.insert(ByKey(Arc::clone(object)));
-            }
-            if job.reservation().is_some() {
-                self.reserved.insert(key.clone());
-            }
+        self.live_jobs += usize::from(is_live_job(object));
+        if object.job().and_then(Job::reservation).is_some() {
+            self.reserved.insert(key.clone());
         }
         for member in members_of(object) {
             self.by_member.insert((member.clone(), key.clone()));
@@ -142,8 +138,8 @@ impl Indexes {
         if let Some(count) = self.counts.get_mut(&key.kind) {
             *count -= 1;
         }
-        if object.job().is_some() {
-            self.live_jobs.remove(key);
+        self.live_jobs -= usize::from(is_live_job(object));
+        if object.job().and_then(Job::reservation).is_some() {
             self.reserved.remove(key);
         }
         for member in members_of(object) {
@@ -195,6 +191,11 @@ impl Indexes {
             self.finished_bytes -= estimated_bytes(object);
         }
     }
+}
+
+/// Whether the object is an unfinished job, and not only a share of one.
+pub fn is_live_job(object: &Object) -> bool {
+    object.job().is_some_and(|job| !job.is_finished()) && !object.is_share()
 }
 
 /// The end of a job or run that may leave memory. Objects that a controller or a deletion still looks for stay.

@@ -22,6 +22,7 @@ mod index;
 mod intern;
 mod invariants;
 mod ledger;
+mod objects;
 mod state;
 mod workloads;
 

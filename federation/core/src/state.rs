@@ -8,7 +8,6 @@ pub(crate) mod gpu_states;
 mod transfers;
 mod trees;
 
-use std::ops::Bound;
 use std::sync::Arc;
 
 use imbl::OrdSet;
@@ -21,15 +20,15 @@ use muster_quota::Quotas;
 
 use self::archive::Archived;
 use crate::audit::ChainHead;
-use crate::by_key::ByKey;
 use crate::digest::hash128;
-use crate::index::Indexes;
+use crate::index::{Indexes, is_live_job};
 use crate::intern::Pool;
+use crate::objects::Objects;
 
 /// The state of the hub. Cheap to clone: a clone is a frozen view.
 #[derive(Clone, Debug, Default)]
 pub struct State {
-    pub(crate) objects: OrdSet<ByKey>,
+    pub(crate) objects: Objects,
     pub(crate) archived: OrdSet<Archived>,
     pub(crate) revision: Revision,
     pub(crate) time: TimeMs,
@@ -104,12 +103,12 @@ impl State {
 
     /// The object of this name, if it is in memory. Finished jobs and runs need [`State::load`].
     pub fn get(&self, key: &Key) -> Option<&Arc<Object>> {
-        self.objects.get(key).map(|found| &found.0)
+        self.objects.get(key)
     }
 
     /// The objects in memory, in key order.
     pub fn objects(&self) -> impl Iterator<Item = &Arc<Object>> {
-        self.objects.iter().map(|found| &found.0)
+        self.objects.of_kinds(|_| true)
     }
 
     /// The objects in memory of a kind, of one namespace or of all (`None`), from behind `after` on, in key order.
@@ -119,9 +118,7 @@ impl State {
         namespace: Option<&'a str>,
         after: Option<&Key>,
     ) -> impl Iterator<Item = &'a Arc<Object>> + use<'a> {
-        let kind = kind.clone();
-        let from = self.objects.range(list_start(&kind, namespace, after));
-        from.map(|found| &found.0).take_while(move |object| is_listed(&object.key, &kind, namespace))
+        self.objects.list(kind, namespace, after)
     }
 
     /// Returns the objects in memory of one kind in one namespace.
@@ -139,9 +136,14 @@ impl State {
         self.indexes.counts.get(kind).copied().unwrap_or_default()
     }
 
-    /// Jobs that are not finished.
-    pub fn live_jobs(&self) -> impl Iterator<Item = &Key> {
-        self.indexes.live_jobs.iter().map(|job| &job.0.key)
+    /// Returns the jobs that are not finished. O(jobs in memory)
+    pub fn live_jobs(&self) -> impl Iterator<Item = &Arc<Object>> {
+        self.objects.of_kinds(kinds::is_work).filter(|object| is_live_job(object))
+    }
+
+    /// How many jobs are not finished.
+    pub fn live_job_count(&self) -> usize {
+        self.indexes.live_jobs
     }
 
     /// Jobs and shares that hold something on this member: a live attempt, or a reservation.
@@ -352,7 +354,7 @@ impl State {
 
     /// Inserts or replaces an object, updates indexes and digest, and returns the previous object.
     pub(crate) fn insert(&mut self, object: &Arc<Object>) -> Option<Arc<Object>> {
-        let resident = self.objects.insert(ByKey(Arc::clone(object)));
+        let resident = self.objects.insert(object);
         let old = self.forget(&object.key, resident);
         self.indexes.add(object);
         self.quotas.update(old.as_ref(), Some(object));
@@ -369,8 +371,8 @@ impl State {
     }
 
     /// Takes the previous object of a key out of indexes and digest: `resident`, or else the archived one.
-    fn forget(&mut self, key: &Key, resident: Option<ByKey>) -> Option<Arc<Object>> {
-        let resident = resident.map(|ByKey(old)| old).inspect(|old| self.release_contents(old));
+    fn forget(&mut self, key: &Key, resident: Option<Arc<Object>>) -> Option<Arc<Object>> {
+        let resident = resident.inspect(|old| self.release_contents(old));
         let old = resident.or_else(|| {
             // A removal copies shared tree nodes even if the key is absent, so look first.
             let old = self.archived.get(key)?.load();
@@ -432,18 +434,4 @@ fn of_member<'a>(index: &'a OrdSet<(MemberName, Key)>, member: &MemberName) -> i
     let member = member.clone();
     let start = (member.clone(), Key::new("", "", ""));
     index.range(start..).take_while(move |(m, _)| *m == member).map(|(_, key)| key)
-}
-
-/// The keys from the start of a list on.
-pub(crate) fn list_start(
-    kind: &Kind,
-    namespace: Option<&str>,
-    after: Option<&Key>,
-) -> (Bound<Key>, Bound<Key>) {
-    let first = Key { kind: kind.clone(), namespace: namespace.unwrap_or_default().into(), name: "".into() };
-    (after.map_or(Bound::Included(first), |key| Bound::Excluded(key.clone())), Bound::Unbounded)
-}
-
-pub(crate) fn is_listed(key: &Key, kind: &Kind, namespace: Option<&str>) -> bool {
-    key.kind == *kind && namespace.is_none_or(|namespace| *namespace == *key.namespace)
 }

@@ -30,7 +30,7 @@ impl Planner {
 
     /// Releases the backup's jobs for placement once a restored hub awaits no more members.
     pub fn release(&mut self, state: &State) {
-        self.view.release(state.live_jobs().filter_map(|job| state.get(job)));
+        self.view.release(state.live_jobs());
     }
 
     /// Proposes a plan if there is something to place.

@@ -75,5 +75,7 @@ pub(crate) fn resume_all(state: &State) -> Vec<Command> {
     let queues = state.quotas().published().filter_map(|key| stop_queue(state.get(key)?, StopPolicy::None));
     let is_stopped =
         |key: &&Key| state.get(key).and_then(|job| job.workload()).is_some_and(|it| it.deactivated.is_some());
-    queues.chain(state.live_jobs().filter(is_stopped).map(|key| set_active(key, true))).collect()
+    queues
+        .chain(state.live_jobs().map(|job| &job.key).filter(is_stopped).map(|key| set_active(key, true)))
+        .collect()
 }

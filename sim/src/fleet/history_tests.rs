@@ -86,7 +86,7 @@ fn stops_and_edits_keep_the_quotas_and_strand_no_job() {
 
 /// Stops a queue or a job, resumes all, edits a job, or lets one of its pods finish.
 fn act_as_user(fleet: &mut Fleet, random: &mut Random) {
-    let jobs = Vec::from_iter(fleet.state.live_jobs().filter_map(|key| fleet.state.get(key)).cloned());
+    let jobs = Vec::from_iter(fleet.state.live_jobs().cloned());
     let Some(object) = jobs.get(random.index(jobs.len())) else { return };
     let command = match random.below(12) {
         0 => {

@@ -12,7 +12,7 @@ pub fn unfinished_jobs(state: &State) -> Vec<Key> {
         let job = state.get(key).and_then(|object| object.job());
         job.is_some_and(|job| !job.is_finished() && (!job.spec.suspend || job.is_live()))
     };
-    state.live_jobs().filter(unfinished).cloned().collect()
+    state.live_jobs().map(|job| &job.key).filter(unfinished).cloned().collect()
 }
 
 /// Returns members whose current incarnation is not ready; the hub may still consider an earlier one alive.

@@ -99,7 +99,7 @@ fn balance(state: &State, node: &Key, flavor: &str) -> Balance {
 }
 
 fn claimed(state: &State, queue: &Key, flavor: &str) -> u64 {
-    let jobs = state.live_jobs().filter_map(|key| state.get(key)).filter(|job| !job.is_share());
+    let jobs = state.live_jobs().filter(|job| !job.is_share());
     let attempts =
         jobs.flat_map(|job| state.attempts_of(job).map(move |(_, attempt)| (job, &attempt.assignment)));
     let own =

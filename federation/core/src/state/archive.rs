@@ -11,11 +11,12 @@
 use std::borrow::Borrow;
 use std::cmp::Ordering;
 use std::fmt::Debug;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use muster_model::{Key, Kind, Object, Revision, Uid, level, mutant};
 
-use super::{State, is_listed, list_start};
+use super::State;
 use crate::by_key::ByKey;
 
 /// Immutable storage of archived objects. It is dropped with the last state that refers to it.
@@ -119,7 +120,7 @@ impl State {
         for (key, before) in undone {
             view.archived.remove(key);
             match before {
-                Some(object) => view.objects.insert(ByKey(Arc::clone(object))),
+                Some(object) => view.objects.insert(object),
                 None => view.objects.remove(key),
             };
         }
@@ -156,6 +157,16 @@ impl State {
         self.release_contents(&object);
         self.archived.insert(Archived(Arc::new(Location { key: object.key.clone(), page, offset })));
     }
+}
+
+/// The keys from the start of a list on.
+fn list_start(kind: &Kind, namespace: Option<&str>, after: Option<&Key>) -> (Bound<Key>, Bound<Key>) {
+    let first = Key { kind: kind.clone(), namespace: namespace.unwrap_or_default().into(), name: "".into() };
+    (after.map_or(Bound::Included(first), |key| Bound::Excluded(key.clone())), Bound::Unbounded)
+}
+
+fn is_listed(key: &Key, kind: &Kind, namespace: Option<&str>) -> bool {
+    key.kind == *kind && namespace.is_none_or(|namespace| *namespace == *key.namespace)
 }
 
 /// Merges two sequences that are in key order.

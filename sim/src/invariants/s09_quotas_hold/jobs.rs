@@ -72,7 +72,7 @@ pub(super) fn check_drains(command: &Command, state: &State, found: &mut Vec<Vio
     if !changes_queue && !matches!(command, Command::SetActive(_)) {
         return;
     }
-    for job in state.live_jobs().filter_map(|key| state.get(key)) {
+    for job in state.live_jobs() {
         let runs_on = state.attempts_of(job).any(|(_, attempt)| !attempt.is_stopping());
         if runs_on && stop_of(state, job) == StopPolicy::HoldAndDrain {
             note(

@@ -76,11 +76,10 @@ fn effects(state: &State, book: Option<Arc<Object>>) -> PriceReview {
     let member = |name: Option<MemberName>| name.map(|name| name.to_string());
     let moved = moved_jobs(&before, &after, JOBS_MAX, now()).into_iter();
     let moved = moved.map(|it| MovedJob { job: name(&it.job), from: member(it.from), to: member(it.to) });
-    let over = state.live_jobs().filter_map(|job| {
-        let object = state.get(job)?;
+    let over = state.live_jobs().filter_map(|object| {
         let over = over_cap(&after, object, state.attempts_of(object))?;
         Some(JobOverCap {
-            job: name(job),
+            job: name(&object.key),
             cluster: over.member.to_string(),
             hourly: over.hourly.to_string(),
             max_hourly_cost: over.cap.to_string(),
@@ -125,7 +124,7 @@ fn current_prices(view: &View, book: &PriceBookSpec) -> Vec<CurrentPrice> {
 }
 
 fn repriced_jobs(state: &State, before: &View, after: &View) -> Vec<RepricedJob> {
-    let jobs = state.live_jobs().filter_map(|job| state.get(job));
+    let jobs = state.live_jobs();
     let rows = jobs.flat_map(|job| {
         repriced(before, after, state.attempts_of(job)).into_iter().map(|it| RepricedJob {
             job: name(&job.key),

@@ -55,7 +55,7 @@ impl Census {
     /// Counts the jobs of a state. O(unfinished jobs)
     pub fn of(state: &State) -> Census {
         let mut census = Census::default();
-        for object in state.live_jobs().filter_map(|key| state.get(key)) {
+        for object in state.live_jobs() {
             census.add(object);
         }
         census

@@ -77,7 +77,7 @@ fn objects(page: &mut Page, state: &State) {
         let name = format!("muster_objects_{}", kind.split('.').next().unwrap_or(kind));
         page.gauge(&name, "Objects of this kind.").set(state.count(&Kind::new(kind)));
     }
-    page.gauge("muster_jobs_unfinished", "Jobs that are not finished.").set(state.live_jobs().count());
+    page.gauge("muster_jobs_unfinished", "Jobs that are not finished.").set(state.live_job_count());
     let help = "Estimated memory of finished jobs and runs.";
     page.gauge("muster_finished_memory_bytes", help).set(state.finished_bytes());
     page.gauge("muster_archived_objects", "Finished jobs and runs on disk.").set(state.archived_count());

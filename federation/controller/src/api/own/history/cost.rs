@@ -32,8 +32,7 @@ pub async fn cost(call: &Call) -> Answered {
     // Live attempts belong to the period in which they end, so that consecutive periods add up.
     let counts_open = now < question.until;
     // Only the leader knows how idle the live attempts have been.
-    let needs_use =
-        counts_open && state.feature_level() >= level::GPU_USE && state.live_jobs().next().is_some();
+    let needs_use = counts_open && state.feature_level() >= level::GPU_USE && state.live_job_count() > 0;
     if needs_use && let Some(answered) = proxy_out::at_leader(call, &Bytes::new()).await {
         return answered;
     }
