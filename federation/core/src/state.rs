@@ -390,6 +390,9 @@ impl State {
     pub(crate) fn release_contents(&mut self, old: &Object) {
         self.texts.release(&old.document.body);
         self.texts.release(&old.document.metadata);
+        if let Some(creator) = &old.meta.creator.0 {
+            self.texts.release(&creator.0);
+        }
         match &old.status {
             Status::Job(job) => {
                 self.specs.release(&job.spec);
@@ -412,6 +415,9 @@ impl State {
             metadata: self.texts.share(&object.document.metadata),
             body: self.texts.share(&object.document.body),
         };
+        if let Some(creator) = &mut object.meta.creator.0 {
+            creator.0 = self.texts.share(&creator.0);
+        }
         match &mut object.status {
             Status::Job(job) => {
                 job.spec = self.specs.share(&job.spec);

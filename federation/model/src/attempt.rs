@@ -198,18 +198,12 @@ pub struct PodCounts {
 }
 
 /// Failures of an Indexed job with a backoff limit per index.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct IndexFailures {
     /// Indexes that failed for good, as `0-3,7`.
     pub failed: Arc<str>,
     /// The other indexes with counted failures, grouped by count: `1:0-3,7;2:5`.
     pub counts: Arc<str>,
-}
-
-impl Default for IndexFailures {
-    fn default() -> IndexFailures {
-        IndexFailures { failed: "".into(), counts: "".into() }
-    }
 }
 
 /// A member's report on one attempt.

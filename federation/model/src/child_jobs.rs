@@ -117,7 +117,7 @@ pub struct PodNetwork {
 }
 
 /// The additional status of a job with child jobs.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ChildProgress {
     /// How often all child jobs were restarted. For a spread job and its shares: the container restarts of live pods.
     pub restarts: u32,
@@ -127,12 +127,6 @@ pub struct ChildProgress {
     pub ready: Arc<str>,
     /// Child jobs with pods that are not over.
     pub active: Arc<str>,
-}
-
-impl Default for ChildProgress {
-    fn default() -> ChildProgress {
-        ChildProgress { restarts: 0, counted_restarts: 0, ready: "".into(), active: "".into() }
-    }
 }
 
 /// Skips the default value, so that state digests of versions without child jobs stay valid.

@@ -61,7 +61,7 @@ pub enum Spec {
     Notifier(Arc<crate::NotifierSpec>),
 }
 
-/// An object's typed state by kind: its parsed spec and its status.
+/// An object's typed state by kind: its parsed spec and its status. Large variants are boxed, because every job pays for the largest.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Status {
     /// A kind that the core does not look into.
@@ -83,9 +83,9 @@ pub enum Status {
     /// One attempt of a job; made by apply, without a document.
     Run(Box<Run>),
     /// A join token.
-    JoinToken(JoinTokenSpec),
+    JoinToken(Box<JoinTokenSpec>),
     /// A bearer token.
-    Credential(CredentialSpec),
+    Credential(Box<CredentialSpec>),
     /// A burst pool.
     BurstPool(Box<BurstPool>),
     /// An injected fault; made by apply, without a document.

@@ -123,7 +123,7 @@ impl Packing<'_> {
         }
         // A job with a deadline cannot wait for a busy member. Its offer shows that the pool's price is due.
         let homeless = demand.is_paced() || !self.has_home(&demand);
-        for position in class.jobs.keys() {
+        for position in class.jobs.keys().map(|position| &**position) {
             let spread = self.view.spread_job(&position.job).and_then(|object| object.job());
             if spread.is_some_and(Job::is_live) && demand.options.spread == Some(SpreadOver::Cluster) {
                 return;

@@ -268,8 +268,8 @@ impl Step<'_> {
             Spec::Placement(spec) => Status::Placement(Arc::clone(spec)),
             Spec::Dataset(spec) => Status::Dataset(Arc::new(Dataset::new(spec))),
             Spec::PriceBook(spec) => Status::PriceBook(Arc::clone(spec)),
-            Spec::JoinToken(spec) => Status::JoinToken(spec.clone()),
-            Spec::Credential(spec) => Status::Credential(spec.clone()),
+            Spec::JoinToken(spec) => Status::JoinToken(Box::new(spec.clone())),
+            Spec::Credential(spec) => Status::Credential(Box::new(spec.clone())),
             Spec::BurstPool(spec) => Status::BurstPool(Box::new(BurstPool::new(spec))),
             Spec::GameDay(spec) => Status::GameDay(Box::new(GameDay {
                 spec: Arc::clone(spec),

@@ -15,7 +15,7 @@ use muster_model::{
 };
 
 use super::lanes::Lanes;
-use super::position::{ClassId, Position};
+use super::position::{ByJob, ClassId, Position};
 
 /// The run time bound of a job without a deadline.
 const NEVER: DurationMs = DurationMs(u64::MAX);
@@ -27,7 +27,7 @@ const LONGEST: DurationMs = DurationMs::from_secs(1 << 30);
 pub struct Class {
     pub namespace: Arc<str>,
     pub spec: Arc<JobSpec>,
-    pub jobs: BTreeMap<Position, Uid>,
+    pub jobs: BTreeMap<Arc<Position>, Uid>,
     /// A hash of the namespace and of the parts of the spec that decide about quota and room. With it and `is_independent`, a round
     /// skips a class without loading its spec from memory.
     pub request: ClassId,
@@ -64,7 +64,6 @@ pub struct Bucket {
 /// A job that waits.
 #[derive(Clone, Debug)]
 struct Waiting {
-    position: Position,
     class: Slot,
     uid: Uid,
 }
@@ -84,8 +83,8 @@ enum Slot {
 #[derive(Clone, Debug, Default)]
 pub struct Queue {
     pub lanes: Lanes,
-    waiting: BTreeMap<Key, Waiting>,
-    order: BTreeSet<Position>,
+    waiting: BTreeMap<ByJob, Waiting>,
+    order: BTreeSet<Arc<Position>>,
     /// The number of jobs by kind and namespace, under a key without a name.
     counts: BTreeMap<Key, u64>,
     classes: BTreeMap<ClassId, Class>,
@@ -115,21 +114,30 @@ impl Queue {
     ) {
         self.remove(key);
         *self.counts.entry(group_of(key)).or_default() += 1;
+        let position = Arc::new(Position::of(key, job));
         let class = match held_by {
             Some(member) => Slot::Held(member.clone()),
             None if job.workload.as_ref().is_some_and(|workload| workload.is_paused()) => Slot::Paused,
-            None => Slot::Class(self.enter_class(Class::of(key, uid, job, spec))),
+            None => Slot::Class(self.enter_class(&position, uid, job, spec)),
         };
-        let position = Position::of(key, job);
-        self.order.insert(position.clone());
-        self.waiting.insert(key.clone(), Waiting { position, class, uid });
+        self.order.insert(Arc::clone(&position));
+        self.waiting.insert(ByJob(position), Waiting { class, uid });
     }
 
-    fn enter_class(&mut self, new: Class) -> ClassId {
-        let id = ClassId::of(&(&new.namespace, &new.spec, &new.lane));
+    fn enter_class(&mut self, position: &Arc<Position>, uid: Uid, job: &Job, spec: Arc<JobSpec>) -> ClassId {
+        let key = &position.job;
+        let id = ClassId::of(&(&key.namespace, &spec, InLane::of(key, uid, job)));
+        // Most jobs of a long queue join a class behind its first job, which changes no index.
+        if let Some(class) = self.classes.get_mut(&id)
+            && class.lane.is_none()
+            && class.first().is_some_and(|first| *first < **position)
+        {
+            class.jobs.insert(Arc::clone(position), uid);
+            return id;
+        }
         self.change(id, |class| {
-            let Some(mut class) = class else { return Some(new) };
-            class.jobs.extend(new.jobs);
+            let Some(mut class) = class else { return Some(Class::of(key, uid, job, spec)) };
+            class.jobs.insert(Arc::clone(position), uid);
             class.is_open |= class.lane.is_some();
             Some(class)
         });
@@ -138,7 +146,7 @@ impl Queue {
 
     /// Takes a job out, if it is there.
     pub fn remove(&mut self, key: &Key) {
-        let Some(Waiting { position, class, .. }) = self.waiting.remove(key) else { return };
+        let Some((ByJob(position), Waiting { class, .. })) = self.waiting.remove_entry(key) else { return };
         self.order.remove(&position);
         match self.counts.get_mut(&group_of(key)) {
             Some(count) if *count > 1 => *count -= 1,
@@ -245,7 +253,7 @@ impl Queue {
 
     /// Returns a waiting job's sort key.
     pub fn position(&self, key: &Key) -> Option<&Position> {
-        self.waiting.get(key).map(|waiting| &waiting.position)
+        self.waiting.get_key_value(key).map(|(position, _)| &*position.0)
     }
 
     /// Marks a class as tried without success.
@@ -350,8 +358,7 @@ impl Queue {
 
     /// A job's number in the queue, from 1. O(jobs ahead).
     pub fn number(&self, key: &Key) -> Option<u64> {
-        let waiting = self.waiting.get(key)?;
-        Some(self.order.range(..&waiting.position).count() as u64 + 1)
+        Some(self.order.range::<Position, _>(..self.position(key)?).count() as u64 + 1)
     }
 }
 
@@ -377,15 +384,22 @@ impl Bucket {
     }
 }
 
-impl Class {
-    /// Creates the class of one job that waits under `spec`.
-    pub fn of(key: &Key, uid: Uid, job: &Job, spec: Arc<JobSpec>) -> Class {
-        let lane = job.workload.as_ref().map(|workload| InLane {
+impl InLane {
+    fn of(key: &Key, uid: Uid, job: &Job) -> Option<InLane> {
+        job.workload.as_ref().map(|workload| InLane {
             queue: Key::local_queue(&key.namespace, &workload.queue),
             never_preempts: workload.never_preempts,
             history_of: workload.history.as_ref().map(|_| uid),
-        });
-        let (namespace, jobs) = (Arc::clone(&key.namespace), BTreeMap::from([(Position::of(key, job), uid)]));
+        })
+    }
+}
+
+impl Class {
+    /// Creates the class of one job that waits under `spec`.
+    pub fn of(key: &Key, uid: Uid, job: &Job, spec: Arc<JobSpec>) -> Class {
+        let lane = InLane::of(key, uid, job);
+        let namespace = Arc::clone(&key.namespace);
+        let jobs = BTreeMap::from([(Arc::new(Position::of(key, job)), uid)]);
         let JobSpec { pod_sets, gpu_model, placement, tolerations, constraints, .. } = &*spec;
         Class {
             request: ClassId::of(&(&namespace, pod_sets, gpu_model, placement, tolerations, constraints)),
@@ -402,12 +416,12 @@ impl Class {
 
     /// Returns the job behind the one at this position.
     pub fn after(&self, position: &Position) -> Option<&Position> {
-        self.jobs.range(position..).map(|(next, _)| next).find(|next| *next != position)
+        self.jobs.range::<Position, _>(position..).map(|(next, _)| &**next).find(|next| *next != position)
     }
 
     /// The next of its jobs.
     pub fn first(&self) -> Option<&Position> {
-        self.jobs.keys().next()
+        self.jobs.keys().next().map(|first| &**first)
     }
 }
 

@@ -53,8 +53,8 @@ fn status(spec: &Spec, old: Option<&Status>, now: TimeMs) -> Status {
         }
         (Spec::Dataset(spec), _) => Status::Dataset(Arc::new(Dataset::new(spec))),
         (Spec::PriceBook(spec), _) => Status::PriceBook(Arc::clone(spec)),
-        (Spec::JoinToken(spec), _) => Status::JoinToken(spec.clone()),
-        (Spec::Credential(spec), _) => Status::Credential(spec.clone()),
+        (Spec::JoinToken(spec), _) => Status::JoinToken(Box::new(spec.clone())),
+        (Spec::Credential(spec), _) => Status::Credential(Box::new(spec.clone())),
         (Spec::GameDay(spec), old) => {
             let status = match old {
                 Some(Status::GameDay(day)) => day.status.clone(),
