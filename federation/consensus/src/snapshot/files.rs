@@ -23,6 +23,9 @@ use bytes::Bytes;
 use super::{CHUNK_BYTES, ContentHash, SnapshotContent, SnapshotStore, SnapshotWriter};
 use crate::store_error::StoreError;
 
+/// The bytes between two syncs of a snapshot. The log's fsync can wait behind one, and heartbeats wait behind that.
+const SYNC_BYTES: u64 = 4 << 20;
+
 /// Content in a folder.
 #[derive(Debug)]
 pub struct SnapshotFiles {
@@ -170,7 +173,11 @@ impl SnapshotWriter for FileWriter {
     fn append(&mut self, chunk: &[u8]) -> Result<(), StoreError> {
         self.file.write_all(chunk).map_err(|e| StoreError::io(self.path.display(), "write", e))?;
         self.digest.0.update(chunk);
+        let before = self.written_bytes;
         self.written_bytes += chunk.len() as u64;
+        if before / SYNC_BYTES != self.written_bytes / SYNC_BYTES {
+            self.file.sync_data().map_err(|e| StoreError::io(self.path.display(), "fsync", e))?;
+        }
         Ok(())
     }
 
