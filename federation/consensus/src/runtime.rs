@@ -83,6 +83,7 @@ struct Loop<L: LogStore, M: StateMachine> {
     gauges: Arc<Gauges>,
     waiters: Waiters<M::Answer>,
     status: watch::Sender<RuntimeStatus>,
+    roles: watch::Sender<RuntimeStatus>,
     written: (Sender<SnapshotWritten>, Receiver<SnapshotWritten>),
     next_tick: Instant,
     /// Set when a shutdown was asked for: the moment at which it stops waiting for a successor.
@@ -120,9 +121,10 @@ impl Runtime {
             turns: 0,
             busy_us: 0,
         });
+        let roles = watch::Sender::new(watcher.borrow().clone());
         let (ended, stopped) = oneshot::channel();
         let gauges = Arc::new(Gauges::new(&config));
-        let handle = Handle::new(sender, gauges.clone(), watcher);
+        let handle = Handle::new(sender, gauges.clone(), watcher, roles.subscribe());
         let next_tick = Instant::now() + config.tick;
         let this = Loop {
             driver,
@@ -132,6 +134,7 @@ impl Runtime {
             gauges,
             waiters: Waiters::default(),
             status,
+            roles,
             written: mpsc::channel(),
             next_tick,
             leave_at: None,
@@ -156,6 +159,7 @@ impl<L: LogStore, M: StateMachine> Loop<L, M> {
         self.driver.stop(&mut effects);
         self.waiters.answer(effects.answers);
         self.status.send_modify(|status| status.running = false);
+        self.roles.send_replace(self.status.borrow().clone());
         // The caller may reopen the folder as soon as it is notified.
         drop(self);
         let _ = ended.send(result);
@@ -256,6 +260,9 @@ impl<L: LogStore, M: StateMachine> Loop<L, M> {
             status.turns += 1;
             status.busy_us += busy_us;
         });
+        if events.iter().any(|event| matches!(event, Event::PositionChanged { .. })) {
+            self.roles.send_replace(self.status.borrow().clone());
+        }
     }
 
     fn start_job(&self, effects: Effects<L, M>) {

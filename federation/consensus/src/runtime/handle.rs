@@ -18,6 +18,7 @@ pub struct Handle<A> {
     inbox: Sender<Request<A>>,
     gauges: Arc<Gauges>,
     status: watch::Receiver<RuntimeStatus>,
+    roles: watch::Receiver<RuntimeStatus>,
 }
 
 /// Reports when and why a driver's thread has ended. By then its store is closed.
@@ -70,7 +71,12 @@ impl Gauges {
 
 impl<A> Clone for Handle<A> {
     fn clone(&self) -> Self {
-        Self { inbox: self.inbox.clone(), gauges: self.gauges.clone(), status: self.status.clone() }
+        Self {
+            inbox: self.inbox.clone(),
+            gauges: self.gauges.clone(),
+            status: self.status.clone(),
+            roles: self.roles.clone(),
+        }
     }
 }
 
@@ -79,8 +85,15 @@ impl<A> Handle<A> {
         inbox: Sender<Request<A>>,
         gauges: Arc<Gauges>,
         status: watch::Receiver<RuntimeStatus>,
+        roles: watch::Receiver<RuntimeStatus>,
     ) -> Self {
-        Self { inbox, gauges, status }
+        Self { inbox, gauges, status, roles }
+    }
+
+    /// Subscribes to the status at each change of role, term or leader, and at the end. [`Handle::status`] wakes its
+    /// subscribers in every turn.
+    pub fn roles(&self) -> watch::Receiver<RuntimeStatus> {
+        self.roles.clone()
     }
 
     /// Proposes an entry and waits for the outcome. Cancelling the wait does not withdraw the proposal.

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::JoinHandle;
+use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, oneshot, watch};
@@ -18,6 +19,9 @@ use super::verify::{self, Verdict};
 
 /// Maximum queued batches. A full queue blocks the consensus thread: the log would fill the disk just as fast.
 const QUEUE_MAX: usize = 4_096;
+/// The writer waits this long for more items if it has few. A write for each batch of entries would cost more than its records.
+const LINGER: Duration = Duration::from_millis(10);
+const FEW_ITEMS: usize = 256;
 
 /// Why history cannot answer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -272,9 +276,11 @@ fn failed(error: io::Error) -> HistoryError {
 
 /// Processes queued work until all senders are dropped, then syncs.
 fn write(queue: &Receiver<Work>, shared: &Shared, told: &watch::Sender<u64>) {
-    while let Ok(work) = queue.recv() {
-        if let Err(error) = step(work, shared, told) {
-            shared.fail(&error);
+    while let Ok(first) = queue.recv() {
+        for work in gather(first, queue) {
+            if let Err(error) = step(work, shared, told) {
+                shared.fail(&error);
+            }
         }
     }
     if shared.failed.read().is_none()
@@ -283,6 +289,26 @@ fn write(queue: &Receiver<Work>, shared: &Shared, told: &watch::Sender<u64>) {
     {
         shared.fail(&error);
     }
+}
+
+/// Returns the queued work, with consecutive items joined.
+fn gather(first: Work, queue: &Receiver<Work>) -> Vec<Work> {
+    if matches!(&first, Work::Items { items, .. } if items.len() < FEW_ITEMS) {
+        std::thread::sleep(LINGER);
+    }
+    let mut all = vec![first];
+    for work in queue.try_iter().take(QUEUE_MAX) {
+        match (all.last_mut(), work) {
+            (Some(Work::Items { items, revision }), Work::Items { items: more, revision: newer })
+                if items.len() < FEW_ITEMS =>
+            {
+                items.extend(more);
+                *revision = newer;
+            }
+            (_, work) => all.push(work),
+        }
+    }
+    all
 }
 
 fn step(work: Work, shared: &Shared, told: &watch::Sender<u64>) -> io::Result<()> {

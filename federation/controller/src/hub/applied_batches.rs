@@ -54,17 +54,28 @@ struct Shared {
 struct Queue {
     batches: VecDeque<AppliedBatch>,
     events: usize,
+    is_paused: bool,
 }
 
 impl BatchSender {
     /// Queues a batch without blocking.
     pub fn send(&self, batches: AppliedBatch) {
-        self.0.queue.lock().push(batches);
+        let mut queue = self.0.queue.lock();
+        if queue.is_paused {
+            return;
+        }
+        queue.push(batches);
+        drop(queue);
         self.0.news.notify_one();
     }
 }
 
 impl BatchReceiver {
+    /// Sets whether new batches are dropped. A follower needs none, and each would wake one of its threads.
+    pub fn set_paused(&self, is_paused: bool) {
+        self.0.queue.lock().is_paused = is_paused;
+    }
+
     /// Waits for the next batch.
     pub async fn recv(&mut self) -> AppliedBatch {
         loop {

@@ -227,7 +227,7 @@ impl Hub {
     async fn propose_at(&self, leader: ReplicaId, command: &Command, deadline: Instant) -> Attempt {
         let entry = log::encode_entry(&Entry { time: now(), command: command.clone() });
         // A stalled leader neither answers nor closes the connection; a leader that only handed over still answers.
-        let mut status = self.inner.status.clone();
+        let mut status = self.inner.handle.roles();
         let lost = async {
             let other = status.wait_for(|status| status.replica.leader.is_some_and(|other| other != leader));
             // After a leader change or the deadline, wait only a little longer.

@@ -102,7 +102,7 @@ struct Reign {
 /// Starts the task.
 pub fn start(parts: LeaderParts, cancel: CancellationToken) -> LeaderInbox {
     let (sender, inbox) = mpsc::channel(INBOX_MAX);
-    let status = parts.hub.status();
+    let status = parts.hub.consensus().roles();
     let ended = mpsc::unbounded_channel();
     let (proposals, queue) = mpsc::unbounded_channel();
     tokio::spawn(propose_in_order(parts.hub.clone(), queue, ended.0.clone()));
@@ -128,6 +128,8 @@ impl Task {
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut looks = tokio::time::interval(FACTS);
         looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        self.parts.batches.set_paused(true);
+        self.follow_role();
         loop {
             tokio::select! {
                 () = cancel.cancelled() => break,
@@ -162,6 +164,8 @@ impl Task {
     }
 
     fn step_up(&mut self, term: u64) {
+        // Batches must flow before the view is read, so that none is missing after it.
+        self.parts.batches.set_paused(false);
         let view = self.parts.hub.view().borrow().clone();
         self.parts.mirrors.reset(term);
         let state = Arc::new(view.state);
@@ -176,6 +180,7 @@ impl Task {
     }
 
     fn step_down(&mut self) {
+        self.parts.batches.set_paused(true);
         self.parts.prober.stop();
         if let Some(reign) = self.leader.take() {
             tracing::info!(term = reign.term, "leads no more");

@@ -79,7 +79,7 @@ impl Runner {
 
     /// Runs until it is cancelled.
     pub async fn run(self, cancel: CancellationToken) {
-        let mut status = self.0.hub.status();
+        let mut status = self.0.hub.consensus().roles();
         loop {
             if let Some(term) = self.0.hub.leads() {
                 let reign = CancellationToken::child_token(&cancel);
@@ -103,7 +103,7 @@ impl Runner {
             began: Instant::now(),
             runs: JoinSet::new(),
         };
-        let (mut status, mut moved) = (hub.status(), hub.moved(&Kind::new(kinds::BURST_POOL)));
+        let (mut status, mut moved) = (hub.consensus().roles(), hub.moved(&Kind::new(kinds::BURST_POOL)));
         let is_over = || hub.leads() != Some(term);
         let mut next = RunInput::Begin;
         while !is_over() {

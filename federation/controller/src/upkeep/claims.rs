@@ -65,10 +65,8 @@ impl WaitingJobs {
             let kind = Kind::new(kind);
             match self.revision.and_then(|after| hub.changes(&kind, after, usize::MAX).ok()) {
                 Some(changes) => {
-                    let keys = changes.iter().map(|change| &change.key);
-                    self.keys.extend(
-                        keys.filter(|key| state.get(key).is_some_and(|object| waits(object))).cloned(),
-                    );
+                    let jobs = changes.iter().filter_map(|change| change.new.as_ref());
+                    self.keys.extend(jobs.filter(|object| waits(object)).map(|object| object.key.clone()));
                 }
                 None => {
                     let jobs = state.list(&kind, None, None).filter(|object| waits(object));

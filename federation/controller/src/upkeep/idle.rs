@@ -27,7 +27,7 @@ const MANAGER: &str = "muster-idle";
 
 /// Runs the tracker in each term that this replica leads.
 pub async fn reclaim_idle(hub: Hub) {
-    let mut status = hub.status();
+    let mut status = hub.consensus().roles();
     while status.wait_for(|status| status.replica.role == Role::Leader).await.is_ok() {
         if let Some(term) = hub.leads() {
             track(&hub, term).await;

@@ -23,7 +23,7 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Runs the reconcilers in each term that this replica leads.
 pub async fn reconcile(hub: Hub) {
-    let mut status = hub.status();
+    let mut status = hub.consensus().roles();
     while status.wait_for(|status| status.replica.role == Role::Leader).await.is_ok() {
         if let Some(term) = hub.leads() {
             drive(&hub, term).await;

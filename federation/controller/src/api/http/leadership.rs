@@ -1,6 +1,4 @@
 //! Publishes whether this replica runs and leads, only on change. Every open watch waits on this.
-//!
-//! Consensus publishes its figures many times a second; thousands of watches must not wake each time.
 
 use muster_consensus::{Role, RuntimeStatus};
 use tokio::sync::watch;
@@ -24,7 +22,7 @@ impl Leadership {
 
     /// Tracks a hub's status until it stops or all receivers are dropped.
     pub fn follow(hub: &Hub) -> watch::Receiver<Leadership> {
-        let mut status = hub.status();
+        let mut status = hub.consensus().roles();
         let (sender, receiver) = watch::channel(Leadership::of(&status.borrow()));
         tokio::spawn(async move {
             while !sender.is_closed() && status.changed().await.is_ok() {
