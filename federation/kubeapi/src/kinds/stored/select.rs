@@ -3,8 +3,10 @@
 use std::borrow::Cow;
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
-use muster_model::{Object, Status};
+use memchr::memmem::Finder;
+use muster_model::{NAME_MARK, Object, Status, UID_MARK};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -58,8 +60,36 @@ fn selects_labels(object: &Object, selector: &LabelSelector) -> bool {
     if selector.is_empty() {
         return true;
     }
+    if let Some(pairs) = label_pairs(object) {
+        return selector.matches(|key| label_in(&pairs, key));
+    }
     let labels = labels(object);
     selector.matches(|key| labels.get(key).map(String::as_str))
+}
+
+/// Returns a job's labels as `"key":"value",...` without parsing its metadata, because a selector may look at a million jobs.
+/// Valid labels contain no comma, quote, brace or backslash. Returns `None` if the labels cannot be found this way.
+fn label_pairs(object: &Object) -> Option<Cow<'_, str>> {
+    static START: LazyLock<Finder<'_>> = LazyLock::new(|| Finder::new(r#""labels":{"#));
+    // The names of other kinds may contain punctuation, which a mark would then hide.
+    if !matches!(object.status, Status::Job(_)) {
+        return None;
+    }
+    let metadata = &*object.document.metadata;
+    let start = START.find(metadata.as_bytes())? + START.needle().len();
+    let (pairs, _) = metadata[start..].split_once('}')?;
+    if !pairs.contains(NAME_MARK) && !pairs.contains(UID_MARK) {
+        return Some(Cow::Borrowed(pairs));
+    }
+    let mut text = String::with_capacity(pairs.len() + 128);
+    json::fragment(&mut text, pairs, &object.key.name, &object.meta.uid.to_string());
+    Some(Cow::Owned(text))
+}
+
+fn label_in<'a>(pairs: &'a str, key: &str) -> Option<&'a str> {
+    pairs
+        .split(',')
+        .find_map(|pair| pair.strip_prefix('"')?.strip_prefix(key)?.strip_prefix("\":\"")?.strip_suffix('"'))
 }
 
 fn selects_fields(kind: &StoredKind, object: &Object, selector: &FieldSelector) -> bool {

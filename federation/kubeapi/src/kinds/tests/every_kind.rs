@@ -92,6 +92,24 @@ fn metadata_is_shown_whole() {
 }
 
 #[test]
+fn labels_match_whichever_part_of_them_the_name_replaces() {
+    let metadata =
+        r#""annotations":{"x":"{\"labels\":{\"b\":\"1\"}}"},"labels":{"a":"","app":"train","z":"app"}"#;
+    for name in ["train", "app", "a", "labels", "b", "other"] {
+        let mut job = object(&job::KIND, samples::JOB);
+        job.key.name = name.into();
+        job.document = Document::new(metadata, "", name, &job.meta.uid.to_string());
+        for (selector, want) in
+            [("app=train,z=app,a=", true), ("ap", false), ("train", false), ("b=1", false)]
+        {
+            let by_labels = LabelSelector::parse(selector).unwrap();
+            let is_selected = crate::kinds::selects(&job::KIND, &job, &by_labels, &FieldSelector::default());
+            assert_eq!(is_selected, want, "{selector} for the name {name}");
+        }
+    }
+}
+
+#[test]
 fn selectors_look_at_no_more_than_they_need() {
     let selects = |kind: &StoredKind, object: &Object, labels: &str, fields: &str| {
         let labels = LabelSelector::parse(labels).unwrap();
