@@ -1,5 +1,7 @@
 //! The state of one stored job: `muster why`, `muster wait` and `muster declare-lost`.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -115,4 +117,12 @@ pub struct DeclaredLost {
     pub released: usize,
     /// The number of attempts that continue.
     pub remaining: usize,
+}
+
+/// The number of Jobs.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct JobCounts {
+    /// The counts by the word in the column `STATUS`.
+    pub by_status: BTreeMap<String, u64>,
 }

@@ -24,7 +24,7 @@ use crate::gpu_use::{JobUseDetail, UseList, UseQuery};
 use crate::history::{EventList, EventsQuery, SegmentList, SegmentQuery, SegmentsQuery};
 use crate::idle::{IdleList, IdleQuery, PostponeRequest, Postponement};
 use crate::job_table::{JobDetail, JobRows, JobRowsQuery, JobTable, JobTableQuery};
-use crate::jobs::{AttemptQuery, DeclaredLost, Explanation, JobQuery};
+use crate::jobs::{AttemptQuery, DeclaredLost, Explanation, JobCounts, JobQuery};
 use crate::keys::{Authorities, ReplicaIdentity, RotateAuthority, RotateSecrets, RotationStep, SealingKeys};
 use crate::members::{DrainRequest, JoinToken, JoinTokenRequest, Top};
 use crate::openapi::Document;
@@ -103,6 +103,8 @@ routes! {
     QUOTAS: GET "/muster/v1/quotas", NamespaceQuery, () => OK QuotaTrees;
     /// Lists the members with their GPUs and running jobs. A namespace limits the jobs and their price.
     TOP: GET "/muster/v1/top", NamespaceQuery, () => OK Top;
+    /// Counts the Jobs of a namespace, or of all.
+    JOB_COUNTS: GET "/muster/v1/job-counts", NamespaceQuery, () => OK JobCounts;
     /// Sums the cost of attempts.
     COST: GET "/muster/v1/cost", CostQuery, () => OK CostReport;
     /// Shows the effects of a PriceBook without storing it, or those of the stored prices if there is no body.

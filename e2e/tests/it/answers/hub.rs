@@ -41,6 +41,7 @@ async fn show_replicas(recorder: &mut Recorder) {
     recorder.wait_for_verb("status", |status| is_whole(&status["hub"]) && has_lease(status)).await;
     recorder.wait_for_route("replica", |replica| replica["leader"].is_string() && knows_clock(replica)).await;
     recorder.get("replica/identity").await;
+    recorder.get("job-counts").await;
 
     let is_agreed = |upgrade: &Value| upgrade["possibleLevel"] == upgrade["featureLevel"];
     recorder.wait_for_route("upgrade", is_agreed).await;

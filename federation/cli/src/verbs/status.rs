@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
-use http::Method;
+use http::{Method, StatusCode};
+use muster_api::common::NamespaceQuery;
 use muster_api::members::{MemberUsage, Top};
 use muster_api::replicas::ReplicaList;
 use muster_api::routes;
@@ -70,13 +71,26 @@ async fn clusters(api: &Api) -> Result<Vec<Value>, Failure> {
     Ok(list["items"].as_array_mut().map(std::mem::take).unwrap_or_default())
 }
 
-/// Counts jobs by `STATUS`. A Table has the hub's own wording and is much smaller than the objects.
+/// Counts jobs by `STATUS`: those of all namespaces if the user may list them, and else those of the own.
 async fn jobs(api: &Api, is_of_one_namespace: bool) -> Result<BTreeMap<String, u64>, Failure> {
+    let own = Some(api.namespace.clone());
+    let scopes = if is_of_one_namespace { vec![own] } else { vec![None, own] };
+    for namespace in scopes {
+        let response = api.call(&routes::JOB_COUNTS).query(NamespaceQuery { namespace }).send().await?;
+        if !matches!(response.reply.status, StatusCode::FORBIDDEN | StatusCode::NOT_FOUND) {
+            return Ok(response.answer()?.by_status.clone());
+        }
+    }
+    listed_jobs(api, is_of_one_namespace).await
+}
+
+/// Counts the rows of a Table, for a hub that is too old to count.
+async fn listed_jobs(api: &Api, is_of_one_namespace: bool) -> Result<BTreeMap<String, u64>, Failure> {
     let own =
         format!("/apis/batch/v1/namespaces/{}/jobs?includeObject=None", super::url::escape(&api.namespace));
     let first = if is_of_one_namespace { own.as_str() } else { "/apis/batch/v1/jobs?includeObject=None" };
     let mut reply = api.request_as(Method::GET, first, ACCEPT, None).await?;
-    if reply.status == http::StatusCode::FORBIDDEN && !is_of_one_namespace {
+    if reply.status == StatusCode::FORBIDDEN && !is_of_one_namespace {
         // A team's member sees the jobs of the own namespace.
         reply = api.request_as(Method::GET, &own, ACCEPT, None).await?;
     }

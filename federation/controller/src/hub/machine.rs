@@ -20,7 +20,7 @@ use tokio::sync::watch;
 
 use super::applied_batches::{self, AppliedBatch, BatchReceiver, BatchSender};
 use super::archive::Archive;
-use super::meters::Meters;
+use super::meters::{JobCounts, Meters};
 use super::watch_cache::WatchCache;
 use crate::history::{Heads, History, Item, items_of};
 
@@ -170,12 +170,15 @@ impl StateMachine for HubMachine {
     }
 
     fn restore(&mut self, index: u64, reader: &mut dyn Read) -> Result<(), MachineError> {
+        // Jobs are counted as they are read, because some go straight to the archive.
+        let mut job_counts = JobCounts::default();
         self.state = log::SnapshotReader::open(reader)?.read_all(|header, objects| {
+            let objects = objects.inspect(|object| job_counts.add(object));
             State::restore_with(header, objects, |state| self.archive.trim(state))
         })??;
         self.events.clear();
         self.emitted.clear();
-        self.meters.restored(&self.state);
+        self.meters.restored(&self.state, job_counts);
         self.history.restored(heads_of(&self.state));
         self.watch_cache.reset(self.state.revision());
         self.publish(index, None);

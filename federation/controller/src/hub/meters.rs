@@ -2,12 +2,13 @@
 //!
 //! ```text
 //!  router  --> requests
-//!  machine --> census of unfinished jobs (every entry)
+//!  machine --> counts of all jobs, census of unfinished jobs (every entry)
 //!          --> tally of the fleet's events (only entries that this replica committed as the leader)
 //! ```
 
 mod census;
 mod histogram;
+mod job_counts;
 mod tally;
 
 use std::collections::BTreeMap;
@@ -24,6 +25,7 @@ use tokio::sync::watch;
 use self::census::Census;
 pub use self::census::{JobGroup, JobState, JobSums};
 pub use self::histogram::Histogram;
+pub use self::job_counts::{Counted, JobCounts};
 pub use self::tally::{Tally, TeamTally};
 
 /// The methods that get series of their own. Clients can send any word.
@@ -35,6 +37,7 @@ pub struct Meters {
     status: OnceLock<watch::Receiver<RuntimeStatus>>,
     requests: Mutex<BTreeMap<&'static str, Requests>>,
     census: Mutex<Census>,
+    job_counts: Mutex<JobCounts>,
     tally: Mutex<Tally>,
 }
 
@@ -66,6 +69,11 @@ impl Meters {
         self.census.lock().sums()
     }
 
+    /// Returns the counts of all jobs. O(namespaces)
+    pub fn job_counts(&self) -> JobCounts {
+        self.job_counts.lock().clone()
+    }
+
     /// Returns the events that were counted here.
     pub fn tally(&self) -> Tally {
         self.tally.lock().clone()
@@ -79,6 +87,7 @@ impl Meters {
     /// Records an entry of `term` that was proposed at `proposed`, and that led to `state`.
     pub(super) fn applied(&self, term: u64, proposed: TimeMs, events: &[Event], state: &State) {
         self.census.lock().update(events);
+        self.job_counts.lock().update(events);
         let mut tally = self.tally.lock();
         // Only one process ever leads a term, so neither a follower nor a replay counts an entry again.
         if self.leads(term) || mutant!(every_replica_counts_events) {
@@ -89,7 +98,8 @@ impl Meters {
     }
 
     /// Counts the jobs of a state that comes from a snapshot.
-    pub(super) fn restored(&self, state: &State) {
+    pub(super) fn restored(&self, state: &State, job_counts: JobCounts) {
+        *self.job_counts.lock() = job_counts;
         let census = Census::of(state);
         *self.census.lock() = census;
     }

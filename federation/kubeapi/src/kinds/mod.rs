@@ -79,7 +79,7 @@ pub use stored::written_status::written_status;
 pub use strict::strict_errors;
 pub use system::namespace::default_namespace;
 pub use template::{PROCESS_MEMBERS, Reference, SecretUse, references, secret_uses};
-pub use work::job::{status as job_state, unused_column};
+pub use work::job::{status as job_state, status_column, unused_column};
 pub use work::{cron_job, leader_worker_set};
 
 pub use crate::quantity;

@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use muster_api::common::NamespaceQuery;
+use muster_api::jobs::JobCounts;
 use muster_api::members::{GpuUsage, MemberUsage, TeamUsage, Top, Usage};
 use muster_api::queues::{Queue, QueueQuery, WaitingJob};
 use muster_api::routes;
 use muster_core::{GpuStates, State};
-use muster_kubeapi::access::Visibility;
+use muster_kubeapi::access::{Action, Visibility};
 use muster_model::{
-    Availability, FleetUse, JobPhase, Key, Kind, MemberName, MicroUsd, Object, Readiness, kinds, level,
+    Availability, FleetUse, Key, Kind, MemberName, MicroUsd, Object, Readiness, kinds, level,
 };
 
 use super::gpu_counts::gpu_counts;
@@ -22,6 +23,7 @@ use crate::api::http::call::Call;
 use crate::api::http::respond::{self, Answered};
 use crate::api::http::{proxy_out, query, refusal};
 use crate::api::objects::lost;
+use crate::hub::Counted;
 
 /// Maximum jobs explained per response; each is priced on every cluster.
 const EXPLAINED_MAX: u64 = 200;
@@ -127,7 +129,7 @@ pub async fn top(call: &Call) -> Answered {
         total.add(load);
     }
     top.total = total.shown();
-    top.teams = teams(&state, &visible_jobs, &fleet);
+    top.teams = teams(call, &state, &visible_jobs, &fleet);
     respond::answer(&routes::TOP, &top)
 }
 
@@ -226,26 +228,56 @@ struct Team {
     hourly: MicroUsd,
 }
 
-/// Returns the namespaces that have visible running or waiting jobs. O(jobs in memory)
-fn teams(state: &State, visible: &Visibility, fleet: &FleetUse) -> Vec<TeamUsage> {
-    let mut teams = BTreeMap::<&str, Team>::new();
-    for object in kinds::WORK.iter().flat_map(|(kind, ..)| state.list(&Kind::new(*kind), None, None)) {
-        let Some(job) = object.job() else { continue };
-        let is_running = state.attempts_of(object).next().is_some();
-        let waits = matches!(job.phase, JobPhase::Queued | JobPhase::Reserved(_));
-        if !(is_running || waits) || !visible.shows(&object.key) {
-            continue;
+/// Counts the Jobs of one namespace or of all by their status.
+///
+/// # Errors
+/// 403 unless the user may list those Jobs, 503 without a leader.
+pub async fn job_counts(call: &Call) -> Answered {
+    let namespace = query::of::<NamespaceQuery>(call)?.namespace.unwrap_or_default();
+    authz::require(call, &Action::new("list", kinds::JOB).within(&namespace))?;
+    call.newest().await?;
+    let mut answer = JobCounts::default();
+    for (Counted { group, status, .. }, count) in call.api.hub.meters().job_counts().0 {
+        if group.is(kinds::JOB) && (namespace.is_empty() || *group.namespace == *namespace) {
+            *answer.by_status.entry(status.to_owned()).or_default() += count;
         }
-        let team = teams.entry(&object.key.namespace).or_default();
-        team.running += u64::from(is_running);
-        team.waiting += u64::from(!is_running);
+    }
+    respond::answer(&routes::JOB_COUNTS, &answer)
+}
+
+/// Returns how many of the counted jobs are visible. Only a right to single names needs a scan.
+fn visible_count(state: &State, visible: &Visibility, counted: &Counted, count: u64) -> u64 {
+    let Key { kind, namespace, .. } = &counted.group;
+    if visible.shows(&counted.group) {
+        return count;
+    }
+    if !visible.namespaces(kind.as_str()).iter().any(|name| name.is_empty() || **name == **namespace) {
+        return 0;
+    }
+    let shown = state.list(kind, Some(namespace), None).filter(|job| visible.shows(&job.key));
+    shown.filter(|job| Counted::of(job).as_ref() == Some(counted)).count() as u64
+}
+
+/// Returns the namespaces that have visible running or waiting jobs.
+fn teams(call: &Call, state: &State, visible: &Visibility, fleet: &FleetUse) -> Vec<TeamUsage> {
+    let mut teams = BTreeMap::<String, Team>::new();
+    for (counted, count) in
+        call.api.hub.meters().job_counts().0.iter().filter(|(counted, _)| counted.is_waiting)
+    {
+        teams.entry(counted.group.namespace.to_string()).or_default().waiting +=
+            visible_count(state, visible, counted, *count);
+    }
+    for object in state.placed_jobs(|key| visible.shows(key)).iter().filter_map(|key| state.get(key)) {
+        let team = teams.entry(object.key.namespace.to_string()).or_default();
+        team.running += u64::from(state.attempts_of(object).next().is_some());
         for (_, attempt) in state.attempts_of(object) {
             team.states += GpuStates::of(attempt, fleet);
             team.hourly += attempt.hourly();
         }
     }
+    teams.retain(|_, team| team.running + team.waiting > 0);
     let shown = teams.into_iter().map(|(namespace, team)| TeamUsage {
-        namespace: namespace.to_owned(),
+        namespace,
         running: team.running,
         waiting: team.waiting,
         gpus: gpu_counts(&team.states),

@@ -25,6 +25,7 @@ pub fn of(verb: &Verb) -> Need {
         Verb::Idle(verb) => return idle::need(verb),
         Verb::Console(verb) => return console::need(verb),
         Verb::Session(verb) => return sessions::need(verb),
+        Verb::JobCounts => return Need::Login(Action::new("list", JOB)),
         Verb::Cost => return Need::Filtered(Action::new("cost", JOB)),
         Verb::Events => return Need::Filtered(Action::new("list", EVENT)),
         Verb::Audit => return Need::Filtered(Action::new("audit", JOB)),

@@ -93,6 +93,8 @@ pub enum Verb {
     Quotas,
     /// Show running jobs by member.
     Top,
+    /// Count Jobs by status.
+    JobCounts,
     /// The effects of a PriceBook on jobs and members.
     PriceReview,
     /// Report the cost of attempts.
@@ -163,6 +165,7 @@ pub fn route(method: &Method, path: &str) -> Option<Result<Verb, Status>> {
         ["muster", "v1", "queue"] => (Verb::Queue, Method::GET),
         ["muster", "v1", "quotas"] => (Verb::Quotas, Method::GET),
         ["muster", "v1", "top"] => (Verb::Top, Method::GET),
+        ["muster", "v1", "job-counts"] => (Verb::JobCounts, Method::GET),
         ["muster", "v1", "prices", "review"] => (Verb::PriceReview, Method::POST),
         ["muster", "v1", "cost"] => (Verb::Cost, Method::GET),
         ["muster", "v1", "events"] => (Verb::Events, Method::GET),
@@ -236,6 +239,7 @@ pub async fn answer(call: &Call, verb: Verb, body: Bytes) -> Answered {
         Verb::Queue => hide_others(call, "", fleet::queue(call).await?).await,
         Verb::Quotas => queues::trees(call).await,
         Verb::Top => fleet::top(call).await,
+        Verb::JobCounts => fleet::job_counts(call).await,
         Verb::PriceReview => hide_others(call, "", crate::api::own::prices::review(call, &body).await?).await,
         Verb::Cost => history::cost(call).await,
         Verb::Events => event_history::events(call).await,

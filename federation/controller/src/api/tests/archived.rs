@@ -47,3 +47,17 @@ async fn archived_jobs_answer_every_verb() {
     assert_eq!(names(&world, "").await, "ab");
     assert_eq!(world.hub.stale().archived_count(), 1);
 }
+
+#[tokio::test]
+async fn counts_include_archived_jobs_and_need_the_right_to_list() {
+    let world = World::with_dana("edit").await;
+    raise_to(&world.hub, FEATURE_LEVEL).await.unwrap();
+    for name in ["a", "b", "c"] {
+        world.ask("POST", JOBS, finished(name)).await;
+    }
+    world.ask("DELETE", &format!("{JOBS}/b"), "").await;
+    let counts = async |query: &str| world.dana("GET", &format!("/muster/v1/job-counts{query}"), "").await;
+    assert_eq!(counts("?namespace=default").await.json()["byStatus"], json!({"Complete": 2}));
+    assert_eq!(counts("?namespace=other").await.code, 403);
+    assert_eq!(counts("").await.code, 403);
+}

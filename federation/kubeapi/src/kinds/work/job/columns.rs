@@ -85,15 +85,27 @@ pub fn status(object: &Object, job: &Job) -> &'static str {
 
 /// Returns status, completions and duration of a job from its written status, as Kubernetes prints them.
 fn written_cells(object: &Object, job: &Job, status: &Value, rows: &Rows) -> [Value; 3] {
-    let first = |kinds: &[&'static str]| kinds.iter().copied().find(|kind| holding(status, kind).is_some());
-    let word = first(&["Complete", "Failed"])
-        .or(object.meta.deletion.map(|_| "Terminating"))
-        .or_else(|| first(&["Suspended", "FailureTarget", "SuccessCriteriaMet"]));
     let time = |field: &str| parse_time(status[field].as_str()?).ok();
     let duration =
         time("startTime").map(|start| rows.between(start, time("completionTime").unwrap_or(rows.now())));
     let done = status["succeeded"].as_u64().unwrap_or(0);
-    [json!(word.unwrap_or("Running")), completions(job, done), duration.unwrap_or_else(|| json!(""))]
+    [json!(written_word(object, status)), completions(job, done), duration.unwrap_or_else(|| json!(""))]
+}
+
+fn written_word(object: &Object, status: &Value) -> &'static str {
+    let first = |kinds: &[&'static str]| kinds.iter().copied().find(|kind| holding(status, kind).is_some());
+    let word = first(&["Complete", "Failed"])
+        .or(object.meta.deletion.map(|_| "Terminating"))
+        .or_else(|| first(&["Suspended", "FailureTarget", "SuccessCriteriaMet"]));
+    word.unwrap_or("Running")
+}
+
+/// Returns the word in a Job's column `STATUS`.
+pub fn status_column(object: &Object, job: &Job) -> &'static str {
+    match written_status(object) {
+        Some(text) => written_word(object, &serde_json::from_str(text).unwrap_or_default()),
+        None => status(object, job),
+    }
 }
 
 fn completions(job: &Job, done: u64) -> Value {

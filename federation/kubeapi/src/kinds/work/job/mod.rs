@@ -23,7 +23,7 @@ use crate::kinds::stored::kind::StoredKind;
 use crate::kinds::stored::opaque::NAMESPACED;
 use crate::resource::{FieldLabel, Resource, Subresource};
 
-pub use columns::{status, unused_column};
+pub use columns::{status, status_column, unused_column};
 
 // Shared with the kinds that consist of jobs.
 pub(crate) use columns::cluster;
