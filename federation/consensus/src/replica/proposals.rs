@@ -64,7 +64,9 @@ impl Replica {
         let committed = self.node.raft.raft_log.committed;
         let rounds = &mut self.proposals.rounds;
         while rounds.pop_front_if(|last| *last <= committed).is_some() {}
-        let is_full = rounds.len() >= ROUNDS_MAX;
+        // A small round beside a large one would cost as much, and gain little.
+        let in_flight = rounds.back().map_or(0, |last| last - committed);
+        let is_full = rounds.len() >= ROUNDS_MAX || (self.proposals.waiting.len() as u64) < in_flight;
         let is_large = self.proposals.waiting_bytes as u64 >= self.limits.max_append_bytes;
         if !self.is_leader() || is_large || !is_full {
             self.flush_proposals();
