@@ -163,8 +163,12 @@ impl Sessions {
 
     /// Returns the accepted streams that may have something to propose; usually very few.
     pub fn busy(&self) -> Vec<SessionId> {
-        let is_busy = |id: &&SessionId| self.all.get(id).is_some_and(|session| !session.is_idle());
-        self.of_member.values().filter(is_busy).copied().collect()
+        let busy = self
+            .all
+            .iter()
+            .filter(|(id, session)| !session.is_idle() && self.of_member(&session.member) == Some(**id));
+        let by_member: BTreeMap<_, _> = busy.map(|(id, session)| (&session.member, *id)).collect();
+        by_member.into_values().collect()
     }
 
     /// Returns the streams opened at or before `time` that have sent no hello.

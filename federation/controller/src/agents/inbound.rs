@@ -16,7 +16,7 @@ use crate::leading::{LeaderInbox, Opened, Taken};
 use crate::members::{Arrivals, Mirrors, SessionOutbox, Streams};
 
 /// Interval between validity checks of a session's certificate (S20: 5 s).
-const CERTIFICATE_CHECK: Duration = Duration::from_secs(2);
+const CERTIFICATE_CHECK: Duration = Duration::from_secs(3);
 
 /// Why a message ends its session.
 enum End {
@@ -77,7 +77,8 @@ impl Session {
                 Err(reason) => Err(End::Bad(reason)),
             };
             match taken {
-                Ok(()) => {}
+                // Each message is checked, so a member that sends heartbeats needs no timer.
+                Ok(()) => checks.reset(),
                 Err(End::Bad(reason)) => {
                     self.end(reason).await;
                     break;

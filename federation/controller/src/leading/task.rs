@@ -33,6 +33,8 @@ use crate::secrets::Vault;
 const INBOX_MAX: usize = 8_192;
 /// Interval between leader ticks.
 const TICK: Duration = Duration::from_millis(100);
+/// Each round of heartbeats waits a millisecond for this many sessions. A large fleet's rounds would otherwise never pause.
+const SESSIONS_PER_PAUSED_MS: usize = 500;
 
 /// Interval between updates of the facts that the pure leader cannot compute.
 const FACTS: Duration = Duration::from_secs(1);
@@ -405,7 +407,11 @@ impl Task {
 
     fn read(&self, round: RoundId, reign: u64) {
         let (hub, ended) = (self.parts.hub.clone(), self.ended.0.clone());
+        let pause = Duration::from_millis((self.held.len() / SESSIONS_PER_PAUSED_MS) as u64);
         tokio::spawn(async move {
+            if !pause.is_zero() {
+                tokio::time::sleep(pause).await;
+            }
             // The leader retries a failed read.
             if let ReadOutcome::Ready { index } = hub.consensus().read_index().await {
                 let _ = ended.send(Ended::Read { round, index, reign });

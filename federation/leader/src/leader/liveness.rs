@@ -6,6 +6,7 @@ use muster_model::{Command, Epoch, FenceReason, Key, MemberName, PartitionPolicy
 
 use super::Leader;
 use crate::grants::Grant;
+use crate::lease::Lease;
 use crate::outbox::Purpose;
 
 impl Leader {
@@ -33,7 +34,20 @@ impl Leader {
     }
 
     fn watch_leases(&mut self) {
-        for (member, is_ready) in self.members.clone() {
+        // Both maps have the same order, so one pass finds the few members without a fresh lease.
+        let is_fresh = |lease: &Lease| {
+            !lease.is_suspect(self.now, &self.config) && !lease.is_lapsed(self.now, &self.config)
+        };
+        let mut fresh =
+            self.leases.iter().filter(|(_, lease)| is_fresh(lease)).map(|(member, _)| member).peekable();
+        let mut overdue = Vec::new();
+        for (member, is_ready) in &self.members {
+            while fresh.next_if(|other| *other < member).is_some() {}
+            if fresh.next_if_eq(&member).is_none() {
+                overdue.push((member.clone(), *is_ready));
+            }
+        }
+        for (member, is_ready) in overdue {
             let lease = self.leases.get(&member);
             let is_lapsed = lease.is_none_or(|lease| lease.is_lapsed(self.now, &self.config));
             let is_suspect = lease.is_none_or(|lease| lease.is_suspect(self.now, &self.config));
@@ -77,12 +91,12 @@ impl Leader {
     /// Withdraws attempts that the member never accepted. The first of withdrawal and acceptance in the log wins; the
     /// member starts nothing before its acceptance is committed. Attempts from before a restore may run without one.
     fn withdraw_unaccepted(&mut self, member: &MemberName, is_meant: impl Fn(&Key) -> bool) {
-        if self.state.feature_level() < level::ACCEPTED_ATTEMPTS || self.is_awaited(member) {
+        if self.state.feature_level() < level::ACCEPTED_ATTEMPTS {
             return;
         }
         let mut attempts = self.grants.unaccepted_of(member);
         attempts.retain(|(job, _)| is_meant(job));
-        if attempts.is_empty() || !self.withdrawing.insert(member.clone()) {
+        if attempts.is_empty() || self.is_awaited(member) || !self.withdrawing.insert(member.clone()) {
             return;
         }
         let reason = FenceReason::NotAccepted;
