@@ -18,6 +18,7 @@
 mod agents;
 mod api;
 pub mod backup;
+mod blocking;
 mod chaos;
 mod clock;
 pub mod config;

@@ -136,6 +136,11 @@ impl State {
         self.indexes.counts.get(kind).copied().unwrap_or_default()
     }
 
+    /// How many objects of all kinds there are.
+    pub fn object_count(&self) -> u64 {
+        self.indexes.counts.values().sum()
+    }
+
     /// Returns the jobs that are not finished. O(jobs in memory)
     pub fn live_jobs(&self) -> impl Iterator<Item = &Arc<Object>> {
         self.objects.of_kinds(kinds::is_work).filter(|object| is_live_job(object))

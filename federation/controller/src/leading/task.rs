@@ -23,6 +23,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::inbox::{Explained, JobQuery, LeaderInbox, Message, Opened, Taken};
 use super::waiting::{Filter, Waiting};
+use crate::blocking;
 use crate::chaos::{self, Prober};
 use crate::clock::{monotonic, now};
 use crate::hub::{AppliedBatch, BatchReceiver, Hub, HubError};
@@ -172,7 +173,9 @@ impl Task {
         self.parts.mirrors.reset(term);
         let state = Arc::new(view.state);
         self.parts.mirrors.follow(&state, &[]);
-        let leader = Leader::new(term, &state, monotonic(), self.parts.config.clone());
+        let leader = blocking::scan(state.object_count(), || {
+            Leader::new(term, &state, monotonic(), self.parts.config.clone())
+        });
         self.reigns += 1;
         self.leader = Some(Reign { leader, term, number: self.reigns, told: view.applied });
         tracing::info!(term, "leads");
@@ -187,6 +190,8 @@ impl Task {
         if let Some(reign) = self.leader.take() {
             tracing::info!(term = reign.term, "leads no more");
             self.parts.mirrors.follow(&Arc::default(), &[]);
+            // Freeing a long queue takes long.
+            tokio::task::spawn_blocking(move || drop(reign));
         }
         for session in self.held.keys().copied().collect::<Vec<_>>() {
             self.drop_session(session);

@@ -13,6 +13,7 @@ use muster_model::{
     Revision, Spec, TimeMs, kinds,
 };
 
+use crate::blocking;
 use crate::clock::now;
 use crate::hub::{Hub, hub_principal};
 use crate::members::ClaimResolver;
@@ -70,7 +71,9 @@ impl WaitingJobs {
                 }
                 None => {
                     let jobs = state.list(&kind, None, None).filter(|object| waits(object));
-                    self.keys.extend(jobs.map(|object| object.key.clone()));
+                    blocking::scan(state.count(&kind), || {
+                        self.keys.extend(jobs.map(|object| object.key.clone()))
+                    });
                 }
             }
         }

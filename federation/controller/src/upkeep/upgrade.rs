@@ -23,6 +23,7 @@ use muster_proto::log::FEATURE_LEVEL;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
+use crate::blocking;
 use crate::clock::now;
 use crate::hub::{Hub, HubError, hub_principal};
 
@@ -178,7 +179,7 @@ pub(crate) async fn read_again(hub: &Hub, needs_level: u32) -> Result<usize, Hub
     if state.feature_level() < needs_level {
         return Ok(0);
     }
-    let mut puts = older(&state);
+    let mut puts = blocking::scan(state.object_count(), || older(&state));
     puts.iter_mut().for_each(|put| put.drop_claims_below(state.feature_level()));
     for together in puts.chunks(CONCURRENT) {
         let changes = together.iter().map(|put| hub.propose(Command::Put(Box::new(put.clone()))));

@@ -2,6 +2,7 @@
 
 use axum::body::Body;
 use bytes::Bytes;
+use futures::StreamExt;
 use http::{Response, StatusCode};
 use muster_kubeapi::kinds::Rows;
 use muster_kubeapi::list::{self, ListMeta};
@@ -18,6 +19,8 @@ use crate::clock::now;
 
 /// Approximate chunk size.
 const CHUNK_BYTES: usize = 64 << 10;
+/// The longest list that is encoded again. It is parsed as a whole, which takes ten times its size.
+const REWRITTEN_MAX_BYTES: usize = 128 << 20;
 
 /// The metadata and items of one list page.
 pub struct Page {
@@ -30,11 +33,16 @@ pub struct Page {
 /// Answers with a list.
 ///
 /// # Errors
-/// 500 if the rendered list cannot be parsed for re-encoding, which should not happen.
+/// 400 if the list is too long for the wanted encoding.
 pub fn respond(resource: &'static Resource, wanted: &Wanted, page: Page, ticket: &Ticket) -> Answered {
     let chunks = Chunks::new(resource, wanted, page, ticket.clone());
     if wanted.is_rewritten() {
-        let whole: Vec<u8> = chunks.flatten().collect();
+        let whole: Vec<u8> = chunks.flatten().take(REWRITTEN_MAX_BYTES + 1).collect();
+        if whole.len() > REWRITTEN_MAX_BYTES {
+            return Err(Status::bad_request(
+                "the list is too long for YAML or `pretty`; ask for plain JSON, or for pages with `limit`",
+            ));
+        }
         return respond::finish(wanted, StatusCode::OK, whole);
     }
     Ok(streamed(chunks))
@@ -46,8 +54,12 @@ fn streamed(mut chunks: Chunks) -> Response<Body> {
     if chunks.writer.is_none() {
         return respond::json_bytes(StatusCode::OK, first);
     }
-    let rest = std::iter::once(first).chain(chunks).map(Ok::<_, Status>);
-    respond::stream("application/json", Body::from_stream(futures::stream::iter(rest)))
+    // A fast reader would otherwise keep this thread until the list ends.
+    let all = futures::stream::iter(std::iter::once(first).chain(chunks)).then(|chunk| async {
+        tokio::task::yield_now().await;
+        Ok::<_, Status>(chunk)
+    });
+    respond::stream("application/json", Body::from_stream(all))
 }
 
 /// The chunks of a list.

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 
 /// Maximum frozen states. Each keeps the old versions of changed objects in memory.
 const STATES_MAX: usize = 8;
+const TOKENS_MAX: usize = 64;
 /// How long a state is kept after its last use; matches kube-apiserver's etcd compaction interval.
 const KEPT_FOR: Duration = Duration::from_secs(300);
 
@@ -15,6 +16,8 @@ const KEPT_FOR: Duration = Duration::from_secs(300);
 #[derive(Default)]
 pub struct Snapshots {
     kept: Mutex<VecDeque<(Instant, State)>>,
+    /// The number of objects behind recent continue tokens. Counting them for each page would make a list quadratic.
+    remaining: Mutex<VecDeque<(String, u64)>>,
 }
 
 impl Snapshots {
@@ -28,6 +31,18 @@ impl Snapshots {
             kept.pop_front();
         }
         kept.push_back((now, state.clone()));
+    }
+
+    pub fn keep_remaining(&self, token: &str, objects: u64) {
+        let mut remaining = self.remaining.lock();
+        remaining.push_front((token.to_owned(), objects));
+        remaining.truncate(TOKENS_MAX);
+    }
+
+    pub fn take_remaining(&self, token: &str) -> Option<u64> {
+        let mut remaining = self.remaining.lock();
+        let position = remaining.iter().position(|(known, _)| known == token)?;
+        remaining.remove(position).map(|(_, objects)| objects)
     }
 
     /// The state of this revision, if it is still kept.

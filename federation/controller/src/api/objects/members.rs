@@ -28,12 +28,13 @@ pub async fn at_leader(call: &Call, request: &Request) -> Option<Response<Body>>
 /// Adds leases to member items if this replica leads.
 pub async fn with_leases(call: &Call, items: &mut [Item]) {
     for item in items {
-        if let Item::Stored(_, object, lease) = item
-            && object.cluster().is_some()
-        {
-            let times = call.api.leader.lease(MemberName::new(&*object.key.name)).await;
-            *lease = times.map(|times| Lease { renewed_at: times.renewed, expires_at: times.expires });
+        // All items have one kind, so a long list of jobs ends this loop at once.
+        let Item::Stored(_, object, lease) = item else { return };
+        if object.cluster().is_none() {
+            return;
         }
+        let times = call.api.leader.lease(MemberName::new(&*object.key.name)).await;
+        *lease = times.map(|times| Lease { renewed_at: times.renewed, expires_at: times.expires });
     }
 }
 

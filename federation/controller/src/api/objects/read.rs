@@ -9,6 +9,7 @@ use std::time::Instant;
 
 use http::StatusCode;
 use muster_core::{State, Stored};
+use muster_kubeapi::kinds::selects;
 use muster_kubeapi::list::{self, ContinueToken, ListMeta, TokenKey};
 use muster_kubeapi::negotiate::Endpoint;
 use muster_kubeapi::options::{Options, VersionMatch};
@@ -21,6 +22,8 @@ use crate::api::http::call::Call;
 use crate::api::http::lists::{self, Page};
 use crate::api::http::respond::{self, Answered, Wanted};
 use crate::api::items::item::{Filter, Item};
+use crate::blocking;
+use crate::secrets::is_sealed;
 
 /// GET of one object.
 ///
@@ -59,8 +62,10 @@ pub async fn list(call: &Call, request: &Request) -> Answered {
         call.api.snapshots.keep(&state, Instant::now());
     }
     members::with_leases(call, &mut page.items).await;
-    let warnings = lost::warnings(&state, &page.items);
-    Ok(respond::with_warnings(lists::respond(request.resource, &wanted, page, &call.ticket)?, &warnings))
+    blocking::scan(page.items.len() as u64, || {
+        let warnings = lost::warnings(&state, &page.items);
+        Ok(respond::with_warnings(lists::respond(request.resource, &wanted, page, &call.ticket)?, &warnings))
+    })
 }
 
 /// A state that is as new as the options ask for.
@@ -138,11 +143,17 @@ fn page(
     let quirks = &request.resource.quirks;
     let are_all_stored = quirks.view_of_job.is_none() && (quirks.built_in)().is_empty();
     let remaining = (!selects && are_all_stored).then(|| {
-        let rest = state.list_stored(&last.kind, request.namespace.as_deref(), Some(&last)).count();
-        u64::try_from(rest).unwrap_or(u64::MAX)
+        if let Some(before) = call.api.snapshots.take_remaining(&request.options.continue_token) {
+            return before.saturating_sub(items.len() as u64);
+        }
+        let rest = state.list_stored(&last.kind, request.namespace.as_deref(), Some(&last));
+        blocking::scan(state.count(&last.kind), || rest.count() as u64)
     });
     let last_key = format!("{}/{}/{}", last.kind, last.namespace, last.name).into_bytes();
     let token = ContinueToken { revision, last_key }.seal(&token_key(call), scope);
+    if let Some(remaining) = remaining {
+        call.api.snapshots.keep_remaining(&token, remaining);
+    }
     Ok(Page { meta: ListMeta { revision, continue_token: Some(token), remaining }, items })
 }
 
@@ -187,12 +198,10 @@ fn select_stored(
     };
     let matches = |item: &Result<Item, Status>| item.as_ref().map_or(true, |item| filter.matches(item));
     if let Some(view) = kind.resource.quirks.view_of_job {
-        return jobs(state, namespace, after)
+        let views = jobs(state, namespace, after)
             .filter_map(|job| view(job))
-            .map(|shown| Ok(Item::stored(kind, shown)))
-            .filter(matches)
-            .take(limit)
-            .collect();
+            .map(|shown| Ok(Item::stored(kind, shown)));
+        return blocking::scan(state.object_count(), || views.filter(matches).take(limit).collect());
     }
     // One name in one namespace is a lookup.
     if let (Some(name), true) = (name, namespace.is_some() || !request.resource.namespaced) {
@@ -205,7 +214,15 @@ fn select_stored(
         return found.into_iter().filter(matches).collect();
     }
     let listed = state.list_stored(&kind.model_kind(), namespace, after);
-    listed.map(item).filter(matches).take(limit).collect()
+    // Most objects fail a selector, and need not become items. Sealed ones must be opened first.
+    let is_sealed = is_sealed(&kind.model_kind());
+    let candidates = listed.filter(|stored| match stored {
+        Stored::Resident(object) if !is_sealed => selects(kind, object, &filter.labels, &filter.fields),
+        Stored::Resident(_) | Stored::Archived(_) => true,
+    });
+    blocking::scan(state.count(&kind.model_kind()), || {
+        candidates.map(item).filter(matches).take(limit).collect()
+    })
 }
 
 /// Returns the jobs in memory in the order of their keys. `after` is the key of a job's view.
