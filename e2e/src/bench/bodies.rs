@@ -33,6 +33,14 @@ pub fn gpu_job() -> Value {
     })
 }
 
+/// Returns the typical Job, not suspended, with a request that no member of `muster up` can meet.
+pub fn waiting_job() -> Value {
+    let mut job = gpu_job();
+    job["spec"]["suspend"] = json!(false);
+    job["spec"]["template"]["spec"]["containers"][0]["resources"]["limits"]["nvidia.com/gpu"] = json!("64");
+    job
+}
+
 /// Returns the same body for every request; the server generates the names.
 pub fn posted() -> Bodies {
     let body = Bytes::from(gpu_job().to_string());

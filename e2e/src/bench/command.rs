@@ -11,9 +11,9 @@ use super::openb::{Order, Seeds, Trace};
 use super::peer::PeerMissing;
 use super::report::{Report, Sample, Summary, Target};
 use super::{
-    admission, console, console_pages, create, disk, echo, failover, finished, idle, idle_agent, kube,
-    ledger, list, machine, memory, openb, placement, quota, replan, restart_all, scrape, spot, spread,
-    submit, table, transfer,
+    admission, bulk, console, console_pages, create, disk, echo, failover, finished, idle, idle_agent, kube,
+    ledger, list, machine, memory, million, openb, placement, quota, replan, restart_all, scrape, spot,
+    spread, storm, submit, table, throughput, transfer,
 };
 
 /// Benchmarks Muster against comparable systems (peers).
@@ -66,6 +66,14 @@ enum Name {
     Create,
     /// The time that a security label, a quota and ten policies add to a create
     Admission,
+    /// `muster apply -f` and `delete -f` with 3,000 Jobs, beside kubectl
+    Bulk,
+    /// Jobs of one pod per second, from submission to completion, on 100 and 500 simulated members
+    Throughput,
+    /// Creates, memory, commands, a backup, a whole list and a failover with a million waiting Jobs
+    Million,
+    /// 10,000 members that connect at once
+    Storm,
     /// A list of 30,000 Jobs, as JSON and as Table
     List,
     /// Bytes of memory per job, POSTed and applied by kubectl
@@ -125,6 +133,10 @@ impl Name {
         match self {
             Name::Create => bench("create", create::measure, create::targets),
             Name::Admission => bench("admission", admission::measure, admission::targets),
+            Name::Bulk => bench("bulk", bulk::measure, bulk::targets),
+            Name::Throughput => bench("throughput", throughput::measure, throughput::targets),
+            Name::Million => bench("million", million::measure, million::targets),
+            Name::Storm => bench("storm", storm::measure, storm::targets),
             Name::List => bench("list", list::measure, list::targets),
             Name::Memory => bench("memory", memory::measure, memory::targets),
             Name::Disk => bench("disk", disk::measure, disk::targets),

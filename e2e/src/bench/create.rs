@@ -112,8 +112,9 @@ pub fn targets(summary: &Summary) -> Vec<Target> {
     let theirs_at_one = summary.line("c1", "p50").and_then(|line| line.peer).map(|peer| peer.median);
     let cases = CLIENTS.map(|clients| format!("c{clients}"));
     let quick = theirs_at_one.and_then(|peer| summary.median_target("c1", "p50", Bound::Below(peer)));
-    let rates =
-        ["c32", "c256"].iter().filter_map(|case| summary.ratio_target(case, "rate", Bound::AtLeast(3.0)));
+    let rates = [("c32", 3.5), ("c256", 5.5)]
+        .into_iter()
+        .filter_map(|(case, least)| summary.ratio_target(case, "rate", Bound::AtLeast(least)));
     let none = |metric: &'static str| {
         cases.iter().filter_map(move |case| summary.worst_target(case, metric, Bound::AtMost(0.0)))
     };

@@ -8,9 +8,11 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use http::{Method, StatusCode};
 use indicatif::ProgressBar;
+use serde_json::Value;
 use tokio::task::JoinSet;
 
 use super::endpoint::{Connection, Endpoint, JSON};
+use crate::local::jobs_path;
 
 /// How much to send.
 #[derive(Clone, Copy, Debug)]
@@ -49,7 +51,7 @@ pub struct Asked {
 pub struct Answers {
     /// Duration of the whole load.
     pub seconds: f64,
-    /// Latency of each response.
+    /// Latency of each successful response.
     pub latencies_ms: Vec<f64>,
     /// Answers by status.
     pub statuses: BTreeMap<u16, u64>,
@@ -83,6 +85,23 @@ pub async fn post(
     let (path, bodies) = (path.to_owned(), Arc::clone(bodies));
     let asked = move |number| Asked { method: Method::POST, path: path.clone(), body: bodies(number) };
     send(endpoint, load, &(Arc::new(asked) as Requests), bar).await
+}
+
+/// Creates copies of a Job with `generateName`, and returns the seconds taken. Fails unless all were created.
+pub async fn create_jobs(
+    endpoint: &Endpoint,
+    job: &Value,
+    count: u64,
+    bar: &ProgressBar,
+) -> anyhow::Result<f64> {
+    let body = Bytes::from(job.to_string());
+    let bodies: Bodies = Arc::new(move |_| body.clone());
+    let answers =
+        post(endpoint, &jobs_path(), Load { clients: 256, until: Until::Requests(count) }, &bodies, bar)
+            .await?;
+    let created = answers.of(StatusCode::CREATED);
+    anyhow::ensure!(created == count, "{created} of {count} Jobs were created: {:?}", answers.statuses);
+    Ok(answers.seconds)
 }
 
 /// Sends requests of any kind.
@@ -142,7 +161,9 @@ impl Client {
                 answers.errors += 1;
                 break;
             };
-            answers.latencies_ms.push(start.elapsed().as_secs_f64() * 1000.0);
+            if answer.status.is_success() {
+                answers.latencies_ms.push(start.elapsed().as_secs_f64() * 1000.0);
+            }
             *answers.statuses.entry(answer.status.as_u16()).or_default() += 1;
             bar.inc(1);
         }

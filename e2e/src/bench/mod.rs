@@ -12,6 +12,7 @@
 
 mod admission;
 mod bodies;
+mod bulk;
 mod command;
 mod console;
 mod console_pages;
@@ -33,6 +34,7 @@ mod list;
 mod load;
 mod machine;
 mod memory;
+mod million;
 mod openb;
 mod peer;
 mod placement;
@@ -46,9 +48,11 @@ mod scrape;
 mod spot;
 mod spread;
 mod stopwatch;
+mod storm;
 mod subject;
 mod submit;
 mod table;
+mod throughput;
 mod transfer;
 mod trials;
 

@@ -6,10 +6,10 @@ use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 
 use super::context::Context;
-use super::process::{Folder, cpu_ms, own_bytes};
+use super::process::{cpu_ms, own_bytes};
 use super::progress;
 use super::report::{Bound, Role, Sample, Summary, Target};
-use super::subject::{front_of, replicas_of};
+use super::subject::{SimulatedFleet, front_of, replicas_of};
 use crate::local::{Federation, Options, condition, job, job_path, jobs_path};
 
 const SWEEP: &str = "sweep on four members";
@@ -103,14 +103,7 @@ fn array(context: &Context, array: &Array) -> anyhow::Result<Vec<Sample>> {
     let mut job = indexed_job(size, "true");
     job["spec"]["template"]["metadata"] =
         json!({"annotations": {"muster.sh/simulated-seconds": array.seconds.to_string()}});
-    // Real members do not share the hub's disk, so the files of the simulated ones are kept in memory.
-    let (state, in_memory) = (Folder::new("spread")?, tempfile::tempdir_in("/dev/shm")?);
-    let dir = state.path().join("state");
-    std::fs::create_dir(&dir)?;
-    std::os::unix::fs::symlink(in_memory.path(), dir.join("members"))?;
-    let args = vec!["--simulate".to_owned(), members.to_string()];
-    let usage = context
-        .wait(run(&Federation::start(&Options { args, dir: Some(dir), ..Options::default() }), &job))?;
+    let usage = context.wait(run(&SimulatedFleet::start(members)?.federation, &job))?;
     let pods = f64::from(size.completions);
     Ok(vec![
         Sample::new(Role::Muster, array.case, THROUGHPUT, "pods/s", pods / usage.seconds),

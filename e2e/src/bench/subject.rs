@@ -1,12 +1,18 @@
 //! Common interface of the measured systems: an HTTPS API with a token, and the processes that serve it.
 
+use std::path::Path;
+use std::process::Command;
+use std::time::Instant;
+
 use anyhow::Context as _;
 use muster::client::Kubeconfig;
+use tempfile::TempDir;
 
 use super::context::Context;
 use super::echo::Echo;
 use super::endpoint::Endpoint;
 use super::peer::{ApiServer, Binaries};
+use super::process::Folder;
 use super::report::Role;
 use crate::local::{Federation, Options};
 
@@ -81,4 +87,39 @@ pub fn front_of(federation: &Federation) -> anyhow::Result<Endpoint> {
 /// The process ids of a federation's replicas.
 pub fn replicas_of(federation: &Federation) -> Vec<i32> {
     federation.names("controller").iter().map(|name| federation.pid(name)).collect()
+}
+
+/// A hub on disk with simulated members. Real members do not share the hub's disk, so their files are kept in memory.
+pub struct SimulatedFleet {
+    pub federation: Federation,
+    /// The folders are declared last, so that the federation has stopped when they are removed.
+    _folders: (Folder, TempDir),
+}
+
+impl SimulatedFleet {
+    pub fn start(members: u32) -> anyhow::Result<SimulatedFleet> {
+        let on_disk = Folder::new("fleet")?;
+        let in_memory = tempfile::tempdir_in("/dev/shm")?;
+        let dir = on_disk.path().join("state");
+        std::fs::create_dir(&dir)?;
+        std::os::unix::fs::symlink(in_memory.path(), dir.join("members"))?;
+        let args = vec![format!("--simulate={members}")];
+        let federation = Federation::start(&Options { args, dir: Some(dir), ..Options::default() });
+        Ok(SimulatedFleet { federation, _folders: (on_disk, in_memory) })
+    }
+}
+
+/// Runs a client of a federation, and returns its seconds and its output. Fails unless the client succeeds.
+pub fn time_client(
+    federation: &Federation,
+    program: &Path,
+    arguments: &[&str],
+) -> anyhow::Result<(f64, String)> {
+    let mut command = Command::new(program);
+    command.args(arguments).env("KUBECONFIG", federation.dir.join("kubeconfig")).current_dir(&federation.dir);
+    let start = Instant::now();
+    let output = command.output()?;
+    let seconds = start.elapsed().as_secs_f64();
+    anyhow::ensure!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
+    Ok((seconds, String::from_utf8(output.stdout)?))
 }
