@@ -4,6 +4,7 @@
 //! and still runs when they do not compile.
 
 mod check;
+mod commit;
 mod dist;
 mod fix;
 mod mutants;

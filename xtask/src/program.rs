@@ -11,8 +11,8 @@ use std::process::{Command, ExitCode, Stdio};
 use anyhow::{Context, bail};
 use serde::Deserialize;
 
-use crate::suite;
 use crate::workspace::Workspace;
+use crate::{commit, suite};
 
 /// Seed count from which the fully optimised simulator is used. Its first build takes a quarter of an hour.
 const MANY_SEEDS: u64 = 1_000;
@@ -36,6 +36,7 @@ struct BuildMessage {
 
 /// Builds the executable `name` and runs it in place of this process.
 pub fn run(workspace: &Workspace, name: &str, arguments: &Arguments) -> anyhow::Result<ExitCode> {
+    let arguments = &with_other_build(workspace, arguments)?;
     let wants_mutants = arguments.arguments.iter().any(|argument| is_mutant(&argument.to_string_lossy()));
     let build = if wants_mutants || name == "kube" {
         suite::build_command(workspace)
@@ -50,6 +51,23 @@ pub fn run(workspace: &Workspace, name: &str, arguments: &Arguments) -> anyhow::
     }
     let error = command(&executable).args(&arguments.arguments).exec();
     Err(error).with_context(|| format!("cannot start {}", executable.display()))
+}
+
+/// Builds the commit of `--against`, and replaces it by the folder of its executables.
+fn with_other_build(workspace: &Workspace, given: &Arguments) -> anyhow::Result<Arguments> {
+    let mut arguments: Vec<OsString> = Vec::new();
+    for argument in &given.arguments {
+        match argument.to_str().and_then(|word| word.strip_prefix("--against=")) {
+            Some(name) => arguments.extend(["--against".into(), name.into()]),
+            None => arguments.push(argument.clone()),
+        }
+    }
+    if let Some(name) = arguments.iter_mut().skip_while(|argument| **argument != "--against").nth(1) {
+        let hash = commit::resolve(workspace, &name.to_string_lossy())?;
+        let bench = commit::build(workspace, &hash, release_build(workspace, "bench"), "release/bench")?;
+        *name = bench.with_file_name("").into();
+    }
+    Ok(Arguments { arguments })
 }
 
 /// Runs a benchmark against real clusters, which the `kube` program creates.

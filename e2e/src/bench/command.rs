@@ -1,5 +1,6 @@
 //! Arguments and exit codes of the benchmark program.
 
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -11,9 +12,9 @@ use super::openb::{Order, Seeds, Trace};
 use super::peer::PeerMissing;
 use super::report::{Report, Sample, Summary, Target};
 use super::{
-    admission, bulk, console, console_pages, create, disk, echo, failover, finished, idle, idle_agent, kube,
-    ledger, list, machine, memory, million, openb, placement, quota, replan, restart_all, scrape, spot,
-    spread, storm, submit, table, throughput, transfer,
+    admission, against, bulk, console, console_pages, create, disk, echo, failover, finished, idle,
+    idle_agent, kube, ledger, list, machine, memory, million, openb, placement, quota, replan, restart_all,
+    scrape, spot, spread, storm, submit, table, throughput, transfer,
 };
 
 /// Benchmarks Muster against comparable systems (peers).
@@ -23,6 +24,7 @@ use super::{
 #[command(name = "cargo xtask bench", bin_name = "cargo xtask bench", max_term_width = 110)]
 struct Arguments {
     /// Benchmark to run
+    #[arg(default_value = "create")]
     name: Name,
     /// Write the figures as JSON
     #[arg(long, value_name = "FILE")]
@@ -55,7 +57,11 @@ struct Arguments {
     /// Place all arrived pods as one queue (`openb` only)
     #[arg(long)]
     queue_aware: bool,
-    /// Fail if a target was missed
+    /// Run this build and that of a commit in turns; the commit's figures appear as the peer's
+    // xtask builds the commit, and passes the folder of its executables.
+    #[arg(long, value_name = "COMMIT", conflicts_with = "nodes")]
+    against: Option<PathBuf>,
+    /// Fail if a target was missed, or if a figure is worse than with --against
     #[arg(long)]
     gate: bool,
 }
@@ -210,12 +216,12 @@ fn run(arguments: &Arguments) -> anyhow::Result<bool> {
     let mut context =
         Context::new(arguments.runs, arguments.smoke, arguments.case, arguments.kube_root.clone())?;
     context.data.clone_from(&arguments.data);
-    let reports = arguments
-        .name
-        .benches()
-        .iter()
-        .map(|bench| measure(bench, &context))
-        .collect::<Result<Vec<_>, _>>()?;
+    let reports = match &arguments.against {
+        Some(other) => compare(arguments, other)?,
+        None => {
+            arguments.name.benches().iter().map(|bench| measure(bench, &context)).collect::<Result<_, _>>()?
+        }
+    };
     if let Some(file) = &arguments.json {
         let text = match reports.as_slice() {
             [one] => serde_json::to_string_pretty(one),
@@ -224,6 +230,26 @@ fn run(arguments: &Arguments) -> anyhow::Result<bool> {
         std::fs::write(file, text + "\n").with_context(|| format!("--json {}", file.display()))?;
     }
     Ok(reports.iter().flat_map(|report| &report.targets).any(|target| !target.met))
+}
+
+/// Compares each named benchmark with the build in the folder `other`.
+fn compare(arguments: &Arguments, other: &Path) -> anyhow::Result<Vec<Report>> {
+    let case =
+        arguments.case.and_then(|case| case.to_possible_value()).map(|case| PathBuf::from(case.get_name()));
+    let mut flags: Vec<OsString> = Vec::from_iter(arguments.smoke.then(|| "--smoke".into()));
+    for (flag, value) in
+        [("--data", &arguments.data), ("--kube-root", &arguments.kube_root), ("--case", &case)]
+    {
+        flags.extend(value.iter().flat_map(|value| [flag.into(), value.into()]));
+    }
+    let mut reports = Vec::new();
+    // A benchmark without a name of its own runs as a part of the one before it.
+    for bench in arguments.name.benches().iter().filter(|bench| Name::from_str(bench.name, false).is_ok()) {
+        let report = against::compare(bench.name, other, arguments.runs, &flags)?;
+        eprintln!("{}peer: {}", table::render(&report), other.display());
+        reports.push(report);
+    }
+    Ok(reports)
 }
 
 /// Prints one line as each seed finishes and returns whether a target was missed.

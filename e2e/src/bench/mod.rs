@@ -11,6 +11,7 @@
 //! cleaned up afterwards. The product uses none of this code.
 
 mod admission;
+mod against;
 mod bodies;
 mod bulk;
 mod command;
