@@ -1,7 +1,12 @@
-//! `spot`: the bill of a 48-hour job with a deadline on AWS's spot traces of 2023, beside Uniform Progress and the offline optimum.
+//! `spot`: the bill of a 48-hour job with a deadline on AWS's spot traces, beside Uniform Progress and the offline optimum.
+//!
+//! The planner's constants were chosen on the trace of 2023. Those of October 2022 check them, and must not be used for tuning.
+
+use std::path::Path;
 
 use anyhow::Context as _;
 use muster_sim::spot::{Outcome, Peer, TICK_MS, Task, Trace, lower_bound, replay_peer, replay_planner};
+use serde_json::Value;
 
 use super::context::Context;
 use super::progress;
@@ -14,7 +19,11 @@ const RESTARTS_MIN: [u64; 2] = [3, 12];
 /// The sets of zones, each named by the start of its zones' names.
 const ZONES: [&str; 5] = ["us-east-1f", "us-west-2b", "us-east-1", "us-east", "us"];
 const ALL: &str = "mean of all cases";
-const GREEDY: &str = "the same, greedy as peer";
+const FOLDER_2022: &str = "availability/1-node/aws-10-26-2022";
+const MACHINES_2022: [&str; 4] = ["v100_1", "v100_8", "k80_1", "k80_8"];
+const ZONES_2022: [&str; 3] = ["us-west-2a", "us-west-2b", "us-west-2"];
+/// Those traces have no prices. This is 30 % of the price on demand, with which both zones start in 2023.
+const PRICE_2022: f64 = 0.918;
 const EXCESS: &str = "above the optimum";
 const MISSED: &str = "missed deadlines";
 
@@ -29,23 +38,58 @@ struct Bills {
 }
 
 pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
-    let (trace, starts) = (trace(context)?, context.amount(100, 1));
+    let starts = context.amount(100, 1);
+    let (mut samples, all) = replay(&trace(context)?, &ZONES, starts);
+    samples.extend(means(ALL, &all));
+    let Some(folder) =
+        context.data.as_ref().map(|data| data.join(FOLDER_2022)).filter(|folder| folder.is_dir())
+    else {
+        eprintln!("spot: the traces of 2022 are skipped; they belong in {FOLDER_2022} below --data");
+        return Ok(samples);
+    };
+    let mut all = Vec::new();
+    for machine in MACHINES_2022 {
+        let (_, bills) = replay(&trace_of_2022(&folder, machine)?, &ZONES_2022, starts);
+        samples.extend(means(&format!("2022, {machine}"), &bills));
+        all.extend(bills);
+    }
+    samples.extend(means("2022, all machines", &all));
+    Ok(samples)
+}
+
+fn trace_of_2022(folder: &Path, machine: &str) -> anyhow::Result<Trace> {
+    let mut zones = Vec::new();
+    let mut step_seconds = 0;
+    for zone in &ZONES_2022[..2] {
+        let path = folder.join(format!("{zone}_{machine}.json"));
+        let name = || path.display().to_string();
+        let file: Value =
+            serde_json::from_slice(&std::fs::read(&path).with_context(name)?).with_context(name)?;
+        let machines: Vec<u32> = serde_json::from_value(file["data"].clone()).with_context(name)?;
+        step_seconds = file["metadata"]["gap_seconds"].as_u64().unwrap_or_default();
+        anyhow::ensure!(
+            step_seconds > 0 && !machines.is_empty(),
+            "{}: data or metadata.gap_seconds is missing",
+            name()
+        );
+        zones.push(((*zone).to_owned(), machines));
+    }
+    Ok(Trace::of_availability(&zones, step_seconds * 1000, PRICE_2022))
+}
+
+/// Replays each deadline and restart time in each set of zones.
+fn replay(trace: &Trace, sets: &[&str], starts: usize) -> (Vec<Sample>, Vec<Bills>) {
     let cases = DEADLINES_H.into_iter().flat_map(|deadline| RESTARTS_MIN.map(|restart| (deadline, restart)));
-    let cases: Vec<_> =
-        cases.flat_map(|(deadline, restart)| ZONES.map(|zones| (deadline, restart, zones))).collect();
+    let cases: Vec<_> = cases
+        .flat_map(|(deadline, restart)| sets.iter().map(move |zones| (deadline, restart, *zones)))
+        .collect();
     let (bar, mut samples, mut all) = (progress::bar("spot", cases.len() as u64), Vec::new(), Vec::new());
     for (deadline_h, restart_min, prefix) in cases {
         let zones: Vec<usize> =
             (0..trace.zones.len()).filter(|zone| trace.zones[*zone].starts_with(prefix)).collect();
         let (deadline_ms, restart_ms) = (deadline_h * HOUR_MS, restart_min * 60_000);
-        let task = Task {
-            trace: &trace,
-            zones: &zones,
-            first_tick: 0,
-            work_ms: 48 * HOUR_MS,
-            deadline_ms,
-            restart_ms,
-        };
+        let task =
+            Task { trace, zones: &zones, first_tick: 0, work_ms: 48 * HOUR_MS, deadline_ms, restart_ms };
         let (bills, case) = (bills(task, starts), format!("{deadline_h} h, {restart_min} min, {prefix}"));
         for (role, usd) in
             [(Role::Muster, bills.muster), (Role::Peer, bills.uniform), (Role::Limit, bills.optimum)]
@@ -56,8 +100,7 @@ pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
         bar.inc(1);
     }
     bar.finish_and_clear();
-    samples.extend(means(&all));
-    Ok(samples)
+    (samples, all)
 }
 
 pub fn targets(summary: &Summary) -> Vec<Target> {
@@ -94,16 +137,17 @@ fn bills(task: Task<'_>, starts: usize) -> Bills {
     bills
 }
 
-fn means(all: &[Bills]) -> [Sample; 5] {
+fn means(case: &str, all: &[Bills]) -> [Sample; 5] {
+    let greedy = format!("{case}, greedy as peer");
     let excess = |of: fn(&Bills) -> f64| {
         all.iter().map(|bills| 100.0 * (of(bills) / bills.optimum - 1.0)).sum::<f64>() / all.len() as f64
     };
     let (muster, missed) = (excess(|bills| bills.muster), all.iter().map(|bills| bills.missed).sum::<u32>());
     [
-        Sample::new(Role::Muster, ALL, EXCESS, "%", muster),
-        Sample::new(Role::Peer, ALL, EXCESS, "%", excess(|bills| bills.uniform)),
-        Sample::new(Role::Muster, GREEDY, EXCESS, "%", muster),
-        Sample::new(Role::Peer, GREEDY, EXCESS, "%", excess(|bills| bills.greedy)),
-        Sample::new(Role::Muster, ALL, MISSED, "jobs", f64::from(missed)),
+        Sample::new(Role::Muster, case, EXCESS, "%", muster),
+        Sample::new(Role::Peer, case, EXCESS, "%", excess(|bills| bills.uniform)),
+        Sample::new(Role::Muster, &greedy, EXCESS, "%", muster),
+        Sample::new(Role::Peer, &greedy, EXCESS, "%", excess(|bills| bills.greedy)),
+        Sample::new(Role::Muster, case, MISSED, "jobs", f64::from(missed)),
     ]
 }

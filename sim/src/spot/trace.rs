@@ -51,6 +51,17 @@ impl Trace {
         }
     }
 
+    /// Builds a trace from the number of available machines in each zone, sampled every `step_ms`. All have the same price.
+    pub fn of_availability(zones: &[(String, Vec<u32>)], step_ms: u64, price: f64) -> Trace {
+        let samples = zones.iter().map(|(_, machines)| machines.len()).min().unwrap_or_default();
+        let row = |at_ms: u64| {
+            let sample = (at_ms / step_ms) as usize;
+            zones.iter().map(|(_, machines)| (machines[sample] > 0).then_some(price)).collect()
+        };
+        let ticks = (0..samples as u64 * step_ms).step_by(TICK_MS as usize).map(row).collect();
+        Trace { zones: zones.iter().map(|(name, _)| name.clone()).collect(), ticks }
+    }
+
     /// Invents a trace whose zones come and go at random, some within minutes and some within days.
     pub fn invented(seed: u64, zones: usize, ticks: usize) -> Trace {
         let mut random = SplitMix64(seed);
