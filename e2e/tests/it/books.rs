@@ -1,8 +1,9 @@
 //! History is durable: costs match the runs after failover, deletion and restart; the audit chain is complete on every
-//! replica and a flipped byte is detected; a replica fetches missing records from its peers.
+//! replica and a flipped byte is detected and repaired; a replica fetches missing records from its peers.
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -138,7 +139,10 @@ async fn what_happened_stays_known() {
     let (code, text) = muster(&federation, &["events", "quick", "--since", "1h"]);
     assert!(code == 0 && text.contains("job/quick") && text.contains("Completed"), "{text}");
     denied_requests_are_recorded(&federation).await;
-    a_flipped_byte_is_found(&federation).await;
+    for stream in ["audit", "ledger"] {
+        a_flipped_byte_is_found_and_repaired(&federation, stream).await;
+    }
+    costs_are(&federation, &by_job).await;
     federation.stop();
     drop(federation);
     forget_history(&options, "controller-2");
@@ -236,28 +240,29 @@ async fn get_with_token(federation: &Federation, server: &str, token: &str, path
     api.request(Method::GET, path, None).await.expect("an answer").status
 }
 
-async fn a_flipped_byte_is_found(federation: &Federation) {
+async fn a_flipped_byte_is_found_and_repaired(federation: &Federation, stream: &str) {
     let whole = until("an answer", || async { federation.get(VERIFY).await }).await;
     assert_eq!(whole["whole"], true, "{whole}");
     assert_eq!(whole["replicas"].as_array().map(Vec::len), Some(3));
     assert_eq!(muster(federation, &["audit", "verify"]).0, 0);
-    let file = history(&federation.dir, "controller-2").join("audit/0000000000000000.seg");
+    let segment = format!("{stream}/0000000000000000.seg");
+    let file = history(&federation.dir, "controller-2").join(&segment);
     let bytes = fs::read(&file).expect("a segment");
     let at = bytes.len() / 2;
-    let flip = |bit: u8| {
-        use std::os::unix::fs::FileExt;
-        let open = fs::OpenOptions::new().write(true).open(&file).expect("the segment");
-        open.write_all_at(&[bytes[at] ^ bit], at as u64).expect("one byte");
-    };
-    flip(1);
+    let open = fs::OpenOptions::new().write(true).open(&file).expect("the segment");
+    open.write_all_at(&[bytes[at] ^ 1], at as u64).expect("one byte");
     let (code, text) = muster(federation, &["audit", "verify"]);
     assert_eq!(code, 1, "{text}");
     let damaged = text.lines().find(|line| line.contains("damaged at byte")).unwrap_or_default();
-    assert!(damaged.contains("audit/0000000000000000.seg"), "{text}");
-    assert!(text.contains("controller-2: audit: 2 problems") && text.contains("is missing"), "{text}");
+    assert!(damaged.contains(&segment), "{text}");
+    assert!(
+        text.contains(&format!("controller-2: {stream}: 2 problems")) && text.contains("is missing"),
+        "{text}"
+    );
     assert!(text.contains("controller-1: audit: whole"), "{text}");
-    flip(0);
-    assert_eq!(muster(federation, &["audit", "verify"]).0, 0);
+    until("the repair from a peer", async || (muster(federation, &["audit", "verify"]).0 == 0).then_some(()))
+        .await;
+    assert!(fs::read(&file).expect("a segment").starts_with(&bytes));
 }
 
 /// Deletes a replica's history and records the gap, as if it had caught up from a peer's snapshot.

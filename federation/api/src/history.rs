@@ -3,6 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::audit::ChainHead;
+
 /// Selects events.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct EventsQuery {
@@ -56,6 +58,9 @@ pub struct SegmentsQuery {
 #[serde(rename_all = "camelCase")]
 pub struct SegmentList {
     pub segments: Vec<Segment>,
+    /// The last record that retention has dropped. Its sequence is 0 if there is none.
+    #[serde(default)]
+    pub anchor: ChainHead,
 }
 
 /// A file of history.

@@ -5,7 +5,7 @@
 //!  consensus thread --items--> writer thread --frames--> data_dir/history/audit/0000000000001000.seg
 //!   (machine.rs)     bounded        |                                     ledger/...   events/...
 //!                                   +--> books: sums of the ledger by day, namespace and member
-//!  snapshot  --waits for fsync of all before it--^        fetch: records skipped by a peer's snapshot, by hash
+//!  snapshot  --waits for fsync of all before it--^        fetch: records that are damaged or that a snapshot skipped
 //! ```
 //!
 //! Apply gives each record a key: a gapless sequence number for audit records and bookings, the revision for events.
@@ -16,6 +16,7 @@
 mod books;
 mod frame;
 mod item;
+mod scrub;
 mod segment;
 mod store;
 mod stream;
@@ -28,7 +29,7 @@ pub use books::{By, CostQuery, CostRow, Per, Sums};
 pub use frame::records as frame_records;
 pub use item::{Item, items_of, labels_of};
 pub use segment::{SegmentName, StreamName};
-pub use store::{Gap, Heads, HistoryConfig, hex};
+pub use store::{Gap, Heads, HistoryConfig, hash_of, hex};
 pub use stream::StreamConfig;
 pub use verify::Verdict;
 pub use writer::{History, HistoryError};

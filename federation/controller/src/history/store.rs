@@ -1,6 +1,6 @@
 //! A replica's history streams and ledger totals, with their persisted metadata.
 //!
-//! `progress.json` records the durable keys and those missing because a peer's snapshot skipped them. Once retention
+//! `progress.json` records the durable keys and the missing ones. Once retention
 //! has dropped segments of a chained stream, its `anchor.json` holds the chain head before the first remaining segment.
 
 use std::collections::BTreeMap;
@@ -71,11 +71,18 @@ impl Heads {
     }
 }
 
-/// An inclusive range of keys that a peer's snapshot skipped.
+/// An inclusive range of keys that are missing, because a snapshot has skipped them or their file is damaged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gap {
     pub from: u64,
     pub to: u64,
+}
+
+impl Gap {
+    /// Returns `None` for an empty range.
+    pub fn new(from: u64, to: u64) -> Option<Gap> {
+        (from <= to).then_some(Gap { from, to })
+    }
 }
 
 /// The contents of `progress.json`.
@@ -128,12 +135,18 @@ impl Store {
         }
         let revision = progress.synced.get(StreamName::Events.as_str()).copied().unwrap_or_default();
         let mut store = Store { root: root.to_owned(), streams, books: Books::default(), progress, revision };
-        for page in store.pages(StreamName::Ledger) {
+        store.add_up()?;
+        Ok(store)
+    }
+
+    fn add_up(&mut self) -> io::Result<()> {
+        self.books = Books::default();
+        for page in self.pages(StreamName::Ledger) {
             for record in frame::records(&page.read()?) {
-                store.book(record.payload);
+                self.book(record.payload);
             }
         }
-        Ok(store)
+        Ok(())
     }
 
     /// Returns the ledger totals.
@@ -270,6 +283,34 @@ impl Store {
         self.remember()
     }
 
+    /// Records lost keys as gaps.
+    ///
+    /// # Errors
+    /// If disk I/O fails.
+    pub fn add_gaps(&mut self, name: StreamName, lost: &[Gap]) -> io::Result<()> {
+        self.progress.gaps.entry(name.as_str().to_owned()).or_default().extend(lost);
+        if name == StreamName::Ledger {
+            // The sums may still include the lost bookings, and a merge adds them again.
+            self.add_up()?;
+        }
+        // A restart skips the keys before a gap, so they must be durable.
+        self.sync()
+    }
+
+    /// Starts a chained stream behind `anchor`, because retention has dropped the earlier records on a peer.
+    ///
+    /// # Errors
+    /// If disk I/O fails.
+    pub fn start_behind(&mut self, name: StreamName, anchor: ChainHead) -> io::Result<()> {
+        let is_later = anchor.sequence > self.anchor(name)?.sequence;
+        let (true, Some(stream)) = (is_later, self.streams.get_mut(&name)) else { return Ok(()) };
+        write_anchor(stream, anchor)?;
+        for page in stream.pages().iter().filter(|page| page.name.0 + name.span() <= anchor.sequence + 1) {
+            stream.drop_segment(page.name)?;
+        }
+        self.add_up()
+    }
+
     fn remember(&self) -> io::Result<()> {
         let bytes = serde_json::to_vec(&self.progress).map_err(io::Error::other)?;
         write_by_rename(&self.root.join("progress.json"), &bytes)
@@ -282,9 +323,7 @@ impl Store {
             let bytes = page.read()?;
             let last = frame::records(&bytes).last().map(|record| record.payload.to_vec());
             if let Some(head) = last.and_then(|payload| head_of(name, &payload)) {
-                let anchor = Anchor { sequence: head.sequence, hash: hex(&head.hash) };
-                let text = serde_json::to_vec(&anchor).map_err(io::Error::other)?;
-                write_by_rename(&stream.folder().join("anchor.json"), &text)?;
+                write_anchor(stream, head)?;
             }
             stream.drop_segment(page.name)?;
             if name == StreamName::Ledger {
@@ -302,6 +341,11 @@ impl Store {
             Err(error) => tracing::error!(%error, "a booking cannot be read"),
         }
     }
+}
+
+fn write_anchor(stream: &Stream, head: ChainHead) -> io::Result<()> {
+    let anchor = Anchor { sequence: head.sequence, hash: hex(&head.hash) };
+    write_by_rename(&stream.folder().join("anchor.json"), &serde_json::to_vec(&anchor)?)
 }
 
 /// Returns the chain head stored in a record of a chained stream.
@@ -322,7 +366,8 @@ pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn hash_of(text: &str) -> [u8; 32] {
+/// Reads a hash from its text.
+pub fn hash_of(text: &str) -> [u8; 32] {
     let mut hash = [0; 32];
     for (at, byte) in hash.iter_mut().enumerate() {
         *byte = text.get(at * 2..at * 2 + 2).and_then(|d| u8::from_str_radix(d, 16).ok()).unwrap_or_default();

@@ -243,7 +243,9 @@ impl Stream {
         let Some(first) = all.values().next() else { return Ok(new) };
         let mut whole = Vec::with_capacity(own.len() + bytes.len());
         all.values().for_each(|record| frame::push(&mut whole, record));
-        self.replace(name, &whole)?;
+        if whole != own {
+            self.replace(name, &whole)?;
+        }
         self.segments.insert(name, Segment { first_time_ms: first.time_ms, bytes: whole.len() as u64 });
         Ok(new)
     }

@@ -372,3 +372,18 @@ fn mutants_are_caught_by_the_rules_above() {
         ("audit_links_unchecked", a_missing_and_a_changed_record_are_named),
     ]);
 }
+
+#[test]
+fn a_new_replica_starts_where_the_retention_of_its_peer_does() {
+    let folders = [TempDir::new().unwrap(), TempDir::new().unwrap()];
+    let short =
+        HistoryConfig { audit: StreamConfig { keep_ms: DAY_MS, max_bytes: 1 }, ..HistoryConfig::default() };
+    let mut peer = Store::open(folders[0].path(), &short).unwrap();
+    peer.append(audit(5_000)).unwrap();
+    let mut new = open(&folders[1]);
+    new.restored(&Heads { audit: ChainHead { sequence: 5_000, hash: [0; 32] }, ..Heads::default() }).unwrap();
+    new.merge(StreamName::Audit, SegmentName(4_096), &bytes_of(&peer)[0]).unwrap();
+    assert_eq!(problems(&new, 5_000), ["records 1 to 4095 are missing"]);
+    new.start_behind(StreamName::Audit, peer.anchor(StreamName::Audit).unwrap()).unwrap();
+    assert_eq!(problems(&new, 5_000), [""; 0]);
+}

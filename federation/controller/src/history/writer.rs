@@ -7,11 +7,13 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use muster_core::ChainHead;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, oneshot, watch};
 
 use super::books::{CostQuery, CostRow, Question};
 use super::item::Item;
+use super::scrub;
 use super::segment::{SegmentName, StreamName};
 use super::store::{Gap, Heads, HistoryConfig, Store};
 use super::stream::Page;
@@ -46,10 +48,11 @@ pub struct Flushed;
 enum Work {
     Items { items: Vec<Item>, revision: u64 },
     Restored(Heads),
-    Flush { durably: bool, done: oneshot::Sender<Flushed> },
-    Merge { name: StreamName, segment: SegmentName, bytes: Vec<u8>, done: oneshot::Sender<usize> },
-    Close { name: StreamName, gap: Gap },
+    Sync(oneshot::Sender<Flushed>),
+    Task(Task),
 }
+
+type Task = Box<dyn FnOnce(&mut Store) -> io::Result<()> + Send>;
 
 /// A shared handle to a replica's history. Dropping the last clone stops the writer thread.
 #[derive(Clone)]
@@ -66,6 +69,8 @@ struct Shared {
     failed: RwLock<Option<String>>,
     /// Notified once, on the first failure.
     told: Notify,
+    /// Notified when a reader has found damage.
+    damage: Notify,
 }
 
 impl Shared {
@@ -94,8 +99,12 @@ impl History {
     pub fn start(folder: &Path, config: HistoryConfig) -> io::Result<History> {
         std::fs::create_dir_all(folder)?;
         let (work, queue) = sync_channel(QUEUE_MAX);
-        let shared =
-            Arc::new(Shared { store: Mutex::new(None), failed: RwLock::new(None), told: Notify::new() });
+        let shared = Arc::new(Shared {
+            store: Mutex::new(None),
+            failed: RwLock::new(None),
+            told: Notify::new(),
+            damage: Notify::new(),
+        });
         let (told, gaps) = watch::channel(0);
         let (folder, writer) = (folder.to_owned(), Arc::clone(&shared));
         let thread = std::thread::Builder::new().name("history".to_owned()).spawn(move || {
@@ -143,7 +152,7 @@ impl History {
     /// History has failed.
     pub fn sync(&self) -> Result<(), HistoryError> {
         let (done, flushed) = oneshot::channel();
-        self.work.send(Work::Flush { durably: true, done }).map_err(|_| HistoryError::Ended)?;
+        self.work.send(Work::Sync(done)).map_err(|_| HistoryError::Ended)?;
         flushed.blocking_recv().map_err(|_| self.failure())?;
         self.check()
     }
@@ -153,34 +162,25 @@ impl History {
     /// # Errors
     /// History has failed.
     pub async fn flush(&self) -> Result<(), HistoryError> {
-        let (done, flushed) = oneshot::channel();
-        let work = self.work.clone();
-        let sent = tokio::task::spawn_blocking(move || work.send(Work::Flush { durably: false, done })).await;
-        sent.map_err(|_| HistoryError::Ended)?.map_err(|_| HistoryError::Ended)?;
-        flushed.await.map_err(|_| self.failure())?;
+        self.change(|_| Ok(())).await?;
         self.check()
     }
 
-    /// Merges a peer's segment and returns the number of new records.
+    /// Runs a task on the writer's thread, after everything that was handed over before. Its failure is that of the history.
     ///
     /// # Errors
     /// History has failed.
-    pub async fn merge(
+    pub(crate) async fn change<T: Send + 'static>(
         &self,
-        name: StreamName,
-        segment: SegmentName,
-        bytes: Vec<u8>,
-    ) -> Result<usize, HistoryError> {
-        let (done, merged) = oneshot::channel();
-        let (work, message) = (self.work.clone(), Work::Merge { name, segment, bytes, done });
-        let sent = tokio::task::spawn_blocking(move || work.send(message)).await;
+        task: impl FnOnce(&mut Store) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, HistoryError> {
+        let (done, result) = oneshot::channel();
+        // The caller may have stopped waiting.
+        let task = Work::Task(Box::new(|store| task(store).map(|value| drop(done.send(value)))));
+        let work = self.work.clone();
+        let sent = tokio::task::spawn_blocking(move || work.send(task)).await;
         sent.map_err(|_| HistoryError::Ended)?.map_err(|_| HistoryError::Ended)?;
-        merged.await.map_err(|_| self.failure())
-    }
-
-    /// Marks a gap as closed.
-    pub fn close(&self, name: StreamName, gap: Gap) {
-        let _ = self.work.send(Work::Close { name, gap });
+        result.await.map_err(|_| self.failure())
     }
 
     /// Subscribes to notifications of new gaps.
@@ -239,7 +239,35 @@ impl History {
     /// History has failed.
     pub fn verify(&self, name: StreamName, up_to: u64) -> Result<Verdict, HistoryError> {
         let (anchor, pages) = self.with(|store| (store.anchor(name), store.pages(name)))?;
-        verify::verify(name, anchor.map_err(failed)?, &pages, up_to).map_err(failed)
+        let verdict = verify::verify(name, anchor.map_err(failed)?, &pages, up_to).map_err(failed)?;
+        if !verdict.problems.is_empty() {
+            self.shared.damage.notify_one();
+        }
+        Ok(verdict)
+    }
+
+    /// Waits until a verification has found a problem.
+    pub async fn damage_found(&self) {
+        self.shared.damage.notified().await;
+    }
+
+    /// Returns the link before the first record that retention has kept.
+    ///
+    /// # Errors
+    /// History has failed.
+    pub fn anchor(&self, name: StreamName) -> Result<ChainHead, HistoryError> {
+        self.with(|store| store.anchor(name))?.map_err(failed)
+    }
+
+    /// Reads a part of a stream, and returns the keys that it lacks.
+    ///
+    /// # Errors
+    /// History has failed.
+    pub async fn losses(&self, name: StreamName, within: Gap) -> Result<Vec<Gap>, HistoryError> {
+        let (anchor, pages) = self.with(|store| (store.anchor(name), store.pages(name)))?;
+        let kept = Gap { from: within.from.max(anchor.map_err(failed)?.sequence + 1), ..within };
+        let read = tokio::task::spawn_blocking(move || scrub::losses(name, &pages, kept));
+        read.await.map_err(|_| HistoryError::Ended)?.map_err(failed)
     }
 
     /// The hash of one record of a chained stream, if it is there.
@@ -334,17 +362,12 @@ fn step(work: Work, shared: &Shared, told: &watch::Sender<u64>) -> io::Result<()
             store.restored(&heads)?;
             told.send_modify(|count| *count += 1);
         }
-        Work::Flush { durably, done } => {
-            if durably {
-                store.sync()?;
-            }
+        Work::Sync(done) => {
+            store.sync()?;
             // The caller may have stopped waiting.
             let _ = done.send(Flushed);
         }
-        Work::Merge { name, segment, bytes, done } => {
-            let _ = done.send(store.merge(name, segment, &bytes)?);
-        }
-        Work::Close { name, gap } => store.close(name, gap)?,
+        Work::Task(task) => task(store)?,
     }
     Ok(())
 }

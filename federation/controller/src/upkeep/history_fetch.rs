@@ -1,4 +1,4 @@
-//! Fetches from peers the history that a snapshot skipped. Lists their segments with hashes, then downloads them and
+//! Fetches from peers the history that is damaged or that a snapshot skipped. Lists their segments with hashes, then downloads them and
 //! verifies the hashes and that the chain continues the local one.
 
 use std::ops::RangeInclusive;
@@ -14,7 +14,7 @@ use muster_proto::hub::pb::HttpRequest;
 use muster_proto::hub::pb::http_chunk::Part;
 use tokio_util::sync::CancellationToken;
 
-use crate::history::{Gap, History, SegmentName, StreamName, frame_records, hex};
+use crate::history::{Gap, History, HistoryError, SegmentName, StreamName, frame_records, hash_of, hex};
 use crate::hub::Hub;
 
 /// Pause between tries to close a gap.
@@ -25,10 +25,14 @@ const SEGMENT_MAX_BYTES: usize = 256 << 20;
 const LIST_MAX_BYTES: usize = 8 << 20;
 /// How long a peer may take to answer.
 const PATIENCE: Duration = Duration::from_secs(30);
+/// The times from a replica's start to the first check of all its history, and between later checks.
+const FIRST_SCRUB: Duration = Duration::from_secs(60);
+const SCRUB: Duration = Duration::from_secs(24 * 3600);
 
 /// Closes gaps as they are found, until it is cancelled.
 pub async fn keep_whole(history: History, hub: Hub, cancel: CancellationToken) {
     let mut moved = history.gaps_moved();
+    let mut scrubs = tokio::time::interval_at(tokio::time::Instant::now() + FIRST_SCRUB, SCRUB);
     loop {
         let open: usize = StreamName::ALL.iter().map(|name| history.gaps(*name).len()).sum();
         if open > 0 {
@@ -40,8 +44,31 @@ pub async fn keep_whole(history: History, hub: Hub, cancel: CancellationToken) {
             () = cancel.cancelled() => return,
             changed = moved.changed() => if changed.is_err() { return },
             () = tokio::time::sleep(RETRY) => {}
+            () = history.damage_found() => scrub(&history).await,
+            _ = scrubs.tick() => scrub(&history).await,
         }
     }
+}
+
+/// Reads all streams, and turns their damage into gaps.
+async fn scrub(history: &History) {
+    for name in StreamName::ALL {
+        if let Err(error) = scrub_stream(history, name).await {
+            tracing::warn!(stream = name.as_str(), %error, "history cannot be checked");
+        }
+    }
+}
+
+async fn scrub_stream(history: &History, name: StreamName) -> Result<(), HistoryError> {
+    let (last_key, _) = history.extent(name);
+    let mut lost = history.losses(name, Gap { from: 1, to: last_key }).await?;
+    let known = history.gaps(name);
+    lost.retain(|gap| !known.iter().any(|known| known.from <= gap.from && gap.to <= known.to));
+    if lost.is_empty() {
+        return Ok(());
+    }
+    tracing::warn!(stream = name.as_str(), ?lost, "history is damaged; fetching it from the other replicas");
+    history.change(move |store| store.add_gaps(name, &lost)).await
 }
 
 async fn close_gaps(history: &History, hub: &Hub, peers: &[ReplicaId], name: StreamName) {
@@ -50,7 +77,6 @@ async fn close_gaps(history: &History, hub: &Hub, peers: &[ReplicaId], name: Str
             match fetch_gap(history, hub, *peer, name, gap).await {
                 Ok(records) => {
                     tracing::info!(stream = name.as_str(), from = gap.from, to = gap.to, records, %peer, "history fetched");
-                    history.close(name, gap);
                     break;
                 }
                 Err(reason) => {
@@ -72,6 +98,16 @@ async fn fetch_gap(
     let path = routes::SEGMENTS.uri(&[name.as_str()], &range);
     let list = ask(hub, peer, path, LIST_MAX_BYTES).await?;
     let offer: SegmentList = serde_json::from_slice(&list).map_err(|error| error.to_string())?;
+    // Only a gap at the start moves the anchor. Otherwise, a peer with a shorter retention would cost intact records.
+    let is_at_start =
+        history.pages(name).map_err(|error| error.to_string())?.iter().all(|page| page.name.0 >= gap.from);
+    if is_at_start && offer.anchor.sequence >= gap.from {
+        let anchor = ChainHead { sequence: offer.anchor.sequence, hash: hash_of(&offer.anchor.hash) };
+        history
+            .change(move |store| store.start_behind(name, anchor))
+            .await
+            .map_err(|error| error.to_string())?;
+    }
     let mut links = Links::before(history, name, gap)?;
     let mut new = 0;
     for offered in &offer.segments {
@@ -83,9 +119,23 @@ async fn fetch_gap(
             return Err(format!("segment {segment} does not have the hash it was offered with"));
         }
         links.follow(&bytes)?;
-        new += history.merge(name, segment, bytes).await.map_err(|error| error.to_string())?;
+        new += history
+            .change(move |store| store.merge(name, segment, &bytes))
+            .await
+            .map_err(|error| error.to_string())?;
     }
-    links.end()?;
+    // The peer may lack some records too. They remain as smaller gaps.
+    let rest = history.losses(name, gap).await.map_err(|error| error.to_string())?;
+    if rest == [gap] {
+        return Err("the peer has none of these records".to_owned());
+    }
+    let closed = history.change(move |store| {
+        if !rest.is_empty() {
+            store.add_gaps(name, &rest)?;
+        }
+        store.close(name, gap)
+    });
+    closed.await.map_err(|error| error.to_string())?;
     Ok(new)
 }
 
@@ -108,7 +158,7 @@ impl Links {
                 history.hash_at(name, sequence).map_err(|error| error.to_string())?
             }
         };
-        Ok(Links { name, wanted, head: ChainHead { sequence, hash: known.unwrap_or_default() } })
+        Ok(Links { name, wanted, head: known.map(|hash| ChainHead { sequence, hash }).unwrap_or_default() })
     }
 
     /// Checks the records of a segment that are wanted.
@@ -118,7 +168,8 @@ impl Links {
         }
         for record in frame_records(bytes).filter(|record| self.wanted.contains(&record.key)) {
             let (found, linked) = self.linked(record.payload).ok_or("a record that cannot be read")?;
-            if found.sequence != self.head.sequence + 1 || found.hash != linked {
+            // A record behind a hole has no predecessor to check it against.
+            if found.sequence == self.head.sequence + 1 && found.hash != linked {
                 return Err(format!("record {} does not continue the local chain", found.sequence));
             }
             self.head = found;
@@ -139,14 +190,6 @@ impl Links {
                 Some((head, booking_link(&booking, self.head.hash)))
             }
         }
-    }
-
-    /// Checks that the last requested record was received.
-    fn end(&self) -> Result<(), String> {
-        if self.name != StreamName::Events && self.head.sequence < *self.wanted.end() {
-            return Err(format!("the peer has records up to {} only", self.head.sequence));
-        }
-        Ok(())
     }
 }
 

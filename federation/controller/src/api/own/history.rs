@@ -95,9 +95,12 @@ pub async fn verify(call: &Call) -> Answered {
         compare(&mut check.ledger, ledger);
         whole &= check.audit.problems.is_empty() && check.ledger.problems.is_empty();
     }
-    let shown = |head: ChainHead| audit::ChainHead { sequence: head.sequence, hash: hex(&head.hash) };
     let answer = Verification { whole, audit: shown(audit), ledger: shown(ledger), replicas };
     respond::answer(&routes::VERIFY_HISTORY, &answer)
+}
+
+fn shown(head: ChainHead) -> audit::ChainHead {
+    audit::ChainHead { sequence: head.sequence, hash: hex(&head.hash) }
 }
 
 /// Adds a problem if a replica's chain head differs from the state's.
@@ -201,7 +204,8 @@ pub async fn segments(call: &Call, stream: &str) -> Answered {
         Ok(segments)
     })
     .await?;
-    respond::answer(&routes::SEGMENTS, &SegmentList { segments })
+    let anchor = call.api.hub.history().anchor(name).map_err(|error| refused(&error))?;
+    respond::answer(&routes::SEGMENTS, &SegmentList { segments, anchor: shown(anchor) })
 }
 
 /// The bytes of a segment.
