@@ -124,6 +124,8 @@ async fn a_lost_hub_comes_back_and_its_members_run_on() {
     refuses_to_go_on_from(&federation, &after).await;
     federation.create(&jobs_path(), &job("new", "true", 1)).await;
     until_complete(&federation, "new").await;
+    let history = federation.get("/muster/v1/audit/verify").await.expect("an answer");
+    assert_eq!(history["whole"], true, "the chains continue those of the backup: {history}");
     starts_again_elsewhere(federation, &options, folder.path()).await;
 }
 

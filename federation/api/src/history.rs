@@ -80,3 +80,11 @@ pub struct Segment {
 pub struct SegmentQuery {
     pub bytes: Option<u64>,
 }
+
+/// The content of a backup.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct BackupQuery {
+    /// Whether to include the audit log, the ledger and past events. Older versions cannot read such a backup.
+    pub history: Option<bool>,
+}

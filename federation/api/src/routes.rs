@@ -21,7 +21,7 @@ use crate::files::{
 use crate::fleet::{Fleet, MemberDetail};
 use crate::game_day_report::GameDayRuns;
 use crate::gpu_use::{JobUseDetail, UseList, UseQuery};
-use crate::history::{EventList, EventsQuery, SegmentList, SegmentQuery, SegmentsQuery};
+use crate::history::{BackupQuery, EventList, EventsQuery, SegmentList, SegmentQuery, SegmentsQuery};
 use crate::idle::{IdleList, IdleQuery, PostponeRequest, Postponement};
 use crate::job_table::{JobDetail, JobRows, JobRowsQuery, JobTable, JobTableQuery};
 use crate::jobs::{AttemptQuery, DeclaredLost, Explanation, JobCounts, JobQuery};
@@ -181,7 +181,7 @@ routes! {
     /// Returns the bytes of a segment.
     SEGMENT: GET "/muster/v1/history/{stream}/{segment}", SegmentQuery, () => OK Binary;
     /// Returns the whole state as a file.
-    BACKUP: GET "/muster/v1/backup", (), () => OK Binary;
+    BACKUP: GET "/muster/v1/backup", BackupQuery, () => OK Binary;
     /// Shows the status of all replicas.
     REPLICAS: GET "/muster/v1/replicas", (), () => OK ReplicaList;
     /// Shows the status of the answering replica.

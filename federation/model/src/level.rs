@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// The highest level that this version supports. An entry that needs more stops the replica.
-pub const FEATURE_LEVEL: u32 = 28;
+pub const FEATURE_LEVEL: u32 = 29;
 
 /// Members whose clocks drift get a condition.
 pub const DRIFT_ALARMS: u32 = 1;
@@ -106,6 +106,8 @@ pub const GAME_DAY_VERDICTS: u32 = 26;
 pub const REPLICA_CHANGES: u32 = 27;
 /// Jobs of the same millisecond wait in the order of their creation instead of their names.
 pub const ARRIVAL_ORDER: u32 = 28;
+/// Backups include the history.
+pub const HISTORY_BACKUPS: u32 = 29;
 
 /// Returns the feature level needed to apply a command. Above 0, the proposer must have seen that level committed.
 pub fn level_of(command: &Command) -> u32 {

@@ -9,6 +9,7 @@ use clap::Args;
 use http::{Method, header};
 use http_body_util::BodyExt;
 use indicatif::{ProgressBar, ProgressStyle};
+use muster_api::history::BackupQuery;
 use muster_api::routes;
 use muster_controller::backup::{Check, Label};
 
@@ -24,6 +25,9 @@ use crate::exit::{Exit, Failure};
 pub struct BackupArgs {
     /// File to write; `-` for standard output
     file: PathBuf,
+    /// Leave out the audit log, the ledger and past events
+    #[arg(long)]
+    no_history: bool,
     #[command(flatten)]
     hub: HubArgs,
 }
@@ -31,15 +35,16 @@ pub struct BackupArgs {
 /// Takes a backup.
 pub async fn run(args: BackupArgs) -> anyhow::Result<Exit> {
     let api = args.hub.api()?;
+    let uri = routes::BACKUP.uri(&[], &BackupQuery { history: Some(!args.no_history) });
     if args.file.as_os_str() == "-" {
-        copy(&api, &mut io::stdout()).await?;
+        copy(&api, &uri, &mut io::stdout()).await?;
         return Ok(Exit::Done);
     }
     // Write by rename, so that a failed backup leaves the previous file intact.
     let mut name = args.file.clone().into_os_string();
     name.push(".partial");
     let partial = PathBuf::from(name);
-    let taken = take(&api, &partial, &args.file).await;
+    let taken = take(&api, &uri, &partial, &args.file).await;
     if taken.is_err() {
         let _ = fs::remove_file(&partial);
     }
@@ -49,17 +54,17 @@ pub async fn run(args: BackupArgs) -> anyhow::Result<Exit> {
         args.file.display(),
         label.revision,
         label.time,
-        label.bytes + label.store_bytes
+        label.content_bytes()
     );
     Ok(Exit::Done)
 }
 
-async fn take(api: &Api, partial: &Path, file: &Path) -> Result<Label, Failure> {
+async fn take(api: &Api, uri: &str, partial: &Path, file: &Path) -> Result<Label, Failure> {
     let failed = |error: io::Error| Failure::input(format!("{}: {error}", file.display()));
     let mut options = OpenOptions::new();
     let mut out =
         options.write(true).create(true).truncate(true).mode(0o600).open(partial).map_err(failed)?;
-    let label = copy(api, &mut out).await?;
+    let label = copy(api, uri, &mut out).await?;
     out.sync_all().map_err(failed)?;
     fs::rename(partial, file).map_err(failed)?;
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
@@ -68,11 +73,11 @@ async fn take(api: &Api, partial: &Path, file: &Path) -> Result<Label, Failure> 
 }
 
 /// Streams the backup from the hub to `out` and checks that it is complete.
-async fn copy(api: &Api, out: &mut dyn Write) -> Result<Label, Failure> {
+async fn copy(api: &Api, uri: &str, out: &mut dyn Write) -> Result<Label, Failure> {
     let broken = |why: &dyn std::fmt::Display| {
         Failure::unreachable(format!("the backup was interrupted: {why}; take it again"))
     };
-    let response = api.send(Method::GET, routes::BACKUP.path, "application/octet-stream", None).await?;
+    let response = api.send(Method::GET, uri, "application/octet-stream", None).await?;
     if !response.status().is_success() {
         return Err(crate::client::collect(response).await?.failure());
     }
@@ -89,7 +94,13 @@ async fn copy(api: &Api, out: &mut dyn Write) -> Result<Label, Failure> {
     }
     out.flush().map_err(|error| Failure::input(format!("cannot write the backup: {error}")))?;
     bar.finish_and_clear();
-    check.finish().map_err(|error| broken(&error))
+    let label = check.finish().map_err(|error| broken(&error))?;
+    if let Some(problem) = &label.history_problem {
+        eprintln!(
+            "muster: warning: the backup's history is incomplete ({problem}); see `muster audit verify`"
+        );
+    }
+    Ok(label)
 }
 
 /// Returns a progress bar, hidden unless stderr is a terminal.

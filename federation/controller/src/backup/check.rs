@@ -2,7 +2,7 @@
 
 use aws_lc_rs::digest;
 
-use super::packs::RecordCheck;
+use super::records::RecordCheck;
 use super::{FORMAT, Label, VERSION};
 use crate::history::hex;
 
@@ -48,8 +48,8 @@ pub enum NoBackup {
         expected: String,
         found: String,
     },
-    /// The record of a pack does not match its hash.
-    #[error("it is damaged: a pack of the file store does not match its hash")]
+    /// A record does not match its hash.
+    #[error("it is damaged: a pack of the file store or a file of the history does not match its hash")]
     DamagedPack,
 }
 
@@ -80,13 +80,13 @@ impl Check {
             self.label = Some(read_label(&self.line)?);
             part = rest;
         }
-        let Label { bytes, store_bytes, .. } = self.label.as_ref().ok_or(NoBackup::Other)?;
-        let snapshot_left = bytes.saturating_sub(self.bytes);
+        let label = self.label.as_ref().ok_or(NoBackup::Other)?;
+        let snapshot_left = label.bytes.saturating_sub(self.bytes);
         let (snapshot, records) = part.split_at(snapshot_left.min(part.len() as u64) as usize);
         self.digest.update(snapshot);
         self.bytes += part.len() as u64;
         // `finish` reports bytes beyond the end.
-        let is_within = self.bytes <= bytes.saturating_add(*store_bytes);
+        let is_within = self.bytes <= label.content_bytes();
         if is_within && !self.packs.take(records) {
             return Err(NoBackup::DamagedPack);
         }
@@ -104,7 +104,7 @@ impl Check {
     /// If the backup is incomplete or damaged.
     pub fn finish(self) -> Result<Label, NoBackup> {
         let label = self.label.ok_or(NoBackup::Other)?;
-        let expected = label.bytes.saturating_add(label.store_bytes);
+        let expected = label.content_bytes();
         if self.bytes != expected {
             return Err(NoBackup::Short { expected, found: self.bytes });
         }

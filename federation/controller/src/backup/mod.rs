@@ -1,14 +1,15 @@
 //! A backup: the whole state of a hub at one index, as one file; and a new hub from it.
 //!
 //! ```text
-//!  backup := label '\n' snapshot pack*     the label is one line of JSON: federation, time, sizes, the snapshot's hash
+//!  backup := label '\n' snapshot record*   the label is one line of JSON: federation, time, sizes, the snapshot's hash
 //! ```
 //!
 //! Sealed objects stay sealed in the file, so a backup is useless without the hub's sealing key. Readers verify the
 //! hash, then the snapshot's checksums, then the state digest.
 
 mod check;
-mod packs;
+mod draft;
+mod records;
 mod restore;
 
 use std::io::{self, Write};
@@ -22,13 +23,13 @@ use crate::history::hex;
 use crate::hub::View;
 
 pub use check::Check;
-pub(crate) use packs::{HEAD_BYTES, record_head};
+pub(crate) use draft::Draft;
 pub use restore::{Backup, RestoreTarget};
 
 /// The value of the label's `format` field.
 const FORMAT: &str = "muster-backup";
-/// The newest version. A backup without packs is written as version 1, which older releases read.
-const VERSION: u32 = 2;
+/// The newest version. Version 2 adds packs, and version 3 history. A backup has the lowest version that holds it.
+const VERSION: u32 = 3;
 
 /// The first line of a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,6 +56,12 @@ pub struct Label {
     /// The size of the records of packs, which follow the snapshot.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub store_bytes: u64,
+    /// The size of the records of history, which come last.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub history_bytes: u64,
+    /// The first problem that the hash chains of that history had.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history_problem: Option<String>,
 }
 
 fn is_zero(bytes: &u64) -> bool {
@@ -93,7 +100,7 @@ impl Label {
         write_state(&view.state, false, &mut measured)?;
         Ok(Label {
             format: FORMAT.to_owned(),
-            version: if store_bytes == 0 { 1 } else { VERSION },
+            version: if store_bytes == 0 { 1 } else { 2 },
             written_by: env!("CARGO_PKG_VERSION").to_owned(),
             cluster_id: format!("{cluster_id:032x}"),
             applied: view.applied,
@@ -102,7 +109,14 @@ impl Label {
             bytes: measured.bytes,
             sha256: hex(measured.digest.finish().as_ref()),
             store_bytes,
+            history_bytes: 0,
+            history_problem: None,
         })
+    }
+
+    /// Returns the size of everything behind the label.
+    pub fn content_bytes(&self) -> u64 {
+        self.bytes.saturating_add(self.store_bytes).saturating_add(self.history_bytes)
     }
 
     /// Serializes the label as one line of JSON.

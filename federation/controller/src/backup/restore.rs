@@ -13,7 +13,7 @@ use muster_model::{Kind, kinds};
 use muster_proto::log;
 
 use super::check::Check;
-use super::{Label, packs, write_state};
+use super::{Label, records, write_state};
 use crate::config::{ControllerConfig, GROUP_FILE, KnownReplicas, STORE_FOLDER};
 use crate::identity::authorities::{AuthoritySet, authority_key, write_sealed};
 use crate::random::token_hash;
@@ -21,6 +21,8 @@ use crate::secrets::{Vault, write_private};
 
 /// Size of the read buffer.
 const PART: usize = 1 << 20;
+/// The folder of the history until the restore is complete.
+const UNFINISHED_HISTORY: &str = "history.restoring";
 
 /// A backup that has been read and verified.
 pub struct Backup {
@@ -132,6 +134,9 @@ impl Backup {
             write_state(&self.state, true, out)
         })?;
         drop(store);
+        if self.label.history_bytes > 0 {
+            fs::rename(folder.join(UNFINISHED_HISTORY), folder.join("history"))?;
+        }
         fs::rename(&unfinished, folder.join("raft"))?;
         Ok(File::open(folder)?.sync_all()?)
     }
@@ -139,8 +144,13 @@ impl Backup {
     fn lay_packs(&self, data_dir: &Path) -> anyhow::Result<()> {
         let mut file = File::open(&self.file)?;
         file.seek(SeekFrom::Start(self.packs_start))?;
-        let records = BufReader::new(file).take(self.label.store_bytes);
-        packs::unpack(records, &data_dir.join(STORE_FOLDER)).context("the store's packs cannot be restored")
+        let history = data_dir.join(UNFINISHED_HISTORY);
+        if history.exists() {
+            fs::remove_dir_all(&history)?;
+        }
+        let all = BufReader::new(file).take(self.label.store_bytes + self.label.history_bytes);
+        records::unpack(all, &data_dir.join(STORE_FOLDER), &history)
+            .context("the store or the history cannot be restored")
     }
 
     /// The configurations of a hub whose replicas have changed list different founders. Such replicas get different groups,

@@ -7,6 +7,7 @@ use muster_consensus::{ClusterId, Driver, DriverConfig, Identity, ReplicaId};
 use muster_core::State;
 use muster_model::{Command, Entry, Key, NamespaceSpec, Principal, Put, PutMode, Spec, TimeMs, Uid};
 
+use super::records::record_head;
 use super::*;
 use crate::history::{History, HistoryConfig};
 use crate::hub::{Archive, HubMachine};
@@ -70,9 +71,9 @@ fn what_is_no_whole_backup_is_refused_by_name() {
         let said = refusal(&file, &bytes[..length]);
         assert!(said.contains("cut off") || said.contains("not a backup"), "{length} bytes: {said}");
     }
-    let newer = String::from_utf8_lossy(&bytes[..end]).replace("\"version\":1", "\"version\":3");
+    let newer = String::from_utf8_lossy(&bytes[..end]).replace("\"version\":1", "\"version\":4");
     let said = refusal(&file, format!("{newer}\n").as_bytes());
-    assert!(said.contains("it has format 3, and this version knows up to 2"), "{said}");
+    assert!(said.contains("it has format 4, and this version knows up to 3"), "{said}");
 }
 
 #[test]
@@ -109,6 +110,15 @@ fn packs_are_checked_and_restored() {
     Backup::read(&file).unwrap().lay(&place).unwrap();
     let pack = "store/team/ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
     assert_eq!(std::fs::read(place.data_dir.join(pack)).unwrap(), b"abc");
+}
+
+#[test]
+fn a_record_cannot_leave_its_folder() {
+    for (name, is_valid) in
+        [("audit/0000000000001000.seg", true), ("audit/../../x", false), ("/progress.json", false)]
+    {
+        assert_eq!(records::RecordCheck::default().take(&record_head(name, b"")), is_valid, "{name}");
+    }
 }
 
 #[test]

@@ -29,7 +29,7 @@ pub use books::{By, CostQuery, CostRow, Per, Sums};
 pub use frame::records as frame_records;
 pub use item::{Item, items_of, labels_of};
 pub use segment::{SegmentName, StreamName};
-pub use store::{Gap, Heads, HistoryConfig, hash_of, hex};
+pub use store::{ExportedFile, Gap, Heads, HistoryConfig, hash_of, hex};
 pub use stream::StreamConfig;
 pub use verify::Verdict;
 pub use writer::{History, HistoryError};

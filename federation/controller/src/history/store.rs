@@ -3,14 +3,17 @@
 //! `progress.json` records the durable keys and the missing ones. Once retention
 //! has dropped segments of a chained stream, its `anchor.json` holds the chain head before the first remaining segment.
 
+mod export;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use muster_core::ChainHead;
+use muster_core::{ChainHead, State};
 use muster_proto::history::{decode_audit, decode_booking};
 use serde::{Deserialize, Serialize};
 
+pub use self::export::ExportedFile;
 use super::books::Books;
 use super::frame;
 use super::item::Encoded;
@@ -61,6 +64,10 @@ pub struct Heads {
 }
 
 impl Heads {
+    pub fn of(state: &State) -> Heads {
+        Heads { audit: state.audit(), ledger: state.ledger(), revision: state.revision().0 }
+    }
+
     /// The last key of a stream.
     pub fn last_key(&self, name: StreamName) -> u64 {
         match name {

@@ -387,3 +387,29 @@ fn a_new_replica_starts_where_the_retention_of_its_peer_does() {
     new.start_behind(StreamName::Audit, peer.anchor(StreamName::Audit).unwrap()).unwrap();
     assert_eq!(problems(&new, 5_000), [""; 0]);
 }
+
+#[test]
+fn an_export_ends_at_the_state_and_outlives_its_files() {
+    let folders = [TempDir::new().unwrap(), TempDir::new().unwrap()];
+    let mut store = open(&folders[0]);
+    store.append(audit(9_000)).unwrap();
+    let files = store
+        .export(&Heads { audit: ChainHead { sequence: 5_000, hash: [0; 32] }, ..Heads::default() })
+        .unwrap();
+    fs::remove_dir_all(folders[0].path().join("audit")).unwrap();
+    fs::create_dir(folders[1].path().join("audit")).unwrap();
+    for file in files {
+        let mut copy = fs::File::create(folders[1].path().join(file.path)).unwrap();
+        std::io::copy(&mut std::io::Read::take(file.content, file.bytes), &mut copy).unwrap();
+    }
+    let restored = open(&folders[1]);
+    assert_eq!(restored.extent(StreamName::Audit).0, 5_000);
+    assert_eq!(problems(&restored, 5_000), [""; 0]);
+}
+
+#[cfg(debug_assertions)]
+#[test]
+fn a_mutant_that_exports_later_records_is_caught() {
+    let test: fn() = an_export_ends_at_the_state_and_outlives_its_files;
+    mutants::assert_each_is_caught(&[("backup_has_later_history", test)]);
+}

@@ -179,15 +179,11 @@ impl StateMachine for HubMachine {
         self.events.clear();
         self.emitted.clear();
         self.meters.restored(&self.state, job_counts);
-        self.history.restored(heads_of(&self.state));
+        self.history.restored(Heads::of(&self.state));
         self.watch_cache.reset(self.state.revision());
         self.publish(index, None);
         Ok(())
     }
-}
-
-fn heads_of(state: &State) -> Heads {
-    Heads { audit: state.audit(), ledger: state.ledger(), revision: state.revision().0 }
 }
 
 /// A state that is written out on another thread.

@@ -97,13 +97,16 @@ fn constraints_of_a_job() {
 #[test]
 fn arrival_of_a_job() {
     let job = Job { arrival: Added(Revision(77)), ..Job::new(&Arc::default(), at(1)) };
-    check_status(Status::Job(Box::new(job)), &expect![[r#"
+    check_status(
+        Status::Job(Box::new(job)),
+        &expect![[r#"
         0a1b0a0a6a6f62732e626174636812067465616d2d611a05747261696e123b0a
         100a1b2c3d0000400080000000000000051088d2b9c49f34180220e7242a0908
         88c3bec49f34101e4210feed00000000000000000000000000021a020a002202
         0a009201250a140a12120408011001180630b0ea0142020a005200220038f0d9
         b9c49f348a0100f81a4d
-    "#]]);
+    "#]],
+    );
 }
 
 #[test]

@@ -14,7 +14,7 @@ use super::call::Call;
 /// Reads the query of a request. If a name repeats, the last value wins. Empty values and unknown names are ignored.
 ///
 /// # Errors
-/// 400 for an invalid number.
+/// 400 for an invalid number or boolean.
 pub fn of<Query: DeserializeOwned>(call: &Call) -> Result<Query, Status> {
     read(call.parts.uri.query().unwrap_or_default())
 }
@@ -40,7 +40,7 @@ pub fn read<Query: DeserializeOwned>(text: &str) -> Result<Query, Status> {
         .map_err(|error: Error| Status::bad_request(error.to_string()))
 }
 
-/// A text or a number. Unlike `serde_urlencoded`, this names the parameter in an error.
+/// A text, a number or a boolean. Unlike `serde_urlencoded`, this names the parameter in an error.
 struct Parameter<'a> {
     name: &'a str,
     value: &'a str,
@@ -62,8 +62,13 @@ impl<'de> Deserializer<'de> for Parameter<'_> {
         visitor.visit_u64(self.value.parse().map_err(wrong)?)
     }
 
+    fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        let wrong = |_| Error::custom(format!("{}: must be true or false", self.name));
+        visitor.visit_bool(self.value.parse().map_err(wrong)?)
+    }
+
     forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 u8 u16 u32 f32 f64 char str string bytes byte_buf unit unit_struct newtype_struct seq tuple
+        i8 i16 i32 i64 u8 u16 u32 f32 f64 char str string bytes byte_buf unit unit_struct newtype_struct seq tuple
         tuple_struct map struct enum identifier ignored_any
     }
 }
