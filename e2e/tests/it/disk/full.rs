@@ -67,6 +67,11 @@ async fn one_full_disk_stops_one_replica_only() {
     std::fs::create_dir_all(&folder).expect("a folder");
     let Some(disk) = SmallDisk::mount(&folder, 16) else { return };
     let federation = Federation::start(&Options { dir: Some(state.clone()), ..Options::default() });
+    until("a warning before the disk is full", || async {
+        let status = crate::chaos::verbs::muster(&federation, &["status"]).stdout;
+        String::from_utf8_lossy(&status).contains("Warning: controller-1: its disk has only").then_some(())
+    })
+    .await;
 
     disk.fill();
     let names: Vec<String> = (0..20).map(|i| format!("meanwhile-{i}")).collect();

@@ -110,7 +110,13 @@ fn indent(text: &str) -> String {
 }
 
 fn hub(replicas: &ReplicaList, paint: Paint) -> String {
-    format!("Hub: {}\n{}", replicas::headline(replicas), indent(&replicas::table(replicas, paint)))
+    let mut text = replicas::table(replicas, paint);
+    for replica in &replicas.replicas {
+        for warning in &replica.warnings {
+            text += &format!("Warning: {}: {}\n", harmless(&replica.name), harmless(warning));
+        }
+    }
+    format!("Hub: {}\n{}", replicas::headline(replicas), indent(&text))
 }
 
 fn members(top: &Top, paint: Paint) -> String {

@@ -24,6 +24,7 @@ pub mod plans;
 pub mod prices;
 pub mod queues;
 pub mod replica_set;
+mod replica_warnings;
 pub mod replicas;
 pub mod sealing;
 pub mod terraform;
