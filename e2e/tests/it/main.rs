@@ -48,6 +48,7 @@ mod replicas;
 mod restores;
 mod run;
 mod sandbox;
+mod scheduled_backups;
 mod sealed;
 mod security;
 mod simulate;

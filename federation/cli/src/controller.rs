@@ -62,6 +62,11 @@ impl ReplicaArgs {
         config.price_feeds.extend(list_in("MUSTER_PRICE_FEEDS"));
         config.notifier_urls.extend(list_in("MUSTER_NOTIFIER_URLS"));
         config.probe_urls.extend(list_in("MUSTER_PROBE_URLS"));
+        if let Some(json) = std::env::var("MUSTER_BACKUPS").ok().filter(|json| !json.is_empty()) {
+            let advice = r#"give JSON such as {"to": "/var/backups/muster"}"#;
+            config.backups = serde_json::from_str(&json)
+                .map_err(|error| Failure::input(format!("MUSTER_BACKUPS: {error}; {advice}")))?;
+        }
         config.check().map_err(|reason| bad(&reason))?;
         Ok(config)
     }

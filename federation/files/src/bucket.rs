@@ -91,6 +91,11 @@ impl Bucket {
         Bucket { address, objects, signer: Arc::new(store) }
     }
 
+    /// Returns the objects below the prefix.
+    pub fn objects(&self) -> Arc<dyn ObjectStore> {
+        Arc::clone(&self.objects)
+    }
+
     /// Returns the bucket as a place for packs.
     pub fn packs(&self) -> PackStore {
         PackStore::new(Arc::clone(&self.objects))

@@ -154,6 +154,7 @@ impl Layout {
             price_feeds: Vec::new(),
             notifier_urls: Vec::new(),
             probe_urls: Vec::new(),
+            backups: None,
             finished_jobs_memory_mib: None,
             election_timeout_ms: timeouts.election_ms,
             start_patience_seconds: timeouts.start_seconds,

@@ -112,6 +112,9 @@ fn indent(text: &str) -> String {
 fn hub(replicas: &ReplicaList, paint: Paint) -> String {
     let mut text = replicas::table(replicas, paint);
     for replica in &replicas.replicas {
+        if let Some(time) = &replica.last_backup {
+            text += &format!("Last backup: {}\n", harmless(time));
+        }
         for warning in &replica.warnings {
             text += &format!("Warning: {}: {}\n", harmless(&replica.name), harmless(warning));
         }

@@ -8,6 +8,7 @@
 //! hash, then the snapshot's checksums, then the state digest.
 
 mod check;
+mod destination;
 mod draft;
 mod records;
 mod restore;
@@ -23,6 +24,7 @@ use crate::history::hex;
 use crate::hub::View;
 
 pub use check::Check;
+pub(crate) use destination::Destination;
 pub(crate) use draft::Draft;
 pub use restore::{Backup, RestoreTarget};
 

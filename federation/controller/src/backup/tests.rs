@@ -149,3 +149,24 @@ fn a_new_hub_begins_with_the_state_of_the_backup() {
     assert!(view.state.is_just_restored());
     drop(driver);
 }
+
+#[test]
+fn a_written_copy_must_equal_the_state() {
+    let folder = tempfile::tempdir().unwrap();
+    let (state, _, bytes) = backup(folder.path());
+    let label: Label = serde_json::from_slice(bytes.split(|byte| *byte == b'\n').next().unwrap()).unwrap();
+    destination::verify(&bytes[..], &label, &state).unwrap();
+    assert!(destination::verify(&bytes[..], &label, &State::new(0)).is_err());
+    for at in 0..bytes.len() {
+        let mut damaged = bytes.clone();
+        damaged[at] ^= 1;
+        assert!(destination::verify(&damaged[..], &label, &state).is_err(), "byte {at}");
+    }
+}
+
+#[cfg(debug_assertions)]
+#[test]
+fn a_mutant_that_trusts_the_encoder_is_caught() {
+    let test: fn() = a_written_copy_must_equal_the_state;
+    muster_model::mutants::assert_each_is_caught(&[("backup_is_not_compared", test)]);
+}

@@ -10,6 +10,7 @@ use rustls_pki_types::ServerName;
 use serde::{Deserialize, Serialize};
 
 use super::address::Address;
+use super::backups::BackupConfig;
 use super::price_feeds::Allowed;
 use super::store::StoreConfig;
 use crate::history::HistoryConfig;
@@ -82,6 +83,9 @@ pub struct ControllerConfig {
     /// The file store.
     #[serde(default, skip_serializing_if = "StoreConfig::is_default")]
     pub store: StoreConfig,
+    /// Scheduled backups.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backups: Option<BackupConfig>,
 }
 
 /// Terraform settings for burst pools. Unset fields use defaults.
@@ -210,6 +214,9 @@ impl ControllerConfig {
             return Err(format!(
                 "priceFeeds or MUSTER_PRICE_FEEDS: {entry:?} must be an absolute path or an http(s) URL"
             ));
+        }
+        if let Some(backups) = &self.backups {
+            backups.check()?;
         }
         let is_url = |entry: &str| Allowed::is_entry(entry) && !entry.starts_with('/');
         if let Some(entry) = self.notifier_urls.iter().find(|entry| !is_url(entry)) {

@@ -1,6 +1,7 @@
 //! The settings and limits of a replica.
 
 pub mod address;
+mod backups;
 mod controller;
 mod known_replicas;
 mod limits;
@@ -9,6 +10,7 @@ mod start_error;
 mod store;
 
 pub use address::Address;
+pub use backups::BackupConfig;
 pub(crate) use controller::GROUP_FILE;
 pub use controller::{
     ControllerConfig, ELECTION_TIMEOUTS_MS, ReplicaConfig, START_PATIENCES_SECONDS, TerraformConfig,

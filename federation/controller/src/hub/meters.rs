@@ -39,6 +39,14 @@ pub struct Meters {
     census: Mutex<Census>,
     job_counts: Mutex<JobCounts>,
     tally: Mutex<Tally>,
+    backups: Mutex<Option<BackupStatus>>,
+}
+
+/// The result of the last look at the scheduled backups.
+#[derive(Clone, Debug, Default)]
+pub struct BackupStatus {
+    pub newest: Option<TimeMs>,
+    pub problem: Option<String>,
 }
 
 /// The answered requests of one method.
@@ -72,6 +80,15 @@ impl Meters {
     /// Returns the counts of all jobs. O(namespaces)
     pub fn job_counts(&self) -> JobCounts {
         self.job_counts.lock().clone()
+    }
+
+    /// Returns the state of the scheduled backups, while this replica takes them.
+    pub fn backups(&self) -> Option<BackupStatus> {
+        self.backups.lock().clone()
+    }
+
+    pub fn set_backups(&self, status: Option<BackupStatus>) {
+        *self.backups.lock() = status;
     }
 
     /// Returns the events that were counted here.

@@ -19,7 +19,7 @@ pub use applied_batches::{AppliedBatch, BatchReceiver};
 pub use archive::Archive;
 pub use handle::{Hub, HubError, HubParts};
 pub use machine::{HubMachine, View};
-pub use meters::{Counted, Histogram, JobGroup, JobState, JobSums, Meters, Tally, TeamTally};
+pub use meters::{BackupStatus, Counted, Histogram, JobGroup, JobState, JobSums, Meters, Tally, TeamTally};
 pub(crate) use own_writes::{delete, hub_principal, precondition, put};
 pub use peers::{Forwarded, MESSAGE_MAX, Peers, never_sent};
 pub use rights::Rights;

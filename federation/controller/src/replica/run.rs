@@ -40,6 +40,7 @@ use crate::secrets::Vault;
 use crate::store::{self, Uploads};
 use crate::terraform::{Runner, RunnerParts, StateStore};
 use crate::upkeep::access::maintain_access;
+use crate::upkeep::backups::back_up;
 use crate::upkeep::claims::resolve_claims;
 use crate::upkeep::clocks::compare_clocks;
 use crate::upkeep::credential_refresh::CredentialRefresh;
@@ -108,6 +109,10 @@ async fn run_unboxed(
     chaos::start_host(&hub, &config, &guard, &cancel)?;
     let sealing = Sealing::start(&config, &hub, vault, certificates.clone(), &cancel);
     let edges = Edges::start(&config, &own, &hub, published.batches, sealing, &cancel)?;
+    if let Some(backups) = config.backups.clone() {
+        let store = Arc::clone(&edges.uploads.store);
+        tokio::spawn(cancel.clone().run_until_cancelled_owned(back_up(store, backups, config.cluster())));
+    }
     edges.serve(ports, &config, group, &certificates, &cancel);
 
     let result = tokio::select! {

@@ -1,6 +1,7 @@
 //! Background tasks of a replica. Each compares the state with its goal and corrects the difference.
 
 pub mod access;
+pub mod backups;
 pub mod claims;
 pub mod clocks;
 pub mod credential_refresh;

@@ -17,6 +17,7 @@ pub fn of(api: &Api) -> Vec<String> {
             mib(disk.blocks_available()),
         ));
     }
+    warnings.extend(api.hub.meters().backups().and_then(|status| status.problem));
     warnings
 }
 

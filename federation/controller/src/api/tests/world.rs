@@ -299,6 +299,7 @@ fn config(folder: &TempDir) -> ControllerConfig {
         price_feeds: Vec::new(),
         notifier_urls: Vec::new(),
         probe_urls: Vec::new(),
+        backups: None,
         finished_jobs_memory_mib: None,
         election_timeout_ms: None,
         start_patience_seconds: None,

@@ -34,6 +34,11 @@ pub fn write_disk(page: &mut Page, store: &Store, state: &State, data_dir: &Path
     let incomplete = store.incomplete_trees.load(Ordering::Relaxed);
     page.gauge("muster_store_incomplete_trees", "Trees whose packs this replica cannot fetch.")
         .set(incomplete);
+    let newest = page
+        .gauge("muster_backup_timestamp_seconds", "Time of the newest scheduled backup, or 0 without one.");
+    if let Some(status) = store.hub.meters().backups() {
+        newest.set(status.newest.unwrap_or_default().0 / 1000);
+    }
 
     let Ok(disk) = statvfs(data_dir) else { return };
     let block = u128::from(disk.fragment_size());
