@@ -33,8 +33,8 @@ pub struct Indexes {
     pub live_jobs: usize,
     /// Jobs that wait for the end of other attempts.
     pub reserved: OrdSet<Key>,
-    /// Live attempts and held reservations by member.
-    pub by_member: OrdSet<(MemberName, Key)>,
+    /// The holders of live attempts and of reservations, by member.
+    pub by_member: OrdMap<MemberName, OrdSet<ByKey>>,
     /// Objects by expiry time.
     pub expiry: OrdSet<(TimeMs, ByKey)>,
     /// Finished jobs without a TTL, by when they expire below `level::KEPT_JOBS`.
@@ -75,7 +75,7 @@ impl Indexes {
             self.reserved.insert(key.clone());
         }
         for member in members_of(object) {
-            self.by_member.insert((member.clone(), key.clone()));
+            self.by_member.entry(member.clone()).or_default().insert(ByKey(Arc::clone(object)));
         }
         if let Some(at) = expires_at(object) {
             self.expiry.insert((at, ByKey(Arc::clone(object))));
@@ -143,7 +143,7 @@ impl Indexes {
             self.reserved.remove(key);
         }
         for member in members_of(object) {
-            self.by_member.remove(&(member.clone(), key.clone()));
+            self.remove_holder(member, object);
         }
         self.release(object);
         if let Some(at) = expires_at(object).filter(|_| !self.archived_expiry.is_empty()) {
@@ -169,6 +169,14 @@ impl Indexes {
         }
         self.foreground.remove(&object.meta.uid);
         self.remove_files(object);
+    }
+
+    fn remove_holder(&mut self, member: &MemberName, object: &Arc<Object>) {
+        let Some(holders) = self.by_member.get_mut(member) else { return };
+        holders.remove(&ByKey(Arc::clone(object)));
+        if holders.is_empty() {
+            self.by_member.remove(member);
+        }
     }
 
     /// Keeps only the key of an object that leaves memory.

@@ -152,10 +152,13 @@ impl State {
     }
 
     /// Jobs and shares that hold something on this member: a live attempt, or a reservation.
+    pub fn holders_on<'a>(&'a self, member: &MemberName) -> impl Iterator<Item = &'a Arc<Object>> + use<'a> {
+        self.indexes.by_member.get(member).into_iter().flatten().map(|holder| &holder.0)
+    }
+
+    /// The keys of [`State::holders_on`].
     pub fn jobs_on(&self, member: &MemberName) -> impl Iterator<Item = &Key> {
-        let member = member.clone();
-        let start = (member.clone(), Key::new("", "", ""));
-        self.indexes.by_member.range(start..).take_while(move |(m, _)| *m == member).map(|(_, key)| key)
+        self.holders_on(member).map(|holder| &holder.key)
     }
 
     /// The silence of a member whose agent or API server does not answer.

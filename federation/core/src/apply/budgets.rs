@@ -28,15 +28,9 @@ impl Step<'_> {
 
     /// Returns the price of a namespace's running attempts. O(attempts)
     pub(super) fn hourly_in(&self, namespace: &Arc<str>) -> MicroUsd {
-        let jobs: BTreeSet<_> = self
-            .state
-            .indexes
-            .by_member
-            .iter()
-            .map(|(_, key)| key)
-            .filter(|key| key.namespace == *namespace)
-            .collect();
-        jobs.into_iter().map(|key| hourly(self.state.get(key).and_then(|object| object.attempt()))).sum()
+        let holders = self.state.indexes.by_member.values().flatten();
+        let jobs: BTreeSet<_> = holders.filter(|job| job.0.key.namespace == *namespace).collect();
+        jobs.into_iter().map(|job| hourly(job.0.attempt())).sum()
     }
 
     /// Books the attempts that this entry granted, started, repriced or ended.

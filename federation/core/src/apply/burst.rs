@@ -26,7 +26,7 @@ impl State {
         let Some(host) = &pool.host.0 else { return self.jobs_on(name).next().is_some() };
         let cluster = self.get(&Key::cluster(host.as_str())).and_then(|object| object.cluster());
         let nodes = cluster.map(|cluster| cluster.status.group_nodes(name)).unwrap_or_default();
-        let jobs = self.jobs_on(host).filter_map(|key| self.get(key)?.job());
+        let jobs = self.holders_on(host).filter_map(|holder| holder.job());
         let mut claims = jobs.flat_map(|job| held_assignments(job, host)).flat_map(|held| &held.claims);
         !nodes.is_empty() && claims.any(|claim| nodes.contains(&claim.node))
     }

@@ -314,7 +314,7 @@ impl Step<'_> {
 
     /// Returns the per-Node claims of all jobs on a member.
     pub(super) fn held_on(&self, member: &MemberName) -> Vec<Taken> {
-        let jobs = self.state.jobs_on(member).filter_map(|key| self.state.get(key)?.job());
+        let jobs = self.state.holders_on(member).filter_map(|holder| holder.job());
         jobs.flat_map(|job| held_assignments(job, member).flat_map(claimed)).collect()
     }
 

@@ -13,7 +13,13 @@ use super::State;
 impl State {
     /// Returns the wanted jobs that have an attempt or a reservation, without a look at the waiting ones.
     pub fn placed_jobs(&self, is_wanted: impl Fn(&Key) -> bool) -> BTreeSet<Key> {
-        self.indexes.by_member.iter().map(|(_, holder)| holder.whole()).filter(is_wanted).collect()
+        self.indexes
+            .by_member
+            .values()
+            .flatten()
+            .map(|holder| holder.0.key.whole())
+            .filter(is_wanted)
+            .collect()
     }
 
     /// Returns a job's live shares.

@@ -84,7 +84,7 @@ impl State {
     pub(crate) fn overhead(&self, pool: &Object, intent: &Intent, now: TimeMs) -> Option<Run> {
         let member = pool.burst_pool()?.spec.host.0.as_ref().unwrap_or(&intent.member);
         let mut paid = intent.account.as_ref()?.paid_by_jobs;
-        for attempt in self.jobs_on(member).filter_map(|key| self.get(key)?.attempt()) {
+        for attempt in self.holders_on(member).filter_map(|holder| holder.attempt()) {
             let here = attempt.rented.iter().filter(|gpus| gpus.intent == intent.id);
             paid += here.map(|gpus| rent(attempt, gpus, now)).sum();
         }

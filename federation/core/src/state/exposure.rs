@@ -38,7 +38,7 @@ impl State {
     pub fn exposed_to(&self, fault: &FaultSpec) -> Vec<Exposure<'_>> {
         let Some(member) = fault.target.member() else { return Vec::new() };
         let names = self.node_names(member);
-        let holders = self.jobs_on(member).filter_map(|key| self.get(key));
+        let holders = self.holders_on(member);
         holders.filter_map(|holder| Exposure::of(holder, fault, &names)).collect()
     }
 

@@ -86,7 +86,7 @@ impl State {
         let mut models = BTreeMap::<GpuModel, GpuStates>::new();
         let Some(cluster) = member.cluster() else { return models };
         let name = MemberName::new(&*member.key.name);
-        let attempts = self.jobs_on(&name).filter_map(|key| self.get(key)?.attempt());
+        let attempts = self.holders_on(&name).filter_map(|holder| holder.attempt());
         // The index also lists jobs that run elsewhere and have a reservation here.
         for attempt in attempts.filter(|attempt| attempt.assignment.member == name) {
             if let Some(model) = &attempt.assignment.gpu_model {

@@ -80,6 +80,6 @@ pub fn attempts_on<'a>(
     state: &'a State,
     member: &'a MemberName,
 ) -> impl Iterator<Item = (&'a Key, &'a Attempt)> {
-    let attempts = state.jobs_on(member).filter_map(|job| Some((job, attempt_of(state, job)?)));
+    let attempts = state.holders_on(member).filter_map(|holder| Some((&holder.key, holder.attempt()?)));
     attempts.filter(move |(_, attempt)| attempt.assignment.member == *member)
 }

@@ -116,7 +116,7 @@ fn held_by_teams<'a>(state: &'a State, gpu_use: &FleetUse) -> BTreeMap<Team<'a>,
     let mut teams = BTreeMap::<Team<'a>, Held>::new();
     for member in state.list(&Kind::new(kinds::CLUSTER), None, None) {
         let member = MemberName::new(&*member.key.name);
-        for holder in state.jobs_on(&member).filter_map(|key| state.get(key)) {
+        for holder in state.holders_on(&member) {
             // The index also lists jobs that run elsewhere and have a reservation here.
             let Some(attempt) = holder.attempt().filter(|attempt| attempt.assignment.member == member) else {
                 continue;
