@@ -33,10 +33,19 @@ impl UseTable {
 
     /// Returns the reports that are current. O(members)
     pub fn current(&self, now: TimeMs) -> FleetUse {
-        let reports = self.0.lock();
-        let current = reports.iter().filter(|(_, one)| now.since(one.at) < one.report.lifetime());
-        FleetUse(current.map(|(member, one)| (member.clone(), Arc::clone(&one.report))).collect())
+        unexpired(self.0.lock().iter(), now)
     }
+
+    /// Returns the current reports of some members only.
+    pub fn current_of<'a>(&self, members: impl Iterator<Item = &'a MemberName>, now: TimeMs) -> FleetUse {
+        let reports = self.0.lock();
+        unexpired(members.filter_map(|member| reports.get_key_value(member)), now)
+    }
+}
+
+fn unexpired<'a>(reports: impl Iterator<Item = (&'a MemberName, &'a Received)>, now: TimeMs) -> FleetUse {
+    let current = reports.filter(|(_, one)| now.since(one.at) < one.report.lifetime());
+    FleetUse(current.map(|(member, one)| (member.clone(), Arc::clone(&one.report))).collect())
 }
 
 #[cfg(test)]

@@ -11,14 +11,16 @@ use tokio::time::Instant;
 use super::roster::Roster;
 use super::shared::{LIFETIME, Shared};
 
-/// How long the month's cost is shared. It reads the ledger, and changes slowly.
-const MONTH_LIFETIME: Duration = Duration::from_secs(15);
+/// How long a result is shared that is costly and changes slowly.
+const SLOW_LIFETIME: Duration = Duration::from_secs(15);
 /// The most scans at a time, so that they leave cores for the hub's work.
 const RUNNING_MAX: usize = 2;
 
 /// The shared results of one replica.
 pub struct Scans {
     pub months: Shared<Option<String>>,
+    /// The reason and the fix of a job that can never start. The planner tries every member for it.
+    pub never_starts: Shared<Option<(String, Option<String>)>>,
     /// Whole answers, as JSON.
     pub answers: Shared<Bytes>,
     /// The newest roster, and the time until which it answers requests.
@@ -29,7 +31,8 @@ pub struct Scans {
 impl Default for Scans {
     fn default() -> Scans {
         Scans {
-            months: Shared::new(MONTH_LIFETIME),
+            months: Shared::new(SLOW_LIFETIME),
+            never_starts: Shared::new(SLOW_LIFETIME),
             answers: Shared::new(LIFETIME),
             roster: Mutex::new((Weak::new(), Instant::now())),
             running: Arc::new(Semaphore::new(RUNNING_MAX)),

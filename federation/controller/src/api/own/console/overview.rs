@@ -20,6 +20,7 @@ use crate::api::http::call::Call;
 use crate::api::http::query;
 use crate::api::http::respond::{self, Answered};
 use crate::api::items::roster::{Brief, Roster};
+use crate::api::items::shared::LIFETIME;
 use crate::api::own::gpu_counts::{gpu_counts, gpus};
 use crate::api::own::history;
 use crate::api::own::other_teams::hidden_in;
@@ -78,15 +79,15 @@ async fn scanned(
     };
     let (mut overview, oldest, mut findings) = call.api.scans.run(scan).await?;
     for (since, job) in oldest {
-        if let Some(explained) = call.api.leader.explain(JobQuery::Stored(job.clone())).await
-            && explained.report.verdict == Verdict::Never
-        {
-            findings.add_never_starts(
-                &job,
-                since,
-                &explained.report.summary(),
-                explained.report.smallest_fix(),
-            );
+        let explained = async { Ok(never_starts(call, &job).await) };
+        // A small hub is always current.
+        let found = if roster.lifetime() < LIFETIME {
+            explained.await?
+        } else {
+            call.api.scans.never_starts.get(visible, &format!("{job} {}", since.0), explained).await?
+        };
+        if let Some((reason, fix)) = found {
+            findings.add_never_starts(&job, since, &reason, fix);
         }
     }
     overview.attention = findings.most_urgent();
@@ -95,6 +96,12 @@ async fn scanned(
         item.next_step = hidden_in(&item.next_step, &roster.state, visible, "");
     }
     Ok(Arc::new(overview))
+}
+
+/// Returns the reason and the fix if a job can never start.
+async fn never_starts(call: &Call, job: &Key) -> Option<(String, Option<String>)> {
+    let report = call.api.leader.explain(JobQuery::Stored(job.clone())).await?.report;
+    (report.verdict == Verdict::Never).then(|| (report.summary(), report.smallest_fix()))
 }
 
 fn overview(state: &State, fleet: &FleetUse, visible: &Visibility, sums: &JobSums) -> Overview {

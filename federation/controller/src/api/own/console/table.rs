@@ -18,7 +18,7 @@ use crate::api::http::query;
 use crate::api::http::respond::{self, Answered};
 use crate::api::items::roster::{Brief, JobPage, Roster};
 use crate::api::own::job_names;
-use crate::clock::now;
+use crate::clock::{monotonic, now};
 
 const ROWS: u64 = 50;
 const ROWS_MAX: u64 = 200;
@@ -140,8 +140,10 @@ fn key_of(id: &str) -> Result<Key, Status> {
 /// Reads rows from the leader's own state. Every console asks every second, so this waits for no quorum.
 fn current(call: &Call, keys: &[Key]) -> Vec<JobRow> {
     let state = call.api.hub.stale();
-    let fleet = call.api.hub.gpu_use();
     let objects: Vec<Arc<Object>> = keys.iter().filter_map(|key| state.load(key)).collect();
+    let members =
+        objects.iter().flat_map(|job| state.attempts_of(job)).map(|(_, attempt)| &attempt.assignment.member);
+    let fleet = call.api.hub.use_table().current_of(members, monotonic());
     let columns = Columns::new(&state, &fleet, now());
     objects.iter().filter_map(|object| columns.row(object)).collect()
 }
