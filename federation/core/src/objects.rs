@@ -5,45 +5,50 @@
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
+use std::collections::VecDeque;
+use std::hint::black_box;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
 
-use imbl::{OrdMap, OrdSet};
+use imbl::OrdMap;
 use muster_model::{Key, Kind, Object};
+
+/// With its length and its variant, such a name takes 40 bytes.
+const SHORT_NAME_MAX: usize = 38;
+const READ_AHEAD: usize = 64;
 
 /// A set of objects in the order of their keys. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub struct Objects(OrdMap<Kind, Namespaces>);
 
-type Namespaces = OrdMap<Arc<str>, OrdSet<ByName>>;
+type Namespaces = OrdMap<Arc<str>, OrdMap<Name, Arc<Object>>>;
 
 impl Objects {
     pub fn get(&self, key: &Key) -> Option<&Arc<Object>> {
-        let found = self.0.get(&key.kind)?.get(&key.namespace)?.get(&*key.name)?;
-        Some(&found.0)
+        self.0.get(&key.kind)?.get(&key.namespace)?.get(key.name.as_bytes())
     }
 
     /// Adds an object, and returns the one that had its key.
     pub fn insert(&mut self, object: &Arc<Object>) -> Option<Arc<Object>> {
         let namespaces = self.0.entry(object.key.kind.clone()).or_default();
         let names = namespaces.entry(Arc::clone(&object.key.namespace)).or_default();
-        names.insert(ByName(Arc::clone(object))).map(|old| old.0)
+        names.insert(Name::new(&object.key.name), Arc::clone(object))
     }
 
     pub fn remove(&mut self, key: &Key) -> Option<Arc<Object>> {
         let namespaces = self.0.get_mut(&key.kind)?;
         let names = namespaces.get_mut(&key.namespace)?;
-        let old = names.remove(&*key.name)?;
+        let old = names.remove(key.name.as_bytes())?;
         if names.is_empty() {
             namespaces.remove(&key.namespace);
         }
-        Some(old.0)
+        Some(old)
     }
 
     /// Returns the objects of the wanted kinds.
     pub fn of_kinds(&self, is_wanted: fn(&str) -> bool) -> impl Iterator<Item = &Arc<Object>> {
         let kinds = self.0.iter().filter(move |(kind, _)| is_wanted(kind.as_str()));
-        kinds.flat_map(|(_, namespaces)| namespaces.values()).flatten().map(|found| &found.0)
+        reading_ahead(kinds.flat_map(|(_, namespaces)| namespaces.values()).flat_map(OrdMap::values))
     }
 
     /// Returns the objects of a kind behind the key `after`, in one namespace or in all.
@@ -60,42 +65,119 @@ impl Objects {
             .flatten()
             .take_while(move |(name, _)| namespace.is_none_or(|only| *only == ***name));
         let after = after.cloned();
-        wanted.flat_map(move |(namespace, names)| {
+        reading_ahead(wanted.flat_map(move |(namespace, names)| {
             let start = match &after {
-                Some(key) if key.namespace == *namespace => Excluded(&*key.name),
+                Some(key) if key.namespace == *namespace => Excluded(key.name.as_bytes()),
                 _ => Unbounded,
             };
-            names.range::<_, str>((start, Unbounded)).map(|found| &found.0)
-        })
+            names.range::<_, [u8]>((start, Unbounded)).map(|(_, object)| object)
+        }))
     }
 }
 
-/// An object that is equal and ordered by its name alone.
-#[derive(Clone, Debug)]
-struct ByName(Arc<Object>);
+/// A name as the key of a tree. A short one lies in the node itself, so a search or a copy of that node reads no other memory.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Name {
+    Short { length: u8, bytes: [u8; SHORT_NAME_MAX] },
+    Long(Arc<str>),
+}
 
-impl PartialEq for ByName {
-    fn eq(&self, other: &ByName) -> bool {
-        self.0.key.name == other.0.key.name
+impl Name {
+    fn new(name: &Arc<str>) -> Name {
+        let mut bytes = [0; SHORT_NAME_MAX];
+        let Some(start) = bytes.get_mut(..name.len()) else { return Name::Long(Arc::clone(name)) };
+        start.copy_from_slice(name.as_bytes());
+        Name::Short { length: name.len() as u8, bytes }
     }
 }
 
-impl Eq for ByName {}
+impl Borrow<[u8]> for Name {
+    fn borrow(&self) -> &[u8] {
+        match self {
+            Name::Short { length, bytes } => &bytes[..usize::from(*length)],
+            Name::Long(name) => name.as_bytes(),
+        }
+    }
+}
 
-impl PartialOrd for ByName {
-    fn partial_cmp(&self, other: &ByName) -> Option<Ordering> {
+impl Ord for Name {
+    fn cmp(&self, other: &Name) -> Ordering {
+        <[u8]>::cmp(self.borrow(), other.borrow())
+    }
+}
+
+impl PartialOrd for Name {
+    fn partial_cmp(&self, other: &Name) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl Ord for ByName {
-    fn cmp(&self, other: &ByName) -> Ordering {
-        self.0.key.name.cmp(&other.0.key.name)
-    }
+/// Passes objects on, and loads the next ones into the processor's cache together. A long walk would otherwise wait for each.
+fn reading_ahead<'a>(
+    mut objects: impl Iterator<Item = &'a Arc<Object>>,
+) -> impl Iterator<Item = &'a Arc<Object>> {
+    let mut ahead = VecDeque::new();
+    let mut taken = 0;
+    std::iter::from_fn(move || {
+        // Most callers want only a few objects.
+        if taken < READ_AHEAD {
+            taken += 1;
+            return objects.next();
+        }
+        if ahead.is_empty() {
+            ahead.extend(objects.by_ref().take(READ_AHEAD));
+            for object in &ahead {
+                black_box((
+                    Arc::strong_count(object),
+                    object.meta.uid,
+                    object.document.body.len(),
+                    object.key.name.len(),
+                ));
+            }
+            for object in &ahead {
+                black_box((
+                    object.key.name.bytes().next(),
+                    object.job().map(|job| (job.is_finished(), job.queued_at, job.priority)),
+                ));
+            }
+        }
+        ahead.pop_front()
+    })
 }
 
-impl Borrow<str> for ByName {
-    fn borrow(&self) -> &str {
-        &self.0.key.name
+#[cfg(test)]
+mod tests {
+    use muster_model::{Document, Meta, Status, TimeMs, Uid};
+
+    use super::*;
+
+    #[test]
+    fn lists_keep_the_order_of_keys_for_short_and_long_names() {
+        let name = |number: usize| format!("{}{number}", "n".repeat(number % 50));
+        let mut keys: Vec<Key> =
+            (0..300).map(|number| Key::job(["a", "b", "c"][number % 3], &name(number))).collect();
+        let mut objects = Objects::default();
+        for key in &keys {
+            let meta = Meta::new(Uid(1), TimeMs(0));
+            objects.insert(&Arc::new(Object {
+                key: key.clone(),
+                meta,
+                document: Document::default(),
+                status: Status::Opaque,
+            }));
+        }
+        keys.sort();
+        for after in &keys {
+            assert_eq!(objects.get(after).map(|object| &object.key), Some(after));
+            for namespace in [None, Some("b"), Some("ab")] {
+                let wanted = keys
+                    .iter()
+                    .filter(|key| *key > after && namespace.is_none_or(|only| *only == *key.namespace));
+                assert!(
+                    objects.list(&after.kind, namespace, Some(after)).map(|object| &object.key).eq(wanted),
+                    "{after}"
+                );
+            }
+        }
     }
 }
