@@ -5,6 +5,7 @@ mod attempts;
 pub(crate) mod costs;
 pub(crate) mod exposure;
 pub(crate) mod gpu_states;
+mod scratch;
 mod transfers;
 mod trees;
 
@@ -38,6 +39,8 @@ pub struct State {
     pub(crate) feature_level: u32,
     /// Whether the state comes from a backup and no entry was applied since.
     pub(crate) restored: bool,
+    /// Whether the state belongs to a forecast, and so keeps no Events, Runs and digest.
+    pub(crate) is_scratch: bool,
     pub(crate) garbage: OrdSet<Garbage>,
     pub(crate) indexes: Indexes,
     pub(crate) quotas: Quotas,
@@ -366,7 +369,7 @@ impl State {
         let old = self.forget(&object.key, resident);
         self.indexes.add(object);
         self.quotas.update(old.as_ref(), Some(object));
-        self.objects_digest = self.objects_digest.wrapping_add(hash128(&**object));
+        self.objects_digest = self.objects_digest.wrapping_add(self.digest_of(object));
         old
     }
 
@@ -388,7 +391,7 @@ impl State {
             Some(old)
         })?;
         self.indexes.remove(&old);
-        self.objects_digest = self.objects_digest.wrapping_sub(hash128(&*old));
+        self.objects_digest = self.objects_digest.wrapping_sub(self.digest_of(&old));
         self.texts.release(&old.key.kind.0);
         self.texts.release(&old.key.namespace);
         Some(old)

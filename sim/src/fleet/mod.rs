@@ -28,8 +28,9 @@ mod tests;
 use std::sync::Arc;
 
 use muster_core::State;
+use muster_forecast::next_plan;
 use muster_model::*;
-use muster_placement::{View, plan};
+use muster_placement::View;
 use muster_proto::log::FEATURE_LEVEL;
 use serde_json::{Value, json};
 
@@ -128,20 +129,12 @@ impl Fleet {
     pub fn settle(&mut self) {
         for _ in 0..CYCLES_MAX {
             self.start_granted();
-            self.view.wake(self.now);
-            if !self.view.wants_plan(self.now) {
+            let Some(plan) = next_plan(&mut self.view, self.now) else {
+                assert!(!self.view.wants_plan(self.now), "the planner repeats empty cycles");
                 return;
-            }
-            let found = plan(&self.view, self.now);
-            self.view.note(&found);
-            if !(found.plan.assignments.is_empty()
-                && found.plan.evictions.is_empty()
-                && found.plan.exchanges.is_empty()
-                && found.plan.prefetches.is_empty())
-            {
-                let answer = self.commit(Command::CommitPlan(found.plan));
-                assert!(matches!(&answer, Answer::Planned(plan) if plan.rejected.is_empty()), "{answer:?}");
-            }
+            };
+            let answer = self.commit(Command::CommitPlan(plan));
+            assert!(matches!(&answer, Answer::Planned(plan) if plan.rejected.is_empty()), "{answer:?}");
         }
         panic!("the planner does not come to rest");
     }

@@ -19,7 +19,7 @@ pub struct Arrow {
 
 /// Every package of the workspace. The model is the common language, so that all but `consensus` (bytes in, bytes out)
 /// may speak it. The controller renders the report that `placement` computes, hence that arrow.
-pub const ARROWS: [Arrow; 24] = [
+pub const ARROWS: [Arrow; 25] = [
     Arrow { from: "muster-mutant", to: &[] },
     Arrow { from: "muster-model", to: &["muster-mutant"] },
     Arrow { from: "muster-quota", to: &["muster-model"] },
@@ -29,6 +29,7 @@ pub const ARROWS: [Arrow; 24] = [
     Arrow { from: "muster-kubeapi", to: &["muster-model", "muster-devices"] },
     Arrow { from: "muster-prices", to: &["muster-model", "muster-kubeapi"] },
     Arrow { from: "muster-reconcile", to: &["muster-model", "muster-core", "muster-kubeapi"] },
+    Arrow { from: "muster-forecast", to: &["muster-model", "muster-core", "muster-placement"] },
     Arrow { from: "muster-api", to: &[] },
     Arrow { from: "muster-console", to: &["muster-api"] },
     Arrow { from: "muster-files", to: &["muster-model", "muster-api"] },
@@ -44,6 +45,7 @@ pub const ARROWS: [Arrow; 24] = [
     Arrow {
         from: "muster-controller",
         to: &[
+            "muster-forecast",
             "muster-quota",
             "muster-model",
             "muster-core",
@@ -77,6 +79,7 @@ pub const ARROWS: [Arrow; 24] = [
     Arrow {
         from: "muster",
         to: &[
+            "muster-forecast",
             "muster-model",
             "muster-api",
             "muster-console",
@@ -88,6 +91,7 @@ pub const ARROWS: [Arrow; 24] = [
     Arrow {
         from: "muster-sim",
         to: &[
+            "muster-forecast",
             "muster-model",
             "muster-core",
             "muster-placement",
@@ -106,6 +110,7 @@ pub const ARROWS: [Arrow; 24] = [
     Arrow {
         from: "muster-e2e",
         to: &[
+            "muster-forecast",
             "muster",
             "muster-api",
             "muster-leader",

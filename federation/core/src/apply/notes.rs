@@ -60,6 +60,9 @@ impl Step<'_> {
 
     /// Increments the Event's count and stores it, replacing `again` if given.
     fn tell(&mut self, object: &Object, again: Option<Arc<Object>>, mut event: Box<EventSpec>) {
+        if self.state.is_scratch {
+            return;
+        }
         event.count += 1;
         event.last = self.time;
         let (key, meta) = match again {

@@ -47,6 +47,9 @@ impl RunEnd {
 impl Step<'_> {
     /// Opens the run of the attempt the job has.
     pub(super) fn open_run(&mut self, object: &Arc<Object>) {
+        if self.state.is_scratch {
+            return;
+        }
         let Some(attempt) = object.attempt() else { return };
         let key = Key::run(&object.key, attempt.epoch);
         let run = self.state.new_run(object, attempt);

@@ -46,7 +46,7 @@ impl State {
     }
 
     /// Returns a job's inline options, or those of the Placement that it names.
-    pub(super) fn placement_of<'a>(&'a self, job: &'a Object) -> Option<&'a PlacementSpec> {
+    pub fn placement_of<'a>(&'a self, job: &'a Object) -> Option<&'a PlacementSpec> {
         match &job.job()?.spec.placement {
             PlacementChoice::Default => None,
             PlacementChoice::Inline(options) => Some(options),

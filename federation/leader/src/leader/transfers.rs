@@ -34,6 +34,11 @@ impl Leader {
         }
     }
 
+    /// Returns what the planner knows beyond the state: the store's regions and the reserved Nodes.
+    pub fn planner_memory(&self) -> muster_placement::Memory {
+        self.planner.view.memory()
+    }
+
     /// Lets the planner use the store once all replicas support it.
     pub(crate) fn open_store(&mut self) {
         if self.state.feature_level() >= level::FILES {

@@ -1,6 +1,7 @@
 //! The planner's input: members, the queue and the objects that jobs reference, kept current by events.
 
 mod members;
+pub mod memory;
 mod queues;
 mod spot;
 mod store;

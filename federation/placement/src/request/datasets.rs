@@ -56,6 +56,13 @@ pub struct Leg {
     pub speed: Option<(u64, SpeedSource)>,
 }
 
+/// Returns the time that an open transfer still needs, or `None` if its source is away.
+pub fn transfer_time(view: &View, namespace: &str, transfer: &Transfer) -> Option<DurationMs> {
+    let needed = NeededData::new(view, namespace, &transfer.data.dataset).ok()?;
+    let target = view.member(&transfer.target)?.cluster();
+    Some(needed.in_flight(transfer, view.prices(), target).ok()?.duration())
+}
+
 impl NeededData {
     /// Looks up a dataset by name in the job's namespace.
     pub fn new(view: &View, namespace: &str, name: &Arc<str>) -> Result<NeededData, Rejected> {

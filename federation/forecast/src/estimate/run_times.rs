@@ -1,0 +1,154 @@
+//! Guesses the run time of a job from its own declaration and from finished jobs.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use muster_core::State;
+use muster_model::{DurationMs, JobPhase, Object, Principal, Resources, TimeMs, mutant};
+
+use crate::pods::waves;
+
+/// The number of finished jobs that count for a group; the newest ones.
+const SAMPLES_MAX: usize = 200;
+/// The rank of the median, as a fraction of 2^16.
+pub const MEDIAN: u16 = 1 << 15;
+
+/// The run times of finished jobs.
+#[derive(Debug, Default)]
+pub struct RunTimes(BTreeMap<Group, Vec<Sample>>);
+
+/// A guess of the time that one pod takes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RunTime {
+    pub pod_time: DurationMs,
+    pub basis: Basis,
+}
+
+/// The source of a guess.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Basis {
+    /// The job's expected duration, or else its time limit.
+    Declared,
+    /// This many finished jobs of the same user and shape.
+    SimilarJobs(usize),
+    /// This many finished jobs of the same namespace.
+    TeamJobs(usize),
+}
+
+/// Jobs that are expected to take similar times.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Group {
+    Team(Arc<str>),
+    Similar { requests: Resources, is_declared: bool, namespace: Arc<str>, user: Option<Principal> },
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Sample {
+    finished: TimeMs,
+    /// The pod time in milliseconds. In a group of declared jobs, it is in millionths of the declared time.
+    value: u64,
+}
+
+impl RunTimes {
+    /// Learns from the jobs that have finished without a restart.
+    pub fn of<'a>(state: &State, jobs: impl Iterator<Item = &'a Object>) -> RunTimes {
+        let mut groups = BTreeMap::<Group, Vec<Sample>>::new();
+        for object in jobs {
+            let Some(sample) = Sample::of(object) else { continue };
+            groups.entry(Group::Team(Arc::clone(&object.key.namespace))).or_default().push(sample);
+            let value =
+                declared(state, object).map_or(sample.value, |time| scaled(sample.value, 1_000_000, time));
+            groups.entry(Group::similar_to(state, object)).or_default().push(Sample { value, ..sample });
+        }
+        for samples in groups.values_mut() {
+            samples.sort_by_key(|sample| Reverse(sample.finished));
+            samples.truncate(SAMPLES_MAX);
+            samples.shrink_to_fit();
+            samples.sort_by_key(|sample| sample.value);
+        }
+        RunTimes(groups)
+    }
+
+    /// Returns the run time of this rank among those that exceed `ran`, or `None` without any basis.
+    pub fn guess(&self, state: &State, job: &Object, ran: DurationMs, rank: u16) -> Option<RunTime> {
+        let declared = declared(state, job);
+        let as_declared = [Sample { finished: TimeMs(0), value: 1_000_000 }];
+        let (samples, basis) = match self.0.get(&Group::similar_to(state, job)) {
+            Some(similar) if !mutant!(run_times_ignore_history) => {
+                (&similar[..], Basis::SimilarJobs(similar.len()))
+            }
+            _ if declared.is_some() => (&as_declared[..], Basis::Declared),
+            _ => {
+                let of_team = self.0.get(&Group::Team(Arc::clone(&job.key.namespace)))?;
+                (&of_team[..], Basis::TeamJobs(of_team.len()))
+            }
+        };
+        let time_of =
+            |sample: &Sample| declared.map_or(sample.value, |time| scaled(sample.value, time, 1_000_000));
+        let longer = &samples[samples.partition_point(|sample| time_of(sample) < ran.0)..];
+        let time = match longer.get((longer.len() * usize::from(rank)) >> 16) {
+            Some(sample) => time_of(sample),
+            // A job that has outlasted all samples is expected to overrun by as much again.
+            None => ran.0 + (ran.0 - time_of(samples.last()?)).max(ran.0 / 10),
+        };
+        Some(RunTime { pod_time: DurationMs(time.min(limit(job).unwrap_or(u64::MAX))), basis })
+    }
+}
+
+impl Group {
+    pub fn similar_to(state: &State, object: &Object) -> Group {
+        Group::Similar {
+            requests: object.job().map(|job| job.spec.total_request()).unwrap_or_default(),
+            is_declared: declared(state, object).is_some(),
+            namespace: Arc::clone(&object.key.namespace),
+            user: object.meta.creator.0.clone(),
+        }
+    }
+}
+
+impl Sample {
+    fn of(object: &Object) -> Option<Sample> {
+        let job = object.job()?;
+        let JobPhase::Finished(finish) = &job.phase else { return None };
+        let value = match &job.spread {
+            Some(spread) => spread.busy.0.checked_div(job.pods.succeeded.into())?,
+            None if job.attempts == 1 => finish.at.since(finish.granted_at).0 / waves(&job.spec),
+            None => return None,
+        };
+        Some(Sample { finished: finish.at, value })
+    }
+}
+
+impl fmt::Display for Basis {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Basis::Declared => write!(f, "its expected duration or time limit"),
+            Basis::SimilarJobs(1) => write!(f, "1 similar job"),
+            Basis::SimilarJobs(count) => write!(f, "{count} similar jobs"),
+            Basis::TeamJobs(count) => write!(f, "{count} of its namespace's jobs"),
+        }
+    }
+}
+
+/// Returns the declared milliseconds of one pod.
+fn declared(state: &State, object: &Object) -> Option<u64> {
+    match state.placement_of(object).and_then(|options| options.expected_duration) {
+        Some(expected) => Some(expected.0 / waves(&object.job()?.spec)),
+        None => limit(object),
+    }
+}
+
+/// Returns the milliseconds that a job's time limits leave to one pod.
+fn limit(object: &Object) -> Option<u64> {
+    let spec = &object.job()?.spec;
+    let of_queue = spec.constraints.queueing.as_ref().and_then(|request| request.max_run_time);
+    Some(spec.active_deadline.into_iter().chain(of_queue).min()?.0 / waves(spec))
+}
+
+/// Returns `value * numerator / denominator` without overflow.
+pub fn scaled(value: u64, numerator: u64, denominator: u64) -> u64 {
+    let exact = u128::from(value) * u128::from(numerator) / u128::from(denominator.max(1));
+    u64::try_from(exact).unwrap_or(u64::MAX)
+}
