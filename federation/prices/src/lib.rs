@@ -34,4 +34,5 @@ pub use reader::{PriceList, PriceReader};
 pub use refused::Refused;
 pub use syntax::date::DateOrder;
 pub use syntax::decimal::DecimalMark;
-pub use syntax::row::Notation;
+pub use syntax::row::{Notation, text_of};
+pub use syntax::{date, decimal, input};

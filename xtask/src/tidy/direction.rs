@@ -19,7 +19,7 @@ pub struct Arrow {
 
 /// Every package of the workspace. The model is the common language, so that all but `consensus` (bytes in, bytes out)
 /// may speak it. The controller renders the report that `placement` computes, hence that arrow.
-pub const ARROWS: [Arrow; 25] = [
+pub const ARROWS: [Arrow; 26] = [
     Arrow { from: "muster-mutant", to: &[] },
     Arrow { from: "muster-model", to: &["muster-mutant"] },
     Arrow { from: "muster-quota", to: &["muster-model"] },
@@ -30,6 +30,7 @@ pub const ARROWS: [Arrow; 25] = [
     Arrow { from: "muster-prices", to: &["muster-model", "muster-kubeapi"] },
     Arrow { from: "muster-reconcile", to: &["muster-model", "muster-core", "muster-kubeapi"] },
     Arrow { from: "muster-forecast", to: &["muster-model", "muster-core", "muster-placement"] },
+    Arrow { from: "muster-traces", to: &["muster-model", "muster-prices"] },
     Arrow { from: "muster-api", to: &[] },
     Arrow { from: "muster-console", to: &["muster-api"] },
     Arrow { from: "muster-files", to: &["muster-model", "muster-api"] },
@@ -80,6 +81,7 @@ pub const ARROWS: [Arrow; 25] = [
         from: "muster",
         to: &[
             "muster-forecast",
+            "muster-traces",
             "muster-model",
             "muster-api",
             "muster-console",
@@ -111,6 +113,7 @@ pub const ARROWS: [Arrow; 25] = [
         from: "muster-e2e",
         to: &[
             "muster-forecast",
+            "muster-traces",
             "muster",
             "muster-api",
             "muster-leader",
