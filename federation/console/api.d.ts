@@ -1,5 +1,6 @@
 // Generated from the API's OpenAPI document by `UPDATE_EXPECT=1 cargo test -p muster-console`.
 export type ActionList = { actions: Array<OfferedAction> };
+export type Alternative = { change: string; cluster: string; estimate: Estimate };
 export type ApiRequest = { body: unknown; contentType: string; method: string; path: string };
 export type Approval = { expiresAt: string; gameDay: string; planHash: string };
 export type Attempt = { cluster: string; epoch: string };
@@ -27,9 +28,10 @@ export type Destruction = { going: Array<string>; pool: string };
 export type DeviceUse = { cluster: string; gpu: string; memoryBytes: number | null; memoryTotalBytes: number | null; node: string; percent: number | null; pod: string; recent: Array<number | null>; source: string };
 export type DrainRequest = { deadline?: string | null; owner?: string | null };
 export type Empty = Record<string, never>;
+export type Estimate = { checked: number; cost: string | null; earliest: string | null; end: string | null; endSummary: string | null; hits: number; laterThan: string | null; latest: string | null; start: string | null; summary: string; unknown: string | null };
 export type Event = { count: number; first: string; last: string; message: string; namespace: string; object: string; reason: string; source: string; type: string };
 export type EventList = { events: Array<Event>; leftOut: number };
-export type Explanation = { attempt: Attempt | null; clusters: Array<ClusterPods>; cost: string; evicted: string | null; gameDay?: string | null; idle: string | null; job: string; kind: string; limit: string | null; phase: string; pods: Array<PodProblem>; position: number | null; queue: Standing | null; reasons: Array<ClusterReason>; smallestFix: string | null; summary: string; warning: string | null };
+export type Explanation = { attempt: Attempt | null; clusters: Array<ClusterPods>; cost: string; estimate?: Estimate | null; evicted: string | null; gameDay?: string | null; idle: string | null; job: string; kind: string; limit: string | null; phase: string; pods: Array<PodProblem>; position: number | null; queue: Standing | null; reasons: Array<ClusterReason>; smallestFix: string | null; summary: string; warning: string | null };
 export type FailureStatus = { code: number; message: string; reason: string };
 export type Fault = { abortedAt?: string | null; activeAt?: string | null; cause?: string | null; confirmed?: boolean | null; expiresAt: string; id: string; kind: string; missed?: boolean | null; options?: string | null; owner: string; revertedAt?: string | null; state: string; target: string };
 export type FaultList = { faults: Array<Fault>; stopped: boolean };
@@ -62,7 +64,7 @@ export type IssueRequest = { groups?: Array<string>; request?: string | null; tt
 export type IssuedCredential = { certificate?: string | null; certificateAuthority: string; disabled: boolean; expiresAt: string | null; groups: Array<string>; id: string; token?: string | null; user: string };
 export type JobDetail = { clusters: Array<string>; completions: number | null; cost: string; createdAt: string; finishedAt: string | null; gpus: number; headline: string; hourly: string; id: string; idleDueAt: string | null; indexes: IndexGrid | null; kind: string; labels: { [key: string]: string }; lines: Array<PriceLine>; name: string; namespace: string; owner: ObjectRef | null; path: string; pods: Array<JobPod>; podsLeftOut: number; priority: number; queue: string; reason: string; runs: Array<JobRun>; runsLeftOut: number; startedAt: string | null; state: string; succeeded: number; uid: string; usePercent: number | null; user: string };
 export type JobOverCap = { cluster: string; hourly: string; job: string; maxHourlyCost: string };
-export type JobPlan = { chosen: string | null; clusters: Array<ClusterPlan>; deadline: DeadlineOutlook | null; job: string; queue: Standing | null; revision: string; smallestFix: string | null; split: Split | null; summary: string; verdict: string };
+export type JobPlan = { chosen: string | null; clusters: Array<ClusterPlan>; deadline: DeadlineOutlook | null; estimate?: Estimate | null; job: string; queue: Standing | null; revision: string; smallestFix: string | null; sooner: Array<Alternative>; split: Split | null; summary: string; verdict: string };
 export type JobPod = { cluster: string; containers: Array<string>; exitCode: number | null; index: number | null; name: string; node: string; phase: string; restarts: number };
 export type JobRow = { clusters: Array<string>; completions: number | null; cost: string; createdAt: string; finishedAt: string | null; gpus: number; hourly: string; id: string; idleDueAt: string | null; kind: string; name: string; namespace: string; priority: number; queue: string; reason: string; startedAt: string | null; state: string; succeeded: number; usePercent: number | null; user: string };
 export type JobRows = { rows: Array<JobRow> };
@@ -165,7 +167,7 @@ export type Usage = { gpus: Array<GpuUsage>; hourly: string; jobs: number; state
 export type UseList = { jobs: Array<JobUse>; leftOut: number };
 export type UserRequest = { user: string };
 export type Verification = { audit: ChainHead; ledger: ChainHead; replicas: Array<ReplicaOutcome>; whole: boolean };
-export type WaitingJob = { attempts: number | null; gpus: string; job: string; kind: string; position: number | null; queue: Standing | null; reason: string; since: string | null };
+export type WaitingJob = { attempts: number | null; estimate?: Estimate | null; gpus: string; job: string; kind: string; position: number | null; queue: Standing | null; reason: string; since: string | null };
 export type Routes = {
   REVIEW_PLACEMENT: { method: "POST"; path: "/apis/muster.sh/v1alpha1/namespaces/{namespace}/placementreviews"; query: Record<string, never>; request: unknown; answer: PlacementReview };
   ACTIONS: { method: "GET"; path: "/muster/v1/actions"; query: { kind?: string | null; name?: string | null; namespace?: string | null }; request: undefined; answer: ActionList };

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::common::SuccessStatus;
+use crate::forecast::Estimate;
 use crate::queues::Standing;
 
 /// Selects among jobs of one name.
@@ -51,6 +52,9 @@ pub struct Explanation {
     /// A sentence on the game day that has hit the job, in its current or last run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub game_day: Option<String>,
+    /// The expected start of a job that waits.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub estimate: Option<Estimate>,
 }
 
 /// One execution of a job on one cluster.

@@ -23,6 +23,7 @@ pub mod common;
 pub mod cost;
 pub mod files;
 pub mod fleet;
+pub mod forecast;
 pub mod game_day_report;
 pub mod gpu_use;
 pub mod history;

@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Verbatim;
+use crate::forecast::{Alternative, Estimate};
 use crate::queues::Standing;
 
 /// The plans for the submitted jobs, in their order.
@@ -35,6 +36,11 @@ pub struct JobPlan {
     pub split: Option<Split>,
     /// Null for a job without a deadline.
     pub deadline: Option<DeadlineOutlook>,
+    /// The expected start, end and cost.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub estimate: Option<Estimate>,
+    /// The changes that would let a waiting job start sooner.
+    pub sooner: Vec<Alternative>,
 }
 
 /// A cluster's price for the whole job, or its reason to refuse the job, or both.

@@ -3,6 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::forecast::Estimate;
+
 /// Limits the list of waiting jobs.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct QueueQuery {
@@ -45,6 +47,9 @@ pub struct WaitingJob {
     pub queue: Option<Standing>,
     /// The job's kind, such as `Job`. Older hubs leave it out.
     pub kind: String,
+    /// The expected start of a job that waits.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub estimate: Option<Estimate>,
 }
 
 /// A job's standing in its queue.

@@ -31,6 +31,7 @@ mod delete;
 mod describe;
 mod documents;
 mod emptied;
+mod estimate;
 mod events;
 mod exec;
 mod files;

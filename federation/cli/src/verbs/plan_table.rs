@@ -8,7 +8,7 @@ use muster_model::BUILT_IN_SOURCE;
 use super::grid::{grid, pairs};
 use super::money::dollars;
 use super::screen::{Paint, Tone, harmless};
-use super::standing;
+use super::{estimate, standing};
 
 /// Columns with amounts.
 const AMOUNTS: [usize; 2] = [2, 4];
@@ -45,10 +45,12 @@ fn one(job: &JobPlan, page: Page) -> String {
         out.push_str(&format!("Deadline {}\n", harmless(&outlook.summary)));
     }
     let mut facts = standing::facts(job.queue.as_ref());
+    facts.extend(estimate::facts(job.estimate.as_ref()));
     facts.extend(job.smallest_fix.as_deref().map(|fix| ("Smallest fix", harmless(fix))));
     if !facts.is_empty() {
         out.push_str(&format!("\n{}{}\n", pairs(&facts), standing::holders(job.queue.as_ref())));
     }
+    out.push_str(&estimate::sooner(&job.sooner));
     out.push_str(&job.split.as_ref().map(split).unwrap_or_default());
     if !job.clusters.is_empty() {
         out.push_str(&table(&job.clusters, job.chosen.as_deref(), page));

@@ -10,6 +10,7 @@ use muster_api::routes;
 use muster_model::StopPolicy;
 
 use super::age::since;
+use super::estimate;
 use super::grid::grid;
 use super::hub::HubArgs;
 use super::output::TableFormat;
@@ -92,6 +93,7 @@ async fn waiting(args: ShowArgs, limit: u32) -> anyhow::Result<()> {
 fn table(answer: &Queue, wide: bool, now: muster_model::TimeMs) -> String {
     let jobs = || answer.reserved.iter().chain(&answer.jobs);
     let has_queues = jobs().any(|job| job.queue.is_some());
+    let has_estimates = jobs().any(|job| job.estimate.is_some());
     let row = |job: &WaitingJob| {
         let position = job.position.map_or_else(|| "reserved".to_owned(), |p| p.to_string());
         let queued_at = harmless(job.since.as_deref().unwrap_or_default());
@@ -107,6 +109,9 @@ fn table(answer: &Queue, wide: bool, now: muster_model::TimeMs) -> String {
             row.push(job.attempts.unwrap_or_default().to_string());
             row.push(queued_at);
         }
+        if has_estimates {
+            row.extend(estimate::cells(&job.estimate.clone().unwrap_or_default(), wide));
+        }
         row.push(harmless(&job.reason));
         row
     };
@@ -117,10 +122,11 @@ fn table(answer: &Queue, wide: bool, now: muster_model::TimeMs) -> String {
     let mut header = vec!["#", "JOB", "GPUS", "WAITING"];
     header.extend(has_queues.then_some(["QUEUE", "PRIORITY", "SHARE"]).into_iter().flatten());
     header.extend(wide.then_some(["ATTEMPTS", "SINCE"]).into_iter().flatten());
+    header.extend(has_estimates.then_some(estimate::columns(wide)).into_iter().flatten());
     header.push("REASON");
     let rest = answer.waiting.saturating_sub(answer.jobs.len() as u64);
     let more = if rest > 0 { format!("and {rest} more\n") } else { String::new() };
-    format!("{}{more}", grid(&header, &rows))
+    format!("{}{more}{}", grid(&header, &rows), estimate::reasons(jobs().flat_map(|job| &job.estimate)))
 }
 
 #[cfg(test)]

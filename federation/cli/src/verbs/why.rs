@@ -9,7 +9,7 @@ use super::hub::HubArgs;
 use super::output::DataFormat;
 use super::pick::{JobName, WorkKind};
 use super::screen::{self, Paint, Tone, harmless};
-use super::standing;
+use super::{estimate, standing};
 use crate::exit::Exit;
 
 /// Arguments of `muster why`.
@@ -55,6 +55,7 @@ fn render(answer: &Explanation, paint: Paint) -> String {
         };
         facts.push(("Position", ahead));
     }
+    facts.extend(estimate::facts(answer.estimate.as_ref()));
     if let Some(limit) = &answer.limit {
         facts.push(("Limit", harmless(limit)));
     }

@@ -6,7 +6,7 @@ use muster_chaos_plan::PlanError;
 use muster_kubeapi::access::Visibility;
 use muster_leader::{DayPlan, LeaseTimes, PoolOutlook, SessionId};
 use muster_model::{JobSpec, Key, MemberName, ToHub};
-use muster_placement::PlacementReport;
+use muster_placement::{Memory, PlacementReport};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
@@ -67,6 +67,7 @@ pub(super) enum Message {
         pool: Key,
         reply: oneshot::Sender<Option<PoolOutlook>>,
     },
+    Memory(oneshot::Sender<Option<Memory>>),
     Lease {
         member: MemberName,
         reply: oneshot::Sender<Option<LeaseTimes>>,
@@ -104,6 +105,13 @@ impl LeaderInbox {
     /// Reports that a session has ended.
     pub async fn close(&self, session: SessionId) {
         let _ = self.0.send(Message::Close { session }).await;
+    }
+
+    /// The planner's memory; `None` if this replica does not lead.
+    pub async fn planner_memory(&self) -> Option<Memory> {
+        let (reply, memory) = oneshot::channel();
+        self.0.send(Message::Memory(reply)).await.ok()?;
+        memory.await.ok()?
     }
 
     /// A member's lease; `None` if it has none, or this replica does not lead.

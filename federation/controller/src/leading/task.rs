@@ -307,6 +307,9 @@ impl Task {
                 let outlook = self.leader.as_ref().and_then(|reign| reign.leader.pool_outlook(&pool));
                 let _ = reply.send(outlook);
             }
+            Message::Memory(reply) => {
+                drop(reply.send(self.leader.as_ref().map(|it| it.leader.planner_memory())))
+            }
             Message::Lease { member, reply } => {
                 let lease = self.leader.as_ref().and_then(|reign| reign.leader.lease(&member));
                 let _ = reply.send(lease);

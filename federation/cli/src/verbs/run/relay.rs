@@ -105,12 +105,14 @@ pub struct Wait {
     began: Instant,
     explain_at: Instant,
     printed: String,
+    /// Whether the last estimate named a start, if there was one.
+    has_start: Option<bool>,
 }
 
 impl Wait {
     pub fn new() -> Wait {
         let began = Instant::now();
-        Wait { began, explain_at: began + EXPLAIN_AFTER, printed: String::new() }
+        Wait { began, explain_at: began + EXPLAIN_AFTER, printed: String::new(), has_start: None }
     }
 
     /// Prints the reason if it is due and new.
@@ -120,6 +122,13 @@ impl Wait {
         }
         let Some(explanation) = job.explanation().await else { return };
         self.say(&wait_reason(&explanation));
+        // The times change at each look, so only the first estimate of each kind is printed.
+        let kind = explanation.estimate.as_ref().map(|estimate| estimate.start.is_some());
+        if std::mem::replace(&mut self.has_start, kind) != kind {
+            for (label, text) in crate::verbs::estimate::facts(explanation.estimate.as_ref()) {
+                warn(&format!("{}: {text}", label.to_lowercase()));
+            }
+        }
     }
 
     /// Prints this reason if one is due, and it is new.

@@ -64,7 +64,11 @@ impl Progress {
         };
         let cluster = |row: &ClusterPods| (harmless(&row.cluster), PodCounts::sum(std::slice::from_ref(row)));
         let reason = if pods.running == 0 || explanation.phase == "Unknown" {
-            wait_reason(explanation)
+            let known = explanation.estimate.as_ref().filter(|estimate| estimate.unknown.is_none());
+            joined([
+                known.map(|it| format!("starts {}", harmless(&it.summary))),
+                Some(wait_reason(explanation)),
+            ])
         } else {
             harmless(explanation.limit.as_deref().unwrap_or_default())
         };

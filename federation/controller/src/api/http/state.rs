@@ -13,6 +13,7 @@ use super::denials::Denials;
 use super::gate::Gate;
 use super::leadership::Leadership;
 use super::snapshots::Snapshots;
+use crate::api::items::forecasts::Forecasts;
 use crate::api::items::node_polls::NodePolls;
 use crate::api::items::scans::Scans;
 use crate::config::{ControllerConfig, Limits};
@@ -90,6 +91,8 @@ pub struct Api {
     pub node_polls: NodePolls,
     /// Recent results that the viewers of the console share.
     pub scans: Scans,
+    /// The source of start estimates.
+    pub forecasts: Arc<Forecasts>,
     /// Frozen states for pages.
     pub snapshots: Snapshots,
     /// Key for `continue` tokens, the same on all replicas.
@@ -153,6 +156,7 @@ impl Api {
             registry,
             node_polls: NodePolls::default(),
             scans: Scans::default(),
+            forecasts: Arc::default(),
             snapshots: Snapshots::default(),
             token_key: TokenKey(config.cluster().to_be_bytes()),
             gate: Gate::new(&limits),

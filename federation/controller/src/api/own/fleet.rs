@@ -59,7 +59,8 @@ pub async fn queue(call: &Call) -> Answered {
         ))
     });
     let reserved = reserved(&state, &visible, query.queue.as_deref());
-    respond::answer(&routes::QUEUE, &Queue { waiting: queue.total, jobs: waiting.collect(), reserved })
+    let answer = Queue { waiting: queue.total, jobs: waiting.collect(), reserved };
+    respond::answer(&routes::QUEUE, &super::estimates::in_queue(call, &state, answer).await)
 }
 
 /// Jobs that have a place once the attempts in the way have ended.
@@ -95,6 +96,7 @@ fn shown_job(state: &State, object: &Object, position: Option<u64>, reason: &str
         attempts: job.map(|job| job.attempts),
         reason: reason.to_owned(),
         queue: queues::stored_standing(state, object).as_ref().map(queues::standing),
+        estimate: None,
     }
 }
 

@@ -7,6 +7,7 @@ pub mod chaos;
 pub mod console;
 pub mod datasets;
 pub mod declare_lost;
+pub mod estimates;
 pub mod event_history;
 pub mod evidence;
 pub mod files;

@@ -11,6 +11,7 @@ use muster_api::jobs::{self, ClusterReason, Explanation, PodProblem};
 use muster_api::plan::{self, ClusterPlan, JobPlan, PlacementReview, PriceLine, Rejection};
 use muster_api::{Verbatim, routes};
 use muster_core::State;
+use muster_forecast::estimate::Submission;
 use muster_kubeapi::kinds::quantity::bytes_text;
 use muster_kubeapi::kinds::{StoredKind, downgrade, duration_text};
 use muster_kubeapi::status::Status;
@@ -24,7 +25,7 @@ use muster_placement::{ClusterReport, DeadlineOutlook, Hold, PlacementReport, Ve
 use serde_json::{Map, Value};
 
 use super::gpu_use::finding;
-use super::{evidence, job_names, queues};
+use super::{estimates, evidence, job_names, queues};
 use crate::api::access::pod_security;
 use crate::api::http::call::Call;
 use crate::api::http::respond::{self, Answered};
@@ -57,10 +58,12 @@ pub async fn review(call: &Call, namespace: &str, body: &Bytes) -> Answered {
         }
         queue_checks::prepare_new(call, namespace, &mut job).await?;
         let (key, spec) = Box::pin(read(call, namespace, job, index, &mut warnings)).await?;
-        let report = explained(call, JobQuery::Planned(key, spec)).await?.report;
-        reviewed.push(Verbatim::new(plan_of(&report)));
+        let report = explained(call, JobQuery::Planned(key.clone(), Arc::clone(&spec))).await?.report;
+        reviewed.push((plan_of(&report), Submission { key, user: call.user.principal(), spec }));
     }
-    let response = respond::answer(&routes::REVIEW_PLACEMENT, &PlacementReview { jobs: reviewed })?;
+    estimates::in_plans(call, &mut reviewed).await;
+    let jobs = reviewed.into_iter().map(|(plan, _)| Verbatim::new(plan)).collect();
+    let response = respond::answer(&routes::REVIEW_PLACEMENT, &PlacementReview { jobs })?;
     let left_out = others.iter().map(|kind| {
         format!("a document of kind {kind} was left out: only these kinds are planned: {}", work_kinds())
     });
@@ -104,6 +107,7 @@ pub async fn why(call: &Call, namespace: &str, name: &str) -> Answered {
     } else if job.phase == JobPhase::Queued && job.reservation().is_none() {
         add_wait(&mut answer, &explained(call, JobQuery::Stored(key.clone())).await?);
     }
+    answer.estimate = estimates::of_job(call, object, &answer).await;
     if answer.warning.is_none() {
         answer.warning = job_names::ambiguity(call, &state, &key)?;
     }
@@ -256,6 +260,7 @@ fn plan_of(report: &PlacementReport) -> JobPlan {
         smallest_fix: report.smallest_fix(),
         split: report.split.as_ref().map(progress::split),
         deadline: report.deadline.as_ref().map(deadline),
+        ..JobPlan::default()
     }
 }
 

@@ -89,11 +89,13 @@ async fn explanation(call: &Call, row: &JobRow) -> Option<Explanation> {
 
 fn explained(row: &JobRow, explanation: Option<&Explanation>) -> String {
     let state = &row.state;
-    let Some(Explanation { summary, position, .. }) = explanation else {
+    let Some(Explanation { summary, position, estimate, .. }) = explanation else {
         return if row.reason.is_empty() { state.clone() } else { format!("{state}: {}", row.reason) };
     };
     let position = position.map(|position| format!(" at position {position}")).unwrap_or_default();
-    format!("{state}{position}: {}", summary.trim_end_matches('.'))
+    let known = estimate.as_ref().filter(|estimate| estimate.unknown.is_none());
+    let start = known.map(|estimate| format!("; it should start {}", estimate.summary)).unwrap_or_default();
+    format!("{state}{position}: {}{start}", summary.trim_end_matches('.'))
 }
 
 /// Returns the next change that has a known time.

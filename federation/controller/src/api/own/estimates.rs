@@ -1,0 +1,161 @@
+//! Adds start estimates to the answers of `why`, `queue` and `plan`, and words them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use muster_api::forecast::{Alternative, Estimate};
+use muster_api::jobs::Explanation;
+use muster_api::plan::JobPlan;
+use muster_api::queues::Queue;
+use muster_core::State;
+use muster_forecast::estimate::{Forecast, Interval, Outlook, Snapshot, Start, Submission, Unknown};
+use muster_model::{DurationMs, JobPhase, Key, Object, TimeMs, kinds};
+
+use crate::api::http::call::Call;
+use crate::api::items::forecasts::PATIENCE;
+use crate::clock::now;
+
+/// A hub with more jobs than this lists its queue without waiting for a forecast.
+const SMALL_HUB_JOBS: usize = 2_000;
+
+/// Returns the estimate of a stored job, if its pods have yet to start.
+pub async fn of_job(call: &Call, object: &Object, explanation: &Explanation) -> Option<Estimate> {
+    let job = object.job()?;
+    let waits = match job.phase {
+        // A job that can never start has no position, and needs no forecast.
+        JobPhase::Queued if explanation.position.is_none() && job.reservation().is_none() => {
+            return Some(unknown(Unknown::NoPlace));
+        }
+        JobPhase::Queued | JobPhase::Reserved(_) => true,
+        JobPhase::Active => {
+            object.attempt().is_some_and(|it| it.state.is_to_begin() && !it.assignment.data.is_empty())
+        }
+        JobPhase::Suspended | JobPhase::Finished(_) => false,
+    };
+    if !waits {
+        return None;
+    }
+    let forecast = shared(call, &[object], PATIENCE).await;
+    Some(of_stored(call, forecast.as_deref(), object))
+}
+
+/// Adds an estimate to each listed job.
+pub async fn in_queue(call: &Call, state: &State, mut queue: Queue) -> Queue {
+    let rows = queue.reserved.iter_mut().chain(&mut queue.jobs).filter_map(|row| {
+        let (kind, ..) = kinds::WORK.iter().find(|(.., word)| *word == row.kind)?;
+        let (namespace, name) = row.job.split_once('/')?;
+        Some((&**state.get(&Key::new(kind, namespace, name))?, row))
+    });
+    let (objects, rows): (Vec<&Object>, Vec<_>) = rows.unzip();
+    let patience = if is_small(state) { PATIENCE } else { Duration::ZERO };
+    let forecast = shared(call, &objects, patience).await;
+    for (object, row) in objects.into_iter().zip(rows) {
+        row.estimate = Some(of_stored(call, forecast.as_deref(), object));
+    }
+    queue
+}
+
+/// Adds the estimate and the sooner alternatives to the plan of each job.
+pub async fn in_plans(call: &Call, plans: &mut [(JobPlan, Submission)]) {
+    // The plan of a job that starts now has a price already, which is not worth the copy of a large state.
+    let is_small = is_small(&call.api.hub.stale());
+    let is_wanted = |plan: &JobPlan| plan.verdict == "wait" || plan.verdict == "now" && is_small;
+    let wanted: Vec<_> =
+        plans.iter_mut().filter(|(plan, job)| is_wanted(plan) && !job.spec.is_held()).collect();
+    if wanted.is_empty() {
+        return;
+    }
+    let jobs: Vec<Submission> = wanted.iter().map(|(_, job)| job.clone()).collect();
+    let work = move |snapshot: &Snapshot, has_time: &dyn Fn() -> bool| {
+        Vec::from_iter(jobs.iter().map(|job| {
+            let outlook = snapshot.outlook_of(job, has_time);
+            (snapshot.sooner(job, &outlook, has_time), outlook)
+        }))
+    };
+    let forecasts = &call.api.forecasts;
+    let mut results = forecasts.trial(&call.api.hub, &call.api.leader, work).await.into_iter().flatten();
+    for (plan, job) in wanted {
+        let (sooner, outlook) =
+            results.next().unwrap_or((Vec::new(), Outlook::Unknown(Unknown::NotComputed)));
+        let queue =
+            Key::local_queue(&job.key.namespace, plan.queue.as_ref().map_or("", |queue| &queue.local_queue));
+        let interval = |start| forecasts.intervals.lock().around(&queue, start, now());
+        plan.estimate =
+            Some(worded(&outlook, interval)).filter(|it| plan.verdict == "wait" || it.end.is_some());
+        plan.sooner.extend(sooner.into_iter().map(|one| Alternative {
+            change: one.change,
+            cluster: one.start.member.to_string(),
+            estimate: worded(&Outlook::Starts(one.start), interval),
+        }));
+    }
+}
+
+fn is_small(state: &State) -> bool {
+    state.live_jobs().nth(SMALL_HUB_JOBS).is_none()
+}
+
+async fn shared(call: &Call, jobs: &[&Object], patience: Duration) -> Option<Arc<Forecast>> {
+    let newest = jobs.iter().filter_map(|object| object.job()).map(|job| job.queued_at).max()?;
+    call.api.forecasts.shared(&call.api.hub, &call.api.leader, newest, patience).await
+}
+
+fn of_stored(call: &Call, forecast: Option<&Forecast>, object: &Object) -> Estimate {
+    let outlook = match forecast.zip(object.job()) {
+        Some((forecast, job)) if job.queued_at <= forecast.knows_until => forecast.outlook(object.meta.uid),
+        _ => Outlook::Unknown(Unknown::NotComputed),
+    };
+    worded(&outlook, |start| call.api.forecasts.intervals.lock().show(object, start, now()))
+}
+
+fn worded(outlook: &Outlook, interval: impl Fn(TimeMs) -> Interval) -> Estimate {
+    match outlook {
+        Outlook::Starts(start) => of_start(start, interval(start.at)),
+        Outlook::LaterThan(time) => Estimate {
+            summary: format!("later than {} from now", time_until(*time)),
+            later_than: Some(time.to_string()),
+            ..Estimate::default()
+        },
+        Outlook::Unknown(reason) => unknown(*reason),
+    }
+}
+
+fn unknown(reason: Unknown) -> Estimate {
+    Estimate { summary: "unknown".to_owned(), unknown: Some(reason.to_string()), ..Estimate::default() }
+}
+
+fn of_start(start: &Start, interval: Interval) -> Estimate {
+    let Interval { earliest, latest, checked, hits } = interval;
+    let summary = match time_until(start.at).as_str() {
+        "0s" => "now".to_owned(),
+        wait => format!("in about {wait} (80%: {} to {})", time_until(earliest), time_until(latest)),
+    };
+    let end = start
+        .end
+        .map_or_else(|| "after the forecast".to_owned(), |end| format!("in about {}", time_until(end)));
+    let priced = start.cost.zip(start.basis);
+    Estimate {
+        summary,
+        start: Some(start.at.max(earliest).to_string()),
+        earliest: Some(earliest.to_string()),
+        latest: Some(latest.to_string()),
+        end: start.end.map(|end| end.to_string()),
+        cost: start.cost.map(|cost| cost.to_string()),
+        end_summary: priced.map(|(cost, basis)| format!("{end}, for {}, judging by {basis}", cost.dollars())),
+        checked,
+        hits,
+        ..Estimate::default()
+    }
+}
+
+/// Rounds the time until a moment, so that it does not look more exact than it is.
+fn time_until(time: TimeMs) -> String {
+    let ms = time.since(now()).0;
+    let unit = 1000
+        * match ms / 60_000 {
+            0..2 => 1,
+            2..120 => 60,
+            120..600 => 600,
+            600.. => 3600,
+        };
+    DurationMs(ms.saturating_add(unit / 2) / unit * unit).short()
+}
