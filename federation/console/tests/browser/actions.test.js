@@ -248,3 +248,21 @@ test('actions that the user may not take are not offered', async (t) => {
   await assertNoActions(tab, `#/fleet/members/${members[0].name}`);
   await assertNoActions(tab, '#/queues?queue=lab');
 });
+
+test('a waiting job shows its expected start on its page, in the queue and in a plan', async (t) => {
+  const { admin } = site.hub;
+  await admin.muster('team add patient --member eve');
+  await admin.muster('queue create patient --gpus 3 --default -n patient');
+  const metadata = { annotations: { 'muster.sh/placement-spec': '{"expectedDuration": "12h"}' } };
+  const [first, second, third] = ['first', 'second', 'third'].map((name) => job(`patient/${name}`, { gpus: 2, metadata }));
+  await admin.apply(first, second);
+  const tab = await site.logIn(t);
+  await tab.visit('#/jobs/patient/second');
+  await shows(tab.main.locator('.headline'), 'should start in about 12h (80%:');
+  await shows(tab.panel('Why it waits'), /End: in about 1d, for \$\d/);
+  await tab.visit('#/queues?queue=patient');
+  await shows(tab.panel('Waiting order'), 'in about 12h');
+  await tab.visit('#/submit?namespace=patient');
+  await plan(tab, JSON.stringify(third));
+  await shows(tab.main.locator('.plan'), /Start: in about 1d[^]*with 1 GPU/);
+});

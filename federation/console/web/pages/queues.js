@@ -24,6 +24,7 @@ const WAITING = [
   { title: 'Job', cell: (row) => html`${jobLink(row.job, row.kind)}<div class="narrow small">${reasonOf(row)}</div>`, style: 'roomy' },
   { title: 'Queue', cell: (row) => row.queue?.clusterQueue ?? NONE, style: 'whole minor' },
   { title: 'Reason', cell: reasonOf, style: 'grow minor' },
+  { title: 'Start', cell: ({ estimate }) => html`<span title=${estimate?.unknown}>${estimate?.summary}</span>`, style: 'roomy minor' },
   { title: 'Priority', cell: (row) => number(row.queue?.priority), style: 'number minor' },
   { title: 'GPUs', cell: (row) => number(row.gpus), style: 'number' },
   { title: 'Waiting', cell: (row) => age(row.since), style: 'number' },

@@ -5,12 +5,13 @@ import { html } from '../lib/html.js';
 import { post } from '../lib/http.js';
 import * as routes from '../lib/routes.js';
 import { words } from '../lib/text.js';
+import { Estimate } from './estimate.js';
 import { Message, Notice } from './layout.js';
 import { jobLink, joined } from './links.js';
 import { State } from './state.js';
 import { LeftOut, table } from './table.js';
 
-/** @import { ClusterPlan, JobPlan, SplitPart } from 'api' */
+/** @import { Alternative, ClusterPlan, JobPlan, SplitPart } from 'api' */
 /** @import { Column } from './table.js' */
 
 const MOST_CLUSTERS = 12;
@@ -22,6 +23,13 @@ const VERDICTS = { now: ['done', 'Starts now'], wait: ['waiting', 'Waits'], neve
 const CLUSTERS = [
   { title: 'Cluster', cell: offer, style: 'grow' },
   { title: 'Price', cell: (cluster) => money(cluster.total), style: 'number top' },
+];
+
+/** @type {Column<Alternative>[]} */
+const SOONER = [
+  { title: 'Sooner', cell: (row) => `${row.change} on ${row.cluster}`, style: 'grow' },
+  { title: 'Start', cell: (row) => row.estimate.summary, style: 'roomy' },
+  { title: 'Price', cell: (row) => money(row.estimate.cost), style: 'number' },
 ];
 
 /** @type {Column<SplitPart>[]} */
@@ -75,9 +83,11 @@ export function Plan({ plan }) {
       <p><strong><${State} tone=${tone}>${verdict}<//></strong> <span class="muted">${plan.job}</span></p>
       <p><${Message} text=${plan.summary} /> ${victims.length === 0 && 'It evicts no job.'}</p>
       ${victims.length > 0 && html`<p class="notice warning"><span>${evicted}</span></p>`}
+      ${plan.estimate && html`<${Estimate} estimate=${plan.estimate} />`}
       ${plan.smallestFix && html`<${Notice} text=${plan.smallestFix} />`}
       ${plan.deadline && html`<p><${Message} text=${plan.deadline.summary} /></p>`}
     </div>
+    ${plan.sooner?.length > 0 && table(SOONER, plan.sooner)}
     ${plan.split && table(PARTS, plan.split.parts)}
     ${possible.length > 0 && prices(possible, plan.chosen)}
     ${rejected.length > 0 && html`<details open=${possible.length === 0}>

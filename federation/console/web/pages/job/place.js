@@ -4,6 +4,7 @@ import { counted, number } from '../../lib/format.js';
 import { html } from '../../lib/html.js';
 import { usePoll } from '../../lib/poll.js';
 import * as routes from '../../lib/routes.js';
+import { Estimate } from '../../parts/estimate.js';
 import { Message, Notice, Panel, loaded } from '../../parts/layout.js';
 import { jobLink, joined, memberLink, queueLink } from '../../parts/links.js';
 import { LeftOut, table } from '../../parts/table.js';
@@ -78,6 +79,7 @@ function explanation(why, headline) {
   return html`
     <div class="body">
       ${!repeatsHeadline && html`<p><${Message} text=${why.summary} /></p>`}
+      ${why.estimate && html`<${Estimate} estimate=${why.estimate} />`}
       ${why.smallestFix && html`<p><strong>Smallest fix:</strong> <${Message} text=${why.smallestFix} /></p>`}
       ${warnings.map((text) => html`<${Notice} text=${text} />`)}
     </div>
