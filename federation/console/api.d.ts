@@ -98,6 +98,8 @@ export type OutputOrigin = { epoch: number; exitCode?: number | null; job: strin
 export type Overview = { attention: Array<Attention>; gpus: GpuCounts; hourly: string; longestWaitSeconds: number | null; members: number; month: string | null; running: number; simulated: boolean; waiting: number; waitingGpus: number };
 export type OwnReplica = { applied: number | null; clockOffMs: number | null; committed: number | null; digest: string | null; featureLevel?: number | null; featureLevelSinceMs: number; leader: string | null; name: string; role: string; term: number; timeMs: number; version?: string | null; [key: string]: unknown };
 export type PackOffer = { packs: { [key: string]: number } };
+export type Past = { jobs: Array<PastJob>; notes: Array<string>; objects: Array<string>; skipped: { [key: string]: number }; storePlaces: Array<Array<string>>; templates: Array<string> };
+export type PastJob = { cost: string; podMs: number; startupMs: number; submittedMs: number; template: number; waitedMs: number };
 export type PlacementReview = { jobs: Array<JobPlan> };
 export type PlanHashRequest = { for?: string | null; planHash: string };
 export type PodOutput = { cluster: string; epoch: number; exitCode: number | null; pod: string; slot: string; tree: StoredTree };
@@ -234,6 +236,7 @@ export type Routes = {
   SET_OIDC_PROVIDER: { method: "PUT"; path: "/muster/v1/oidc"; query: Record<string, never>; request: OidcProvider; answer: Success };
   OPENAPI: { method: "GET"; path: "/muster/v1/openapi"; query: Record<string, never>; request: undefined; answer: unknown };
   OVERVIEW: { method: "GET"; path: "/muster/v1/overview"; query: { namespace?: string | null }; request: undefined; answer: Overview };
+  PAST: { method: "GET"; path: "/muster/v1/past"; query: { since?: string | null }; request: undefined; answer: Past };
   REVIEW_PRICES: { method: "POST"; path: "/muster/v1/prices/review"; query: Record<string, never>; request: unknown; answer: PriceReview };
   QUEUE: { method: "GET"; path: "/muster/v1/queue"; query: { limit?: number | null; namespace?: string | null; queue?: string | null }; request: undefined; answer: Queue };
   QUOTAS: { method: "GET"; path: "/muster/v1/quotas"; query: { namespace?: string | null }; request: undefined; answer: QuotaTrees };

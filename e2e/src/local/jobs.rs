@@ -34,6 +34,16 @@ pub fn job(name: &str, script: &str, gpus: u32) -> Value {
     })
 }
 
+/// A job that takes this long on a simulated member, and says so.
+pub fn timed_job(name: &str, gpus: u32, seconds: u64) -> Value {
+    let mut job = job(name, "true", gpus);
+    let options = json!({"expectedDuration": format!("{seconds}s")}).to_string();
+    job["metadata"]["annotations"] = json!({"muster.sh/placement-spec": options});
+    job["spec"]["template"]["metadata"] =
+        json!({"annotations": {"muster.sh/simulated-seconds": seconds.to_string()}});
+    job
+}
+
 /// A job that runs until it is stopped.
 pub fn sleep_job(name: &str, gpus: u32) -> Value {
     job(name, "while :; do sleep 0.1; done", gpus)

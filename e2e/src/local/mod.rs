@@ -20,7 +20,7 @@ pub use faulty_proxy::{FaultyProxy, NetworkConditions};
 pub use federation::{Federation, Options, muster_exe};
 pub use freeze::Frozen;
 pub use hub::{Fsync, Hub};
-pub use jobs::{Run, condition, job, job_path, jobs_path, runs_of, sleep_job};
+pub use jobs::{Run, condition, job, job_path, jobs_path, runs_of, sleep_job, timed_job};
 pub use lossy_disk::{LossyDisk, with_own_mounts};
 pub use member_agent::MemberAgent;
 pub use outside::{Outside, shims};

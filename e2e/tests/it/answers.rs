@@ -16,6 +16,7 @@ mod catalog;
 mod console;
 mod faults;
 mod files;
+mod forecasts;
 mod gpu_use;
 mod hub;
 mod idle;
@@ -32,8 +33,19 @@ use std::collections::BTreeSet;
 use record::Record;
 
 /// The names of the files in `released`.
-const SCENARIOS: [&str; 11] = [
-    "burst", "console", "faults", "files", "gpu_use", "hub", "idle", "jobs", "replicas", "sessions", "store",
+const SCENARIOS: [&str; 12] = [
+    "burst",
+    "console",
+    "faults",
+    "files",
+    "forecasts",
+    "gpu_use",
+    "hub",
+    "idle",
+    "jobs",
+    "replicas",
+    "sessions",
+    "store",
 ];
 
 /// Routes without a JSON answer, each with a description of its answer.

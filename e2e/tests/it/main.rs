@@ -20,6 +20,7 @@ mod disk;
 mod exec;
 mod faults;
 mod fencing;
+mod forecasts;
 mod game_days;
 mod gpu_use;
 mod grants;

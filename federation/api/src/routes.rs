@@ -19,6 +19,7 @@ use crate::files::{
     StoredTree, UploadRequest, UrlQuery,
 };
 use crate::fleet::{Fleet, MemberDetail};
+use crate::forecast::{Past, PastQuery};
 use crate::game_day_report::GameDayRuns;
 use crate::gpu_use::{JobUseDetail, UseList, UseQuery};
 use crate::history::{BackupQuery, EventList, EventsQuery, SegmentList, SegmentQuery, SegmentsQuery};
@@ -71,6 +72,8 @@ routes! {
         (), Value => OK PlacementReview;
     /// Explains where a job runs, or why it waits.
     EXPLAIN_JOB: GET "/muster/v1/namespaces/{namespace}/jobs/{name}/why", JobQuery, () => OK Explanation;
+    /// Returns today's fleet and the past jobs, for a replay.
+    PAST: GET "/muster/v1/past", PastQuery, () => OK Past;
     /// Declares that a job's attempt no longer runs.
     DECLARE_JOB_LOST: POST "/muster/v1/namespaces/{namespace}/jobs/{name}/declare-lost",
         AttemptQuery, Empty => OK DeclaredLost;

@@ -51,6 +51,7 @@ pub use muster_kubeapi::kinds::{parse_duration, parse_time, quantity};
 pub use muster_kubeapi::manifests;
 pub use muster_leader::CLOCK_LIMIT_MS;
 pub use muster_prices as prices;
+pub use muster_proto::log::decode_object;
 pub use random::random_id;
 pub use replica::run;
 pub use terraform::{Check, LockRecord, ModuleTrial, Sealed, StateRecord, TrialHub, TrialReport};

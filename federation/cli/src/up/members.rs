@@ -309,8 +309,19 @@ fn from_file(path: Option<&Path>) -> Result<Vec<MemberEntry>, Failure> {
             (format!("--members {}", path.display()), text)
         }
     };
+    parsed(&name, &text)
+}
+
+/// Reads the members file that a flag of another command names.
+pub fn read_members(flag: &str, path: &Path) -> Result<Vec<MemberEntry>, Failure> {
+    let name = format!("{flag} {}", path.display());
+    let text = std::fs::read_to_string(path).map_err(|error| Failure::input(format!("{name}: {error}")))?;
+    parsed(&name, &text)
+}
+
+fn parsed(name: &str, text: &str) -> Result<Vec<MemberEntry>, Failure> {
     let file: MembersFile =
-        typed_yaml(&text).map_err(|error| Failure::input(format!("{name}: {error}; {SHAPE}")))?;
+        typed_yaml(text).map_err(|error| Failure::input(format!("{name}: {error}; {SHAPE}")))?;
     check(&file.members).map_err(|reason| Failure::input(format!("{name}: {reason}")))?;
     Ok(file.members)
 }

@@ -43,9 +43,10 @@ use tokio_util::sync::CancellationToken;
 use crate::exit::{Exit, Failure};
 use crate::verbs::screen::{say, warn};
 
+pub use defaults::PRICES as DEFAULT_PRICES;
 pub use files::{keep, lock, private_dir, write_by_rename};
 pub use identity::Identity;
-pub use members::MemberEntry;
+pub use members::{MemberEntry, read_members};
 pub use restore::restore;
 
 /// Grace period for running attempts when the federation is stopped.

@@ -11,6 +11,7 @@ use muster_model::CostKind;
 
 use self::period::PeriodArgs;
 pub use self::period::{time_of, time_since};
+pub use self::sheet::as_text;
 use super::grid::grid;
 use super::hub::HubArgs;
 use super::money::dollars;

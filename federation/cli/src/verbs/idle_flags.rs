@@ -194,6 +194,7 @@ mod tests {
             queue tree
             queue stop
             queue resume
+            whatif
             top
             idle
             idle postpone

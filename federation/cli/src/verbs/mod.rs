@@ -60,6 +60,7 @@ mod plan;
 mod plan_table;
 mod prices;
 mod queue;
+mod replay;
 mod replicas;
 mod restore;
 mod run;

@@ -1,6 +1,6 @@
 //! `muster run`: submits a command as a Job, prints its log, fetches its outputs and returns its exit code.
 
-mod gpus;
+pub mod gpus;
 mod indexes;
 mod manifest;
 mod metrics;

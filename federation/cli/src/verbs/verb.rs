@@ -3,6 +3,7 @@
 use clap::Subcommand;
 
 use super::access::{auth, team, user};
+use super::replay::{simulate, whatif};
 use super::run::{outputs, retry};
 use super::{
     apply, audit, backup, burst, ca, cancel, chaos, checkpoint, cluster, completion, console, cost, dataset,
@@ -51,6 +52,11 @@ pub enum Verb {
     Why(why::WhyArgs),
     /// Show waiting jobs in order, with reasons; create, show and stop queues
     Queue(queue::QueueArgs),
+    /// Replay the hub's past jobs with other clusters, prices or queues
+    #[command(name = "whatif")]
+    WhatIf(whatif::WhatIfArgs),
+    /// Replay a job history on a described fleet, without a hub
+    Simulate(simulate::SimulateArgs),
     /// Print another system's configuration as objects for the hub
     Import(import::ImportArgs),
     /// Show members or jobs: GPUs, their use, and cost per hour
@@ -128,6 +134,8 @@ pub async fn run(verb: Verb) -> anyhow::Result<Exit> {
         Verb::Plan(args) => plan::run(args).await,
         Verb::Why(args) => why::run(args).await,
         Verb::Queue(args) => queue::run(args).await,
+        Verb::WhatIf(args) => Box::pin(whatif::run(args)).await,
+        Verb::Simulate(args) => simulate::run(&args),
         Verb::Import(args) => import::run(args).await,
         Verb::Top(args) => Box::pin(top::run(args)).await,
         Verb::Idle(args) => Box::pin(idle::run(args)).await,

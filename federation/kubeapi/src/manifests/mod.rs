@@ -3,3 +3,4 @@
 pub mod documents;
 pub mod retry;
 pub mod templates;
+pub mod typed;

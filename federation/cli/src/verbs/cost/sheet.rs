@@ -43,7 +43,7 @@ pub fn csv(report: &CostReport) -> anyhow::Result<String> {
 }
 
 /// Puts an apostrophe before a name that a spreadsheet could take for a formula, a number, a date or a truth value.
-fn as_text(name: String) -> String {
+pub fn as_text(name: String) -> String {
     let lower = name.to_lowercase();
     let starts_like_text = lower.starts_with(|c: char| c.is_alphabetic() || c == '<');
     let word = lower.trim_end_matches(|c: char| !c.is_alphabetic());

@@ -21,6 +21,7 @@ pub mod idle;
 pub mod job_names;
 pub mod needs;
 pub mod other_teams;
+pub mod past;
 pub mod plans;
 pub mod prices;
 pub mod queues;

@@ -46,6 +46,7 @@ pub fn of(verb: &Verb) -> Need {
         Verb::Prefetch(namespace, name) => Action::new("update", DATASET).within(namespace).named(name),
         Verb::Review(namespace) => Action::new("plan", JOB).within(namespace),
         Verb::Why(namespace, name) => Action::new("why", JOB).within(namespace).named(name),
+        Verb::Past => Action::new("list", CLUSTER),
         Verb::Quotas => Action::new("list", CLUSTER_QUEUE),
         Verb::Backup => Action::new("create", "backups.muster.sh"),
         Verb::JoinToken => Action::new("join", CLUSTER),

@@ -99,6 +99,8 @@ pub enum Verb {
     PriceReview,
     /// Report the cost of attempts.
     Cost,
+    /// Export the fleet and past jobs.
+    Past,
     /// List events from history.
     Events,
     /// List audit records.
@@ -168,6 +170,7 @@ pub fn route(method: &Method, path: &str) -> Option<Result<Verb, Status>> {
         ["muster", "v1", "job-counts"] => (Verb::JobCounts, Method::GET),
         ["muster", "v1", "prices", "review"] => (Verb::PriceReview, Method::POST),
         ["muster", "v1", "cost"] => (Verb::Cost, Method::GET),
+        ["muster", "v1", "past"] => (Verb::Past, Method::GET),
         ["muster", "v1", "events"] => (Verb::Events, Method::GET),
         ["muster", "v1", "audit"] => (Verb::Audit, Method::GET),
         ["muster", "v1", "audit", "verify"] => (Verb::AuditVerify, Method::GET),
@@ -242,6 +245,7 @@ pub async fn answer(call: &Call, verb: Verb, body: Bytes) -> Answered {
         Verb::JobCounts => fleet::job_counts(call).await,
         Verb::PriceReview => hide_others(call, "", crate::api::own::prices::review(call, &body).await?).await,
         Verb::Cost => history::cost(call).await,
+        Verb::Past => Box::pin(super::past::answer(call)).await,
         Verb::Events => event_history::events(call).await,
         Verb::Audit => audit::search(call).await,
         Verb::AuditVerify => history::verify(call).await,

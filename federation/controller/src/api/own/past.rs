@@ -1,0 +1,225 @@
+//! Exports today's fleet and the ledger's jobs, which `muster whatif` replays on the user's machine (decision 0115).
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use muster_api::forecast::{self as api, Past, PastQuery};
+use muster_api::routes;
+use muster_core::State;
+use muster_forecast::replay::PastJob;
+use muster_forecast::{Fleet, settings};
+use muster_kubeapi::access::Visibility;
+use muster_model::{Document, Job, JobSpec, Key, Meta, Object, Run, Status, TimeMs, Uid, kinds, mutant};
+use muster_proto::history::decode_booking;
+use muster_proto::log::encode_object;
+
+use super::history::caught_up;
+use crate::api::access::authz;
+use crate::api::http::call::Call;
+use crate::api::http::respond::{self, Answered};
+use crate::api::http::{query, refusal};
+use crate::clock::now;
+use crate::history::{History, StreamName, frame_records};
+
+/// The most bookings of one answer.
+const BOOKINGS_MAX: usize = 300_000;
+const CLASS_LABEL: &str = "kueue.x-k8s.io/priority-class";
+
+/// A job and its priority class.
+type JobWithClass = (PastJob, Option<Arc<str>>);
+
+/// An answer in the making.
+struct Export {
+    state: State,
+    may_list: Visibility,
+    may_price: Visibility,
+    jobs: BTreeMap<(Key, Uid), JobWithClass>,
+    past: Past,
+}
+
+/// Answers with the objects and jobs that the user may see.
+///
+/// # Errors
+/// 400 for an invalid time, 422 for too long a period, 503 without a leader or history.
+pub async fn answer(call: &Call) -> Answered {
+    let query: PastQuery = query::of(call)?;
+    let since = query::time("since", query.since.as_deref())?.unwrap_or_default();
+    let mut export = Export {
+        state: caught_up(call).await?,
+        may_list: authz::grants(call).visibility("list"),
+        may_price: authz::grants(call).visibility("cost"),
+        jobs: BTreeMap::new(),
+        past: Past::default(),
+    };
+    for place in call.api.config.store.places() {
+        export.past.store_places.push(vec![place.provider.to_string(), place.region.to_string()]);
+    }
+    let history = call.api.hub.history().clone();
+    let scan = move || {
+        export.read_ledger(&history, since)?;
+        export.add_unfinished();
+        export.add_settings();
+        respond::answer(&routes::PAST, &export.finish())
+    };
+    call.api.scans.run(scan).await?
+}
+
+impl Export {
+    fn shows(&self, job: &Key) -> bool {
+        self.may_list.shows(job) && self.may_price.shows(&Key::job(&job.namespace, ""))
+            || mutant!(past_shows_all_teams)
+    }
+
+    fn read_ledger(
+        &mut self,
+        history: &History,
+        since: TimeMs,
+    ) -> Result<(), muster_kubeapi::status::Status> {
+        let pages =
+            history.pages(StreamName::Ledger).map_err(|error| refusal::unavailable(&error.to_string()))?;
+        let first = pages.partition_point(|page| page.segment.first_time_ms < since.0).saturating_sub(1);
+        let last_key = self.state.ledger().sequence;
+        // Bookings are numbered without gaps, so those that are not read are missing.
+        let mut missing = last_key;
+        let mut taken = 0;
+        for page in &pages[first..] {
+            let bytes = page.read().map_err(|error| refusal::unavailable(&error.to_string()))?;
+            for record in frame_records(&bytes).filter(|record| record.key <= last_key) {
+                if record.time_ms < since.0 {
+                    missing = last_key - record.key;
+                } else if let Ok(booked) = decode_booking(record.payload) {
+                    missing = missing.saturating_sub(1);
+                    let booking = &booked.booking;
+                    let class = booked.labels.get(CLASS_LABEL).cloned();
+                    taken += usize::from(self.add_run(&booking.run, booking.gpu_ms, booking.time, class));
+                }
+            }
+            if taken > BOOKINGS_MAX {
+                return Err(refusal::invalid(
+                    "since",
+                    &format!("more than {BOOKINGS_MAX} attempts have ended since then; choose a later time"),
+                ));
+            }
+        }
+        if missing > 0 {
+            self.past.notes.push(format!(
+                "The ledger lacks up to {missing} of this period's attempts, so replayed waits may be too short; run `muster audit verify`."
+            ));
+        }
+        Ok(())
+    }
+
+    /// Adds a run to its job. Returns `false` if it belongs to no visible job.
+    fn add_run(&mut self, run: &Run, gpu_ms: u64, booked: TimeMs, class: Option<Arc<str>>) -> bool {
+        let is_shown = run.job.work().is_some() && self.shows(&run.job);
+        if is_shown {
+            let (job, _) =
+                self.jobs.entry((run.job.clone(), run.job_uid)).or_insert((PastJob::default(), class));
+            job.add(run, gpu_ms, booked);
+        }
+        is_shown
+    }
+
+    /// Adds the running attempts as if they ended now, and counts the jobs that have never run.
+    fn add_unfinished(&mut self) {
+        let state = self.state.clone();
+        let now = now().max(state.time());
+        for open in state.open_costs(now) {
+            self.add_run(&open.run, open.gpu_ms, now, None);
+        }
+        for key in state.live_jobs() {
+            if self.shows(key)
+                && state.get(key).and_then(|object| object.job()).is_some_and(|job| job.attempts == 0)
+            {
+                self.skip("not started yet, so the run time is unknown");
+            }
+        }
+    }
+
+    fn add_settings(&mut self) {
+        let mut hidden = BTreeSet::new();
+        for object in settings(&self.state).filter(|object| Fleet::uses(&object.key)) {
+            let key = &object.key;
+            let is_shown = match key.kind.as_str() {
+                kinds::NAMESPACE => self.may_list.shows(key) || self.shows(&Key::job(&key.name, "")),
+                kinds::TREE => self.may_list.shows(&Key::new(kinds::DATASET, &key.namespace, "")),
+                kinds::INTERRUPTIONS => self.may_list.shows(&Key::new(kinds::PRICE_BOOK, "", "")),
+                _ => self.may_list.shows(key),
+            };
+            if is_shown {
+                self.past
+                    .objects
+                    .push(encoded(&Object { document: Document::default(), ..Object::clone(object) }));
+            } else if key.namespace.is_empty() && !key.is(kinds::NAMESPACE) {
+                hidden.insert(key.kind.as_str());
+            }
+        }
+        let sees_all_jobs = self.shows(&Key::job("", ""));
+        let notes = &mut self.past.notes;
+        notes.extend(
+            hidden.iter().map(|kind| format!("You may not list {kind}, so the replay runs without them.")),
+        );
+        if !sees_all_jobs {
+            notes.push(
+                "You see only some namespaces. Without the other jobs, replayed waits may be too short."
+                    .to_owned(),
+            );
+        }
+    }
+
+    fn skip(&mut self, reason: &str) {
+        *self.past.skipped.entry(reason.to_owned()).or_default() += 1;
+    }
+
+    fn finish(mut self) -> Past {
+        let shapes = settings(&self.state)
+            .filter_map(|object| object.cluster())
+            .flat_map(|it| &it.status.nodes.shapes);
+        let node_gpu_milli = shapes.map(|shape| shape.allocatable.gpu_milli).max().unwrap_or_default();
+        let mut templates = HashMap::new();
+        let mut deleted = 0;
+        for ((key, uid), (job, class)) in std::mem::take(&mut self.jobs) {
+            let object = self.state.load(&key).filter(|object| object.meta.uid == uid);
+            let stored = object.as_deref().and_then(Object::job).map(|job| &*job.spec);
+            let Some(spec) = job.spec(stored, node_gpu_milli, class) else {
+                self.skip("the ledger has no attempt with its requests");
+                continue;
+            };
+            deleted += usize::from(stored.is_none());
+            let pod_ms = job.pod_time(&spec).0;
+            let template = *templates.entry((key.namespace, spec)).or_insert_with_key(|(namespace, spec)| {
+                self.past.templates.push(template(namespace, spec));
+                self.past.templates.len() - 1
+            });
+            self.past.jobs.push(api::PastJob {
+                template,
+                submitted_ms: job.outcome.submitted.0,
+                pod_ms,
+                startup_ms: job.startup().0,
+                waited_ms: job.outcome.wait().0,
+                cost: job.outcome.cost.to_string(),
+            });
+        }
+        if deleted > 0 {
+            self.past
+                .notes
+                .push(format!("Deleted jobs ({deleted}) are replayed without their placement options."));
+        }
+        self.past
+    }
+}
+
+fn template(namespace: &str, spec: &JobSpec) -> String {
+    encoded(&Object {
+        key: Key::job(namespace, "template"),
+        meta: Meta::new(Uid(0), TimeMs(0)),
+        document: Document::default(),
+        status: Status::Job(Box::new(Job::new(&Arc::new(spec.clone()), TimeMs(0)))),
+    })
+}
+
+fn encoded(object: &Object) -> String {
+    STANDARD.encode(encode_object(object))
+}
