@@ -39,7 +39,7 @@ struct Arguments {
     /// genai_pod_gpu_duty_cycle.tar.gz (`idle`)
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
-    /// Only this case (`kube` and `quota`)
+    /// Only this case (`kube`, `quota` and `forecast`)
     #[arg(long)]
     case: Option<Case>,
     /// Folder with kube-apiserver, etcd and hey [default: one in the user's cache, built by e2e/kube/build with Go]
@@ -120,6 +120,8 @@ enum Name {
     Scrape,
     /// The console's routes with 200,000 jobs and 500 members, and 100 viewers
     Console,
+    /// Start estimates on every trace in --data, a replay of a real run, and `why` with 100,000 waiting jobs
+    Forecast,
     /// All benchmarks, in sequence
     All,
     /// The HTTP stack without a hub (started by `create`)
@@ -162,6 +164,7 @@ impl Name {
             Name::Transfer => bench("transfer", transfer::measure, transfer::targets),
             Name::Idle => bench("idle", idle::measure, idle::targets),
             Name::Scrape => bench("scrape", scrape::measure, scrape::targets),
+            Name::Forecast => bench("forecast", super::forecast::measure, super::forecast::targets),
             Name::Console => {
                 let mut both = bench("console", console::measure, console::targets);
                 both.extend(bench("console-pages", console_pages::measure, console_pages::targets));

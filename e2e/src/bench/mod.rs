@@ -26,6 +26,7 @@ mod failover;
 mod figures;
 mod finished;
 mod first_write;
+mod forecast;
 mod hey;
 mod idle;
 mod idle_agent;

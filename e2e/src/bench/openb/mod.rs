@@ -23,4 +23,4 @@ mod trace;
 pub use report::{measure, published, samples, targets};
 pub use run::{Order, run};
 pub use seeds::Seeds;
-pub use trace::{Trace, rows};
+pub use trace::Trace;

@@ -91,7 +91,7 @@ fn number(text: &str) -> anyhow::Result<u64> {
 }
 
 /// The named columns of each line. The cells of a missing optional column are empty.
-pub fn rows<'a, const N: usize>(text: &'a str, columns: [&str; N]) -> anyhow::Result<Vec<[&'a str; N]>> {
+fn rows<'a, const N: usize>(text: &'a str, columns: [&str; N]) -> anyhow::Result<Vec<[&'a str; N]>> {
     let mut lines = text.lines();
     let header: Vec<&str> = lines.next().unwrap_or_default().split(',').collect();
     let mut at = [None; N];

@@ -26,7 +26,7 @@ pub fn measure(context: &Context, seed: u64) -> [Sample; 2] {
     };
     let arrivals: Vec<_> = TEAMS.into_iter().cycle().take(context.amount(12_000, 40)).map(arrival).collect();
     CASES.map(|case| {
-        let accounts = replay(fleet(case), &arrivals, FOUR_HALF_LIVES_S);
+        let accounts = replay(&fleet(case), &arrivals, FOUR_HALF_LIVES_S);
         let per_weight = accounts.values().map(|it| it.gpu_hours).sum::<f64>()
             / f64::from(TEAMS.iter().map(|team| team.1).sum::<u32>());
         let errors = TEAMS

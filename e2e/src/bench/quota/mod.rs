@@ -2,9 +2,9 @@
 
 mod fairness;
 mod rate;
-mod replay;
+pub mod replay;
 mod scale;
-mod traces;
+pub mod traces;
 
 use super::context::{Case, Context};
 use super::report::{Bound, Sample, Summary, Target};

@@ -1,12 +1,14 @@
 //! Runs jobs with known durations on a simulated fleet, and adds up each team's waits, GPU time and cost.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use muster_model::{DurationMs, Key, TimeMs};
-use muster_sim::fleet::{Fleet, job, spec_of};
-
-/// A preempted job resumes from its last checkpoint.
-const CHECKPOINT_EVERY_S: u64 = 3_600;
+use muster_forecast::replay::{self, Replay, Template};
+use muster_forecast::{gang, settings};
+use muster_model::{
+    Checkpoint, DurationMs, Key, Object, PlacementChoice, PlacementSpec, Resources, TimeMs, kinds,
+};
+use muster_sim::fleet::Fleet;
 
 #[derive(Clone)]
 pub struct Arrival {
@@ -26,82 +28,63 @@ pub struct Account {
     pub preemptions: u32,
 }
 
-struct Replay<'a> {
-    fleet: Fleet,
-    start: TimeMs,
-    now_s: u64,
-    /// GPU time and cost are counted up to this time.
-    window_s: u64,
-    /// The unfinished jobs, with the run time that each still needs.
-    jobs: BTreeMap<Key, (&'a Arrival, u64)>,
-    /// The start of each running job, by its end.
-    running: BTreeMap<(u64, Key), u64>,
-    accounts: BTreeMap<String, Account>,
-}
-
-/// Runs all jobs to their end. They must be in the order of their arrival.
-pub fn replay(fleet: Fleet, arrivals: &[Arrival], window_s: u64) -> BTreeMap<String, Account> {
-    let (jobs, running, accounts) = Default::default();
-    let mut replay = Replay { start: fleet.now, fleet, now_s: 0, window_s, jobs, running, accounts };
-    let bar = crate::bench::progress::bar("jobs", arrivals.len() as u64);
-    for (number, arrival) in bar.wrap_iter(arrivals.iter()).enumerate() {
-        replay.end_jobs_until(arrival.at_s);
-        replay.advance(arrival.at_s);
-        let (name, pods) = (format!("j{number:07}"), arrival.gpus.div_ceil(8));
-        replay.jobs.insert(Key::job("default", &name), (arrival, arrival.runs_s));
-        replay.fleet.submit(&name, spec_of(job("any", &arrival.team, pods, arrival.gpus.min(8), 0)));
-        if arrivals.get(number + 1).is_none_or(|next| next.at_s > arrival.at_s) {
-            replay.settle();
-        }
-    }
-    replay.end_jobs_until(u64::MAX);
-    assert!(replay.jobs.is_empty(), "{} jobs never ran", replay.jobs.len());
-    replay.accounts
-}
-
-impl Replay<'_> {
-    fn end_jobs_until(&mut self, until_s: u64) {
-        while let Some(entry) = self.running.first_entry().filter(|entry| entry.key().0 <= until_s) {
-            let ((end_s, key), since_s) = entry.remove_entry();
-            self.advance(end_s);
-            self.end(&key, since_s, false);
-            self.settle();
-        }
-    }
-
-    fn advance(&mut self, to_s: u64) {
-        self.now_s = to_s;
-        self.fleet.advance(self.start.plus(DurationMs::from_secs(to_s)).since(self.fleet.now));
-    }
-
-    fn settle(&mut self) {
-        loop {
-            self.fleet.settle();
-            let started = self.fleet.started.drain(..);
-            self.running.extend(started.map(|key| ((self.now_s + self.jobs[&key].1, key), self.now_s)));
-            let victims = self.fleet.victims();
-            if victims.is_empty() {
-                return;
+/// Runs all jobs to their end. They must be in the order of their arrival. GPU time and cost count up to `window_s`.
+pub fn replay(fleet: &Fleet, arrivals: &[Arrival], window_s: u64) -> BTreeMap<String, Account> {
+    let jobs: Vec<_> = arrivals.iter().map(|arrival| arrival.job(None)).collect();
+    let bar = crate::bench::progress::bar("jobs", jobs.len() as u64);
+    let outcomes = Replay::new(&with_teams(fleet), &jobs).finish(&|done| bar.set_position(done));
+    let hours = |time: DurationMs| time.0 as f64 / 3_600_000.0;
+    let mut accounts = BTreeMap::<String, Account>::new();
+    for (arrival, outcome) in arrivals.iter().zip(outcomes) {
+        assert_eq!(outcome.skipped, None);
+        let account = accounts.entry(arrival.team.clone()).or_default();
+        for span in &outcome.attempts {
+            let counted = hours(span.until.min(TimeMs(window_s * 1000)).since(span.from));
+            account.gpu_hours += counted * arrival.gpus as f64;
+            account.usd += span.compute_cost.0 as f64 / 1e6 * counted
+                / hours(span.until.since(span.from).max(DurationMs(1)));
+            if span.is_stopped {
+                account.preemptions += 1;
+            } else {
+                account.waits_h.push(hours(span.until.since(TimeMs((arrival.at_s + arrival.runs_s) * 1000))));
             }
-            let stopped: Vec<_> = self.running.extract_if(.., |(_, key), _| victims.contains(key)).collect();
-            stopped.iter().for_each(|((_, key), since_s)| self.end(key, *since_s, true));
         }
     }
+    accounts
+}
 
-    fn end(&mut self, key: &Key, since_s: u64, is_preempted: bool) {
-        let (arrival, left_s) = self.jobs.remove(key).expect("the job is unfinished");
-        let account = self.accounts.entry(arrival.team.clone()).or_default();
-        let hours = self.now_s.min(self.window_s).saturating_sub(since_s) as f64 / 3_600.0;
-        account.gpu_hours += hours * arrival.gpus as f64;
-        account.usd +=
-            hours * self.fleet.attempt(key).expect("the job runs").assignment.hourly.0 as f64 / 1e6;
-        if is_preempted {
-            account.preemptions += 1;
-            let saved_s = (self.now_s - since_s) / CHECKPOINT_EVERY_S * CHECKPOINT_EVERY_S;
-            self.jobs.insert(key.clone(), (arrival, left_s - saved_s));
-        } else {
-            account.waits_h.push((self.now_s - arrival.at_s - arrival.runs_s) as f64 / 3_600.0);
+/// Returns the settings of a fleet, with each LocalQueue in a namespace of its name.
+pub fn with_teams(fleet: &Fleet) -> muster_forecast::Fleet {
+    muster_forecast::Fleet::new(settings(&fleet.state).map(|object| {
+        let mut object = Object::clone(object);
+        if object.key.is(kinds::LOCAL_QUEUE) {
+            object.key = Key::local_queue(&object.key.name, "default");
         }
-        self.fleet.end(key);
+        object
+    }))
+}
+
+impl Arrival {
+    /// Returns the job for the engine.
+    pub fn job(&self, expected_duration: Option<DurationMs>) -> replay::Arrival {
+        let mut spec = gang(
+            self.gpus.div_ceil(8) as u32,
+            Resources { gpu_milli: self.gpus * 1000, ..Resources::default() },
+        );
+        // A preempted job resumes from its last checkpoint.
+        let checkpoint =
+            Some(Checkpoint { path: "".into(), interval: DurationMs::HOUR, size_bytes: 0, location: None });
+        spec.placement = PlacementChoice::Inline(Arc::new(PlacementSpec {
+            checkpoint,
+            expected_duration,
+            ..PlacementSpec::default()
+        }));
+        let team: Arc<str> = self.team.as_str().into();
+        replay::Arrival {
+            template: Arc::new(Template { namespace: Arc::clone(&team), team, spec: Arc::new(spec) }),
+            at: TimeMs(self.at_s * 1000),
+            pod_time: DurationMs::from_secs(self.runs_s),
+            startup: DurationMs(0),
+        }
     }
 }

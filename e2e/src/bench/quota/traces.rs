@@ -10,7 +10,6 @@ use serde_json::json;
 
 use super::replay::{Account, Arrival, replay};
 use crate::bench::figures::percentile;
-use crate::bench::openb::rows;
 use crate::bench::report::{Role, Sample};
 
 /// The size of a team's cluster, as a multiple of its mean demand.
@@ -20,53 +19,39 @@ const PLOT_WIDTH: f64 = 40.0;
 type Accounts = BTreeMap<String, Account>;
 
 pub fn measure(folder: &Path) -> anyhow::Result<Vec<Sample>> {
-    let read = |name: &str, parse: fn(&str) -> anyhow::Result<Vec<Arrival>>| {
-        let text = std::fs::read_to_string(folder.join(name)).map_err(anyhow::Error::from);
-        text.and_then(|text| parse(text.trim_end())).with_context(|| format!("--data: {name}"))
-    };
-    let traces = [
-        ("Alibaba 2023", read("openb_pod_list_default.csv", openb)?),
-        ("Philly", read("philly.csv", philly)?),
-    ];
-    Ok(traces.into_iter().flat_map(|(name, jobs)| compare(name, jobs)).collect())
+    let mut samples = Vec::new();
+    for (case, file) in [("Alibaba 2023", "openb_pod_list_default.csv"), ("Philly", "philly.csv")] {
+        samples.extend(compare(case, &read(&folder.join(file)).with_context(|| format!("--data: {file}"))?));
+    }
+    Ok(samples)
 }
 
-/// Each virtual cluster is a team.
-fn philly(text: &str) -> anyhow::Result<Vec<Arrival>> {
-    let arrival = |[time, duration, gpus, cluster]: [&str; 4]| {
-        let at_s = format!("{time}Z").parse::<jiff::Timestamp>()?.as_second().try_into()?;
-        Ok(Arrival {
-            team: cluster.to_owned(),
-            at_s,
-            runs_s: duration.parse::<f64>()? as u64,
-            gpus: gpus.parse()?,
-        })
+/// Reads the jobs with GPUs, with times from the first one on. A fraction of a GPU counts as a whole one.
+pub fn read(path: &Path) -> anyhow::Result<Vec<Arrival>> {
+    let trace = muster_traces::read(&mut std::fs::File::open(path)?, &muster_traces::Options::default());
+    let mut jobs = trace.map_err(anyhow::Error::msg)?.jobs;
+    jobs.retain(|job| job.request.total.gpu_milli > 0);
+    let first = jobs.first().context("no job has GPUs")?.submitted;
+    let arrival = |job: &muster_traces::Job| Arrival {
+        team: match job.request.team.as_str() {
+            "" => "default".to_owned(),
+            team => team.to_lowercase().replace(|c: char| !c.is_ascii_alphanumeric(), "0"),
+        },
+        at_s: job.submitted.since(first).0 / 1000,
+        runs_s: job.duration.0 / 1000,
+        gpus: job.request.total.gpu_milli.div_ceil(1000),
     };
-    rows(text, ["timestamp", "duration", "num_gpus", "cluster"])?.into_iter().map(arrival).collect()
+    Ok(jobs.iter().map(arrival).collect())
 }
 
-/// Each class of service is a team. A fraction of a GPU counts as a whole one.
-fn openb(text: &str) -> anyhow::Result<Vec<Arrival>> {
-    let arrival = |[start, end, gpus, class]: [&str; 4]| {
-        let at_s = start.parse()?;
-        Ok(Arrival {
-            team: class.to_lowercase(),
-            at_s,
-            runs_s: end.parse::<u64>()?.saturating_sub(at_s),
-            gpus: gpus.parse()?,
-        })
-    };
-    rows(text, ["creation_time", "deletion_time", "num_gpu", "qos"])?.into_iter().map(arrival).collect()
+fn window_s(jobs: &[Arrival]) -> u64 {
+    jobs.last().map_or(0, |job| job.at_s).max(1)
 }
 
-fn compare(case: &str, mut jobs: Vec<Arrival>) -> Vec<Sample> {
-    jobs.retain(|job| job.gpus > 0);
-    jobs.sort_by_key(|job| job.at_s);
-    let first_s = jobs.first().map_or(0, |job| job.at_s);
-    jobs.iter_mut().for_each(|job| job.at_s -= first_s);
-    let window_s = jobs.last().map_or(0, |job| job.at_s).max(1);
-    let nodes = nodes_by_team(&jobs, window_s);
-    let [separate, shared] = [false, true].map(|is_shared| replay(fleet(&nodes, is_shared), &jobs, window_s));
+fn compare(case: &str, jobs: &[Arrival]) -> Vec<Sample> {
+    let window_s = window_s(jobs);
+    let nodes = nodes_by_team(jobs);
+    let [separate, shared] = [false, true].map(|is_shared| replay(&fleet(&nodes, is_shared), jobs, window_s));
     plot(case, &nodes, &separate, &shared);
     let capacity = (8 * nodes.values().sum::<u64>() * window_s) as f64 / 3_600.0;
     let samples = |(role, accounts): (Role, Accounts)| {
@@ -85,7 +70,7 @@ fn compare(case: &str, mut jobs: Vec<Arrival>) -> Vec<Sample> {
 }
 
 /// Every cluster also holds its team's largest job.
-fn nodes_by_team(jobs: &[Arrival], window_s: u64) -> BTreeMap<&str, u64> {
+pub fn nodes_by_team(jobs: &[Arrival]) -> BTreeMap<&str, u64> {
     let mut demands = BTreeMap::<&str, (u64, u64)>::new();
     for job in jobs {
         let (gpu_seconds, largest) = demands.entry(&job.team).or_default();
@@ -94,12 +79,12 @@ fn nodes_by_team(jobs: &[Arrival], window_s: u64) -> BTreeMap<&str, u64> {
     demands
         .into_iter()
         .map(|(team, (gpu_seconds, largest))| {
-            (team, (HEADROOM * gpu_seconds / window_s).max(largest).div_ceil(8))
+            (team, (HEADROOM * gpu_seconds / window_s(jobs)).max(largest).div_ceil(8))
         })
         .collect()
 }
 
-fn fleet(nodes: &BTreeMap<&str, u64>, is_shared: bool) -> Fleet {
+pub fn fleet(nodes: &BTreeMap<&str, u64>, is_shared: bool) -> Fleet {
     let mut fleet = Fleet::default();
     fleet.apply(settings(json!({"fairSharing": {}})));
     fleet.apply([object("ResourceFlavor", "any", &json!({}))]);
