@@ -106,7 +106,9 @@ impl<S: Script> Engine<S> {
 
     /// Returns the time of the next step, or `None` if nothing will happen any more.
     pub fn next_time(&self) -> Option<TimeMs> {
-        self.state.live_jobs().next()?;
+        if self.state.live_job_count() == 0 {
+            return None;
+        }
         let next_act = self.agenda.first().map(|(time, _)| *time);
         let last = next_act.unwrap_or(self.active_at.plus(QUIET_MAX));
         let review = Some(self.active_at.plus(REVIEW_AFTER)).filter(|time| self.view.wants_plan(*time));

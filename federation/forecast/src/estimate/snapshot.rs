@@ -58,7 +58,7 @@ impl Snapshot {
                     lines
                         .entry(line)
                         .or_default()
-                        .push(((Reverse(job.priority), job.queue_time()), &**object));
+                        .push(((Reverse(job.priority), job.queue_time(), *job.arrival), &**object));
                 }
                 _ => copied.push(object),
             }

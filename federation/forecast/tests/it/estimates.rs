@@ -195,7 +195,7 @@ fn bounds_adapt_until_four_starts_in_five_are_inside() {
 #[test]
 fn a_late_job_counts_once_and_before_it_starts() {
     let state = state_after(&fleet(), &[job("lab", 0, gpus(8), 9_999), job("lab", 0, gpus(8), 1)]);
-    let waiting = state.get(state.live_jobs().last().unwrap()).unwrap();
+    let waiting = state.live_jobs().last().unwrap();
     let mut intervals = Intervals::default();
     let records = [0, 1_000, 2_000].map(|now| {
         intervals.learn(&state, minute(now));

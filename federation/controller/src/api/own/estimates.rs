@@ -91,7 +91,7 @@ pub async fn in_plans(call: &Call, plans: &mut [(JobPlan, Submission)]) {
 }
 
 fn is_small(state: &State) -> bool {
-    state.live_jobs().nth(SMALL_HUB_JOBS).is_none()
+    state.live_job_count() <= SMALL_HUB_JOBS
 }
 
 async fn shared(call: &Call, jobs: &[&Object], patience: Duration) -> Option<Arc<Forecast>> {

@@ -129,10 +129,8 @@ impl Export {
         for open in state.open_costs(now) {
             self.add_run(&open.run, open.gpu_ms, now, None);
         }
-        for key in state.live_jobs() {
-            if self.shows(key)
-                && state.get(key).and_then(|object| object.job()).is_some_and(|job| job.attempts == 0)
-            {
+        for object in state.live_jobs() {
+            if self.shows(&object.key) && object.job().is_some_and(|job| job.attempts == 0) {
                 self.skip("not started yet, so the run time is unknown");
             }
         }
