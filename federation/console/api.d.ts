@@ -8,6 +8,10 @@ export type Attention = { message: string; nextStep: string; object: ObjectRef |
 export type AuditPage = { head: number; missing: Array<Gap>; next: number; records: Array<AuditRecord> };
 export type AuditRecord = { chain: string; denied: number; detail: string; name: string; namespace: string; principal: string; refused: string | null; resource: string; revision: string; sequence: number; time: string; timeMs: number; uid: string | null; verb: string };
 export type Authorities = { authorities: Array<string>; issuing: string; phase: string; since: string; waitingFor: Array<Laggard> };
+export type Batch = { requests: Array<BatchedRequest> };
+export type BatchAnswers = { answers: Array<BatchedAnswer> };
+export type BatchedAnswer = { body: string; code: number; warnings: Array<string> };
+export type BatchedRequest = { body?: string; method: string; path: string };
 export type BudgetAccount = { forecast: string; hourly: string; limit: string; name: string; namespace: string; resetsAt: string; runsOutAt: string | null; spent: string; state: string };
 export type BudgetList = { budgets: Array<BudgetAccount> };
 export type ChainCheck = { first: number; hash: string; last: number; problems: Array<string>; records: number; [key: string]: unknown };
@@ -62,6 +66,7 @@ export type IndexGrid = { completed: string; count: number; failed: string; runn
 export type InjectRequest = { delay?: string | null; direction?: string | null; for: string; kind: string; nodes?: Array<string>; rate?: string | null; target: string };
 export type IssueRequest = { groups?: Array<string>; request?: string | null; ttlSeconds?: number | null; user: string };
 export type IssuedCredential = { certificate?: string | null; certificateAuthority: string; disabled: boolean; expiresAt: string | null; groups: Array<string>; id: string; token?: string | null; user: string };
+export type JobCounts = { byStatus: { [key: string]: number } };
 export type JobDetail = { clusters: Array<string>; completions: number | null; cost: string; createdAt: string; finishedAt: string | null; gpus: number; headline: string; hourly: string; id: string; idleDueAt: string | null; indexes: IndexGrid | null; kind: string; labels: { [key: string]: string }; lines: Array<PriceLine>; name: string; namespace: string; owner: ObjectRef | null; path: string; pods: Array<JobPod>; podsLeftOut: number; priority: number; queue: string; reason: string; runs: Array<JobRun>; runsLeftOut: number; startedAt: string | null; state: string; succeeded: number; uid: string; usePercent: number | null; user: string };
 export type JobOverCap = { cluster: string; hourly: string; job: string; maxHourlyCost: string };
 export type JobPlan = { chosen: string | null; clusters: Array<ClusterPlan>; deadline: DeadlineOutlook | null; estimate?: Estimate | null; job: string; queue: Standing | null; revision: string; smallestFix: string | null; sooner: Array<Alternative>; split: Split | null; summary: string; verdict: string };
@@ -96,7 +101,7 @@ export type OidcProvider = { audience: string; certificateAuthority?: string | n
 export type OutputList = { items: Array<PodOutput> };
 export type OutputOrigin = { epoch: number; exitCode?: number | null; job: string; kind: string; pod: string; slot: string };
 export type Overview = { attention: Array<Attention>; gpus: GpuCounts; hourly: string; longestWaitSeconds: number | null; members: number; month: string | null; running: number; simulated: boolean; waiting: number; waitingGpus: number };
-export type OwnReplica = { applied: number | null; clockOffMs: number | null; committed: number | null; digest: string | null; featureLevel?: number | null; featureLevelSinceMs: number; leader: string | null; name: string; role: string; term: number; timeMs: number; version?: string | null; [key: string]: unknown };
+export type OwnReplica = { applied: number | null; clockOffMs: number | null; committed: number | null; digest: string | null; featureLevel?: number | null; featureLevelSinceMs: number; lastBackup?: string | null; leader: string | null; name: string; role: string; term: number; timeMs: number; version?: string | null; warnings?: Array<string>; [key: string]: unknown };
 export type PackOffer = { packs: { [key: string]: number } };
 export type Past = { jobs: Array<PastJob>; notes: Array<string>; objects: Array<string>; skipped: { [key: string]: number }; storePlaces: Array<Array<string>>; templates: Array<string> };
 export type PastJob = { cost: string; podMs: number; startupMs: number; submittedMs: number; template: number; waitedMs: number };
@@ -121,7 +126,7 @@ export type QuotaTrees = { items: Array<QuotaNode> };
 export type Rejection = { fix: string; reason: string };
 export type RemoveReplica = { force?: boolean };
 export type RenewRequest = { request: string };
-export type Replica = { applied: number | null; clockOffMs: number | null; committed: number | null; digest: string | null; featureLevel?: number | null; name: string; role: string; version?: string | null; [key: string]: unknown };
+export type Replica = { applied: number | null; clockOffMs: number | null; committed: number | null; digest: string | null; featureLevel?: number | null; lastBackup?: string | null; name: string; role: string; version?: string | null; warnings?: Array<string>; [key: string]: unknown };
 export type ReplicaAddresses = { agents: string; api: string; raft: string };
 export type ReplicaBacklog = { historyGaps: number; id: number; trees: number };
 export type ReplicaCheck = { audit: ChainCheck; ledger: ChainCheck; name: string; [key: string]: unknown };
@@ -147,7 +152,7 @@ export type SealingKeys = { current: string | null; replicas: Array<ReplicaKeys>
 export type SearchHit = { kind: string; name: string; namespace: string; state: string };
 export type SearchResult = { hits: Array<SearchHit> };
 export type Segment = { bytes: number; segment: string; sha256: string };
-export type SegmentList = { segments: Array<Segment> };
+export type SegmentList = { anchor: ChainHead; segments: Array<Segment> };
 export type Session = { expiresAt: string | null; groups: Array<string>; namespaces: Array<SessionNamespace>; pages: Array<string>; user: string; version: string };
 export type SessionNamespace = { maySubmit: boolean; name: string };
 export type Shortage = { flavor: string; free: string; needed: string; resource: string; sufficientQuota: string };
@@ -178,7 +183,8 @@ export type Routes = {
   VERIFY_HISTORY: { method: "GET"; path: "/muster/v1/audit/verify"; query: Record<string, never>; request: undefined; answer: Verification };
   AUTHORITIES: { method: "GET"; path: "/muster/v1/authority"; query: Record<string, never>; request: undefined; answer: Authorities };
   ROTATE_AUTHORITY: { method: "POST"; path: "/muster/v1/authority/rotate"; query: Record<string, never>; request: RotateAuthority; answer: RotationStep };
-  BACKUP: { method: "GET"; path: "/muster/v1/backup"; query: Record<string, never>; request: undefined; answer: unknown };
+  BACKUP: { method: "GET"; path: "/muster/v1/backup"; query: { history?: boolean | null }; request: undefined; answer: unknown };
+  BATCH: { method: "POST"; path: "/muster/v1/batch"; query: Record<string, never>; request: Batch; answer: BatchAnswers };
   BUDGETS: { method: "GET"; path: "/muster/v1/budgets"; query: { namespace?: string | null }; request: undefined; answer: BudgetList };
   DESTROY_POOL_MEMBERS: { method: "POST"; path: "/muster/v1/burstpools/{name}/destroy"; query: Record<string, never>; request: DestroyRequest; answer: Destruction };
   RESUME_POOL: { method: "POST"; path: "/muster/v1/burstpools/{name}/resume"; query: Record<string, never>; request: Empty; answer: SuccessStatus };
@@ -208,6 +214,7 @@ export type Routes = {
   SEGMENTS: { method: "GET"; path: "/muster/v1/history/{stream}"; query: { from?: number | null; to?: number | null }; request: undefined; answer: SegmentList };
   SEGMENT: { method: "GET"; path: "/muster/v1/history/{stream}/{segment}"; query: { bytes?: number | null }; request: undefined; answer: unknown };
   IDLE: { method: "GET"; path: "/muster/v1/idle"; query: { namespace?: string | null; threshold?: number | null; window?: string | null }; request: undefined; answer: IdleList };
+  JOB_COUNTS: { method: "GET"; path: "/muster/v1/job-counts"; query: { namespace?: string | null }; request: undefined; answer: JobCounts };
   JOBS: { method: "GET"; path: "/muster/v1/jobs"; query: { cluster?: string | null; kind?: string | null; labels?: string | null; limit?: number | null; namespace?: string | null; offset?: number | null; queue?: string | null; search?: string | null; sort?: string | null; state?: string | null; user?: string | null }; request: undefined; answer: JobTable };
   JOB_ROWS: { method: "GET"; path: "/muster/v1/jobs/rows"; query: { ids?: string | null }; request: undefined; answer: JobRows };
   CREATE_JOIN_TOKEN: { method: "POST"; path: "/muster/v1/jointokens"; query: Record<string, never>; request: JoinTokenRequest; answer: JoinToken };
