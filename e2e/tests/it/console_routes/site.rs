@@ -48,16 +48,21 @@ impl Site {
     }
 
     pub async fn user(&self, name: &str) -> User {
-        let login = self.admin.post("/muster/v1/credentials", &json!({"user": name})).await;
-        let text = std::fs::read_to_string(self.federation.dir.join("kubeconfig")).unwrap();
+        User::named(&self.federation, name).await
+    }
+}
+
+impl User {
+    /// Returns a user with a new token.
+    pub async fn named(federation: &Federation, name: &str) -> User {
+        let login = User(federation.api()).post("/muster/v1/credentials", &json!({"user": name})).await;
+        let text = std::fs::read_to_string(federation.dir.join("kubeconfig")).unwrap();
         let mut target = Kubeconfig::parse(&text).unwrap().target(None).unwrap();
         target.identity = None;
         target.token = login["token"].as_str().map(str::to_owned);
         User(Api::new(&target).unwrap())
     }
-}
 
-impl User {
     /// Returns the code and the body of an answer.
     pub async fn ask(&self, method: Method, path: &str, body: Option<&Value>) -> (u16, Value) {
         let reply = self.0.request(method, path, body).await.unwrap();

@@ -43,6 +43,11 @@ async fn the_console_shows_cordons_and_drains_a_node() {
     assert_eq!(json!(gpus.as_array().map(Vec::len)), json!(COUNT));
 
     let view = format!("actions?kind=Node&name={name}");
+    world.kubectl.ok("create clusterrole no-evictions --verb=get,list,patch --resource=nodes,pods").await;
+    world.kubectl.ok("create clusterrolebinding no-evictions --clusterrole=no-evictions --user=warden").await;
+    let warden = User::named(&world.federation, "warden").await;
+    assert_eq!(column(&warden.view(&view).await["actions"], "name"), ["cordon"]);
+
     let offers = admin.view(&view).await;
     let drain = entry(&offers["actions"], "name", "drain");
     assert_eq!(column(&drain["affected"], "name"), ["shown"]);
