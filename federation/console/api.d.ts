@@ -245,7 +245,7 @@ export type Routes = {
   OVERVIEW: { method: "GET"; path: "/muster/v1/overview"; query: { namespace?: string | null }; request: undefined; answer: Overview };
   PAST: { method: "GET"; path: "/muster/v1/past"; query: { since?: string | null }; request: undefined; answer: Past };
   REVIEW_PRICES: { method: "POST"; path: "/muster/v1/prices/review"; query: Record<string, never>; request: unknown; answer: PriceReview };
-  QUEUE: { method: "GET"; path: "/muster/v1/queue"; query: { limit?: number | null; namespace?: string | null; queue?: string | null }; request: undefined; answer: Queue };
+  QUEUE: { method: "GET"; path: "/muster/v1/queue"; query: { explain?: boolean | null; limit?: number | null; namespace?: string | null; queue?: string | null }; request: undefined; answer: Queue };
   QUOTAS: { method: "GET"; path: "/muster/v1/quotas"; query: { namespace?: string | null }; request: undefined; answer: QuotaTrees };
   REPLICA: { method: "GET"; path: "/muster/v1/replica"; query: Record<string, never>; request: undefined; answer: OwnReplica };
   REPLICA_BACKLOG: { method: "GET"; path: "/muster/v1/replica/backlog"; query: Record<string, never>; request: undefined; answer: ReplicaBacklog };

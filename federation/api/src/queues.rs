@@ -14,6 +14,8 @@ pub struct QueueQuery {
     pub namespace: Option<String>,
     /// Lists only the jobs of this ClusterQueue.
     pub queue: Option<String>,
+    /// `false` leaves out the planner's reasons and the start estimates, which are most of the work.
+    pub explain: Option<bool>,
 }
 
 /// The jobs that wait.

@@ -18,7 +18,8 @@ type Poll = (&'static str, u64);
 const NEWEST: &[Poll] = &[("jobs?limit=50", 2_000)];
 const RUNNING: &[Poll] = &[("jobs?state=Running&limit=50", 2_000)];
 const COSTLIEST: &[Poll] = &[("jobs?sort=-cost&limit=50", 2_000)];
-const OVERVIEW: &[Poll] = &[("overview", 3_000), ("queue?limit=6", 5_000), ("use?limit=6", 5_000)];
+const OVERVIEW: &[Poll] =
+    &[("overview", 3_000), ("queue?limit=6&explain=false", 5_000), ("use?limit=6", 5_000)];
 const FLEET: &[Poll] = &[("fleet", 3_000)];
 /// The pages of the consoles, in turn.
 const PAGES: [&[Poll]; 10] =

@@ -202,6 +202,9 @@ async fn a_borrower_sees_its_lenders() {
     admin.submit("default", &queued(job("more-speech", SLEEP, 8), "speech")).await;
     admin.wait_for("queue", |queue| queue["waiting"] == 2).await;
     let order = admin.view("queue?queue=speech").await;
+    let brief = admin.view("queue?queue=speech&explain=false").await;
+    assert_eq!(column(&brief["jobs"], "job"), column(&order["jobs"], "job"));
+    assert_eq!(json!([brief["jobs"][0]["reason"], brief["jobs"][0]["estimate"]]), json!(["", null]));
     assert_eq!(column(&order["jobs"], "job"), ["default/more-speech"]);
     assert_eq!(order["waiting"], 1);
 }

@@ -83,7 +83,11 @@ async fn quotas(args: ShowArgs, table: fn(&QuotaTrees, bool) -> String) -> anyho
 /// Fetches the waiting jobs from the leader and prints them.
 async fn waiting(args: ShowArgs, limit: u32) -> anyhow::Result<()> {
     let api = args.hub.api()?;
-    let query = QueueQuery { limit: Some(limit.into()), namespace: args.hub.namespace.clone(), queue: None };
+    let query = QueueQuery {
+        limit: Some(limit.into()),
+        namespace: args.hub.namespace.clone(),
+        ..QueueQuery::default()
+    };
     let answer = api.call(&routes::QUEUE).query(query).ask().await?;
     let now = muster_controller::now();
     screen::print(&TableFormat::render(args.output, answer.json(), |wide| table(&answer, wide, now))?)?;

@@ -113,7 +113,7 @@ function attention(findings) {
 
 /** @param {{ namespace?: string }} props */
 function NextInLine({ namespace }) {
-  const polled = usePoll(routes.queue({ namespace, limit: SHORT_LIST }), 5000);
+  const polled = usePoll(routes.queue({ namespace, limit: SHORT_LIST, explain: false }), 5000);
   const all = html`<a href=${withQuery('#/queues', { namespace })}>Queues</a>`;
   return html`<${Panel} title="Next in line" controls=${all}>
     ${loaded(polled, ({ jobs }) => (jobs.length > 0 ? table(WAITING, jobs) : html`<${Empty} title="No job waits" />`))}

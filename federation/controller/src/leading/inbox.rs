@@ -74,6 +74,7 @@ pub(super) enum Message {
     },
     Queue {
         limit: usize,
+        explains: bool,
         visible: Visibility,
         queue: Option<String>,
         reply: oneshot::Sender<Option<Waiting>>,
@@ -122,9 +123,15 @@ impl LeaderInbox {
     }
 
     /// The first visible jobs that wait, in one ClusterQueue or anywhere; `None` if this replica does not lead.
-    pub async fn waiting(&self, limit: usize, visible: Visibility, queue: Option<String>) -> Option<Waiting> {
+    pub async fn waiting(
+        &self,
+        limit: usize,
+        explains: bool,
+        visible: Visibility,
+        queue: Option<String>,
+    ) -> Option<Waiting> {
         let (reply, waiting) = oneshot::channel();
-        self.0.send(Message::Queue { limit, visible, queue, reply }).await.ok()?;
+        self.0.send(Message::Queue { limit, explains, visible, queue, reply }).await.ok()?;
         waiting.await.ok()?
     }
 

@@ -314,11 +314,12 @@ impl Task {
                 let lease = self.leader.as_ref().and_then(|reign| reign.leader.lease(&member));
                 let _ = reply.send(lease);
             }
-            Message::Queue { limit, visible, queue, reply } => {
+            Message::Queue { limit, explains, visible, queue, reply } => {
                 let state = self.parts.hub.stale();
                 let filter = Filter::new(&state, &visible, queue.as_deref());
-                let _ =
-                    reply.send(self.leader.as_ref().map(|reign| Waiting::of(&reign.leader, limit, &filter)));
+                let _ = reply.send(
+                    self.leader.as_ref().map(|reign| Waiting::of(&reign.leader, limit, explains, &filter)),
+                );
             }
             Message::DayPlan { day, reply } => {
                 self.catch_up();

@@ -82,13 +82,13 @@ impl<'a> Filter<'a> {
 }
 
 impl Waiting {
-    /// Explains the first `limit` visible jobs. Positions count all jobs.
-    pub(super) fn of(leader: &Leader, limit: usize, filter: &Filter<'_>) -> Waiting {
+    /// Lists the first `limit` visible jobs. Positions count all jobs.
+    pub(super) fn of(leader: &Leader, limit: usize, explains: bool, filter: &Filter<'_>) -> Waiting {
         let shown =
             || leader.waiting_in_order().take(SEARCHED_MAX).zip(1..).filter(|(key, _)| filter.shows(key));
         let total = filter.count(leader).unwrap_or_else(|| shown().count() as u64);
         let first = shown().take(limit.min(total as usize)).filter_map(|(key, position)| {
-            let reason = leader.summarize_stored(key, monotonic())?;
+            let reason = if explains { leader.summarize_stored(key, monotonic())? } else { String::new() };
             Some(WaitingJob { key: key.clone(), position, reason })
         });
         Waiting { total, first: first.collect() }

@@ -43,7 +43,8 @@ impl Dashboard {
     pub async fn fetch(api: &Api, hub: &HubArgs) -> Result<Dashboard, Failure> {
         let namespace = || hub.namespace.clone();
         let midnight = Timestamp::now().strftime("%Y-%m-%dT00:00:00Z").to_string();
-        let waiting = QueueQuery { limit: Some(WAITING_MAX), namespace: namespace(), queue: None };
+        let waiting =
+            QueueQuery { limit: Some(WAITING_MAX), namespace: namespace(), ..QueueQuery::default() };
         let running = UseQuery { limit: Some(ROWS_MAX as u64), namespace: namespace(), cluster: None };
         let today = CostQuery { since: Some(midnight), namespace: namespace(), ..CostQuery::default() };
         let (top, queue, running, today) = tokio::join!(

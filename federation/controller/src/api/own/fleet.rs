@@ -40,13 +40,14 @@ pub async fn queue(call: &Call) -> Answered {
     }
     let query: QueueQuery = query::of(call)?;
     let limit = query.limit.unwrap_or(EXPLAINED).min(EXPLAINED_MAX);
+    let explains = query.explain.unwrap_or(true);
     let state = call.newest().await?;
     let visible = authz::grants(call).visibility("list").within(query.namespace.as_deref());
     let changed = || refusal::unavailable("the leader has just changed; try again");
     let queue = call
         .api
         .leader
-        .waiting(usize::try_from(limit).unwrap_or_default(), visible.clone(), query.queue.clone())
+        .waiting(usize::try_from(limit).unwrap_or_default(), explains, visible.clone(), query.queue.clone())
         .await
         .ok_or_else(changed)?;
     let waiting = queue.first.iter().filter_map(|job| {
@@ -59,8 +60,11 @@ pub async fn queue(call: &Call) -> Answered {
         ))
     });
     let reserved = reserved(&state, &visible, query.queue.as_deref());
-    let answer = Queue { waiting: queue.total, jobs: waiting.collect(), reserved };
-    respond::answer(&routes::QUEUE, &super::estimates::in_queue(call, &state, answer).await)
+    let mut answer = Queue { waiting: queue.total, jobs: waiting.collect(), reserved };
+    if explains {
+        answer = super::estimates::in_queue(call, &state, answer).await;
+    }
+    respond::answer(&routes::QUEUE, &answer)
 }
 
 /// Jobs that have a place once the attempts in the way have ended.
