@@ -58,8 +58,7 @@ fn view(state: &State) -> View {
 
 fn missing_events(state: &State) -> Vec<Command> {
     let view = view(state);
-    let placed = state.placed_jobs(|_| true);
-    let jobs = placed.iter().filter_map(|key| state.get(key));
+    let jobs = state.placed_jobs(|_| true).into_iter();
     jobs.filter_map(|job| event(state, job, &over_cap(&view, job, state.attempts_of(job))?))
         .take(EVENTS_MAX)
         .collect()

@@ -1,6 +1,5 @@
 //! Finds the live attempts of a job, whether it holds one itself or has shares.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use muster_model::{
@@ -11,15 +10,16 @@ use muster_model::{
 use super::State;
 
 impl State {
-    /// Returns the wanted jobs that have an attempt or a reservation, without a look at the waiting ones.
-    pub fn placed_jobs(&self, is_wanted: impl Fn(&Key) -> bool) -> BTreeSet<Key> {
-        self.indexes
-            .by_member
-            .values()
-            .flatten()
-            .map(|holder| holder.0.key.whole())
-            .filter(is_wanted)
-            .collect()
+    /// Returns the wanted jobs that have an attempt or a reservation, by key and without a look at the waiting ones.
+    pub fn placed_jobs(&self, is_wanted: impl Fn(&Object) -> bool) -> Vec<&Arc<Object>> {
+        let holders = self.indexes.by_member.values().flatten().map(|holder| &holder.0);
+        let jobs = holders.filter_map(|holder| {
+            if holder.key.is(kinds::SHARE) { self.get(&holder.key.whole()) } else { Some(holder) }
+        });
+        let mut jobs: Vec<_> = jobs.filter(|job| is_wanted(job)).collect();
+        jobs.sort_unstable_by(|one, other| one.key.cmp(&other.key));
+        jobs.dedup_by(|one, other| one.key == other.key);
+        jobs
     }
 
     /// Returns a job's live shares.

@@ -24,7 +24,7 @@ pub struct OpenCost<'a> {
 impl State {
     /// Returns all costs that are not booked yet, up to `now`.
     pub fn open_costs(&self, now: TimeMs) -> impl Iterator<Item = OpenCost<'_>> {
-        let jobs = self.placed_jobs(|_| true).into_iter().filter_map(|job| self.get(&job));
+        let jobs = self.placed_jobs(|_| true).into_iter();
         let of_jobs = jobs.flat_map(move |job| {
             self.attempts_of(job).map(move |(holder, attempt)| {
                 let bill = Bill::of(attempt, now);

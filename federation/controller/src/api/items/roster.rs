@@ -3,11 +3,11 @@
 //! A walk over the jobs themselves mostly waits for memory. It is therefore made once, and each query reads this list.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use muster_api::overview::Overview;
-use muster_core::State;
+use muster_core::{GpuStates, State};
 use muster_kubeapi::access::Visibility;
 use muster_model::{Key, Kind, Object, TimeMs, kinds};
 
@@ -21,7 +21,17 @@ pub struct Roster {
     pub state: State,
     pub pages: Shared<Arc<JobPage>>,
     pub overviews: Shared<Arc<Overview>>,
+    /// The sums that all viewers of the whole fleet share.
+    pub all_members: OnceLock<MemberSums>,
     groups: Vec<Group>,
+}
+
+/// The sums over some members.
+#[derive(Clone, Copy, Default)]
+pub struct MemberSums {
+    pub count: u64,
+    pub gpus: GpuStates,
+    pub is_simulated: bool,
 }
 
 /// A job with the values that most queries need.
@@ -68,7 +78,13 @@ impl Roster {
             }
         }
         // The results end with the roster, so that their ages do not add up.
-        Roster { state, pages: Shared::new(Duration::MAX), overviews: Shared::new(Duration::MAX), groups }
+        Roster {
+            state,
+            pages: Shared::new(Duration::MAX),
+            overviews: Shared::new(Duration::MAX),
+            all_members: OnceLock::new(),
+            groups,
+        }
     }
 
     /// Returns how long the roster may be shared.

@@ -69,9 +69,9 @@ pub async fn queue(call: &Call) -> Answered {
 
 /// Jobs that have a place once the attempts in the way have ended.
 fn reserved(state: &State, visible: &Visibility, queue: Option<&str>) -> Vec<WaitingJob> {
-    let placed = state.placed_jobs(|key| visible.shows(key));
-    let jobs = placed.iter().filter_map(|key| {
-        let object = state.get(key)?;
+    let is_reserved = |object: &Object| object.job().is_some_and(|job| job.reservation().is_some());
+    let placed = state.placed_jobs(|object| is_reserved(object) && visible.shows(&object.key));
+    let jobs = placed.into_iter().filter_map(|object| {
         let reservation = object.job()?.reservation()?;
         let charged = reservation.assignment.charge.as_deref().map(|charge| &*charge.cluster_queue);
         if queue.is_some() && charged != queue {
@@ -273,7 +273,7 @@ fn teams(call: &Call, state: &State, visible: &Visibility, fleet: &FleetUse) -> 
         teams.entry(counted.group.namespace.to_string()).or_default().waiting +=
             visible_count(state, visible, counted, *count);
     }
-    for object in state.placed_jobs(|key| visible.shows(key)).iter().filter_map(|key| state.get(key)) {
+    for object in state.placed_jobs(|job| visible.shows(&job.key)) {
         let team = teams.entry(object.key.namespace.to_string()).or_default();
         team.running += u64::from(state.attempts_of(object).next().is_some());
         for (_, attempt) in state.attempts_of(object) {

@@ -95,8 +95,7 @@ fn list(call: &Call, moment: &Moment<'_>, query: &UseQuery) -> UseList {
         query.cluster.as_deref().is_none_or(|cluster| cluster == attempt.assignment.member.as_str())
     };
     let mut found = Vec::new();
-    for key in &moment.state.placed_jobs(|key| visible.shows(key)) {
-        let Some(job) = moment.state.get(key) else { continue };
+    for job in moment.state.placed_jobs(|job| visible.shows(&job.key)) {
         let attempts = moment.attempts(job);
         let states = moment.states(&attempts);
         if states.total() > 0 && attempts.iter().copied().any(is_there) {

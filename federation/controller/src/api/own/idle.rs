@@ -135,8 +135,7 @@ fn idle_list(state: &State, fleet: &FleetUse, visible: &Visibility, trial: &Tria
     let rules = IdleRules::new(state, own_window);
     let mut idle = Vec::new();
     let mut unmeasured = 0;
-    for key in &state.placed_jobs(|key| visible.shows(key)) {
-        let Some(job) = state.get(key) else { continue };
+    for job in state.placed_jobs(|job| visible.shows(&job.key)) {
         let attempts = || state.attempts_of(job).map(|(_, attempt)| attempt);
         let gpu_milli: u64 = attempts().map(|attempt| GpuStates::of(attempt, fleet).total()).sum();
         if gpu_milli == 0 {

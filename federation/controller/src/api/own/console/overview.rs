@@ -19,7 +19,7 @@ use crate::api::access::authz;
 use crate::api::http::call::Call;
 use crate::api::http::query;
 use crate::api::http::respond::{self, Answered};
-use crate::api::items::roster::{Brief, Roster};
+use crate::api::items::roster::{Brief, MemberSums, Roster};
 use crate::api::items::shared::LIFETIME;
 use crate::api::own::gpu_counts::{gpu_counts, gpus};
 use crate::api::own::history;
@@ -74,7 +74,7 @@ async fn scanned(
             let sums = JobSums::of(&roster, &fleet, &within, &mut findings);
             findings.look_at_budgets(&roster.state, &within);
             findings.look_at_fleet(&roster.state, &visible);
-            (overview(&roster.state, &fleet, &visible, &sums), sums.oldest, findings)
+            (overview(&roster, &fleet, &visible, &sums), sums.oldest, findings)
         }
     };
     let (mut overview, oldest, mut findings) = call.api.scans.run(scan).await?;
@@ -104,20 +104,25 @@ async fn never_starts(call: &Call, job: &Key) -> Option<(String, Option<String>)
     (report.verdict == Verdict::Never).then(|| (report.summary(), report.smallest_fix()))
 }
 
-fn overview(state: &State, fleet: &FleetUse, visible: &Visibility, sums: &JobSums) -> Overview {
-    let mut members = 0;
-    let mut of_members = GpuStates::default();
-    let mut simulated = sums.is_simulated;
+fn member_sums(state: &State, fleet: &FleetUse, visible: &Visibility) -> MemberSums {
+    let mut sums = MemberSums::default();
     for member in listing::listed(state, visible, kinds::CLUSTER) {
-        members += 1;
-        simulated |= fleet::is_simulated(member, fleet);
-        state.gpu_states(member, fleet).into_values().for_each(|states| of_members += states);
+        sums.count += 1;
+        sums.is_simulated |= fleet::is_simulated(member, fleet);
+        state.gpu_states(member, fleet).into_values().for_each(|states| sums.gpus += states);
     }
+    sums
+}
+
+fn overview(roster: &Roster, fleet: &FleetUse, visible: &Visibility, sums: &JobSums) -> Overview {
+    let sees_fleet = visible.shows(&Key::cluster(""));
+    let summed = || member_sums(&roster.state, fleet, visible);
+    let mut members = if sees_fleet { *roster.all_members.get_or_init(summed) } else { summed() };
     // The price of other teams' idle GPUs is their money.
-    of_members.idle_hourly = sums.gpus.idle_hourly;
+    members.gpus.idle_hourly = sums.gpus.idle_hourly;
     Overview {
-        gpus: gpu_counts(if visible.shows(&Key::cluster("")) { &of_members } else { &sums.gpus }),
-        members,
+        gpus: gpu_counts(if sees_fleet { &members.gpus } else { &sums.gpus }),
+        members: members.count,
         running: sums.running,
         waiting: sums.waiting,
         waiting_gpus: gpus(sums.waiting_gpu_milli),
@@ -125,7 +130,7 @@ fn overview(state: &State, fleet: &FleetUse, visible: &Visibility, sums: &JobSum
         hourly: sums.hourly.to_string(),
         month: None,
         attention: Vec::new(),
-        simulated,
+        simulated: sums.is_simulated || members.is_simulated,
     }
 }
 
