@@ -1,5 +1,5 @@
 //! A hub inside a cluster, from the manifests of `muster install`: three replicas that find each other by name, whose
-//! leader is killed while a job runs. A second test adds an external member.
+//! leader is killed while a job runs. Other tests add an external member, and resize the hub.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -89,6 +89,40 @@ async fn a_member_elsewhere_runs_jobs_of_a_hub_in_a_cluster() {
     inside.remove().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn the_chart_grows_and_shrinks_a_hub() {
+    let Some(clusters) = clusters() else { return };
+    let _alone = TURN.lock().await;
+    let Some([kubectl, helm]) = tools::or_skip([Tool::Kubectl134, Tool::Helm]) else { return };
+    let home = tempfile::tempdir().expect("a folder");
+    let mut inside = Inside::new(&clusters[0], kubectl, home.path(), 1);
+    inside.install(&["--replicas", "1"]).await;
+    inside.hub(0).await.ok("create configmap of-one").await;
+    let added = ["muster-hub-1", "muster-hub-2"];
+    for name in added {
+        inside.volume(&format!("state-{name}")).await;
+    }
+
+    apply_chart(&inside, &helm, &["--replicas", "3", "--resize"]).await;
+    for name in added {
+        let address = format!("{name}.muster-hub.muster-system.svc");
+        inside.muster(&["replicas", "add", name, "--address", &address]).await;
+        inside.replicas += 1;
+        inside.ready().await;
+    }
+    let newest = inside.hub(2).await;
+    newest.ok("get configmap of-one").await;
+    newest.ok("create configmap of-three").await;
+
+    for name in added.into_iter().rev() {
+        inside.muster(&["replicas", "remove", name]).await;
+    }
+    apply_chart(&inside, &helm, &["--replicas", "1", "--resize"]).await;
+    inside.cluster.ok("wait --for=delete pod/muster-hub-1 pod/muster-hub-2 --timeout=50s").await;
+    inside.hub(0).await.ok("delete configmap of-one of-three").await;
+    inside.remove().await;
+}
+
 /// Forwards incoming connections to the replica at this address.
 async fn balance(replica: String) {
     let port = TcpListener::bind((BALANCER, AGENTS_PORT)).await.expect("a port of this machine");
@@ -113,10 +147,11 @@ fn member(line: &str, home: &Path) -> Child {
     shell.spawn().expect("it starts")
 }
 
-/// Applying the chart with the output of `muster install --values` leaves the running hub unchanged.
-async fn the_chart_makes_the_same(inside: &Inside<'_>, helm: &Path) {
+/// Applies the chart with the values that `muster install` prints with these flags.
+async fn apply_chart(inside: &Inside<'_>, helm: &Path, flags: &[&str]) {
     let values = inside.home.join("values.yaml");
-    let text = inside.muster(&["install", MUSTER, "--state", &inside.state(), "--values"]).await;
+    let install = ["install", MUSTER, "--state", &inside.state(), "--values"];
+    let text = inside.muster(&[&install[..], flags].concat()).await;
     std::fs::write(&values, text).expect("written");
     let chart = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/charts/muster-hub");
     let mut command = Command::new(helm);
@@ -126,6 +161,11 @@ async fn the_chart_makes_the_same(inside: &Inside<'_>, helm: &Path) {
         .arg(chart);
     command.env("HELM_CACHE_HOME", inside.home).env("HELM_CONFIG_HOME", inside.home);
     inside.cluster.ok_with("apply -f -", output(&mut command).await).await;
+}
+
+/// Applying the chart with the output of `muster install --values` leaves the running hub unchanged.
+async fn the_chart_makes_the_same(inside: &Inside<'_>, helm: &Path) {
+    apply_chart(inside, helm, &[]).await;
     for same in ["statefulset/muster-hub", "poddisruptionbudget/muster-hub"] {
         // The API server increments the generation on every spec change.
         assert_eq!(inside.cluster.get(same).await["metadata"]["generation"], 1, "{same}");
