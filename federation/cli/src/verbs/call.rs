@@ -10,6 +10,9 @@ use serde_json::Value;
 use crate::client::{Api, Reply};
 use crate::exit::Failure;
 
+/// The message of every release for a path that it lacks.
+const UNKNOWN_PATH: &str = "the server could not find the requested resource";
+
 /// A request that is not sent yet.
 pub struct Call<'a, Query, Request, Answer> {
     api: &'a Api,
@@ -64,7 +67,13 @@ impl<'a, Query: Serialize, Request: Serialize, Answer: DeserializeOwned> Call<'a
 impl<Answer: DeserializeOwned> Response<Answer> {
     /// Reads the answer. A reply with an error code becomes a failure with its message.
     pub fn answer(&self) -> Result<Verbatim<Answer>, Failure> {
-        serde_json::from_value(self.reply.json()?).map_err(|error| {
+        let json = self.reply.json().map_err(|failure| match failure.to_string().as_str() {
+            UNKNOWN_PATH => {
+                Failure::negative("the hub does not know this request; check the names, or upgrade the hub")
+            }
+            _ => failure,
+        })?;
+        serde_json::from_value(json).map_err(|error| {
             Failure::negative(format!("the hub's answer cannot be read: {error}; check the hub's version"))
         })
     }
