@@ -39,7 +39,7 @@ impl World {
 
     /// Powers a replica off and corrupts its disk. Only one replica at a time, since two would destroy the hub.
     fn damage(&mut self, replica: usize, fault: &Fault, flip: fn(&MemoryDisk, u64) -> bool) -> Option<Undo> {
-        self.may_lose_folder(replica)?;
+        self.may_lose_folder()?;
         if !flip(&self.replicas[replica].disk, fault.pick) {
             return None;
         }
@@ -48,7 +48,7 @@ impl World {
     }
 
     fn take_folder(&mut self, replica: usize, care: Repair) -> Option<Undo> {
-        self.may_lose_folder(replica)?;
+        self.may_lose_folder()?;
         if care == Repair::Older && self.replicas[replica].older.is_none() {
             // A copy is made now; a later fault of this kind brings it back.
             self.replicas[replica].older = Some(self.replicas[replica].disk.copy());
@@ -60,10 +60,11 @@ impl World {
         Some(Undo::Nothing)
     }
 
-    /// Whether all replicas run and none waits for an operator.
-    fn may_lose_folder(&self, replica: usize) -> Option<()> {
-        let whole = |node: &Replica| node.care.is_none();
-        (self.replicas[replica].process.is_some() && self.replicas.iter().all(whole)).then_some(())
+    /// Whether all replicas run with their data. A repaired one that has not caught up still counts as lost.
+    fn may_lose_folder(&self) -> Option<()> {
+        let whole =
+            |node: &Replica| node.care.is_none() && node.status().is_some_and(|status| !status.abstains);
+        self.replicas.iter().all(whole).then_some(())
     }
 
     pub(super) fn break_disk(&mut self, replica: usize, fault: DiskFault) -> Option<Undo> {
