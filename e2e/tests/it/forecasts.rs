@@ -135,7 +135,7 @@ async fn whatif_matches_the_past_and_shows_the_effect_of_each_change() {
     assert!(shell.muster("whatif").contains("The ledger lacks up to 1 of"));
 }
 
-/// Runs a job in each of two namespaces, and returns the report of a user who may see only `cv`.
+/// Runs jobs in two namespaces. Returns the `whatif` report of a user with rights in `cv` alone.
 async fn report_of_one_team(options: Options) -> Value {
     let (shell, federation) = Shell::with_hub(options);
     shell.muster("team add vision --namespace cv --member ada");

@@ -14,7 +14,7 @@ pub struct ReplicaList {
     /// The committed level of the log format.
     pub feature_level: u32,
     pub replicas: Vec<Replica>,
-    /// The replica that is joining or leaving, and what it waits for.
+    /// A description of the join or removal in progress, with its current obstacle.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub change: Option<String>,
 }

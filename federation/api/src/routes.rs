@@ -191,7 +191,7 @@ routes! {
     REPLICA: GET "/muster/v1/replica", (), () => OK OwnReplica;
     /// Shows the set of replicas that the answering replica knows.
     REPLICA_SET: GET "/muster/v1/replica/set", (), () => OK ReplicaSet;
-    /// Shows what the answering replica still has to fetch, once it has the whole log.
+    /// Shows the answering replica's backlog, after that replica has applied the whole log.
     REPLICA_BACKLOG: GET "/muster/v1/replica/backlog", (), () => OK ReplicaBacklog;
     /// Begins to add a replica.
     ADD_REPLICA: POST "/muster/v1/replicas/{name}/add", (), ReplicaAddresses => OK ReplicaInvitation;

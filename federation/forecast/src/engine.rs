@@ -116,7 +116,7 @@ impl<S: Script> Engine<S> {
         timers.filter(|time| self.now < *time && *time <= last).chain(next_act).min()
     }
 
-    /// Moves the clock to a time that is not after [`Engine::next_time`], and does what is due.
+    /// Advances the clock and runs the due steps. The new time must not be after [`Engine::next_time`].
     pub fn advance(&mut self, time: TimeMs) {
         // Past usage decays from the published status.
         if self.orders_by_usage && time > self.now {

@@ -1,4 +1,4 @@
-//! The pods of a job: their shape, their turns, and what a member reports on them.
+//! Models a job's pods, and the reports that a member would send about them.
 
 use std::sync::Arc;
 

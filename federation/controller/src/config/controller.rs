@@ -83,7 +83,7 @@ pub struct ControllerConfig {
     /// The file store.
     #[serde(default, skip_serializing_if = "StoreConfig::is_default")]
     pub store: StoreConfig,
-    /// Scheduled backups.
+    /// The destination and times of backups. Without them, the hub takes none by itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backups: Option<BackupConfig>,
 }

@@ -34,7 +34,7 @@ impl Leader {
         }
     }
 
-    /// Returns what the planner knows beyond the state: the store's regions and the reserved Nodes.
+    /// Returns the store's regions and the reserved Nodes. The planner has both, and the state has neither.
     pub fn planner_memory(&self) -> muster_placement::Memory {
         self.planner.view.memory()
     }
