@@ -40,6 +40,8 @@ pub struct JobRules {
     pub checkpoint_has_kind: bool,
     /// The working folder and the outputs of its pods.
     pub files: Option<Arc<crate::JobFiles>>,
+    /// Set if the job is a replica of a Deployment.
+    pub serving: Option<Arc<crate::Serving>>,
 }
 
 /// Skips newer fields when unset, so that state digests of older versions stay valid.
@@ -59,6 +61,7 @@ impl Hash for JobRules {
             checkpoint_layout,
             checkpoint_has_kind,
             files,
+            serving,
         } = self;
         (backoff_limit_per_index, max_failed_indexes, on_failure, on_success).hash(state);
         (gang_restart, containers).hash(state);
@@ -76,6 +79,9 @@ impl Hash for JobRules {
         }
         if let Some(files) = files {
             files.hash(state);
+        }
+        if let Some(serving) = serving {
+            serving.hash(state);
         }
     }
 }

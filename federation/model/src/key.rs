@@ -52,6 +52,12 @@ pub mod kinds {
     pub const VOLUME_CLAIM: &str = "persistentvolumeclaims";
     /// `leaderworkerset.x-k8s.io LeaderWorkerSet`: groups of pods that serve, each a JobSet.
     pub const LEADER_WORKER_SET: &str = "leaderworkersets.leaderworkerset.x-k8s.io";
+    /// `apps/v1 Deployment`: replicas that serve, each a stored Pod.
+    pub const DEPLOYMENT: &str = "deployments.apps";
+    /// `apps/v1 ReplicaSet`: one revision of a Deployment.
+    pub const REPLICA_SET: &str = "replicasets.apps";
+    /// `policy/v1 PodDisruptionBudget`: a limit on the pods that drains may stop.
+    pub const DISRUPTION_BUDGET: &str = "poddisruptionbudgets.policy";
     /// `muster.sh Cluster`: a member.
     pub const CLUSTER: &str = "clusters.muster.sh";
     /// `muster.sh Placement`: placement options for jobs.

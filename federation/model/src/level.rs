@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// The highest level that this version supports. An entry that needs more stops the replica.
-pub const FEATURE_LEVEL: u32 = 29;
+pub const FEATURE_LEVEL: u32 = 33;
 
 /// Members whose clocks drift get a condition.
 pub const DRIFT_ALARMS: u32 = 1;
@@ -108,6 +108,14 @@ pub const REPLICA_CHANGES: u32 = 27;
 pub const ARRIVAL_ORDER: u32 = 28;
 /// Backups include the history.
 pub const HISTORY_BACKUPS: u32 = 29;
+/// Deployments run their replicas as jobs, and agents run probes and give replicas their ports.
+pub const DEPLOYMENTS: u32 = 30;
+/// Models have versions and aliases, and jobs name them.
+pub const MODELS: u32 = 31;
+/// Gateways have credentials, and agents open tunnels to them.
+pub const GATEWAYS: u32 = 32;
+/// InferenceServices become Deployments.
+pub const INFERENCE_SERVICES: u32 = 33;
 
 /// Returns the feature level needed to apply a command. Above 0, the proposer must have seen that level committed.
 pub fn level_of(command: &Command) -> u32 {
@@ -120,6 +128,7 @@ pub fn level_of(command: &Command) -> u32 {
             ACCESS
         }
         Command::Put(put) if put.key.is(kinds::POD) => level_of_spec(&put.spec).max(BARE_PODS),
+        Command::Put(put) if put.key.is(kinds::DEPLOYMENT) || put.key.is(kinds::REPLICA_SET) => DEPLOYMENTS,
         Command::Put(put) if put.key.is(kinds::LIMIT_RANGE) => RESOURCE_QUOTAS,
         Command::Put(put) if put.key.is(kinds::ADMISSION_POLICY) || put.key.is(kinds::ADMISSION_BINDING) => {
             ADMISSION_POLICIES
@@ -193,6 +202,7 @@ pub fn level_of(command: &Command) -> u32 {
 pub fn agent_level_of(spec: &JobSpec) -> u32 {
     highest([
         (spec.rules.checkpoint_layout.is_some() || spec.rules.checkpoint_has_kind, CHECKPOINT_FOLDERS),
+        (spec.rules.serving.is_some(), DEPLOYMENTS),
         (spec.rules.files.as_ref().is_some_and(|files| files.needs_support()), FILES),
         (spec.constraints.device_claims.iter().any(|claim| claim.spec.is_some()), DEVICE_CLAIMS),
     ])
@@ -311,6 +321,7 @@ fn level_of_spec(spec: &Spec) -> u32 {
 fn level_of_job(spec: &JobSpec) -> u32 {
     highest([
         (!spec.constraints.is_empty(), CONSTRAINTS),
+        (spec.rules.serving.is_some(), DEPLOYMENTS),
         (spec.rules.files.is_some(), FILES),
         (!spec.constraints.pod_traits.is_empty(), RESOURCE_QUOTAS),
         (!spec.constraints.device_claims.is_empty(), DEVICE_CLAIMS),

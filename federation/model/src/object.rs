@@ -128,6 +128,11 @@ impl Object {
         self.job()?.attempt.as_deref()
     }
 
+    /// The job's part in a Deployment, if it is a replica.
+    pub fn serving(&self) -> Option<&crate::Serving> {
+        self.job()?.spec.rules.serving.as_deref()
+    }
+
     /// The account of a job's shares, if it has had one.
     pub fn spread(&self) -> Option<&Spread> {
         self.job()?.spread.as_deref()

@@ -2,7 +2,7 @@
 
 use muster_model::{
     CheckpointLayout, ConditionPattern, ExitCodes, FailureAction, FailurePattern, FailureRule, IndexFailures,
-    JobRules, SuccessRule, WrittenStatus,
+    JobRules, Serving, SuccessRule, WrittenStatus,
 };
 
 use super::FieldError;
@@ -18,6 +18,7 @@ durable_structs! {
     ExitCodes => ExitCodes { container: container, negated: negated, values: values }
     WrittenStatus => WrittenStatus { text: text, is_finished: is_finished, failure: failure }
     ConditionPattern => ConditionPattern { kind: kind, status: status }
+    Serving => Serving { deployment: deployment, spot: spot }
     SuccessRule => SuccessRule { indexes: indexes, count: count }
 }
 
@@ -66,6 +67,7 @@ impl Durable for JobRules {
             checkpoint_layout: self.checkpoint_layout.form(),
             checkpoint_has_kind: self.checkpoint_has_kind,
             files: self.files.form(),
+            serving: self.serving.form(),
         })
     }
 
@@ -85,6 +87,7 @@ impl Durable for JobRules {
             checkpoint_layout: value("checkpoint_layout", form.checkpoint_layout)?,
             checkpoint_has_kind: form.checkpoint_has_kind,
             files: value("files", form.files)?,
+            serving: value("serving", form.serving)?,
         })
     }
 }

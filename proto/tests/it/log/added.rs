@@ -143,6 +143,24 @@ fn checkpoint_folders_of_a_job() {
 }
 
 #[test]
+fn replica_of_a_deployment() {
+    let serving = Serving { deployment: "chat".into(), spot: Some(SpotUse::Require) };
+    let rules = JobRules { serving: Some(Arc::new(serving)), ..JobRules::default() };
+    let spec = JobSpec { rules, ..JobSpec::default() };
+    check_spec(
+        Spec::Job(Arc::new(spec)),
+        level::DEPLOYMENTS,
+        &expect![[r#"
+        08011088d2b9c49f34201e8a01740a1d0a0c6a6f62732e6578616d706c651206
+        7465616d2d611a05747261696e1223920120120408011001180630b0ea014202
+        0a005200f2060bc21b080a04636861741003180322003a036164614210feed00
+        000000000000000000000000028201120a100a1b2c3d00004000800000000000
+        0005
+    "#]],
+    );
+}
+
+#[test]
 fn level_of_an_agent() {
     let status = ClusterStatus { agent_level: AgentLevel(17), ..ClusterStatus::default() };
     let spec = ClusterSpec::new(Location::region("aws", "us-east-1"));

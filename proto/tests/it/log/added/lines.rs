@@ -344,4 +344,7 @@ pub const ADDED: &[(&str, u32)] = &[
     ("Silence.game_day = 3 optional string", level::GAME_DAY_VERDICTS),
     ("ClusterStatus.game_day = 371 optional string", level::GAME_DAY_VERDICTS),
     ("Job.arrival = 431 optional uint64", level::ARRIVAL_ORDER),
+    ("JobRules.serving = 440 Serving", level::DEPLOYMENTS),
+    ("Serving.deployment = 1 string", level::DEPLOYMENTS),
+    ("Serving.spot = 2 optional SpotUse", level::DEPLOYMENTS),
 ];

@@ -108,7 +108,12 @@ fn rules() -> Of<JobRules> {
         ]),
         checkpoint_has_kind: any::<bool>(),
         files: option::of(super::trees::job_files().prop_map(Arc::new)),
+        serving: option::of(serving().prop_map(Arc::new)),
     })
+}
+
+fn serving() -> Of<Serving> {
+    each!(Serving { deployment: text(), spot: option::of(one_of![SpotUse::Never, SpotUse::Require]) })
 }
 
 fn written_status() -> Of<WrittenStatus> {
