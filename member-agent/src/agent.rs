@@ -10,6 +10,7 @@ mod files;
 mod found;
 mod measure;
 mod node_faults;
+mod serving;
 mod shown;
 
 use std::collections::BTreeMap;
@@ -54,6 +55,7 @@ use crate::shim::clock::{Clock as _, SystemClock};
 use crate::spot::report_notices;
 use crate::state_folder::StateFolder;
 use crate::tls::Credentials;
+use crate::traffic::Tunnels;
 
 const NO_HUB: &str = "--hub: no address of the hub is known: give HOST:PORT of its agent ports";
 const TICK: Duration = Duration::from_millis(100);
@@ -185,6 +187,7 @@ struct Agent {
     give_up: watch::Sender<GiveUp>,
     answers: Answers,
     execs: Execs,
+    tunnels: Tunnels,
     /// User-facing pod details that the machine does not track.
     details: BTreeMap<PodId, PodDetail>,
     /// Mirrors to send after this step.
@@ -225,6 +228,7 @@ impl Agent {
             machine,
             journal,
             backend: pods.backend(),
+            tunnels: Tunnels::new(pods.replicas.clone(), pods.backend()),
             pods,
             files,
             measuring,
@@ -289,6 +293,7 @@ impl Agent {
             self.follow_faults()?;
                                 self.step(Input::Tick)?;
                                 self.measure();
+                                self.offer_replicas();
                             }
                             () = shutdown.cancelled(), if ending.is_none() => {
                                 ending = Some(tokio::time::Instant::now());
@@ -354,6 +359,7 @@ impl Agent {
                 self.answers
                     .begin(Purpose::Eviction, outbox, request.request, |_reply| evict(request, pod, backend));
             }
+            Event::Gateways(gateways) => self.tunnels.learn(gateways),
             Event::More { session, request, chunks } => self.answers.more(session, request, chunks),
             Event::Cancel { session, request } => {
                 self.answers.cancel(session, request);
@@ -397,21 +403,13 @@ impl Agent {
             }
             News::Data(report) => self.take_data(report),
             News::Renewed => {
+                self.tunnels.renew();
                 if let Some(session) = self.outbox.as_ref().map(|outbox| outbox.session) {
                     self.reconnect(GiveUp { session, same: true });
                 }
             }
         }
         Ok(())
-    }
-
-    /// Returns the backend id of the pod with this user-facing name.
-    fn pod_named(&self, namespace: &str, name: &str) -> Option<crate::backend::PodId> {
-        let is_it = |view: &muster_member_machine::PodView<'_>| {
-            *view.attempt.job.namespace == *namespace && view.name() == name
-        };
-        // A Pod that a user created has the same name in each attempt, and the newest one is meant.
-        self.machine.pods().filter(is_it).last().and_then(|view| self.pods.id(view.id))
     }
 
     /// Steps the machine and runs its actions. Records are on disk before the next action, and a failed write stops the

@@ -24,6 +24,7 @@ use crate::execs::ExecCall;
 use crate::gpu_use::{Readings, Round};
 use crate::hub_calls::{EvictCall, LogCall, NodesCall, Outbox};
 use crate::mirror::PodDetail;
+use crate::traffic::Gateways;
 
 /// Capacity of the queue of hub messages.
 const EVENTS_MAX: usize = 1_024;
@@ -39,6 +40,7 @@ pub(crate) enum Event {
     More { session: u64, request: u64, chunks: u32 },
     Cancel { session: u64, request: u64 },
     Exec(Box<ExecCall>),
+    Gateways(Gateways),
 }
 
 /// A local state update.

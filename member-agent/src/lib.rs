@@ -51,6 +51,7 @@ mod state_folder;
 mod store;
 mod strikes;
 mod tls;
+mod traffic;
 
 pub use crate::config::JoinInfo;
 pub use agent::run;

@@ -33,6 +33,7 @@ use crate::pace::rest_after;
 use crate::pod_names;
 use crate::pod_worker::{Call, PodWorker, tell};
 use crate::shim::clock::ClockReading;
+use crate::traffic::Replicas;
 
 /// Maximum interval between observations of the backend.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
@@ -44,6 +45,7 @@ const UNSCHEDULABLE: &str = "Unschedulable";
 
 /// Executes the machine's pod actions.
 pub(crate) struct Pods {
+    pub(crate) replicas: Replicas,
     backend: Arc<dyn Backend>,
     trees: Trees,
     member: MemberName,
@@ -68,7 +70,9 @@ impl Pods {
         look: Arc<Notify>,
     ) -> Pods {
         let (ids, queues, documents) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        Pods { backend, trees, member, gpus, ids, queues, fetches: BTreeMap::new(), documents, events, look }
+        let fetches = BTreeMap::new();
+        let replicas = Replicas::default();
+        Pods { replicas, backend, trees, member, gpus, ids, queues, fetches, documents, events, look }
     }
 
     pub(crate) fn backend(&self) -> Arc<dyn Backend> {
@@ -129,7 +133,14 @@ impl Pods {
             PodStop::DeadlineExceeded => StopReason::DeadlineExceeded,
             PodStop::Fenced => StopReason::Fenced,
         };
-        self.call(pod, Call::Stop(Stop { grace_ms: grace.0, reason, is_move }));
+        let stop = Stop { grace_ms: grace.0, reason, is_move };
+        let Some(drained) = self.replicas.drain(pod.epoch, stop) else {
+            return self.call(pod, Call::Stop(stop));
+        };
+        // The worker stays free for renewals and for a more urgent stop.
+        if let Some(queue) = self.queue(pod).cloned() {
+            tokio::spawn(async move { queue.send(Call::Stop(drained.await)).is_ok() });
+        }
     }
 
     /// Kills a pod for an injected fault. Its end has the reason `Evicted`.
@@ -204,7 +215,14 @@ impl Pods {
     }
 
     fn call(&mut self, pod: PodId, call: Call) {
-        let Some(id) = self.ids.get(&pod).cloned() else { return };
+        // The worker ends only with its queue.
+        if let Some(queue) = self.queue(pod) {
+            let _ = queue.send(call);
+        }
+    }
+
+    fn queue(&mut self, pod: PodId) -> Option<&mpsc::UnboundedSender<Call>> {
+        let id = self.ids.get(&pod).cloned()?;
         let queue = self.queues.entry(pod).or_insert_with(|| {
             let (sender, receiver) = mpsc::unbounded_channel();
             let worker =
@@ -212,8 +230,7 @@ impl Pods {
             tokio::spawn(worker.run(receiver));
             sender
         });
-        // The worker ends only with its queue.
-        let _ = queue.send(call);
+        Some(queue)
     }
 }
 

@@ -19,7 +19,8 @@ use std::time::Duration;
 use muster_member_machine::Input;
 use muster_model::ToMember;
 use muster_proto::federation::{
-    Assembler, CapacityStream, HubMessage, MemberMessage, TAKES_NODES, TAKES_REPLICAS, TAKES_USE, frames, pb,
+    Assembler, CapacityStream, HubMessage, MemberMessage, TAKES_GATEWAYS, TAKES_NODES, TAKES_REPLICAS,
+    TAKES_USE, frames, pb,
 };
 use rustls::ClientConfig;
 use tokio::sync::{Notify, mpsc, watch};
@@ -36,6 +37,7 @@ use crate::faults::Faults;
 use crate::hub_addresses::HubAddresses;
 use crate::hub_calls::{EvictCall, LogCall, NodesCall, Outbox};
 use crate::shim::clock::{Clock as _, SystemClock};
+use crate::traffic::Gateways;
 
 const FIRST_DELAY: Duration = Duration::from_millis(50);
 const LONGEST_DELAY: Duration = Duration::from_secs(2);
@@ -135,7 +137,9 @@ impl Sessions {
         let mut client = self.replica(address).dial().await?;
         let (sender, receiver) = mpsc::channel(FRAMES);
         let mut request = tonic::Request::new(ReceiverStream::new(receiver));
-        request.metadata_mut().insert(TAKES_REPLICAS, "1".parse().expect("ASCII"));
+        for feature in [TAKES_REPLICAS, TAKES_GATEWAYS] {
+            request.metadata_mut().insert(feature, "1".parse().expect("ASCII"));
+        }
         let call = client.session(request);
         let response = tokio::time::timeout(OPEN_TIMEOUT, call).await??;
         let capacity = response.metadata().contains_key(TAKES_NODES).then(CapacityStream::default);
@@ -271,6 +275,7 @@ async fn receive(mut stream: Streaming<pb::HubMessage>, outbox: Outbox, sessions
                 sessions.renew.notify_one();
                 continue;
             }
+            Ok(HubMessage::Gateways(all)) => Event::Gateways(Gateways { all, tls: sessions.tls.clone() }),
             Ok(HubMessage::ForgetJobs { uids }) => Event::Input(Input::ForgetJobs { uids }),
             Ok(HubMessage::Documents(attempts)) => Event::Documents(attempts),
             Ok(HubMessage::Log(request)) => Event::Log(Box::new(LogCall { request, outbox: outbox.clone() })),

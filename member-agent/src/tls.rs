@@ -91,6 +91,15 @@ pub(crate) fn pinned(ca_pin: &str, times: Times) -> Result<Arc<ClientConfig>, Tl
     Ok(with_h2(builder(&provider, verifier)?.with_no_client_auth()))
 }
 
+/// Returns a configuration with the same client certificate that trusts only the gateway with this pin.
+pub(crate) fn to_gateway(to_hub: &ClientConfig, pin: &str) -> Arc<ClientConfig> {
+    let verifier =
+        HubVerifier { trust: Trust::Gateway(pin.to_owned()), times: Times::Checked, provider: provider() };
+    let mut config = to_hub.clone();
+    config.dangerous().set_certificate_verifier(Arc::new(verifier));
+    Arc::new(config)
+}
+
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::aws_lc_rs::default_provider())
 }
@@ -157,9 +166,11 @@ enum Trust {
     Known(Arc<Credentials>),
     /// The authority that the hub shows, if it has this hash.
     Pinned([u8; 32]),
+    /// No authority, but the one certificate with this pin.
+    Gateway(String),
 }
 
-/// Accepts a server that has a hub's SPIFFE id under a trusted CA.
+/// Accepts a server that has a hub's SPIFFE id under a trusted CA, or a gateway that the hub has named.
 #[derive(Debug)]
 struct HubVerifier {
     trust: Trust,
@@ -172,6 +183,7 @@ impl HubVerifier {
         let pin = match &self.trust {
             Trust::Known(credentials) => return Ok(credentials.current().roots.clone()),
             Trust::Pinned(pin) => pin,
+            Trust::Gateway(_) => return Err(Error::InvalidCertificate(CertificateError::UnknownIssuer)),
         };
         let hash = |der: &[u8]| aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, der);
         let authority = shown.iter().find(|shown| hash(shown).as_ref() == pin);
@@ -191,6 +203,9 @@ impl ServerCertVerifier for HubVerifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
+        if matches!(&self.trust, Trust::Gateway(pin) if has_pin(end_entity, pin)) {
+            return Ok(ServerCertVerified::assertion());
+        }
         let roots = self.roots(intermediates)?;
         let parsed = ParsedCertificate::try_from(end_entity)?;
         let now = match self.times {

@@ -14,7 +14,7 @@ use super::report::{Report, Sample, Summary, Target};
 use super::{
     admission, against, bulk, console, console_pages, create, disk, echo, failover, finished, idle,
     idle_agent, kube, ledger, list, machine, memory, million, openb, placement, quota, replan, restart_all,
-    scrape, spot, spread, storm, submit, table, throughput, transfer,
+    scrape, serving, spot, spread, storm, submit, table, throughput, transfer,
 };
 
 /// Benchmarks Muster against comparable systems (peers).
@@ -122,11 +122,16 @@ enum Name {
     Console,
     /// Start estimates on every trace in --data, a replay of a real run, and `why` with 100,000 waiting jobs
     Forecast,
+    /// The gateway's rate and added latency, beside direct requests and HAProxy
+    Serving,
     /// All benchmarks, in sequence
     All,
     /// The HTTP stack without a hub (started by `create`)
     #[value(hide = true)]
     EchoServer,
+    /// A replica behind the gateway (started by `serving` and by tests)
+    #[value(hide = true)]
+    ReplicaServer,
 }
 
 struct Bench {
@@ -165,6 +170,7 @@ impl Name {
             Name::Idle => bench("idle", idle::measure, idle::targets),
             Name::Scrape => bench("scrape", scrape::measure, scrape::targets),
             Name::Forecast => bench("forecast", super::forecast::measure, super::forecast::targets),
+            Name::Serving => bench("serving", serving::gateway::measure, serving::gateway::targets),
             Name::Console => {
                 let mut both = bench("console", console::measure, console::targets);
                 both.extend(bench("console-pages", console_pages::measure, console_pages::targets));
@@ -176,7 +182,7 @@ impl Name {
                 });
                 all.flat_map(|name| name.benches()).collect()
             }
-            Name::EchoServer => Vec::new(),
+            Name::EchoServer | Name::ReplicaServer => Vec::new(),
         }
     }
 }
@@ -208,6 +214,9 @@ fn run(arguments: &Arguments) -> anyhow::Result<bool> {
     if arguments.name == Name::EchoServer {
         echo::serve()?;
         return Ok(false);
+    }
+    if arguments.name == Name::ReplicaServer {
+        return crate::local::web::serve().map(|()| false);
     }
     if let Some(missing) = arguments.data.as_ref().filter(|dir| !dir.is_dir()) {
         anyhow::bail!("--data {}: no such folder", missing.display());

@@ -47,6 +47,7 @@ mod replan;
 mod report;
 mod restart_all;
 mod scrape;
+mod serving;
 mod spot;
 mod spread;
 mod stopwatch;

@@ -14,6 +14,7 @@ mod small_disk;
 mod test_network;
 mod valve;
 mod wait;
+pub mod web;
 mod witness;
 
 pub use faulty_proxy::{FaultyProxy, NetworkConditions};

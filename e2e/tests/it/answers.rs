@@ -17,6 +17,7 @@ mod console;
 mod faults;
 mod files;
 mod forecasts;
+mod gateway;
 mod gpu_use;
 mod hub;
 mod idle;
@@ -33,12 +34,13 @@ use std::collections::BTreeSet;
 use record::Record;
 
 /// The names of the files in `released`.
-const SCENARIOS: [&str; 12] = [
+const SCENARIOS: [&str; 13] = [
     "burst",
     "console",
     "faults",
     "files",
     "forecasts",
+    "gateway",
     "gpu_use",
     "hub",
     "idle",

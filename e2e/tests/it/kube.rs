@@ -19,6 +19,7 @@ mod elsewhere;
 mod faults;
 mod fencing;
 mod game_day;
+mod gateway;
 mod gpu_use;
 mod gpus;
 mod hub_inside;
@@ -83,6 +84,13 @@ async fn pods_and_their_companions_reach_real_clusters() {
     let Some(world) = World::new().await else { return };
     companions::all(&world).await;
     pod_security::labels_reach_the_cluster(&world).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pods_serve_through_the_gateway() {
+    let _alone = TURN.lock().await;
+    let Some(world) = World::new().await else { return };
+    gateway::all(&world).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -22,6 +22,7 @@ mod faults;
 mod fencing;
 mod forecasts;
 mod game_days;
+mod gateway;
 mod gpu_use;
 mod grants;
 mod idle;

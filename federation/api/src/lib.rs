@@ -25,6 +25,7 @@ pub mod files;
 pub mod fleet;
 pub mod forecast;
 pub mod game_day_report;
+pub mod gateway;
 pub mod gpu_use;
 pub mod history;
 pub mod idle;

@@ -21,6 +21,7 @@ use crate::files::{
 use crate::fleet::{Fleet, MemberDetail};
 use crate::forecast::{Past, PastQuery};
 use crate::game_day_report::GameDayRuns;
+use crate::gateway::{CallerReview, CallerVerdicts, GatewayReport, RouteTable, ServiceList, ServiceQuery};
 use crate::gpu_use::{JobUseDetail, UseList, UseQuery};
 use crate::history::{BackupQuery, EventList, EventsQuery, SegmentList, SegmentQuery, SegmentsQuery};
 use crate::idle::{IdleList, IdleQuery, PostponeRequest, Postponement};
@@ -145,6 +146,13 @@ routes! {
     /// Checks a manifest, and compares its objects with the stored ones.
     REVIEW_MANIFEST: POST "/muster/v1/namespaces/{namespace}/manifestreviews",
         (), ManifestRequest => OK ManifestReview;
+
+    /// Lists the Services with their replicas, traffic and cost.
+    SERVICES: GET "/muster/v1/services", ServiceQuery, () => OK ServiceList;
+    /// Takes a gateway's addresses and traffic, and returns its routes.
+    REPORT_GATEWAY: POST "/muster/v1/gateways/{name}/report", (), GatewayReport => OK RouteTable;
+    /// Says which callers of a gateway have the right to their Services.
+    REVIEW_CALLERS: POST "/muster/v1/gateways/{name}/callers", (), CallerReview => OK CallerVerdicts;
 
     /// Creates a one-time code that opens the console with the caller's credential.
     CREATE_LOGIN_CODE: POST "/muster/v1/logincodes", (), Empty => CREATED LoginCode;

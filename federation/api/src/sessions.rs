@@ -28,7 +28,7 @@ pub struct Session {
     pub expires_at: Option<String>,
     /// The namespaces in which the user may list jobs: at most 1,000.
     pub namespaces: Vec<SessionNamespace>,
-    /// Among `overview`, `fleet`, `jobs`, `queues`, `costs`, `audit` and `hub`.
+    /// Among `overview`, `fleet`, `jobs`, `services`, `queues`, `costs`, `audit` and `hub`.
     pub pages: Vec<String>,
     /// The version of the answering replica.
     pub version: String,

@@ -108,6 +108,8 @@ pub mod kinds {
     pub const IDLE_POLICY: &str = "idlepolicies.muster.sh";
     /// `muster.sh Notifier`: a webhook for Events.
     pub const NOTIFIER: &str = "notifiers.muster.sh";
+    /// The addresses of a gateway.
+    pub const GATEWAY: &str = "gateways.muster.sh";
     /// A one-time code for the console, named by its hash; never served.
     pub const LOGIN_CODE: &str = "logincodes.muster.sh";
     /// `v1 ResourceQuota`: a namespace's limits on pods and objects.

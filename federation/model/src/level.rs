@@ -112,7 +112,7 @@ pub const HISTORY_BACKUPS: u32 = 29;
 pub const DEPLOYMENTS: u32 = 30;
 /// Models have versions and aliases, and jobs name them.
 pub const MODELS: u32 = 31;
-/// Gateways have credentials, and agents open tunnels to them.
+/// Gateways are stored, and agents open tunnels to them.
 pub const GATEWAYS: u32 = 32;
 /// InferenceServices become Deployments.
 pub const INFERENCE_SERVICES: u32 = 33;
@@ -135,6 +135,7 @@ pub fn level_of(command: &Command) -> u32 {
         }
         Command::Put(put) if put.key.is(kinds::LOGIN_CODE) => GPU_USE,
         Command::Put(put) if put.key.is(kinds::REPLICAS) => REPLICA_CHANGES,
+        Command::Put(put) if put.key.is(kinds::GATEWAY) => GATEWAYS,
         Command::Put(put) => level_of_spec(&put.spec),
         Command::ReportAttempts { reports, .. } => reports.iter().map(level_of_report).max().unwrap_or(0),
         Command::Idle(command) => level_of_idle(&command.step),

@@ -13,6 +13,7 @@
 #![deny(clippy::float_arithmetic)]
 
 mod agenda;
+mod autoscaler;
 mod cron_jobs;
 mod driver;
 mod groups;
@@ -24,4 +25,5 @@ mod driver_tests;
 #[cfg(test)]
 mod samples;
 
+pub use autoscaler::{Autoscaler, Demand};
 pub use driver::{Config, Driver, Input, Output, ProposalId, watched_kinds};

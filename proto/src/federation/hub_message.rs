@@ -14,6 +14,8 @@ use crate::log::forms;
 
 /// The request header by which an agent announces that it knows [`HubMessage::Replicas`]. An older one would end the session.
 pub const TAKES_REPLICAS: &str = "muster-takes-replicas";
+/// The request header by which an agent announces that it knows [`HubMessage::Gateways`].
+pub const TAKES_GATEWAYS: &str = "muster-takes-gateways";
 
 /// Hub to member.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,6 +61,8 @@ pub enum HubMessage {
     RenewNow,
     /// `HOST:PORT` of all agent ports. Only for an agent that announces [`TAKES_REPLICAS`].
     Replicas(Vec<String>),
+    /// All gateways. Only for an agent that announces [`TAKES_GATEWAYS`].
+    Gateways(Vec<pb::gateways::Gateway>),
 }
 
 /// A request for a pod's log, modeled on Kubernetes' `PodLogOptions`.
@@ -144,6 +148,7 @@ impl From<&HubMessage> for pb::HubMessage {
             HubMessage::Replicas(addresses) => {
                 Body::Replicas(pb::ReplicaAddresses { addresses: addresses.clone() })
             }
+            HubMessage::Gateways(gateways) => Body::Gateways(pb::Gateways { gateways: gateways.clone() }),
             HubMessage::RenewNow => Body::Renew(pb::RenewNow {}),
         };
         Self { body: Some(body) }
@@ -195,6 +200,7 @@ impl TryFrom<pb::HubMessage> for HubMessage {
                 return convert_all(faults.orders, "faults.orders").map(HubMessage::Faults);
             }
             Body::Replicas(replicas) => return Ok(HubMessage::Replicas(replicas.addresses)),
+            Body::Gateways(all) => return Ok(HubMessage::Gateways(all.gateways)),
             Body::Renew(pb::RenewNow {}) => return Ok(HubMessage::RenewNow),
             Body::Forget(forget) => return forget_jobs(&forget.uids),
             Body::Exec(request) => {

@@ -36,7 +36,7 @@ pub use faults::{FaultReport, FaultsRequest, FaultsResponse};
 pub use field::FieldError;
 pub use fragment::{Assembler, FragmentError, Frame, frames};
 pub use gpu_use::TAKES_USE;
-pub use hub_message::{EvictRequest, HubMessage, LogRequest, NodesRequest, TAKES_REPLICAS};
+pub use hub_message::{EvictRequest, HubMessage, LogRequest, NodesRequest, TAKES_GATEWAYS, TAKES_REPLICAS};
 pub use identity::{Identity, JoinRequest, RENEWAL_GRACE};
 pub use member_message::{ANSWER_WINDOW, JobNote, MemberMessage, StreamChunk, StreamError, StreamErrorCode};
 pub use pod::{INDEX_FAILURE_COUNT, PodMirror, PodPhase, PodRef, PodUpdates};

@@ -345,6 +345,7 @@ fn hub_messages() -> impl Strategy<Value = HubMessage> {
         any::<u128>().prop_map(|uid| HubMessage::ForgetJobs { uids: vec![Uid(uid)] }),
         Just(HubMessage::RenewNow),
         Just(HubMessage::Replicas(vec!["hub-4:7451".to_owned()])),
+        Just(HubMessage::Gateways(vec![pb::gateways::Gateway::default()])),
         Just(HubMessage::LeaderHint { addresses: vec!["127.0.0.1:7451".into()] }),
         (any::<u64>(), any::<bool>())
             .prop_map(|(left, wanted)| HubMessage::Faults(vec![fault_order(left, wanted)])),

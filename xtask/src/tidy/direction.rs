@@ -19,7 +19,7 @@ pub struct Arrow {
 
 /// Every package of the workspace. The model is the common language, so that all but `consensus` (bytes in, bytes out)
 /// may speak it. The controller renders the report that `placement` computes, hence that arrow.
-pub const ARROWS: [Arrow; 26] = [
+pub const ARROWS: [Arrow; 27] = [
     Arrow { from: "muster-mutant", to: &[] },
     Arrow { from: "muster-model", to: &["muster-mutant"] },
     Arrow { from: "muster-quota", to: &["muster-model"] },
@@ -34,6 +34,7 @@ pub const ARROWS: [Arrow; 26] = [
     Arrow { from: "muster-api", to: &[] },
     Arrow { from: "muster-console", to: &["muster-api"] },
     Arrow { from: "muster-files", to: &["muster-model", "muster-api"] },
+    Arrow { from: "muster-gateway", to: &["muster-mutant", "muster-api"] },
     Arrow { from: "muster-proto", to: &["muster-model"] },
     Arrow { from: "muster-chaos-plan", to: &["muster-model"] },
     Arrow { from: "muster-member-machine", to: &["muster-model"] },
@@ -86,6 +87,7 @@ pub const ARROWS: [Arrow; 26] = [
             "muster-api",
             "muster-console",
             "muster-files",
+            "muster-gateway",
             "muster-controller",
             "muster-member-agent",
         ],

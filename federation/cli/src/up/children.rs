@@ -1,5 +1,7 @@
 //! Child processes. Each has a pipe from `muster up` as standard input, so that it exits however the parent ends.
 
+mod plans;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{ErrorKind, Write};
@@ -20,9 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::files::write_by_rename;
 use super::layout::Layout;
-use super::slots::controller_name;
 use super::state_file::{ProcessEntry, Role, StateFile};
-use crate::parent::token_variable;
 use crate::verbs::screen::warn;
 
 /// Initial delay between repeated restarts.
@@ -31,9 +31,6 @@ const BACKOFF_FIRST: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 /// Uptime after which a child's restart backoff is reset.
 const HEALTHY_AFTER: Duration = Duration::from_secs(5);
-
-/// Name of the process of `--simulate`. It is not a valid member name, so it is unique.
-const SIMULATED: &str = "simulated_members";
 
 const UP_JSON: &str = "up.json";
 
@@ -94,8 +91,8 @@ impl Children {
         }
         let table =
             Table { path: layout.dir.join("up.json"), file: Mutex::new(file), errors: Mutex::default() };
-        let stops = [Role::Controller, Role::Agent].map(|role| (role, cancel.child_token()));
-        let plans = controllers(layout).chain(agents(layout)).chain(simulated_agents(layout)).collect();
+        let stops = [Role::Controller, Role::Agent, Role::Gateway].map(|role| (role, cancel.child_token()));
+        let plans = plans::all(layout);
         let exe = std::env::current_exe().context("this executable's own path")?;
         Ok(Children { table: Arc::new(table), exe, plans, tasks: Vec::new(), stops: stops.into() })
     }
@@ -113,6 +110,11 @@ impl Children {
     /// Starts the replicas.
     pub fn start_controllers(&mut self) -> anyhow::Result<()> {
         self.start(Role::Controller, |_| true, &BTreeMap::new())
+    }
+
+    /// Starts the gateway, which needs the kubeconfig.
+    pub fn start_gateway(&mut self) -> anyhow::Result<()> {
+        self.start(Role::Gateway, |_| true, &BTreeMap::new())
     }
 
     /// Starts the agents of these members; those that have not joined yet get a token.
@@ -369,94 +371,6 @@ fn signal_child(pid: u32, signal: Signal) {
         // The child may have exited already.
         let _ = kill(Pid::from_raw(pid), signal);
     }
-}
-
-fn controllers(layout: &Layout) -> impl Iterator<Item = Plan> + '_ {
-    layout.slots.started.iter().map(|slot| {
-        let ports = layout.ports.replicas[*slot];
-        let name = controller_name(*slot);
-        let dir = layout.controller_dir(&name);
-        let config = dir.join("config.json").display().to_string();
-        let addresses = [
-            ("api", format!("https://{}", ports.api)),
-            ("agents", ports.agents.to_string()),
-            ("raft", ports.raft.to_string()),
-            ("ops", format!("http://{}", ports.ops)),
-        ];
-        Plan {
-            entry: entry(
-                layout,
-                Role::Controller,
-                &name,
-                dir,
-                addresses.map(|(k, v)| (k.to_owned(), v)).into(),
-            ),
-            args: vec!["controller".to_owned(), "--with-parent".to_owned(), "--config".to_owned(), config],
-            environment: Vec::new(),
-            members: BTreeMap::new(),
-        }
-    })
-}
-
-fn agents(layout: &Layout) -> impl Iterator<Item = Plan> + '_ {
-    layout.members.iter().filter(|member| !member.is_generated).map(|member| {
-        let mut plan = agent(layout, &member.name, layout.member_dir(&member.name));
-        plan.args
-            .extend(["--members-entry".to_owned(), layout.member_entry(&member.name).display().to_string()]);
-        plan.members.insert(member.name.clone(), "MUSTER_JOIN_TOKEN".to_owned());
-        // The allocator takes 2 MiB pages before `main` begins. Only agents of clusters get this variable; the pods of
-        // other agents would inherit it.
-        if member.backend == "kubernetes" {
-            plan.environment.push(("MIMALLOC_ALLOW_THP".to_owned(), "0".to_owned()));
-        }
-        plan
-    })
-}
-
-/// Plans one process for all members of `--simulate`, if there are any.
-fn simulated_agents(layout: &Layout) -> Option<Plan> {
-    let generated = layout.members.iter().filter(|member| member.is_generated);
-    let names: Vec<&str> = generated.map(|member| member.name.as_str()).collect();
-    let mut plan = agent(layout, SIMULATED, layout.member_dir(""));
-    plan.args.extend(["--group".to_owned(), names.join(",")]);
-    plan.members.extend(names.iter().map(|name| ((*name).to_owned(), token_variable(name))));
-    (!names.is_empty()).then_some(plan)
-}
-
-fn agent(layout: &Layout, name: &str, dir: PathBuf) -> Plan {
-    let hubs: Vec<String> =
-        layout.slots.kept.iter().map(|slot| layout.ports.replicas[*slot].agents.to_string()).collect();
-    let args = [
-        "agent",
-        "--with-parent",
-        "--name",
-        name,
-        "--state",
-        &dir.display().to_string(),
-        "--hub",
-        &hubs.join(","),
-        "--join",
-        &format!("https://{}", hubs[0]),
-        "--ca-pin",
-        &layout.ca_pin(),
-    ];
-    Plan {
-        args: args.map(str::to_owned).into(),
-        entry: entry(layout, Role::Agent, name, dir, BTreeMap::new()),
-        environment: Vec::new(),
-        members: BTreeMap::new(),
-    }
-}
-
-fn entry(
-    layout: &Layout,
-    role: Role,
-    name: &str,
-    data_dir: PathBuf,
-    addresses: BTreeMap<String, String>,
-) -> ProcessEntry {
-    let log = layout.logs().join(format!("{name}.log"));
-    ProcessEntry { role, name: name.to_owned(), pid: 0, restarts: 0, data_dir, log, addresses }
 }
 
 #[cfg(test)]

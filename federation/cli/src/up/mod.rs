@@ -1,5 +1,5 @@
 //! `muster up`: a federation on this machine. A supervisor of real processes: replicas of the hub, one agent per member,
-//! and a front port that passes connections to a ready replica.
+//! a gateway, and a front port that passes connections to a ready replica.
 //!
 //! ```text
 //!  layout      files in DIR, and ports
@@ -53,6 +53,8 @@ pub use restore::restore;
 const MEMBERS_GOODBYE: Duration = Duration::from_secs(8);
 /// Grace period for the replicas, after the members have stopped.
 const HUB_GOODBYE: Duration = Duration::from_secs(2);
+/// Time for the gateway to start, and to stop.
+const GATEWAY_PATIENCE: Duration = Duration::from_secs(2);
 /// Time to wait for readiness before reporting the missing parts.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -179,6 +181,7 @@ pub async fn run(args: UpArgs) -> anyhow::Result<Exit> {
         return outcome.transpose().map(|_| Exit::Done);
     }
     layout.publish_kubeconfig()?;
+    start_gateway(&mut children, &layout).await?;
     children.publish(true)?;
     announce(&layout, started.elapsed(), &args);
     crate::client::Api::new(&layout.target())?.unpriced().await.iter().for_each(|note| tell(note));
@@ -222,6 +225,18 @@ async fn become_ready(
     let (missing, logs) = (settle::missing(layout, members).await, layout.logs());
     Err(Failure::unreachable(format!("not ready within 60 s: {missing}; see the logs in {}", logs.display()))
         .into())
+}
+
+/// Starts the gateway and waits briefly for it. It gets no routes before an upgrade is finished, and jobs do not need it.
+async fn start_gateway(children: &mut children::Children, layout: &layout::Layout) -> anyhow::Result<()> {
+    children.start_gateway()?;
+    let ready = async {
+        while !matches!(front::get(layout.ports.gateway.ops, "/readyz").await, Some((true, _))) {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    let _not_yet = tokio::time::timeout(GATEWAY_PATIENCE, ready).await;
+    Ok(())
 }
 
 /// Starts the agents of clusters that become usable. Returns only if a supervisor task ends.
@@ -301,6 +316,7 @@ fn announce(layout: &layout::Layout, took: Duration, args: &UpArgs) {
             ));
             say("             muster get clusters, if you have no kubectl");
             say(&format!("  console    muster console --kubeconfig {}", layout.kubeconfig().display()));
+            say(&format!("  gateway    http://{}", layout.ports.gateway.callers));
             if args.demo {
                 say(&format!(
                     "  teams      their users' kubeconfigs are in {}",
@@ -314,6 +330,7 @@ fn announce(layout: &layout::Layout, took: Duration, args: &UpArgs) {
                 "ready": true,
                 "milliseconds": u64::try_from(took.as_millis()).unwrap_or(u64::MAX),
                 "front": format!("https://{}", layout.ports.front),
+                "gateway": format!("http://{}", layout.ports.gateway.callers),
                 "kubeconfig": layout.kubeconfig(),
                 "state": layout.dir,
             });
@@ -355,6 +372,7 @@ fn stop_signals() -> anyhow::Result<CancellationToken> {
 /// Stops the members first, so that they can still report their stopped attempts, then the hub.
 async fn shut_down(children: &mut children::Children, layout: &layout::Layout) {
     let root = layout.burst_root();
+    children.stop_role(state_file::Role::Gateway, GATEWAY_PATIENCE).await;
     tokio::join!(
         children.stop_role(state_file::Role::Agent, MEMBERS_GOODBYE),
         burst::stop_members(&root, MEMBERS_GOODBYE)

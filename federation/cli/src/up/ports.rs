@@ -18,6 +18,17 @@ pub struct Ports {
     pub front: SocketAddr,
     /// One set per replica.
     pub replicas: Vec<ReplicaPorts>,
+    pub gateway: GatewayPorts,
+}
+
+/// Ports of the gateway.
+#[derive(Clone, Copy)]
+pub struct GatewayPorts {
+    /// It has no TLS, so it stays on loopback.
+    pub callers: SocketAddr,
+    pub tunnels: SocketAddr,
+    /// Health and metrics.
+    pub ops: SocketAddr,
 }
 
 /// Ports of one replica.
@@ -62,7 +73,9 @@ impl Ports {
             raft: port(21 + i),
             ops: SocketAddr::from((Ipv4Addr::LOCALHOST, base + 31 + i as u16)),
         });
-        let ports = Ports { front: port(0), replicas: replicas.collect() };
+        let local = |offset: u16| SocketAddr::from((Ipv4Addr::LOCALHOST, base + offset));
+        let gateway = GatewayPorts { callers: local(10), tunnels: port(20), ops: local(30) };
+        let ports = Ports { front: port(0), replicas: replicas.collect(), gateway };
         let front = bind(ports.front)?;
         for replica in &ports.replicas {
             for address in [replica.api, replica.agents, replica.raft, replica.ops] {

@@ -13,6 +13,8 @@ pub enum Role {
     Controller,
     /// The agent of a member.
     Agent,
+    /// The gateway.
+    Gateway,
 }
 
 /// Content of `up.json`.

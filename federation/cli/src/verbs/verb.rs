@@ -7,8 +7,9 @@ use super::replay::{simulate, whatif};
 use super::run::{outputs, retry};
 use super::{
     apply, audit, backup, burst, ca, cancel, chaos, checkpoint, cluster, completion, console, cost, dataset,
-    delete, describe, events, exec, gameday, get, idle, import, inspect, kubeconfig, logs, lost, new,
-    notebook, plan, prices, queue, replicas, restore, secrets, status, top, upgrade, wait, why,
+    delete, describe, events, exec, gameday, gateway, get, idle, import, inspect, kubeconfig, logs, lost,
+    new, notebook, plan, prices, queue, replicas, restore, secrets, services, status, top, upgrade, wait,
+    why,
 };
 use crate::exit::Exit;
 
@@ -63,6 +64,10 @@ pub enum Verb {
     Top(top::TopArgs),
     /// List idle jobs and what their reclaim would save; postpone it, or resume a job
     Idle(idle::IdleArgs),
+    /// List Services with their replicas, traffic and cost
+    Services(services::ServicesArgs),
+    /// Run a gateway: one address for the Services of all members
+    Gateway(gateway::GatewayArgs),
     /// Show the total cost of attempts
     Cost(cost::CostArgs),
     /// Show events, including those of deleted objects
@@ -139,6 +144,8 @@ pub async fn run(verb: Verb) -> anyhow::Result<Exit> {
         Verb::Import(args) => import::run(args).await,
         Verb::Top(args) => Box::pin(top::run(args)).await,
         Verb::Idle(args) => Box::pin(idle::run(args)).await,
+        Verb::Services(args) => Box::pin(services::run(args)).await,
+        Verb::Gateway(args) => Box::pin(gateway::run(args)).await,
         Verb::Notebook(args) => Box::pin(notebook::run(args)).await,
         Verb::Console(args) => Box::pin(console::run(args)).await,
         Verb::Cost(args) => cost::run(args).await,

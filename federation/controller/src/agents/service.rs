@@ -7,14 +7,14 @@ use std::time::Duration;
 use futures::{Stream, StreamExt};
 use muster_chaos_inject::ReportReply;
 use muster_core::State;
-use muster_kubeapi::kinds::{Occasion, joined_document, redeclare};
+use muster_kubeapi::kinds::{Occasion, joined_document, redeclare, render};
 use muster_model::{
-    Answer, ClusterSpec, ClusterStatus, Command, FaultTarget, Join, Key, MemberName, Rejection, ReportFault,
-    TimeMs,
+    Answer, ClusterSpec, ClusterStatus, Command, FaultTarget, Join, Key, Kind, MemberName, Object, Rejection,
+    ReportFault, TimeMs, kinds,
 };
 use muster_proto::federation::{
     ExecFrame, FaultReport, FaultsRequest, FaultsResponse, HubMessage, Identity, JoinRequest,
-    MAX_FRAME_BYTES, RENEWAL_GRACE, TAKES_NODES, TAKES_REPLICAS, TAKES_USE, pb,
+    MAX_FRAME_BYTES, RENEWAL_GRACE, TAKES_GATEWAYS, TAKES_NODES, TAKES_REPLICAS, TAKES_USE, pb,
 };
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -169,6 +169,23 @@ async fn announce_replicas(hub: Hub, outbox: SessionOutbox) {
     }
 }
 
+/// Sends the gateways now and after each change.
+async fn announce_gateways(hub: Hub, outbox: SessionOutbox) {
+    let kind = Kind::new(kinds::GATEWAY);
+    let mut changes = hub.moved(&kind);
+    changes.mark_changed();
+    while changes.changed().await.is_ok() {
+        let gateways = hub.stale().list(&kind, None, None).map(|object| gateway_of(object)).collect();
+        outbox.send(HubMessage::Gateways(gateways)).await;
+    }
+}
+
+fn gateway_of(object: &Object) -> pb::gateways::Gateway {
+    let body = render::body(object);
+    let text = |field: &str| body["spec"][field].as_str().unwrap_or_default().to_owned();
+    pb::gateways::Gateway { address: text("tunnel"), pin: text("pin") }
+}
+
 /// Whether this certificate was not revoked.
 pub(super) fn check_not_revoked(hub: &Hub, member: &MemberCertificate) -> Result<(), Status> {
     let view = hub.view();
@@ -315,6 +332,10 @@ impl pb::federation_server::Federation for AgentService {
             check_not_revoked(&self.hub, &member)?;
             if request.metadata().contains_key(TAKES_REPLICAS) {
                 let announcing = announce_replicas(self.hub.clone(), outbox.clone());
+                tokio::spawn(ended.clone().run_until_cancelled_owned(announcing));
+            }
+            if request.metadata().contains_key(TAKES_GATEWAYS) {
+                let announcing = announce_gateways(self.hub.clone(), outbox.clone());
                 tokio::spawn(ended.clone().run_until_cancelled_owned(announcing));
             }
             let session = Session {

@@ -131,9 +131,10 @@ fn is_recorded(release: &Release, kind: &str) -> bool {
 }
 
 /// Kinds of which no recording has an object. A kind that is newer than all releases belongs here.
-const KINDS_IN_NO_RECORDING: [&str; 17] = [
+const KINDS_IN_NO_RECORDING: [&str; 18] = [
     // These are newer than all releases.
     "DeviceClass",
+    "Gateway",
     "IdlePolicy",
     "LimitRange",
     "Notifier",

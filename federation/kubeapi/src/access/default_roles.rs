@@ -127,6 +127,7 @@ fn defaults() -> Vec<Value> {
         role("muster:fleet-viewer", &view_fleet()),
         role("muster:operator", &[view(), view_fleet(), operate()].concat()),
         role("muster:auditor", &audit),
+        role("muster:gateway", &[Rule::new("serve", "muster.sh", "gateways")]),
     ]
 }
 
@@ -155,7 +156,7 @@ fn view() -> Vec<Rule> {
 fn submit() -> Vec<Rule> {
     let mut rules = Vec::from(WORK.map(|(group, resources)| Rule::new(WRITE, group, resources)));
     rules.extend([
-        Rule::new(&format!("{READ} {WRITE}"), "", "pods/attach pods/exec pods/portforward"),
+        Rule::new(&format!("{READ} {WRITE}"), "", "pods/attach pods/exec pods/portforward services/proxy"),
         Rule::new("create", "", "pods/eviction"),
         Rule::new("plan", "batch", "jobs"),
         Rule::new("patch update", "kueue.x-k8s.io", "workloads"),
@@ -166,7 +167,7 @@ fn submit() -> Vec<Rule> {
 fn view_fleet() -> Vec<Rule> {
     vec![
         Rule::new(READ, "", "nodes"),
-        Rule::new(READ, "muster.sh", "clusters idlepolicies replicas schedulingpolicies"),
+        Rule::new(READ, "muster.sh", "clusters gateways idlepolicies replicas schedulingpolicies"),
         Rule::new(READ, "kueue.x-k8s.io", "clusterqueues cohorts resourceflavors workloadpriorityclasses"),
         Rule::new(READ, "resource.k8s.io", "deviceclasses"),
         Rule::new(READ, "scheduling.k8s.io", "priorityclasses"),

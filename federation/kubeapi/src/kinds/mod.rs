@@ -50,6 +50,7 @@ pub use companions::config_map::config_map_data;
 pub use companions::resource_claims::shared_claims;
 pub use companions::secret::secret_data;
 pub use companions::service::service_data;
+pub use companions::traffic::{Autoscaling, Exposure};
 pub use fields::scalar::{duration_text, exact_time, parse_duration, parse_time};
 pub use fleet::burst_modules;
 pub use fleet::cluster::{Occasion, cluster_document, complete_labels, joined_document, redeclare};

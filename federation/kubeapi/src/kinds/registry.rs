@@ -8,7 +8,7 @@ use super::chaos::{fault, game_day};
 use super::companions::{
     config_map, disruption_budget, network_policy, resource_claims, secret, service, volume_claim,
 };
-use super::fleet::{burst_pool, cluster, dataset, node, price_book, transfer};
+use super::fleet::{burst_pool, cluster, dataset, gateway, node, price_book, transfer};
 use super::kueue;
 use super::limits::{limit_range, resource_quota};
 use super::pods::bare_pod;
@@ -80,6 +80,7 @@ pub static ALL: &[&Resource] = &[
     &scheduling_policy::KIND.resource,
     &idle_policy::KIND.resource,
     &notifier::KIND.resource,
+    &gateway::KIND.resource,
     &kueue::cluster_queue::KIND.resource,
     &kueue::cluster_queue::COHORT.resource,
     &kueue::local_queue::KIND.resource,
@@ -161,6 +162,7 @@ pub static STORED: &[&StoredKind] = &[
     &scheduling_policy::KIND,
     &idle_policy::KIND,
     &notifier::KIND,
+    &gateway::KIND,
     &kueue::cluster_queue::KIND,
     &kueue::cluster_queue::COHORT,
     &kueue::local_queue::KIND,

@@ -480,6 +480,7 @@ pub(super) fn every_kind() -> Vec<(&'static StoredKind, Arc<Object>)> {
         (&game_day::KIND, GAME_DAY),
         (&idle_policy::KIND, "metadata: {name: c}\nspec: {namespaces: [a], window: 1h, action: Suspend}"),
         (&notifier::KIND, "metadata: {name: c, namespace: a}\nspec: {secretName: c, events: [Idle]}"),
+        (&super::fleet::gateway::KIND, "metadata: {name: c}\nspec: {url: 'https://c', tunnel: 'c:1'}"),
     ];
     let written = written.into_iter().map(|(kind, text)| (kind, object(kind, text)));
     let made = [

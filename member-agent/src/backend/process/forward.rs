@@ -18,6 +18,7 @@ pub(super) async fn connect(port: u16) -> Result<Exec, BackendError> {
     let stream = stream.map_err(|error| {
         BackendError::NoExec(format!("cannot connect to port {port} of the pod: {error}"))
     })?;
+    let _already_closed = stream.set_nodelay(true);
     let (reader, writer) = stream.into_split();
     let ((input, parts), (sender, output)) = (mpsc::channel(PARTS_MAX), mpsc::channel(PARTS_MAX));
     tokio::spawn(async move {

@@ -7,6 +7,7 @@ use muster_kubeapi::kinds;
 use muster_kubeapi::list::TokenKey;
 use muster_kubeapi::openapi::OpenApi;
 use muster_kubeapi::resource::Registry;
+use parking_lot::Mutex;
 use tokio::sync::{OnceCell, watch};
 
 use super::denials::Denials;
@@ -16,6 +17,7 @@ use super::snapshots::Snapshots;
 use crate::api::items::forecasts::Forecasts;
 use crate::api::items::node_polls::NodePolls;
 use crate::api::items::scans::Scans;
+use crate::api::items::traffic::TrafficBoard;
 use crate::config::{ControllerConfig, Limits};
 use crate::hub::{Hub, Rights};
 use crate::identity::certificates::Certificates;
@@ -91,6 +93,8 @@ pub struct Api {
     pub node_polls: NodePolls,
     /// Recent results that the viewers of the console share.
     pub scans: Scans,
+    /// The gateways' last reports.
+    pub traffic: Mutex<TrafficBoard>,
     /// The source of start estimates.
     pub forecasts: Arc<Forecasts>,
     /// Frozen states for pages.
@@ -156,6 +160,7 @@ impl Api {
             registry,
             node_polls: NodePolls::default(),
             scans: Scans::default(),
+            traffic: Mutex::default(),
             forecasts: Arc::default(),
             snapshots: Snapshots::default(),
             token_key: TokenKey(config.cluster().to_be_bytes()),

@@ -8,3 +8,4 @@ pub mod roster;
 pub mod scans;
 pub mod shared;
 pub mod templates;
+pub mod traffic;

@@ -15,6 +15,7 @@ mod overview;
 mod requests;
 mod rows;
 mod search;
+mod services;
 mod submit;
 mod table;
 
@@ -23,6 +24,7 @@ use http::Method;
 use muster_kubeapi::access::Action;
 use muster_model::kinds::{BUDGET, CLUSTER, JOB};
 
+use super::service_routes::SERVICE;
 use crate::api::access::permit::Need;
 use crate::api::http::call::Call;
 use crate::api::http::proxy_out;
@@ -37,6 +39,8 @@ pub enum ConsoleVerb {
     Search,
     /// List budgets.
     Budgets,
+    /// List Services.
+    Services,
     /// List the parts of the fleet.
     Fleet,
     /// Show one member.
@@ -62,6 +66,7 @@ pub fn route(parts: &[&str]) -> Option<(ConsoleVerb, Method)> {
         ["overview"] => (ConsoleVerb::Overview, Method::GET),
         ["search"] => (ConsoleVerb::Search, Method::GET),
         ["budgets"] => (ConsoleVerb::Budgets, Method::GET),
+        ["services"] => (ConsoleVerb::Services, Method::GET),
         ["fleet"] => (ConsoleVerb::Fleet, Method::GET),
         ["clusters", name] => (ConsoleVerb::Member(own(name)), Method::GET),
         ["jobs"] => (ConsoleVerb::Jobs, Method::GET),
@@ -83,6 +88,7 @@ pub fn need(verb: &ConsoleVerb) -> Need {
             Need::Filtered(Action::new("list", JOB))
         }
         ConsoleVerb::Budgets => Need::Filtered(Action::new("list", BUDGET)),
+        ConsoleVerb::Services => Need::Filtered(Action::new("list", SERVICE)),
         ConsoleVerb::Fleet => Need::Filtered(Action::new("list", CLUSTER)),
         ConsoleVerb::Member(name) => Need::Right(Action::new("get", CLUSTER).named(name)),
         // The handlers require `get` for the object's kind.
@@ -108,6 +114,7 @@ pub async fn answer(call: &Call, verb: ConsoleVerb, body: &Bytes) -> Answered {
         ConsoleVerb::Overview => Box::pin(overview::answer(call)).await,
         ConsoleVerb::Search => search::answer(call).await,
         ConsoleVerb::Budgets => budgets::answer(call).await,
+        ConsoleVerb::Services => Box::pin(services::answer(call)).await,
         ConsoleVerb::Fleet => fleet::answer(call).await,
         ConsoleVerb::Member(name) => Box::pin(nodes::answer(call, &name)).await,
         ConsoleVerb::Jobs => table::page(call).await,

@@ -3,7 +3,7 @@
 use muster_api::routes;
 use muster_kubeapi::access::Action;
 use muster_model::kinds::{
-    BURST_POOL, CLUSTER, CLUSTER_QUEUE, CREDENTIAL, DATASET, EVENT, FAULT, GAME_DAY, JOB, PRICE_BOOK,
+    BURST_POOL, CLUSTER, CLUSTER_QUEUE, CREDENTIAL, DATASET, EVENT, FAULT, GAME_DAY, GATEWAY, JOB, PRICE_BOOK,
 };
 
 use super::chaos::ChaosVerb;
@@ -56,6 +56,7 @@ pub fn of(verb: &Verb) -> Need {
         Verb::DeclareJobLost(..) => Action::new("declare-lost", CLUSTER),
         Verb::BurstWhy(name) => Action::new("get", BURST_POOL).named(name),
         Verb::BurstDestroy(name) | Verb::BurstResume(name) => Action::new("burst", BURST_POOL).named(name),
+        Verb::GatewayReport(name) | Verb::GatewayCallers(name) => Action::new("serve", GATEWAY).named(name),
         Verb::PriceReview => Action::new("update", PRICE_BOOK),
         Verb::AuditVerify | Verb::AuditCheck => Action::new("audit", "*.*"),
         Verb::Chaos(verb) => of_chaos(verb),

@@ -22,8 +22,8 @@ use super::other_teams::hide_others;
 use super::replica_set::{self, SetVerb};
 use super::replicas::{all_replicas, own_replica};
 use super::{
-    audit, backups, burst, datasets, declare_lost, event_history, fleet, history, plans, queues, sealing,
-    upgrades,
+    audit, backups, burst, datasets, declare_lost, event_history, fleet, gateways, history, plans, queues,
+    sealing, upgrades,
 };
 use crate::api::http::call::{Call, parsed};
 use crate::api::http::respond::{self, Answered};
@@ -87,6 +87,10 @@ pub enum Verb {
     DeclareLost(String),
     /// Declare one job's attempt dead.
     DeclareJobLost(String, String),
+    /// Take a gateway's report.
+    GatewayReport(String),
+    /// Check a gateway's callers.
+    GatewayCallers(String),
     /// List waiting jobs.
     Queue,
     /// List quota trees.
@@ -164,6 +168,8 @@ pub fn route(method: &Method, path: &str) -> Option<Result<Verb, Status>> {
         ["muster", "v1", "burstpools", name, "resume"] => (Verb::BurstResume(own(name)), Method::POST),
         ["muster", "v1", "clusters", name, "revoke"] => (Verb::Revoke(own(name)), Method::POST),
         ["muster", "v1", "clusters", name, "declare-lost"] => (Verb::DeclareLost(own(name)), Method::POST),
+        ["muster", "v1", "gateways", name, "report"] => (Verb::GatewayReport(own(name)), Method::POST),
+        ["muster", "v1", "gateways", name, "callers"] => (Verb::GatewayCallers(own(name)), Method::POST),
         ["muster", "v1", "queue"] => (Verb::Queue, Method::GET),
         ["muster", "v1", "quotas"] => (Verb::Quotas, Method::GET),
         ["muster", "v1", "top"] => (Verb::Top, Method::GET),
@@ -239,6 +245,8 @@ pub async fn answer(call: &Call, verb: Verb, body: Bytes) -> Answered {
         Verb::Revoke(name) => revoke(call, MemberName::new(name)).await,
         Verb::DeclareLost(name) => declare_lost::declare_member(call, MemberName::new(name)).await,
         Verb::DeclareJobLost(namespace, name) => declare_lost::declare_job(call, &namespace, &name).await,
+        Verb::GatewayReport(name) => Box::pin(gateways::report(call, &name, &body)).await,
+        Verb::GatewayCallers(_) => Box::pin(gateways::review(call, &body)).await,
         Verb::Queue => hide_others(call, "", fleet::queue(call).await?).await,
         Verb::Quotas => queues::trees(call).await,
         Verb::Top => fleet::top(call).await,

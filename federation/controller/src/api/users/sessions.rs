@@ -231,6 +231,7 @@ fn pages(grants: &Grants, has_jobs: bool) -> Vec<String> {
         ("overview", has_jobs || may_list(CLUSTER)),
         ("fleet", may_list(CLUSTER)),
         ("jobs", has_jobs),
+        ("services", !grants.visibility("list").namespaces("services").is_empty()),
         ("queues", has_jobs || may_list(CLUSTER_QUEUE)),
         ("costs", may_anywhere("cost")),
         ("audit", may_anywhere("audit")),

@@ -7,4 +7,5 @@ pub(super) mod network_policy;
 pub(super) mod resource_claims;
 pub(super) mod secret;
 pub(super) mod service;
+pub(super) mod traffic;
 pub(super) mod volume_claim;

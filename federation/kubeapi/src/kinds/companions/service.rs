@@ -1,6 +1,6 @@
 //! `v1 Service`: travels with the jobs whose pods it selects, or that name it as their subdomain.
 //!
-//! The hub has no pod network. Each cluster gives the Service its own address, and none exposes it to the outside.
+//! The hub has no pod network. Each cluster gives the Service its own address, and only gateways expose it to the outside.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
@@ -8,6 +8,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use muster_model::{Object, Spec, Uid};
 use serde_json::{Value, json};
 
+use super::traffic::Exposure;
 use crate::field::FieldError;
 use crate::kinds::fields::at::{At, object_in, objects_in, set_default};
 use crate::kinds::fields::rules::Rules;
@@ -159,6 +160,7 @@ fn strict_rules(object: &Value, old: Option<&Value>) -> Vec<FieldError> {
         fields_of_other_types(&spec, &mut rules);
     }
     addresses(&spec, &mut rules);
+    rules.0.extend(Exposure::read(object).err());
     rules.name(&spec.field("externalName"), |name| names::dns_subdomain(name.trim_end_matches('.')));
     for field in ["externalTrafficPolicy", "internalTrafficPolicy"] {
         rules.word(&spec.field(field), &["Cluster", "Local"]);

@@ -5,6 +5,7 @@ pub(super) mod burst_pool;
 pub(super) mod burst_rules;
 pub(super) mod cluster;
 pub(super) mod dataset;
+pub(super) mod gateway;
 pub(super) mod node;
 pub(super) mod price_book;
 pub(super) mod transfer;

@@ -1,0 +1,3 @@
+//! `serving`: the figures of Services.
+
+pub mod gateway;

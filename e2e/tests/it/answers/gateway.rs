@@ -1,0 +1,24 @@
+//! The scenario of gateways: a report, a review of callers, and the list of Services.
+
+use muster_e2e::local::web;
+use serde_json::json;
+
+use super::recorder::Recorder;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn answers_about_services_keep_their_fields() {
+    let mut recorder = Recorder::start(1);
+    let pod = web::pod(env!("CARGO_BIN_EXE_bench").as_ref(), "one");
+    recorder.federation.create("/api/v1/namespaces/default/pods", &pod).await;
+    recorder.federation.create("/api/v1/namespaces/default/services", &web::service()).await;
+    recorder.wait_for_route("services", |list| list["services"][0]["ready"] == 1).await;
+    recorder.verb("services").await;
+    let stored = recorder.federation.get("/apis/muster.sh/v1alpha1/gateways/local").await.unwrap();
+    recorder
+        .post("gateways/local/report", &json!({"spec": stored["spec"], "isFirst": false, "services": {}}))
+        .await;
+    recorder
+        .post("gateways/local/callers", &json!({"callers": [{"token": "a", "service": "default/web"}]}))
+        .await;
+    recorder.finish("gateway");
+}

@@ -1,0 +1,65 @@
+//! No request fails while replicas and the hub change. `MUSTER_REQUESTS=100000` runs the full number.
+
+use muster_e2e::local::{Frozen, until};
+use nix::sys::signal::Signal;
+use serde_json::Value;
+
+use super::load::Load;
+use super::world::{OpenEcho, World};
+
+/// The largest body is longer than the part that the gateway keeps for a second try.
+const SIZES: [usize; 8] = [0, 0, 0, 0, 100, 100, 10_000, 2_000_000];
+
+/// Returns the least number of requests for each of four steps.
+fn requests_per_step() -> u64 {
+    std::env::var("MUSTER_REQUESTS").map_or(2_000, |text| text.parse::<u64>().unwrap()).div_ceil(4)
+}
+
+/// Returns the members on which replicas are placed.
+fn members(row: &Value) -> Vec<&str> {
+    row["replicas"].as_array().unwrap().iter().filter_map(|replica| replica["clusters"][0].as_str()).collect()
+}
+
+async fn wait_until_left(world: &World, member: &str) {
+    world
+        .wait_for_row(&format!("the replicas to leave {member}"), |row| !members(row).contains(&member))
+        .await;
+}
+
+/// The leader is frozen first, so that its restarted process cannot win the election.
+async fn change_leader(world: &World) {
+    let federation = &world.federation;
+    let old = federation.leader().await;
+    let _frozen = Frozen::freeze(federation, &old);
+    until("another leader", || async { (federation.leader().await != old).then_some(()) }).await;
+    assert!(federation.signal(&old, Signal::SIGKILL));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_request_fails_while_pods_and_the_leader_change() {
+    let Some(world) = World::new(3).await else { return };
+    world.start_pod("first", "onprem-berlin").await;
+    let mut open = OpenEcho::open(&world.admin).await;
+    let mut load = Load::start(&world.admin, &SIZES);
+
+    world.start_pod("second", "onprem-paris").await;
+    world.run("kubectl delete pod first --wait=false").await;
+    world.wait_for_row("one ready replica", |row| row["ready"] == 1).await;
+    world.start_pod("third", "aws-use1-spot").await;
+    assert!(open.is_alive().await, "the old replica got its signal with a request in flight");
+    drop(open);
+    wait_until_left(&world, "onprem-berlin").await;
+    load.passes("a replacement", requests_per_step()).await;
+
+    world.run("muster cluster drain onprem-paris").await;
+    wait_until_left(&world, "onprem-paris").await;
+    load.passes("a drain", requests_per_step()).await;
+
+    world.start_pod("fourth", "onprem-berlin").await;
+    world.run("muster chaos spot-notice aws-use1-spot --for 1m").await;
+    wait_until_left(&world, "aws-use1-spot").await;
+    load.passes("an announced interruption", requests_per_step()).await;
+
+    change_leader(&world).await;
+    load.passes("a change of leader", requests_per_step()).await;
+}

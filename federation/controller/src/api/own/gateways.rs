@@ -1,0 +1,148 @@
+//! The two routes of gateways: their reports, and their questions about callers (decision 0122).
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use bytes::Bytes;
+use muster_api::gateway::{
+    Caller, CallerReview, CallerVerdict, CallerVerdicts, GatewayReport, GatewaySpec, RouteTable,
+};
+use muster_api::routes;
+use muster_core::State;
+use muster_kubeapi::access::{AUDIENCES, Action};
+use muster_kubeapi::kinds::render;
+use muster_kubeapi::status::{Reason, Status};
+use muster_kubeapi::validate::names;
+use muster_model::{Command, Key, Kind, Precondition, Principal, PutMode, kinds, level};
+use serde_json::json;
+
+use super::service_routes::{self, SERVICE};
+use crate::api::access::{authn, authz};
+use crate::api::http::call::{Call, check_level, parsed};
+use crate::api::http::proxy_out;
+use crate::api::http::respond::{self, Answered};
+use crate::clock::now;
+use crate::hub::put;
+use crate::random::random_uid;
+
+/// The most gateways. Each agent with a replica dials all of them.
+const GATEWAYS_MAX: u64 = 32;
+const ADDRESS_MAX_BYTES: usize = 512;
+
+/// Takes a gateway's report, scales Deployments, and answers with the routes.
+///
+/// # Errors
+/// 400, 409 if a newer process has the name, 503 without a leader or during an upgrade.
+pub async fn report(call: &Call, name: &str, body: &Bytes) -> Answered {
+    if let Some(answered) = proxy_out::at_leader(call, body).await {
+        return answered;
+    }
+    let report: GatewayReport = parsed(body)?;
+    let state = call.newest().await?;
+    check_level(level::GATEWAYS, state.feature_level())?;
+    if let Some(command) = registration(&state, name, &report, call.user.principal())? {
+        call.commit(command).await?;
+    }
+    let mut selections = service_routes::select(&state, state.list(&Kind::new(SERVICE), None, None));
+    let is_awaited = |id: &str| report.services.get(id).is_some_and(|load| load.traffic.in_flight > 0);
+    let awaited = selections.iter_mut().filter(|selection| is_awaited(&selection.route.id)).collect();
+    service_routes::explain(call, &state, awaited).await;
+    call.api.traffic.lock().put(name, report.services);
+    let writes = call.api.traffic.lock().scale(&state, now());
+    // The next report repeats a write that fails.
+    futures::future::join_all(writes.into_iter().map(|write| call.api.hub.propose(write))).await;
+    let table = RouteTable {
+        authorities: call.api.certificates.trusted().iter().map(|der| BASE64_STANDARD.encode(der)).collect(),
+        services: selections.into_iter().map(|selection| selection.route).collect(),
+    };
+    respond::answer(&routes::REPORT_GATEWAY, &table)
+}
+
+/// Answers which callers have the right to their Services.
+///
+/// # Errors
+/// 400, 503 without a leader.
+pub async fn review(call: &Call, body: &Bytes) -> Answered {
+    let CallerReview { callers } = parsed(body)?;
+    if callers.len() > CallerReview::CALLERS_MAX {
+        return Err(Status::bad_request(format!(
+            "callers: at most {}; send several reviews",
+            CallerReview::CALLERS_MAX
+        )));
+    }
+    let state = call.newest().await?;
+    let mut verdicts = Vec::new();
+    for caller in &callers {
+        verdicts.push(match admit(call, &state, caller).await {
+            Ok(()) => CallerVerdict { code: 200, message: String::new() },
+            Err(status) => CallerVerdict { code: status.code, message: status.message },
+        });
+    }
+    respond::answer(&routes::REVIEW_CALLERS, &CallerVerdicts { verdicts })
+}
+
+async fn admit(call: &Call, state: &State, caller: &Caller) -> Result<(), Status> {
+    let api = &call.api;
+    let login = authn::by_token(api, state, &caller.token, &AUDIENCES).await;
+    let identity = login.map_err(authn::LoginError::status)?.identity;
+    let (namespace, name) = caller.service.split_once('/').unwrap_or_default();
+    let mut action = Action::new("create", SERVICE).within(namespace).named(name);
+    action.subresource = "proxy".to_owned();
+    if authz::basis(api, state, &identity, &action).is_some() {
+        return Ok(());
+    }
+    api.denials.deny(&Principal::new(identity.name.as_str()), &action);
+    Err(action.forbidden(&authz::missing(api, &identity, &action)))
+}
+
+/// Returns the write of the Gateway, unless it is stored as reported.
+fn registration(
+    state: &State,
+    name: &str,
+    report: &GatewayReport,
+    by: Principal,
+) -> Result<Option<Command>, Status> {
+    check(name, &report.spec)?;
+    let key = Key::new(kinds::GATEWAY, "", name);
+    let document = json!({"spec": report.spec});
+    let mode = match state.get(&key) {
+        Some(stored) => {
+            let spec = &render::body(stored)["spec"];
+            if *spec == document["spec"] {
+                return Ok(None);
+            }
+            // Two processes with one name must not replace each other every second.
+            if !report.is_first && spec["startedMs"].as_u64() >= Some(report.spec.started_ms) {
+                return Err(Status::new(
+                    Reason::Conflict,
+                    format!("a newer gateway has the name {name}; give each its own --name"),
+                ));
+            }
+            PutMode::Replace(Precondition {
+                revision: Some(stored.meta.revision),
+                uid: Some(stored.meta.uid),
+            })
+        }
+        None if state.count(&key.kind) >= GATEWAYS_MAX => {
+            return Err(Status::bad_request(format!(
+                "the hub has {GATEWAYS_MAX} gateways; remove one with `muster delete gateway NAME`"
+            )));
+        }
+        None => PutMode::Create { uid: random_uid() },
+    };
+    Ok(Some(Command::Put(Box::new(put(key, mode, render::document_of(&document), by)))))
+}
+
+fn check(name: &str, spec: &GatewaySpec) -> Result<(), Status> {
+    if let Some(rule) = names::dns_subdomain(name).first() {
+        return Err(Status::bad_request(format!("name: {rule}")));
+    }
+    for (field, text) in [("url", &spec.url), ("tunnel", &spec.tunnel), ("pin", &spec.pin)] {
+        if !(1..=ADDRESS_MAX_BYTES).contains(&text.len()) || !text.bytes().all(|byte| byte.is_ascii_graphic())
+        {
+            return Err(Status::bad_request(format!(
+                "spec.{field}: must be 1 to {ADDRESS_MAX_BYTES} visible ASCII characters"
+            )));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,75 @@
+//! The callers' port. A connection ends when it makes no progress, or when its request loses its right.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::server::conn::http1::Builder;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use muster_api::gateway::tunnel::HEAD_MAX_BYTES;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
+use tokio_util::either::Either;
+use tokio_util::sync::CancellationToken;
+
+use crate::proxy::Proxy;
+use crate::refusal::Refusal;
+use crate::sockets::{HANDSHAKE_TIMEOUT, accept};
+use crate::visit::Visit;
+
+const CONNECTIONS_MAX: u32 = 8192;
+/// The time for the head of the next request. Load balancers commonly keep an idle connection for 60 s.
+const HEAD_TIMEOUT: Duration = Duration::from_secs(75);
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// The time for open requests after the gateway was told to stop.
+const GOODBYE: Duration = Duration::from_secs(25);
+
+/// Serves callers until `stop`, and then lets the open requests end.
+pub async fn serve(proxy: &Arc<Proxy>, listener: TcpListener, stop: &CancellationToken) {
+    let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX as usize));
+    while let Some((stream, slot)) = stop.run_until_cancelled(accept(&listener, &slots)).await {
+        let conversation = Box::pin(converse(Arc::clone(proxy), stream, stop.child_token()));
+        tokio::spawn(async move {
+            if let Err(error) = conversation.await {
+                tracing::debug!(%error, "connection ended");
+            }
+            drop(slot);
+        });
+    }
+    drop(listener);
+    let _too_slow = timeout(GOODBYE, slots.acquire_many(CONNECTIONS_MAX)).await;
+}
+
+async fn converse(proxy: Arc<Proxy>, stream: TcpStream, stop: CancellationToken) -> anyhow::Result<()> {
+    let visit = Visit::new(stream.peer_addr()?.ip());
+    let stream = match proxy.config.tls.clone() {
+        Some(tls) => Either::Left(timeout(HANDSHAKE_TIMEOUT, TlsAcceptor::from(tls).accept(stream)).await??),
+        None => Either::Right(stream),
+    };
+    let service = service_fn(|request| {
+        let proxy = Arc::clone(&proxy);
+        let visit = Arc::clone(&visit);
+        async move {
+            visit.note_progress();
+            Ok::<_, Infallible>(proxy.answer(request, &visit).await.unwrap_or_else(Refusal::into_response))
+        }
+    });
+    let mut builder = Builder::new();
+    builder.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).max_buf_size(HEAD_MAX_BYTES);
+    let mut connection = std::pin::pin!(builder.serve_connection(TokioIo::new(stream), service));
+    let mut checks = tokio::time::interval(CHECK_INTERVAL);
+    loop {
+        tokio::select! {
+            ended = &mut connection => return Ok(ended?),
+            _ = checks.tick() => {}
+        }
+        anyhow::ensure!(visit.idle_for() < proxy.config.idle_timeout, "no progress");
+        anyhow::ensure!(visit.admission().is_none_or(|open| proxy.upholds(&open)), "the right has ended");
+        if stop.is_cancelled() {
+            connection.as_mut().graceful_shutdown();
+        }
+    }
+}

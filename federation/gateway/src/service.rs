@@ -1,0 +1,134 @@
+//! One Service: its route, its requests in flight, and its counters.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use http::StatusCode;
+use muster_api::gateway::{ReplicaRoute, ServiceLoad, ServiceRoute, tunnel};
+use parking_lot::Mutex;
+
+use crate::balancer::{Balancer, Candidate};
+
+/// The most requests in flight, so that one Service cannot fill a tunnel.
+pub const IN_FLIGHT_MAX: u32 = tunnel::STREAMS_MAX / 4;
+/// The time over which the rate is averaged.
+const RATE_WINDOW: Duration = Duration::from_secs(10);
+
+/// A Service. Clones share it.
+#[derive(Clone, Default)]
+pub struct Service(Arc<Mutex<State>>);
+
+#[derive(Default)]
+struct State {
+    route: Arc<ServiceRoute>,
+    balancer: Balancer,
+    load: ServiceLoad,
+    /// The number of answers at earlier reports.
+    earlier: VecDeque<(Instant, u64)>,
+}
+
+/// One request, which counts as in flight until this is dropped.
+pub struct Flight {
+    service: Service,
+    replica: Option<String>,
+}
+
+impl Service {
+    pub fn route(&self) -> Arc<ServiceRoute> {
+        Arc::clone(&self.0.lock().route)
+    }
+
+    pub fn set_route(&self, route: ServiceRoute) {
+        let mut state = self.0.lock();
+        if state.route.weights != route.weights {
+            state.balancer = Balancer::default();
+        }
+        state.route = Arc::new(route);
+    }
+
+    /// Counts a new request; `None` at the limit.
+    pub fn begin(&self) -> Option<Flight> {
+        let traffic = &mut self.0.lock().load.traffic;
+        if traffic.in_flight >= IN_FLIGHT_MAX {
+            return None;
+        }
+        traffic.in_flight += 1;
+        Some(Flight { service: self.clone(), replica: None })
+    }
+
+    pub fn count_answer(&self, status: StatusCode) {
+        let traffic = &mut self.0.lock().load.traffic;
+        traffic.requests += 1;
+        traffic.failed += u64::from(status.is_server_error());
+    }
+
+    /// Returns the load for a report; `None` before the first request.
+    pub fn load(&self, now: Instant) -> Option<ServiceLoad> {
+        let mut state = self.0.lock();
+        let mut load = state.load.clone();
+        let traffic = &mut load.traffic;
+        state.earlier.retain(|(at, _)| now - *at <= RATE_WINDOW);
+        if let Some((at, requests)) = state.earlier.front() {
+            traffic.per_second = (traffic.requests - requests) as f64 / (now - *at).as_secs_f64().max(1.0);
+        }
+        state.earlier.push_back((now, traffic.requests));
+        (traffic.requests > 0 || traffic.in_flight > 0).then_some(load)
+    }
+}
+
+impl Flight {
+    /// Moves the request to the best of the usable replicas.
+    pub fn assign(&mut self, is_usable: impl Fn(&ReplicaRoute) -> bool) -> Option<ReplicaRoute> {
+        let State { route, balancer, load, .. } = &mut *self.service.0.lock();
+        release(&mut load.replicas, self.replica.take());
+        let usable: Vec<&ReplicaRoute> = route.replicas.iter().filter(|replica| is_usable(replica)).collect();
+        let in_flight = |name: &str| load.replicas.get(name).copied().unwrap_or(0);
+        let candidates: Vec<Candidate<'_>> = usable
+            .iter()
+            .map(|replica| Candidate { deployment: &replica.deployment, in_flight: in_flight(&replica.name) })
+            .collect();
+        let chosen = usable[balancer.choose(&candidates, &route.weights)?];
+        *load.replicas.entry(chosen.name.clone()).or_default() += 1;
+        self.replica = Some(chosen.name.clone());
+        Some(chosen.clone())
+    }
+}
+
+impl Drop for Flight {
+    fn drop(&mut self) {
+        let load = &mut self.service.0.lock().load;
+        load.traffic.in_flight -= 1;
+        release(&mut load.replicas, self.replica.take());
+    }
+}
+
+fn release(in_flight: &mut BTreeMap<String, u32>, replica: Option<String>) {
+    if let Some(name) = replica
+        && let Some(count @ 2..) = in_flight.remove(&name)
+    {
+        in_flight.insert(name, count - 1);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn requests_count_until_they_end_and_have_a_limit() {
+        let service = Service::default();
+        let replicas =
+            ["a", "b"].map(|name| ReplicaRoute { name: name.to_owned(), ..ReplicaRoute::default() });
+        service.set_route(ServiceRoute { replicas: replicas.into(), ..ServiceRoute::default() });
+        let mut flights: Vec<Flight> = (0..=IN_FLIGHT_MAX).filter_map(|_| service.begin()).collect();
+        for flight in &mut flights {
+            flight.assign(|_| true).unwrap();
+        }
+        let counts = || service.load(Instant::now()).unwrap().replicas.into_values().collect::<Vec<_>>();
+        assert_eq!(counts(), [IN_FLIGHT_MAX / 2; 2]);
+        flights.truncate(1);
+        flights[0].assign(|_| true).unwrap();
+        assert_eq!(counts(), [1]);
+    }
+}

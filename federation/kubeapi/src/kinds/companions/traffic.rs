@@ -1,0 +1,126 @@
+//! The annotations that gateways follow: a Service's access and weights, and the limits of a Deployment's autoscaling.
+
+use std::collections::BTreeMap;
+
+use muster_model::{DurationMs, Object};
+use serde_json::Value;
+
+use crate::field::FieldError;
+use crate::kinds::fields::at::At;
+use crate::kinds::fields::scalar::parse_duration;
+use crate::kinds::stored::render;
+
+const PUBLIC: &str = "muster.sh/public";
+const WEIGHTS: &str = "muster.sh/weights";
+const MIN_REPLICAS: &str = "muster.sh/min-replicas";
+const MAX_REPLICAS: &str = "muster.sh/max-replicas";
+const TARGET_REQUESTS: &str = "muster.sh/target-requests";
+const SCALE_DOWN_DELAY: &str = "muster.sh/scale-down-delay";
+
+const TARGET_DEFAULT: u32 = 10;
+const DELAY_DEFAULT: DurationMs = DurationMs::from_secs(300);
+
+/// The way in which gateways offer a Service.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Exposure {
+    /// Whether callers need no token.
+    pub is_public: bool,
+    /// The shares of the traffic, by Deployment.
+    pub weights: BTreeMap<String, u32>,
+}
+
+/// The limits within which a Deployment follows its requests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Autoscaling {
+    /// At least 1.
+    pub min: u32,
+    /// At least `min`.
+    pub max: u32,
+    /// The wanted requests in flight per replica; at least 1.
+    pub target: u32,
+    /// The time for which fewer replicas must have been enough before any is removed.
+    pub down_delay: DurationMs,
+}
+
+impl Exposure {
+    /// Reads a stored Service. One with wrong annotations is private.
+    pub fn of(service: &Object) -> Exposure {
+        Exposure::read(&with_metadata(service)).unwrap_or_default()
+    }
+
+    pub(super) fn read(service: &Value) -> Result<Exposure, FieldError> {
+        let root = At::root(service, "");
+        let public = root.metadata("annotations", PUBLIC);
+        if !["", "true", "false"].contains(&public.text()) {
+            return Err(public.invalid(r#"must be "true" or "false""#));
+        }
+        let given = root.metadata("annotations", WEIGHTS);
+        let rule = r#"must map Deployments to whole numbers, such as {"stable": 90, "canary": 10}"#;
+        let weights =
+            serde_json::from_str(given.some_text().unwrap_or("{}")).map_err(|_| given.invalid(rule))?;
+        Ok(Exposure { is_public: public.text() == "true", weights })
+    }
+}
+
+impl Autoscaling {
+    /// Reads a stored Deployment. One with wrong annotations is not scaled.
+    pub fn of(deployment: &Object) -> Option<Autoscaling> {
+        Autoscaling::read(&with_metadata(deployment)).ok()?
+    }
+
+    /// Reads a Deployment's manifest; `None` if it asks for no autoscaling.
+    ///
+    /// # Errors
+    /// The first wrong annotation.
+    pub fn read(deployment: &Value) -> Result<Option<Autoscaling>, FieldError> {
+        let root = At::root(deployment, "");
+        let annotation = |name: &'static str| root.metadata("annotations", name);
+        if !annotation(MIN_REPLICAS).is_set() && !annotation(MAX_REPLICAS).is_set() {
+            return Ok(None);
+        }
+        let min = at_least(1, &annotation(MIN_REPLICAS))?;
+        let max = at_least(min, &annotation(MAX_REPLICAS))?;
+        let target = annotation(TARGET_REQUESTS);
+        let target = if target.is_set() { at_least(1, &target)? } else { TARGET_DEFAULT };
+        let delay = annotation(SCALE_DOWN_DELAY);
+        let down_delay = match delay.some_text() {
+            Some(text) => {
+                parse_duration(text).map_err(|_| delay.invalid("must be a duration, such as 5m"))?
+            }
+            None => DELAY_DEFAULT,
+        };
+        Ok(Some(Autoscaling { min, max, target, down_delay }))
+    }
+}
+
+fn at_least(least: u32, at: &At<'_>) -> Result<u32, FieldError> {
+    let number = at.text().parse().ok().filter(|number| *number >= least);
+    number.ok_or_else(|| at.invalid(format!("must be a whole number of at least {least}")))
+}
+
+/// Returns a manifest with only the object's labels and annotations.
+fn with_metadata(object: &Object) -> Value {
+    let text = object.document.metadata_text(&object.key.name, &object.meta.uid.to_string());
+    serde_json::json!({"metadata": render::tree(&text)})
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_wrong_limit_of_autoscaling_is_named() {
+        for (annotations, wrong) in [
+            (json!({MIN_REPLICAS: "0", MAX_REPLICAS: "2"}), MIN_REPLICAS),
+            (json!({MIN_REPLICAS: "3", MAX_REPLICAS: "2"}), MAX_REPLICAS),
+            (json!({MIN_REPLICAS: "1"}), MAX_REPLICAS),
+            (json!({MIN_REPLICAS: "1", MAX_REPLICAS: "2", TARGET_REQUESTS: "0"}), TARGET_REQUESTS),
+            (json!({MIN_REPLICAS: "1", MAX_REPLICAS: "2", SCALE_DOWN_DELAY: "soon"}), SCALE_DOWN_DELAY),
+        ] {
+            let error = Autoscaling::read(&json!({"metadata": {"annotations": annotations}})).unwrap_err();
+            assert!(error.to_string().contains(wrong), "{error}");
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! HTTP/1.1 connections to pods, through the backend's port forwarding.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use futures::{SinkExt, StreamExt};
+use http::{Request, Response};
+use hyper::body::Incoming;
+use hyper::client::conn::http1::{Builder, SendRequest};
+use hyper_util::rt::TokioIo;
+use muster_api::gateway::tunnel::HEAD_MAX_BYTES;
+use parking_lot::Mutex;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_stream::wrappers::ReceiverStream;
+use tokio_util::io::{CopyToBytes, SinkWriter, StreamReader};
+use tokio_util::sync::PollSender;
+
+use crate::backend::{Backend, Exec, ExecInput, ExecOutput, PodId};
+
+/// A request that crosses the server's close of an idle connection cannot be repeated. Common servers wait 2 s or longer,
+/// so the agent closes first.
+const IDLE_MAX: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// A pod and its declared port.
+pub(super) type Address = (PodId, u16);
+
+/// The idle connections, the newest last.
+pub(super) struct Connections {
+    backend: Arc<dyn Backend>,
+    idle: Mutex<BTreeMap<Address, Vec<Idle>>>,
+}
+
+struct Idle {
+    sender: SendRequest<Incoming>,
+    since: Instant,
+}
+
+/// A request without an answer.
+pub(super) enum Miss {
+    /// The pod has received no byte, for this reason.
+    NotDelivered(String),
+    /// The pod may have acted on the request.
+    Unknown(hyper::Error),
+}
+
+impl Connections {
+    pub(super) fn new(backend: Arc<dyn Backend>) -> Connections {
+        Connections { backend, idle: Mutex::default() }
+    }
+
+    pub(super) fn close_old(&self) {
+        self.idle.lock().retain(|_, idle| {
+            idle.retain(|idle| idle.since.elapsed() < IDLE_MAX);
+            !idle.is_empty()
+        });
+    }
+
+    /// Sends a request, and keeps the connection for another once the answer has been read.
+    pub(super) async fn send(
+        self: Arc<Self>,
+        address: Address,
+        request: Request<Incoming>,
+    ) -> Result<Response<Incoming>, Miss> {
+        let mut sender = match self.take_idle(&address) {
+            Some(sender) => sender,
+            None => Box::pin(self.connect(&address))
+                .await
+                .map_err(|error| Miss::NotDelivered(error.to_string()))?,
+        };
+        let response =
+            sender.try_send_request(request).await.map_err(|mut error| match error.take_message() {
+                Some(_) => Miss::NotDelivered("it has closed the connection".to_owned()),
+                None => Miss::Unknown(error.into_error()),
+            })?;
+        // The server's idle time starts with its last write, which may be long before a slow caller has read it.
+        let since = Instant::now();
+        tokio::spawn(async move {
+            if sender.ready().await.is_ok() {
+                self.idle.lock().entry(address).or_default().push(Idle { sender, since });
+            }
+        });
+        Ok(response)
+    }
+
+    fn take_idle(&self, address: &Address) -> Option<SendRequest<Incoming>> {
+        let mut all = self.idle.lock();
+        let idle = all.get_mut(address)?;
+        let usable = std::iter::from_fn(|| idle.pop())
+            .find(|idle| idle.since.elapsed() < IDLE_MAX && idle.sender.is_ready());
+        usable.map(|idle| idle.sender)
+    }
+
+    async fn connect(&self, address: &Address) -> anyhow::Result<SendRequest<Incoming>> {
+        let (pod, port) = address.clone();
+        let opened = tokio::time::timeout(CONNECT_TIMEOUT, self.backend.forward(pod, port)).await;
+        let exec = opened.map_err(|_| anyhow::anyhow!("its port {port} accepts no connection"))??;
+        let (mut sender, connection) =
+            Builder::new().max_buf_size(HEAD_MAX_BYTES).handshake(TokioIo::new(stream_of(exec))).await?;
+        tokio::spawn(connection);
+        sender.ready().await?;
+        Ok(sender)
+    }
+}
+
+fn stream_of(exec: Exec) -> impl AsyncRead + AsyncWrite + Send + Unpin {
+    let output = ReceiverStream::new(exec.output).map(|part| match part {
+        ExecOutput::Stdout(bytes) => Ok(bytes),
+        ExecOutput::Failed(reason) => Err(io::Error::other(reason)),
+        ExecOutput::Stderr(_) | ExecOutput::Exited(_) => Ok(Bytes::new()),
+    });
+    let input = PollSender::new(exec.input)
+        .sink_map_err(|_| io::Error::from(io::ErrorKind::BrokenPipe))
+        .with(|bytes: Bytes| std::future::ready(io::Result::Ok(ExecInput::Stdin(bytes))));
+    tokio::io::join(StreamReader::new(output), SinkWriter::new(CopyToBytes::new(input)))
+}
