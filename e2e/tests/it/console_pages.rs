@@ -30,3 +30,8 @@ fn many_jobs_and_members_stay_usable() {
 fn bad_input_does_no_harm() {
     run("bad_input");
 }
+
+#[test]
+fn services_show_replicas_traffic_and_cost() {
+    run("services");
+}

@@ -5,6 +5,7 @@ export const PAGES = {
   overview: '#/overview',
   fleet: '#/fleet',
   jobs: '#/jobs',
+  services: '#/services',
   queues: '#/queues',
   costs: '#/costs',
   audit: '#/audit',

@@ -12,6 +12,7 @@ import { Job } from '../pages/job.js';
 import { Jobs } from '../pages/jobs.js';
 import { Overview } from '../pages/overview.js';
 import { Queues } from '../pages/queues.js';
+import { Service, Services } from '../pages/services.js';
 import { Submit } from '../pages/submit.js';
 import { Empty, Heading } from '../parts/layout.js';
 
@@ -20,6 +21,7 @@ export const PAGES = [
   { name: 'overview', key: 'o', view: Overview, icon: 'M2 2h5v7H2zM9.5 2H14v4H9.5zM2 11.5h5V14H2zM9.5 8.5H14V14H9.5z' },
   { name: 'fleet', key: 'f', view: Fleet, icon: 'M2 2.5h12V7H2zM2 9h12v4.5H2zM4.5 4.75h1M4.5 11.25h1' },
   { name: 'jobs', key: 'j', view: Jobs, icon: 'M2 2.5h12v11H2zM5 6l2 2-2 2M9 10h2' },
+  { name: 'services', key: 's', view: Services, icon: 'M1.5 8h12.5M6 8l3-4.5h5M6 8l3 4.5h5' },
   { name: 'queues', key: 'q', view: Queues, icon: 'M2 3.5h12M2 8h8.5M2 12.5h5' },
   { name: 'costs', key: 'c', view: Costs, icon: 'M2 14h12M4 11.5V8M8 11.5v-9M12 11.5v-6' },
   { name: 'audit', key: 'a', view: Audit, icon: 'M3.5 2h9v12h-9zM6 5.5h4M6 8h4M6 10.5h2' },
@@ -36,6 +38,7 @@ export function pageAt({ parts, query, path }) {
     const object = { kind: query.kind ?? '', namespace: group, name };
     return html`<${Job} key=${path + object.kind} object=${object} query=${query} />`;
   }
+  if (page === 'services' && name) return html`<${Service} key=${path} namespace=${group} name=${name} />`;
   const detail = page === 'fleet' && name ? FLEET_VIEWS.get(group) : undefined;
   const view = group ? detail : PAGES.find((entry) => entry.name === page)?.view;
   if (view) return html`<${view} key=${path} name=${name} query=${query} />`;

@@ -59,6 +59,7 @@ export const templates = route('TEMPLATES', '/muster/v1/namespaces/{namespace}/t
 export const manifestReviews = route('REVIEW_MANIFEST', '/muster/v1/namespaces/{namespace}/manifestreviews');
 export const placementReviews = route('REVIEW_PLACEMENT', '/apis/muster.sh/v1alpha1/namespaces/{namespace}/placementreviews');
 
+export const services = view('SERVICES', '/muster/v1/services');
 export const quotas = view('QUOTAS', '/muster/v1/quotas');
 export const queue = view('QUEUE', '/muster/v1/queue');
 export const cost = view('COST', '/muster/v1/cost');
