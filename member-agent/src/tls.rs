@@ -270,6 +270,19 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_gateway_is_known_only_by_its_pin() {
+        // The hash of "abc".
+        let pin = "sha256:ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad".to_owned();
+        let verifier =
+            HubVerifier { trust: Trust::Gateway(pin), times: Times::Checked, provider: provider() };
+        let name = ServerName::try_from("muster-gateway").unwrap();
+        let pinned = CertificateDer::from(&b"abc"[..]);
+        let other = CertificateDer::from(&b"abd"[..]);
+        assert!(verifier.verify_server_cert(&pinned, &[], &name, &[], UnixTime::now()).is_ok());
+        assert!(verifier.verify_server_cert(&other, &[pinned], &name, &[], UnixTime::now()).is_err());
+    }
+
+    #[test]
     fn a_pin_is_sha256_in_hexadecimal() {
         assert_eq!(parse_pin(&format!("sha256:{}", "0a".repeat(32))), Some([10; 32]));
         for text in [
