@@ -97,6 +97,15 @@ pub fn pod(bench: &Path, name: &str) -> Value {
     json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": {"app": "web"}}, "spec": spec})
 }
 
+/// Returns the Deployment `web` with one replica like this Pod.
+pub fn deployment(pod: &Value) -> Value {
+    let labels = &pod["metadata"]["labels"];
+    let mut template = json!({"metadata": {"labels": labels}, "spec": pod["spec"]});
+    template["spec"]["restartPolicy"] = json!("Always");
+    let spec = json!({"selector": {"matchLabels": labels}, "template": template});
+    json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": spec})
+}
+
 /// Serves on the port `PORT`. SIGTERM ends it at once, so its open requests survive only if the agent waits for them.
 #[tokio::main(flavor = "current_thread")]
 pub async fn serve() -> anyhow::Result<()> {

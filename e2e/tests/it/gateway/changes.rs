@@ -2,10 +2,10 @@
 
 use muster_e2e::local::{Frozen, until};
 use nix::sys::signal::Signal;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::load::Load;
-use super::world::{OpenEcho, World};
+use super::world::{OpenEcho, World, deployment};
 
 /// The largest body is longer than the part that the gateway keeps for a second try.
 const SIZES: [usize; 8] = [0, 0, 0, 0, 100, 100, 10_000, 2_000_000];
@@ -62,4 +62,49 @@ async fn no_request_fails_while_pods_and_the_leader_change() {
 
     change_leader(&world).await;
     load.passes("a change of leader", requests_per_step()).await;
+}
+
+/// With a single replica, each step needs the replacement to start before the old replica stops.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_request_fails_while_a_deployment_and_the_leader_change() {
+    let Some(world) = World::new(3).await else { return };
+    world.apply(&deployment("old")).await;
+    world.admin.wait_for("200 old").await;
+    let mut load = Load::start(&world.admin, &SIZES);
+
+    world.apply(&deployment("new")).await;
+    world.run("kubectl rollout status deployment/web").await;
+    world.admin.wait_for("200 new").await;
+    load.passes("a rollout", requests_per_step()).await;
+
+    for command in ["muster cluster drain", "muster chaos spot-notice --for 2m"] {
+        let row = world.wait_for_row("one replica", |row| members(row).len() == 1).await;
+        let member = members(&row)[0];
+        world.run(&format!("{command} {member}")).await;
+        wait_until_left(&world, member).await;
+        load.passes(command, requests_per_step()).await;
+    }
+
+    change_leader(&world).await;
+    load.passes("a change of leader", requests_per_step()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deployment_follows_its_requests_in_flight() {
+    let Some(world) = World::new(1).await else { return };
+    let mut scaled = deployment("web");
+    scaled["metadata"]["annotations"] = json!({
+        "muster.sh/min-replicas": "1",
+        "muster.sh/max-replicas": "3",
+        "muster.sh/target-requests": "2",
+        "muster.sh/scale-down-delay": "1s",
+    });
+    world.apply(&scaled).await;
+    world.admin.wait_for("200").await;
+    let open = futures::future::join_all((0..20).map(|_| OpenEcho::open(&world.admin))).await;
+    world.wait_for_row("the maximum", |row| row["ready"] == 3).await;
+    let mut load = Load::start(&world.admin, &[0]);
+    drop(open);
+    world.wait_for_row("the minimum", |row| members(row).len() == 1).await;
+    load.passes("scaling down", 10).await;
 }

@@ -32,6 +32,15 @@ pub fn pod(name: &str) -> Value {
     web::pod(Path::new(env!("CARGO_BIN_EXE_bench")), name)
 }
 
+/// Returns a Deployment whose replicas give this answer. Their members choose their ports.
+pub fn deployment(answer: &str) -> Value {
+    let mut pod = pod(answer);
+    let container = &mut pod["spec"]["containers"][0];
+    container["env"] = json!([{"name": "ANSWER", "value": answer}]);
+    container["readinessProbe"] = json!({"httpGet": {"port": "http"}, "periodSeconds": 1});
+    web::deployment(&pod)
+}
+
 impl World {
     pub async fn new(controllers: u8) -> Option<World> {
         let args = vec![format!("--controllers={controllers}")];

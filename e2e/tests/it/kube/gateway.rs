@@ -1,35 +1,34 @@
-//! A small HTTP server under a kubelet, reached through the gateway while it is replaced.
+//! A small HTTP server under a kubelet, reached through the gateway during a rollout.
 
+use muster_e2e::local::until_within;
 use muster_e2e::local::web::{self, Caller};
 use serde_json::{Value, json};
 
-use super::{IMAGE, World};
+use super::{IMAGE, PATIENCE, World};
 use crate::gateway::load::Load;
 
 pub(super) async fn all(world: &World) {
     let kubectl = &world.kubectl;
     let caller = Caller::admin(&world.federation, "team/web");
     kubectl.ok_with("apply -f -", web::service()).await;
-    kubectl.ok_with("apply -f -", pod("one")).await;
-    kubectl.ok("wait --for=condition=Ready pod/one --timeout=90s").await;
+    kubectl.ok_with("apply -f -", web::deployment(&template("one"))).await;
+    kubectl.ok("rollout status deployment/web --timeout=90s").await;
     caller.wait_for("200 one").await;
     let mut load = Load::start(&caller, &[0, 0]);
-    kubectl.ok_with("apply -f -", pod("two")).await;
-    kubectl.ok("wait --for=condition=Ready pod/two --timeout=90s").await;
-    kubectl.ok("delete pod one --timeout=60s").await;
-    load.passes("a replacement", 50).await;
+    kubectl.ok_with("apply -f -", web::deployment(&template("two"))).await;
+    kubectl.ok("rollout status deployment/web --timeout=90s").await;
+    wait_for_pods(world, 1).await;
+    load.passes("a rollout", 50).await;
     assert_eq!(caller.ask("/", None).await, "200 two\n");
     drop(load);
-    kubectl.ok("delete pod two --timeout=60s").await;
+    kubectl.ok("delete deployment web").await;
+    wait_for_pods(world, 0).await;
 }
 
-fn pod(name: &str) -> Value {
-    let mut pod = template(name);
-    pod["apiVersion"] = json!("v1");
-    pod["kind"] = json!("Pod");
-    pod["metadata"]["name"] = json!(name);
-    pod["spec"]["restartPolicy"] = json!("Never");
-    pod
+async fn wait_for_pods(world: &World, count: usize) {
+    let look =
+        || async { (world.kubectl.ok("get pods -o name").await.lines().count() == count).then_some(()) };
+    until_within(PATIENCE, "the old replica to end", look).await;
 }
 
 fn template(answer: &str) -> Value {
