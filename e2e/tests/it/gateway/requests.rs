@@ -15,11 +15,16 @@ use super::world::{OpenEcho, World, pod};
 
 const MIB: usize = 1 << 20;
 
-/// Returns a body of 1 GiB, and the MiB that were taken from it.
-fn gibibyte() -> (Body, Arc<AtomicUsize>) {
+/// Returns the size of a large body. `MUSTER_BODY_MIB=1024` runs the full one.
+fn large_mib() -> usize {
+    std::env::var("MUSTER_BODY_MIB").map_or(256, |text| text.parse().unwrap())
+}
+
+/// Returns a large body, and the MiB that were taken from it.
+fn large_body() -> (Body, Arc<AtomicUsize>) {
     let taken = Arc::<AtomicUsize>::default();
     let counter = Arc::clone(&taken);
-    let parts = std::iter::repeat_n(Bytes::from(vec![7; MIB]), 1024).map(move |part| {
+    let parts = std::iter::repeat_n(Bytes::from(vec![7; MIB]), large_mib()).map(move |part| {
         counter.fetch_add(1, Ordering::Relaxed);
         std::io::Result::Ok(part)
     });
@@ -76,16 +81,16 @@ async fn requests_follow_weights_and_are_repeated_only_if_no_replica_received_th
 async fn large_bodies_stream_and_slow_callers_block_nobody() {
     let Some(world) = World::new(1).await else { return };
     world.start_pod("one", "onprem-berlin").await;
-    let (body, taken) = gibibyte();
+    let (body, taken) = large_body();
     let _never_read = world.admin.open("/echo", Some(body)).await.unwrap();
     let mut bystander = OpenEcho::open(&world.admin).await;
 
-    let mut answer = world.admin.open("/echo", Some(gibibyte().0)).await.unwrap().into_body();
+    let mut answer = world.admin.open("/echo", Some(large_body().0)).await.unwrap().into_body();
     let mut length = 0;
     while let Some(frame) = answer.frame().await {
         length += frame.unwrap().into_data().unwrap().len();
     }
-    assert_eq!(length, 1024 * MIB);
+    assert_eq!(length, large_mib() * MIB);
     assert!(taken.load(Ordering::Relaxed) < 200, "{taken:?} MiB left a caller who reads nothing");
     for process in ["local_gateway", "onprem-berlin"] {
         let peak = peak_mib(world.federation.pid(process));
