@@ -1,5 +1,7 @@
 // Generated from the API's OpenAPI document by `UPDATE_EXPECT=1 cargo test -p muster-console`.
 export type ActionList = { actions: Array<OfferedAction> };
+export type AliasMove = { action: string; alias: string; from: number | null; time: string; to: number | null; user: string };
+export type AliasRequest = { expected?: number | null; rollback?: boolean; version?: number | null };
 export type Alternative = { change: string; cluster: string; estimate: Estimate };
 export type ApiRequest = { body: unknown; contentType: string; method: string; path: string };
 export type Approval = { expiresAt: string; gameDay: string; planHash: string };
@@ -89,6 +91,7 @@ export type JoinTokenRequest = { name: string; ttlSeconds?: number | null };
 export type Laggard = { kind: string; name: string; reason: string };
 export type Ledger = { hash: string; missing: Array<Gap>; sequence: number };
 export type Lender = { amount: string; kind: string; name: string };
+export type LineageDataset = { digest: string; name: string; version: string };
 export type Login = { certificate?: string | null; certificateAuthority: string; disabled: boolean; groups: Array<string>; token?: string | null; user: string };
 export type LoginCode = { code: string; expiresAt: string };
 export type LoginRequest = { code: string };
@@ -99,6 +102,12 @@ export type MemberCondition = { kind: string; message: string; since: string | n
 export type MemberDetail = { agentVersion: string; backend: string; conditions: Array<MemberCondition>; fragmented: number; gpus: GpuCounts; hourly: string; jobs: number; labels: { [key: string]: string }; models: Array<FleetModel>; name: string; nodeList: Array<FleetNode>; nodes: number; pool: string | null; priceClass: string; provider: string; region: string; simulated: boolean; status: string; zone: string | null };
 export type MemberUsage = { cordoned: boolean; gpus: Array<GpuUsage>; hourly: string; jobs: number; location: string; name: string; outOfContact: string | null; priceClass: string; ready: boolean; states: GpuCounts | null; status: string };
 export type MissingPacks = { packs: { [key: string]: SignedUrl | null } };
+export type ModelAlias = { name: string; previous: number | null; version: number };
+export type ModelDetail = { aliases: Array<ModelAlias>; history: Array<AliasMove>; name: string; namespace: string; versions: Array<ModelVersion> };
+export type ModelLineage = { cluster: string; datasets: Array<LineageDataset>; images: Array<string>; job: string; kind: string; run: string; user: string | null; workdir: string | null };
+export type ModelList = { items: Array<ModelSummary> };
+export type ModelSummary = { aliases: Array<ModelAlias>; latest: number | null; name: string; namespace: string; registered: string | null; versions: number };
+export type ModelVersion = { aliases: Array<string>; bytes: number; dataset: string; digest: string; lineage: ModelLineage | null; metrics: { [key: string]: string }; registered: string; registeredBy: string; url: string | null; usedBy: Array<string>; version: number };
 export type MoveReplica = { force?: boolean; to: ReplicaAddresses };
 export type MovedJob = { from: string | null; job: string; to: string | null };
 export type ObjectRef = { kind: string; name: string; namespace: string };
@@ -129,6 +138,7 @@ export type Queue = { jobs: Array<WaitingJob>; reserved: Array<WaitingJob>; wait
 export type Quota = { borrowed: string; borrowedSince: string | null; flavor: string; lenders: Array<Lender>; lent: string; max: string; own: string; resource: string; used: string };
 export type QuotaNode = { admitted: number | null; depth: number; kind: string; name: string; parent: string | null; pending: number | null; problem: string | null; quotas: Array<Quota>; share: number; status: string; weight: string };
 export type QuotaTrees = { items: Array<QuotaNode> };
+export type RegisterRequest = { allowedRegions?: Array<string>; metrics?: { [key: string]: string }; run?: string | null; tree: string };
 export type Rejection = { fix: string; reason: string };
 export type RemoveReplica = { force?: boolean };
 export type RenewRequest = { request: string };
@@ -236,6 +246,7 @@ export type Routes = {
   CREATE_JOIN_TOKEN: { method: "POST"; path: "/muster/v1/jointokens"; query: Record<string, never>; request: JoinTokenRequest; answer: JoinToken };
   RENEW_CERTIFICATE: { method: "POST"; path: "/muster/v1/kubeconfig"; query: Record<string, never>; request: RenewRequest; answer: Login };
   CREATE_LOGIN_CODE: { method: "POST"; path: "/muster/v1/logincodes"; query: Record<string, never>; request: Empty; answer: LoginCode };
+  MODELS: { method: "GET"; path: "/muster/v1/models"; query: { namespace?: string | null }; request: undefined; answer: ModelList };
   PREFETCH_DATASET: { method: "POST"; path: "/muster/v1/namespaces/{namespace}/datasets/{name}/prefetch"; query: Record<string, never>; request: PrefetchRequest; answer: Success };
   IMPORT_BUCKET: { method: "POST"; path: "/muster/v1/namespaces/{namespace}/imports"; query: Record<string, never>; request: ImportRequest; answer: Import };
   JOB: { method: "GET"; path: "/muster/v1/namespaces/{namespace}/jobs/{name}"; query: { kind?: string | null }; request: undefined; answer: JobDetail };
@@ -245,6 +256,11 @@ export type Routes = {
   JOB_USE: { method: "GET"; path: "/muster/v1/namespaces/{namespace}/jobs/{name}/use"; query: { kind?: string | null }; request: undefined; answer: JobUseDetail };
   EXPLAIN_JOB: { method: "GET"; path: "/muster/v1/namespaces/{namespace}/jobs/{name}/why"; query: { kind?: string | null }; request: undefined; answer: Explanation };
   REVIEW_MANIFEST: { method: "POST"; path: "/muster/v1/namespaces/{namespace}/manifestreviews"; query: Record<string, never>; request: ManifestRequest; answer: ManifestReview };
+  DELETE_MODEL: { method: "DELETE"; path: "/muster/v1/namespaces/{namespace}/models/{name}"; query: Record<string, never>; request: undefined; answer: Success };
+  MODEL: { method: "GET"; path: "/muster/v1/namespaces/{namespace}/models/{name}"; query: Record<string, never>; request: undefined; answer: ModelDetail };
+  MOVE_ALIAS: { method: "POST"; path: "/muster/v1/namespaces/{namespace}/models/{name}/aliases/{alias}"; query: Record<string, never>; request: AliasRequest; answer: ModelDetail };
+  REGISTER_MODEL: { method: "POST"; path: "/muster/v1/namespaces/{namespace}/models/{name}/versions"; query: Record<string, never>; request: RegisterRequest; answer: ModelVersion };
+  DELETE_MODEL_VERSION: { method: "DELETE"; path: "/muster/v1/namespaces/{namespace}/models/{name}/versions/{version}"; query: Record<string, never>; request: undefined; answer: Success };
   TEMPLATES: { method: "GET"; path: "/muster/v1/namespaces/{namespace}/templates"; query: Record<string, never>; request: undefined; answer: TemplateList };
   REMOVE_TREE: { method: "DELETE"; path: "/muster/v1/namespaces/{namespace}/trees/{name}"; query: Record<string, never>; request: undefined; answer: Success };
   TREE: { method: "GET"; path: "/muster/v1/namespaces/{namespace}/trees/{name}"; query: Record<string, never>; request: undefined; answer: StoredTree };

@@ -415,7 +415,11 @@ fn spec(
         Gang { rank, size, hosts, ports: Vec::new() }
     });
     let namespace = &start.attempt.job.namespace;
-    let data = start.attempt.data.iter().map(|data| folder.pod_data(namespace, data));
+    let data = start.attempt.data.iter().map(|data| {
+        let model =
+            start.attempt.spec.rules.models.iter().find(|used| used.dataset() == data.dataset).cloned();
+        Some(backend::PodData { model, ..folder.pod_data(namespace, data)? })
+    });
     let data =
         data.collect::<Option<_>>().ok_or("spec.datasets: a version is not safe as a folder's name")?;
     let service = pod_names::service(&start.attempt, &template);

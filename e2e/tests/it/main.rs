@@ -36,6 +36,7 @@ mod lines;
 mod manual;
 mod many_objects;
 mod members;
+mod models;
 mod monitoring;
 mod notebook;
 mod notifiers;

@@ -33,6 +33,7 @@ pub mod job_table;
 pub mod jobs;
 pub mod keys;
 pub mod members;
+pub mod models;
 mod openapi;
 pub mod overview;
 pub mod plan;

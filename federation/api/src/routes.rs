@@ -29,6 +29,7 @@ use crate::job_table::{JobDetail, JobRows, JobRowsQuery, JobTable, JobTableQuery
 use crate::jobs::{AttemptQuery, DeclaredLost, Explanation, JobCounts, JobQuery};
 use crate::keys::{Authorities, ReplicaIdentity, RotateAuthority, RotateSecrets, RotationStep, SealingKeys};
 use crate::members::{DrainRequest, JoinToken, JoinTokenRequest, Top};
+use crate::models::{AliasRequest, ModelDetail, ModelList, ModelVersion, RegisterRequest};
 use crate::openapi::Document;
 use crate::overview::{BudgetList, Overview, SearchQuery, SearchResult};
 use crate::plan::PlacementReview;
@@ -101,6 +102,21 @@ routes! {
     /// Starts the transfer of a dataset to a member.
     PREFETCH_DATASET: POST "/muster/v1/namespaces/{namespace}/datasets/{name}/prefetch",
         (), PrefetchRequest => OK Success;
+    /// Lists models.
+    MODELS: GET "/muster/v1/models", NamespaceQuery, () => OK ModelList;
+    /// Shows a model with its versions, their lineage, and the moves of its aliases.
+    MODEL: GET "/muster/v1/namespaces/{namespace}/models/{name}", (), () => OK ModelDetail;
+    /// Deletes a model if none of its versions is in use.
+    DELETE_MODEL: DELETE "/muster/v1/namespaces/{namespace}/models/{name}", (), () => OK Success;
+    /// Adds a version. A repeated request returns the same one.
+    REGISTER_MODEL: POST "/muster/v1/namespaces/{namespace}/models/{name}/versions",
+        (), RegisterRequest => OK ModelVersion;
+    /// Deletes a version that is not in use.
+    DELETE_MODEL_VERSION: DELETE "/muster/v1/namespaces/{namespace}/models/{name}/versions/{version}",
+        (), () => OK Success;
+    /// Sets, rolls back or deletes an alias.
+    MOVE_ALIAS: POST "/muster/v1/namespaces/{namespace}/models/{name}/aliases/{alias}",
+        (), AliasRequest => OK ModelDetail;
     /// Lists the waiting jobs, with reasons for the first ones.
     QUEUE: GET "/muster/v1/queue", QueueQuery, () => OK Queue;
     /// Lists the quota trees and their usage. A namespace selects the queues behind its LocalQueues, and their cohorts.

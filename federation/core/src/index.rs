@@ -55,6 +55,8 @@ pub struct Indexes {
     pub copies: OrdSet<(MemberName, Key)>,
     /// Unfinished jobs, datasets and open transfers by the digest that they need.
     pub tree_users: OrdSet<(ContentDigest, Key)>,
+    /// Unfinished jobs by the Datasets of their models.
+    pub model_users: OrdSet<(Arc<str>, Key)>,
     /// The charged bytes of trees and uploads by namespace.
     pub stored_bytes: OrdMap<Arc<str>, u64>,
     /// Members that have not reported their attempts since a restore, by the latest creation time of affected jobs.
@@ -112,6 +114,9 @@ impl Indexes {
     }
 
     fn add_files(&mut self, object: &Object) {
+        for used in object.used_models() {
+            self.model_users.insert((used.dataset(), object.key.clone()));
+        }
         if let Some(digest) = object.used_tree() {
             self.tree_users.insert((digest, object.key.clone()));
         }
@@ -121,6 +126,9 @@ impl Indexes {
     }
 
     fn remove_files(&mut self, object: &Object) {
+        for used in object.used_models() {
+            self.model_users.remove(&(used.dataset(), object.key.clone()));
+        }
         if let Some(digest) = object.used_tree() {
             self.tree_users.remove(&(digest, object.key.clone()));
         }

@@ -5,6 +5,7 @@ mod attempts;
 pub(crate) mod costs;
 pub(crate) mod exposure;
 pub(crate) mod gpu_states;
+mod models;
 mod scratch;
 mod transfers;
 mod trees;

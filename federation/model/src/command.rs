@@ -147,6 +147,8 @@ pub enum Command {
     Reprice(crate::Reprice),
     /// Changes the uploads and trees of the file store.
     Tree(Box<crate::TreeCommand>),
+    /// Register, promote or delete a version of a model.
+    Model(Box<crate::ModelCommand>),
     /// Activate or deactivate a job in its queue.
     SetActive(SetActive),
     /// Warn of, postpone or carry out the reclaim of an idle job.

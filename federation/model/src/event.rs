@@ -143,6 +143,8 @@ pub enum AuditVerb {
     Exec,
     /// Attach to a pod's running process.
     Attach,
+    /// Move an alias of a model.
+    Promote,
 }
 
 impl AuditVerb {
@@ -163,6 +165,7 @@ impl AuditVerb {
             AuditVerb::Use => "use",
             AuditVerb::Exec => "exec",
             AuditVerb::Attach => "attach",
+            AuditVerb::Promote => "promote",
         }
     }
 }

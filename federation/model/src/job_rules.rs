@@ -42,6 +42,8 @@ pub struct JobRules {
     pub files: Option<Arc<crate::JobFiles>>,
     /// Set if the job is a replica of a Deployment.
     pub serving: Option<Arc<crate::Serving>>,
+    /// The models that its pods read.
+    pub models: Vec<crate::ModelUse>,
 }
 
 /// Skips newer fields when unset, so that state digests of older versions stay valid.
@@ -62,6 +64,7 @@ impl Hash for JobRules {
             checkpoint_has_kind,
             files,
             serving,
+            models,
         } = self;
         (backoff_limit_per_index, max_failed_indexes, on_failure, on_success).hash(state);
         (gang_restart, containers).hash(state);
@@ -83,6 +86,7 @@ impl Hash for JobRules {
         if let Some(serving) = serving {
             serving.hash(state);
         }
+        models.iter().for_each(|model| model.hash(state));
     }
 }
 

@@ -74,6 +74,13 @@ impl Default for JobSpec {
 }
 
 impl JobSpec {
+    /// Returns the names of the Datasets that the job reads: those of its `options`, and those of its models.
+    pub fn datasets(&self, options: Option<&crate::PlacementSpec>) -> Vec<Arc<str>> {
+        let named = options.map_or(&[][..], |options| &options.datasets);
+        let of_models = self.rules.models.iter().map(crate::ModelUse::dataset);
+        named.iter().cloned().chain(of_models.filter(|name| !named.contains(name))).collect()
+    }
+
     /// Whether the job waits for a spec change: it is suspended, managed by another controller, or needs completions
     /// but has parallelism 0.
     pub fn is_held(&self) -> bool {

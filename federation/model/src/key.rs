@@ -64,6 +64,10 @@ pub mod kinds {
     pub const PLACEMENT: &str = "placements.muster.sh";
     /// `muster.sh Dataset`: data that jobs read.
     pub const DATASET: &str = "datasets.muster.sh";
+    /// `muster.sh Model`: the versions and aliases of a trained model.
+    pub const MODEL: &str = "models.muster.sh";
+    /// `serving.kserve.io InferenceService`: a served model, which becomes Deployments and a Service.
+    pub const INFERENCE_SERVICE: &str = "inferenceservices.serving.kserve.io";
     /// `muster.sh PriceBook`: GPU and egress prices.
     pub const PRICE_BOOK: &str = "pricebooks.muster.sh";
     /// `muster.sh Run`: one attempt of a job.

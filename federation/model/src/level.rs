@@ -6,7 +6,8 @@
 use crate::{
     Assignment, AttemptReport, BurstCommand, Command, CostKind, DataFetch, FaultKind, FaultNews,
     FaultOptions, FaultStep, FenceReason, GameDaySpec, IdleStep, JobSpec, PROCESS_MODULE, PlacementSpec,
-    Plan, ProbeGameDay, ProbeKind, ReportedState, Requirement, Spec, Verdict, kinds,
+    Plan, ProbeGameDay, ProbeKind, ReportedState, Requirement, Spec, TreeCommand, TreePurpose, Verdict,
+    kinds,
 };
 
 /// The highest level that this version supports. An entry that needs more stops the replica.
@@ -129,6 +130,7 @@ pub fn level_of(command: &Command) -> u32 {
         }
         Command::Put(put) if put.key.is(kinds::POD) => level_of_spec(&put.spec).max(BARE_PODS),
         Command::Put(put) if put.key.is(kinds::DEPLOYMENT) || put.key.is(kinds::REPLICA_SET) => DEPLOYMENTS,
+        Command::Put(put) if put.key.is(kinds::INFERENCE_SERVICE) => INFERENCE_SERVICES,
         Command::Put(put) if put.key.is(kinds::LIMIT_RANGE) => RESOURCE_QUOTAS,
         Command::Put(put) if put.key.is(kinds::ADMISSION_POLICY) || put.key.is(kinds::ADMISSION_BINDING) => {
             ADMISSION_POLICIES
@@ -149,7 +151,8 @@ pub fn level_of(command: &Command) -> u32 {
         Command::RefreshQueues(_) | Command::SetActive(_) => QUEUES,
         Command::DeclareJobLost(_) => SILENCE,
         Command::Reprice(_) => LIVE_COSTS,
-        Command::Tree(_) => FILES,
+        Command::Tree(command) => level_of_tree(command),
+        Command::Model(_) => MODELS,
         Command::Adopt(adopt) if !adopt.capacity.file_support.is_empty() => FILES,
         Command::Adopt(adopt) if adopt.held.iter().any(|held| uses_store(&held.assignment)) => FILES,
         Command::ChangeCapacity(change) if !change.file_support.is_empty() => FILES,
@@ -205,6 +208,7 @@ pub fn agent_level_of(spec: &JobSpec) -> u32 {
         (spec.rules.checkpoint_layout.is_some() || spec.rules.checkpoint_has_kind, CHECKPOINT_FOLDERS),
         (spec.rules.serving.is_some(), DEPLOYMENTS),
         (spec.rules.files.as_ref().is_some_and(|files| files.needs_support()), FILES),
+        (!spec.rules.models.is_empty(), MODELS),
         (spec.constraints.device_claims.iter().any(|claim| claim.spec.is_some()), DEVICE_CLAIMS),
     ])
 }
@@ -229,6 +233,12 @@ fn level_of_report(report: &AttemptReport) -> u32 {
         (report.waiting.is_some(), WAITING_REASONS),
         (report.state == ReportedState::Accepted, ACCEPTED_ATTEMPTS),
     ])
+}
+
+fn level_of_tree(command: &TreeCommand) -> u32 {
+    let TreeCommand::Open(open) = command else { return FILES };
+    let has_inputs = matches!(&open.purpose, TreePurpose::Output(output) if output.inputs.is_set());
+    if has_inputs { MODELS } else { FILES }
 }
 
 fn level_of_idle(step: &IdleStep) -> u32 {
@@ -324,6 +334,7 @@ fn level_of_job(spec: &JobSpec) -> u32 {
         (!spec.constraints.is_empty(), CONSTRAINTS),
         (spec.rules.serving.is_some(), DEPLOYMENTS),
         (spec.rules.files.is_some(), FILES),
+        (!spec.rules.models.is_empty(), MODELS),
         (!spec.constraints.pod_traits.is_empty(), RESOURCE_QUOTAS),
         (!spec.constraints.device_claims.is_empty(), DEVICE_CLAIMS),
         (spec.rules.written.is_some(), WRITTEN_STATUS),

@@ -64,6 +64,7 @@ mod placement_spec;
 mod queue_status;
 mod quota;
 mod quota_amount;
+mod registry;
 mod rejection;
 mod resource_quota;
 mod resource_quota_use;
@@ -177,6 +178,10 @@ pub use quota::{
     ResourceWeight, SchedulingPolicy, StopPolicy,
 };
 pub use quota_amount::{Measure, PodTraits, QuotaAmount};
+pub use registry::{
+    AliasMove, Lineage, Model, ModelAlias, ModelCommand, ModelContent, ModelMetric, ModelStep, ModelUse,
+    ModelVersion, MoveAlias, RegisterModel,
+};
 pub use rejection::Rejection;
 pub use resource_quota::{QuotaExcess, ResourceQuota, ResourceQuotaSpec};
 pub use resources::{GpuModel, Resources};
@@ -194,7 +199,7 @@ pub use transfer::{
     TransferNews, TransferOrder, TransferPhase, TransferProgress, TransferTask,
 };
 pub use tree::{
-    BucketSource, CommitUpload, OpenUpload, Output, Relay, RemoveTree, Tree, TreeCommand, TreePurpose,
+    BucketSource, CommitUpload, Inputs, OpenUpload, Output, Relay, RemoveTree, Tree, TreeCommand, TreePurpose,
 };
 pub use workload::{
     Charge, ChargeLine, Evicted, OtherRequest, Pending, PendingReason, PreemptionHistory, QueueRequest,

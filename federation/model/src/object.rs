@@ -112,6 +112,8 @@ pub enum Status {
     IdlePolicy(Arc<crate::IdlePolicySpec>),
     /// A webhook for Events, and its progress.
     Notifier(Box<crate::Notifier>),
+    /// A model's versions and aliases; made by apply, without a document.
+    Model(Arc<crate::Model>),
 }
 
 impl Object {
@@ -166,6 +168,25 @@ impl Object {
         match &self.status {
             Status::Dataset(dataset) => Some(dataset),
             _ => None,
+        }
+    }
+
+    /// The model, if it is one.
+    pub fn model(&self) -> Option<&crate::Model> {
+        if let Status::Model(model) = &self.status { Some(model) } else { None }
+    }
+
+    /// Whether this is the Dataset of a model's version. Apply makes those without a document, and users cannot.
+    pub fn is_model_version(&self) -> bool {
+        let is_owned = self.meta.owners.iter().any(|owner| &*owner.kind == "Model");
+        self.dataset().is_some() && is_owned && self.document.body.is_empty()
+    }
+
+    /// The versions of models that an unfinished job reads.
+    pub fn used_models(&self) -> &[crate::ModelUse] {
+        match self.job() {
+            Some(job) if !job.is_finished() => &job.spec.rules.models,
+            _ => &[],
         }
     }
 

@@ -76,6 +76,15 @@ pub struct Output {
     pub pod: Arc<str>,
     /// The pod's exit code, if it has one.
     pub exit_code: Option<i32>,
+    /// The attempt's inputs, for the lineage of a model. A Dataset may have another version by then.
+    pub inputs: crate::Added<Inputs>,
+}
+
+/// The data that an attempt read.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Inputs {
+    /// The versions of datasets, including those of models.
+    pub data: Vec<crate::DataUse>,
 }
 
 /// A change to the trees.

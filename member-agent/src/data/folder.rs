@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use muster_model::{ContentDigest, DataUse};
+use muster_model::{ContentDigest, DataUse, ModelUse};
 use serde::{Deserialize, Serialize};
 
 use crate::file_tree;
@@ -36,6 +36,8 @@ pub struct PodData {
     pub files: PathBuf,
     /// The manifest's path, which exists once the copy is complete.
     pub manifest: PathBuf,
+    /// Set if the job names the dataset as a version of a model.
+    pub model: Option<ModelUse>,
 }
 
 impl PodData {
@@ -47,7 +49,14 @@ impl PodData {
     /// The variable that says where its files are.
     pub(crate) fn variable(&self) -> String {
         let upper = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_uppercase() } else { '_' };
-        format!("MUSTER_DATASET_{}", self.name.chars().map(upper).collect::<String>())
+        let (kind, name) =
+            self.model.as_ref().map_or(("DATASET", &*self.name), |used| ("MODEL", &*used.model));
+        format!("MUSTER_{kind}_{}", name.chars().map(upper).collect::<String>())
+    }
+
+    /// The path at which the job wants the files.
+    pub(crate) fn mount(&self) -> Option<&str> {
+        self.model.as_ref()?.mount.as_deref()
     }
 }
 
@@ -146,6 +155,7 @@ impl DataFolder {
             manifest: self.manifest(&id, data.digest),
             name: id.name,
             version: id.version,
+            model: None,
         })
     }
 

@@ -154,7 +154,7 @@ pub enum VolumeKind {
 /// A container's volume mount.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MountSpec {
-    /// The volume's name.
+    /// The volume's name. Empty for a model, whose `sub_path` is its absolute path on this machine.
     pub volume: String,
     /// The path to mount within the volume, relative and without `..`. Empty for the whole volume.
     pub sub_path: PathBuf,

@@ -15,7 +15,7 @@ durable_enums! {
     FenceReason { DeadlinePassed, DuplicateOk, NotAccepted }
     AuditVerb {
         Create, Update, Delete, Revoke, DeclareLost, Join, Patch, DeleteCollection, Get, List, Watch, Use, Exec,
-        Attach,
+        Attach, Promote,
     }
 }
 
@@ -229,6 +229,7 @@ impl Durable for Command {
             Command::SetActive(one) => entry::Command::SetActive(one.form()),
             Command::Idle(one) => entry::Command::Idle(one.form()),
             Command::Notified(one) => entry::Command::Notified(one.form()),
+            Command::Model(one) => entry::Command::Model(one.form()),
             Command::StartGameDay(one) => entry::Command::StartGameDay(one.form()),
             Command::ProbeGameDay(one) => entry::Command::ProbeGameDay(one.form()),
             Command::StopGameDay(one) => entry::Command::StopGameDay(one.form()),
@@ -293,6 +294,7 @@ impl Durable for Command {
             entry::Command::SetActive(one) => Command::SetActive(value("set_active", one)?),
             entry::Command::Idle(one) => Command::Idle(value("idle", one)?),
             entry::Command::Notified(one) => Command::Notified(value("notified", one)?),
+            entry::Command::Model(one) => Command::Model(value("model", one)?),
             entry::Command::StartGameDay(one) => Command::StartGameDay(value("start_game_day", one)?),
             entry::Command::ProbeGameDay(one) => Command::ProbeGameDay(value("probe_game_day", one)?),
             entry::Command::StopGameDay(one) => Command::StopGameDay(value("stop_game_day", one)?),

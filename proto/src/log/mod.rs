@@ -31,6 +31,7 @@ mod gpu_use;
 mod jobs;
 mod objects;
 mod quota;
+mod registry;
 mod rules;
 mod sharing;
 mod snapshot;

@@ -68,6 +68,7 @@ impl Durable for JobRules {
             checkpoint_has_kind: self.checkpoint_has_kind,
             files: self.files.form(),
             serving: self.serving.form(),
+            models: self.models.form(),
         })
     }
 
@@ -88,6 +89,7 @@ impl Durable for JobRules {
             checkpoint_has_kind: form.checkpoint_has_kind,
             files: value("files", form.files)?,
             serving: value("serving", form.serving)?,
+            models: value("models", form.models)?,
         })
     }
 }

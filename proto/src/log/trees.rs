@@ -32,6 +32,7 @@ durable_structs! {
         slot: slot,
         pod: pod,
         exit_code: exit_code,
+        inputs: inputs,
     }
     OpenUpload => OpenUpload {
         upload: upload required,

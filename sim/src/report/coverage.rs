@@ -118,6 +118,7 @@ names! {
     command_name, COMMANDS, Command {
         Command::Tick => "tick",
         Command::Put(_) | Command::Authorized { .. } | Command::SetActive(_) | Command::Idle(_) | Command::Notified(_) => "put",
+        Command::Model(_) => "put",
         Command::Tree(_) => "change-trees",
         Command::RefreshQueues(_) => "refresh-queues",
         Command::Reprice(_) => "reprice",

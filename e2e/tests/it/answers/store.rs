@@ -1,4 +1,4 @@
-//! The scenario of the file store: an upload by hand, an imported bucket, a prefetch and a job's outputs.
+//! The scenario of the file store: an upload by hand, an imported bucket, a prefetch, a job's outputs and a model.
 
 use axum::Router;
 use http::Method;
@@ -21,6 +21,7 @@ async fn answers_about_the_store_keep_their_fields() {
     upload(&mut recorder).await;
     import(&mut recorder, &endpoint).await;
     list_outputs(&mut recorder).await;
+    use_model(&mut recorder).await;
     recorder.finish("store");
 }
 
@@ -81,4 +82,29 @@ async fn list_outputs(recorder: &mut Recorder) {
     let has_outputs = |outputs: &Value| outputs["items"][0]["tree"]["name"].is_string();
     recorder.wait_for_route("namespaces/default/jobs/train/outputs", has_outputs).await;
     recorder.verb("outputs job/train").await;
+}
+
+async fn use_model(recorder: &mut Recorder) {
+    const MODEL: &str = "namespaces/default/models/iris";
+    recorder.run("wait job/train").await;
+    let outputs = recorder.get("namespaces/default/jobs/train/outputs").await;
+    recorder.post(&format!("{MODEL}/versions"), &json!({"tree": outputs["items"][0]["tree"]["name"]})).await;
+    recorder.post(&format!("{MODEL}/aliases/production"), &json!({"version": 1})).await;
+    recorder.get("models").await;
+    recorder.get(MODEL).await;
+    for line in [
+        "register iris --from corpus",
+        "promote iris 2 --alias production",
+        "rollback iris --alias production",
+        "list",
+        "get iris",
+        "history iris",
+        "lineage iris@1",
+        "delete iris@production",
+    ] {
+        recorder.verb(&format!("model {line}")).await;
+    }
+    for part in ["/versions/1", ""] {
+        recorder.send(&Method::DELETE, &format!("/muster/v1/{MODEL}{part}"), None).await;
+    }
 }

@@ -41,6 +41,18 @@ async fn datasets_reach_pods_of_clusters() {
     })
     .await;
     assert_eq!(log_of(&federation, "reads").await, corpus.checksum());
+    a_model_is_mounted(&federation, job).await;
+}
+
+async fn a_model_is_mounted(federation: &Federation, mut job: Value) {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("weights"), "trained\n").unwrap();
+    muster(federation, &["model", "register", "iris", "--from", folder.path().to_str().unwrap()]);
+    job["metadata"] = json!({"name": "scores", "annotations": {"muster.sh/models": "iris@1:/mnt/models"}});
+    job["spec"]["template"]["spec"]["containers"][0]["command"] =
+        json!(["sh", "-c", "cat /mnt/models/weights"]);
+    federation.create(&jobs_path(), &job).await;
+    assert_eq!(log_of(federation, "scores").await.trim_end(), "trained");
 }
 
 /// Returns the entry of a separate member on `cluster`.

@@ -1,7 +1,7 @@
 //! `muster dataset`: adds, shows, fetches and removes datasets. `digest` needs no hub.
 
-mod add;
-mod record;
+pub mod add;
+pub mod record;
 
 use std::path::{Path, PathBuf};
 
@@ -127,7 +127,8 @@ async fn get(args: GetArgs) -> Result<String, Failure> {
     Ok(format!("dataset/{} is in {}\n", args.name, folder.display()))
 }
 
-async fn download(api: &Api, dataset: &Value, folder: &Path) -> Result<(), Failure> {
+/// Downloads a Dataset's files, and checks them against its digest.
+pub async fn download(api: &Api, dataset: &Value, folder: &Path) -> Result<(), Failure> {
     let not_stored = || {
         Failure::negative(
             "the store does not have this dataset; copy it from a cluster that `muster dataset get` lists",

@@ -31,15 +31,18 @@ pub fn client(api: &Api) -> Client {
 
 /// Fails if the hub is older than the store. Such a hub accepts the annotations for files, and ignores them.
 pub async fn require_store(api: &Api) -> Result<(), Failure> {
+    require_route(api, routes::OUTPUTS.path, "working folders, setup scripts and outputs").await
+}
+
+/// Fails if the hub lacks the route that came with these features.
+pub async fn require_route(api: &Api, path: &str, features: &str) -> Result<(), Failure> {
     let reply = api.call(&routes::OPENAPI).send().await?.reply;
     // Every user may read this document. Older hubs refuse the path, or do not know it.
     let has_document = ![StatusCode::NOT_FOUND, StatusCode::FORBIDDEN].contains(&reply.status);
-    if has_document && reply.json()?["paths"].get(routes::OUTPUTS.path).is_some() {
+    if has_document && reply.json()?["paths"].get(path).is_some() {
         return Ok(());
     }
-    Err(Failure::unreachable(
-        "this hub is too old for working folders, setup scripts and outputs; upgrade it, or do without them",
-    ))
+    Err(Failure::unreachable(format!("this hub is too old for {features}; upgrade it, or do without them")))
 }
 
 impl Bar {

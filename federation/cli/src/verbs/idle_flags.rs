@@ -209,6 +209,14 @@ mod tests {
             dataset get
             dataset prefetch
             dataset remove
+            model register
+            model promote
+            model rollback
+            model list
+            model get
+            model history
+            model lineage
+            model delete
             status
             kubeconfig
             user add

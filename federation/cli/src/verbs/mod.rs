@@ -51,6 +51,7 @@ pub mod kubeconfig;
 mod logs;
 mod lost;
 mod merge;
+mod model;
 mod money;
 mod new;
 mod notebook;

@@ -3,7 +3,7 @@
 pub mod gpus;
 mod indexes;
 mod manifest;
-mod metrics;
+pub mod metrics;
 mod options;
 pub mod outputs;
 mod relay;

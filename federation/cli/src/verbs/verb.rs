@@ -8,8 +8,8 @@ use super::run::{outputs, retry};
 use super::{
     apply, audit, backup, burst, ca, cancel, chaos, checkpoint, cluster, completion, console, cost, dataset,
     delete, describe, events, exec, gameday, gateway, get, idle, import, inspect, kubeconfig, logs, lost,
-    new, notebook, plan, prices, queue, replicas, restore, secrets, services, status, top, upgrade, wait,
-    why,
+    model, new, notebook, plan, prices, queue, replicas, restore, secrets, services, status, top, upgrade,
+    wait, why,
 };
 use crate::exit::Exit;
 
@@ -78,6 +78,8 @@ pub enum Verb {
     Prices(prices::PricesArgs),
     /// Add, fetch and remove datasets
     Dataset(dataset::DatasetArgs),
+    /// Register, promote and roll back trained models
+    Model(model::ModelArgs),
     /// Store and restore a job's checkpoints
     Checkpoint(checkpoint::CheckpointArgs),
     /// Show, add, remove or move the hub's replicas
@@ -153,6 +155,7 @@ pub async fn run(verb: Verb) -> anyhow::Result<Exit> {
         Verb::Audit(args) => audit::run(args).await,
         Verb::Prices(args) => prices::run(args).await,
         Verb::Dataset(args) => dataset::run(args).await,
+        Verb::Model(args) => model::run(args).await,
         Verb::Checkpoint(args) => checkpoint::run(args).await,
         Verb::Replicas(args) => replicas::run(args).await,
         Verb::Upgrade(args) => upgrade::run(args).await,

@@ -6,8 +6,9 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use indicatif::HumanBytes;
 use muster_api::files::UploadRequest;
+use muster_api::routes;
 use muster_files::{Error, Pack, Progress, Rules, Scan, WritePacks};
-use muster_model::{ContentDigest, JobFiles};
+use muster_model::{ContentDigest, JobFiles, ModelUse};
 use parking_lot::Mutex;
 use serde_json::Value;
 
@@ -33,6 +34,10 @@ impl WritePacks for Nowhere {
 
 /// Fails if the object depends on its files, and the hub would ignore them.
 pub async fn check_hub(api: &Api, object: &Value) -> Result<(), Failure> {
+    let annotations = annotations_pointer(object).and_then(|pointer| object.pointer(pointer));
+    if annotations.is_some_and(|annotations| annotations[ModelUse::ANNOTATION].is_string()) {
+        return files::require_route(api, routes::MODELS.path, "models").await;
+    }
     if needs_store(object) { files::require_store(api).await } else { Ok(()) }
 }
 
@@ -81,7 +86,8 @@ fn annotations_pointer(object: &Value) -> Option<&'static str> {
     if kind == "CronJob" {
         return Some("/spec/jobTemplate/metadata/annotations");
     }
-    let has_jobs = kind == "LeaderWorkerSet" || WORK.iter().any(|work| work.kind == kind);
+    let has_jobs =
+        ["LeaderWorkerSet", "InferenceService"].contains(&kind) || WORK.iter().any(|work| work.kind == kind);
     has_jobs.then_some("/metadata/annotations")
 }
 

@@ -15,6 +15,7 @@ mod objects;
 mod own;
 mod pods;
 mod router;
+mod storage;
 mod users;
 mod watch;
 

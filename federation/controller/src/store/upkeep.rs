@@ -1,6 +1,6 @@
 //! The store's background work on one replica: it fetches the packs of all trees, and deletes those that nothing needs.
 //!
-//! The leader also sweeps the bucket, and renews the working folders that CronJobs and LeaderWorkerSets name.
+//! The leader also sweeps the bucket, and renews the working folders that CronJobs and other owners of jobs name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -250,7 +250,7 @@ pub async fn renew_templates(store: &Store, state: &State, time: TimeMs) {
 /// Returns the working folders that CronJobs and LeaderWorkerSets name.
 pub fn template_folders(state: &State) -> BTreeSet<Key> {
     let mut folders = BTreeSet::new();
-    for kind in [kinds::CRON_JOB, kinds::LEADER_WORKER_SET] {
+    for kind in [kinds::CRON_JOB, kinds::LEADER_WORKER_SET, kinds::INFERENCE_SERVICE] {
         for object in state.list(&Kind::new(kind), None, None) {
             let mut names = Vec::from_iter(annotation(object, JobFiles::WORKDIR_ANNOTATION));
             collect_workdirs(&render::body(object), &mut names);

@@ -137,6 +137,12 @@ impl Uploads {
         running.clone()
     }
 
+    /// Returns the size of a tree's files.
+    pub async fn file_bytes(&self, root: &PackKey) -> Result<u64, Error> {
+        let _turn = self.manifests.acquire().await.expect("the semaphore is never closed");
+        Ok(Manifest::read(&Source { store: &self.store, root }, root.digest).await?.bytes())
+    }
+
     async fn check_manifest(&self, lease: &Tree, root: &PackKey) -> Result<(), Error> {
         let _turn = self.manifests.acquire().await.expect("the semaphore is never closed");
         let manifest = Manifest::read(&Source { store: &self.store, root }, root.digest).await?;

@@ -131,11 +131,13 @@ fn is_recorded(release: &Release, kind: &str) -> bool {
 }
 
 /// Kinds of which no recording has an object. A kind that is newer than all releases belongs here.
-const KINDS_IN_NO_RECORDING: [&str; 18] = [
+const KINDS_IN_NO_RECORDING: [&str; 20] = [
     // These are newer than all releases.
     "DeviceClass",
     "Gateway",
     "IdlePolicy",
+    "Model",
+    "InferenceService",
     "LimitRange",
     "Notifier",
     "ResourceClaim",

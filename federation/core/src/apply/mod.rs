@@ -19,6 +19,7 @@ mod idle;
 mod impacts;
 mod jobs;
 mod members;
+mod models;
 mod notes;
 mod notifiers;
 mod objects;
@@ -134,6 +135,7 @@ impl Step<'_> {
                 Ok(Answer::Done)
             }
             Command::Tree(command) => self.change_trees(command),
+            Command::Model(command) => self.change_model(command),
             Command::SetActive(change) => self.set_active(change),
             Command::Idle(command) => self.decide_idle(command),
             Command::Notified(progress) => self.advance_notifier(progress),
@@ -202,9 +204,20 @@ impl Step<'_> {
         key: &Key,
         result: Result<T, Rejection>,
     ) -> Result<T, Rejection> {
+        self.audit_in_detail(principal, verb, key, "", result)
+    }
+
+    fn audit_in_detail<T>(
+        &mut self,
+        principal: &Principal,
+        verb: AuditVerb,
+        key: &Key,
+        detail: &str,
+        result: Result<T, Rejection>,
+    ) -> Result<T, Rejection> {
         let uid = self.uid_for_audit(key);
         let refused = result.as_ref().err().map(|rejection| rejection.to_string().into());
-        let request = Request { principal, verb, key, uid, refused, denied: 0, detail: "".into() };
+        let request = Request { principal, verb, key, uid, refused, denied: 0, detail: detail.into() };
         let record = self.state.audit.append(request, self.time, self.state.revision);
         if !muster_model::mutant!(audit_outside_entry) {
             self.events.push(Event::Audited(record));

@@ -48,12 +48,16 @@ impl Step<'_> {
         };
         let status = self.first_status(&put.key, &put.spec);
         let mut object = Object { key: put.key.clone(), meta, document: put.document.clone(), status };
+        if let Status::Job(job) = &mut object.status {
+            self.state.pin_models(&put.key.namespace, &mut job.spec)?;
+        }
         self.enroll(None, &mut object)?;
         self.check_object_counts(&object)?;
         self.link_tree(None, &object)?;
         self.avoid_checkpoint_folder_of_namesake(&mut object);
         let object = self.store(object);
         self.tell_created_job(&object);
+        self.tell_models(&object);
         Ok(Answer::Stored(self.bind_new_claim(object)))
     }
 
@@ -67,7 +71,7 @@ impl Step<'_> {
 
     /// Returns the user to whom the runs of a new object are attributed. The hub's own jobs belong to their owner's creator.
     fn creator_of(&self, put: &Put) -> Creator {
-        let job_owners = [kinds::CRON_JOB, kinds::LEADER_WORKER_SET];
+        let job_owners = [kinds::CRON_JOB, kinds::LEADER_WORKER_SET, kinds::INFERENCE_SERVICE];
         let causes_runs = matches!(put.spec, Spec::Job(_)) || job_owners.iter().any(|kind| put.key.is(kind));
         if !causes_runs || self.state.feature_level < level::LIVE_COSTS {
             return Creator(None);
@@ -87,6 +91,7 @@ impl Step<'_> {
     fn replace(&mut self, put: &Put, precondition: Precondition) -> Result<Answer, Rejection> {
         let there = self.find(&put.key)?;
         check_precondition(&there, precondition)?;
+        super::models::refuse_version(&there)?;
         let mut object = Object::clone(&there);
         object.document = put.document.clone();
         object.meta.owners = put.owners.clone();
@@ -132,6 +137,7 @@ impl Step<'_> {
     fn delete(&mut self, delete: &Delete) -> Result<Answer, Rejection> {
         let there = self.find(&delete.key)?;
         check_precondition(&there, delete.precondition)?;
+        super::models::refuse_version(&there)?;
         self.may_delete(&there)?;
         Ok(self.start_deletion(&there, delete.propagation, delete.grace_s))
     }
@@ -290,6 +296,9 @@ impl Step<'_> {
                 Arc::make_mut(&mut job.spec).set_device_claims(Vec::new());
             }
             Arc::make_mut(&mut job.spec).keep_resolved_claims(&before);
+        }
+        if before.rules.models != spec.rules.models && !muster_model::mutant!(updates_change_models) {
+            Arc::make_mut(&mut job.spec).rules.models.clone_from(&before.rules.models);
         }
         if checkpointed_in.is_some() {
             Arc::make_mut(&mut job.spec).constraints.checkpointed_in = checkpointed_in;

@@ -182,7 +182,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    fn store_tree(&mut self, key: Key, tree: Tree) -> Answer {
+    pub(super) fn store_tree(&mut self, key: Key, tree: Tree) -> Answer {
         let meta = Meta::new(Uid(hash128(&(&key, self.next_revision()))), self.time);
         let status = Status::Tree(Arc::new(tree));
         Answer::Stored(self.store(Object { key, meta, document: Document::default(), status }))

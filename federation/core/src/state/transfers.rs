@@ -42,8 +42,8 @@ impl State {
         if mutant!(datasets_displace_each_other) {
             return Vec::new();
         }
-        let options = self.get(&transfer.job).and_then(|job| self.placement_of(job));
-        let names = options.into_iter().flat_map(|options| &options.datasets);
+        let Some(payer) = self.get(&transfer.job) else { return Vec::new() };
+        let names = payer.job().map(|job| job.spec.datasets(self.placement_of(payer))).unwrap_or_default();
         let current = |name: &Arc<str>| {
             let key = Key::new(kinds::DATASET, &transfer.job.namespace, name);
             let spec = &self.get(&key)?.dataset()?.spec;
@@ -53,6 +53,6 @@ impl State {
                 digest: spec.digest?,
             })
         };
-        names.filter(|name| **name != transfer.data.dataset).filter_map(current).collect()
+        names.iter().filter(|name| **name != transfer.data.dataset).filter_map(current).collect()
     }
 }

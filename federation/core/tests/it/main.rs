@@ -14,6 +14,7 @@ mod gangs;
 mod histories;
 mod idle;
 mod ledger;
+mod models;
 mod nodes;
 mod notifiers;
 mod owners;

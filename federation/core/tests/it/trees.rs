@@ -9,7 +9,7 @@ use crate::world::*;
 const MIB: u64 = 1 << 20;
 const ROOT: ContentDigest = ContentDigest([1; 32]);
 
-fn open(namespace: &str, id: &str, purpose: TreePurpose, mib: u64) -> Command {
+pub fn open(namespace: &str, id: &str, purpose: TreePurpose, mib: u64) -> Command {
     Command::Tree(Box::new(TreeCommand::Open(OpenUpload {
         upload: Key::upload(namespace, id),
         purpose,
@@ -21,7 +21,7 @@ fn open(namespace: &str, id: &str, purpose: TreePurpose, mib: u64) -> Command {
     })))
 }
 
-fn commit(id: &str, root: ContentDigest, mib: u64) -> Command {
+pub fn commit(id: &str, root: ContentDigest, mib: u64) -> Command {
     let upload = Key::upload("default", id);
     Command::Tree(Box::new(TreeCommand::Commit(CommitUpload { upload, root, bytes: mib * MIB })))
 }
@@ -42,12 +42,27 @@ fn job_with_folder(namespace: &str) -> Command {
 }
 
 #[track_caller]
-fn assert_refused(world: &mut World, command: Command, words: &str) {
+pub fn assert_refused(world: &mut World, command: Command, words: &str) {
     let Answer::Rejected(rejection) = world.apply(command).answer else { panic!("it was accepted") };
     assert!(rejection.to_string().contains(words), "{rejection}");
 }
 
-fn pass(world: &mut World, time: DurationMs) {
+/// Returns the origin of the outputs of the job `train`.
+pub fn output(world: &World) -> Output {
+    let attempt = world.job("train").unwrap().attempt.as_deref().unwrap();
+    Output {
+        job: job_key("train"),
+        job_uid: Uid(100),
+        epoch: attempt.epoch,
+        member: attempt.assignment.member.clone(),
+        slot: "0".into(),
+        pod: "train-0".into(),
+        exit_code: Some(0),
+        inputs: Added::default(),
+    }
+}
+
+pub fn pass(world: &mut World, time: DurationMs) {
     world.now += time.0;
     world.ok(Command::Expire { limit: 100 });
 }
@@ -122,18 +137,6 @@ fn a_dataset_in_the_store_must_allow_its_region() {
 
 #[test]
 fn a_fenced_attempt_cannot_replace_newer_outputs() {
-    let output = |world: &World| {
-        let attempt = world.job("train").unwrap().attempt.as_deref().unwrap();
-        Output {
-            job: job_key("train"),
-            job_uid: Uid(100),
-            epoch: attempt.epoch,
-            member: attempt.assignment.member.clone(),
-            slot: "0".into(),
-            pod: "train-0".into(),
-            exit_code: Some(0),
-        }
-    };
     let mut world = World::new();
     world.ok(create_job("train", 100, 1, 1));
     world.plan("train", "a");

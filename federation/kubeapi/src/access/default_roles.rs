@@ -17,7 +17,7 @@ const AUTOUPDATE: &str = "rbac.authorization.kubernetes.io/autoupdate";
 const AGGREGATED_MAX_BYTES: usize = 1 << 20;
 
 /// Jobs and the objects that accompany them, by API group.
-const WORK: [(&str, &str); 12] = [
+const WORK: [(&str, &str); 13] = [
     ("", "configmaps events persistentvolumeclaims pods services"),
     ("events.k8s.io", "events"),
     ("batch", "cronjobs jobs"),
@@ -29,7 +29,8 @@ const WORK: [(&str, &str); 12] = [
     ("kubeflow.org", "pytorchjobs"),
     ("ray.io", "rayjobs"),
     ("trainer.kubeflow.org", "trainingruntimes trainjobs"),
-    ("muster.sh", "datasets placements"),
+    ("serving.kserve.io", "inferenceservices"),
+    ("muster.sh", "datasets models placements"),
 ];
 
 /// Given all stored ClusterRoles, returns those that must be created or replaced.
@@ -112,6 +113,7 @@ fn defaults() -> Vec<Value> {
         Rule::new("create", "authorization.k8s.io", "localsubjectaccessreviews"),
         Rule::new(&format!("{READ} {WRITE}"), "rbac.authorization.k8s.io", "rolebindings roles"),
         Rule::new("use", "", "secrets"),
+        Rule::new("promote", "muster.sh", "models"),
         Rule::new("audit", "*", "*"),
     ];
     let audit = [Rule::new("audit", "*", "*"), Rule::new("cost", "batch", "jobs")];

@@ -11,7 +11,7 @@
 //!
 //! ```text
 //! registry
-//! admission_policy
+//! admission_policy, inference_service
 //! pods, companions, strict
 //! work
 //! scheduling
@@ -26,6 +26,7 @@ mod chaos;
 mod companions;
 mod fields;
 mod fleet;
+pub mod inference_service;
 mod kueue;
 mod limits;
 mod pods;
@@ -71,6 +72,7 @@ pub use stored::container_defaults::keep_container_defaults;
 pub use stored::downgrade::downgrade;
 pub use stored::kind::{Lease, LeaseOf, Live, Reading, StoredKind};
 pub use stored::managers::{Managed, same_content};
+pub use stored::model_uses::{model_use, model_uses};
 pub use stored::preview::preview;
 pub use stored::render;
 pub use stored::reread::reread;

@@ -8,7 +8,8 @@ use super::chaos::{fault, game_day};
 use super::companions::{
     config_map, disruption_budget, network_policy, resource_claims, secret, service, volume_claim,
 };
-use super::fleet::{burst_pool, cluster, dataset, gateway, node, price_book, transfer};
+use super::fleet::{burst_pool, cluster, dataset, gateway, model, node, price_book, transfer};
+use super::inference_service;
 use super::kueue;
 use super::limits::{limit_range, resource_quota};
 use super::pods::bare_pod;
@@ -51,6 +52,8 @@ pub static ALL: &[&Resource] = &[
     &fault::KIND.resource,
     &game_day::KIND.resource,
     &transfer::KIND.resource,
+    &model::KIND.resource,
+    &inference_service::KIND.resource,
     &service_account::KIND.resource,
     &signing_request::KIND.resource,
     &reviews::ACCESS,
@@ -138,6 +141,8 @@ pub static STORED: &[&StoredKind] = &[
     &fault::KIND,
     &game_day::KIND,
     &transfer::KIND,
+    &model::KIND,
+    &inference_service::KIND,
     &service_account::KIND,
     &signing_request::KIND,
     &volume_claim::KIND,

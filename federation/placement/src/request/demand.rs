@@ -61,7 +61,7 @@ impl Demand {
         };
         check_fence(spec, &options)?;
         let dataset = |name: &Arc<str>| NeededData::new(view, namespace, name);
-        let datasets = options.datasets.iter().map(dataset).collect::<Result<_, Rejected>>()?;
+        let datasets = spec.datasets(Some(&options)).iter().map(dataset).collect::<Result<_, Rejected>>()?;
         let bound = |claim: &Arc<str>| Some((Arc::clone(claim), view.volume_member(namespace, claim)?));
         let (duration, duration_source) = expected_duration(spec, &options);
         let wait_cost_per_hour = view.wait_cost_per_hour(namespace);

@@ -16,7 +16,7 @@ pub(super) const POD_COPY_MIB: u64 = 10_240;
 
 /// Where a container finds the files.
 pub(super) fn path(data: &PodData) -> String {
-    format!("{FOLDER}/{}", data.name)
+    data.mount().map_or_else(|| format!("{FOLDER}/{}", data.name), str::to_owned)
 }
 
 /// Gives all containers the datasets of the pod, and no others.
@@ -145,7 +145,13 @@ mod tests {
     fn a_container_has_the_datasets_that_its_job_names() {
         let mut pod = fake_cluster::pod();
         let (files, manifest) = ("/files".into(), "/manifest".into());
-        pod.data = vec![PodData { name: "corpus.en".to_owned(), version: "v1".to_owned(), files, manifest }];
+        pod.data = vec![PodData {
+            name: "corpus.en".to_owned(),
+            version: "v1".to_owned(),
+            files,
+            manifest,
+            model: None,
+        }];
         let volume = json!({"nfs": {"server": "10.0.0.9", "path": "/oregon"}});
         let made = manifest::manifest(&pod, "a", &[], None, Some(&volume)).unwrap();
         assert_eq!(made["spec"]["volumes"][0]["nfs"], volume["nfs"]);

@@ -28,6 +28,7 @@ fn with_everything() -> PodSpec {
         outputs: Some(Outputs::Required),
     };
     let data = PodData {
+        model: None,
         name: "corpus".to_owned(),
         version: "v1".to_owned(),
         files: "/files".into(),

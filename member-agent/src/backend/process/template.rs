@@ -166,6 +166,7 @@ fn container_plan(
 ) -> Result<ContainerPlan, BackendError> {
     let env = environment(pod, container, documents, machine.inherited)?;
     let mut mounts = volumes::mounts(spec, container, &env)?;
+    mounts.extend(pod.data.iter().filter_map(volumes::model_mount));
     if !machine.can_mount {
         // The machine's /dev/shm suffices, because pods only need shared memory to exist.
         mounts.retain(|mount| mount.target != Path::new("/dev/shm"));

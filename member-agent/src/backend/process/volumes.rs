@@ -11,7 +11,7 @@ use super::fields::{Fields, malformed, refuse};
 use super::references;
 use crate::backend::documents::{DocumentKind, Documents};
 use crate::backend::error::{BackendError, RefusalReason};
-use crate::backend::pod::PodSpec;
+use crate::backend::pod::{PodData, PodSpec};
 use crate::shim::confidential::ProjectedFile;
 use crate::shim::spec::{MountSpec, VolumeKind, VolumeSpec};
 
@@ -204,6 +204,12 @@ pub(crate) fn mounts(
         mounts.push(MountSpec { volume, sub_path, target, read_only: mount.is_true("readOnly") });
     }
     Ok(mounts)
+}
+
+/// Shows a model at the path that its job names. The source is absolute, so the mount needs no volume.
+pub(crate) fn model_mount(data: &PodData) -> Option<MountSpec> {
+    let target = data.mount()?.into();
+    Some(MountSpec { volume: String::new(), sub_path: data.files.clone(), target, read_only: true })
 }
 
 fn mount_path(mount: &Fields<'_>) -> Result<PathBuf, BackendError> {

@@ -95,6 +95,25 @@ fn constraints_of_a_job() {
 }
 
 #[test]
+fn models_of_a_job() {
+    let used = ModelUse { mount: Some("/mnt/models".into()), ..ModelUse::numbered("iris", 3) };
+    let spec =
+        JobSpec { rules: JobRules { models: vec![used], ..JobRules::default() }, ..JobSpec::default() };
+    assert_eq!(level::agent_level_of(&spec), level::MODELS);
+    check_spec(
+        Spec::Job(Arc::new(spec)),
+        level::MODELS,
+        &expect![[r#"
+        08011088d2b9c49f34201f8a0182010a1d0a0c6a6f62732e6578616d706c6512
+        067465616d2d611a05747261696e123192012e120408011001180630b0ea0142
+        020a005200f20619921c160a04697269731201331a0b2f6d6e742f6d6f64656c
+        73180322003a036164614210feed00000000000000000000000000028201120a
+        100a1b2c3d000040008000000000000005
+    "#]],
+    );
+}
+
+#[test]
 fn arrival_of_a_job() {
     let job = Job { arrival: Added(Revision(77)), ..Job::new(&Arc::default(), at(1)) };
     check_status(

@@ -9,6 +9,7 @@ mod golden;
 mod gpu_use_samples;
 mod job_samples;
 mod levels;
+mod model_samples;
 mod names;
 mod quota_samples;
 mod round_trip;

@@ -80,6 +80,7 @@ pub fn entries() -> Vec<(String, Entry)> {
         .chain(burst_samples::commands())
         .chain(chaos_samples::commands())
         .chain(gpu_use_samples::commands())
+        .chain([super::model_samples::command()])
         .chain(quota_samples::commands());
     let mut all: Vec<_> = all.map(|c| (command_name(&c).to_owned(), c)).collect();
     for spec in specs().into_iter().chain(quota_samples::specs()).chain(gpu_use_samples::specs()) {
@@ -142,6 +143,7 @@ pub fn objects() -> Vec<(String, Object)> {
         .into_iter()
         .chain(quota_samples::statuses())
         .chain(gpu_use_samples::statuses())
+        .chain([super::model_samples::status()])
         .map(|status| (status_name(&status).to_owned(), status));
     let transfers = transfer_samples::transfers().into_iter();
     let transfers = transfers.map(|(name, one)| (name.to_owned(), Status::Transfer(Arc::new(one))));

@@ -1,6 +1,6 @@
 //! `muster dataset add`: uploads a folder or records a bucket's listing, and then writes the Dataset.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use http::{Method, StatusCode};
@@ -27,6 +27,15 @@ pub struct AddArgs {
     /// A folder to upload, or s3://, gs:// or az://BUCKET/PREFIX to read in place
     #[arg(value_name = "FOLDER|URL")]
     source: PathBuf,
+    #[command(flatten)]
+    flags: SourceArgs,
+    #[command(flatten)]
+    hub: HubArgs,
+}
+
+/// Flags that describe the source of a dataset or a model.
+#[derive(Args)]
+pub struct SourceArgs {
     /// The Secret with the bucket's credentials
     #[arg(long, value_name = "NAME")]
     secret: Option<String>,
@@ -35,14 +44,12 @@ pub struct AddArgs {
     region: Option<String>,
     /// The only regions that may hold the data [default: those of the last version, or all]
     #[arg(long, value_name = "REGION,...", value_delimiter = ',')]
-    allowed_regions: Vec<String>,
-    #[command(flatten)]
-    hub: HubArgs,
+    pub allowed_regions: Vec<String>,
 }
 
 /// Adds a version, and returns the line that names it.
 pub async fn run(args: AddArgs) -> anyhow::Result<String> {
-    let import = import_request(&args)?;
+    let import = import_request(&args.source, &args.flags)?;
     let api = args.hub.api()?;
     let old = read(&api, &args.name).await?;
     if old.is_none() {
@@ -55,11 +62,11 @@ pub async fn run(args: AddArgs) -> anyhow::Result<String> {
             let found = api.call(&routes::IMPORT_BUCKET).name(&api.namespace).body(&request).ask().await?;
             Content { digest: found.digest.clone(), bytes: found.bytes }
         }
-        None if args.allowed_regions.is_empty() => {
+        None if args.flags.allowed_regions.is_empty() => {
             let regions = old.as_ref().map(record::allowed_regions).unwrap_or_default();
             upload(&api, args.source.clone(), regions).await?
         }
-        None => upload(&api, args.source.clone(), args.allowed_regions.clone()).await?,
+        None => upload(&api, args.source.clone(), args.flags.allowed_regions.clone()).await?,
     };
     let written = write(&api, &args, &content).await?;
     let version = harmless(written["spec"]["version"].as_str().unwrap_or_default());
@@ -72,15 +79,15 @@ pub async fn run(args: AddArgs) -> anyhow::Result<String> {
 }
 
 /// Returns the request for a bucket, or `None` for a folder.
-fn import_request(args: &AddArgs) -> Result<Option<ImportRequest>, Failure> {
-    let Some(url) = args.source.to_str().filter(|source| source.contains("://")) else {
+pub fn import_request(source: &Path, args: &SourceArgs) -> Result<Option<ImportRequest>, Failure> {
+    let Some(url) = source.to_str().filter(|source| source.contains("://")) else {
         if args.secret.is_some() || args.region.is_some() {
             return Err(Failure::usage(
                 "--secret and --region describe a bucket; leave them out for a folder",
             ));
         }
-        if !args.source.is_dir() {
-            let source = harmless(&args.source.to_string_lossy());
+        if !source.is_dir() {
+            let source = harmless(&source.to_string_lossy());
             return Err(Failure::input(format!("{source} is not a folder; name a folder or a bucket's URL")));
         }
         return Ok(None);
@@ -96,7 +103,8 @@ fn import_request(args: &AddArgs) -> Result<Option<ImportRequest>, Failure> {
     Ok(Some(ImportRequest { url: url.to_owned(), secret, region: args.region.clone() }))
 }
 
-async fn upload(api: &Api, folder: PathBuf, regions: Vec<String>) -> anyhow::Result<Content> {
+/// Uploads a folder that only these regions may hold.
+pub async fn upload(api: &Api, folder: PathBuf, regions: Vec<String>) -> anyhow::Result<Content> {
     let scan = tokio::task::spawn_blocking(move || Scan::of(&folder, Rules::EVERYTHING)).await?;
     let scan = scan.map_err(Failure::from)?;
     if let Some(first) = scan.left_out.first() {
@@ -125,7 +133,7 @@ async fn write(api: &Api, args: &AddArgs, content: &Content) -> Result<Value, Fa
             Some(old) => (Method::PUT, record::path(api, &args.name), old),
             None => (Method::POST, record::list_path(api), record::empty(&args.name)),
         };
-        let new = record::with_content(old, content, &args.allowed_regions);
+        let new = record::with_content(old, content, &args.flags.allowed_regions);
         let reply = api.request(method, &path, Some(&new)).await?;
         writes += 1;
         if reply.status != StatusCode::CONFLICT || writes == WRITES_MAX {

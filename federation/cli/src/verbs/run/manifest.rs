@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use clap::{ArgGroup, Args, value_parser};
-use muster_model::JobFiles;
+use muster_model::{JobFiles, ModelUse};
 use serde_json::{Value, json};
 
 use super::gpus::Gpus;
@@ -75,6 +75,9 @@ pub struct PodArgs {
     /// Shell script that runs before the command, such as 'pip install -r requirements.txt'
     #[arg(long, value_name = "SCRIPT")]
     setup: Option<String>,
+    /// Model that the job reads, at $MUSTER_MODEL_NAME or at PATH; may be repeated
+    #[arg(long, value_name = "NAME@ALIAS[:PATH]")]
+    model: Vec<String>,
     /// Environment variable; may be repeated
     #[arg(short, long, value_name = "NAME=VALUE", value_parser = variable)]
     env: Vec<(String, String)>,
@@ -220,6 +223,7 @@ impl JobArgs {
             ("muster.sh/gang-restart", self.nodes.map(|_| "true".to_owned())),
             ("muster.sh/placement-spec", (!options.is_empty()).then(|| json!(options).to_string())),
             (SWEEP_ANNOTATION, (!axes.is_empty()).then(|| json!(axes).to_string())),
+            (ModelUse::ANNOTATION, (!self.pod.model.is_empty()).then(|| self.pod.model.join(","))),
             (JobFiles::WORKDIR_ANNOTATION, self.pod.workdir.clone()),
             (JobFiles::SETUP_ANNOTATION, if self.stdin { None } else { self.pod.setup.clone() }),
         ];

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use futures::{StreamExt, stream};
-use muster_api::files::PodOutput;
 use muster_files::{Client, Error, read_file};
 use serde_json::{Map, Value};
 
@@ -24,7 +23,10 @@ pub type Metrics = BTreeMap<u32, Map<String, Value>>;
 
 /// Reads all pods' files. One that cannot be read causes a warning.
 pub async fn read(outputs: &Outputs) -> Metrics {
-    let reads = outputs.items.iter().map(|item| async move { (item, read_one(&outputs.client, item).await) });
+    let reads = outputs
+        .items
+        .iter()
+        .map(|item| async move { (item, read_one(&outputs.client, &item.tree.name).await) });
     let mut reads = stream::iter(reads).buffered(PARALLEL);
     let mut metrics = Metrics::new();
     while let Some((item, result)) = reads.next().await {
@@ -47,14 +49,15 @@ pub async fn read(outputs: &Outputs) -> Metrics {
     metrics
 }
 
-async fn read_one(client: &Client, item: &PodOutput) -> Result<Option<Vec<u8>>, Error> {
-    let tree = client.tree(&item.tree.name).await?;
+/// Returns the file of one stored tree.
+pub async fn read_one(client: &Client, tree: &str) -> Result<Option<Vec<u8>>, Error> {
+    let tree = client.tree(tree).await?;
     let manifest = tree.manifest().await?;
     read_file(&tree, &manifest, Path::new(FILE), FILE_BYTES_MAX).await
 }
 
 /// Python writes a diverged loss as `NaN` or `Infinity`. These are no JSON, so they become texts.
-fn parse(bytes: &[u8]) -> Option<Map<String, Value>> {
+pub fn parse(bytes: &[u8]) -> Option<Map<String, Value>> {
     if let Ok(fields) = serde_json::from_slice(bytes) {
         return Some(fields);
     }

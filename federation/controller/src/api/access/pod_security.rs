@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use muster_core::State;
 use muster_kubeapi::access::Action;
-use muster_kubeapi::kinds::{labels, render};
+use muster_kubeapi::kinds::{inference_service, labels, render};
 use muster_kubeapi::path::Request;
 use muster_kubeapi::pod_security::{Policy, Standard, label_errors};
 use muster_kubeapi::status::Status;
@@ -123,6 +123,9 @@ fn templates(key: &Key, document: &Document, job: Option<&JobSpec>) -> Vec<Value
     if key.is(kinds::POD) {
         body["metadata"] = render::tree(&document.metadata_text(&key.name, ""));
         return vec![body];
+    }
+    if key.is(kinds::INFERENCE_SERVICE) {
+        return vec![inference_service::pod_template(&body, None)];
     }
     let places = match job {
         Some(job) => job.templates(),

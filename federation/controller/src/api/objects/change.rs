@@ -23,7 +23,7 @@ use crate::clock::now;
 
 /// The new version of an object, not validated yet.
 pub struct Change {
-    object: Value,
+    pub(super) object: Value,
     tracking: Tracking,
 }
 

@@ -11,6 +11,7 @@ pub mod lookup;
 pub mod lost;
 pub mod members;
 mod missing_owners;
+pub mod model_checks;
 pub mod namespace_rules;
 pub mod node_requests;
 mod notifier_checks;

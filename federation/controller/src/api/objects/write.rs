@@ -30,8 +30,8 @@ use super::change::{self, Change};
 use super::file_checks::{self, Candidate};
 use super::missing_owners::NewOwners;
 use super::{
-    built_in, lookup, namespace_rules, notifier_checks, policy_checks, price_checks, probe_checks,
-    queue_checks,
+    built_in, lookup, model_checks, namespace_rules, notifier_checks, policy_checks, price_checks,
+    probe_checks, queue_checks,
 };
 use crate::api::access::{authz, escalation, last_admin, pod_security, secret_use};
 use crate::api::http::call::{Call, check_level};
@@ -123,6 +123,7 @@ async fn create_once(
     let kind = lookup::kind_of(request.resource)?;
     let namespace = request.namespace.as_deref().unwrap_or_default();
     with_runtime(call, namespace, &mut object).await?;
+    model_checks::pin_template(call, kind, namespace, &mut object).await?;
     queue_checks::prepare_new(call, namespace, &mut object).await?;
     namespace_rules::set_defaults(&call.api.hub.stale(), kind, namespace, &mut object);
     let name = admission::name_of(&object).into();
@@ -261,7 +262,8 @@ pub(super) async fn rewrite(
         let old = lookup::find(&state, request)?;
         let opened = lookup::open(&call.api.vault, &old)?;
         let shown = render::value(kind, &opened);
-        let change = change(&old, &shown)?;
+        let mut change = change(&old, &shown)?;
+        model_checks::pin_template(call, kind, &old.key.namespace, &mut change.object).await?;
         let is_update = change.is_update();
         let mut admitted = change.admit(kind, &writer, &opened, shown, state.quotas())?;
         // As in Kubernetes, an update drops the managers if the object is too large with them.
@@ -342,6 +344,9 @@ async fn propose(
     let dry_run = request.options.dry_run;
     let put = crate::api::objects::price_checks::for_this_hub(call, put)?;
     let key = put.key.clone();
+    if key.is(muster_model::kinds::INFERENCE_SERVICE) && !dry_run {
+        Box::pin(model_checks::register_bucket(call, &put)).await?;
+    }
     let new_owners = NewOwners::of(&call.api.hub, &put, old_owners);
     let mut command = Command::Put(Box::new(put));
     last_admin::check(call, request.verb.as_str(), &key, &command).await?;

@@ -9,7 +9,7 @@ mod budgets;
 mod fleet;
 mod headline;
 mod job;
-mod listing;
+pub(super) mod listing;
 mod nodes;
 mod overview;
 mod requests;

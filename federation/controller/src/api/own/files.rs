@@ -2,13 +2,11 @@
 //!
 //! ```text
 //!  answer_user, answer_member --> caller (identity, rights) --> uploads | trees --> store
-//!  users only: imports, outputs
+//!  users only: outputs
 //! ```
 //!
 //! The leader serves uploads. Any replica serves reads, and fetches the packs that it lacks.
 
-mod caller;
-pub mod imports;
 pub mod outputs;
 mod trees;
 mod uploads;
@@ -21,12 +19,12 @@ use muster_kubeapi::access::Action;
 use muster_kubeapi::status::Status;
 use muster_model::{MemberName, kinds};
 
-use self::caller::{Caller, StoreCall};
 use crate::api::http::call::Call;
 use crate::api::http::gate::Ticket;
 use crate::api::http::proxy_out::at_leader;
 use crate::api::http::query::decoded;
 use crate::api::http::respond::{self, Answered};
+use crate::api::storage::caller::{self, Caller, StoreCall};
 use crate::store::Uploads;
 
 /// A request to one namespace's part of the store.

@@ -20,6 +20,7 @@ pub mod gpu_use;
 pub mod history;
 pub mod idle;
 pub mod job_names;
+pub mod models;
 pub mod needs;
 pub mod other_teams;
 pub mod past;

@@ -7,11 +7,12 @@ use muster_model::kinds::{
 };
 
 use super::chaos::ChaosVerb;
-use super::files::{imports, outputs};
+use super::files::outputs;
 use super::replica_set::SetVerb;
 use super::verbs::Verb;
 use super::{console, gpu_use, idle};
 use crate::api::access::permit::Need;
+use crate::api::storage::imports;
 use crate::api::users::endpoints::UserVerb;
 use crate::api::users::sessions;
 
@@ -42,6 +43,7 @@ pub fn of(verb: &Verb) -> Need {
             None => return Need::Login(verb.right_to_upload()),
         },
         Verb::Outputs(namespace, _) => outputs::right(namespace),
+        Verb::Models(verb) => return super::models::need(verb),
         Verb::Import(namespace) => imports::right(namespace),
         Verb::Prefetch(namespace, name) => Action::new("update", DATASET).within(namespace).named(name),
         Verb::Review(namespace) => Action::new("plan", JOB).within(namespace),

@@ -237,6 +237,9 @@ async fn read(
     downgrade(&mut put, state.feature_level());
     pod_security::check_plan(call, &put)?;
     warnings.extend(policy_checks::check_plan(call, kind, &put, uid).await?);
+    if let Spec::Job(spec) = &mut put.spec {
+        state.pin_models(namespace, spec).map_err(|rejection| refusal::of_apply(&rejection))?;
+    }
     match put.spec {
         Spec::Job(spec) if spec.constraints.device_claims.is_empty() => Ok((put.key, spec)),
         Spec::Job(spec) => {

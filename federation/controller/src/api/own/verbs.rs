@@ -15,9 +15,10 @@ use muster_model::{
 
 use super::chaos::{self, ChaosVerb};
 use super::console::{self, ConsoleVerb};
-use super::files::{self, FilesVerb, imports, outputs};
+use super::files::{self, FilesVerb, outputs};
 use super::gpu_use::{self, UseVerb};
 use super::idle::{self, IdleVerb};
+use super::models::{self, ModelVerb};
 use super::other_teams::hide_others;
 use super::replica_set::{self, SetVerb};
 use super::replicas::{all_replicas, own_replica};
@@ -27,6 +28,7 @@ use super::{
 };
 use crate::api::http::call::{Call, parsed};
 use crate::api::http::respond::{self, Answered};
+use crate::api::storage::imports;
 use crate::api::users::endpoints::{self, UserVerb};
 use crate::api::users::sessions::{self, SessionVerb};
 use crate::clock::now;
@@ -59,6 +61,8 @@ pub enum Verb {
     Import(String),
     /// Bring a dataset to a member.
     Prefetch(String, String),
+    /// Models, their versions and their aliases.
+    Models(ModelVerb),
     /// Status of all replicas.
     Replicas,
     /// Status of this replica.
@@ -201,6 +205,7 @@ fn of_other_modules(method: &Method, rest: &[&str]) -> Option<(Verb, Method)> {
         .or_else(|| as_verb(sessions::route(method, rest), Verb::Session))
         .or_else(|| as_verb(replica_set::route(rest), Verb::ReplicaSet))
         .or_else(|| as_verb(files::route(method, rest), Verb::Files))
+        .or_else(|| as_verb(models::route(method, rest), Verb::Models))
         .or_else(|| as_verb(chaos::route(method, rest), Verb::Chaos))
         .or_else(|| as_verb(gpu_use::route(rest), Verb::Use))
         .or_else(|| as_verb(idle::route(rest), Verb::Idle))
@@ -225,6 +230,7 @@ pub async fn answer(call: &Call, verb: Verb, body: Bytes) -> Answered {
         Verb::Outputs(namespace, name) => Box::pin(outputs::list(call, &namespace, &name)).await,
         Verb::Import(namespace) => Box::pin(imports::import(call, &namespace, &body)).await,
         Verb::Prefetch(namespace, name) => Box::pin(datasets::prefetch(call, &namespace, &name, &body)).await,
+        Verb::Models(verb) => Box::pin(models::answer(call, verb, &body)).await,
         Verb::BurstWhy(name) => hide_others(call, "", burst::why(call, &name).await?).await,
         Verb::BurstDestroy(name) => burst::destroy(call, &name, &body).await,
         Verb::BurstResume(name) => burst::resume(call, &name).await,

@@ -128,9 +128,21 @@ fn allowed_region(at: &At<'_>, errors: &mut Vec<FieldError>) -> Option<Arc<str>>
     }
 }
 
-/// Appends `status`, unless no member holds any part of the dataset.
+/// Appends `status`, unless no member holds any part of the dataset. A model's version has no document, so it also gets `spec`.
 fn show(object: &Object, _: &Live<'_>, out: &mut String) {
-    let Some(dataset) = object.dataset().filter(|dataset| !dataset.copies.is_empty()) else { return };
+    let Some(dataset) = object.dataset() else { return };
+    if object.is_model_version() {
+        let spec = json!({
+            "version": &*dataset.spec.version,
+            "size": dataset.spec.size_bytes.to_string(),
+            "digest": dataset.spec.digest.map(|digest| digest.to_string()),
+            "allowedRegions": Vec::from_iter(dataset.spec.allowed_regions.iter().map(ToString::to_string)),
+        });
+        show_field(out, "spec").push_str(&spec.to_string());
+    }
+    if dataset.copies.is_empty() {
+        return;
+    }
     let mut status = Fields::open(show_field(out, "status"));
     status.list("copies", &dataset.copies, |out, (member, copy)| show_copy(out, member, copy));
     status.close();

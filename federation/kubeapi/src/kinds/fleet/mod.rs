@@ -6,6 +6,7 @@ pub(super) mod burst_rules;
 pub(super) mod cluster;
 pub(super) mod dataset;
 pub(super) mod gateway;
+pub(super) mod model;
 pub(super) mod node;
 pub(super) mod price_book;
 pub(super) mod transfer;

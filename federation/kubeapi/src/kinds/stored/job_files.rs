@@ -1,15 +1,20 @@
-//! Reads the annotations for a job's working folder, setup script and outputs. They mean the same on every work kind.
+//! Reads the annotations for a job's working folder, setup script, outputs and models. They mean the same on every work kind.
 
 use std::sync::Arc;
 
-use muster_model::{JobFiles, JobSpec, Outputs, Spec};
+use muster_model::{JobFiles, JobSpec, ModelUse, Outputs, Spec};
 use serde_json::Value;
 
+use super::model_uses::model_uses;
 use crate::field::FieldError;
 use crate::kinds::fields::at::At;
 
-pub(crate) const ANNOTATIONS: [&str; 3] =
-    [JobFiles::WORKDIR_ANNOTATION, JobFiles::SETUP_ANNOTATION, JobFiles::OUTPUTS_ANNOTATION];
+pub(crate) const ANNOTATIONS: [&str; 4] = [
+    JobFiles::WORKDIR_ANNOTATION,
+    JobFiles::SETUP_ANNOTATION,
+    JobFiles::OUTPUTS_ANNOTATION,
+    ModelUse::ANNOTATION,
+];
 /// The script is one argument, which Linux limits to 128 KiB, and each attempt carries it.
 const SETUP_BYTES_MAX: usize = 32 << 10;
 
@@ -19,6 +24,15 @@ pub(super) fn add_to(spec: &mut Spec, object: &Value, old: Option<&Value>) -> Re
     let files = admit(object, old, &templates(job, object))?;
     if let Some(files) = files {
         Arc::make_mut(job).rules.files = Some(Arc::new(files));
+    }
+    let named = At::root(object, "").metadata("annotations", ModelUse::ANNOTATION);
+    let models = model_uses(named.text()).unwrap_or_default();
+    if models.iter().any(|model| model.mount.is_some()) {
+        Arc::make_mut(job).constraints.needs_mounts.get_or_insert_with(|| ModelUse::ANNOTATION.into());
+    }
+    // A stored job keeps the versions that it got at its creation.
+    if old.is_none() && !models.is_empty() {
+        Arc::make_mut(job).rules.models = models;
     }
     Ok(())
 }
@@ -49,8 +63,9 @@ pub(crate) fn admit(
 
 fn read(object: &Value, templates: &[&str]) -> Result<Option<JobFiles>, Vec<FieldError>> {
     let root = At::root(object, "");
-    let [workdir, setup, outputs] = ANNOTATIONS.map(|key| root.metadata("annotations", key));
+    let [workdir, setup, outputs, models] = ANNOTATIONS.map(|key| root.metadata("annotations", key));
     let mut errors = Vec::new();
+    errors.extend(model_uses(models.text()).err().map(|rule| models.invalid(rule)));
     let mut files = JobFiles::default();
     match workdir.some_text().map(str::parse) {
         None => {}

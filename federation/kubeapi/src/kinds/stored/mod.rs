@@ -7,6 +7,7 @@ pub(super) mod downgrade;
 pub(super) mod job_files;
 pub(super) mod kind;
 pub(super) mod managers;
+pub(super) mod model_uses;
 pub(super) mod opaque;
 pub(super) mod preview;
 pub mod render;

@@ -13,7 +13,7 @@ use crate::field::FieldError;
 /// # Errors
 /// This version's validation rejects the object, which then stays unchanged.
 pub fn reread(kind: &StoredKind, object: &Object, by: Principal) -> Result<Option<Put>, Vec<FieldError>> {
-    if object.meta.typed_version.0 >= TYPED_VERSION || !is_read(&object.status) {
+    if object.meta.typed_version.0 >= TYPED_VERSION || !is_read(&object.status) || object.is_model_version() {
         return Ok(None);
     }
     let precondition = Precondition { revision: Some(object.meta.revision), uid: Some(object.meta.uid) };
@@ -64,6 +64,7 @@ fn is_read(status: &Status) -> bool {
         | Status::Interruptions(_)
         | Status::VolumeClaim(_)
         | Status::Tree(_)
+        | Status::Model(_)
         | Status::Transfer(_) => false,
     }
 }

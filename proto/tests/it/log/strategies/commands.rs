@@ -27,6 +27,7 @@ pub fn command() -> Of<Command> {
         Just(Command::Tick),
         super::quota::command(),
         super::gpu_use::command(put()),
+        super::registry::command(),
         super::billing::reprice().prop_map(Command::Reprice),
         super::trees::command().prop_map(|command| Command::Tree(Box::new(command))),
         (any::<u64>(), key(), key(), delete()).prop_map(|(revision, present, absent, delete)| {

@@ -109,6 +109,7 @@ fn rules() -> Of<JobRules> {
         checkpoint_has_kind: any::<bool>(),
         files: option::of(super::trees::job_files().prop_map(Arc::new)),
         serving: option::of(serving().prop_map(Arc::new)),
+        models: vec(super::registry::model_use(), 0..3),
     })
 }
 

@@ -32,6 +32,7 @@ mod gpu_use;
 mod jobs;
 mod objects;
 mod quota;
+mod registry;
 mod transfers;
 mod trees;
 mod words;

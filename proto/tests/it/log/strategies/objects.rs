@@ -90,6 +90,7 @@ pub fn status() -> Of<Status> {
         Just(Status::Opaque),
         super::quota::status(),
         super::gpu_use::status(),
+        super::registry::status(),
         namespace().prop_map(Status::Namespace),
         job().prop_map(|job| Status::Job(Box::new(job))),
         cluster().prop_map(|cluster| Status::Cluster(Box::new(cluster))),

@@ -25,7 +25,7 @@ fn copy() -> Of<DataCopy> {
     })
 }
 
-fn data_use() -> Of<DataUse> {
+pub fn data_use() -> Of<DataUse> {
     each!(DataUse { dataset: text(), version: text(), digest: digest() })
 }
 

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use super::Of;
 use super::words::*;
 
-fn digest() -> Of<ContentDigest> {
+pub fn digest() -> Of<ContentDigest> {
     any::<[u8; 32]>().prop_map(ContentDigest).boxed()
 }
 
@@ -23,6 +23,7 @@ fn purpose() -> Of<TreePurpose> {
         slot: text(),
         pod: text(),
         exit_code: option::of(any::<i32>()),
+        inputs: vec(super::transfers::data_use(), 0..3).prop_map(|data| Added(Inputs { data })),
     });
     prop_oneof![
         Just(TreePurpose::Folder),

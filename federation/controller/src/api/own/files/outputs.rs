@@ -8,12 +8,12 @@ use muster_kubeapi::access::Action;
 use muster_kubeapi::status::{Reason, Status};
 use muster_model::{Key, Uid, kinds};
 
-use super::caller::{Caller, StoreCall};
 use super::trees::describe;
 use crate::api::http::call::Call;
 use crate::api::http::query;
 use crate::api::http::respond::{self, Answered};
 use crate::api::own::job_names;
+use crate::api::storage::caller::{Caller, StoreCall};
 
 /// Outputs include the log, so they need the same right.
 pub fn right(namespace: &str) -> Action {

@@ -7,9 +7,9 @@ use muster_files::PackKey;
 use muster_kubeapi::status::{Reason, Status};
 use muster_model::{Key, Object, TreePurpose, kinds, mutant};
 
-use super::caller::{Caller, StoreCall, forbidden, json, parse_digest};
 use crate::api::http::query;
 use crate::api::http::refusal::invalid;
+use crate::api::storage::caller::{Caller, StoreCall, forbidden, json, parse_digest};
 use crate::store::{Store, status_of, template_folders};
 
 pub async fn show(call: &StoreCall<'_>, name: &str) -> Result<Bytes, Status> {
@@ -32,7 +32,7 @@ pub async fn remove(call: &StoreCall<'_>, name: &str) -> Result<Bytes, Status> {
     }
     // Apply knows only the working folders of jobs.
     if name.starts_with("sha256:") && template_folders(&call.state).contains(&key) {
-        return Err(forbidden("a CronJob or a LeaderWorkerSet uses these files"));
+        return Err(forbidden("a CronJob or another owner of jobs uses these files"));
     }
     call.remove(key).await?;
     Ok(json(&Success::new()))

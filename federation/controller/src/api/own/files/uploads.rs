@@ -7,14 +7,15 @@ use muster_files::{PACK_BYTES_MAX, Pack, PackKey};
 use muster_kubeapi::status::{Reason, Status};
 use muster_kubeapi::validate::names;
 use muster_model::{
-    Answer, CommitUpload, DatasetSpec, DurationMs, Epoch, Key, MemberName, Output, Relay, Tree, TreeCommand,
-    TreePurpose, kinds,
+    Added, Answer, CommitUpload, DatasetSpec, DurationMs, Epoch, Inputs, Key, MemberName, Output, Relay,
+    Tree, TreeCommand, TreePurpose, kinds, level,
 };
 
-use super::caller::{Caller, StoreCall, forbidden, json, parse_digest};
 use super::trees::describe;
 use crate::api::http::call::parsed;
 use crate::api::http::refusal::invalid;
+use crate::api::storage::caller::{Caller, StoreCall, forbidden, json, parse_digest};
+use crate::api::storage::versions::inputs_of;
 use crate::clock::now;
 use crate::store::status_of;
 
@@ -119,10 +120,15 @@ fn output(call: &StoreCall<'_>, member: &MemberName, origin: &OutputOrigin) -> R
         return Err(invalid("output.pod", rule));
     }
     let job = Key::new(kind, call.namespace, job);
-    let job_uid = call.state.get(&job).ok_or_else(|| forbidden("the pod's attempt is over"))?.meta.uid;
+    let object = call.state.get(&job).ok_or_else(|| forbidden("the pod's attempt is over"))?;
+    let mut inputs = Inputs::default();
+    if call.state.feature_level() >= level::MODELS {
+        inputs.data = inputs_of(&call.state, object, Epoch(*epoch));
+    }
     Ok(Output {
         job,
-        job_uid,
+        job_uid: object.meta.uid,
+        inputs: Added(inputs),
         epoch: Epoch(*epoch),
         member: member.clone(),
         slot: slot.as_str().into(),

@@ -45,8 +45,12 @@ pub fn right(namespace: &str) -> Action {
 }
 
 pub async fn import(call: &Call, namespace: &str, body: &[u8]) -> Answered {
-    let request: ImportRequest = parsed(body)?;
-    let source = source_of(&request)?;
+    respond::answer(&routes::IMPORT_BUCKET, &record(call, namespace, &parsed(body)?).await?)
+}
+
+/// Lists the bucket with a Secret that the user may use, and stores the listing.
+pub async fn record(call: &Call, namespace: &str, request: &ImportRequest) -> Result<Import, Status> {
+    let source = source_of(request)?;
     let store_call = StoreCall::begin(&call.api.uploads, Caller::User(call), namespace).await?;
     secret_use::check_import(call, &store_call.state, &right(namespace), &source.secret)?;
     let _turn = call.api.gate.enter(Pool::Imports, &call.user)?;
@@ -63,7 +67,7 @@ pub async fn import(call: &Call, namespace: &str, body: &[u8]) -> Answered {
 
     let stored = Box::pin(store_tree(&store_call, source, root, collected.0.into_inner())).await;
     stored.inspect_err(|status| store_call.store.count_refusal(status))?;
-    respond::answer(&routes::IMPORT_BUCKET, &Import { digest: root.to_string(), bytes, objects })
+    Ok(Import { digest: root.to_string(), bytes, objects })
 }
 
 fn source_of(request: &ImportRequest) -> Result<BucketSource, Status> {

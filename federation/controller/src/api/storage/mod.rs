@@ -1,0 +1,5 @@
+//! The uses of the file store that Muster's own routes share with the writes of objects.
+
+pub mod caller;
+pub mod imports;
+pub mod versions;

@@ -1,0 +1,142 @@
+//! Makes a stored tree a version of a model. The hub reads its size and lineage itself, and apply checks its origin.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use muster_api::models::RegisterRequest;
+use muster_core::State;
+use muster_files::PackKey;
+use muster_kubeapi::kinds::render;
+use muster_kubeapi::status::{Reason, Status};
+use muster_kubeapi::validate::names;
+use muster_model::{
+    Answer, Command, DataUse, Epoch, Key, Lineage, Model, ModelCommand, ModelContent, ModelMetric, ModelStep,
+    Object, RegisterModel, Rejection, TreePurpose, kinds, level,
+};
+
+use super::caller::{Caller, StoreCall};
+use crate::api::http::call::{Call, check_level};
+use crate::api::http::refusal::{self, invalid};
+use crate::store::status_of;
+
+const ITEMS_MAX: usize = RegisterRequest::ITEMS_MAX;
+const IMAGES_MAX: usize = 8;
+const IMAGE_CHARS_MAX: usize = 256;
+
+/// Registers a version, and returns the model. Its newest version is the requested one.
+pub async fn register(call: &Call, key: &Key, request: &RegisterRequest) -> Result<Model, Status> {
+    check_request(key, request)?;
+    let store = StoreCall::begin(&call.api.uploads, Caller::User(call), &key.namespace).await?;
+    let (tree, digest) = store.readable(&request.tree)?;
+    let root = PackKey::new(&key.namespace, digest);
+    let size_bytes = Box::pin(store.uploads.file_bytes(&root)).await.map_err(status_of)?;
+    if size_bytes == 0 {
+        return Err(invalid("tree", "the files are empty; name the folder that has the model"));
+    }
+    let metrics = request
+        .metrics
+        .iter()
+        .map(|(name, value)| ModelMetric { name: name.as_str().into(), value: value.as_str().into() });
+    let content = ModelContent {
+        digest,
+        size_bytes,
+        allowed_regions: allowed_regions(&store.state, key, request),
+        url: if let TreePurpose::Bucket(bucket) = &tree.purpose {
+            Some(Arc::clone(&bucket.url))
+        } else {
+            None
+        },
+        metrics: metrics.collect(),
+        lineage: origin(&store, &tree.purpose, request)?,
+    };
+    let new = RegisterModel { tree: request.tree.as_str().into(), content };
+    change(call, key, ModelStep::Register(Box::new(new))).await
+}
+
+/// Commits a change, and returns the model afterwards. A deleted model is empty.
+pub async fn change(call: &Call, key: &Key, step: ModelStep) -> Result<Model, Status> {
+    check_level(level::MODELS, call.api.hub.feature_level())?;
+    let command = ModelCommand { model: key.clone(), principal: call.user.principal(), step };
+    match call.propose(Command::Model(Box::new(command)), false).await? {
+        Answer::Rejected(Rejection::Invalid { field: "expected", reason }) => {
+            Err(Status::new(Reason::Conflict, reason.to_string()))
+        }
+        Answer::Rejected(rejection) => Err(refusal::of_apply(&rejection)),
+        Answer::Stored(object) => Ok(object.model().cloned().unwrap_or_default()),
+        _ => Ok(Model::default()),
+    }
+}
+
+/// Returns the datasets of a live attempt.
+pub fn inputs_of(state: &State, job: &Object, epoch: Epoch) -> Vec<DataUse> {
+    let attempts =
+        state.attempts_of(job).map(|(_, attempt)| attempt).filter(|attempt| attempt.epoch == epoch);
+    attempts.flat_map(|attempt| &attempt.assignment.data).map(|need| need.data.clone()).collect()
+}
+
+fn check_request(key: &Key, request: &RegisterRequest) -> Result<(), Status> {
+    if let Some(rule) = names::dns_label(&key.name).first() {
+        return Err(invalid("name", rule));
+    }
+    let fits = |text: &String| RegisterRequest::fits(text);
+    let rule = format!("must be at most {ITEMS_MAX}, with 1 to 64 bytes in each text");
+    if request.metrics.len() > ITEMS_MAX || !request.metrics.keys().chain(request.metrics.values()).all(fits)
+    {
+        return Err(invalid("metrics", &rule));
+    }
+    if request.allowed_regions.len() > ITEMS_MAX || !request.allowed_regions.iter().all(fits) {
+        return Err(invalid("allowedRegions", &rule));
+    }
+    Ok(())
+}
+
+/// A version keeps the regions of the one before, so that a forgotten flag lifts no restriction.
+fn allowed_regions(state: &State, key: &Key, request: &RegisterRequest) -> Vec<Arc<str>> {
+    match state.model(&key.namespace, &key.name).and_then(|model| model.versions.last()) {
+        Some(newest) if request.allowed_regions.is_empty() => newest.content.allowed_regions.clone(),
+        _ => request.allowed_regions.iter().map(|region| region.as_str().into()).collect(),
+    }
+}
+
+fn origin(
+    store: &StoreCall<'_>,
+    purpose: &TreePurpose,
+    request: &RegisterRequest,
+) -> Result<Option<Lineage>, Status> {
+    match (purpose, &request.run) {
+        (TreePurpose::Relay(_), _) => {
+            Err(invalid("tree", "is a member's copy of a dataset; upload the folder"))
+        }
+        (TreePurpose::Output(output), _) => {
+            let lineage = lineage_of(&store.state, &Key::run(&output.job, output.epoch))?;
+            Ok(Some(Lineage { inputs: output.inputs.data.clone(), ..lineage }))
+        }
+        (_, Some(run)) => lineage_of(&store.state, &Key::new(kinds::RUN, store.namespace, run)).map(Some),
+        (_, None) => Ok(None),
+    }
+}
+
+fn lineage_of(state: &State, run: &Key) -> Result<Lineage, Status> {
+    let gone = || invalid("attempt", "its job was deleted; fetch the outputs, and register that folder");
+    let record = state.load(run).ok_or_else(gone)?;
+    let muster_model::Status::Run(run) = &record.status else { return Err(gone()) };
+    let object = state.load(&run.job).filter(|job| job.meta.uid == run.job_uid).ok_or_else(gone)?;
+    let spec = &object.job().ok_or_else(gone)?.spec;
+    // A Pod is its own template.
+    let places = if object.key.is(kinds::POD) { vec![""] } else { spec.templates() };
+    let body = render::body(&object);
+    let containers =
+        places.into_iter().filter_map(|place| body.pointer(place)?["spec"]["containers"].as_array());
+    let images: BTreeSet<&str> =
+        containers.flatten().filter_map(|container| container["image"].as_str()).collect();
+    let bounded = |image: &str| String::from_iter(image.chars().take(IMAGE_CHARS_MAX)).into();
+    Ok(Lineage {
+        job: run.job.clone(),
+        epoch: run.epoch,
+        member: run.cluster.clone(),
+        user: object.meta.creator.0.clone(),
+        images: images.into_iter().take(IMAGES_MAX).map(bounded).collect(),
+        workdir: spec.rules.files.as_ref().and_then(|files| files.workdir),
+        inputs: inputs_of(state, &object, run.epoch),
+    })
+}

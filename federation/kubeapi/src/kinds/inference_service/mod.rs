@@ -1,0 +1,41 @@
+//! `serving.kserve.io/v1beta1 InferenceService`: a predictor with its own containers and a model at `/mnt/models`.
+//! `muster-reconcile` plays the part of KServe's controller (decision 0121).
+
+mod predictor;
+mod show;
+mod validate;
+
+use muster_model::{Spec, kinds};
+
+use crate::kinds::stored::kind::{Reading, StoredKind};
+use crate::kinds::stored::opaque::NAMESPACED;
+use crate::quirks::{JobTemplate, Quirks};
+use crate::resource::{NameRule, Origin, Resource};
+
+pub use predictor::{SECRET_ANNOTATION, SERVICE_LABEL, Storage, pod_template, storage};
+pub use show::STATUS_ANNOTATION;
+
+pub static KIND: StoredKind = StoredKind {
+    resource: Resource {
+        group: "serving.kserve.io",
+        version: "v1beta1",
+        kind: "InferenceService",
+        plural: "inferenceservices",
+        singular: "inferenceservice",
+        short_names: &["isvc"],
+        columns: show::COLUMNS,
+        schema: "io.kserve.serving.v1beta1.InferenceService",
+        origin: Origin::Custom,
+        name_rule: NameRule::Label,
+        validate: validate::validate,
+        quirks: Quirks {
+            has_pod_templates: true,
+            job_template: Some(JobTemplate { kind: kinds::POD, field: None, manifest: predictor::replica }),
+            ..Quirks::NONE
+        },
+        ..NAMESPACED
+    },
+    read: |_| Ok(Reading::of(Spec::Opaque)),
+    show: show::show,
+    cells: show::cells,
+};
