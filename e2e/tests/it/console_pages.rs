@@ -22,6 +22,11 @@ fn actions_have_a_preview_and_an_audit_record() {
 }
 
 #[test]
+fn models_show_their_lineage() {
+    run("models");
+}
+
+#[test]
 fn many_jobs_and_members_stay_usable() {
     run("scale");
 }

@@ -7,6 +7,7 @@ export const PAGES = {
   jobs: '#/jobs',
   services: '#/services',
   queues: '#/queues',
+  models: '#/models',
   costs: '#/costs',
   audit: '#/audit',
   hub: '#/hub',

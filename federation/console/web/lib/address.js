@@ -59,6 +59,8 @@ export function linkTo({ kind, namespace, name }, query = {}) {
       return path`#/fleet/pools/${name}`;
     case 'GameDay':
       return path`#/fleet/gamedays/${name}`;
+    case 'Model':
+      return path`#/models/${namespace}/${name}`;
     case 'Dataset':
       return withQuery('#/fleet', { search: name });
     case 'ClusterQueue':

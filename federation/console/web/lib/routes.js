@@ -55,6 +55,9 @@ export const why = ofJob('EXPLAIN_JOB', '/muster/v1/namespaces/{namespace}/jobs/
 export const jobUse = ofJob('JOB_USE', '/muster/v1/namespaces/{namespace}/jobs/{name}/use');
 export const outputs = ofJob('OUTPUTS', '/muster/v1/namespaces/{namespace}/jobs/{name}/outputs');
 
+export const models = view('MODELS', '/muster/v1/models');
+export const model = route('MODEL', '/muster/v1/namespaces/{namespace}/models/{name}');
+
 export const templates = route('TEMPLATES', '/muster/v1/namespaces/{namespace}/templates');
 export const manifestReviews = route('REVIEW_MANIFEST', '/muster/v1/namespaces/{namespace}/manifestreviews');
 export const placementReviews = route('REVIEW_PLACEMENT', '/apis/muster.sh/v1alpha1/namespaces/{namespace}/placementreviews');

@@ -13,11 +13,12 @@ use crate::api::http::respond::Answered;
 const HITS: u64 = 10;
 const HITS_MAX: u64 = 50;
 /// The kinds beside jobs. They are few, so they come first among equally good matches.
-const KINDS: [&str; 6] = [
+const KINDS: [&str; 7] = [
     kinds::CLUSTER,
     kinds::CLUSTER_QUEUE,
     kinds::LOCAL_QUEUE,
     kinds::BURST_POOL,
+    kinds::MODEL,
     kinds::DATASET,
     kinds::GAME_DAY,
 ];

@@ -1,0 +1,55 @@
+// The pages of models, on a hub whose members run real processes.
+
+import assert from 'node:assert/strict';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { job } from '../../harness/hub.js';
+import { suite } from '../../harness/suite.js';
+import { NARROW, WIDE, shows, showsColumn } from '../../harness/tab.js';
+
+const site = suite(['--controllers=1'], async ({ admin, folder }) => {
+  const files = join(folder, 'files');
+  mkdirSync(files);
+  writeFileSync(join(files, 'part'), 'petals');
+  await admin.muster(`dataset add flowers ${files}`);
+  const annotations = { 'muster.sh/outputs': 'true', 'muster.sh/placement-spec': '{"datasets": ["flowers"]}' };
+  await admin.apply(job('default/train', { script: 'echo 1 > $MUSTER_OUTPUT/weights', image: 'trainer:7', metadata: { annotations } }));
+  for (const line of [
+    'wait job/train',
+    'model register iris --from job/train --metric accuracy=0.94',
+    `model register iris --from ${files} --metric note=<b>bold</b>`,
+    'model promote iris 1 --alias production',
+    'model promote iris 2 --alias production',
+    'model rollback iris --alias production',
+    'team add lab --member ada',
+  ]) await admin.muster(line);
+});
+
+test('a model leads from its alias to the job and the data that made it', async (t) => {
+  const tab = await site.logIn(t);
+  await tab.visit('#/models');
+  await showsColumn(tab.main, 'Aliases', ['production → 1']);
+  await tab.main.getByRole('link', { name: 'default/iris' }).click();
+  await showsColumn(tab.panel('Versions'), 'Metrics', ['note <b>bold</b>', 'accuracy 0.94']);
+  await showsColumn(tab.panel('History'), 'Action', ['rollback', 'promote', 'promote']);
+  await shows(tab.panel('Lineage'), 'An uploaded folder');
+  await tab.main.getByRole('link', { name: 'Version 1' }).click();
+  await shows(tab.panel('Lineage'), /trainer:7[^]*flowers v1 sha256:/);
+  for (const viewport of [NARROW, WIDE]) {
+    await tab.page.setViewportSize(viewport);
+    await tab.checkAccessibility();
+    assert.ok(await tab.page.evaluate(() => document.documentElement.scrollWidth <= innerWidth));
+  }
+  await tab.panel('Lineage').getByRole('link', { name: 'train', exact: true }).click();
+  await shows(tab.main.locator('h1'), 'train');
+});
+
+test('another team sees neither the model nor its lineage', async (t) => {
+  const tab = await site.logIn(t, await site.hub.addUser('ada', '-n lab'));
+  await tab.visit('#/models');
+  await shows(tab.main, 'No models yet');
+  tab.expected.push(/status of 403/);
+  await tab.visit('#/models/default/iris');
+  await shows(tab.main, 'You may not see this');
+});
