@@ -42,6 +42,7 @@ mod nodes;
 mod outputs;
 mod pace;
 mod pod_names;
+mod pod_template;
 mod pod_worker;
 mod pods;
 mod session;

@@ -13,8 +13,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use muster_member_machine::{EndReason, KILL_BUDGET_MS, Observation, PodEnd, PodId, PodStart, PodStop};
-use muster_model::{ContainerExit, DurationMs, Epoch, MemberName, TimeMs, Uid, kinds};
-use muster_proto::federation::{AttemptDocuments, INDEX_FAILURE_COUNT};
+use muster_model::{ContainerExit, DurationMs, Epoch, MemberName, TimeMs, Uid};
+use muster_proto::federation::AttemptDocuments;
 use tokio::sync::{Notify, mpsc};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -22,15 +22,14 @@ use crate::backend::{
     self, Backend, BackendError, ContainerState, ContainerStatus, Documents, ExitReason, ExitRecord,
     FenceGrant, Gang, ObservedPod, PodIdentity, PodSpec, PodState, Stop, StopReason,
 };
-use crate::checkpoints;
 use crate::child_pod::ChildPod;
 use crate::data::{DataFolder, Trees};
 use crate::events::{Events, News};
-use crate::gpu_count;
 use crate::gpus::GpuNames;
-use crate::mirror::{PodDetail, node_name, template};
+use crate::mirror::{PodDetail, node_name};
 use crate::pace::rest_after;
 use crate::pod_names;
+use crate::pod_template;
 use crate::pod_worker::{Call, PodWorker, tell};
 use crate::shim::clock::ClockReading;
 use crate::traffic::Replicas;
@@ -379,26 +378,7 @@ fn spec(
     folder: &DataFolder,
 ) -> Result<PodSpec, Arc<str>> {
     let child = ChildPod::of(&start.attempt, start.index, start.generation);
-    let mut template = template(&start.attempt, start.index)
-        .ok_or("spec.template: cannot be read from the job's document")?;
-    match (&child, start.index) {
-        (Some(child), _) => child.dress(&mut template),
-        (None, Some(index)) => pod_names::dress(&start.attempt, index, &mut template),
-        (None, None) if start.attempt.job.is(kinds::POD) => drop_queue_label(&mut template),
-        (None, None) => {}
-    }
-    if let Some(model) = &start.attempt.gpu_model
-        && let Some(count) = gpu_count::replaced(&start.attempt.spec, &start.attempt.requests, start.index)
-    {
-        gpu_count::set(&mut template, model, count);
-    }
-    if let Some(failures) = start.index_failures {
-        template["metadata"]["annotations"][INDEX_FAILURE_COUNT] = failures.to_string().into();
-    }
-    if let Some(checkpoint) = &start.attempt.checkpoint {
-        let folder = checkpoints::folder(&start.attempt.job, &start.attempt.spec, start.index);
-        checkpoints::add_variables(&mut template, checkpoint, folder.as_ref());
-    }
+    let template = pod_template::of(start, child.as_ref())?;
     let identity = PodIdentity {
         name: start.name.clone(),
         namespace: start.attempt.job.namespace.to_string(),
@@ -430,13 +410,6 @@ fn spec(
         outputs: files.outputs,
     });
     Ok(PodSpec { id, identity, node, template, gang, documents, fence, data, service, given_labels, files })
-}
-
-/// A Pod's label names its queue at the hub. A cluster's own Kueue would hold the Pod back for it.
-fn drop_queue_label(template: &mut serde_json::Value) {
-    if let Some(labels) = template.pointer_mut("/metadata/labels").and_then(|labels| labels.as_object_mut()) {
-        labels.remove("kueue.x-k8s.io/queue-name");
-    }
 }
 
 fn grant(base: muster_member_machine::Clock, fence_after: DurationMs) -> FenceGrant {

@@ -25,6 +25,7 @@ mod nodes;
 mod open;
 mod open_pods;
 mod pod;
+pub(crate) mod port_variable;
 pub mod process;
 pub mod simulated;
 

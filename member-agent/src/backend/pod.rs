@@ -92,6 +92,12 @@ impl PodSpec {
     pub(crate) fn is_bare(&self) -> bool {
         self.identity.name == self.identity.job
     }
+
+    /// Whether it is a replica of a Deployment.
+    pub(crate) fn is_replica(&self) -> bool {
+        self.is_bare()
+            && self.template["metadata"]["labels"][muster_model::Serving::DEPLOYMENT_LABEL].is_string()
+    }
 }
 
 /// A headless Service, which gives DNS names to the pods that use it as their subdomain.

@@ -131,6 +131,12 @@ impl Lifecycle {
         if let State::Running { since_ms, .. } = self.containers[index].state { Some(since_ms) } else { None }
     }
 
+    /// Returns the first process of the container's run that started at this time, if it still runs.
+    pub(crate) fn pid_of_run(&self, index: usize, started_ms: u64) -> Option<i32> {
+        let State::Running { pid, since_ms, .. } = self.containers[index].state else { return None };
+        (since_ms == started_ms).then_some(pid)
+    }
+
     /// First processes of running containers.
     pub(crate) fn pids(&self) -> impl Iterator<Item = i32> {
         self.containers.iter().filter_map(|container| match container.state {

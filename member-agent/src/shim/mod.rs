@@ -34,6 +34,7 @@ mod mounts;
 pub(crate) mod processes;
 pub mod protocol;
 pub mod record;
+pub mod server;
 pub mod spec;
 mod streams;
 mod supervisor;

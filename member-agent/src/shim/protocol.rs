@@ -27,6 +27,14 @@ pub enum Request {
         /// The Linux signal number.
         number: i32,
     },
+    /// Ends one run of a container whose probe has failed. Its restart policy then applies.
+    EndRun {
+        container: String,
+        /// The run's start, so that a late request spares the next run.
+        since_ms: u64,
+        /// Whether the signal is SIGKILL instead of SIGTERM.
+        by_force: bool,
+    },
     /// Requests a copy of the shim's end of a container's stdin. The client detaches by closing the connection, and the
     /// shim closes it when the container ends.
     Attach {

@@ -95,6 +95,9 @@ pub struct ShimSpec {
     /// The folders of its datasets, which stay visible to a pod with its own user.
     #[serde(default)]
     pub datasets: Vec<PathBuf>,
+    /// The containers of a Deployment's replica. Other pods have none.
+    #[serde(default)]
+    pub servers: Vec<super::server::Server>,
 }
 
 /// The most disk that a pod may use.

@@ -343,6 +343,9 @@ impl Supervisor {
                 Reply::Done
             }
             Request::Signal { number } => self.signal_containers(*number),
+            Request::EndRun { container, since_ms, by_force } => {
+                self.end_run(container, *since_ms, *by_force)
+            }
             Request::Attach { .. } => refused(Refusal::Malformed, "it is answered with a descriptor"),
         }
     }
@@ -353,6 +356,16 @@ impl Supervisor {
         };
         let sent = self.life.pids().filter(|pid| killpg(Pid::from_raw(*pid), signal).is_ok()).count();
         if sent > 0 { Reply::Done } else { refused(Refusal::Ended, "no container runs") }
+    }
+
+    /// A pod that is stopping keeps its grace period, although its probes fail.
+    fn end_run(&self, container: &str, since_ms: u64, by_force: bool) -> Reply {
+        let index = self.spec.containers.iter().position(|known| known.name == container);
+        let pid =
+            index.and_then(|index| self.life.pid_of_run(index, since_ms)).filter(|_| self.stop.is_none());
+        let signal = if by_force { Signal::SIGKILL } else { Signal::SIGTERM };
+        let is_sent = pid.is_some_and(|pid| killpg(Pid::from_raw(pid), signal).is_ok());
+        if is_sent { Reply::Done } else { refused(Refusal::Ended, "this run is over") }
     }
 
     /// Kills leftover processes: all of them when the pod ends, otherwise those of ended containers.

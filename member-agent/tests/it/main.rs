@@ -10,6 +10,7 @@ mod full_disk;
 mod job_files;
 mod machines;
 mod pods;
+mod probes;
 mod processes;
 mod shim_faults;
 mod users;

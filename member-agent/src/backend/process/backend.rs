@@ -22,6 +22,7 @@ use super::files;
 use super::gang_ports::{GangPorts, Port};
 use super::leftovers;
 use super::observation::{containers, exit_record, has_ended_for_good, observe, pod_has_ended, settle};
+use super::probers::Probers;
 use super::template::{self, ContainerPlan, Machine, PodPlan};
 use super::users::{UidRange, Users};
 use crate::backend::error::check_pod_security;
@@ -42,6 +43,7 @@ use crate::shim::identity::{Liveness, boot_id};
 use crate::shim::isolation::{Isolation, IsolationRequest, probe};
 use crate::shim::protocol::{Refusal, Reply, Request};
 use crate::shim::record::{ExitReason, ShimRecord};
+use crate::shim::server::Server;
 use crate::shim::spec::{ContainerSpec, DiskLimits, LOG_FILE, ResourceLimits, SHIM_FILE, ShimSpec};
 
 /// How long a launcher may take: it waits for one exec.
@@ -91,7 +93,8 @@ pub struct ProcessBackend {
     pub(super) changes: ChangeWatch,
     /// Commands run so far, to tell them apart.
     pub(super) execs: Arc<AtomicU64>,
-    gang_ports: GangPorts,
+    pub(super) gang_ports: GangPorts,
+    pub(super) probers: Probers,
     users: Option<Users>,
     pub(super) disk: DiskWatch,
     pub(super) open: OpenPods,
@@ -121,6 +124,7 @@ impl ProcessBackend {
             disk,
             open,
             execs: Arc::default(),
+            probers: Probers::default(),
         })
     }
 
@@ -152,7 +156,7 @@ impl ProcessBackend {
 
     /// Creates the pod's folder and spec. Keeps those of an earlier start with the same id.
     fn prepare(&self, mut pod: PodSpec) -> Result<Prepared, BackendError> {
-        let ports = self.reserve_ports(&mut pod)?;
+        let (ports, servers) = self.reserve_ports(&mut pod)?;
         let work = self.folders.work(&pod.id);
         files::add_to_template(&mut pod, &work);
         let pod = &pod;
@@ -181,23 +185,17 @@ impl ProcessBackend {
         for container in plan.containers.iter().filter(|container| container.working_dir.starts_with(&work)) {
             std::fs::create_dir_all(&container.working_dir).map_err(system("make the working folder"))?;
         }
-        let dir = self.folders.create(&pod.id, &self.shim_spec(pod, plan, !confidential.is_empty())?)?;
+        let spec = self.shim_spec(pod, plan, servers, !confidential.is_empty())?;
+        let dir = self.folders.create(&pod.id, &spec)?;
         self.open.add(&pod.id);
         Ok(Prepared { dir, warnings, confidential, ports })
-    }
-
-    /// Gives a pod of a gang the ports of its attempt.
-    fn reserve_ports(&self, pod: &mut PodSpec) -> Result<Vec<Port>, BackendError> {
-        let Some(gang) = &mut pod.gang else { return Ok(Vec::new()) };
-        let ports = self.gang_ports.reserve(&pod.identity.epoch, gang.size, || self.attempts())?;
-        gang.ports = ports.iter().map(Port::number).collect();
-        Ok(ports)
     }
 
     fn shim_spec(
         &self,
         pod: &PodSpec,
         plan: PodPlan,
+        servers: Vec<Server>,
         is_confidential: bool,
     ) -> Result<ShimSpec, BackendError> {
         let is_single = plan.containers.len() == 1;
@@ -219,6 +217,7 @@ impl ProcessBackend {
             restart: plan.restart,
             volumes: plan.volumes,
             is_confidential,
+            servers,
             disk: DiskLimits { pod_bytes: Some(pod_bytes), ..plan.limits },
             active_deadline_ms: plan.active_deadline_ms,
             datasets: pod.data.iter().map(|data| data.files.clone()).collect(),
@@ -458,8 +457,8 @@ impl Backend for ProcessBackend {
         self.blocking(move |backend| backend.exec_in(pod, options)).boxed()
     }
 
-    fn forward(&self, _pod: PodId, port: u16) -> BoxFuture<'_, Result<Exec, BackendError>> {
-        super::forward::connect(port).boxed()
+    fn forward(&self, pod: PodId, port: u16) -> BoxFuture<'_, Result<Exec, BackendError>> {
+        self.forward_to(pod, port).boxed()
     }
 }
 
@@ -468,7 +467,7 @@ struct Prepared {
     dir: PathBuf,
     warnings: Vec<String>,
     confidential: Confidential,
-    /// The gang's reserved ports.
+    /// The attempt's reserved ports.
     ports: Vec<Port>,
 }
 

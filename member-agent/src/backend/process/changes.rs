@@ -1,4 +1,4 @@
-//! Wakes the agent when a shim ends, so that nobody has to poll.
+//! Wakes the agent when a shim ends or a probe has a new result, so that nobody has to poll.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -20,6 +20,10 @@ impl ChangeWatch {
     /// Waits for the next change; one that came since the last wait counts.
     pub(crate) async fn changed(&self) {
         self.notify.notified().await;
+    }
+
+    pub(crate) fn notify(&self) {
+        self.notify.notify_one();
     }
 
     /// Notifies when the shim of `pod` ends. Idempotent.

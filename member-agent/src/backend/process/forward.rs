@@ -8,13 +8,27 @@ use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::mpsc;
 
+use super::backend::ProcessBackend;
 use crate::backend::exec::{PART_BYTES, PARTS_MAX};
-use crate::backend::{BackendError, Exec, ExecInput, ExecOutput};
+use crate::backend::{BackendError, Exec, ExecInput, ExecOutput, PodId};
+use crate::shim::server::real_port;
+use crate::shim::spec::ShimSpec;
 
-pub(super) async fn connect(port: u16) -> Result<Exec, BackendError> {
-    let addresses =
-        [SocketAddr::from((Ipv6Addr::LOCALHOST, port)), SocketAddr::from((Ipv4Addr::LOCALHOST, port))];
-    let stream = TcpStream::connect(&addresses[..]).await;
+impl ProcessBackend {
+    pub(super) async fn forward_to(&self, pod: PodId, port: u16) -> Result<Exec, BackendError> {
+        let spec =
+            self.blocking(move |backend| Ok(ShimSpec::read(&backend.folders.existing(&pod)?)?)).await?;
+        connect(real_port(&spec.servers, port)).await
+    }
+}
+
+/// Returns the addresses at which a server of this machine may listen.
+pub(super) fn loopback(port: u16) -> [SocketAddr; 2] {
+    [SocketAddr::from((Ipv6Addr::LOCALHOST, port)), SocketAddr::from((Ipv4Addr::LOCALHOST, port))]
+}
+
+async fn connect(port: u16) -> Result<Exec, BackendError> {
+    let stream = TcpStream::connect(&loopback(port)[..]).await;
     let stream = stream.map_err(|error| {
         BackendError::NoExec(format!("cannot connect to port {port} of the pod: {error}"))
     })?;

@@ -59,10 +59,14 @@ impl ProcessBackend {
                 };
                 // Pods share the network of their machine.
                 let address = Some(Ipv4Addr::LOCALHOST.to_string());
-                Some((
-                    ObservedPod { containers, restarts, address, ..ObservedPod::new(id, spec.pod, state) },
-                    shim,
-                ))
+                let mut pod = ObservedPod {
+                    containers,
+                    restarts,
+                    address,
+                    ..ObservedPod::new(id, spec.pod.clone(), state)
+                };
+                self.follow_probes(&mut pod, spec);
+                Some((pod, shim))
             }
             Err(reason) => {
                 // Omit the pod instead of reporting an end. A pod missing from a report counts as unknown.

@@ -4,7 +4,8 @@
 //!  template + documents -> PodPlan -> spec.json, standard input -> muster shim -> records, logs -> observation
 //! ```
 //!
-//! Images, probes and security contexts are not honoured. Unsupported settings cause a warning if a job can do without
+//! Images and security contexts are not honoured, and only replicas of Deployments are probed.
+//! Unsupported settings cause a warning if a job can do without
 //! them, and a refusal otherwise. Volumes need a mount namespace (decision 0010). Memory and CPU limits are not
 //! enforced: as rlimits they break CUDA, which reserves terabytes of address space. The core dump limit is 0.
 
@@ -25,6 +26,10 @@ mod hosts;
 mod leftovers;
 mod look;
 mod observation;
+mod ports;
+mod probe_checks;
+mod probers;
+mod probes;
 mod references;
 mod template;
 mod terminal;

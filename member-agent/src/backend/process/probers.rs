@@ -1,0 +1,22 @@
+//! The tasks that probe the containers of replicas, and their results.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use parking_lot::Mutex;
+use tokio::task::JoinSet;
+
+use crate::backend::PodId;
+
+/// The probers by pod and container. Clones share them.
+#[derive(Clone, Default)]
+pub(super) struct Probers(pub Arc<Mutex<BTreeMap<(PodId, usize), Prober>>>);
+
+/// Probes one run of a container until it is dropped.
+#[derive(Default)]
+pub(super) struct Prober {
+    pub since_ms: u64,
+    pub is_ready: Arc<AtomicBool>,
+    pub task: JoinSet<()>,
+}

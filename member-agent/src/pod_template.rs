@@ -1,0 +1,45 @@
+//! Adds to a job's template what one of its pods needs on every backend.
+
+use muster_member_machine::PodStart;
+use muster_model::kinds;
+use muster_proto::federation::INDEX_FAILURE_COUNT;
+use serde_json::Value;
+
+use crate::backend::port_variable;
+use crate::child_pod::ChildPod;
+use crate::mirror::template;
+use crate::{checkpoints, gpu_count, pod_names};
+
+pub(crate) fn of(start: &PodStart, child: Option<&ChildPod<'_>>) -> Result<Value, &'static str> {
+    let mut template = template(&start.attempt, start.index)
+        .ok_or("spec.template: cannot be read from the job's document")?;
+    match (child, start.index) {
+        (Some(child), _) => child.dress(&mut template),
+        (None, Some(index)) => pod_names::dress(&start.attempt, index, &mut template),
+        (None, None) if start.attempt.job.is(kinds::POD) => drop_queue_label(&mut template),
+        (None, None) => {}
+    }
+    if let Some(model) = &start.attempt.gpu_model
+        && let Some(count) = gpu_count::replaced(&start.attempt.spec, &start.attempt.requests, start.index)
+    {
+        gpu_count::set(&mut template, model, count);
+    }
+    if start.attempt.spec.rules.serving.is_some() {
+        port_variable::add_declared(&mut template);
+    }
+    if let Some(failures) = start.index_failures {
+        template["metadata"]["annotations"][INDEX_FAILURE_COUNT] = failures.to_string().into();
+    }
+    if let Some(checkpoint) = &start.attempt.checkpoint {
+        let folder = checkpoints::folder(&start.attempt.job, &start.attempt.spec, start.index);
+        checkpoints::add_variables(&mut template, checkpoint, folder.as_ref());
+    }
+    Ok(template)
+}
+
+/// A Pod's label names its queue at the hub. A cluster's own Kueue would hold the Pod back for it.
+fn drop_queue_label(template: &mut Value) {
+    if let Some(labels) = template.pointer_mut("/metadata/labels").and_then(|labels| labels.as_object_mut()) {
+        labels.remove("kueue.x-k8s.io/queue-name");
+    }
+}
