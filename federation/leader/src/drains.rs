@@ -96,11 +96,14 @@ impl Drained {
 }
 
 /// Returns evictions for the member's attempts that are not yet stopping. Jobs that write checkpoints come first, since
-/// they need their grace period.
+/// they need their grace period. Replicas are left to their Deployment, which starts their replacements first.
 fn evictions(state: &State, member: &MemberName) -> Vec<Eviction> {
     let message = format!("{member} is drained");
     let jobs = state.jobs_on(member).filter_map(|key| Some((state.get(key)?, state.get(key)?.job()?)));
     let mut found: Vec<(bool, Eviction)> = jobs
+        .filter(|(object, _)| {
+            state.deployment_of(object).is_none() || muster_model::mutant!(drains_evict_replicas_at_once)
+        })
         .filter_map(|(object, job)| {
             let attempt = job.attempt.as_deref()?;
             let goes_on = !matches!(attempt.state, AttemptState::Stopping { .. });

@@ -56,6 +56,9 @@ pub mod kinds {
     pub const DEPLOYMENT: &str = "deployments.apps";
     /// `apps/v1 ReplicaSet`: one revision of a Deployment.
     pub const REPLICA_SET: &str = "replicasets.apps";
+    /// The kinds from whose templates the hub creates jobs.
+    pub const JOB_OWNERS: [&str; 5] =
+        [CRON_JOB, LEADER_WORKER_SET, DEPLOYMENT, REPLICA_SET, INFERENCE_SERVICE];
     /// `policy/v1 PodDisruptionBudget`: a limit on the pods that drains may stop.
     pub const DISRUPTION_BUDGET: &str = "poddisruptionbudgets.policy";
     /// `muster.sh Cluster`: a member.

@@ -16,4 +16,9 @@ pub struct Serving {
 impl Serving {
     /// The label of a replica that names its Deployment.
     pub const DEPLOYMENT_LABEL: &str = "muster.sh/deployment";
+
+    /// Whether the replica is kept apart from the other spot replicas of its Deployment.
+    pub fn is_spread(&self) -> bool {
+        self.spot == Some(SpotUse::Require)
+    }
 }

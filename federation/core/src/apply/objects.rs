@@ -71,15 +71,15 @@ impl Step<'_> {
 
     /// Returns the user to whom the runs of a new object are attributed. The hub's own jobs belong to their owner's creator.
     fn creator_of(&self, put: &Put) -> Creator {
-        let job_owners = [kinds::CRON_JOB, kinds::LEADER_WORKER_SET, kinds::INFERENCE_SERVICE];
-        let causes_runs = matches!(put.spec, Spec::Job(_)) || job_owners.iter().any(|kind| put.key.is(kind));
+        let causes_runs =
+            matches!(put.spec, Spec::Job(_)) || kinds::JOB_OWNERS.iter().any(|kind| put.key.is(kind));
         if !causes_runs || self.state.feature_level < level::LIVE_COSTS {
             return Creator(None);
         }
         // Users can name any owner, so theirs do not count.
         let owners = if put.principal.as_str() == "system:hub" { &put.owners[..] } else { &[] };
         for owner in owners {
-            let keys = job_owners.map(|kind| Key::new(kind, &put.key.namespace, &owner.name));
+            let keys = kinds::JOB_OWNERS.map(|kind| Key::new(kind, &put.key.namespace, &owner.name));
             let mut found = keys.iter().filter_map(|key| self.state.get(key));
             if let Some(object) = found.find(|object| object.meta.uid == owner.uid) {
                 return object.meta.creator.clone();
@@ -106,7 +106,7 @@ impl Step<'_> {
         }
         self.keep_checkpoint_folders(&there, &mut object);
         self.forget_preemptions_if_edited(&there, &mut object);
-        if there.document.body != put.document.body || spec_changed(&there.status, &object.status) {
+        if body_changed(&there, &object) || spec_changed(&there.status, &object.status) {
             object.meta.generation += 1;
         }
         // A no-op update stores nothing, as in kube-apiserver.
@@ -367,6 +367,20 @@ fn check_precondition(object: &Object, precondition: Precondition) -> Result<(),
         }
         _ => Ok(()),
     }
+}
+
+/// Whether a change of the document starts a new generation. A status that names the observed generation must not.
+fn body_changed(old: &Object, new: &Object) -> bool {
+    if ![kinds::DEPLOYMENT, kinds::REPLICA_SET, kinds::INFERENCE_SERVICE].iter().any(|kind| new.key.is(kind))
+    {
+        return old.document.body != new.document.body;
+    }
+    let without_status = |object: &Object| {
+        let mut body = object.document.body_text(&object.key.name, "");
+        body.truncate(body.rfind(r#","status":{"#).unwrap_or(body.len()));
+        body
+    };
+    without_status(old) != without_status(new)
 }
 
 fn spec_changed(old: &Status, new: &Status) -> bool {

@@ -65,9 +65,10 @@ impl<'a> IdleRules<'a> {
 
 /// Returns the action that a rule's action becomes for this job. It never becomes a harsher one.
 pub fn idle_action(state: &State, job: &Object, action: IdleAction) -> IdleAction {
-    // A Pod cannot start again, and a LeaderWorkerSet would restore its group at once.
+    // A Pod cannot start again, and a group or replica would be restored at once.
     let cannot_resume = action == IdleAction::Suspend && job.key.is(kinds::POD);
-    if cannot_resume || is_group(state, job) { IdleAction::Report } else { action }
+    let is_restored = is_group(state, job) || state.deployment_of(job).is_some();
+    if cannot_resume || is_restored { IdleAction::Report } else { action }
 }
 
 /// Whether a LeaderWorkerSet manages this job. Users can name any owner, so it must exist and have groups of this name.

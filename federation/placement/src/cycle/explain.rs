@@ -300,7 +300,7 @@ impl Cycle<'_> {
         member: &Member,
         offer: Offer,
     ) -> Judged {
-        let rank = rank_of(demand, member, &offer);
+        let rank = rank_of(demand, member, &offer, self.siblings(demand).at(name, member));
         let nodes = &member.cluster().status.nodes;
         let blocked = self.reservations.blocked_nodes(
             name,

@@ -7,6 +7,7 @@ pub mod prefetch;
 mod relocate;
 mod reserve;
 mod resource_quotas;
+mod siblings;
 mod smaller;
 mod spot;
 mod spread;
@@ -27,7 +28,7 @@ use crate::known::member::{Member, takes_jobs};
 use crate::known::outcome::PlacementPlan;
 use crate::known::view::View;
 use crate::offer::feasible::{Offer, could_ever_fit, gang, offers, resolve, soft_taints, usage};
-use crate::offer::score::{Rank, Score};
+use crate::offer::score::{Crowding, Rank, Score};
 use crate::packing::fit::Fit;
 use crate::packing::packer::{Packer, Share};
 use crate::packing::typical::Typical;
@@ -90,6 +91,8 @@ struct Cycle<'a> {
     placed: BTreeSet<Key>,
     /// The jobs that stay queued until their data has arrived. `None` in explanations, which show where they would start.
     held_for_data: Option<BTreeSet<Key>>,
+    /// The members that this cycle has given spot replicas, by Deployment.
+    spot_replicas: BTreeMap<Key, Vec<MemberName>>,
     /// The ResourceQuotas, with this cycle's assignments.
     quotas: ResourceQuotas,
     /// Counters of the work so far.
@@ -137,6 +140,7 @@ impl<'a> Cycle<'a> {
             rooms: None,
             placed: BTreeSet::new(),
             held_for_data: None,
+            spot_replicas: BTreeMap::new(),
             quotas: view.quotas().resource_quotas().clone(),
             nodes_seen: 0,
             looked_at: 0,
@@ -205,7 +209,10 @@ impl<'a> Cycle<'a> {
         }
         let class = self.view.queue().class(head.class)?;
         let priced = self.price(&class.namespace, &class.spec, scope).ok().map(Arc::new);
-        self.priced.insert(slot, priced.clone());
+        // Each spot replica changes the ranks for the next one.
+        if priced.as_ref().is_none_or(|priced| priced.demand.spread_within().is_none()) {
+            self.priced.insert(slot, priced.clone());
+        }
         priced
     }
 
@@ -311,6 +318,7 @@ impl<'a> Cycle<'a> {
 
     fn price_demand(&self, demand: Demand, members: Vec<&MemberName>) -> Priced {
         let mut places = Vec::new();
+        let siblings = self.siblings(&demand);
         let members = members.into_iter().filter_map(|name| Some((name, self.view.member(name)?)));
         for (name, member) in members.filter(|(_, member)| takes_jobs(member).is_ok()) {
             let offers = offers(self.view.prices(), &demand, member, self.now);
@@ -319,7 +327,7 @@ impl<'a> Cycle<'a> {
             }
             for offer in offers.unwrap_or_default() {
                 places.push(Candidate {
-                    rank: rank_of(&demand, member, &offer),
+                    rank: rank_of(&demand, member, &offer, siblings.at(name, member)),
                     member: name.clone(),
                     offer,
                 });
@@ -368,6 +376,9 @@ impl<'a> Cycle<'a> {
         let place = &priced.places[index];
         self.take(&place.member, &claims, &place.offer.gpus.requests);
         self.count_arrival(&place.member);
+        if let Some(deployment) = priced.demand.spread_within() {
+            self.spot_replicas.entry(deployment).or_default().push(place.member.clone());
+        }
         priced.assignment(index, claims)
     }
 
@@ -407,17 +418,21 @@ impl Priced {
             policy: place.offer.policy,
             after: Vec::new(),
             charge: None,
-            because: because(&place.offer.quote, may.len(), &cheaper, self.demand.unfenced),
+            because: match self.demand.spread_within() {
+                Some(_) => siblings::BECAUSE.into(),
+                None => because(&place.offer.quote, may.len(), &cheaper, self.demand.unfenced),
+            },
             data: place.offer.quote.data.clone(),
         }
     }
 }
 
-fn rank_of(demand: &Demand, member: &Member, offer: &Offer) -> Rank {
+fn rank_of(demand: &Demand, member: &Member, offer: &Offer, crowding: Crowding) -> Rank {
     Rank {
         risks_deadline: offer.risks_deadline,
         choice: offer.gpus.rank,
         estimated: offer.quote.is_estimated(),
+        crowding,
         total: offer.quote.total,
         soft_taints: soft_taints(demand, member),
         class: member.cluster().spec.price_class,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use muster_model::{Assignment, Attempt, DurationMs, Job, Key, MemberName, Object, TimeMs};
+use muster_model::{Assignment, Attempt, DurationMs, Job, Key, MemberName, Object, TimeMs, kinds};
 
 use crate::packing::usage::{NodeUsage, Usage, takes_gpus};
 
@@ -45,6 +45,13 @@ impl Running {
     /// The jobs that have an attempt on this member.
     pub fn keys_on(&self, member: &MemberName) -> impl Iterator<Item = &Key> {
         self.by_member.get(member).into_iter().flat_map(BTreeMap::keys)
+    }
+
+    /// The stored Pods of a namespace that have an attempt.
+    pub fn pods_in<'a>(&'a self, namespace: &'a str) -> impl Iterator<Item = &'a Arc<Object>> {
+        let keys = self.members.range(Key::new(kinds::POD, namespace, "")..).map(|(key, _)| key);
+        let own = keys.take_while(move |key| key.is(kinds::POD) && *key.namespace == *namespace);
+        own.filter_map(|key| self.object(key))
     }
 
     /// The jobs that run on some of these Nodes of a member. O(attempts there)

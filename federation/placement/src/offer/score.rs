@@ -11,6 +11,8 @@ pub struct Rank {
     pub choice: u16,
     /// Whether the GPUs have no price there. Such places come after all places with a price.
     pub estimated: bool,
+    /// The other spot replicas of the job's Deployment that are already there.
+    pub crowding: Crowding,
     /// The job's total cost.
     pub total: MicroUsd,
     /// The number of untolerated `PreferNoSchedule` taints.
@@ -19,6 +21,13 @@ pub struct Rank {
     pub class: PriceClass,
     /// Whether pods that prefer one topology domain may be spread over several.
     pub apart: bool,
+}
+
+/// The number of replicas that one interruption could take together with a new one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Crowding {
+    pub in_zone: usize,
+    pub on_member: usize,
 }
 
 /// The rank of a placement, including the Nodes that the gang would take. Lower is better.

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use muster_model::node_keys::GPU_PRODUCT;
 use muster_model::{
-    Backend, Cluster, DurationMs, GpuChoice, GpuChoices, GpuModel, GrantPolicy, JobSpec, MemberName,
+    Backend, Cluster, DurationMs, GpuChoice, GpuChoices, GpuModel, GrantPolicy, JobSpec, Key, MemberName,
     MicroUsd, PartitionPolicy, PlacementChoice, PlacementSpec, PriceClass, Requirement, Resources, TimeMs,
+    kinds,
 };
 
 use super::datasets::NeededData;
@@ -52,13 +53,16 @@ pub struct LowestPrices {
 impl Demand {
     /// Resolves the objects that a job references in its namespace.
     pub fn new(view: &View, namespace: &str, spec: &Arc<JobSpec>) -> Result<Demand, Rejected> {
-        let options = match &spec.placement {
+        let mut options = match &spec.placement {
             PlacementChoice::Default => Arc::default(),
             PlacementChoice::Inline(options) => Arc::clone(options),
             PlacementChoice::Named(name) => {
                 view.placement(namespace, name).ok_or_else(|| Rejected::PlacementMissing(Arc::clone(name)))?
             }
         };
+        if let Some(spot) = spec.rules.serving.as_ref().and_then(|serving| serving.spot) {
+            Arc::make_mut(&mut options).spot = spot;
+        }
         check_fence(spec, &options)?;
         let dataset = |name: &Arc<str>| NeededData::new(view, namespace, name);
         let datasets = spec.datasets(Some(&options)).iter().map(dataset).collect::<Result<_, Rejected>>()?;
@@ -82,6 +86,12 @@ impl Demand {
             demand.resume_after(saved);
         }
         Ok(if spec.constraints.independent { demand.of_one_pod() } else { demand })
+    }
+
+    /// Returns the job's Deployment if the job is kept apart from its other spot replicas.
+    pub fn spread_within(&self) -> Option<Key> {
+        let serving = self.spec.rules.serving.as_ref().filter(|serving| serving.is_spread())?;
+        Some(Key::new(kinds::DEPLOYMENT, &self.namespace, &serving.deployment))
     }
 
     /// Whether the hub chooses the job's machines over time to meet its deadline.

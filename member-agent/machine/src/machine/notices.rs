@@ -15,13 +15,18 @@ use crate::record::{AttemptRecord, Record};
 
 /// Pods are killed this long before their machine goes away, so that their end still reaches the hub.
 const REPORT_MS: u64 = 3_000;
+/// The longest grace period of a replica under a notice. It serves until then, unless its replacement is ready earlier.
+const REPLICA_GRACE_MS: u64 = 10_000;
 
 impl Machine {
     /// Ends an active attempt under a final notice. Its pods count as disrupted, like those of an eviction. Returns `None`
-    /// if there is no such notice.
+    /// if there is no such notice, or the attempt may go on for now.
     pub(crate) fn obey_notice(&mut self, epoch: Epoch, now: Clock, out: &mut Out) -> Option<()> {
         let attempt = self.attempts.get(&epoch)?;
         let notice = self.final_notice(attempt)?;
+        if keeps_serving(attempt, time_left(notice, now)) {
+            return None;
+        }
         let grace_ms = attempt.desired.grace.0.min(time_left(notice, now));
         let message = format!("{}: its pods get SIGTERM and {} s to stop", notice.cause, grace_ms / 1000);
         let stop = attempt.desired.stop.or(Some(StopReason::Evicted));
@@ -59,6 +64,14 @@ impl Machine {
             .most_urgent(nodes)
             .filter(|notice| notice.is_final && !mutant!(notices_signal_nobody))
     }
+}
+
+fn keeps_serving(attempt: &Attempt, left_ms: u64) -> bool {
+    let desired = &attempt.desired;
+    let serves = desired.spec.rules.serving.is_some()
+        && desired.stop.is_none()
+        && attempt.live_pods().next().is_some();
+    serves && left_ms > desired.grace.0.min(REPLICA_GRACE_MS) && !mutant!(notices_stop_replicas_at_once)
 }
 
 /// Returns the longest grace period that a notice allows, in milliseconds.

@@ -128,6 +128,9 @@ impl<'a> Placing<'_, 'a> {
     /// Adds the charge and the reason to an assignment.
     pub(super) fn charged(&self, choice: &Choice, assignment: Assignment) -> Option<Assignment> {
         let charge = self.charge(choice, &Needs::of(self.job.spec, &assignment))?;
+        if self.job.spec.rules.serving.as_ref().is_some_and(|serving| serving.is_spread()) {
+            return Some(Assignment { charge: Some(Arc::new(charge)), ..assignment });
+        }
         let because = format!(
             "it is the cheapest cluster with room within the quota of ClusterQueue {}",
             self.job.queue.name

@@ -145,7 +145,10 @@ impl View {
     fn motive(&self, object: &Object) -> Option<Motive> {
         let (job, attempt) = object.job().zip(object.attempt()).filter(|_| object.meta.deletion.is_none())?;
         let is_preempted = job.charge().is_some_and(|charge| charge.is_released);
-        if !matches!(job.phase, JobPhase::Active | JobPhase::Queued) || is_preempted {
+        if !matches!(job.phase, JobPhase::Active | JobPhase::Queued)
+            || is_preempted
+            || object.serving().is_some()
+        {
             return None;
         }
         if self.notice_for(object).is_some() {
