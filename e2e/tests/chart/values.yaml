@@ -1,4 +1,4 @@
 word: first
 # Each adds a kind that the hub does not take.
-deployment: false
+daemon: false
 definition: false

@@ -48,7 +48,7 @@ async fn charts_work() {
         assert!(run(&helm, "uninstall demo --wait").await.0);
         let file = home.path().join("release.yaml");
         for (value, reason) in
-            [("definition", "its kinds are built in"), ("deployment", "the hub has no deployments")]
+            [("definition", "its kinds are built in"), ("daemon", "the hub has no daemonsets")]
         {
             let (is_done, said) = run(&helm, &format!("install demo CHART --set {value}=true")).await;
             assert!(!is_done && said.contains(reason), "{said}");

@@ -2,6 +2,7 @@
 
 mod access;
 mod changes;
+mod deployments;
 pub mod load;
 mod requests;
 mod world;

@@ -2,7 +2,7 @@
 //!
 //! An owner has one plan at a time. A change during its writes stays on the agenda, and causes another plan afterwards.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use muster_core::State;
@@ -11,9 +11,10 @@ use muster_model::{Answer, Command, DurationMs, Event, Key, Kind, Rejection, Rev
 use crate::agenda::Agenda;
 use crate::reconciler::{ChildChange, Reconciler};
 use crate::writes::{Uids, Write};
-use crate::{cron_jobs, groups};
+use crate::{cron_jobs, deployments, groups};
 
-const RECONCILERS: [Reconciler; 2] = [cron_jobs::RECONCILER, groups::RECONCILER];
+const RECONCILERS: [Reconciler; 3] =
+    [cron_jobs::RECONCILER, groups::RECONCILER, deployments::RECONCILER];
 /// Plans whose writes are under way at the same time.
 pub(crate) const RUNNING_MAX: usize = 32;
 /// Pause after a failed read or proposal. It doubles with each plan in a row that has a rejected write.
@@ -95,15 +96,15 @@ struct Running {
 
 /// Returns the kinds whose changes the driver needs in this state. Children count only while their kind has owners.
 pub fn watched_kinds(state: &State) -> Vec<Kind> {
-    let mut kinds = Vec::new();
+    let mut kinds = BTreeSet::new();
     for reconciler in &RECONCILERS {
         let owners = Kind::new(reconciler.owner_kind);
         if state.count(&owners) > 0 {
-            kinds.push(Kind::new(reconciler.child_kind));
+            kinds.extend(reconciler.watched_kinds.iter().map(|kind| Kind::new(*kind)));
         }
-        kinds.push(owners);
+        kinds.insert(owners);
     }
-    kinds
+    Vec::from_iter(kinds)
 }
 
 impl Driver {
@@ -181,10 +182,10 @@ impl Driver {
         for reconciler in &RECONCILERS {
             if key.is(reconciler.owner_kind) {
                 self.queue(key.clone());
-            } else if key.is(reconciler.child_kind) {
+            } else if reconciler.watched_kinds.iter().any(|kind| key.is(kind)) {
                 let change = ChildChange { key, old: old.as_deref(), new: new.as_deref() };
-                for name in (reconciler.affected)(&change) {
-                    self.queue(Key::new(reconciler.owner_kind, &key.namespace, &name));
+                for owner in (reconciler.affected)(&change, &self.state) {
+                    self.queue(owner);
                 }
             }
         }

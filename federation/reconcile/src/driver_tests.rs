@@ -17,8 +17,8 @@ const MINUTE: DurationMs = DurationMs::from_secs(60);
 const EACH_MINUTE: &str = "schedule: '* * * * *', concurrencyPolicy: Forbid";
 
 /// A state, and an edge that performs the driver's outputs one at a time.
-struct Hub {
-    state: State,
+pub struct Hub {
+    pub state: State,
     driver: Driver,
     now: TimeMs,
     pending: VecDeque<Output>,
@@ -26,7 +26,7 @@ struct Hub {
 }
 
 impl Hub {
-    fn new(level: u32) -> Hub {
+    pub fn new(level: u32) -> Hub {
         let state = State::new(1);
         let mut hub =
             Hub { driver: driver(&state), state, now: NOW, pending: VecDeque::new(), log: Vec::new() };
@@ -44,7 +44,7 @@ impl Hub {
     }
 
     /// Creates or replaces an object, as a user does.
-    fn store(&mut self, kind: &StoredKind, text: &str) {
+    pub fn store(&mut self, kind: &StoredKind, text: &str) {
         let mut manifest = decoded(kind, text);
         let key = writes::key_of(&kind.resource.qualified(), &manifest);
         let (uid, mode) = match self.state.get(&key) {
@@ -60,7 +60,7 @@ impl Hub {
         assert!(matches!(answer, Answer::Stored(_)), "{answer:?}");
     }
 
-    fn apply(&mut self, command: Command) -> Answer {
+    pub fn apply(&mut self, command: Command) -> Answer {
         let applied = self.state.apply(&Entry { time: self.now, command });
         self.step(Input::StateChanged { state: Arc::new(self.state.clone()), events: Some(&applied.events) });
         applied.answer
@@ -96,7 +96,7 @@ impl Hub {
         }
     }
 
-    fn settle(&mut self) {
+    pub fn settle(&mut self) {
         while !self.pending.is_empty() {
             self.perform_next();
         }
@@ -133,7 +133,11 @@ fn a_hub_without_owners_is_left_alone() {
     let mut hub = Hub::new(level::CRON_JOBS);
     hub.pass(MINUTE);
     assert_eq!(hub.pending, []);
-    assert_eq!(watched_kinds(&hub.state), [kinds::CRON_JOB, kinds::LEADER_WORKER_SET].map(Kind::new));
+    assert_eq!(
+        watched_kinds(&hub.state),
+        [kinds::CRON_JOB, kinds::DEPLOYMENT, kinds::LEADER_WORKER_SET]
+            .map(Kind::new)
+    );
 }
 
 #[test]

@@ -2,19 +2,21 @@
 //! run it.
 //!
 //! ```text
-//!  changes, time --> agenda --owner--> cron_jobs | groups --Plan--> Driver --> Read, Propose
+//!  changes, time --> agenda --owner--> its own reconciler --Plan--> Driver --> Read, Propose
 //!     ^                                                                           |
 //!     +---------------------------------- the log <-------------------------------+
 //! ```
 //!
-//! An *owner* is a CronJob or a LeaderWorkerSet, and its *children* are Jobs or JobSets. A plan depends only on the state
-//! and the time, so a new leader continues without any memory of the last one. This crate has no clock, I/O, randomness,
-//! hash maps or floats.
+//! An *owner* is a CronJob, LeaderWorkerSet, Deployment or InferenceService, and its *children* are the objects that it
+//! creates. A plan depends only on the state and the time, so a new leader continues without any memory of the last one.
+//! This crate has no clock, I/O, randomness, hash maps or floats.
 #![deny(clippy::float_arithmetic)]
 
 mod agenda;
 mod autoscaler;
+mod conditions;
 mod cron_jobs;
+mod deployments;
 mod driver;
 mod groups;
 mod reconciler;
@@ -26,4 +28,5 @@ mod driver_tests;
 mod samples;
 
 pub use autoscaler::{Autoscaler, Demand};
+pub use deployments::may_disrupt;
 pub use driver::{Config, Driver, Input, Output, ProposalId, watched_kinds};

@@ -8,13 +8,14 @@ use crate::writes::{Uids, Write};
 /// The reconciler of one kind.
 pub struct Reconciler {
     pub owner_kind: &'static str,
-    pub child_kind: &'static str,
-    /// Returns the names of the owners, in the child's namespace, whose plans a change may affect.
-    pub affected: fn(&ChildChange<'_>) -> Vec<String>,
+    /// The kinds of the children, and of other objects that plans read.
+    pub watched_kinds: &'static [&'static str],
+    /// Returns the owners whose plans a change may affect.
+    pub affected: fn(&ChildChange<'_>, &State) -> Vec<Key>,
     pub plan: fn(owner: &Object, &State, &mut Uids, now: TimeMs) -> Plan,
 }
 
-/// A child before and after a change.
+/// A watched object before and after a change.
 pub struct ChildChange<'a> {
     pub key: &'a Key,
     pub old: Option<&'a Object>,

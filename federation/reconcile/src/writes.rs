@@ -5,7 +5,8 @@ use muster_kubeapi::kinds::{
     NamespaceRules, StoredKind, admit, label_with_queue, queue_name, render, resume_for_queue,
 };
 use muster_model::{
-    Answer, Command, Delete, Key, Object, Precondition, Principal, Propagation, Put, PutMode, Uid,
+    Answer, Command, Decision, Delete, EventSeverity, Key, Object, Precondition, Principal, Propagation, Put,
+    PutMode, Uid,
 };
 use serde_json::{Value, json};
 use siphasher::sip128::SipHasher13;
@@ -33,6 +34,13 @@ impl Write {
 impl Uids {
     pub fn new(seed: u128) -> Uids {
         Uids { hasher: SipHasher13::new_with_key(&seed.to_le_bytes()), count: 0 }
+    }
+
+    /// Returns five characters for the end of a name. They have no vowels, so that they form no words.
+    pub fn suffix(&mut self) -> String {
+        const LETTERS: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
+        let bytes = self.generate().0.to_le_bytes();
+        bytes[..5].iter().map(|byte| char::from(LETTERS[usize::from(*byte) % LETTERS.len()])).collect()
     }
 
     /// Returns a UUID of version 4 by RFC 9562, as the API does.
@@ -94,6 +102,26 @@ pub fn delete(object: &Object) -> Command {
         grace_s: None,
         principal: hub(),
     })
+}
+
+/// Makes a command fail if the owner has changed since this state.
+pub fn unless_changed(owner: &Key, state: &State, command: Command) -> Command {
+    let decision = Decision { revision: state.revision(), present: vec![owner.clone()], absent: Vec::new() };
+    Command::Authorized { decision: Box::new(decision), command: Box::new(command) }
+}
+
+pub fn failed_creation(owner: &Key, message: &str) -> Command {
+    note(owner, EventSeverity::Warning, "FailedCreate", message)
+}
+
+pub fn note(owner: &Key, severity: EventSeverity, reason: &str, message: &str) -> Command {
+    Command::Note {
+        involved: owner.clone(),
+        reason: reason.into(),
+        message: message.into(),
+        severity,
+        source: "muster".into(),
+    }
 }
 
 fn admitted(key: Key, mode: PutMode, object: Value, old: Option<&Value>) -> Result<Put, String> {

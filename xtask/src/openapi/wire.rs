@@ -15,6 +15,8 @@ pub(super) type Slots = BTreeMap<u32, String>;
 /// Where the types of a definition's prefix are declared, below the module cache's `k8s.io`.
 const PACKAGES: &[(&str, &str, &str)] = &[
     ("io.k8s.api.admissionregistration.v1.", "api", "admissionregistration/v1/types.go"),
+    ("io.k8s.api.apps.v1.", "api", "apps/v1/types.go"),
+    ("io.k8s.api.autoscaling.v1.", "api", "autoscaling/v1/types.go"),
     ("io.k8s.api.authentication.v1.", "api", "authentication/v1/types.go"),
     ("io.k8s.api.authorization.v1.", "api", "authorization/v1/types.go"),
     ("io.k8s.api.certificates.v1.", "api", "certificates/v1/types.go"),

@@ -40,10 +40,10 @@ metadata: {name: demo-test, annotations: {helm.sh/hook: test}}
 spec:
   restartPolicy: Never
   containers: [{name: main, image: busybox, command: [echo, tested, {{ .Values.word }}]}]
-{{- if .Values.deployment }}
+{{- if .Values.daemon }}
 ---
 apiVersion: apps/v1
-kind: Deployment
+kind: DaemonSet
 metadata: {name: demo}
 {{- end }}
 {{- if .Values.definition }}

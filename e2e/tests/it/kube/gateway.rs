@@ -35,7 +35,7 @@ fn template(answer: &str) -> Value {
     let container = json!({
         "name": "main",
         "image": IMAGE,
-        "command": ["sh", "-c", format!("echo {answer} > /tmp/index.html; exec httpd -f -p 8080 -h /tmp")],
+        "command": ["sh", "-c", format!("echo {answer} > /tmp/index.html; exec httpd -f -p $PORT -h /tmp")],
         "ports": [{"name": "http", "containerPort": 8080}],
         "readinessProbe": {"tcpSocket": {"port": 8080}, "periodSeconds": 1},
     });

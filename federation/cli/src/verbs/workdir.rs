@@ -86,6 +86,9 @@ fn annotations_pointer(object: &Value) -> Option<&'static str> {
     if kind == "CronJob" {
         return Some("/spec/jobTemplate/metadata/annotations");
     }
+    if kind == "Deployment" {
+        return Some("/spec/template/metadata/annotations");
+    }
     let has_jobs =
         ["LeaderWorkerSet", "InferenceService"].contains(&kind) || WORK.iter().any(|work| work.kind == kind);
     has_jobs.then_some("/metadata/annotations")

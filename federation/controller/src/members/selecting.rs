@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use muster_core::State;
 use muster_kubeapi::kinds::{PodLabels, pod_selector};
-use muster_model::{DesiredAttempt, Key, Kind, Revision, Selector};
+use muster_model::{DesiredAttempt, Key, Kind, Revision, Selector, kinds};
 
 pub(super) const SERVICES: &str = "services";
-pub(super) const BUDGETS: &str = "poddisruptionbudgets.policy";
+pub(super) const BUDGETS: &str = kinds::DISRUPTION_BUDGET;
 pub(super) const POLICIES: &str = "networkpolicies.networking.k8s.io";
 const KINDS: [&str; 3] = [SERVICES, BUDGETS, POLICIES];
 /// Cached selectors; the cache is cleared when full.

@@ -247,10 +247,10 @@ pub async fn renew_templates(store: &Store, state: &State, time: TimeMs) {
     }
 }
 
-/// Returns the working folders that CronJobs and LeaderWorkerSets name.
+/// Returns the working folders that the templates of future jobs name.
 pub fn template_folders(state: &State) -> BTreeSet<Key> {
     let mut folders = BTreeSet::new();
-    for kind in [kinds::CRON_JOB, kinds::LEADER_WORKER_SET, kinds::INFERENCE_SERVICE] {
+    for kind in kinds::JOB_OWNERS {
         for object in state.list(&Kind::new(kind), None, None) {
             let mut names = Vec::from_iter(annotation(object, JobFiles::WORKDIR_ANNOTATION));
             collect_workdirs(&render::body(object), &mut names);

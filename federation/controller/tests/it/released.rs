@@ -131,8 +131,9 @@ fn is_recorded(release: &Release, kind: &str) -> bool {
 }
 
 /// Kinds of which no recording has an object. A kind that is newer than all releases belongs here.
-const KINDS_IN_NO_RECORDING: [&str; 20] = [
+const KINDS_IN_NO_RECORDING: [&str; 22] = [
     // These are newer than all releases.
+    "Deployment",
     "DeviceClass",
     "Gateway",
     "IdlePolicy",
@@ -140,6 +141,7 @@ const KINDS_IN_NO_RECORDING: [&str; 20] = [
     "InferenceService",
     "LimitRange",
     "Notifier",
+    "ReplicaSet",
     "ResourceClaim",
     "ResourceClaimTemplate",
     "ResourceQuota",

@@ -17,10 +17,11 @@ const AUTOUPDATE: &str = "rbac.authorization.kubernetes.io/autoupdate";
 const AGGREGATED_MAX_BYTES: usize = 1 << 20;
 
 /// Jobs and the objects that accompany them, by API group.
-const WORK: [(&str, &str); 13] = [
+const WORK: [(&str, &str); 14] = [
     ("", "configmaps events persistentvolumeclaims pods services"),
     ("events.k8s.io", "events"),
     ("batch", "cronjobs jobs"),
+    ("apps", "deployments deployments/scale replicasets"),
     ("policy", "poddisruptionbudgets"),
     ("networking.k8s.io", "networkpolicies"),
     ("resource.k8s.io", "resourceclaims resourceclaimtemplates"),
@@ -141,6 +142,7 @@ fn view() -> Vec<Rule> {
             "",
             "namespaces namespaces/status persistentvolumeclaims/status pods/log pods/status serviceaccounts",
         ),
+        Rule::new(READ, "apps", "deployments/status"),
         Rule::new(READ, "batch", "cronjobs/status jobs/status"),
         Rule::new(READ, "jobset.x-k8s.io", "jobsets/status"),
         Rule::new(READ, "leaderworkerset.x-k8s.io", "leaderworkersets/status"),

@@ -11,7 +11,7 @@
 //!
 //! ```text
 //! registry
-//! admission_policy, inference_service
+//! admission_policy, deployment, inference_service
 //! pods, companions, strict
 //! work
 //! scheduling
@@ -24,6 +24,7 @@ mod access;
 pub mod admission_policy;
 mod chaos;
 mod companions;
+pub mod deployment;
 mod fields;
 mod fleet;
 pub mod inference_service;
@@ -48,6 +49,7 @@ pub use access::signing_request::{CLIENT_SIGNER, SIGNING_REQUESTS};
 pub use chaos::fault::fault_json;
 pub use chaos::game_day::run_json;
 pub use companions::config_map::config_map_data;
+pub use companions::disruption_budget::pods_to_keep;
 pub use companions::resource_claims::shared_claims;
 pub use companions::secret::secret_data;
 pub use companions::service::service_data;

@@ -8,6 +8,7 @@ use super::chaos::{fault, game_day};
 use super::companions::{
     config_map, disruption_budget, network_policy, resource_claims, secret, service, volume_claim,
 };
+use super::deployment;
 use super::fleet::{burst_pool, cluster, dataset, gateway, model, node, price_book, transfer};
 use super::inference_service;
 use super::kueue;
@@ -107,14 +108,14 @@ pub static ALL: &[&Resource] = &[
     &OLDER[8].resource,
     &OLDER[9].resource,
     &event_alias::KIND.resource,
+    &deployment::KIND.resource,
+    &deployment::REPLICA_SET.resource,
     &PRUNED[0].resource,
     &PRUNED[1].resource,
     &PRUNED[2].resource,
     &PRUNED[3].resource,
     &PRUNED[4].resource,
     &PRUNED[5].resource,
-    &PRUNED[6].resource,
-    &PRUNED[7].resource,
 ];
 
 /// The kinds whose objects the hub stores: all but Nodes and reviews.
@@ -147,6 +148,8 @@ pub static STORED: &[&StoredKind] = &[
     &signing_request::KIND,
     &volume_claim::KIND,
     &cron_job::KIND,
+    &deployment::KIND,
+    &deployment::REPLICA_SET,
     &disruption_budget::KIND,
     &network_policy::KIND,
     &resource_claims::TEMPLATE,

@@ -148,6 +148,11 @@ spec:
           spec: {template: {spec: {containers: [{name: node, image: w, command: [work], env: [{name: A, value: '1'}, {name: B, value: '1'}]}]}}}
 ";
 
+pub(super) const DEPLOYMENT: &str =
+    "{metadata: {name: web, namespace: a}, spec: {selector: {matchLabels: {app: web}},
+  template: {metadata: {labels: {app: web}}, spec: {containers: [{name: m, image: i, command: [serve]}]}}}}
+";
+
 /// Two groups of a leader and two workers.
 pub(super) const LEADER_WORKER_SET: &str = "
 metadata: {name: serve, namespace: team-a, annotations: {muster.sh/placement: cheap, other: x}}
@@ -471,6 +476,8 @@ pub(super) fn every_kind() -> Vec<(&'static StoredKind, Arc<Object>)> {
         (&ray_job::KIND, RAY_JOB),
         (&train_job::KIND, TRAIN_JOB),
         (&leader_worker_set::KIND, LEADER_WORKER_SET),
+        (&super::deployment::KIND, DEPLOYMENT),
+        (&super::deployment::REPLICA_SET, DEPLOYMENT),
         (&training_runtime::OF_CLUSTER, TRAINING_RUNTIME),
         (&cluster::KIND, CLUSTER),
         (&placement::KIND, PLACEMENT),

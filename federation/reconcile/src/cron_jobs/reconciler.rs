@@ -8,17 +8,17 @@ use std::sync::Arc;
 use muster_core::State;
 use muster_kubeapi::kinds::cron_job::KIND;
 use muster_model::{
-    Answer, Command, Decision, Document, EventSeverity, Job, Key, Object, Put, Spec, TimeMs, kinds, level,
+    Answer, Command, Document, EventSeverity, Job, Key, Object, Put, Spec, TimeMs, kinds, level,
 };
 
 use super::plan::{CronPlan, CronStep, cron_plan};
 use crate::reconciler::{ChildChange, Plan, Reconciler};
-use crate::writes::{self, Uids, Write};
+use crate::writes::{self, Uids, Write, failed_creation, note};
 
 pub const RECONCILER: Reconciler =
-    Reconciler { owner_kind: kinds::CRON_JOB, child_kind: kinds::JOB, affected, plan };
+    Reconciler { owner_kind: kinds::CRON_JOB, watched_kinds: &[kinds::JOB], affected, plan };
 
-fn affected(change: &ChildChange<'_>) -> Vec<String> {
+fn affected(change: &ChildChange<'_>, _: &State) -> Vec<Key> {
     let facts = |job: &Object| {
         (job.job().is_some_and(Job::is_finished), job.meta.deletion.is_some(), job.meta.owners.len())
     };
@@ -26,7 +26,10 @@ fn affected(change: &ChildChange<'_>) -> Vec<String> {
         return Vec::new();
     }
     let owners = change.old.into_iter().chain(change.new).flat_map(|job| &job.meta.owners);
-    owners.filter(|owner| *owner.kind == *KIND.resource.kind).map(|owner| owner.name.to_string()).collect()
+    owners
+        .filter(|owner| *owner.kind == *KIND.resource.kind)
+        .map(|owner| Key::new(kinds::CRON_JOB, &change.key.namespace, &owner.name))
+        .collect()
 }
 
 fn plan(cron_job: &Object, state: &State, uids: &mut Uids, now: TimeMs) -> Plan {
@@ -56,11 +59,7 @@ fn jobs_of(cron_job: &Object, state: &State) -> Vec<Arc<Object>> {
 /// The error is the reason why admission refuses a new Job.
 fn write_of(step: CronStep, cron_job: &Object, state: &State, uids: &mut Uids) -> Result<Write, String> {
     let key = &cron_job.key;
-    let if_unchanged = |command| {
-        let decision =
-            Decision { revision: state.revision(), present: vec![key.clone()], absent: Vec::new() };
-        Command::Authorized { decision: Box::new(decision), command: Box::new(command) }
-    };
+    let if_unchanged = |command| writes::unless_changed(key, state, command);
     Ok(match step {
         CronStep::Note { severity, reason, message } => Write::of(note(key, severity, reason, &message)),
         CronStep::Delete(job) => Write::of(if_unchanged(writes::delete(&job))),
@@ -95,19 +94,5 @@ fn report_creation(cron_job: &Key, answer: &Answer) -> Option<Command> {
         }
         Answer::Rejected(why) => Some(failed_creation(cron_job, &why.to_string())),
         Answer::Done | Answer::Removed(_) | Answer::Deleting(_) | Answer::Planned(_) => None,
-    }
-}
-
-fn failed_creation(cron_job: &Key, message: &str) -> Command {
-    note(cron_job, EventSeverity::Warning, "FailedCreate", message)
-}
-
-fn note(cron_job: &Key, severity: EventSeverity, reason: &str, message: &str) -> Command {
-    Command::Note {
-        involved: cron_job.clone(),
-        reason: reason.into(),
-        message: message.into(),
-        severity,
-        source: "muster".into(),
     }
 }

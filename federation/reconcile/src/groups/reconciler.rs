@@ -3,21 +3,27 @@
 
 use muster_core::State;
 use muster_kubeapi::kinds::downgrade;
-use muster_model::{Command, Kind, Object, TimeMs, kinds};
+use muster_model::{Command, Key, Kind, Object, TimeMs, kinds};
 
 use super::steps::{GroupStep, group_steps, next_restart};
 use crate::reconciler::{ChildChange, Plan, Reconciler};
 use crate::writes::{self, Uids, Write};
 
 pub const RECONCILER: Reconciler =
-    Reconciler { owner_kind: kinds::LEADER_WORKER_SET, child_kind: kinds::JOB_SET, affected, plan };
+    Reconciler { owner_kind: kinds::LEADER_WORKER_SET, watched_kinds: &[kinds::JOB_SET], affected, plan };
 
 /// Steps of one plan. Their effects cause the next plan, which sees a newer state.
 const STEPS_MAX: usize = 16;
 
 /// The name counts and not the owner, because another's JobSet may be in a group's way.
-fn affected(change: &ChildChange<'_>) -> Vec<String> {
-    Vec::from_iter(change.key.name.rsplit_once('-').map(|(set, _index)| set.to_owned()))
+fn affected(change: &ChildChange<'_>, _: &State) -> Vec<Key> {
+    Vec::from_iter(
+        change
+            .key
+            .name
+            .rsplit_once('-')
+            .map(|(set, _index)| Key::new(kinds::LEADER_WORKER_SET, &change.key.namespace, set)),
+    )
 }
 
 fn plan(set: &Object, state: &State, uids: &mut Uids, now: TimeMs) -> Plan {

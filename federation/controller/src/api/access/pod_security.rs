@@ -14,8 +14,9 @@ use serde_json::Value;
 use super::authz;
 use crate::api::http::call::Call;
 
-/// The pod templates of CronJobs and LeaderWorkerSets, which become jobs without passing the API.
-const OWNERS_TEMPLATES: [&str; 3] = [
+/// The pod templates of Deployments, CronJobs and LeaderWorkerSets, which become jobs without passing the API.
+const OWNERS_TEMPLATES: [&str; 4] = [
+    "/spec/template",
     "/spec/jobTemplate/spec/template",
     "/spec/leaderWorkerTemplate/leaderTemplate",
     "/spec/leaderWorkerTemplate/workerTemplate",

@@ -20,7 +20,7 @@ pub struct Candidate<'a> {
     pub uid: Uid,
 }
 
-/// Refuses a CronJob or LeaderWorkerSet whose jobs would be refused for their files. `old` is the stored object.
+/// Refuses an object whose jobs would be refused for their files. `old` is the stored object.
 ///
 /// # Errors
 /// 503 during an upgrade, or 422 if the working folder is not stored.

@@ -73,7 +73,9 @@ fn is_missing(state: &State, dependent: &Key, owner: &Owner) -> bool {
     let group = owner.api_version.split_once('/').map_or("", |(group, _)| group);
     let namespace = if resource.namespaced { &*dependent.namespace } else { "" };
     let key = Key::new(&resource.stored_as(), namespace, &owner.name);
+    // Operators on a cluster name their own Deployment as an owner, and earlier releases kept such objects.
     let has_others = key.is(kinds::POD)
+        || resource.group == "apps"
         || resource.quirks.view_of_job.is_some()
         || resource.quirks.never_stored.is_some()
         || !(resource.quirks.built_in)().is_empty();

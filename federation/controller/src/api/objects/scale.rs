@@ -3,9 +3,13 @@
 use bytes::Bytes;
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
+use muster_kubeapi::document::{self, Encoding};
+use muster_kubeapi::kinds::deployment::selector_text;
 use muster_kubeapi::kinds::render;
+use muster_kubeapi::negotiate;
 use muster_kubeapi::path::Request;
 use muster_kubeapi::resource::Verb;
+use muster_kubeapi::schema::Schemas;
 use muster_kubeapi::status::{Reason, Status};
 use serde_json::{Value, json};
 
@@ -13,6 +17,8 @@ use super::admission::take_system_fields;
 use super::{lookup, write};
 use crate::api::http::call::Call;
 use crate::api::http::respond::{self, Answered};
+
+const SCALE: &str = "io.k8s.api.autoscaling.v1.Scale";
 
 /// GET, PUT and PATCH of a `Scale`.
 ///
@@ -33,12 +39,21 @@ pub async fn answer(call: &Call, request: &Request, body: &Bytes) -> Answered {
 /// Parses the body as a merge patch; a full `Scale` is also a valid one.
 fn given(call: &Call, verb: Verb, body: &Bytes) -> Result<Value, Status> {
     let content_type = call.header(&CONTENT_TYPE).unwrap_or_default();
-    if verb == Verb::Patch && !content_type.starts_with("application/merge-patch+json") {
+    // A Scale has no lists, so a strategic merge patch means the same.
+    if verb == Verb::Patch && !content_type.contains("merge-patch+json") {
         let message = "a Scale is patched with application/merge-patch+json";
         return Err(Status::new(Reason::UnsupportedMediaType, message));
     }
-    serde_json::from_slice(body)
-        .map_err(|error| Status::bad_request(format!("the body is not a Scale of autoscaling/v1: {error}")))
+    let encoding = negotiate::content_type(Some(content_type)).unwrap_or(Encoding::Json);
+    let parsed = document::parse(body, encoding, Some((Schemas::embedded(), SCALE)));
+    let mut scale = parsed
+        .map_err(|error| Status::bad_request(format!("the body is not a Scale of autoscaling/v1: {error}")))?
+        .value;
+    // Go clients leave out a zero.
+    if verb == Verb::Update && scale["spec"] == json!({}) {
+        scale["spec"]["replicas"] = json!(0);
+    }
+    Ok(scale)
 }
 
 /// Returns the object with the requested replica count, after checking its resource version.
@@ -66,6 +81,8 @@ fn scaled(current: &Value, given: &Value) -> Result<Value, Status> {
 fn scale_of(object: &Value) -> Value {
     let meta = &object["metadata"];
     let field = |name: &str| (name.to_owned(), meta[name].clone());
+    let status = &object["status"];
+    let selector = status["hpaPodSelector"].as_str().map_or_else(|| selector_text(object), str::to_owned);
     json!({
         "kind": "Scale",
         "apiVersion": "autoscaling/v1",
@@ -73,6 +90,6 @@ fn scale_of(object: &Value) -> Value {
             ["name", "namespace", "uid", "resourceVersion", "creationTimestamp"].map(field).into_iter().collect(),
         ),
         "spec": {"replicas": object["spec"]["replicas"]},
-        "status": {"replicas": object["status"]["replicas"], "selector": object["status"]["hpaPodSelector"]},
+        "status": {"replicas": status["replicas"].as_u64().unwrap_or(0), "selector": selector},
     })
 }

@@ -1,5 +1,5 @@
 //! `pods/NAME/eviction`: how `kubectl drain` ends the pods of a Node. The cluster that runs the pod decides, by its disruption
-//! budgets. The deletion of a job's pod takes the same path, and ignores budgets.
+//! budgets; the hub decides for a replica of a Deployment. The deletion of a job's pod takes the same path, and ignores budgets.
 
 use bytes::Bytes;
 use http::StatusCode;
@@ -10,7 +10,7 @@ use muster_kubeapi::options::Options;
 use muster_kubeapi::path::Request;
 use muster_kubeapi::schema::Schemas;
 use muster_kubeapi::status::{Reason, Status};
-use muster_model::AuditVerb;
+use muster_model::{AuditVerb, Object};
 use muster_proto::federation::{EvictRequest, PodPhase, StreamErrorCode};
 use serde_json::{Value, json};
 
@@ -41,7 +41,9 @@ pub async fn evict(call: &Call, request: &Request, body: &Bytes) -> Answered {
             format!("pod {name} has ended and uses no resources; it is listed until its job is deleted");
         return Err(Status::new(Reason::NotFound, why));
     }
-    if !options.dry_run && !has_ended && !pod.member.as_str().is_empty() {
+    if let Some(replica) = pod.stored.as_ref().filter(|stored| stored.serving().is_some()) {
+        check_budgets(call, replica).await?;
+    } else if !options.dry_run && !has_ended && !pod.member.as_str().is_empty() {
         let ask = EvictRequest {
             request: 0,
             namespace: namespace.to_owned(),
@@ -96,6 +98,15 @@ pub async fn delete(
         call.recorded(AuditVerb::Delete, namespace, name, "deletion", ask_member(call, pod, ask)).await?;
     }
     call.api.mirrors.evicted(pod);
+    Ok(())
+}
+
+/// Refuses to evict a replica that a budget needs. `kubectl drain` evicts pods at the same time, so the deletion is committed
+/// only if the replicas that it counts on are unchanged.
+async fn check_budgets(call: &Call, replica: &Object) -> Result<(), Status> {
+    let state = call.newest().await?;
+    let kept = muster_reconcile::may_disrupt(&state, replica);
+    call.rely_on(kept.map_err(|why| Status::too_many_requests(&why, 0))?);
     Ok(())
 }
 

@@ -167,13 +167,7 @@ impl<'a> StoreCall<'a> {
 /// Demands the right to create some kind of job, datasets or models. Such a user could read the namespace's files through a job.
 pub fn require_uploader(call: &Call, usual: &Action) -> Result<(), Status> {
     let work = kinds::WORK.map(|(kind, ..)| kind);
-    let mut all = work.into_iter().chain([
-        kinds::CRON_JOB,
-        kinds::LEADER_WORKER_SET,
-        kinds::INFERENCE_SERVICE,
-        kinds::DATASET,
-        kinds::MODEL,
-    ]);
+    let mut all = work.into_iter().chain(kinds::JOB_OWNERS).chain([kinds::DATASET, kinds::MODEL]);
     if all.any(|kind| authz::has(call, &Action::new("create", kind).within(&usual.namespace))) {
         return Ok(());
     }

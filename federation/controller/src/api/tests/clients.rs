@@ -52,7 +52,7 @@ async fn kinds_that_kubectl_prunes_are_empty_and_name_their_replacement() {
     for (path, advice) in [
         ("/api/v1/namespaces/default/endpoints", "port-forward"),
         ("/api/v1/persistentvolumes", "PersistentVolumeClaim"),
-        ("/apis/apps/v1/namespaces/default/deployments", "LeaderWorkerSet"),
+        ("/apis/apps/v1/namespaces/default/statefulsets", "LeaderWorkerSet"),
     ] {
         assert_eq!(world.get(path).await.json()["items"], json!([]));
         let refused = world.ask("POST", path, "{}").await;

@@ -1,4 +1,5 @@
 //! `policy/v1 PodDisruptionBudget`: travels with the jobs whose pods it selects. Their cluster enforces it.
+//! For the replicas of Deployments, the hub enforces it over all members.
 
 use muster_model::Object;
 use serde_json::{Value, json};
@@ -29,8 +30,8 @@ pub(crate) static KIND: StoredKind = StoredKind {
         short_names: &["pdb"],
         columns: &[
             NAME,
-            text("Min Available", "Pods that must stay available on each cluster."),
-            text("Max Unavailable", "Pods that may be unavailable on each cluster."),
+            text("Min Available", "Pods that must stay available."),
+            text("Max Unavailable", "Pods that may be unavailable."),
             AGE,
         ],
         schema: "io.k8s.api.policy.v1.PodDisruptionBudget",
@@ -45,20 +46,18 @@ fn validate(object: &Value, _old: Option<&Value>) -> Vec<FieldError> {
     if AMOUNTS.iter().all(|amount| spec.field(amount).is_set()) {
         errors.push(spec.invalid("minAvailable and maxUnavailable cannot be both set"));
     }
-    errors.extend(AMOUNTS.into_iter().filter_map(|amount| check_amount(&spec.field(amount))));
+    errors.extend(AMOUNTS.into_iter().filter_map(|amount| spec.field(amount).check_share()));
     template::label_selector(&spec.field("selector"), &mut errors);
     word(&spec.field("unhealthyPodEvictionPolicy"), &["AlwaysAllow", "IfHealthyBudget"], &mut errors);
     errors
 }
 
-fn check_amount(at: &At<'_>) -> Option<FieldError> {
-    let Some(text) = at.value.as_str() else {
-        return (at.int()? < 0).then(|| at.invalid("must be greater than or equal to 0"));
-    };
-    match text.strip_suffix('%').and_then(|number| number.parse::<u32>().ok()) {
-        Some(percent) => (percent > 100).then(|| at.invalid("must not be greater than 100%")),
-        None => Some(at.invalid("must be an integer or a percentage, such as 5 or '5%'")),
-    }
+/// Returns how many of the `wanted` pods must stay ready under a stored budget.
+pub fn pods_to_keep(budget: &Object, wanted: u32) -> u32 {
+    let body = render::body(budget);
+    let spec = At::root(&body, "").field("spec");
+    let [least, most_away] = AMOUNTS.map(|amount| spec.field(amount).share_up(wanted));
+    least.or(most_away.map(|away| wanted.saturating_sub(away))).unwrap_or(0)
 }
 
 fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {

@@ -17,6 +17,8 @@ const MAX_REPLICAS: &str = "muster.sh/max-replicas";
 const TARGET_REQUESTS: &str = "muster.sh/target-requests";
 const SCALE_DOWN_DELAY: &str = "muster.sh/scale-down-delay";
 
+/// The most replicas of a Deployment. Its reconciler reads all of them for each change.
+pub(crate) const REPLICAS_MAX: u32 = 1_000;
 const TARGET_DEFAULT: u32 = 10;
 const DELAY_DEFAULT: DurationMs = DurationMs::from_secs(300);
 
@@ -80,6 +82,9 @@ impl Autoscaling {
         }
         let min = at_least(1, &annotation(MIN_REPLICAS))?;
         let max = at_least(min, &annotation(MAX_REPLICAS))?;
+        if max > REPLICAS_MAX {
+            return Err(annotation(MAX_REPLICAS).invalid(format!("must be at most {REPLICAS_MAX}")));
+        }
         let target = annotation(TARGET_REQUESTS);
         let target = if target.is_set() { at_least(1, &target)? } else { TARGET_DEFAULT };
         let delay = annotation(SCALE_DOWN_DELAY);

@@ -4,3 +4,4 @@ pub(super) mod at;
 pub(super) mod json;
 pub(super) mod rules;
 pub(super) mod scalar;
+mod share;

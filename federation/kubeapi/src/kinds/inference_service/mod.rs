@@ -13,7 +13,6 @@ use crate::quirks::{JobTemplate, Quirks};
 use crate::resource::{NameRule, Origin, Resource};
 
 pub use predictor::{SECRET_ANNOTATION, SERVICE_LABEL, Storage, pod_template, storage};
-pub use show::STATUS_ANNOTATION;
 
 pub static KIND: StoredKind = StoredKind {
     resource: Resource {
@@ -29,6 +28,7 @@ pub static KIND: StoredKind = StoredKind {
         name_rule: NameRule::Label,
         validate: validate::validate,
         quirks: Quirks {
+            stores_status: true,
             has_pod_templates: true,
             job_template: Some(JobTemplate { kind: kinds::POD, field: None, manifest: predictor::replica }),
             ..Quirks::NONE
@@ -36,6 +36,6 @@ pub static KIND: StoredKind = StoredKind {
         ..NAMESPACED
     },
     read: |_| Ok(Reading::of(Spec::Opaque)),
-    show: show::show,
+    show: |_, _, _| {},
     cells: show::cells,
 };

@@ -96,6 +96,19 @@ pub fn admit(kind: &StoredKind, mut object: Value, old: Option<&Value>) -> Resul
     Ok(Admitted { spec, document, finalizers, owners, warnings })
 }
 
+/// Reads an owner by admitting one of its jobs. Errors and warnings name their fields below the template's `field`.
+pub(crate) fn read_template(kind: &StoredKind, job: Value, field: &str) -> Result<Reading, Vec<FieldError>> {
+    let in_template = |path: &str| format!("{field}.{path}");
+    let moved = |error: FieldError| FieldError { field: in_template(&error.field), ..error };
+    let admitted =
+        admit(kind, job, None).map_err(|errors| errors.into_iter().map(moved).collect::<Vec<_>>())?;
+    let warnings = admitted
+        .warnings
+        .into_iter()
+        .map(|text| if text.starts_with("spec.") { in_template(&text) } else { text });
+    Ok(Reading { spec: Spec::Opaque, warnings: warnings.collect() })
+}
+
 impl Admitted {
     /// Returns the command that stores the object.
     pub fn put(self, key: Key, mode: PutMode, by: Principal, idempotency: Option<DocumentHash>) -> Put {

@@ -7,11 +7,11 @@ use crate::kinds::stored::opaque::{NAMESPACED, opaque};
 use crate::quirks::Quirks;
 use crate::resource::{Resource, Verb};
 
-const SERVERS: &str = "it runs jobs; use a LeaderWorkerSet for pods that keep running";
+const SERVERS: &str = "use a Deployment or a LeaderWorkerSet for pods that keep running";
 const NETWORK: &str = "it has no pod network; `kubectl port-forward` reaches a pod or a Service";
 const VOLUMES: &str = "volumes belong to its members; use a PersistentVolumeClaim";
 
-pub(crate) static KINDS: [StoredKind; 8] = [
+pub(crate) static KINDS: [StoredKind; 6] = [
     opaque(Resource {
         kind: "Endpoints",
         plural: "endpoints",
@@ -53,24 +53,6 @@ pub(crate) static KINDS: [StoredKind; 8] = [
         singular: "daemonset",
         short_names: &["ds"],
         schema: "io.k8s.api.apps.v1.DaemonSet",
-        ..empty(SERVERS)
-    }),
-    opaque(Resource {
-        group: "apps",
-        kind: "Deployment",
-        plural: "deployments",
-        singular: "deployment",
-        short_names: &["deploy"],
-        schema: "io.k8s.api.apps.v1.Deployment",
-        ..empty(SERVERS)
-    }),
-    opaque(Resource {
-        group: "apps",
-        kind: "ReplicaSet",
-        plural: "replicasets",
-        singular: "replicaset",
-        short_names: &["rs"],
-        schema: "io.k8s.api.apps.v1.ReplicaSet",
         ..empty(SERVERS)
     }),
     opaque(Resource {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use muster_model::{
     ConditionPattern, Constraints, DISRUPTION, ExitCodes, FailureAction, FailurePattern, FailureRule,
-    JobRules, JobSpec, PodSet, Spec,
+    JobRules, JobSpec, PodSet, Serving, Spec, SpotUse,
 };
 use serde_json::Value;
 
@@ -19,6 +19,10 @@ use crate::kinds::work::job;
 const NO_LIMIT: u32 = i32::MAX.unsigned_abs();
 /// The annotation that names the command that created a Pod, if its labels do not show that.
 pub const CREATED_BY: &str = "muster.sh/created-by";
+/// The label that ties a replica to `spot` or `on-demand` machines.
+pub(crate) const CAPACITY_LABEL: &str = "muster.sh/capacity";
+pub(crate) const CAPACITIES: [(&str, SpotUse); 2] =
+    [("spot", SpotUse::Require), ("on-demand", SpotUse::Never)];
 const POD_GROUP: &str = "kueue.x-k8s.io/pod-group-name";
 
 pub(super) fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
@@ -40,7 +44,7 @@ pub(super) fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
         tolerations: needs.tolerations,
         node_selector: needs.node_selector,
         gpu_model: needs.gpu_model,
-        rules: rules(&spec),
+        rules: JobRules { serving: serving(&root).map(Arc::new), ..rules(&spec) },
         ..JobSpec::default()
     };
     let mut warnings = needs.warnings;
@@ -65,6 +69,14 @@ fn with_commands(pod: &Value) -> Value {
         }
     }
     pod
+}
+
+fn serving(pod: &At<'_>) -> Option<Serving> {
+    let deployment = pod.metadata("labels", Serving::DEPLOYMENT_LABEL).some_text()?;
+    pod.down(&["metadata", "ownerReferences"]).items().find(|owner| owner.value["kind"] == "ReplicaSet")?;
+    let capacity = pod.metadata("labels", CAPACITY_LABEL).text();
+    let spot = CAPACITIES.into_iter().find(|(word, _)| *word == capacity).map(|(_, spot)| spot);
+    Some(Serving { deployment: deployment.into(), spot })
 }
 
 /// Any end of the pod ends the job.

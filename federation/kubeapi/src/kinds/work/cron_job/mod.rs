@@ -8,7 +8,7 @@ mod tests;
 mod timetable;
 
 use jiff::tz::TimeZone;
-use muster_model::{Object, Spec, TimeMs, kinds};
+use muster_model::{Object, TimeMs, kinds};
 use serde_json::{Map, Value, json};
 
 pub use self::scheduled_job::{job_for, scheduled_at};
@@ -17,6 +17,7 @@ use super::job;
 use crate::field::FieldError;
 use crate::kinds::fields::at::{At, object_in, set_default};
 use crate::kinds::fields::scalar::parse_time;
+use crate::kinds::stored::admit::read_template;
 use crate::kinds::stored::column::{AGE, NAME, NONE, integer, or_none, text};
 use crate::kinds::stored::kind::{Reading, StoredKind};
 use crate::kinds::stored::opaque::NAMESPACED;
@@ -128,15 +129,7 @@ fn check_zone(at: &At<'_>) -> Option<FieldError> {
 fn read(object: &Value) -> Result<Reading, Vec<FieldError>> {
     let mut job = job_for(object, TimeMs(0));
     job["metadata"]["uid"] = object["metadata"]["uid"].clone();
-    let in_template = |path: &str| format!("spec.jobTemplate.{path}");
-    let moved = |error: FieldError| FieldError { field: in_template(&error.field), ..error };
-    let admitted = crate::kinds::admit(&job::KIND, job, None)
-        .map_err(|errors| errors.into_iter().map(moved).collect::<Vec<_>>())?;
-    let warnings = admitted
-        .warnings
-        .into_iter()
-        .map(|text| if text.starts_with("spec.") { in_template(&text) } else { text });
-    Ok(Reading { spec: Spec::Opaque, warnings: warnings.collect() })
+    read_template(&job::KIND, job, "spec.jobTemplate")
 }
 
 fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {

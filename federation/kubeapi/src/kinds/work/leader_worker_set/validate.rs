@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::group::{EXCLUSIVE, group};
-use super::rollout::{share, surges};
+use super::rollout::surges;
 use crate::field::FieldError;
 use crate::kinds::fields::at::At;
 use crate::kinds::stored::job_files;
@@ -39,10 +39,10 @@ pub(super) fn validate(object: &Value, old: Option<&Value>) -> Vec<FieldError> {
     job::word(&spec.down(&["networkConfig", "subdomainPolicy"]), &SUBDOMAIN_POLICIES, &mut errors);
     let replicas = spec.field("replicas").count().unwrap_or(1);
     let [away, more] = ["maxUnavailable", "maxSurge"].map(|name| update.field(name));
-    for number in [&away, &more].into_iter().filter(|number| share(number, replicas).is_none()) {
+    for number in [&away, &more].into_iter().filter(|number| number.share_down(replicas).is_none()) {
         errors.push(number.invalid("must be a number of groups, or a percentage like 25%"));
     }
-    if share(&away, replicas) == Some(0) && replicas > 0 && !surges(&more) {
+    if away.share_down(replicas) == Some(0) && replicas > 0 && !surges(&more) {
         errors.push(away.invalid("must not be 0 when `maxSurge` is 0: no group could be replaced"));
     }
     if !template.field("workerTemplate").is_set() {

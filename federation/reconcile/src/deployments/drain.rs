@@ -1,0 +1,97 @@
+//! Lets a drain finish when successors do not start, for example because the drained replicas hold their quota. Replicas then
+//! stop one at a time, as far as disruption budgets allow.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use muster_core::State;
+use muster_kubeapi::kinds::deployment::Settings;
+use muster_kubeapi::kinds::{labels, pod_selector, pods_to_keep, render};
+use muster_model::{DurationMs, Key, Object, Selector, TimeMs, kinds, mutant};
+
+use super::replica::{Leave, Replica, Stage, is_ready, marked_time};
+
+/// The annotation with the time since which a replica is the next one to stop.
+pub const NEXT_SINCE: &str = "muster.sh/draining-since";
+/// The time that a successor gets to find a place. A drain that waits is also examined again at this interval.
+const PATIENCE: DurationMs = DurationMs::from_secs(10);
+
+/// The step that the drained replicas of one revision need.
+#[derive(Default)]
+pub struct DrainStep<'a> {
+    pub stop: Vec<&'a Replica>,
+    /// The replica whose turn it is.
+    pub next: Option<&'a Replica>,
+    pub review_at: Option<TimeMs>,
+}
+
+pub fn drain<'a>(replicas: &'a [Replica], settings: &Settings, state: &State, now: TimeMs) -> DrainStep<'a> {
+    let mut step = DrainStep::default();
+    let mut review_at = now.plus(PATIENCE);
+    for replica in replicas.iter().filter(|replica| replica.stage == Stage::Available) {
+        let Some(Leave::Drain { deadline }) = replica.leaves else { continue };
+        if deadline.is_some_and(|deadline| deadline <= now) {
+            step.stop.push(replica);
+            continue;
+        }
+        review_at = review_at.min(deadline.unwrap_or(review_at));
+        step.review_at = Some(review_at);
+        step.next.get_or_insert(replica);
+    }
+    // A replica that stops is about to release its quota.
+    let is_leaving = |replica: &Replica| {
+        replica.stage == Stage::Stopping && matches!(replica.leaves, Some(Leave::Drain { .. }))
+    };
+    step.next.take_if(|_| replicas.iter().any(is_leaving) || !step.stop.is_empty());
+    let Some(next) = step.next else { return step };
+    let is_starting =
+        |replica: &Replica| replica.stays() && matches!(replica.stage, Stage::Starting | Stage::Ready);
+    let patience = if replicas.iter().any(is_starting) { settings.progress_deadline } else { PATIENCE };
+    let since = marked_time(&next.object, NEXT_SINCE, now).unwrap_or(now);
+    if now.since(since) >= patience && may_disrupt(state, &next.object).is_ok() {
+        step.stop.push(next);
+    }
+    step
+}
+
+/// Checks the disruption budgets that select a replica, over all members. Returns the ready Pods that they count on.
+///
+/// # Errors
+/// The sentence of a Kubernetes API server, and the budget that needs the replica.
+pub fn may_disrupt(state: &State, replica: &Object) -> Result<Vec<Key>, String> {
+    let mut counted = Vec::new();
+    if !is_ready(replica) || mutant!(replicas_ignore_budgets) {
+        return Ok(counted);
+    }
+    let namespace = &replica.key.namespace;
+    for budget in state.in_namespace(kinds::DISRUPTION_BUDGET, namespace) {
+        let Some(selector) = pod_selector(&budget).filter(|selector| selects(selector, replica)) else {
+            continue;
+        };
+        let mut pods = state.in_namespace(kinds::POD, namespace);
+        pods.retain(|pod| selects(&selector, pod));
+        let needed = pods_to_keep(&budget, wanted(state, &pods));
+        pods.retain(|pod| is_ready(pod));
+        if pods.len() <= needed as usize {
+            return Err(format!(
+                "Cannot evict pod as it would violate the pod's disruption budget. {} needs {needed} ready pods and has {}",
+                budget.key.name,
+                pods.len()
+            ));
+        }
+        counted.extend(pods.iter().map(|pod| pod.key.clone()));
+    }
+    Ok(counted)
+}
+
+fn selects(selector: &Selector, pod: &Object) -> bool {
+    let labels = labels(pod);
+    selector.0.iter().all(|rule| rule.allows(labels.get(&**rule.key()).map(String::as_str)))
+}
+
+/// Returns the replicas that the Deployments of these Pods want.
+fn wanted(state: &State, pods: &[Arc<Object>]) -> u32 {
+    let owners = pods.iter().filter_map(|pod| state.deployment_of(pod));
+    let distinct: BTreeMap<&Key, &Arc<Object>> = owners.map(|owner| (&owner.key, owner)).collect();
+    distinct.into_values().map(|owner| Settings::of(&render::body(owner)).replicas).sum()
+}

@@ -1,0 +1,19 @@
+//! The reconciler of Deployments (decision 0117).
+//!
+//! ```text
+//!  State --> revision, replica --> rollout: the size of each revision --> staffing: the replicas to start and stop
+//!                                                                         drain: the replica that must go without a successor
+//! ```
+//!
+//! `reconciler` turns these decisions into commands, and `status` reports them.
+
+mod drain;
+mod reconciler;
+mod replica;
+mod revision;
+mod rollout;
+mod staffing;
+mod status;
+
+pub use drain::may_disrupt;
+pub use reconciler::RECONCILER;

@@ -1,0 +1,64 @@
+//! Decides which replicas of one revision start and stop. A replica that serves stops only if enough others do.
+//!
+//! The rule for spot is SpotHedge's (Mao et al., "SkyServe", EuroSys 2025; decision 0118).
+
+use std::cmp::Reverse;
+
+use muster_model::{SpotUse, mutant};
+
+use super::replica::{Leave, Replica, Stage};
+use super::revision::Revision;
+
+/// The changes that a revision needs now.
+#[derive(Default)]
+pub struct Staffing<'a> {
+    /// The use of spot of each new replica.
+    pub start: Vec<Option<SpotUse>>,
+    pub stop: Vec<&'a Replica>,
+}
+
+pub fn staff(revision: &Revision, spare: Option<u32>) -> Staffing<'_> {
+    let all = &revision.replicas;
+    let mut staffing = Staffing::default();
+    let mut unwanted = Vec::from_iter(all.iter().filter(|replica| !replica.stays()));
+    for (spot, wanted) in targets(revision, spare) {
+        let mut present =
+            Vec::from_iter(all.iter().filter(|replica| replica.stays() && replica.spot == spot));
+        present.sort_by_key(|replica| (Reverse(replica.stage), replica.object.meta.created));
+        staffing.start.extend((present.len()..wanted).map(|_| spot));
+        unwanted.extend(present.into_iter().skip(wanted));
+    }
+    let size = revision.size as usize;
+    let mut available = all.iter().filter(|replica| replica.stage == Stage::Available).count();
+    for replica in unwanted {
+        let serves = replica.stage == Stage::Available;
+        let may_stop = match replica.stage {
+            Stage::Stopping => false,
+            Stage::Available => available > size || mutant!(replicas_stop_before_their_successors),
+            // Its member may answer again before a successor is ready.
+            _ if replica.leaves == Some(Leave::Silence) => available >= size,
+            Stage::Ended | Stage::BackingOff | Stage::Queued | Stage::Starting | Stage::Ready => true,
+        };
+        if may_stop {
+            available -= usize::from(serves);
+            staffing.stop.push(replica);
+        }
+    }
+    staffing
+}
+
+/// Returns the wanted number of replicas for each use of spot.
+fn targets(revision: &Revision, spare: Option<u32>) -> [(Option<SpotUse>, usize); 3] {
+    let size = revision.size as usize;
+    let Some(spare) = spare.filter(|_| size > 0) else {
+        return [(None, size), (Some(SpotUse::Never), 0), (Some(SpotUse::Require), 0)];
+    };
+    let on_spot = size + spare as usize;
+    let staying =
+        revision.replicas.iter().filter(|replica| replica.stays() && replica.spot == Some(SpotUse::Require));
+    let serving = staying.filter(|replica| replica.stage == Stage::Available).count();
+    let on_demand =
+        if mutant!(no_replicas_on_demand) { 0 } else { on_spot.saturating_sub(serving).min(size) };
+    // Spot replicas come first, so that those on demand do not take the quota that they need.
+    [(None, 0), (Some(SpotUse::Require), on_spot), (Some(SpotUse::Never), on_demand)]
+}
