@@ -65,3 +65,80 @@ muster model get iris@production --to copy
 says one cat copy/weights
 "#);
 }
+
+#[test]
+fn a_deployment_keeps_the_version_that_its_alias_had() {
+    run(r#"
+register one
+register two
+muster model promote iris 1 --alias production
+kubectl apply -f - <<'END'
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: web}
+spec:
+  replicas: 0
+  selector: {matchLabels: {app: web}}
+  template:
+    metadata: {labels: {app: web}, annotations: {muster.sh/models: iris@production}}
+    spec: {containers: [{name: main, image: busybox, command: [sh, -c, 'exec tail -f $MUSTER_MODEL_IRIS/weights']}]}
+END
+muster model promote iris 2 --alias production
+refused deployment/web muster model delete iris@1
+kubectl scale deployment web --replicas 1
+wait_for 'kubectl logs -l app=web | grep -x one'
+"#);
+}
+
+#[test]
+fn a_broken_version_leaves_the_old_one_serving_and_a_canary_gets_its_share() {
+    run(r#"
+register one
+register broken
+register three
+cat > service.yaml <<'END'
+apiVersion: serving.kserve.io/v1beta1
+kind: InferenceService
+metadata: {name: iris, annotations: {muster.sh/public: "true"}}
+spec:
+  predictor:
+    storageUri: model://iris@production
+    containers:
+    - name: kserve-container
+      image: python
+      command: [sh, -c, 'cd /mnt/models; grep -q broken weights && exec tail -f weights; exec python3 -m http.server $PORT']
+END
+muster team add strict --namespace strict --member ada --pod-security restricted
+refused PodSecurity kubectl apply -n strict -f service.yaml
+kubectl apply -f service.yaml
+wait_for 'kubectl get isvc iris -o yaml | grep "iris@production does not exist"'
+muster model promote iris 1 --alias production
+kubectl wait isvc/iris --for condition=Ready --timeout 60s
+url=$(kubectl get isvc iris -o 'jsonpath={.status.url}')
+answers() { curl -sS "$url/weights?[1-60]" | sort -u | xargs; }
+wait_for '[ "$(answers)" = one ]'
+
+muster model promote iris 2 --alias production
+wait_for 'kubectl logs -l component=predictor | grep -x broken'
+says '^one$' answers
+says 'False +iris@1' kubectl get isvc
+refused 'in use by pods' muster model delete iris@1
+muster model rollback iris --alias production
+kubectl wait isvc/iris --for condition=Ready --timeout 60s
+
+kubectl patch isvc iris --type merge -p '{"spec": {"predictor": {"canaryTrafficPercent": 0}}}'
+muster model promote iris 3 --alias production
+kubectl wait isvc/iris --for 'jsonpath={.status.canaryTrafficPercent}=0' --timeout 60s
+kubectl wait isvc/iris --for condition=Ready --timeout 60s
+says '^one$' answers
+kubectl patch isvc iris --type merge -p '{"spec": {"predictor": {"canaryTrafficPercent": 30}}}'
+wait_for '[ "$(answers)" = "one three" ]'
+kubectl patch isvc iris --type merge -p '{"spec": {"predictor": {"canaryTrafficPercent": null}}}'
+kubectl wait isvc/iris --for 'jsonpath={.status.model}=iris@3' --timeout 60s
+wait_for '[ "$(answers)" = three ]'
+
+kubectl delete isvc iris
+muster model delete iris@production
+wait_for muster model delete iris
+"#);
+}

@@ -11,10 +11,10 @@ use muster_model::{Answer, Command, DurationMs, Event, Key, Kind, Rejection, Rev
 use crate::agenda::Agenda;
 use crate::reconciler::{ChildChange, Reconciler};
 use crate::writes::{Uids, Write};
-use crate::{cron_jobs, deployments, groups};
+use crate::{cron_jobs, deployments, groups, inference};
 
-const RECONCILERS: [Reconciler; 3] =
-    [cron_jobs::RECONCILER, groups::RECONCILER, deployments::RECONCILER];
+const RECONCILERS: [Reconciler; 4] =
+    [cron_jobs::RECONCILER, groups::RECONCILER, deployments::RECONCILER, inference::RECONCILER];
 /// Plans whose writes are under way at the same time.
 pub(crate) const RUNNING_MAX: usize = 32;
 /// Pause after a failed read or proposal. It doubles with each plan in a row that has a rejected write.

@@ -135,7 +135,7 @@ fn a_hub_without_owners_is_left_alone() {
     assert_eq!(hub.pending, []);
     assert_eq!(
         watched_kinds(&hub.state),
-        [kinds::CRON_JOB, kinds::DEPLOYMENT, kinds::LEADER_WORKER_SET]
+        [kinds::CRON_JOB, kinds::DEPLOYMENT, kinds::INFERENCE_SERVICE, kinds::LEADER_WORKER_SET]
             .map(Kind::new)
     );
 }

@@ -19,6 +19,7 @@ mod cron_jobs;
 mod deployments;
 mod driver;
 mod groups;
+mod inference;
 mod reconciler;
 mod writes;
 

@@ -43,6 +43,7 @@ async fn datasets_reach_members_without_a_shared_disk() {
     the_least_recently_used_copy_makes_room(&federation).await;
     a_queued_job_does_not_displace_its_own_dataset(&federation).await;
     a_job_reads_a_teams_bucket(&federation, &bucket).await;
+    an_inference_service_reads_a_teams_bucket(&federation).await;
     a_changed_object_fails_the_transfer(&federation, &bucket).await;
     expired_credentials_are_named(&federation, &bucket).await;
 }
@@ -205,6 +206,34 @@ async fn a_job_reads_a_teams_bucket(federation: &Federation, bucket: &Seaweed) {
     federation.create(&jobs_path(), &reads).await;
     let expected: String = (0..OBJECTS).map(|number| number.to_string() + ",").collect();
     assert_eq!(log_of(federation, "reads").await.trim_end(), expected);
+}
+
+async fn an_inference_service_reads_a_teams_bucket(federation: &Federation) {
+    says(
+        federation,
+        "model register direct --from s3://muster/crawl --secret team --region aws/us-east-1",
+        "direct@1",
+    );
+    let server = json!({
+        "name": "kserve-container",
+        "image": "busybox",
+        "command": ["tail", "-f", "/dev/null"],
+        "readinessProbe": {"exec": {"command": ["grep", "10,", "/mnt/models/train/a"]}, "periodSeconds": 1},
+    });
+    let service = json!({
+        "apiVersion": "serving.kserve.io/v1beta1",
+        "kind": "InferenceService",
+        "metadata": {"name": "served", "annotations": {"serving.kserve.io/storageSecretName": "team"}},
+        "spec": {"predictor": {"storageUri": "s3://muster/crawl", "containers": [server]}},
+    });
+    let path = "/apis/serving.kserve.io/v1beta1/namespaces/default/inferenceservices";
+    federation.create(path, &service).await;
+    until("a replica with the bucket's files", || async {
+        (federation.get(&format!("{path}/served")).await?["status"]["model"] == "served@1").then_some(())
+    })
+    .await;
+    says(federation, "model lineage served", "s3://muster/crawl");
+    says(federation, "delete isvc served", "deleted");
 }
 
 async fn a_changed_object_fails_the_transfer(federation: &Federation, bucket: &Seaweed) {

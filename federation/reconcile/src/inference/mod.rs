@@ -1,0 +1,16 @@
+//! InferenceServices become Deployments and a Service (decision 0121).
+//!
+//! ```text
+//!  InferenceService iris --> Deployment iris-predictor     the latest revision, or beside a canary the one before
+//!    with its model      --> Deployment iris-canary        the latest revision, while canaryTrafficPercent is below 100
+//!                        --> Service iris                  the weights of both
+//! ```
+
+mod children;
+mod reconciler;
+mod status;
+
+#[cfg(test)]
+mod tests;
+
+pub use reconciler::RECONCILER;

@@ -1,0 +1,159 @@
+//! Plans the writes of an InferenceService. It is planned when it, a child, a model of its namespace or a gateway changes.
+
+use muster_core::State;
+use muster_kubeapi::kinds::inference_service::{KIND, Storage, storage};
+use muster_kubeapi::kinds::{annotation, render, same_content};
+use muster_model::{Command, Key, Kind, ModelUse, Object, Put, TimeMs, kinds, mutant};
+use serde_json::Value;
+
+use super::children::{self, Component, REVISION, Revision};
+use super::status::{self, Rollout};
+use crate::reconciler::{ChildChange, Plan, Reconciler};
+use crate::writes::{self, Uids, Write};
+
+pub const RECONCILER: Reconciler = Reconciler {
+    owner_kind: kinds::INFERENCE_SERVICE,
+    watched_kinds: &[kinds::DEPLOYMENT, SERVICES, kinds::MODEL, kinds::GATEWAY],
+    affected,
+    plan,
+};
+
+pub(super) const SERVICES: &str = "services";
+
+/// The plan of one InferenceService.
+struct Planner<'a> {
+    owner: &'a Object,
+    manifest: &'a Value,
+    state: &'a State,
+    uids: &'a mut Uids,
+    writes: Vec<Write>,
+}
+
+/// The name of a child counts and not its owner, because another's object may be in its way.
+fn affected(change: &ChildChange<'_>, state: &State) -> Vec<Key> {
+    let Key { kind, namespace, name } = change.key;
+    let named = |name: &str| Key::new(kinds::INFERENCE_SERVICE, namespace, name);
+    let all = |namespace| {
+        state
+            .list(&Kind::new(kinds::INFERENCE_SERVICE), namespace, None)
+            .map(|owner| owner.key.clone())
+            .collect()
+    };
+    match kind.as_str() {
+        SERVICES => vec![named(name)],
+        kinds::DEPLOYMENT => Vec::from_iter(name.rsplit_once('-').map(|(owner, _component)| named(owner))),
+        kinds::MODEL if mutant!(moved_aliases_are_not_served) => Vec::new(),
+        kinds::MODEL => all(Some(&**namespace)),
+        _ => all(None),
+    }
+}
+
+fn plan(owner: &Object, state: &State, uids: &mut Uids, now: TimeMs) -> Plan {
+    if owner.meta.deletion.is_some() {
+        return Plan::default();
+    }
+    let mut manifest = render::value(&KIND, owner);
+    let mut planner = Planner { owner, manifest: &manifest, state, uids, writes: Vec::new() };
+    let rollout = planner.roll_out();
+    let mut plan = Plan { writes: planner.writes, ..Plan::default() };
+    let status = status::of(owner, &manifest, state, &rollout, now);
+    plan.refusals.extend(rollout.err());
+    if status != manifest["status"] {
+        manifest["status"] = status;
+        match writes::replace(owner, manifest) {
+            Ok(put) => plan.writes.push(write_of(put)),
+            Err(reason) => plan.refusals.push(reason),
+        }
+    }
+    plan
+}
+
+impl Planner<'_> {
+    /// Plans the writes of the children. After an error, the remaining ones stay as they are and keep serving.
+    fn roll_out(&mut self) -> Result<Rollout, String> {
+        let owner = self.manifest;
+        let Key { namespace, name, .. } = &self.owner.key;
+        let service = Key::new(SERVICES, namespace, name);
+        let [predictor, canary] = [Component::Predictor, Component::Canary]
+            .map(|component| Key::new(kinds::DEPLOYMENT, namespace, &component.name_in(name)));
+        for key in [&service, &predictor, &canary] {
+            self.check_owned(key)?;
+        }
+        let revision = self.model().map(|model| Revision::new(owner, model));
+        let canary_percent = self.canary_percent(&predictor, revision.as_ref().ok());
+        // The Service follows even without a model, so that it can always be made private.
+        self.store(service, |service| children::set_route(service, owner, canary_percent.unwrap_or(0)))?;
+        let revision = revision?;
+        self.store(predictor, |deployment| {
+            if canary_percent.is_none() || mutant!(canary_replaces_predictor) {
+                children::set_revision(deployment, Component::Predictor, &revision);
+            }
+            // It keeps its full size, because it gets all requests if the canary fails.
+            children::set_size(deployment, owner, 100);
+        })?;
+        if let Some(percent) = canary_percent {
+            self.store(canary, |deployment| {
+                children::set_revision(deployment, Component::Canary, &revision);
+                children::set_size(deployment, owner, percent);
+            })?;
+        } else if let Some(ended) = self.state.get(&canary).filter(|canary| canary.meta.deletion.is_none()) {
+            // The predictor's rollout may need its GPUs.
+            self.writes.push(Write::of(writes::delete(ended)));
+        }
+        Ok(Rollout { revision, canary_percent })
+    }
+
+    /// Returns the version that the service should have now.
+    fn model(&self) -> Result<Option<ModelUse>, String> {
+        let Key { namespace, name, .. } = &self.owner.key;
+        let url = match storage(self.manifest) {
+            None => return Ok(None),
+            Some(Storage::Model(used)) => return self.state.pinned(namespace, &used).map(Some),
+            Some(Storage::Bucket(url)) => url,
+        };
+        let mut versions = self.state.model(namespace, name).into_iter().flat_map(|model| &model.versions);
+        match versions.rfind(|version| version.content.url.as_deref() == Some(&url)) {
+            Some(newest) => Ok(Some(ModelUse::numbered(name, newest.number))),
+            None => {
+                Err(format!("the model {name} has no version from {url}; `muster model register` adds one"))
+            }
+        }
+    }
+
+    /// Returns the canary's share, if there is an older revision to compare it with.
+    fn canary_percent(&self, predictor: &Key, latest: Option<&Revision>) -> Option<u64> {
+        let percent = self.manifest["spec"]["predictor"]["canaryTrafficPercent"].as_u64()?;
+        let served = annotation(self.state.get(predictor)?, REVISION)?;
+        (percent < 100 && served != latest?.hash).then_some(percent)
+    }
+
+    fn check_owned(&self, key: &Key) -> Result<(), String> {
+        match self.state.get(key) {
+            Some(there) if !status::is_child(there, self.owner) => Err(format!(
+                "{key} belongs to something else; delete it, or give the InferenceService another name"
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// Creates a child, or replaces it if `edit` changes it.
+    fn store(&mut self, key: Key, edit: impl FnOnce(&mut Value)) -> Result<(), String> {
+        let Some(old) = self.state.get(&key) else {
+            let mut child = children::empty(self.manifest, &key.name);
+            edit(&mut child);
+            self.writes.push(write_of(writes::create(key, child, self.state, self.uids)?));
+            return Ok(());
+        };
+        let mut child = render::value(writes::stored_kind(&key), old);
+        edit(&mut child);
+        let put = writes::replace(old, child)?;
+        if !same_content(&put.document, &old.document) {
+            self.writes.push(write_of(put));
+        }
+        Ok(())
+    }
+}
+
+fn write_of(put: Put) -> Write {
+    Write::of(Command::Put(Box::new(put)))
+}
