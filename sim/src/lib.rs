@@ -30,6 +30,7 @@ mod replicas;
 mod report;
 mod run;
 mod scenario;
+mod serving;
 mod shrink;
 pub mod spot;
 mod world;

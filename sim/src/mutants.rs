@@ -52,6 +52,9 @@ pub const MUTANTS: &[Mutant] = &[
     story("absent_learner_promoted", Story::ReplicasChange, "L1"),
     // Objects and books.
     mutant("retry_not_idempotent", Mixed, "S2"),
+    story("drains_evict_replicas_at_once", Story::DeploymentMoves, "S26"),
+    story("notices_stop_replicas_at_once", Story::DeploymentMoves, "S26"),
+    story("notices_start_no_replica", Story::DeploymentMoves, "S26"),
     story("last_schedule_forgotten", Story::LeaderDiesReconciling, "S2"),
     story("reconciled_before_read", Story::LeaderDiesReconciling, "S2"),
     story("revision_from_raft_index", Story::ThousandChanges, "S3"),

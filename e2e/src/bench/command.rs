@@ -170,7 +170,7 @@ impl Name {
             Name::Idle => bench("idle", idle::measure, idle::targets),
             Name::Scrape => bench("scrape", scrape::measure, scrape::targets),
             Name::Forecast => bench("forecast", super::forecast::measure, super::forecast::targets),
-            Name::Serving => bench("serving", serving::gateway::measure, serving::gateway::targets),
+            Name::Serving => bench("serving", serving::measure, serving::targets),
             Name::Console => {
                 let mut both = bench("console", console::measure, console::targets);
                 both.extend(bench("console-pages", console_pages::measure, console_pages::targets));

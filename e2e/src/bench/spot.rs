@@ -111,7 +111,7 @@ pub fn targets(summary: &Summary) -> Vec<Target> {
         .collect()
 }
 
-fn trace(context: &Context) -> anyhow::Result<Trace> {
+pub(super) fn trace(context: &Context) -> anyhow::Result<Trace> {
     let Some(path) = context.data.as_ref().map(|folder| folder.join(FILE)) else {
         eprintln!("spot: the trace is invented; --data DIR replays {FILE}");
         let mut trace = Trace::invented(1, 4, 20_000);

@@ -17,6 +17,6 @@ mod fleet;
 mod pods;
 pub mod replay;
 
-pub use engine::next_plan;
+pub use engine::{Engine, Script, next_plan};
 pub use fleet::{Fleet, settings};
 pub use pods::{gang, waves};

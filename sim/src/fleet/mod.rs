@@ -17,7 +17,7 @@ mod idle_tests;
 mod kueue_tests;
 #[cfg(test)]
 mod resource_quota_tests;
-mod spot;
+pub(crate) mod spot;
 #[cfg(test)]
 mod spot_tests;
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use muster_core::State;
 use muster_model::*;
 use muster_placement::{PlacementReport, explain_job};
 
@@ -17,48 +18,24 @@ impl Fleet {
     }
 
     pub fn set_rent(&mut self, zone: &str, per_gpu_hour: MicroUsd) {
-        let price = GpuPrice {
-            place: location(zone),
-            gpu_model: GpuModel::new("A100"),
-            on_demand: per_gpu_hour,
-            spot: Some(per_gpu_hour),
-            interruptions_milli_per_hour: 0,
-            source: "trace".into(),
-            as_of: self.now,
-            held: None,
-            details: None,
-        };
-        let book = PriceBookSpec {
-            compute: vec![price],
-            egress: Vec::new(),
-            max_age: None,
-            zones: Vec::new(),
-            feed: None,
-        };
-        let key = Key::new(kinds::PRICE_BOOK, "", zone);
-        let mode = match self.state.get(&key) {
-            Some(_) => PutMode::Replace(Precondition::default()),
-            None => PutMode::Create { uid: uid_of(&key) },
-        };
-        self.commit(put(&key, mode, Spec::PriceBook(Arc::new(book)), None));
+        self.commit(new_rent(&self.state, zone, per_gpu_hour, self.now));
     }
 
     /// Gives all Nodes of a member a final notice or a recommendation.
     pub fn give_notice(&mut self, member: &str, is_final: bool) {
-        let notice = Notice { node: 0, is_final, until: None, cause: "Spot notice".into() };
-        let whole = capacity(member, NODE, self.nodes_of(member));
-        self.commit(Command::ChangeCapacity(whole.under_notice(&notice)));
+        self.commit(notice(&self.state, member, is_final));
     }
 
     /// Takes a member out of contact.
     pub fn lose(&mut self, member: &str) {
-        self.commit(Command::SetReady { member: MemberName::new(member), ready: false });
+        self.commit(loss(member));
     }
 
     /// Withdraws a member's notice and puts it back in contact.
     pub fn restore(&mut self, member: &str) {
-        self.resize(member, self.nodes_of(member));
-        self.commit(Command::SetReady { member: MemberName::new(member), ready: true });
+        for command in restoration(&self.state, member) {
+            self.commit(command);
+        }
     }
 
     /// Returns the time at which the planner retries the jobs that it holds back.
@@ -70,11 +47,54 @@ impl Fleet {
     pub fn explain(&self, key: &Key) -> Option<PlacementReport> {
         Some(explain_job(&self.view, key, self.state.get(key)?.job()?, self.now))
     }
+}
 
-    fn nodes_of(&self, member: &str) -> u32 {
-        let cluster = self.state.get(&Key::cluster(member)).and_then(|object| object.cluster());
-        cluster.map_or(0, |cluster| cluster.status.nodes.free.len() as u32)
-    }
+pub(crate) fn new_rent(state: &State, zone: &str, per_gpu_hour: MicroUsd, now: TimeMs) -> Command {
+    let price = GpuPrice {
+        place: location(zone),
+        gpu_model: GpuModel::new("A100"),
+        on_demand: per_gpu_hour,
+        spot: Some(per_gpu_hour),
+        interruptions_milli_per_hour: 0,
+        source: "trace".into(),
+        as_of: now,
+        held: None,
+        details: None,
+    };
+    let book = PriceBookSpec {
+        compute: vec![price],
+        egress: Vec::new(),
+        max_age: None,
+        zones: Vec::new(),
+        feed: None,
+    };
+    let key = Key::new(kinds::PRICE_BOOK, "", zone);
+    let mode = match state.get(&key) {
+        Some(_) => PutMode::Replace(Precondition::default()),
+        None => PutMode::Create { uid: uid_of(&key) },
+    };
+    put(&key, mode, Spec::PriceBook(Arc::new(book)), None)
+}
+
+pub(crate) fn notice(state: &State, member: &str, is_final: bool) -> Command {
+    let notice = Notice { node: 0, is_final, until: None, cause: "Spot notice".into() };
+    Command::ChangeCapacity(whole(state, member).under_notice(&notice))
+}
+
+pub(crate) fn loss(member: &str) -> Command {
+    Command::SetReady { member: MemberName::new(member), ready: false }
+}
+
+pub(crate) fn restoration(state: &State, member: &str) -> [Command; 2] {
+    [
+        Command::ChangeCapacity(whole(state, member)),
+        Command::SetReady { member: MemberName::new(member), ready: true },
+    ]
+}
+
+fn whole(state: &State, member: &str) -> CapacityChange {
+    let cluster = state.get(&Key::cluster(member)).and_then(|object| object.cluster());
+    capacity(member, NODE, cluster.map_or(0, |cluster| cluster.status.nodes.free.len() as u32))
 }
 
 fn location(zone: &str) -> Location {

@@ -40,6 +40,7 @@ mod s22_sound_prices;
 mod s23_faults_end;
 mod s24_chaos_limits;
 mod s25_indexes_complete_once;
+mod s26_replicas_keep_serving;
 
 #[cfg(test)]
 mod registry_tests;
@@ -81,6 +82,7 @@ pub use s22_sound_prices::{OfferedPrice, OfferedPrices, SoundPrices, check_said}
 pub use s23_faults_end::{FaultsEnd, Overdue};
 pub use s24_chaos_limits::ChaosLimits;
 pub use s25_indexes_complete_once::IndexesCompleteOnce;
+pub use s26_replicas_keep_serving::check_serving;
 
 use muster_core::State;
 use muster_member_machine::PodId;

@@ -244,6 +244,18 @@ pub const PROMISES: &[Promise] = &[
         missing: Some("a pod runs again if its member is lost before it reports the success"),
     },
     Promise {
+        number: "S26",
+        title: "Where there is room, rollouts, drains and notices stop a replica only after its successor is ready",
+        checks: &[
+            Simulator("s26_replicas_keep_serving"),
+            Test(
+                "e2e/tests/it/gateway/changes.rs",
+                "no_request_fails_while_a_deployment_and_the_leader_change",
+            ),
+        ],
+        missing: Some("`maxUnavailable` allows earlier stops, and a notice can be shorter than a start"),
+    },
+    Promise {
         number: "L1",
         title: "A leader within 2 s (3.2 s after a split vote), service within 5 s of healing",
         checks: &[Simulator("l01_service_returns")],

@@ -71,6 +71,8 @@ stories! {
     SpotNotice = "spot-notice",
     /// Leaders die while they start the Jobs of CronJobs, and while they create and update the groups of a LeaderWorkerSet.
     LeaderDiesReconciling = "leader-dies-reconciling",
+    /// A Deployment is updated, drained and interrupted, and each time the leader dies as it starts a replica.
+    DeploymentMoves = "deployment-moves",
     /// Jobs need datasets that may go anywhere, only to members, or nowhere, and an agent restarts during the transfers.
     RelayedDataset = "relayed-dataset",
     /// The hub shrinks to one replica and grows again with new ids, while clients work and leaders fail. Then a folder is lost.

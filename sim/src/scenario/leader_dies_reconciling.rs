@@ -66,14 +66,14 @@ fn creates_brief(world: &mut World, memory: &mut Memory, sign: &Sign) -> bool {
 }
 
 /// Waits for the proposal of an owner's child, and chooses a moment around its commit.
-fn creates(owner: &str, world: &World, memory: &mut Memory, sign: &Sign) -> bool {
+pub(super) fn creates(owner: &str, world: &World, memory: &mut Memory, sign: &Sign) -> bool {
     let Sign::CreatesChild { replica, child } = sign else { return false };
     memory.replica = *replica;
     memory.until = world.now + memory.random.below(20);
     child.name.starts_with(owner)
 }
 
-fn kill_leader(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
+pub(super) fn kill_leader(world: &mut World, memory: &mut Memory, _sign: &Sign) -> bool {
     if world.now < memory.until {
         return false;
     }

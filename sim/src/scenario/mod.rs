@@ -11,6 +11,7 @@
 mod certificate_expires;
 mod cloned_member;
 mod delete_and_recreate;
+mod deployment_moves;
 mod deposed_leader_side;
 mod evict_and_assign;
 mod frozen_start;

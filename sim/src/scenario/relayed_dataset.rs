@@ -27,7 +27,7 @@ pub(super) const STAGES: &[Stage] = &[
     Stage { name: "two jobs have run, one of them through the store", within_ms: 90_000, step: carry },
 ];
 
-fn upgrade(world: &mut World, _memory: &mut Memory, _sign: &Sign) -> bool {
+pub(super) fn upgrade(world: &mut World, _memory: &mut Memory, _sign: &Sign) -> bool {
     if !world.stands() {
         return false;
     }

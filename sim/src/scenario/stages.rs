@@ -1,11 +1,11 @@
 //! The stages of each history.
 
 use super::{
-    certificate_expires, cloned_member, delete_and_recreate, deposed_leader_side, evict_and_assign,
-    frozen_start, hub_gone_a_day, late_ack_retry, leader_dies_assigning, leader_dies_mid_apply,
-    leader_dies_reconciling, lost_indexes, lost_member, node_cut_off, older_backup, relayed_dataset,
-    replicas_change, restored_quota, restored_shares, revoked_member, revoked_right, spot_notice,
-    thaw_before_timer, thousand_changes, two_game_days, wiped_folder,
+    certificate_expires, cloned_member, delete_and_recreate, deployment_moves, deposed_leader_side,
+    evict_and_assign, frozen_start, hub_gone_a_day, late_ack_retry, leader_dies_assigning,
+    leader_dies_mid_apply, leader_dies_reconciling, lost_indexes, lost_member, node_cut_off, older_backup,
+    relayed_dataset, replicas_change, restored_quota, restored_shares, revoked_member, revoked_right,
+    spot_notice, thaw_before_timer, thousand_changes, two_game_days, wiped_folder,
 };
 use crate::plan::Story;
 use crate::world::Stage;
@@ -35,6 +35,7 @@ pub fn stages_of(story: Story) -> &'static [Stage] {
         Story::LeaderDiesAssigning => leader_dies_assigning::STAGES,
         Story::RestoredQuota => restored_quota::STAGES,
         Story::RestoredShares => restored_shares::STAGES,
+        Story::DeploymentMoves => deployment_moves::STAGES,
         Story::LeaderDiesReconciling => leader_dies_reconciling::STAGES,
         Story::RelayedDataset => relayed_dataset::STAGES,
         Story::ReplicasChange => replicas_change::STAGES,

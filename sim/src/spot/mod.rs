@@ -4,9 +4,11 @@
 //! The model is that of Wu et al., "Can't Be Late" (NSDI 2024). Every start costs the restart time at the machine's price, an
 //! interruption loses no other work, and on-demand machines are always there.
 
+mod market;
 mod optimum;
 mod peers;
 mod planner;
+pub mod service;
 #[cfg(test)]
 mod tests;
 mod trace;
@@ -55,11 +57,21 @@ struct Meter<'a> {
 }
 
 impl Task<'_> {
-    /// Returns a machine's price, or `None` while it is unavailable. The trace repeats after its end.
+    fn tick(&self, at_ms: u64) -> usize {
+        self.first_tick + (at_ms / TICK_MS) as usize
+    }
+
     fn price(&self, machine: Machine, at_ms: u64) -> Option<f64> {
-        match machine {
+        machine.price(self.trace, self.tick(at_ms))
+    }
+}
+
+impl Machine {
+    /// Returns the price, or `None` while the machine is unavailable. The trace repeats after its end.
+    fn price(self, trace: &Trace, tick: usize) -> Option<f64> {
+        match self {
             Machine::OnDemand => Some(ON_DEMAND),
-            Machine::Spot(zone) => self.trace.price(self.first_tick + (at_ms / TICK_MS) as usize, zone),
+            Machine::Spot(zone) => trace.price(tick, zone),
         }
     }
 }

@@ -45,6 +45,20 @@ fn the_bound_is_the_bill_of_a_schedule_that_can_be_seen_at_a_glance() {
     );
 }
 
+#[test]
+fn a_service_pays_for_one_start_when_its_only_zone_goes() {
+    let rows: Vec<String> = (0..20).map(|tick| format!("{tick},{},1.0", u8::from(tick < 10))).collect();
+    let trace = &Trace::parse(&format!("tick,a_avail,a_usd_h\n{}", rows.join("\n"))).unwrap();
+    let service =
+        service::Service { trace, ticks: 20, replicas: 1, spare: 0, start_ms: 60_000, notice_ms: 120_000 };
+    let best = hours(10 * TICK_MS) + ON_DEMAND * hours(10 * TICK_MS + 60_000);
+    assert!((service.optimum() - best).abs() < 1e-6);
+    let served = service.by_muster();
+    assert!((best..1.05 * best).contains(&served.usd), "{served:?}");
+    assert_eq!(service.length_ms() - served.available_ms, 60_000, "only the first start is an outage");
+    assert_eq!(service.length_ms() - service.by_spot_hedge().available_ms, 120_000);
+}
+
 #[cfg(debug_assertions)]
 #[test]
 fn mutants_are_caught() {

@@ -1,3 +1,17 @@
-//! `serving`: the figures of Services.
+//! `serving`: a Deployment on a spot trace, and requests through the gateway.
 
-pub mod gateway;
+mod gateway;
+mod spot;
+
+use super::context::Context;
+use super::report::{Sample, Summary, Target};
+
+pub fn measure(context: &Context) -> anyhow::Result<Vec<Sample>> {
+    let mut samples = spot::measure(context)?;
+    samples.extend(gateway::measure(context)?);
+    Ok(samples)
+}
+
+pub fn targets(summary: &Summary) -> Vec<Target> {
+    spot::targets(summary).chain(gateway::targets(summary)).collect()
+}
