@@ -7,7 +7,7 @@ use clap::parser::ValueSource;
 use super::pick::JobName;
 
 /// Commands, with all their subcommands, whose subject has no namespace.
-const FLEET_WIDE: [&str; 18] = [
+const FLEET_WIDE: [&str; 19] = [
     "audit verify",
     "auth oidc",
     "auth whoami",
@@ -18,6 +18,7 @@ const FLEET_WIDE: [&str; 18] = [
     "cluster",
     "console",
     "gameday",
+    "gateway",
     "prices",
     "replicas",
     "secrets",
@@ -199,6 +200,7 @@ mod tests {
             idle
             idle postpone
             idle resume
+            services
             cost
             events
             audit
