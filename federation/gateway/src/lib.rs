@@ -7,7 +7,7 @@
 //!                                    `-- service -- balancer (pure)
 //! ```
 //!
-//! The hub alone says which replicas belong to a Service, and who may call it. The gateway keeps nothing on disk.
+//! The hub decides the replicas and the allowed callers of each Service. The gateway keeps nothing on disk.
 
 mod balancer;
 mod callers;

@@ -13,7 +13,7 @@ pub enum Role {
     Controller,
     /// The agent of a member.
     Agent,
-    /// The gateway.
+    /// The process that routes HTTP requests to Services.
     Gateway,
 }
 

@@ -65,7 +65,7 @@ pub fn template_users(state: &State, model: &Key) -> Vec<(u32, Key)> {
     users
 }
 
-/// Returns `KIND/NAME`.
+/// Names an object as kubectl does, such as `deployment/web`.
 pub fn reference(key: &Key) -> String {
     format!("{}/{}", listing::object_ref(key).kind.to_lowercase(), key.name)
 }
