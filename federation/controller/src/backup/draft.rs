@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::Context;
 use muster_core::State;
@@ -14,12 +13,9 @@ use tokio::runtime::Handle;
 use super::records::{HEAD_BYTES, record_head};
 use super::{Label, VERSION, write_state};
 use crate::history::{ExportedFile, Heads, History, StreamName};
-use crate::hub::{Hub, View};
-use crate::identity::authorities::authority_key;
 use crate::store::Store;
+use crate::upkeep::rotation::view_with_authority;
 
-/// Longest wait for a new hub to store its certificate authority, which it tries every second.
-const AUTHORITY_WAIT: Duration = Duration::from_secs(3);
 const RECORD_BYTES_MAX: u64 = PACK_BYTES_MAX as u64;
 
 /// A backup whose content is fixed, and which is not written yet.
@@ -37,6 +33,7 @@ impl Draft {
     /// # Errors
     /// The hub is too new, or its store or history cannot be read.
     pub async fn new(store: &Arc<Store>, cluster_id: u128, with_history: bool) -> anyhow::Result<Draft> {
+        // A backup without the certificate authority could not be restored.
         let view = view_with_authority(&store.hub)
             .await
             .context("the hub has not stored its certificate authority yet; try again")?;
@@ -88,14 +85,6 @@ impl Draft {
         }
         out.flush()
     }
-}
-
-/// A backup without the certificate authority could not be restored.
-async fn view_with_authority(hub: &Hub) -> Option<View> {
-    let mut views = hub.view();
-    let stored = views.wait_for(|view| view.state.get(&authority_key()).is_some());
-    let view = tokio::time::timeout(AUTHORITY_WAIT, stored).await.ok()?.ok()?;
-    Some(view.clone())
 }
 
 /// Verifies the hash chains. A problem does not prevent the backup, because the state matters more.

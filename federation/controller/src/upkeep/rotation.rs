@@ -12,13 +12,13 @@ use muster_api::keys::{Laggard, ReplicaIdentity};
 use muster_api::routes;
 use muster_core::State;
 use muster_model::{
-    Answer, Command, DurationMs, Kind, MemberName, Principal, PutMode, Rejection, TimeMs, kinds,
+    Answer, Command, DurationMs, Kind, MemberName, Principal, PutMode, Rejection, TimeMs, kinds, mutant,
 };
 use muster_proto::federation::HubMessage;
 use parking_lot::Mutex;
 
 use crate::clock::now;
-use crate::hub::{Hub, HubError, hub_principal, precondition, put};
+use crate::hub::{Hub, HubError, View, hub_principal, precondition, put};
 use crate::identity::authorities::{AuthorityError, AuthoritySet, Phase, authority_key};
 use crate::identity::certificates::Certificates;
 use crate::identity::peer::authority_key_id;
@@ -26,6 +26,8 @@ use crate::identity::pki::ca_pin;
 use crate::members::Sessions;
 use crate::secrets::Vault;
 
+/// Longest wait for a new hub to store its authorities, which it tries every second.
+const AUTHORITY_WAIT: Duration = Duration::from_secs(10);
 /// Interval between renewal requests to one member.
 const TELL_AGAIN: Duration = Duration::from_secs(5);
 /// Maximum members asked per pass, since they all renew at once.
@@ -216,6 +218,15 @@ impl Rotation {
             _ => Ok(()),
         }
     }
+}
+
+/// Waits until a new hub has stored its authorities. It serves requests before that.
+pub async fn view_with_authority(hub: &Hub) -> Option<View> {
+    let mut views = hub.view();
+    let stored =
+        views.wait_for(|view| view.state.get(&authority_key()).is_some() || mutant!(authorities_not_awaited));
+    let view = tokio::time::timeout(AUTHORITY_WAIT, stored).await.ok()?.ok()?;
+    Some(view.clone())
 }
 
 /// Returns the pins of a replica's issuer and trusted authorities, without its name and keys.

@@ -130,6 +130,7 @@ async fn rotate_secrets(call: &Call, body: &[u8]) -> Answered {
 }
 
 async fn authority(call: &Call) -> Result<Authorities, Status> {
+    founded(call).await?;
     let state = call.newest().await?;
     let set = call.api.rotation.authorities(&state).map_err(|error| refused(&error))?;
     let waiting_for = call.api.rotation.laggards(&state, &set).await.map_err(|error| refused(&error))?;
@@ -154,6 +155,7 @@ fn phase_word(phase: Phase) -> String {
 
 async fn rotate_authority(call: &Call, body: &[u8]) -> Answered {
     let RotateAuthority { leave_behind } = parsed(body)?;
+    founded(call).await?;
     // A rotation proposes its own entries, so the user's rights are confirmed first.
     call.newest().await?;
     let by: Principal = call.user.principal();
@@ -162,6 +164,11 @@ async fn rotate_authority(call: &Call, body: &[u8]) -> Answered {
     let set = set.map_err(|error| refused(&error))?;
     let step = RotationStep { phase: phase_word(set.phase), authorities: set.pins() };
     respond::answer(&routes::ROTATE_AUTHORITY, &step)
+}
+
+async fn founded(call: &Call) -> Result<(), Status> {
+    let view = rotation::view_with_authority(&call.api.hub).await;
+    view.map(drop).ok_or_else(|| refused(&RotationError::NotFounded))
 }
 
 fn refused(error: &RotationError) -> Status {

@@ -166,3 +166,29 @@ async fn terraform_states_are_sealed_anew_unless_a_run_holds_them() {
     states.reseal().await.unwrap();
     assert_eq!(states.read("small").await.unwrap(), None, "what is removed stays so");
 }
+
+#[tokio::test]
+async fn requests_to_a_new_hub_wait_for_its_authorities() {
+    let world = World::new().await;
+    let stored_late = async {
+        // These writes take longer than a refusal would.
+        for name in ["a", "b", "c", "d"] {
+            world.make_job(name).await;
+        }
+        world.store_authorities();
+    };
+    let (listed, rotated, ()) = tokio::join!(
+        world.get("/muster/v1/authority"),
+        world.ask("POST", "/muster/v1/authority/rotate", "{}"),
+        stored_late
+    );
+    assert_eq!(listed.code, 200, "{listed:?}");
+    assert_eq!(rotated.text("/phase"), "distributing", "{rotated:?}");
+}
+
+#[cfg(debug_assertions)]
+#[test]
+fn the_mutant_that_refuses_a_new_hubs_requests_is_caught() {
+    let test: fn() = requests_to_a_new_hub_wait_for_its_authorities;
+    muster_model::mutants::assert_each_is_caught(&[("authorities_not_awaited", test)]);
+}

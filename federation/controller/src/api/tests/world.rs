@@ -31,6 +31,7 @@ use crate::leading::{self, LeaderParts};
 use crate::members::{Execs, Mirrors, Sessions, Streams};
 use crate::secrets::{Vault, add_key};
 use crate::store::Uploads;
+use crate::upkeep::credential_refresh::CredentialRefresh;
 use crate::upkeep::rotation::{Rotation, RotationParts};
 
 /// Timeout for all waits.
@@ -98,8 +99,7 @@ impl World {
         let driver = Driver::open(&alone(id), store, machine).unwrap();
         let runtime = RuntimeConfig { tick: Duration::from_millis(2), ..RuntimeConfig::default() };
         let (handle, _stopped) = Runtime::start(driver, runtime, Vec::new());
-        let authorities = AuthoritySet::generate(now()).unwrap();
-        let certificates = Certificates::new("controller-1", names(&config), authorities, now()).unwrap();
+        let certificates = certificates(&config);
         add_key(&config.key_file()).unwrap();
         let vault = Vault::open(&config.key_file()).unwrap();
         let parts = HubParts {
@@ -148,6 +148,21 @@ impl World {
         let world = World { router, hub, mirrors, sessions, streams, vault, leader, uploads, cancel, folder };
         world.ready().await;
         world
+    }
+
+    /// Starts the task that puts the authorities into the log.
+    pub(super) fn store_authorities(&self) {
+        let certificates = certificates(&config(&self.folder));
+        let refresh = CredentialRefresh {
+            hub: self.hub.clone(),
+            vault: self.vault.clone(),
+            states: crate::terraform::StateStore::new(self.hub.clone(), self.vault.clone()),
+            certificates: certificates.clone(),
+            rotation: rotation(&self.hub, &self.vault, certificates),
+            copy: self.folder.path().join("authorities"),
+            cluster_id: 7,
+        };
+        tokio::spawn(refresh.run(self.cancel.clone()));
     }
 
     /// Returns the path of the sealing key file.
@@ -262,6 +277,11 @@ pub(super) fn job(name: &str) -> String {
 /// A ConfigMap with one entry.
 pub(super) fn config_map(name: &str, value: &str) -> String {
     serde_json::json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": {"key": value}}).to_string()
+}
+
+fn certificates(config: &ControllerConfig) -> Certificates {
+    let authorities = AuthoritySet::generate(now()).unwrap();
+    Certificates::new("controller-1", names(config), authorities, now()).unwrap()
 }
 
 fn rotation(hub: &Hub, vault: &Vault, certificates: Certificates) -> Rotation {
