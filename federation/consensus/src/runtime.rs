@@ -6,13 +6,13 @@
 //! ```
 //!
 //! The loop waits for the inbox or the next tick, whichever comes first; it neither polls nor sleeps. Queued inputs are
-//! batched into one turn.
+//! batched into one turn. A proposal that could not start a round yet stays in the inbox, and does not wake the thread.
 
 mod handle;
 mod waiters;
 
 use std::sync::Arc;
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
+use std::sync::mpsc::{self, Receiver, Sender, TryRecvError};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -124,14 +124,14 @@ impl Runtime {
         let roles = watch::Sender::new(watcher.borrow().clone());
         let (ended, stopped) = oneshot::channel();
         let gauges = Arc::new(Gauges::new(&config));
-        let handle = Handle::new(sender, gauges.clone(), watcher, roles.subscribe());
+        let role_watcher = roles.subscribe();
         let next_tick = Instant::now() + config.tick;
         let this = Loop {
             driver,
             config,
             outbox: Box::new(outbox),
             inbox,
-            gauges,
+            gauges: Arc::clone(&gauges),
             waiters: Waiters::default(),
             status,
             roles,
@@ -140,11 +140,12 @@ impl Runtime {
             leave_at: None,
         };
         // Without a thread there is no replica: the dropped `ended` tells the caller through `stopped`.
-        if let Err(error) =
-            thread::Builder::new().name("muster-raft".to_owned()).spawn(move || this.run(ended))
-        {
+        let started = thread::Builder::new().name("muster-raft".to_owned()).spawn(move || this.run(ended));
+        if let Err(error) = &started {
             tracing::error!(%error, "the consensus thread could not be started");
         }
+        let thread = started.ok().map(|started| started.thread().clone());
+        let handle = Handle::new(sender, thread, gauges, watcher, role_watcher);
         (handle, Stopped::new(stopped))
     }
 }
@@ -186,16 +187,16 @@ impl<L: LogStore, M: StateMachine> Loop<L, M> {
 
     /// Waits for input and drains the inbox up to the turn limit. Returns false when all handles are dropped.
     fn gather(&mut self, inputs: &mut Vec<Input>) -> bool {
-        let wait = self.next_tick.saturating_duration_since(Instant::now());
-        match self.inbox.recv_timeout(wait) {
-            Ok(request) => inputs.extend(self.take(request)),
-            Err(RecvTimeoutError::Timeout) => {}
-            Err(RecvTimeoutError::Disconnected) => return false,
-        }
+        self.gauges.wake_after(self.driver.replica().proposals_missing().min(self.config.max_turn_inputs));
         while inputs.len() < self.config.max_turn_inputs {
             match self.inbox.try_recv() {
                 Ok(request) => inputs.extend(self.take(request)),
-                Err(_) => break,
+                Err(_) if !inputs.is_empty() => break,
+                Err(TryRecvError::Disconnected) => return false,
+                Err(TryRecvError::Empty) => match self.next_tick.checked_duration_since(Instant::now()) {
+                    Some(wait) => thread::park_timeout(wait),
+                    None => break,
+                },
             }
         }
         inputs.extend(self.written.1.try_iter().map(Input::SnapshotWritten));

@@ -59,16 +59,25 @@ impl Replica {
         self.proposals.waiting.push((token, bytes));
     }
 
+    /// Returns how many more small proposals would start a round before the next commit.
+    pub(crate) fn proposals_missing(&self) -> usize {
+        let rounds = &self.proposals.rounds;
+        let Some(last) = rounds.back().filter(|_| self.is_leader()) else { return 0 };
+        if rounds.len() >= ROUNDS_MAX {
+            return usize::MAX;
+        }
+        // A small round beside a large one would cost as much, and gain little.
+        let in_flight = last.saturating_sub(self.node.raft.raft_log.committed);
+        (in_flight as usize).saturating_sub(self.proposals.waiting.len())
+    }
+
     /// Starts a round with the waiting proposals if one is due, and broadcasts a new commit index.
     pub(super) fn work_on_proposals(&mut self) {
         let committed = self.node.raft.raft_log.committed;
         let rounds = &mut self.proposals.rounds;
         while rounds.pop_front_if(|last| *last <= committed).is_some() {}
-        // A small round beside a large one would cost as much, and gain little.
-        let in_flight = rounds.back().map_or(0, |last| last - committed);
-        let is_full = rounds.len() >= ROUNDS_MAX || (self.proposals.waiting.len() as u64) < in_flight;
         let is_large = self.proposals.waiting_bytes as u64 >= self.limits.max_append_bytes;
-        if !self.is_leader() || is_large || !is_full {
+        if is_large || self.proposals_missing() == 0 {
             self.flush_proposals();
         }
         if self.is_leader() && committed > self.proposals.announced {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::Sender;
+use std::thread::Thread;
 
 use bytes::Bytes;
 use tokio::sync::{oneshot, watch};
@@ -13,9 +14,10 @@ use crate::ids::ReplicaId;
 use crate::membership::{Membership, MembershipChange};
 use crate::replica::{ReadOutcome, Refusal};
 
-/// Handle to a driver's thread. The thread ends when the last handle is dropped.
+/// Handle to a driver's thread. The thread ends at its next tick after the last handle is dropped.
 pub struct Handle<A> {
     inbox: Sender<Request<A>>,
+    thread: Option<Thread>,
     gauges: Arc<Gauges>,
     status: watch::Receiver<RuntimeStatus>,
     roles: watch::Receiver<RuntimeStatus>,
@@ -29,6 +31,8 @@ pub struct Stopped(oneshot::Receiver<Result<(), DriverError>>);
 /// heartbeats.
 pub(super) struct Gauges {
     requests: AtomicUsize,
+    /// The number of requests at which a proposal wakes the thread.
+    wake_at: AtomicUsize,
     peer_bytes: AtomicUsize,
     max_requests: usize,
     max_peer_bytes: usize,
@@ -38,10 +42,20 @@ impl Gauges {
     pub(super) fn new(config: &RuntimeConfig) -> Self {
         Self {
             requests: AtomicUsize::new(0),
+            wake_at: AtomicUsize::new(0),
             peer_bytes: AtomicUsize::new(0),
             max_requests: config.max_waiting_requests,
             max_peer_bytes: config.max_waiting_peer_bytes,
         }
+    }
+
+    /// The thread reads its inbox after this call, so it also finds the proposals of senders who saw the old number.
+    pub(super) fn wake_after(&self, requests: usize) {
+        self.wake_at.store(requests, Ordering::SeqCst);
+    }
+
+    fn has_enough_requests(&self) -> bool {
+        self.requests.load(Ordering::SeqCst) >= self.wake_at.load(Ordering::SeqCst)
     }
 
     pub(super) fn request_taken(&self) {
@@ -73,6 +87,7 @@ impl<A> Clone for Handle<A> {
     fn clone(&self) -> Self {
         Self {
             inbox: self.inbox.clone(),
+            thread: self.thread.clone(),
             gauges: self.gauges.clone(),
             status: self.status.clone(),
             roles: self.roles.clone(),
@@ -83,11 +98,12 @@ impl<A> Clone for Handle<A> {
 impl<A> Handle<A> {
     pub(super) fn new(
         inbox: Sender<Request<A>>,
+        thread: Option<Thread>,
         gauges: Arc<Gauges>,
         status: watch::Receiver<RuntimeStatus>,
         roles: watch::Receiver<RuntimeStatus>,
     ) -> Self {
-        Self { inbox, gauges, status, roles }
+        Self { inbox, thread, gauges, status, roles }
     }
 
     /// Subscribes to the status at each change of role, term or leader, and at the end. [`Handle::status`] wakes its
@@ -111,7 +127,7 @@ impl<A> Handle<A> {
     /// Wait until the state here is at least as new as when this was called. Works on every replica.
     pub async fn read_index(&self) -> ReadOutcome {
         let (reply, answer) = oneshot::channel();
-        if !self.gauges.admit_request() || self.inbox.send(Request::Read { reply }).is_err() {
+        if !self.gauges.admit_request() || !self.send(Request::Read { reply }) {
             return ReadOutcome::TimedOut;
         }
         answer.await.unwrap_or(ReadOutcome::TimedOut)
@@ -120,22 +136,22 @@ impl<A> Handle<A> {
     /// Delivers a message from the peer that the connection identifies as `from`. Returns false if the inbox is full or
     /// the thread has ended; raft retransmits as needed.
     pub fn deliver(&self, from: ReplicaId, bytes: Bytes) -> bool {
-        self.gauges.admit_peer(bytes.len()) && self.inbox.send(Request::Peer { from, bytes }).is_ok()
+        self.gauges.admit_peer(bytes.len()) && self.send(Request::Peer { from, bytes })
     }
 
     /// Transfers leadership, by default to the most up-to-date voter. Watch the status for the result.
     pub fn transfer_leadership(&self, to: Option<ReplicaId>) {
-        let _ = self.inbox.send(Request::Transfer { to });
+        self.send(Request::Transfer { to });
     }
 
     /// Sets whether this replica is barred from leading, as when its clock cannot be trusted. It still votes.
     pub fn hold_back(&self, held: bool) {
-        let _ = self.inbox.send(Request::HoldBack { held });
+        self.send(Request::HoldBack { held });
     }
 
     /// Stop the thread: hand leadership over first if this replica leads. Await [`Stopped`] for the end.
     pub fn shutdown(&self) {
-        let _ = self.inbox.send(Request::Shutdown);
+        self.send(Request::Shutdown);
     }
 
     /// Returns a watch on the replica's status.
@@ -143,11 +159,23 @@ impl<A> Handle<A> {
         self.status.clone()
     }
 
+    /// Returns false if the thread has ended.
+    fn send(&self, request: Request<A>) -> bool {
+        let may_wait = matches!(request, Request::Propose { .. });
+        let is_sent = self.inbox.send(request).is_ok();
+        if let Some(thread) = &self.thread
+            && (!may_wait || self.gauges.has_enough_requests())
+        {
+            thread.unpark();
+        }
+        is_sent
+    }
+
     async fn request<T>(&self, request: Request<A>, answer: oneshot::Receiver<Outcome<T>>) -> Outcome<T> {
         if !self.gauges.admit_request() {
             return Outcome::Refused(Refusal::Busy);
         }
-        if self.inbox.send(request).is_err() {
+        if !self.send(request) {
             return Outcome::Refused(Refusal::NotLeader { leader: None });
         }
         // Without an answer the thread died with the request in hand: it may have taken effect.
