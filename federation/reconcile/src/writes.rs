@@ -2,7 +2,7 @@
 
 use muster_core::State;
 use muster_kubeapi::kinds::{
-    NamespaceRules, StoredKind, admit, label_with_queue, queue_name, render, resume_for_queue,
+    Admitted, NamespaceRules, StoredKind, admit, label_with_queue, queue_name, render, resume_for_queue,
 };
 use muster_model::{
     Answer, Command, Decision, Delete, EventSeverity, Key, Object, Precondition, Principal, Propagation, Put,
@@ -78,15 +78,16 @@ pub fn create(key: Key, mut manifest: Value, state: &State, uids: &mut Uids) -> 
         label_with_queue(resource, &mut manifest, &queue);
         resume_for_queue(resource, &mut manifest, None);
     }
-    let mut put = admitted(key, PutMode::Create { uid }, manifest, None)?;
-    rules.check(&mut put, None)?;
-    Ok(put)
+    let mut admitted = admitted(&key, manifest, None)?;
+    rules.check(&mut admitted, &key, None)?;
+    Ok(admitted.put(key, PutMode::Create { uid }, hub(), None))
 }
 
 /// Replaces an object, unless it has changed. The error is admission's first.
 pub fn replace(object: &Object, changed: Value) -> Result<Put, String> {
     let old = render::value(stored_kind(&object.key), object);
-    admitted(object.key.clone(), if_unchanged(object), changed, Some(&old))
+    let admitted = admitted(&object.key, changed, Some(&old))?;
+    Ok(admitted.put(object.key.clone(), if_unchanged(object), hub(), None))
 }
 
 pub fn if_unchanged(object: &Object) -> PutMode {
@@ -124,9 +125,7 @@ pub fn note(owner: &Key, severity: EventSeverity, reason: &str, message: &str) -
     }
 }
 
-fn admitted(key: Key, mode: PutMode, object: Value, old: Option<&Value>) -> Result<Put, String> {
-    match admit(stored_kind(&key), object, old) {
-        Ok(admitted) => Ok(admitted.put(key, mode, hub(), None)),
-        Err(errors) => Err(errors.first().map(ToString::to_string).unwrap_or_default()),
-    }
+fn admitted(key: &Key, object: Value, old: Option<&Value>) -> Result<Admitted, String> {
+    admit(stored_kind(key), object, old)
+        .map_err(|errors| errors.first().map(ToString::to_string).unwrap_or_default())
 }

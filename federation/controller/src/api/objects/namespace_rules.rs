@@ -5,7 +5,7 @@ use std::sync::Arc;
 use muster_core::State;
 use muster_kubeapi::kinds::{Admitted, NamespaceRules, StoredKind, admit, preview, render};
 use muster_kubeapi::status::Status;
-use muster_model::{Job, Key, Kind, Object, Principal, Put, PutMode, Spec, Uid};
+use muster_model::{Job, Key, Kind, Object, Spec, Uid};
 use serde_json::{Value, json};
 
 use crate::api::http::refusal;
@@ -20,9 +20,15 @@ pub fn set_defaults(state: &State, kind: &StoredKind, namespace: &str, object: &
 ///
 /// # Errors
 /// 403 with the rule that it breaks.
-pub fn check(state: &State, kind: &StoredKind, put: &mut Put, old: Option<&Object>) -> Result<(), Status> {
-    let checked = rules(state).check(put, old);
-    checked.map_err(|why| refusal::forbidden(&kind.resource, &put.key.name, &why))
+pub fn check(
+    state: &State,
+    kind: &StoredKind,
+    admitted: &mut Admitted,
+    key: &Key,
+    old: Option<&Object>,
+) -> Result<(), Status> {
+    let checked = rules(state).check(admitted, key, old);
+    checked.map_err(|why| refusal::forbidden(&kind.resource, &key.name, &why))
 }
 
 /// Refuses a new object whose jobs would break a rule.
@@ -79,15 +85,14 @@ fn checked_job(state: &State, kind: &StoredKind, owner: &Object) -> Result<Optio
     let job_key = Key::new(template.kind, &owner.key.namespace, name);
     let without_defaults = manifest.clone();
     set_defaults(state, job_kind, &owner.key.namespace, &mut manifest);
-    let admitted = match admit(job_kind, manifest, None) {
+    let mut admitted = match admit(job_kind, manifest, None) {
         Ok(admitted) => admitted,
         // The owner's own validation reports the errors that the defaults did not cause.
         Err(_) if admit(job_kind, without_defaults, None).is_err() => return Ok(None),
         Err(errors) => return Err(errors.first().map(ToString::to_string).unwrap_or_default()),
     };
-    let mut put = admitted.put(job_key, PutMode::Create { uid }, Principal::new("system:hub"), None);
-    rules(state).check(&mut put, None)?;
-    Ok(Some(put.spec))
+    rules(state).check(&mut admitted, &job_key, None)?;
+    Ok(Some(admitted.spec))
 }
 
 fn jobs_refused(kind: &StoredKind, owner: &Key, why: &str) -> Status {

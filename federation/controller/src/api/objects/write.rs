@@ -143,9 +143,9 @@ async fn create_once(
     namespace_rules::check_template(&call.api.hub.stale(), kind, &admitted, &named, uid)?;
     let new = Candidate { kind, admitted: &admitted, key: &named, uid };
     file_checks::check_template(call, new, None, request.options.dry_run).await?;
+    namespace_rules::check(&call.api.hub.stale(), kind, &mut admitted, &named, None)?;
     let mut put = admitted.put(named, PutMode::Create { uid }, call.user.principal(), key);
-    namespace_rules::check(&call.api.hub.stale(), kind, &mut put, None)?;
-    warnings.extend(kinds::downgrade(&mut put, call.api.hub.stale().feature_level()));
+    warnings.extend(kinds::downgrade(&mut put, call.api.hub.feature_level()));
     warnings.extend(check_rights(call, request, &put, uid).await?);
     warnings.extend(pod_security::check(call, request, &put, None).await?);
     warnings.extend(Box::pin(policy_checks::check_put(call, request, &put, uid, None)).await?);
@@ -275,10 +275,10 @@ pub(super) async fn rewrite(
         let new = Candidate { kind, admitted: &admitted, key: &old.key, uid: old.meta.uid };
         file_checks::check_template(call, new, Some(&*old), request.options.dry_run).await?;
         let mut warnings = std::mem::take(&mut admitted.warnings);
+        namespace_rules::check(&state, kind, &mut admitted, &old.key, Some(&opened))?;
         let precondition = Precondition { revision: Some(old.meta.revision), uid: Some(old.meta.uid) };
         let mut put =
             admitted.put(old.key.clone(), PutMode::Replace(precondition), call.user.principal(), None);
-        namespace_rules::check(&state, kind, &mut put, Some(&opened))?;
         warnings.extend(kinds::downgrade(&mut put, state.feature_level()));
         // Labels decide on the aggregation of roles; for jobs, only the body matters.
         if put.document.body != opened.document.body || POLICY_KINDS.contains(&put.key.kind.as_str()) {
@@ -350,7 +350,7 @@ async fn propose(
     let new_owners = NewOwners::of(&call.api.hub, &put, old_owners);
     let mut command = Command::Put(Box::new(put));
     last_admin::check(call, request.verb.as_str(), &key, &command).await?;
-    check_level(level_of(&command), call.api.hub.stale().feature_level())?;
+    check_level(level_of(&command), call.api.hub.feature_level())?;
     if dry_run {
         file_checks::without_workdir(&mut command);
     }

@@ -231,9 +231,9 @@ async fn read(
     let key = Key::new(name, namespace, admission::name_of(&job));
     let state = call.api.hub.stale();
     namespace_rules::set_defaults(&state, kind, namespace, &mut job);
-    let (uid, admitted) = admission::admit_new(kind, job, None)?;
+    let (uid, mut admitted) = admission::admit_new(kind, job, None)?;
+    namespace_rules::check(&state, kind, &mut admitted, &key, None)?;
     let mut put = admitted.put(key, PutMode::Create { uid }, call.user.principal(), None);
-    namespace_rules::check(&state, kind, &mut put, None)?;
     downgrade(&mut put, state.feature_level());
     pod_security::check_plan(call, &put)?;
     warnings.extend(policy_checks::check_plan(call, kind, &put, uid).await?);

@@ -59,9 +59,9 @@ impl PodResources {
     fn of(spec: &At<'_>) -> PodResources {
         let lists = [spec.field("containers"), spec.field("initContainers")];
         let all = lists.iter().flat_map(At::items);
-        let containers =
+        let containers: Vec<(String, Asked)> =
             all.map(|it| (it.field("name").text().to_owned(), Asked::of(&it.field("resources")))).collect();
-        let whole = whole_pod(spec);
+        let whole = whole_pod(spec, &containers);
         let limits = ["cpu", "memory", "ephemeral-storage"].into_iter().filter_map(|name| {
             let milli = whole.limits.get(name).filter(|milli| **milli > 0)?;
             Some(QuotaAmount::from_milli(&format!("limits.{name}"), *milli))
@@ -93,21 +93,23 @@ pub(super) fn text(milli: u64) -> String {
 }
 
 /// Returns the most that the pod needs at any time. Sidecars run beside all containers that start after them.
-fn whole_pod(spec: &At<'_>) -> Asked {
+fn whole_pod(spec: &At<'_>, containers: &[(String, Asked)]) -> Asked {
+    let (main, init) = containers.split_at(spec.field("containers").items().count());
     let mut running = Asked::default();
-    let mut peak = Asked::default();
-    for container in spec.field("initContainers").items() {
+    let mut init_peak = Asked::default();
+    for (container, (_, asked)) in spec.field("initContainers").items().zip(init) {
         let mut now = running.clone();
-        now.merge(&Asked::of(&container.field("resources")), u64::saturating_add);
-        peak.merge(&now, u64::max);
+        now.merge(asked, u64::saturating_add);
+        init_peak.merge(&now, u64::max);
         if container.field("restartPolicy").text() == "Always" {
             running = now;
         }
     }
-    for container in spec.field("containers").items() {
-        running.merge(&Asked::of(&container.field("resources")), u64::saturating_add);
+    for (_, asked) in main {
+        running.merge(asked, u64::saturating_add);
     }
-    peak.merge(&running, u64::max);
+    let mut peak = running;
+    peak.merge(&init_peak, u64::max);
     // The pod's own `resources` replace the sums. Its limit is its request only if no container has one.
     for (name, limit) in amounts(&spec.down(&["resources", "limits"])) {
         peak.requests.entry(name.clone()).or_insert(limit);

@@ -1,7 +1,7 @@
 //! Admission by a namespace's LimitRanges and ResourceQuotas, and by reserved priority classes.
 //!
 //! ```text
-//!  manifest --set_defaults--> admit --> Put --check--> Put with the traits of its pods --> apply counts pods and objects
+//!  manifest --set_defaults--> admit --check--> Put with the traits of its pods --> apply counts pods and objects
 //! ```
 //!
 //! An update is checked only for what it changes, so that new rules never lock an existing object.
@@ -10,13 +10,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use muster_model::{
-    JobSpec, Measure, Object, PodTraits, Put, PutMode, QuotaAmount, QuotaExcess, Requirement,
-    ResourceQuotaSpec, Spec, kinds, level, mutant,
+    JobSpec, Key, Measure, Object, PodTraits, QuotaAmount, QuotaExcess, Requirement, ResourceQuotaSpec, Spec,
+    kinds, level, mutant,
 };
 use serde_json::Value;
 
 use super::limit_range;
 use super::pod_resources::{Amounts, Asked, PodResources, amounts};
+use crate::kinds::Admitted;
 use crate::kinds::fields::at::At;
 use crate::kinds::stored::select::annotation;
 use crate::kinds::stored::{container_defaults, render};
@@ -50,22 +51,18 @@ impl<L: Fn(&str, &str) -> Vec<Arc<Object>>> NamespaceRules<L> {
     ///
     /// # Errors
     /// The reason for a 403.
-    pub fn check(&self, put: &mut Put, old: Option<&Object>) -> Result<(), String> {
-        let has_contents = put.key.is(kinds::VOLUME_CLAIM) || put.key.is(SERVICE);
-        if !has_contents && !matches!(put.spec, Spec::Job(_)) {
+    pub fn check(&self, admitted: &mut Admitted, key: &Key, old: Option<&Object>) -> Result<(), String> {
+        let has_contents = key.is(kinds::VOLUME_CLAIM) || key.is(SERVICE);
+        if !has_contents && !matches!(admitted.spec, Spec::Job(_)) {
             return Ok(());
         }
-        let uid = match put.mode {
-            PutMode::Create { uid } => uid,
-            PutMode::Replace(_) => old.map(|old| old.meta.uid).unwrap_or_default(),
+        let body = &admitted.body;
+        let namespace = &key.namespace;
+        let Spec::Job(job) = &mut admitted.spec else {
+            return self.check_contents(key.kind.as_str(), namespace, body, old);
         };
-        let body = render::tree(&put.document.body_text(&put.key.name, &uid.to_string()));
-        let namespace = &put.key.namespace;
-        let Spec::Job(job) = &mut put.spec else {
-            return self.check_contents(put.key.kind.as_str(), namespace, &body, old);
-        };
-        let is_pod = put.key.is(kinds::POD);
-        let pods = PodResources::of_job(job, &body, is_pod);
+        let is_pod = key.is(kinds::POD);
+        let pods = PodResources::of_job(job, body, is_pod);
         let before = old.and_then(Object::job).map(|job| &*job.spec);
         check_claim_count(job, before)?;
         if let Some(class) = workload_class(job)

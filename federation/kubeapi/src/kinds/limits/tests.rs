@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use muster_model::{Key, Object, Principal, PutMode, level};
+use muster_model::{Key, Object, level};
 use serde_json::{Value, json};
 
 use super::rules::NamespaceRules;
 use super::{limit_range, resource_quota};
 use crate::kinds::samples::{self, NOW, UID, decoded, object, reading};
-use crate::kinds::{Admitted, StoredKind, admit, keep_container_defaults, preview, render};
+use crate::kinds::{StoredKind, admit, keep_container_defaults, preview, render};
 
 const META: &str = "metadata: {name: one, namespace: a}";
 
@@ -37,11 +37,9 @@ fn create(stored: &[Object], kind: &StoredKind, text: &str) -> Result<Object, St
     let mut manifest = decoded(kind, text);
     rules.set_defaults(&kind.resource, "a", &mut manifest);
     let key = Key::new(kind.model_kind().as_str(), "a", manifest["metadata"]["name"].as_str().unwrap());
-    let admitted = admit(kind, manifest, None).map_err(|errors| samples::lines(&errors))?;
-    let mut put =
-        admitted.clone().put(key.clone(), PutMode::Create { uid: UID }, Principal::new("dana"), None);
-    rules.check(&mut put, None)?;
-    Ok(preview(&Admitted { spec: put.spec, ..admitted }, key, None, UID, NOW))
+    let mut admitted = admit(kind, manifest, None).map_err(|errors| samples::lines(&errors))?;
+    rules.check(&mut admitted, &key, None)?;
+    Ok(preview(&admitted, key, None, UID, NOW))
 }
 
 fn refusal(stored: &[Object], kind_name: &str, text: &str) -> String {

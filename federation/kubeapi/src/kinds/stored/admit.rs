@@ -45,6 +45,8 @@ pub struct Admitted {
     pub spec: Spec,
     /// The user's fields, with defaults applied.
     pub document: Document,
+    /// The document's body as a tree, so that later checks need not parse it.
+    pub body: Value,
     /// Finalizers that block deletion.
     pub finalizers: Vec<Arc<str>>,
     /// Parsed from `metadata.ownerReferences`.
@@ -89,11 +91,11 @@ pub fn admit(kind: &StoredKind, mut object: Value, old: Option<&Value>) -> Resul
     if let Some(top) = object.as_object_mut().filter(|_| !resource.quirks.stores_status) {
         top.remove("status");
     }
-    let mut document = split(object);
+    let mut document = split(&mut object);
     if let Some(entries) = old.and_then(|old| old["metadata"].get("managedFields")) {
         managers::store(&mut document, Some(&entries.to_string()));
     }
-    Ok(Admitted { spec, document, finalizers, owners, warnings })
+    Ok(Admitted { spec, document, body: object, finalizers, owners, warnings })
 }
 
 /// Reads an owner by admitting one of its jobs. Errors and warnings name their fields below the template's `field`.
@@ -163,8 +165,8 @@ fn owner(item: &At<'_>, errors: &mut Vec<FieldError>) -> Option<Owner> {
     })
 }
 
-/// Extracts the document: everything except identity and hub-owned fields.
-fn split(mut object: Value) -> Document {
+/// Extracts the document: everything except identity and hub-owned fields. Only the body stays in `object`.
+fn split(object: &mut Value) -> Document {
     let mut empty = Map::new();
     let top = object.as_object_mut().unwrap_or(&mut empty);
     let mut metadata = match top.remove("metadata") {
