@@ -121,11 +121,21 @@ pub fn config_key(text: &str) -> Vec<String> {
     broken
 }
 
+/// The number of characters that a generated name adds to its prefix.
+const SUFFIX: usize = 5;
+
+/// Like [`generated`], but consecutive numbers change the last character first, so that their names sort close together.
+pub fn numbered(prefix: &str, number: u64) -> String {
+    let mut name = generated(prefix, number);
+    let suffix = name.split_off(name.len() - SUFFIX);
+    name.extend(suffix.chars().rev());
+    name
+}
+
 /// Completes a `generateName` prefix with five characters drawn from `random`. The letters are those Kubernetes uses: no
 /// vowels, so that no words appear, and nothing that looks like something else.
 pub fn generated(prefix: &str, random: u64) -> String {
     const LETTERS: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
-    const SUFFIX: usize = 5;
     let mut name: String = prefix.chars().take(LABEL_MAX - SUFFIX).collect();
     let mut rest = random;
     for _ in 0..SUFFIX {

@@ -18,6 +18,7 @@ use crate::api::items::forecasts::Forecasts;
 use crate::api::items::node_polls::NodePolls;
 use crate::api::items::scans::Scans;
 use crate::api::items::traffic::TrafficBoard;
+use crate::api::objects::generated_names::GeneratedNames;
 use crate::config::{ControllerConfig, Limits};
 use crate::hub::{Hub, Rights};
 use crate::identity::certificates::Certificates;
@@ -93,6 +94,7 @@ pub struct Api {
     pub node_polls: NodePolls,
     /// Recent results that the viewers of the console share.
     pub scans: Scans,
+    pub generated_names: GeneratedNames,
     /// The gateways' last reports.
     pub traffic: Mutex<TrafficBoard>,
     /// The source of start estimates.
@@ -160,6 +162,7 @@ impl Api {
             registry,
             node_polls: NodePolls::default(),
             scans: Scans::default(),
+            generated_names: GeneratedNames::default(),
             traffic: Mutex::default(),
             forecasts: Arc::default(),
             snapshots: Snapshots::default(),

@@ -7,6 +7,7 @@ pub mod change;
 pub mod delete;
 pub mod discover;
 pub mod file_checks;
+pub mod generated_names;
 pub mod lookup;
 pub mod lost;
 pub mod members;

@@ -17,13 +17,13 @@ use muster_kubeapi::patch::{self, PatchKind};
 use muster_kubeapi::path::Request;
 use muster_kubeapi::resource::Verb;
 use muster_kubeapi::status::{Reason, Status};
-use muster_kubeapi::validate::{Decoded, decode, identity, names};
+use muster_kubeapi::validate::{Decoded, decode, identity};
 use muster_model::{
     Answer, Backend, Command, DocumentHash, Key, Kind, Object, Owner, Precondition, Put, PutMode, Rejection,
     Revision, Uid, level,
 };
 use muster_proto::log::level_of;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::admission;
 use super::change::{self, Change};
@@ -37,7 +37,6 @@ use crate::api::access::{authz, escalation, last_admin, pod_security, secret_use
 use crate::api::http::call::{Call, check_level};
 use crate::api::http::refusal;
 use crate::api::http::respond::{self, Answered, Wanted};
-use crate::random::random_id;
 use crate::secrets::is_sealed;
 
 /// The header by which a client makes a create safe to repeat.
@@ -55,49 +54,38 @@ pub async fn create(
     call: &Call,
     request: &Request,
     body: &Bytes,
-    complete: impl FnOnce(&mut Value) -> Result<(), Status>,
+    complete: impl Fn(&mut Value) -> Result<(), Status>,
 ) -> Answered {
     let wanted = Wanted::of(call, Endpoint::Object, &request.query)?;
-    let decoded = decoded(call, request, body)?;
-    let mut object = decoded.object;
-    identity(&mut object, request.namespace.as_deref(), None)?;
-    complete(&mut object)?;
-    let given = admission::take_system_fields(&mut object);
-    if !given.resource_version.is_empty() {
-        return Err(Status::new(
-            Reason::Unknown,
-            "resourceVersion should not be set on objects to be created",
-        ));
+    let mut taken = 0;
+    loop {
+        // A generated name is rarely taken, so a second read of the body costs less than a copy for every request.
+        let Decoded { mut object, warnings } = decoded(call, request, body)?;
+        identity(&mut object, request.namespace.as_deref(), None)?;
+        complete(&mut object)?;
+        if !admission::take_system_fields(&mut object).resource_version.is_empty() {
+            return Err(Status::new(
+                Reason::Unknown,
+                "resourceVersion should not be set on objects to be created",
+            ));
+        }
+        let key = idempotency_key(call)?;
+        let generated = name_prefix(&object).map(|prefix| call.api.generated_names.next(prefix, key, taken));
+        let may_retry = generated.is_some() && taken + 1 < TRIES;
+        if let Some(name) = generated {
+            object["metadata"]["name"] = Value::String(name);
+        }
+        match create_once(call, request, object, key, None).await {
+            Err(status) if status.reason == Reason::AlreadyExists && may_retry => taken += 1,
+            written => return answer(call, request, &wanted, StatusCode::CREATED, written?, warnings),
+        }
     }
-    let key = idempotency_key(call)?;
-    let written = create_named(call, request, object, key).await?;
-    answer(call, request, &wanted, StatusCode::CREATED, written, decoded.warnings)
 }
 
-/// Creates the object, generating a name if it has only `generateName`.
-async fn create_named(
-    call: &Call,
-    request: &Request,
-    mut object: Value,
-    key: Option<DocumentHash>,
-) -> Result<Written, Status> {
-    let prefix = match (admission::name_of(&object), object.pointer("/metadata/generateName")) {
-        ("", Some(Value::String(prefix))) if !prefix.is_empty() => prefix.clone(),
-        _ => return create_once(call, request, object, key, None).await,
-    };
-    for attempt in 0..TRIES {
-        // A retry with the same idempotency key must generate the same name.
-        let random = key.map_or_else(random_id, |key| key.0.rotate_left(attempt * 7));
-        let name = names::generated(&prefix, u64::try_from(random >> 64).unwrap_or_default());
-        if let Some(meta) = admission::meta_of(&mut object) {
-            meta.insert("name".to_owned(), json!(name));
-        }
-        match create_once(call, request, object.clone(), key, None).await {
-            Err(status) if status.reason == Reason::AlreadyExists && attempt + 1 < TRIES => {}
-            result => return result,
-        }
-    }
-    Err(Status::internal("no free name was found"))
+/// Returns the `generateName` of an object that has no name.
+fn name_prefix(object: &Value) -> Option<&str> {
+    let prefix = object["metadata"]["generateName"].as_str()?;
+    (admission::name_of(object).is_empty() && !prefix.is_empty()).then_some(prefix)
 }
 
 /// Creates the object that a PUT or an apply did not find. This also needs the right to create.

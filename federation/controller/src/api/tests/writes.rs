@@ -142,6 +142,29 @@ async fn generated_names_and_repeated_creates() {
 }
 
 #[tokio::test]
+async fn a_generated_name_avoids_a_series_of_taken_ones() {
+    const LETTERS: &str = "bcdfghjklmnpqrstvwxz2456789";
+    let world = World::new().await;
+    let body = r#"{"metadata":{"generateName":"run-"}}"#;
+    let first = world.ask("POST", MAPS, body).await.text("/metadata/name");
+    let digits = first["run-".len()..].chars().map(|letter| LETTERS.find(letter).unwrap() as u64);
+    let number = digits.fold(0, |number, digit| number * LETTERS.len() as u64 + digit);
+    for next in number + 1..number + 10 {
+        let name = muster_kubeapi::validate::names::numbered("run-", next);
+        assert_eq!(world.ask("POST", MAPS, config_map(&name, "1")).await.code, 201);
+    }
+    let second = world.ask("POST", MAPS, body).await;
+    assert_eq!(second.code, 201, "{second:?}");
+}
+
+#[cfg(debug_assertions)]
+#[test]
+fn the_mutant_that_counts_on_after_a_taken_name_is_caught() {
+    let test: fn() = a_generated_name_avoids_a_series_of_taken_ones;
+    muster_model::mutants::assert_each_is_caught(&[("taken_names_are_followed", test)]);
+}
+
+#[tokio::test]
 async fn a_dry_run_stores_nothing() {
     let world = World::new().await;
     let made = world.ask("POST", &format!("{MAPS}?dryRun=All"), config_map("a", "1")).await;
