@@ -78,9 +78,19 @@ impl Grants {
     }
 
     pub fn visibility(&self, verb: &str) -> Visibility {
+        Visibility(
+            self.with_verb(verb).map(|(namespace, rule)| (namespace.to_owned(), rule.clone())).collect(),
+        )
+    }
+
+    /// Whether the user holds a verb on any object.
+    pub fn may_anywhere(&self, verb: &str) -> bool {
+        self.with_verb(verb).next().is_some()
+    }
+
+    fn with_verb(&self, verb: &str) -> impl Iterator<Item = (&str, &Rule)> {
         let rules = self.0.iter().flat_map(|grant| grant.rules.iter().map(|rule| (grant.namespace(), rule)));
-        let rules = rules.filter(|(_, rule)| rule.has_verb(verb) && !rule.resources.is_empty());
-        Visibility(rules.map(|(namespace, rule)| (namespace.to_owned(), rule.clone())).collect())
+        rules.filter(move |(_, rule)| rule.has_verb(verb) && !rule.resources.is_empty())
     }
 }
 
@@ -117,9 +127,5 @@ impl Visibility {
         self.0.iter().any(|(namespace, rule)| {
             namespace.is_empty() && rule.has_kind("*.*") && rule.resource_names.is_empty()
         })
-    }
-
-    pub fn shows_nothing(&self) -> bool {
-        self.0.is_empty()
     }
 }

@@ -142,7 +142,7 @@ async fn decide(api: &Api, state: &State, parts: &Parts, need: &Need) -> Result<
         Need::Right(action) | Need::Diagnosis(action) => authz::basis(api, state, &user.identity, action),
         Need::Filtered(action) => {
             let grants = api.rights.with(state, |policy| policy.grants(&user.identity));
-            (!grants.visibility(&action.verb).shows_nothing()).then(Vec::new)
+            grants.may_anywhere(&action.verb).then(Vec::new)
         }
         Need::Login(_) => Some(Vec::new()),
     };

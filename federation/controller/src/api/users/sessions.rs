@@ -226,7 +226,6 @@ fn describe(api: &Api, state: &State, identity: &Identity, ends_ms: Option<u64>)
 
 fn pages(grants: &Grants, has_jobs: bool) -> Vec<String> {
     let may_list = |kind: &str| grants.allowing(&Action::new("list", kind)).is_some();
-    let may_anywhere = |verb: &str| !grants.visibility(verb).shows_nothing();
     let pages = [
         ("overview", has_jobs || may_list(CLUSTER)),
         ("fleet", may_list(CLUSTER)),
@@ -234,8 +233,8 @@ fn pages(grants: &Grants, has_jobs: bool) -> Vec<String> {
         ("services", !grants.visibility("list").namespaces("services").is_empty()),
         ("queues", has_jobs || may_list(CLUSTER_QUEUE)),
         ("models", !grants.visibility("list").namespaces(muster_model::kinds::MODEL).is_empty()),
-        ("costs", may_anywhere("cost")),
-        ("audit", may_anywhere("audit")),
+        ("costs", grants.may_anywhere("cost")),
+        ("audit", grants.may_anywhere("audit")),
         ("hub", may_list("replicas.muster.sh")),
     ];
     pages.into_iter().filter(|(_, is_shown)| *is_shown).map(|(page, _)| page.to_owned()).collect()
