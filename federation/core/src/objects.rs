@@ -11,6 +11,7 @@ use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
 
 use imbl::OrdMap;
+use imbl::ordmap::DiffItem;
 use muster_model::{Key, Kind, Object};
 
 /// With its length and its variant, such a name takes 40 bytes.
@@ -25,7 +26,27 @@ type Namespaces = OrdMap<Arc<str>, OrdMap<Name, Arc<Object>>>;
 
 impl Objects {
     pub fn get(&self, key: &Key) -> Option<&Arc<Object>> {
-        self.0.get(&key.kind)?.get(&key.namespace)?.get(key.name.as_bytes())
+        self.names(key)?.get(key.name.as_bytes())
+    }
+
+    fn names(&self, key: &Key) -> Option<&OrdMap<Name, Arc<Object>>> {
+        self.0.get(&key.kind)?.get(&key.namespace)
+    }
+
+    pub fn namespaces<'a>(&'a self, kind: &Kind) -> impl Iterator<Item = &'a Arc<str>> + use<'a> {
+        self.0.get(kind).into_iter().flat_map(OrdMap::keys)
+    }
+
+    /// Compares the objects with the kind and namespace of `group`, and skips the branches that both trees share.
+    pub fn changed_since(&self, earlier: &Objects, group: &Key) -> Vec<Key> {
+        let empty = OrdMap::new();
+        let changes = earlier.names(group).unwrap_or(&empty).diff(self.names(group).unwrap_or(&empty));
+        let keys = changes.map(|change| match change {
+            DiffItem::Add(_, object)
+            | DiffItem::Remove(_, object)
+            | DiffItem::Update { new: (_, object), .. } => object.key.clone(),
+        });
+        keys.collect()
     }
 
     /// Adds an object, and returns the one that had its key.
@@ -148,8 +169,39 @@ fn reading_ahead<'a>(
 #[cfg(test)]
 mod tests {
     use muster_model::{Document, Meta, Status, TimeMs, Uid};
+    use proptest::collection::vec;
+    use proptest::prelude::*;
 
     use super::*;
+
+    fn object(key: &Key, uid: u128) -> Arc<Object> {
+        let meta = Meta::new(Uid(uid), TimeMs(0));
+        Arc::new(Object { key: key.clone(), meta, document: Document::default(), status: Status::Opaque })
+    }
+
+    proptest! {
+        #[test]
+        fn exactly_the_changed_keys_are_found(
+            stored in 0..1_000_usize,
+            rounds in vec(vec((0..1_000_usize, 1..40_usize, any::<bool>()), 0..6), 1..6),
+        ) {
+            let keys: Vec<Key> = (0..1_040).map(|number| Key::job("a", &format!("{number:04}"))).collect();
+            let mut objects = Objects::default();
+            for key in &keys[..stored] {
+                objects.insert(&object(key, 0));
+            }
+            for (uid, changes) in (1..).zip(rounds) {
+                let earlier = objects.clone();
+                for (first, count, is_removed) in changes {
+                    for key in &keys[first..first + count] {
+                        drop(if is_removed { objects.remove(key) } else { objects.insert(&object(key, uid)) });
+                    }
+                }
+                let changed = keys.iter().filter(|key| earlier.get(key) != objects.get(key));
+                prop_assert_eq!(objects.changed_since(&earlier, &keys[0]), Vec::from_iter(changed.cloned()));
+            }
+        }
+    }
 
     #[test]
     fn lists_keep_the_order_of_keys_for_short_and_long_names() {
@@ -158,13 +210,7 @@ mod tests {
             (0..300).map(|number| Key::job(["a", "b", "c"][number % 3], &name(number))).collect();
         let mut objects = Objects::default();
         for key in &keys {
-            let meta = Meta::new(Uid(1), TimeMs(0));
-            objects.insert(&Arc::new(Object {
-                key: key.clone(),
-                meta,
-                document: Document::default(),
-                status: Status::Opaque,
-            }));
+            objects.insert(&object(key, 1));
         }
         keys.sort();
         for after in &keys {

@@ -126,6 +126,17 @@ impl State {
         self.objects.list(kind, namespace, after)
     }
 
+    /// Returns the namespaces that have objects of a kind in memory, in order.
+    pub fn namespaces_with<'a>(&'a self, kind: &Kind) -> impl Iterator<Item = &'a Arc<str>> + use<'a> {
+        self.objects.namespaces(kind)
+    }
+
+    /// Returns the ordered keys, with the kind and namespace of `group`, whose objects have changed, or entered or left memory.
+    /// If this state descends from `earlier`, the time depends only on their number.
+    pub fn changed_since(&self, earlier: &State, group: &Key) -> Vec<Key> {
+        self.objects.changed_since(&earlier.objects, group)
+    }
+
     /// Returns the objects in memory of one kind in one namespace.
     pub fn in_namespace(&self, kind: &str, namespace: &str) -> Vec<Arc<Object>> {
         self.list(&Kind::new(kind), Some(namespace), None).cloned().collect()
