@@ -13,7 +13,7 @@ const CLASSES: [&str; 5] = ["1xx", "2xx", "3xx", "4xx", "5xx"];
 
 type Labels<const N: usize> = [(&'static str, String); N];
 
-/// The values.
+/// The counts and times of requests that the gateway exposes to Prometheus.
 pub struct Metrics {
     pub retries: Counter,
     pub denials: Counter,
