@@ -26,6 +26,8 @@ const VIEWERS: &str = "100 consoles";
 const CPU: &str = "added CPU of the leader";
 /// The longest time for which the hub shares a scan.
 const SHARED_FOR: Duration = Duration::from_secs(2);
+/// The further time for which the hub keeps its list of jobs without a viewer.
+const KEPT_FOR: Duration = Duration::from_secs(6);
 const COLUMNS: [&str; 13] = [
     "created",
     "name",
@@ -79,6 +81,8 @@ async fn scans(fleet: &LargeFleet, context: &Context) -> anyhow::Result<Vec<Samp
         ensure!(answer[list].as_array().is_some_and(|items| !items.is_empty()), "{view} found nothing");
         anyhow::Ok(elapsed)
     };
+    // The first page is that of the first viewer.
+    tokio::time::sleep(context.amount(KEPT_FOR, Duration::ZERO)).await;
     let mut samples = vec![
         time(FIRST_PAGE, timed("jobs?limit=50", "rows").await?),
         time(SEARCH, timed("jobs?search=tune-", "rows").await?),

@@ -1,5 +1,6 @@
 //! The objects in responses: stored objects, and mirrors of the members' Pods and Nodes.
 
+pub mod encoded_rows;
 pub mod forecasts;
 pub mod item;
 pub mod node_polls;

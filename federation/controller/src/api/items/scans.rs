@@ -1,6 +1,6 @@
 //! Lets the viewers of the console share scans of the state, so that their number costs little.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,6 +15,11 @@ use super::shared::{LIFETIME, Shared};
 const SLOW_LIFETIME: Duration = Duration::from_secs(15);
 /// The most scans at a time, so that they leave cores for the hub's work.
 const RUNNING_MAX: usize = 2;
+/// How long an outdated roster is kept as the base of the next one. All pages ask again within this time.
+const ROSTER_KEPT: Duration = Duration::from_secs(5);
+
+/// A roster, and the time until which it answers requests.
+type NewestRoster = Mutex<Option<(Arc<Roster>, Instant)>>;
 
 /// The shared results of one replica.
 pub struct Scans {
@@ -23,8 +28,7 @@ pub struct Scans {
     pub never_starts: Shared<Option<(String, Option<String>)>>,
     /// Whole answers, as JSON.
     pub answers: Shared<Bytes>,
-    /// The newest roster, and the time until which it answers requests.
-    roster: Mutex<(Weak<Roster>, Instant)>,
+    roster: Arc<NewestRoster>,
     running: Arc<Semaphore>,
 }
 
@@ -34,33 +38,41 @@ impl Default for Scans {
             months: Shared::new(SLOW_LIFETIME),
             never_starts: Shared::new(SLOW_LIFETIME),
             answers: Shared::new(LIFETIME),
-            roster: Mutex::new((Weak::new(), Instant::now())),
+            roster: Arc::default(),
             running: Arc::new(Semaphore::new(RUNNING_MAX)),
         }
     }
 }
 
 impl Scans {
-    /// Returns a recent roster, or else makes one. Requests that arrive meanwhile wait for it.
+    /// Returns a recent roster, or else makes one from the last. Requests that arrive meanwhile wait for it.
     ///
     /// # Errors
     /// Those of `make`.
-    pub async fn roster(
+    pub async fn roster<Made: Future<Output = Result<Roster, Status>>>(
         &self,
-        make: impl Future<Output = Result<Roster, Status>>,
+        make: impl FnOnce(Option<Arc<Roster>>) -> Made,
     ) -> Result<Arc<Roster>, Status> {
         let asked = Instant::now();
         let mut newest = self.roster.lock().await;
-        if asked < newest.1
-            && let Some(roster) = newest.0.upgrade()
+        if let Some((roster, until)) = &*newest
+            && asked < *until
         {
-            return Ok(roster);
+            return Ok(Arc::clone(roster));
         }
         let began = Instant::now();
-        let roster = Arc::new(make.await?);
-        *newest = (Arc::downgrade(&roster), began + roster.lifetime());
-        tokio::spawn(keep(Arc::clone(&roster)));
+        let earlier = newest.take().map(|(roster, _)| roster);
+        let roster = Arc::new(make(earlier).await?);
+        let until = began + roster.lifetime();
+        *newest = Some((Arc::clone(&roster), until));
+        tokio::spawn(forget(Arc::clone(&self.roster), until));
         Ok(roster)
+    }
+
+    /// Returns a recent roster if one is there now.
+    pub fn ready_roster(&self) -> Option<Arc<Roster>> {
+        let (roster, until) = self.roster.try_lock().ok()?.clone()?;
+        (Instant::now() < until).then_some(roster)
     }
 
     /// Runs a scan on the blocking thread pool, when it has its turn.
@@ -80,7 +92,8 @@ impl Scans {
     }
 }
 
-/// Holds a roster for its lifetime. Without viewers, a replica thus keeps no old state in memory.
-async fn keep(roster: Arc<Roster>) {
-    tokio::time::sleep(roster.lifetime()).await;
+/// Drops a roster that no other has replaced. Without viewers, a replica thus keeps no old state in memory.
+async fn forget(newest: Arc<NewestRoster>, until: Instant) {
+    tokio::time::sleep_until(until + ROSTER_KEPT).await;
+    newest.lock().await.take_if(|(_, newest_until)| *newest_until == until);
 }

@@ -9,7 +9,7 @@ mod budgets;
 mod fleet;
 mod headline;
 mod job;
-pub(super) mod listing;
+pub(in crate::api) mod listing;
 mod nodes;
 mod overview;
 mod requests;

@@ -25,6 +25,7 @@ mod pods;
 mod policies;
 mod queues;
 mod rights;
+mod rosters;
 mod secrets;
 mod sessions;
 mod states;

@@ -9,14 +9,15 @@ use muster_api::fleet::{
 use muster_core::{GpuStates, State};
 use muster_kubeapi::access::Visibility;
 use muster_model::{
-    Availability, ClockDrift, Cluster, ClusterStatus, FleetUse, GameDayPhase, GpuSource, Key, MemberName,
-    MicroUsd, Object, PoolConditionKind, TimeMs, TransferPhase, UseSource, kinds,
+    Availability, ClockDrift, Cluster, ClusterStatus, FleetUse, GameDayPhase, GpuSource, Key, Kind,
+    MemberName, MicroUsd, Object, PoolConditionKind, TimeMs, TransferPhase, UseSource, kinds,
 };
 use muster_placement::{View, member_price};
 
 use super::listing::{self, listed};
 use crate::api::http::call::Call;
 use crate::api::http::respond::Answered;
+use crate::api::items::roster::{AttemptBrief, MemberBrief, Roster};
 use crate::api::objects::lost;
 use crate::api::own::chaos;
 use crate::api::own::gpu_counts::{gpu_counts, gpus};
@@ -31,17 +32,8 @@ pub struct Members<'a> {
     state: &'a State,
     fleet: &'a FleetUse,
     visible: &'a Visibility,
-    prices: View,
     /// The burst pools by the members that they made.
     pools: BTreeMap<&'a MemberName, &'a str>,
-}
-
-/// The visible jobs on one member, and their prices there.
-#[derive(Default)]
-struct Running {
-    jobs: BTreeSet<Key>,
-    hourly: MicroUsd,
-    idle_hourly: MicroUsd,
 }
 
 /// Answers with the parts of the fleet that the user may list.
@@ -50,16 +42,18 @@ struct Running {
 /// 503 without a leader.
 pub async fn answer(call: &Call) -> Answered {
     let visible = listing::visibility(call);
+    let roster = listing::roster(call).await?;
     let scan = async {
-        let state = call.newest().await?;
+        let roster = Arc::clone(&roster);
         let fleet = call.api.hub.gpu_use();
         let visible = visible.clone();
-        call.api.scans.run(move || whole(&state, &fleet, &visible)).await
+        call.api.scans.run(move || whole(&roster, &fleet, &visible)).await
     };
-    listing::shared_answer(call, &visible, Box::pin(scan)).await
+    listing::shared_answer(call, &roster.fleets, &visible, Box::pin(scan)).await
 }
 
-fn whole(state: &State, fleet: &FleetUse, visible: &Visibility) -> Fleet {
+fn whole(roster: &Roster, fleet: &FleetUse, visible: &Visibility) -> Fleet {
+    let state = &roster.state;
     let members = Members::new(state, fleet, visible);
     let all = |kind: &'static str| listed(state, visible, kind).map(|object| &**object);
     let faults = state.open_faults().filter(|object| visible.shows(&object.key));
@@ -68,7 +62,9 @@ fn whole(state: &State, fleet: &FleetUse, visible: &Visibility) -> Fleet {
     // Ended transfers are kept for a while, and must not push out the open ones.
     transfers.sort_by_key(|object| !object.transfer().is_some_and(|transfer| transfer.is_open()));
     Fleet {
-        members: all(kinds::CLUSTER).filter_map(|object| members.describe(object)).collect(),
+        members: visible_members(roster, fleet, visible)
+            .filter_map(|brief| members.describe(brief))
+            .collect(),
         pools: all(kinds::BURST_POOL).filter_map(pool).take(ENTRIES_MAX).collect(),
         datasets: all(kinds::DATASET).filter_map(dataset).take(ENTRIES_MAX).collect(),
         transfers: transfers.into_iter().filter_map(transfer).take(ENTRIES_MAX).collect(),
@@ -77,59 +73,83 @@ fn whole(state: &State, fleet: &FleetUse, visible: &Visibility) -> Fleet {
     }
 }
 
+/// Returns the members that a user may list. The first viewer of a roster sums them up for all.
+pub fn visible_members<'a>(
+    roster: &'a Roster,
+    fleet: &FleetUse,
+    visible: &'a Visibility,
+) -> impl Iterator<Item = &'a MemberBrief> + use<'a> {
+    let state = &roster.state;
+    let all = roster
+        .members
+        .get_or_init(|| briefs(state, fleet, state.list(&Kind::new(kinds::CLUSTER), None, None)));
+    let shows_all = visible.shows(&Key::cluster(""));
+    all.iter().filter(move |member| shows_all || visible.shows(&member.object.key))
+}
+
+pub fn briefs<'a>(
+    state: &State,
+    fleet: &FleetUse,
+    members: impl IntoIterator<Item = &'a Arc<Object>>,
+) -> Vec<MemberBrief> {
+    let prices = View::new(priced_objects(state).iter(), state.revision());
+    members.into_iter().filter_map(|member| brief(state, fleet, &prices, member)).collect()
+}
+
+fn brief(state: &State, fleet: &FleetUse, prices: &View, object: &Arc<Object>) -> Option<MemberBrief> {
+    let cluster = object.cluster()?;
+    let name = MemberName::new(Arc::clone(&object.key.name));
+    let mut states = GpuStates::default();
+    let mut models = Vec::new();
+    for (model, of_model) in state.gpu_states(object, fleet) {
+        states += of_model;
+        let price = member_price(prices, cluster, &model).map(|price| price.to_string());
+        models.push(FleetModel { model: model.to_string(), gpus: gpus(of_model.total()), price });
+    }
+    let location = &cluster.spec.location;
+    let public = FleetMember {
+        name: name.to_string(),
+        status: Availability::of(object)?.words(),
+        provider: location.provider.to_string(),
+        region: location.region.to_string(),
+        zone: location.zone.as_deref().map(str::to_owned),
+        price_class: cluster.spec.price_class.word().to_owned(),
+        backend: cluster.spec.backend.word().to_owned(),
+        nodes: cluster.status.nodes.free.len() as u64,
+        fragmented: gpus(fragmented(cluster).min(states.free)),
+        models,
+        simulated: is_simulated(object, fleet),
+        ..FleetMember::default()
+    };
+    let attempts = lost::attempts_on(state, &name).map(|(holder, attempt)| AttemptBrief {
+        job: holder.whole(),
+        hourly: attempt.hourly(),
+        idle_hourly: GpuStates::of(attempt, fleet).idle_hourly,
+    });
+    Some(MemberBrief { object: Arc::clone(object), gpus: states, public, attempts: attempts.collect() })
+}
+
 impl<'a> Members<'a> {
     pub fn new(state: &'a State, fleet: &'a FleetUse, visible: &'a Visibility) -> Members<'a> {
         let intents = state.intents().filter(|(pool, _)| visible.shows(&pool.key));
         let pools = intents.map(|(pool, intent)| (&intent.member, &*pool.key.name)).collect();
-        let prices = View::new(priced_objects(state).iter(), state.revision());
-        Members { state, fleet, visible, prices, pools }
+        Members { state, fleet, visible, pools }
     }
 
-    pub fn describe(&self, object: &Object) -> Option<FleetMember> {
-        let cluster = object.cluster()?;
-        let name = MemberName::new(Arc::clone(&object.key.name));
-        let mut states = GpuStates::default();
-        let mut models = Vec::new();
-        for (model, of_model) in self.state.gpu_states(object, self.fleet) {
-            states += of_model;
-            let price = member_price(&self.prices, cluster, &model).map(|price| price.to_string());
-            models.push(FleetModel { model: model.to_string(), gpus: gpus(of_model.total()), price });
-        }
-        let own = self.running_on(&name);
+    pub fn describe(&self, member: &MemberBrief) -> Option<FleetMember> {
+        let name = MemberName::new(Arc::clone(&member.object.key.name));
+        let own = Vec::from_iter(member.attempts.iter().filter(|attempt| self.visible.shows(&attempt.job)));
+        let jobs: BTreeSet<&Key> = own.iter().map(|attempt| &attempt.job).collect();
         // The price of other teams' idle GPUs is their money.
-        states.idle_hourly = own.idle_hourly;
-        let location = &cluster.spec.location;
+        let idle_hourly = own.iter().map(|attempt| attempt.idle_hourly).sum();
         Some(FleetMember {
-            name: name.to_string(),
-            status: Availability::of(object)?.words(),
-            provider: location.provider.to_string(),
-            region: location.region.to_string(),
-            zone: location.zone.as_deref().map(str::to_owned),
-            price_class: cluster.spec.price_class.word().to_owned(),
-            backend: cluster.spec.backend.word().to_owned(),
-            nodes: cluster.status.nodes.free.len() as u64,
-            gpus: gpu_counts(&states),
-            fragmented: gpus(fragmented(cluster).min(states.free)),
-            models,
-            jobs: own.jobs.len() as u64,
-            hourly: own.hourly.to_string(),
-            conditions: self.conditions(&name, cluster),
+            gpus: gpu_counts(&GpuStates { idle_hourly, ..member.gpus }),
+            jobs: jobs.len() as u64,
+            hourly: own.iter().map(|attempt| attempt.hourly).sum::<MicroUsd>().to_string(),
+            conditions: self.conditions(&name, member.object.cluster()?),
             pool: self.pools.get(&name).map(|pool| (*pool).to_owned()),
-            simulated: is_simulated(object, self.fleet),
+            ..member.public.clone()
         })
-    }
-
-    fn running_on(&self, member: &MemberName) -> Running {
-        let mut running = Running::default();
-        for (holder, attempt) in lost::attempts_on(self.state, member) {
-            let job = holder.whole();
-            if self.visible.shows(&job) {
-                running.jobs.insert(job);
-                running.hourly += attempt.hourly();
-                running.idle_hourly += GpuStates::of(attempt, self.fleet).idle_hourly;
-            }
-        }
-        running
     }
 
     fn conditions(&self, name: &MemberName, cluster: &Cluster) -> Vec<MemberCondition> {

@@ -17,6 +17,7 @@ use crate::api::access::authz;
 use crate::api::http::call::Call;
 use crate::api::http::respond::{self, Answered};
 use crate::api::items::roster::{Brief, Roster};
+use crate::api::items::shared::Shared;
 
 /// Returns what the request's user may list.
 pub fn visibility(call: &Call) -> Visibility {
@@ -41,11 +42,11 @@ pub fn listed<'a>(
 /// # Errors
 /// 503 without a leader.
 pub async fn roster(call: &Call) -> Result<Arc<Roster>, Status> {
-    let walk = async {
+    let walk = |earlier| async move {
         let state = call.newest().await?;
-        call.api.scans.run(move || Roster::new(state, brief)).await
+        call.api.scans.run(move || Roster::new(state, earlier, brief)).await
     };
-    call.api.scans.roster(Box::pin(walk)).await
+    Box::pin(call.api.scans.roster(walk)).await
 }
 
 /// Sums up a job for the roster.
@@ -99,6 +100,7 @@ pub fn request_of(call: &Call) -> &str {
 /// Those of `make`.
 pub async fn shared_answer<Answer: Serialize>(
     call: &Call,
+    answers: &Shared<Bytes>,
     visible: &Visibility,
     make: impl Future<Output = Result<Answer, Status>>,
 ) -> Answered {
@@ -106,6 +108,6 @@ pub async fn shared_answer<Answer: Serialize>(
         let answer = make.await?;
         serde_json::to_vec(&answer).map(Bytes::from).map_err(|error| Status::internal(&error.to_string()))
     };
-    let json = call.api.scans.answers.get(visible, request_of(call), encoded).await?;
+    let json = answers.get(visible, request_of(call), encoded).await?;
     Ok(respond::json_bytes(StatusCode::OK, json))
 }

@@ -32,7 +32,13 @@ const GPUS_MAX: u64 = 256;
 /// 404, 503 without a leader.
 pub async fn answer(call: &Call, name: &str) -> Answered {
     let visible = listing::visibility(call);
-    listing::shared_answer(call, &visible, Box::pin(detail(call, &visible, MemberName::new(name)))).await
+    listing::shared_answer(
+        call,
+        &call.api.scans.answers,
+        &visible,
+        Box::pin(detail(call, &visible, MemberName::new(name))),
+    )
+    .await
 }
 
 async fn detail(call: &Call, visible: &Visibility, name: MemberName) -> Result<MemberDetail, Status> {
@@ -42,7 +48,8 @@ async fn detail(call: &Call, visible: &Visibility, name: MemberName) -> Result<M
     let missing = || refusal::of_apply(&Rejection::NotFound(key.clone()));
     let object = state.get(&key).ok_or_else(missing)?;
     let cluster = object.cluster().ok_or_else(missing)?;
-    let member = Members::new(&state, &fleet, visible).describe(object).ok_or_else(missing)?;
+    let brief = super::fleet::briefs(&state, &fleet, [object]).pop().ok_or_else(missing)?;
+    let member = Members::new(&state, &fleet, visible).describe(&brief).ok_or_else(missing)?;
     let availability = Availability::of(object).unwrap_or_default();
     let mut node_list = Vec::new();
     if visible.shows(&Key::new("nodes", "", "")) {

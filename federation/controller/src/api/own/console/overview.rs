@@ -19,7 +19,7 @@ use crate::api::access::authz;
 use crate::api::http::call::Call;
 use crate::api::http::query;
 use crate::api::http::respond::{self, Answered};
-use crate::api::items::roster::{Brief, MemberSums, Roster};
+use crate::api::items::roster::{Brief, Roster};
 use crate::api::items::shared::LIFETIME;
 use crate::api::own::gpu_counts::{gpu_counts, gpus};
 use crate::api::own::history;
@@ -104,25 +104,18 @@ async fn never_starts(call: &Call, job: &Key) -> Option<(String, Option<String>)
     (report.verdict == Verdict::Never).then(|| (report.summary(), report.smallest_fix()))
 }
 
-fn member_sums(state: &State, fleet: &FleetUse, visible: &Visibility) -> MemberSums {
-    let mut sums = MemberSums::default();
-    for member in listing::listed(state, visible, kinds::CLUSTER) {
-        sums.count += 1;
-        sums.is_simulated |= fleet::is_simulated(member, fleet);
-        state.gpu_states(member, fleet).into_values().for_each(|states| sums.gpus += states);
-    }
-    sums
-}
-
 fn overview(roster: &Roster, fleet: &FleetUse, visible: &Visibility, sums: &JobSums) -> Overview {
     let sees_fleet = visible.shows(&Key::cluster(""));
-    let summed = || member_sums(&roster.state, fleet, visible);
-    let mut members = if sees_fleet { *roster.all_members.get_or_init(summed) } else { summed() };
+    let members = Vec::from_iter(fleet::visible_members(roster, fleet, visible));
+    let mut all_gpus = GpuStates::default();
+    for member in &members {
+        all_gpus += member.gpus;
+    }
     // The price of other teams' idle GPUs is their money.
-    members.gpus.idle_hourly = sums.gpus.idle_hourly;
+    all_gpus.idle_hourly = sums.gpus.idle_hourly;
     Overview {
-        gpus: gpu_counts(if sees_fleet { &members.gpus } else { &sums.gpus }),
-        members: members.count,
+        gpus: gpu_counts(if sees_fleet { &all_gpus } else { &sums.gpus }),
+        members: members.len() as u64,
         running: sums.running,
         waiting: sums.waiting,
         waiting_gpus: gpus(sums.waiting_gpu_milli),
@@ -130,7 +123,7 @@ fn overview(roster: &Roster, fleet: &FleetUse, visible: &Visibility, sums: &JobS
         hourly: sums.hourly.to_string(),
         month: None,
         attention: Vec::new(),
-        simulated: sums.is_simulated || members.is_simulated,
+        simulated: sums.is_simulated || members.iter().any(|member| member.public.simulated),
     }
 }
 

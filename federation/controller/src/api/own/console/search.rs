@@ -37,7 +37,7 @@ pub async fn answer(call: &Call) -> Answered {
         let visible = visible.clone();
         call.api.scans.run(move || search(&state, &visible, &text, limit)).await
     };
-    listing::shared_answer(call, &visible, Box::pin(scan)).await
+    listing::shared_answer(call, &call.api.scans.answers, &visible, Box::pin(scan)).await
 }
 
 fn search(state: &State, visible: &Visibility, text: &str, limit: usize) -> SearchResult {

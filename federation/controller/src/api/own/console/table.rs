@@ -1,21 +1,25 @@
 //! Filters, sorts and pages the jobs with one scan, which keeps only the best rows.
 
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use muster_api::job_table::{JobRow, JobRows, JobRowsQuery, JobTable, JobTableQuery};
-use muster_api::routes;
+use http::StatusCode;
+use muster_api::job_table::{JobRowsQuery, JobTableQuery};
 use muster_kubeapi::access::Visibility;
 use muster_kubeapi::kinds::labels;
 use muster_kubeapi::select::LabelSelector;
 use muster_kubeapi::status::Status;
 use muster_model::{FleetUse, Key, Object, mutant};
+use serde::Serialize;
+use serde_json::value::RawValue;
 
 use super::listing;
 use super::rows::{self, Columns, STATES};
 use crate::api::http::call::Call;
 use crate::api::http::query;
 use crate::api::http::respond::{self, Answered};
+use crate::api::items::encoded_rows::EncodedRows;
 use crate::api::items::roster::{Brief, JobPage, Roster};
 use crate::api::own::job_names;
 use crate::clock::{monotonic, now};
@@ -90,6 +94,16 @@ struct Candidate<'a> {
     key: &'a Key,
 }
 
+/// The API's `JobTable` with rows that are JSON already, or its `JobRows` if the counts are left out.
+#[derive(Serialize)]
+struct EncodedTable<'a> {
+    rows: Vec<&'a RawValue>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    total: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    states: Option<&'a BTreeMap<String, u64>>,
+}
+
 /// Answers with one page of the table.
 ///
 /// # Errors
@@ -105,8 +119,7 @@ pub async fn page(call: &Call) -> Answered {
         call.api.scans.run(move || Arc::new(selection.scan(&roster, &fleet, &visible))).await
     };
     let page = roster.pages.get(&visible, listing::request_of(call), Box::pin(scan)).await?;
-    let table = JobTable { rows: current(call, &page.keys), total: page.total, states: page.states.clone() };
-    respond::answer(&routes::JOBS, &table)
+    answer(&current(call, &page.keys, &roster.rows), Some(&page))
 }
 
 /// Answers with the current rows of some jobs.
@@ -124,7 +137,21 @@ pub fn rows(call: &Call) -> Answered {
     let mut keys = ids.into_iter().map(key_of).collect::<Result<Vec<Key>, Status>>()?;
     let visible = listing::visibility(call);
     keys.retain(|key| visible.shows(key) || mutant!(rows_of_other_teams));
-    respond::answer(&routes::JOB_ROWS, &JobRows { rows: current(call, &keys) })
+    let rows = match call.api.scans.ready_roster() {
+        Some(roster) => current(call, &keys, &roster.rows),
+        None => current(call, &keys, &EncodedRows::default()),
+    };
+    answer(&rows, None)
+}
+
+fn answer(rows: &[Arc<RawValue>], page: Option<&JobPage>) -> Answered {
+    let table = EncodedTable {
+        rows: rows.iter().map(Arc::as_ref).collect(),
+        total: page.map(|page| page.total),
+        states: page.map(|page| &page.states),
+    };
+    let json = serde_json::to_vec(&table).map_err(|error| Status::internal(&error.to_string()))?;
+    Ok(respond::json_bytes(StatusCode::OK, json))
 }
 
 fn key_of(id: &str) -> Result<Key, Status> {
@@ -138,14 +165,15 @@ fn key_of(id: &str) -> Result<Key, Status> {
 }
 
 /// Reads rows from the leader's own state. Every console asks every second, so this waits for no quorum.
-fn current(call: &Call, keys: &[Key]) -> Vec<JobRow> {
+fn current(call: &Call, keys: &[Key], encoded: &EncodedRows) -> Vec<Arc<RawValue>> {
     let state = call.api.hub.stale();
-    let objects: Vec<Arc<Object>> = keys.iter().filter_map(|key| state.load(key)).collect();
-    let members =
-        objects.iter().flat_map(|job| state.attempts_of(job)).map(|(_, attempt)| &attempt.assignment.member);
-    let fleet = call.api.hub.use_table().current_of(members, monotonic());
-    let columns = Columns::new(&state, &fleet, now());
-    objects.iter().filter_map(|object| columns.row(object)).collect()
+    let row_of = |job: &Object| {
+        let members = state.attempts_of(job).map(|(_, attempt)| &attempt.assignment.member);
+        let fleet = call.api.hub.use_table().current_of(members, monotonic());
+        Columns::new(&state, &fleet, now()).row(job)
+    };
+    let jobs = keys.iter().filter_map(|key| state.load(key));
+    jobs.filter_map(|job| encoded.get(&job, || row_of(&job))).collect()
 }
 
 impl Selection {
