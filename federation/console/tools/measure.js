@@ -12,6 +12,8 @@ import { PATIENCE_MS } from '../harness/wait.js';
 
 /** The hub shares a scan for 2 s, and each measured request must get its own. */
 const SHARED_MS = 2100;
+/** The further time for which the hub keeps its list of jobs without a viewer. */
+const KEPT_MS = 3 * SHARED_MS;
 const SEARCHED = 'tune-';
 
 const report = (name, value) => console.log(JSON.stringify([name, value]));
@@ -35,6 +37,8 @@ async function openTable(tab, hash) {
 }
 
 async function tables(tab) {
+  await tab.visit('#/none');
+  await pause(KEPT_MS);
   report('first page', await openTable(tab, PAGES.jobs));
   const links = await tab.main.locator('th a').evaluateAll((all) => all.map((link) => link.hash));
   assert.ok(links.length > 0, 'no column can be sorted');
