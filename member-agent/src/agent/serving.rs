@@ -16,7 +16,7 @@ impl Agent {
 
     /// Tells the tunnels which replicas run, and which of them are ready.
     pub(super) fn offer_replicas(&mut self) {
-        let live = self.machine.pods().filter(|view| view.pod.is_live() && view.attempt.job.is(kinds::POD));
+        let live = self.machine.live_pods().filter(|view| view.attempt.job.is(kinds::POD));
         let replica = |view: PodView<'_>| Some((view.id.epoch, self.pods.id(view.id)?, view.pod.is_ready));
         self.pods.replicas.set(live.filter_map(replica));
         self.tunnels.tick();
