@@ -1,4 +1,4 @@
-//! Rows of the table of jobs as JSON. Many viewers look at the same few jobs, and a row is the same for all who may see it.
+//! Caches the job table's rows as JSON, because many viewers read the same few jobs and get identical rows.
 
 use std::collections::HashMap;
 use std::sync::Arc;
