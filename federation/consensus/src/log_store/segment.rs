@@ -12,8 +12,9 @@ use crate::store_error::StoreError;
 /// Names of segments: `log.` and the sequence of the first record.
 const PREFIX: &str = "log.";
 const DIGITS: usize = 20;
-/// Zeros are written in pieces of this size.
-const ZEROS: usize = 1 << 20;
+/// Zeros are written in pieces of this size. Linux caches each piece as one unit, and walks all its blocks at every later
+/// write and fsync.
+const ZEROS: usize = 32 << 10;
 
 /// A segment in the folder.
 #[derive(Debug, Clone, PartialEq, Eq)]
