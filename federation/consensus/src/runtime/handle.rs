@@ -55,7 +55,7 @@ impl Gauges {
     }
 
     fn has_enough_requests(&self) -> bool {
-        self.requests.load(Ordering::SeqCst) >= self.wake_at.load(Ordering::SeqCst)
+        self.requests.load(Ordering::SeqCst) >= self.wake_at.load(Ordering::SeqCst).max(1)
     }
 
     pub(super) fn request_taken(&self) {
@@ -163,12 +163,28 @@ impl<A> Handle<A> {
     fn send(&self, request: Request<A>) -> bool {
         let may_wait = matches!(request, Request::Propose { .. });
         let is_sent = self.inbox.send(request).is_ok();
-        if let Some(thread) = &self.thread
-            && (!may_wait || self.gauges.has_enough_requests())
-        {
-            thread.unpark();
+        if !may_wait {
+            self.wake();
         }
         is_sent
+    }
+
+    fn wake(&self) {
+        if let Some(thread) = &self.thread {
+            thread.unpark();
+        }
+    }
+
+    /// Lets the other ready tasks run first, so that their proposals share the round. If the caller gives up meanwhile,
+    /// the thread finds its proposal at the next tick.
+    async fn wake_for_round(&self) {
+        if !self.gauges.has_enough_requests() {
+            return;
+        }
+        tokio::task::yield_now().await;
+        if self.gauges.has_enough_requests() && !muster_mutant::mutant!(proposal_waits_for_tick) {
+            self.wake();
+        }
     }
 
     async fn request<T>(&self, request: Request<A>, answer: oneshot::Receiver<Outcome<T>>) -> Outcome<T> {
@@ -178,6 +194,7 @@ impl<A> Handle<A> {
         if !self.send(request) {
             return Outcome::Refused(Refusal::NotLeader { leader: None });
         }
+        self.wake_for_round().await;
         // Without an answer the thread died with the request in hand: it may have taken effect.
         answer.await.unwrap_or(Outcome::Unknown)
     }

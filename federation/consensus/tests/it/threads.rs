@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use muster_consensus::log_store::{SegmentLogStore, SegmentOptions};
 use muster_consensus::{
-    Driver, DriverConfig, Handle, MachineError, Membership, Outbound, Outbox, Outcome, ReadOutcome, Role,
-    Runtime, RuntimeConfig, StateMachine, Stopped,
+    Driver, DriverConfig, Effects, Handle, Input, MachineError, Membership, Outbound, Outbox, Outcome,
+    ReadOutcome, Role, Runtime, RuntimeConfig, StateMachine, Stopped,
 };
 use tempfile::TempDir;
 use tokio::task::JoinSet;
@@ -62,15 +62,44 @@ struct Hub {
 }
 
 impl Hub {
-    fn start() -> Self {
+    fn empty() -> Self {
         let folder = TempDir::new().unwrap();
-        let mut hub =
-            Self { folder, handles: Handles::default(), stopped: BTreeMap::new(), machines: BTreeMap::new() };
+        Self { folder, handles: Handles::default(), stopped: BTreeMap::new(), machines: BTreeMap::new() }
+    }
+
+    fn start() -> Self {
+        let mut hub = Self::empty();
         (1..=3).for_each(|id| hub.start_replica(id));
         hub
     }
 
+    /// Starts replicas that only requests and messages wake. The first has begun its campaign beforehand.
+    fn start_without_ticks() -> Self {
+        let mut hub = Self::empty();
+        let mut campaign: Vec<Outbound> = Vec::new();
+        for id in 1..=3 {
+            let mut driver = hub.open(id);
+            while campaign.is_empty() {
+                driver.handle([Input::Tick], &mut campaign, &mut Effects::default()).unwrap();
+            }
+            hub.run(
+                id,
+                driver,
+                RuntimeConfig { tick: Duration::from_secs(3600), ..RuntimeConfig::default() },
+            );
+        }
+        for message in campaign {
+            hub.handle(message.to.get()).deliver(replica(1), message.bytes);
+        }
+        hub
+    }
+
     fn start_replica(&mut self, id: u64) {
+        let driver = self.open(id);
+        self.run(id, driver, RuntimeConfig::default());
+    }
+
+    fn open(&mut self, id: u64) -> Driver<SegmentLogStore, Shared> {
         let options = SegmentOptions::new(self.folder.path().join(id.to_string()), identity(id));
         let mut config = DriverConfig {
             bootstrap: Some(Membership::of_voters((1..=3).map(replica))),
@@ -82,9 +111,12 @@ impl Hub {
         config.compaction.snapshot_after_entries = 3_000;
         let machine = Shared::default();
         self.machines.insert(id, machine.clone());
-        let driver = Driver::open(&config, SegmentLogStore::open(&options).unwrap(), machine).unwrap();
+        Driver::open(&config, SegmentLogStore::open(&options).unwrap(), machine).unwrap()
+    }
+
+    fn run(&mut self, id: u64, driver: Driver<SegmentLogStore, Shared>, config: RuntimeConfig) {
         let wire = Wire { from: id, handles: self.handles.clone() };
-        let (handle, stopped) = Runtime::start(driver, RuntimeConfig::default(), wire);
+        let (handle, stopped) = Runtime::start(driver, config, wire);
         self.handles.lock().unwrap().insert(id, handle);
         self.stopped.insert(id, stopped);
     }
@@ -252,4 +284,23 @@ async fn a_shutdown_hands_leadership_over() {
     assert!(!leaving.status().borrow().running);
     let outcome = leaving.propose(Bytes::from_static(b"too late")).await;
     assert!(matches!(outcome, Outcome::Refused(_)), "{outcome:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_proposal_waits_for_a_tick() {
+    let hub = Hub::start_without_ticks();
+    for in_flight in [1, 2, 3, 7, 32] {
+        let count = in_flight * 20;
+        let load = tokio::time::timeout(Duration::from_secs(20), hub.load(count, in_flight, "a"));
+        assert_eq!(load.await.expect("the thread is woken").len(), count);
+    }
+}
+
+#[cfg(debug_assertions)]
+#[test]
+fn mutants_that_lose_a_wakeup_are_caught() {
+    muster_mutant::mutants::assert_each_is_caught(&[(
+        "proposal_waits_for_tick",
+        no_proposal_waits_for_a_tick,
+    )]);
 }
