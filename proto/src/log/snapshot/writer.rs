@@ -1,6 +1,7 @@
 //! Writes a snapshot.
 
 use std::collections::HashMap;
+use std::hash::Hash;
 use std::io::{self, BufWriter, Write};
 use std::ops::Deref;
 use std::sync::Arc;
@@ -41,7 +42,9 @@ impl<W: Write> SnapshotWriter<W> {
         output.write(&MAGIC)?;
         output.write(&SNAPSHOT_VERSION.to_le_bytes())?;
         output.record(Record::Header(header.form()))?;
-        Ok(SnapshotWriter { output, shares: Shares::default(), last: None, objects: 0 })
+        let shares =
+            Shares { texts: Numbers::new(), specs: Numbers::new(), text_bytes: 0, pending: Vec::new() };
+        Ok(SnapshotWriter { output, shares, last: None, objects: 0 })
     }
 
     /// Writes the next object.
@@ -121,49 +124,68 @@ impl<W: Write> Output<W> {
     }
 }
 
-/// Numbers of the texts and specs written so far. Keyed by content, not address, so that the bytes depend only on the
-/// state.
-#[derive(Debug, Default)]
+/// The texts and specs written so far.
+#[derive(Debug)]
 struct Shares {
-    texts: HashMap<Arc<str>, u32>,
-    specs: HashMap<Arc<JobSpec>, u32>,
+    texts: Numbers<str>,
+    specs: Numbers<JobSpec>,
     text_bytes: usize,
     pending: Vec<Record>,
 }
 
 impl Share for Shares {
     fn text(&mut self, text: &Arc<str>) -> pb::Text {
-        let is_full = self.text_bytes >= MAX_SHARED_TEXT_BYTES;
-        if text.len() < MIN_SHARED_TEXT_BYTES || (is_full && !self.texts.contains_key(text)) {
+        if text.len() < MIN_SHARED_TEXT_BYTES {
             return inline_text(text);
         }
-        let number = number_of(&mut self.texts, text, || {
-            self.text_bytes += text.len();
-            self.pending.push(Record::Text(text.form()));
-        });
+        let number = match self.texts.get(text) {
+            Some(number) => number,
+            None if self.text_bytes >= MAX_SHARED_TEXT_BYTES => return inline_text(text),
+            None => {
+                self.text_bytes += text.len();
+                self.pending.push(Record::Text(text.form()));
+                self.texts.add(text)
+            }
+        };
         pb::Text { text: Some(text::Text::Shared(number)) }
     }
 
     fn spec(&mut self, spec: &Arc<JobSpec>) -> pb::SharedJobSpec {
-        if self.specs.len() >= MAX_SHARED_SPECS && !self.specs.contains_key(spec) {
-            return Inline.spec(spec);
-        }
-        let number = number_of(&mut self.specs, spec, || self.pending.push(Record::JobSpec(spec.form())));
+        let number = match self.specs.get(spec) {
+            Some(number) => number,
+            None if self.specs.by_content.len() >= MAX_SHARED_SPECS => return Inline.spec(spec),
+            None => {
+                self.pending.push(Record::JobSpec(spec.form()));
+                self.specs.add(spec)
+            }
+        };
         pb::SharedJobSpec { spec: Some(shared_job_spec::Spec::Shared(number)) }
     }
 }
 
-/// The number of a value; `announce` is called when it is new.
-fn number_of<T: ?Sized + Eq + std::hash::Hash>(
-    numbers: &mut HashMap<Arc<T>, u32>,
-    value: &Arc<T>,
-    announce: impl FnOnce(),
-) -> u32 {
-    if let Some(number) = numbers.get(value) {
-        return *number;
+/// Gives equal values one number, so that the bytes depend only on the state.
+#[derive(Debug)]
+struct Numbers<T: ?Sized> {
+    by_content: HashMap<Arc<T>, u32>,
+    /// The addresses of the keys above, which cannot be reused meanwhile. Similar jobs share one copy of a value, so most
+    /// contents need not be hashed.
+    by_address: HashMap<usize, u32>,
+}
+
+impl<T: ?Sized + Eq + Hash> Numbers<T> {
+    fn new() -> Self {
+        Numbers { by_content: HashMap::new(), by_address: HashMap::new() }
     }
-    let number = u32::try_from(numbers.len()).expect("a state has fewer than 2^32 objects");
-    numbers.insert(Arc::clone(value), number);
-    announce();
-    number
+
+    fn get(&self, value: &Arc<T>) -> Option<u32> {
+        let same_copy = self.by_address.get(&Arc::as_ptr(value).addr());
+        same_copy.or_else(|| self.by_content.get(value)).copied()
+    }
+
+    fn add(&mut self, value: &Arc<T>) -> u32 {
+        let number = u32::try_from(self.by_content.len()).expect("a state has fewer than 2^32 objects");
+        self.by_content.insert(Arc::clone(value), number);
+        self.by_address.insert(Arc::as_ptr(value).addr(), number);
+        number
+    }
 }

@@ -90,6 +90,9 @@ proptest! {
 #[test]
 fn the_same_state_gives_the_same_bytes() {
     assert_eq!(sample(), sample());
+    // Objects that were read share one copy of each spec, and the samples do not.
+    let (header, objects) = read(&sample()).unwrap();
+    assert_eq!(write(&header, &objects), sample());
 }
 
 #[test]
