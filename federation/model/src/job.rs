@@ -140,13 +140,13 @@ impl Job {
 
     fn finish_unplaced(&mut self, failure: Option<FinishReason>, now: TimeMs) {
         self.start_time.get_or_insert(now);
-        self.phase = JobPhase::Finished(Finish {
+        self.phase = JobPhase::Finished(Box::new(Finish {
             at: now,
             failure,
             member: MemberName::new(""),
             because: "".into(),
             granted_at: now,
-        });
+        }));
     }
 
     /// Whether a member may be running pods of it.
@@ -272,7 +272,7 @@ pub enum JobPhase {
     /// Has a grant, or shares; see [`Job::attempt`] and [`Job::spread`].
     Active,
     /// Completed or failed; terminal.
-    Finished(Finish),
+    Finished(Box<Finish>),
 }
 
 /// A place held for a job.

@@ -226,7 +226,11 @@ fn a_job_that_completes_while_it_is_preempted_has_a_start_time() {
         fleet.advance(DurationMs::from_secs(DEADLINE_SECONDS));
         end_all(&mut fleet, &AttemptOutcome::Succeeded);
         let job = fleet.job("j");
-        assert!(matches!(job.phase, JobPhase::Finished(Finish { failure: None, .. })), "{:?}", job.phase);
+        assert!(
+            matches!(&job.phase, JobPhase::Finished(finish) if finish.failure.is_none()),
+            "{:?}",
+            job.phase
+        );
         assert!(job.start_time.is_some());
     }
 }

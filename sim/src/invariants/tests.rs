@@ -50,7 +50,7 @@ fn illegal_transitions_are_found() {
         because: "".into(),
         granted_at: TimeMs(2),
     };
-    let finished = with(|job| job.phase = JobPhase::Finished(finish));
+    let finished = with(|job| job.phase = JobPhase::Finished(Box::new(finish)));
     let failed_often = with(|job| job.pods.failed = 3);
     let counted = with(|job| job.attempts = 1);
     let legal = [

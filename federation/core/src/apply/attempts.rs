@@ -147,11 +147,8 @@ impl Step<'_> {
     /// Records an Event if the job's own rules failed it because its attempt was fenced or lost.
     fn note_disruption(&mut self, object: &Object, ending: &Ending) {
         let by_rule = matches!(ending.outcome, AttemptOutcome::Fenced | AttemptOutcome::Lost);
-        let Some(JobPhase::Finished(Finish { failure: Some(why), .. })) =
-            object.job().filter(|_| by_rule).map(|job| &job.phase)
-        else {
-            return;
-        };
+        let Some(JobPhase::Finished(finish)) = object.job().map(|job| &job.phase) else { return };
+        let Some(why) = finish.failure.as_ref().filter(|_| by_rule) else { return };
         let message = format!("{}: {}", why.reason, why.message);
         self.note(object, "Failed", &message, EventSeverity::Warning);
     }
@@ -263,14 +260,14 @@ fn settle(job: &mut Job, attempt: &Attempt, ending: &Ending, now: TimeMs) {
     job.pods = PodCounts { active: 0, ready: 0, terminating: 0, ..seen_last };
     job.children = ChildProgress { ready: "".into(), active: "".into(), ..job.children.clone() };
     match &ending.outcome {
-        AttemptOutcome::Succeeded => job.phase = JobPhase::Finished(finish(attempt, None, now)),
+        AttemptOutcome::Succeeded => job.phase = JobPhase::Finished(Box::new(finish(attempt, None, now))),
         AttemptOutcome::Failed(why) => {
-            job.phase = JobPhase::Finished(finish(attempt, Some(why.clone()), now));
+            job.phase = JobPhase::Finished(Box::new(finish(attempt, Some(why.clone()), now)));
         }
         AttemptOutcome::Fenced | AttemptOutcome::Lost => {
             job.pods.failed = failed_by_disruption(&job.spec.rules, &seen_last);
             match disruption_failure(job, attempt, &seen_last) {
-                Some(why) => job.phase = JobPhase::Finished(finish(attempt, Some(why), now)),
+                Some(why) => job.phase = JobPhase::Finished(Box::new(finish(attempt, Some(why), now))),
                 None => wait_again(job, now),
             }
         }

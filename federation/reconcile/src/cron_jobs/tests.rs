@@ -81,7 +81,7 @@ impl World {
             if let Status::Job(job) = &mut Arc::make_mut(object).status
                 && !job.is_finished()
             {
-                job.phase = JobPhase::Finished(finish);
+                job.phase = JobPhase::Finished(Box::new(finish));
             }
         }
         self.settle();

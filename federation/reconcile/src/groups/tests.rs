@@ -179,13 +179,13 @@ fn a_group_that_is_over_is_made_anew_after_a_pause() {
     let mut world = World::new(LEADER_WORKER_SET);
     world.settle();
     let Status::Job(job) = &mut Arc::make_mut(&mut world.groups[0]).status else { panic!("a job") };
-    job.phase = muster_model::JobPhase::Finished(muster_model::Finish {
+    job.phase = muster_model::JobPhase::Finished(Box::new(muster_model::Finish {
         at: NOW,
         failure: None,
         member: muster_model::MemberName::new("m"),
         because: "".into(),
         granted_at: NOW,
-    });
+    }));
     assert_eq!(world.settle(), "");
     let restart = next_restart(&world.set, world.groups.iter(), NOW);
     assert_eq!(restart, Some(TimeMs(NOW.0 + 10_000)));

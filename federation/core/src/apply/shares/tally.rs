@@ -282,7 +282,7 @@ impl Tally {
             if knows_causes {
                 job.start_time.get_or_insert(finish.granted_at);
             }
-            job.phase = JobPhase::Finished(Finish { at: now, ..finish });
+            job.phase = JobPhase::Finished(Box::new(Finish { at: now, ..finish }));
             job.completed_indexes = spread.completed.indexes().to_string().into();
             spread = Spread { members: spread.members, cost: spread.cost, ..Spread::default() };
         } else if job.phase != JobPhase::Suspended {

@@ -239,7 +239,7 @@ pub fn job() -> Of<Job> {
         Just(JobPhase::Queued),
         reservation.clone().prop_map(|reservation| JobPhase::Reserved(Box::new(reservation))),
         Just(JobPhase::Active),
-        finish.prop_map(JobPhase::Finished),
+        finish.prop_map(Box::new).prop_map(JobPhase::Finished),
     ];
     each!(Job {
         spec: job_spec().prop_map(Arc::new),

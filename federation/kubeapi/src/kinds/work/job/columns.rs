@@ -1,6 +1,6 @@
 //! Rows of `kubectl get jobs`: the real server's columns, and the cluster.
 
-use muster_model::{AttemptState, Finish, Job, JobPhase, Object, PodCounts};
+use muster_model::{AttemptState, Job, JobPhase, Object, PodCounts};
 use serde_json::{Value, json};
 
 use crate::kinds::fields::scalar::parse_time;
@@ -56,7 +56,7 @@ pub(super) fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
 pub fn status(object: &Object, job: &Job) -> &'static str {
     let members = job.spread.iter().flat_map(|spread| &spread.members);
     match &job.phase {
-        JobPhase::Finished(Finish { failure: None, .. }) => "Complete",
+        JobPhase::Finished(finish) if finish.failure.is_none() => "Complete",
         JobPhase::Finished(_) => "Failed",
         _ if job.attempt.as_ref().is_some_and(|attempt| attempt.silence.is_some()) => "Unknown",
         _ if job.is_live()

@@ -266,7 +266,7 @@ fn a_policy_that_was_met_is_the_reason_of_the_end() {
         job.index_failures = IndexFailures { failed: "1".into(), counts: "".into() };
         let (at, granted_at) = (TimeMs(NOW.0 + 1_000), NOW);
         let (member, because) = (MemberName::new(member), "".into());
-        job.phase = JobPhase::Finished(Finish { at, failure, member, because, granted_at });
+        job.phase = JobPhase::Finished(Box::new(Finish { at, failure, member, because, granted_at }));
         let shown = status(&KIND, &object);
         let told = |line: &&str| {
             ["failedIndexes", "reason", "message", "\"type\""].iter().any(|field| line.contains(field))

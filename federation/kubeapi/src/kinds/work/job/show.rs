@@ -24,8 +24,10 @@ pub(super) fn show(object: &Object, _: &Live<'_>, out: &mut String) {
     if let Some(start) = job.start_time {
         fields.time("startTime", start);
     }
-    if let JobPhase::Finished(Finish { at, failure: None, .. }) = &job.phase {
-        fields.time("completionTime", *at);
+    if let JobPhase::Finished(finish) = &job.phase
+        && finish.failure.is_none()
+    {
+        fields.time("completionTime", finish.at);
     }
     let pods = &job.pods;
     for (name, count) in [("active", pods.active), ("succeeded", pods.succeeded), ("failed", pods.failed)] {

@@ -111,12 +111,12 @@ fn status_as_the_job_controller_writes_it() {
           "terminating": 0,
           "uncountedTerminatedPods": {}
         }"#]]
-    .assert_eq(&status(&KIND, &in_phase(JobPhase::Finished(finish(later, None)))));
+    .assert_eq(&status(&KIND, &in_phase(JobPhase::Finished(Box::new(finish(later, None))))));
     let why = FinishReason {
         reason: "BackoffLimitExceeded".into(),
         message: "Job has reached the specified \"backoff\" limit".into(),
     };
-    let failed = in_phase(JobPhase::Finished(finish(later, Some(why))));
+    let failed = in_phase(JobPhase::Finished(Box::new(finish(later, Some(why)))));
     expect![[r#"
         {
           "active": 2,
@@ -225,7 +225,7 @@ fn rows_as_kubectl_prints_them() {
         |object: &Object| row(&KIND, object, later).lines().skip(1).take(3).collect::<Vec<_>>().join(", ");
     expect![[r#"Status: "Queued", Completions: "0/1", Duration: """#]]
         .assert_eq(&state(&object(&KIND, PLAIN)));
-    let done = JobPhase::Finished(finish(TimeMs(NOW.0 + 65_000), None));
+    let done = JobPhase::Finished(Box::new(finish(TimeMs(NOW.0 + 65_000), None)));
     expect![[r#"Status: "Complete", Completions: "1/4", Duration: "65s""#]]
         .assert_eq(&state(&in_phase(done)));
     let mut deleted = running_job();

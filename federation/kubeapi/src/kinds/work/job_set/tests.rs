@@ -241,13 +241,13 @@ fn status_is_as_its_controller_writes_it() {
         Cluster: "onprem-a""#]]
     .assert_eq(&row(&KIND, &object, TimeMs(NOW.0 + 5_000)));
     let end = |failure| {
-        JobPhase::Finished(Finish {
+        JobPhase::Finished(Box::new(Finish {
             at: NOW,
             failure,
             member: MemberName::new("m"),
             because: "".into(),
             granted_at: NOW,
-        })
+        }))
     };
     let (object, failed) = status(|job| {
         let why = FinishReason { reason: "ReachedMaxRestarts".into(), message: "too often".into() };

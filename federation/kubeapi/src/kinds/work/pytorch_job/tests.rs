@@ -142,13 +142,13 @@ fn status_is_as_its_operator_writes_it() {
     let muster_model::Status::Job(job) = &mut object.status else { panic!("it is a job") };
     job.attempt = None;
     job.completed_indexes = "0".into();
-    job.phase = JobPhase::Finished(Finish {
+    job.phase = JobPhase::Finished(Box::new(Finish {
         at: NOW,
         failure: None,
         member: MemberName::new("m"),
         because: "".into(),
         granted_at: NOW,
-    });
+    }));
     let done = render::value(&KIND, &object)["status"].take();
     assert_eq!(kinds(&done), ["Placed", "Created", "Running", "Succeeded"]);
     assert_eq!(done["conditions"][2]["status"], "False");

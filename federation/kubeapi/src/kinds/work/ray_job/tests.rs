@@ -268,13 +268,13 @@ fn status_is_as_its_operator_writes_it() {
     assert_eq!(states(&object), [json!("RUNNING"), json!("Running"), Value::Null]);
     let muster_model::Status::Job(job) = &mut object.status else { panic!("it is a job") };
     job.attempt = None;
-    job.phase = JobPhase::Finished(Finish {
+    job.phase = JobPhase::Finished(Box::new(Finish {
         at: NOW,
         failure: Some(FinishReason { reason: "FailedJobs".into(), message: "jobset failed".into() }),
         member: MemberName::new("m"),
         because: "".into(),
         granted_at: NOW,
-    });
+    }));
     assert_eq!(states(&object), [json!("FAILED"), json!("Failed"), json!("AppFailed")]);
     expect![[r#"
         Name: "tune"

@@ -196,13 +196,13 @@ fn status_is_as_its_controller_writes_it() {
     let mut object = object(&KIND, TRAIN_JOB);
     let muster_model::Status::Job(job) = &mut object.status else { panic!("it is a job") };
     job.completed_indexes = "0-3".into();
-    job.phase = JobPhase::Finished(Finish {
+    job.phase = JobPhase::Finished(Box::new(Finish {
         at: NOW,
         failure: None,
         member: MemberName::new("m"),
         because: "".into(),
         granted_at: NOW,
-    });
+    }));
     let status = render::value(&KIND, &object)["status"].take();
     let kinds: Vec<&str> =
         status["conditions"].as_array().unwrap().iter().filter_map(|one| one["type"].as_str()).collect();
