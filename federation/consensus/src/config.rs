@@ -71,7 +71,7 @@ pub struct Limits {
 /// The log is held in memory, too, so these bounds are also bounds on memory.
 #[derive(Debug, Clone)]
 pub struct CompactionPolicy {
-    /// Take a snapshot after this many bytes of entries, or half of the last snapshot's size if that is more.
+    /// Take a snapshot after this many bytes of entries, or the last snapshot's size if that is more.
     pub snapshot_after_bytes: u64,
     /// A small state is cheap to write, so its snapshot comes earlier: after four times its size, but at least this many
     /// bytes.

@@ -31,7 +31,7 @@ impl Compaction {
 
     fn due(&self, last_size_bytes: u64) -> bool {
         let if_small = self.policy.small_snapshot_after_bytes.max(last_size_bytes.saturating_mul(4));
-        let bytes = self.policy.snapshot_after_bytes.max(last_size_bytes / 2).min(if_small);
+        let bytes = self.policy.snapshot_after_bytes.max(last_size_bytes).min(if_small);
         // A fixed number of entries would make each write pay more as the state grows.
         let growth = (bytes / self.policy.snapshot_after_bytes.max(1)).max(1);
         self.bytes >= bytes || self.entries >= self.policy.snapshot_after_entries.saturating_mul(growth)
@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn the_log_between_snapshots_grows_with_the_state() {
-        for (state_mib, log_mib) in [(0, 1), (1, 4), (5, 20), (20, 32), (400, 200)] {
+        for (state_mib, log_mib) in [(0, 1), (1, 4), (5, 20), (20, 32), (400, 400)] {
             let mut compaction = Compaction::new(&CompactionPolicy::default());
             compaction.applied((log_mib << 20) - 1);
             assert!(!compaction.due(state_mib << 20), "a state of {state_mib} MiB");
