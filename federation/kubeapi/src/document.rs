@@ -7,13 +7,14 @@ mod yaml;
 mod yaml_scalar;
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value};
 
 use crate::protobuf;
-use crate::schema::{Schemas, Type};
+use crate::schema::{Field, Schemas, Type};
 
 pub use yaml::{YamlDocument, YamlError, read_yaml};
 
@@ -164,25 +165,11 @@ struct Seed<'a> {
     ty: Option<&'a Type>,
 }
 
-enum Known<'a> {
-    Yes(Option<&'a Type>),
-    No,
-}
-
 impl<'a> Seed<'a> {
-    /// Looks up the field `key` of this value in the schema.
-    fn field(&self, key: &str) -> Known<'a> {
-        let (Some(schemas), Some(ty)) = (self.reader.schemas, self.ty) else { return Known::Yes(None) };
-        match ty {
-            Type::Map(inner) => Known::Yes(Some(inner)),
-            Type::Reference(_) => match schemas.fields_of(ty) {
-                Some((_, _, fields)) => {
-                    fields.get(key).map_or(Known::No, |field| Known::Yes(Some(&field.ty)))
-                }
-                None => Known::Yes(None),
-            },
-            _ => Known::Yes(None),
-        }
+    /// Returns the fields that the schema allows in this value, or `None` if it allows any.
+    fn known_fields(&self) -> Option<&'a BTreeMap<String, Field>> {
+        let (_, _, fields) = self.reader.schemas?.fields_of(self.ty?)?;
+        Some(fields)
     }
 
     fn item(&self) -> Seed<'a> {
@@ -259,16 +246,17 @@ impl<'de> Visitor<'de> for Seed<'_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Value, A::Error> {
+        let known = self.known_fields();
         let mut fields = Map::new();
         while let Some(key) = map.next_key::<String>()? {
             self.reader.path.borrow_mut().push(Step::Field(key.clone()));
-            let ty = match self.field(&key) {
-                Known::Yes(ty) => ty,
-                Known::No => {
-                    self.reader.report("unknown");
-                    None
-                }
+            let ty = match self.ty {
+                Some(Type::Map(inner)) => Some(inner.as_ref()),
+                _ => known.and_then(|known| known.get(&key)).map(|field| &field.ty),
             };
+            if known.is_some() && ty.is_none() {
+                self.reader.report("unknown");
+            }
             if fields.contains_key(&key) {
                 self.reader.report("duplicate");
             }

@@ -1,11 +1,12 @@
 //! The table of definitions, looked up by name.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 /// Every definition by its OpenAPI name (`io.k8s.api.batch.v1.Job`).
 #[derive(Debug, Default)]
 pub struct Schemas {
-    pub(super) definitions: BTreeMap<String, Definition>,
+    /// The names have long common prefixes, which make the search of a tree slow.
+    pub(super) definitions: HashMap<String, Definition>,
 }
 
 /// A named schema definition.

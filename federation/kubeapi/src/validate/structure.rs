@@ -55,7 +55,7 @@ struct Walk<'a> {
     /// The definition that owns the current field.
     owner: &'a str,
     /// Field names from the root without indexes, as a Go decoder prints them.
-    keys: Vec<String>,
+    keys: Vec<&'a str>,
     /// The user-facing path, with indexes.
     path: String,
     errors: Vec<StructureError>,
@@ -82,7 +82,7 @@ impl<'a> Walk<'a> {
         let owner = std::mem::replace(&mut self.owner, name);
         self.required(definition, map);
         for (key, value) in map {
-            if let Some(field) = fields.get(key) {
+            if let Some((key, field)) = fields.get_key_value(key) {
                 self.inside(key, |walk| {
                     walk.word(field, value);
                     walk.value(&field.ty, value);
@@ -122,19 +122,19 @@ impl<'a> Walk<'a> {
     fn entries(&mut self, inner: &Type, map: &Map<String, Value>) {
         for (key, value) in map {
             let length = self.path.len();
-            self.path.push_str(&format!("[{key}]"));
+            self.path.extend(["[", key, "]"]);
             self.value(inner, value);
             self.path.truncate(length);
         }
     }
 
-    fn inside(&mut self, key: &str, look: impl FnOnce(&mut Self)) {
+    fn inside(&mut self, key: &'a str, look: impl FnOnce(&mut Self)) {
         let length = self.path.len();
         if length > 0 {
             self.path.push('.');
         }
         self.path.push_str(key);
-        self.keys.push(key.to_owned());
+        self.keys.push(key);
         look(self);
         self.keys.pop();
         self.path.truncate(length);
