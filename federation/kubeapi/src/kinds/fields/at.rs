@@ -8,21 +8,20 @@ use serde_json::{Map, Value};
 use crate::field::FieldError;
 
 static NOTHING: Value = Value::Null;
+/// A scan rules out most keys by their length, while the map's own search compares the bytes of each.
+const SCANNED_FIELDS_MAX: usize = 16;
 
 /// A user-facing path such as `spec.template.spec.containers[0].name`. It is only formatted when an error needs it.
 #[derive(Clone, Debug)]
-pub(crate) struct Path<'a>(Option<Rc<Node<'a>>>);
-
-#[derive(Debug)]
-struct Node<'a> {
-    parent: Path<'a>,
-    step: Step<'a>,
+pub(crate) struct Path<'a> {
+    start: Option<Rc<Path<'a>>>,
+    last: Option<Step<'a>>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Step<'a> {
     /// Path prefix of a document that is embedded in a field of another.
-    Root(String),
+    Root(Rc<str>),
     Field(&'a str),
     Item(usize),
     Entry(&'a str),
@@ -32,24 +31,38 @@ impl<'a> Path<'a> {
     /// Creates a root path; empty for a top-level document.
     pub(crate) fn root(path: impl Into<String>) -> Path<'a> {
         let path = path.into();
-        if path.is_empty() { Path(None) } else { Path(None).then(Step::Root(path)) }
+        Path { start: None, last: (!path.is_empty()).then(|| Step::Root(path.into())) }
     }
 
-    fn then(&self, step: Step<'a>) -> Path<'a> {
-        Path(Some(Rc::new(Node { parent: self.clone(), step })))
+    fn is_empty(&self) -> bool {
+        self.start.is_none() && self.last.is_none()
+    }
+
+    /// Returns the same path in the form that can be extended without an allocation.
+    fn shared(self) -> Path<'a> {
+        if self.last.is_none() { self } else { Path { start: Some(Rc::new(self)), last: None } }
+    }
+
+    /// Takes a step to `value`. Most steps end at a scalar or a missing field, and so allocate nothing.
+    fn to(&self, step: Step<'a>, value: &'a Value) -> At<'a> {
+        let path = Path { last: Some(step), ..self.clone().shared() };
+        let has_children = value.is_object() || value.is_array();
+        At { value, path: if has_children { path.shared() } else { path } }
     }
 }
 
 impl fmt::Display for Path<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Some(node) = &self.0 else { return Ok(()) };
-        node.parent.fmt(f)?;
-        match &node.step {
-            Step::Root(path) => f.write_str(path),
-            Step::Field(name) if node.parent.0.is_none() => f.write_str(name),
-            Step::Field(name) => write!(f, ".{name}"),
-            Step::Item(index) => write!(f, "[{index}]"),
-            Step::Entry(key) => write!(f, "[{key}]"),
+        if let Some(start) = &self.start {
+            start.fmt(f)?;
+        }
+        match &self.last {
+            None => Ok(()),
+            Some(Step::Root(path)) => f.write_str(path),
+            Some(Step::Field(name)) if self.start.is_none() => f.write_str(name),
+            Some(Step::Field(name)) => write!(f, ".{name}"),
+            Some(Step::Item(index)) => write!(f, "[{index}]"),
+            Some(Step::Entry(key)) => write!(f, "[{key}]"),
         }
     }
 }
@@ -75,18 +88,24 @@ impl<'a> At<'a> {
 
     /// Descends into the field `name`.
     pub(crate) fn field(&self, name: &'a str) -> At<'a> {
-        At { value: self.value.get(name).unwrap_or(&NOTHING), path: self.path.then(Step::Field(name)) }
+        let value = match self.map() {
+            Some(map) if map.len() <= SCANNED_FIELDS_MAX => {
+                map.iter().find(|(key, _)| *key == name).map(|(_, value)| value)
+            }
+            _ => self.value.get(name),
+        };
+        self.path.to(Step::Field(name), value.unwrap_or(&NOTHING))
     }
 
     /// Descends from the root to one of the `labels` or `annotations`.
     pub(crate) fn metadata(&self, map: &'a str, key: &'a str) -> At<'a> {
         let map = self.down(&["metadata", map]);
-        At { value: &map.value[key], path: map.path.then(Step::Entry(key)) }
+        map.path.to(Step::Entry(key), &map.value[key])
     }
 
     /// The path of a field.
     pub(crate) fn child(&self, name: &str) -> String {
-        if self.path.0.is_none() { name.to_owned() } else { format!("{}.{name}", self.path) }
+        if self.path.is_empty() { name.to_owned() } else { format!("{}.{name}", self.path) }
     }
 
     /// Descends through a sequence of fields.
@@ -127,7 +146,7 @@ impl<'a> At<'a> {
     pub(crate) fn items(&self) -> impl Iterator<Item = At<'a>> {
         let path = self.path.clone();
         let items = self.value.as_array().map(Vec::as_slice).unwrap_or_default();
-        items.iter().enumerate().map(move |(index, value)| At { value, path: path.then(Step::Item(index)) })
+        items.iter().enumerate().map(move |(index, value)| path.to(Step::Item(index), value))
     }
 
     /// Returns the value as a map, if it is one.
@@ -139,7 +158,7 @@ impl<'a> At<'a> {
     pub(crate) fn entries(&self) -> impl Iterator<Item = (&'a str, At<'a>)> {
         let path = self.path.clone();
         let entries = self.map().into_iter().flatten();
-        entries.map(move |(key, value)| (key.as_str(), At { value, path: path.then(Step::Entry(key)) }))
+        entries.map(move |(key, value)| (key.as_str(), path.to(Step::Entry(key), value)))
     }
 
     /// An error about this value.
