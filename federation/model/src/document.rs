@@ -50,7 +50,7 @@ fn mark(text: &str, name: &str, uid: &str) -> String {
 fn unmark(text: &str, name: &str, uid: &str) -> String {
     let mut out = String::with_capacity(text.len() + 64);
     let mut rest = text;
-    while let Some(at) = rest.find([UID_MARK, NAME_MARK]) {
+    while let Some(at) = rest.bytes().position(|byte| matches!(char::from(byte), UID_MARK | NAME_MARK)) {
         out.push_str(&rest[..at]);
         out.push_str(if rest[at..].starts_with(UID_MARK) { uid } else { name });
         rest = &rest[at + 1..];

@@ -49,16 +49,14 @@ impl Uid {
 
 impl fmt::Display for Uid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let x = self.0;
-        write!(
-            f,
-            "{:08x}-{:04x}-{:04x}-{:04x}-{:012x}",
-            (x >> 96) as u32,
-            (x >> 80) as u16,
-            (x >> 64) as u16,
-            (x >> 48) as u16,
-            x & 0xffff_ffff_ffff
-        )
+        // A request formats many uids, and `write!` with five padded numbers is slow.
+        let mut text = *b"00000000-0000-0000-0000-000000000000";
+        let mut rest = self.0;
+        for digit in text.iter_mut().rev().filter(|byte| **byte != b'-') {
+            *digit = b"0123456789abcdef"[(rest % 16) as usize];
+            rest /= 16;
+        }
+        f.write_str(str::from_utf8(&text).expect("the digits are ASCII"))
     }
 }
 

@@ -159,7 +159,8 @@ impl Durable for Arc<str> {
     }
 
     fn read(form: String) -> Result<Arc<str>, FieldError> {
-        Ok(form.into())
+        // Most texts of a job are empty, and the default needs no allocation.
+        Ok(if form.is_empty() { Arc::default() } else { form.into() })
     }
 }
 

@@ -135,9 +135,10 @@ impl Hub {
     pub async fn propose(&self, command: Command) -> Result<Answer, HubError> {
         let deadline = Instant::now() + PATIENCE;
         let since = self.inner.view.borrow().state.revision();
+        let mut entry = Entry { time: TimeMs(0), command };
         loop {
-            let answer = self.propose_by(&command, deadline).await;
-            let (Err(HubError::Unknown), Command::Put(put)) = (&answer, command.bare()) else {
+            let answer = self.propose_by(&mut entry, deadline).await;
+            let (Err(HubError::Unknown), Command::Put(put)) = (&answer, entry.command.bare()) else {
                 return answer;
             };
             tracing::info!(key = %put.key, "leader lost during a write; checking its outcome");
@@ -169,13 +170,15 @@ impl Hub {
         Ok(of_object.find_map(|change| change.new.clone().filter(|new| is_it(change, new))))
     }
 
-    async fn propose_by(&self, command: &Command, deadline: Instant) -> Result<Answer, HubError> {
+    /// Gives the entry the time of each try.
+    async fn propose_by(&self, entry: &mut Entry, deadline: Instant) -> Result<Answer, HubError> {
         loop {
             let leader = self.leader_by(deadline).await?;
+            entry.time = now();
             let attempt = if leader == self.inner.id {
-                self.propose_here(command).await
+                self.propose_entry(entry).await.map_or_else(|end| end, |(_, answer)| Attempt::Done(answer))
             } else {
-                self.propose_at(leader, command, deadline).await
+                self.propose_at(leader, entry, deadline).await
             };
             match attempt {
                 Attempt::Done(answer) => return Ok(answer),
@@ -183,11 +186,6 @@ impl Hub {
                 Attempt::Again => tokio::time::sleep(LEADER_RETRY).await,
             }
         }
-    }
-
-    async fn propose_here(&self, command: &Command) -> Attempt {
-        let entry = Entry { time: now(), command: command.clone() };
-        self.propose_entry(&entry).await.map_or_else(|end| end, |(_, answer)| Attempt::Done(answer))
     }
 
     /// Proposes an entry at this replica, which must lead.
@@ -224,8 +222,8 @@ impl Hub {
         }
     }
 
-    async fn propose_at(&self, leader: ReplicaId, command: &Command, deadline: Instant) -> Attempt {
-        let entry = log::encode_entry(&Entry { time: now(), command: command.clone() });
+    async fn propose_at(&self, leader: ReplicaId, entry: &Entry, deadline: Instant) -> Attempt {
+        let entry = log::encode_entry(entry);
         // A stalled leader neither answers nor closes the connection; a leader that only handed over still answers.
         let mut status = self.inner.handle.roles();
         let lost = async {

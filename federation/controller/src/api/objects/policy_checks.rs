@@ -78,7 +78,7 @@ pub async fn check_delete(call: &Call, key: &Key, is_dry_run: bool) -> Result<Ve
 }
 
 fn has_bindings(call: &Call) -> bool {
-    call.api.hub.stale().count(&Kind::new(kinds::ADMISSION_BINDING)) > 0
+    call.api.hub.view().borrow().state.count(&Kind::new(kinds::ADMISSION_BINDING)) > 0
 }
 
 async fn enforce(call: &Call, write: &Write<'_>, is_dry_run: bool) -> Result<Vec<String>, Status> {

@@ -113,9 +113,11 @@ async fn create_once(
     with_runtime(call, namespace, &mut object).await?;
     model_checks::pin_template(call, kind, namespace, &mut object).await?;
     queue_checks::prepare_new(call, namespace, &mut object).await?;
-    namespace_rules::set_defaults(&call.api.hub.stale(), kind, namespace, &mut object);
+    let state = call.api.hub.stale();
+    namespace_rules::set_defaults(&state, kind, namespace, &mut object);
     let name = admission::name_of(&object).into();
-    let default_queue = call.api.hub.stale().quotas().queue_for(namespace, None);
+    let default_queue = state.quotas().queue_for(namespace, None);
+    drop(state);
     let (uid, mut admitted) = admission::admit_new(kind, object, default_queue.as_deref())?;
     let creator = || {
         (call.api.hub.feature_level() >= level::API_PARITY)
