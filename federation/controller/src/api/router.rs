@@ -5,9 +5,9 @@ mod batch;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
+use axum::routing::{MethodRouter, any};
 use bytes::Bytes;
 use http::request::Parts;
 use http::{Method, Response, StatusCode};
@@ -43,13 +43,13 @@ const DECISIONS_MAX: u32 = 4;
 const STORE_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The API's router: every path goes to one handler. Must be called inside a Tokio runtime.
-pub fn router(state: ApiState) -> Router {
+pub fn router(state: ApiState) -> MethodRouter {
     router_within(state, Limits::default())
 }
 
 /// Builds the API router with custom limits.
-pub fn router_within(state: ApiState, limits: Limits) -> Router {
-    Router::new().fallback(handle).with_state(Arc::new(Api::new(state, limits)))
+pub fn router_within(state: ApiState, limits: Limits) -> MethodRouter {
+    any(handle).with_state(Arc::new(Api::new(state, limits)))
 }
 
 async fn handle(State(api): State<Arc<Api>>, request: axum::extract::Request) -> Response<Body> {

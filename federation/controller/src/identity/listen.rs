@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::routing::MethodRouter;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
@@ -44,7 +45,7 @@ pub async fn serve(
     certificates: Certificates,
     auth: ClientAuth,
     effects: Effects,
-    router: axum::Router,
+    router: MethodRouter,
     cancel: CancellationToken,
 ) {
     let serve_one = |tcp: TcpStream, address: SocketAddr, visitor: Arc<Visitor>| {
@@ -66,7 +67,7 @@ pub async fn serve(
 }
 
 /// Serves a port without TLS or identities until it is cancelled.
-pub async fn serve_plain(listener: TcpListener, router: axum::Router, cancel: CancellationToken) {
+pub async fn serve_plain(listener: TcpListener, router: MethodRouter, cancel: CancellationToken) {
     let serve_one = |tcp: TcpStream, _: SocketAddr, visitor: Arc<Visitor>| {
         serve_connection(tcp, Connection { peer: None }, visitor, router.clone(), cancel.clone())
     };
@@ -137,7 +138,7 @@ async fn serve_connection(
     io: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     connection: Connection,
     visitor: Arc<Visitor>,
-    router: axum::Router,
+    router: MethodRouter,
     cancel: CancellationToken,
 ) {
     let is_replica = matches!(connection.peer, Some(Peer::Replica(_)));

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::State as Shared;
-use axum::routing::get;
+use axum::routing::{any_service, get};
 use http::StatusCode;
 use tokio::net::TcpListener;
 use tokio::sync::Mutex;
@@ -24,7 +24,7 @@ pub async fn serve(listener: TcpListener, metrics: Metrics, cancel: Cancellation
         .route("/readyz", get(|Shared(hub): Shared<Arc<Hub>>| async move { ready(&hub) }))
         .route("/metrics", get(move || scrape(metrics)))
         .with_state(Arc::new(hub));
-    listen::serve_plain(listener, router, cancel).await;
+    listen::serve_plain(listener, any_service(router), cancel).await;
 }
 
 /// Renders one scrape at a time, off the threads that serve requests, so that scrapers take at most one core.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use axum::body::Body;
+use axum::routing::MethodRouter;
 use futures::{Stream, StreamExt};
 use muster_kubeapi::access::Identity;
 use muster_proto::hub::pb::http_chunk::Part;
@@ -17,12 +18,12 @@ use crate::members::{ExecPipe, exec_relay};
 /// Answers forwarded requests with the API router, once it is set.
 #[derive(Clone, Default)]
 pub struct Proxy {
-    api: Arc<RwLock<Option<axum::Router>>>,
+    api: Arc<RwLock<Option<MethodRouter>>>,
 }
 
 impl Proxy {
     /// Sets the router that answers.
-    pub fn set(&self, api: axum::Router) {
+    pub fn set(&self, api: MethodRouter) {
         *self.api.write() = Some(api);
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use axum::routing::{MethodRouter, any_service};
 use futures::future::LocalBoxFuture;
 use muster_chaos_inject::{Effects, GuardCommand};
 use muster_consensus::log_store::{self, SegmentLogStore, SegmentOptions};
@@ -250,7 +251,7 @@ impl Sealing {
 
 /// The services behind the ports.
 struct Edges {
-    api: axum::Router,
+    api: MethodRouter,
     agents: AgentService,
     proxy: Proxy,
     denials: Arc<Denials>,
@@ -335,9 +336,10 @@ impl Edges {
         let serve = |port, auth, effects, router| {
             listen::serve(port, certificates.clone(), auth, effects, router, cancel.clone())
         };
-        tokio::spawn(serve(ports.raft, ClientAuth::Required, store.hub.peers().effects().clone(), raft));
+        let faults = store.hub.peers().effects().clone();
+        tokio::spawn(serve(ports.raft, ClientAuth::Required, faults, any_service(raft)));
         // The other ports carry aborts, so no link fault applies to them.
-        tokio::spawn(serve(ports.agents, ClientAuth::Members, Effects::default(), agents));
+        tokio::spawn(serve(ports.agents, ClientAuth::Members, Effects::default(), any_service(agents)));
         for port in ports.api {
             tokio::spawn(serve(port, ClientAuth::Optional, Effects::default(), self.api.clone()));
         }

@@ -28,7 +28,7 @@ pub(super) const STORE: &str = "/muster/v1/namespaces/default";
 const ID: &str = "0123456789abcdef0123456789abcdef";
 
 /// The router, as an administrator.
-struct Routes(axum::Router);
+struct Routes(axum::routing::MethodRouter);
 
 #[tonic::async_trait]
 impl muster_files::Hub for Routes {

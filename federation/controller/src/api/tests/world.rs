@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Router;
 use axum::body::{Body, Bytes};
+use axum::routing::MethodRouter;
 use futures::{Stream, StreamExt};
 use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{HeaderMap, Request, StatusCode};
@@ -39,7 +39,7 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A single-replica test hub.
 pub(super) struct World {
-    pub(super) router: Router,
+    pub(super) router: MethodRouter,
     pub(super) hub: Hub,
     pub(super) mirrors: Arc<Mirrors>,
     pub(super) sessions: Sessions,
