@@ -2,12 +2,14 @@
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Empty};
-use hyper_util::rt::TokioIo;
+use hyper_util::client::legacy::Client;
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::rt::TokioExecutor;
 use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -136,16 +138,14 @@ async fn rank(ops: SocketAddr) -> u8 {
 
 /// Sends a GET to an ops port. Returns whether the status was a success, and the body.
 pub async fn get(ops: SocketAddr, path: &str) -> Option<(bool, String)> {
+    // The replicas are asked ten times a second, so the connections are kept.
+    static CLIENT: LazyLock<Client<HttpConnector, Empty<Bytes>>> =
+        LazyLock::new(|| Client::builder(TokioExecutor::new()).build_http());
     let look = async {
-        let tcp = TcpStream::connect(ops).await.ok()?;
-        let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(tcp)).await.ok()?;
-        let connection = tokio::spawn(connection);
-        let request =
-            http::Request::get(path).header("host", ops.to_string()).body(Empty::<Bytes>::new()).ok()?;
-        let response = sender.send_request(request).await.ok()?;
+        let uri = format!("http://{ops}{path}").parse().ok()?;
+        let response = CLIENT.get(uri).await.ok()?;
         let success = response.status().is_success();
         let body = response.into_body().collect().await.ok()?.to_bytes();
-        connection.abort();
         Some((success, String::from_utf8_lossy(&body).into_owned()))
     };
     timeout(PATIENCE, look).await.ok()?
