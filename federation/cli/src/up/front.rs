@@ -26,6 +26,8 @@ const PATIENCE: Duration = Duration::from_millis(500);
 const ANSWER: Duration = Duration::from_secs(1);
 /// Upper bound on the size of a TLS ClientHello.
 const GREETING_MAX: usize = 16 << 10;
+/// The buffer of each direction holds a whole TLS record, whose parts would wake the receiver in vain.
+const BUFFER_BYTES: usize = 32 << 10;
 /// How long a connection waits for any replica to take it.
 const NO_REPLICA: Duration = Duration::from_secs(5);
 
@@ -71,7 +73,7 @@ async fn pass(mut client: TcpStream, order: Arc<Mutex<Vec<SocketAddr>>>, cancel:
                 return;
             }
             tokio::select! {
-                _ = tokio::io::copy_bidirectional(&mut client, &mut replica) => {}
+                _ = tokio::io::copy_bidirectional_with_sizes(&mut client, &mut replica, BUFFER_BYTES, BUFFER_BYTES) => {}
                 () = cancel.cancelled() => {}
             }
             return;

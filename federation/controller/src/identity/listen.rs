@@ -16,10 +16,12 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio_rustls::TlsAcceptor;
+use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 
 use super::certificates::Certificates;
+use super::joined_writes::JoinedWrites;
 use super::peer::Peer;
 use super::strangers::{Strangers, Visitor};
 use super::tls::ClientAuth;
@@ -60,7 +62,10 @@ pub async fn serve(
             if is_own && auth != ClientAuth::Optional {
                 visitor.admit(());
             }
-            serve_connection(tls, connection, visitor, router, cancel).await;
+            // Only users have many requests at a time on one connection.
+            let has_many = auth == ClientAuth::Optional && tls.get_ref().1.alpn_protocol() == Some(b"h2");
+            let stream = if has_many { Either::Left(JoinedWrites::new(tls)) } else { Either::Right(tls) };
+            serve_connection(stream, connection, visitor, router, cancel).await;
         }
     };
     accept(listener, &cancel, serve_one).await;

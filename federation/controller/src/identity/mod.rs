@@ -6,6 +6,7 @@
 
 pub mod authorities;
 pub mod certificates;
+mod joined_writes;
 pub mod listen;
 pub mod oidc;
 pub mod peer;
