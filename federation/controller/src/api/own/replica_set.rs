@@ -177,8 +177,12 @@ impl Edit<'_> {
 
     async fn remove(mut self, request: RemoveReplica) -> Answered {
         let id = self.find()?.id;
-        // A join can always be cancelled, and a removal repeated.
-        if self.set.changing().is_none_or(|changing| changing.id != id) {
+        // A repeated removal writes nothing, because that would make the leader's last step fail with a conflict.
+        if self.set.leaving == Some(id) {
+            return respond::answer(&routes::REMOVE_REPLICA, &self.set);
+        }
+        // A join can always be cancelled.
+        if self.set.joining != Some(id) {
             self.check_no_change()?;
             self.check_no_chaos()?;
             let survey = survey(&self.call.api.uploads.store).await;
