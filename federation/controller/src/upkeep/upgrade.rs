@@ -124,10 +124,10 @@ pub(crate) async fn raise(hub: &Hub) -> Result<(), HubError> {
     if committed >= FEATURE_LEVEL {
         return Ok(());
     }
+    // A new hub does not wait for a replica's start time, which may come from a clock that is ahead.
+    let is_due = |agreed: Agreed| committed == 0 || agreed.rises_at(committed) <= now();
     match agreed_level(hub).await {
-        Some(agreed) if agreed.level > committed && agreed.rises_at(committed) <= now() => {
-            raise_to(hub, agreed.level).await
-        }
+        Some(agreed) if agreed.level > committed && is_due(agreed) => raise_to(hub, agreed.level).await,
         _ => Ok(()),
     }
 }
