@@ -70,6 +70,22 @@ async fn standing(federation: &Federation, name: &str) -> Option<ClockStatus> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_removed_leader_hands_over_to_a_replica_with_the_right_time() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let (clocks, options) = Clocks::make(folder.path(), &REPLICAS);
+    clocks.set("controller-2", 60_000);
+    let federation = Federation::start(&Options { env: options.env, ..Options::steady() });
+    let answers = async |route: &str, words: &str| {
+        let path = format!("/muster/v1/replicas/{route}");
+        let reply = federation.api().request(http::Method::POST, &path, Some(&json!({}))).await.ok()?;
+        String::from_utf8_lossy(&reply.body).contains(words).then_some(())
+    };
+    until("a refusal", || answers("controller-2/lead", "has the right time")).await;
+    until("the first replica to lead", || answers("controller-1/lead", "lastId")).await;
+    until("the removal to end", || answers("controller-1/remove", "there is no replica")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_replica_with_a_wrong_clock_does_not_lead() {
     let folder = tempfile::tempdir().expect("a folder");
     let (clocks, options) = Clocks::make(folder.path(), &REPLICAS);

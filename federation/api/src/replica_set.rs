@@ -42,7 +42,7 @@ pub struct ReplicaRecord {
     pub since_ms: u64,
 }
 
-/// The data that a replica with the whole log still has to fetch.
+/// The things that a replica with the whole log still lacks.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ReplicaBacklog {
@@ -50,6 +50,8 @@ pub struct ReplicaBacklog {
     /// The number of stored folders.
     pub trees: u64,
     pub history_gaps: u64,
+    /// Such a replica refuses to lead.
+    pub has_wrong_clock: bool,
 }
 
 /// The addresses of a replica, each as `HOST:PORT`.

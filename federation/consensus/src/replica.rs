@@ -258,6 +258,7 @@ impl Replica {
             snapshot_index: self.log().snapshot_meta().index,
             membership: self.membership(),
             abstains: self.abstention.is_some(),
+            is_held_back: self.held_back,
             in_flight: self.pending.len() + self.proposals.waiting(),
         }
     }

@@ -32,11 +32,12 @@ pub struct Survey {
     pub current: BTreeMap<u64, Backlog>,
 }
 
-/// The data outside the log that a replica still has to fetch.
+/// The things outside the log that a replica still lacks.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Backlog {
     pub trees: u64,
     pub history_gaps: u64,
+    pub has_wrong_clock: bool,
 }
 
 /// An action of the leader.
@@ -57,6 +58,7 @@ pub enum Obstacle {
     NotCaughtUp,
     FetchingTrees(u64),
     LastVoter,
+    NoSuccessor,
     NoQuorum { current: usize, remaining: usize },
     FilesWithoutMajority { complete: usize, remaining: usize },
 }
@@ -80,6 +82,12 @@ impl Survey {
     /// Whether the hub still has a majority while this replica is down.
     pub fn can_spare(&self, id: u64) -> bool {
         self.current_voters_but(id).count() > self.voters.len() / 2
+    }
+
+    /// Whether this replica would accept a handover. One that is not accepted holds up all writes for an election timeout.
+    pub fn can_lead(&self, id: u64) -> bool {
+        let Some(backlog) = self.current.get(&id) else { return false };
+        self.voters.contains(&id) && (!backlog.has_wrong_clock || mutant!(successor_has_wrong_clock))
     }
 
     /// Whether this replica has the only whole copy of the history.
@@ -114,7 +122,11 @@ impl Survey {
         if complete <= remaining / 2 && !mutant!(removal_ignores_files) {
             return Err(Obstacle::FilesWithoutMajority { complete, remaining });
         }
-        Ok(if id == self.leader { Step::HandOver(current[0]) } else { Step::Remove(id) })
+        if id != self.leader {
+            return Ok(Step::Remove(id));
+        }
+        let successor = current.into_iter().find(|other| self.can_lead(*other));
+        successor.map(Step::HandOver).ok_or(Obstacle::NoSuccessor)
     }
 
     fn current_voters_but(&self, id: u64) -> impl Iterator<Item = u64> {
@@ -150,6 +162,9 @@ impl fmt::Display for Obstacle {
                 write!(f, "it still has to fetch {trees} of the stored folders")
             }
             Obstacle::LastVoter => write!(f, "it is the only voter; add another replica first"),
+            Obstacle::NoSuccessor => {
+                write!(f, "the other voters have wrong clocks, and so cannot lead; set them right")
+            }
             Obstacle::NoQuorum { current, remaining } => write!(
                 f,
                 "only {current} of the {remaining} remaining voters would be up to date, which is no quorum; \

@@ -169,6 +169,8 @@ pub struct Status {
     pub membership: Membership,
     /// Whether the replica began with an empty folder, and does not vote because it has not caught up.
     pub abstains: bool,
+    /// Whether the replica is [barred from leading](crate::Replica::hold_back).
+    pub is_held_back: bool,
     /// Proposals and changes in flight.
     pub in_flight: usize,
 }

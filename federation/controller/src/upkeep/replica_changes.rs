@@ -55,6 +55,7 @@ pub fn backlog(store: &Store, state: &State) -> ReplicaBacklog {
         id: store.hub.id().get(),
         trees: store.missing_trees(state) as u64,
         history_gaps: gaps as u64,
+        has_wrong_clock: store.hub.status().borrow().replica.is_held_back,
     }
 }
 
@@ -65,8 +66,8 @@ pub async fn survey(store: &Store) -> Survey {
     let mut answers = join_all(questions).await;
     answers.push(Some(backlog(store, &hub.stale())));
     // An answer counts for the id that it names, because a removed replica may still answer under its successor's name.
-    let entry = |answer: ReplicaBacklog| {
-        (answer.id, Backlog { trees: answer.trees, history_gaps: answer.history_gaps })
+    let entry = |ReplicaBacklog { id, trees, history_gaps, has_wrong_clock }| {
+        (id, Backlog { trees, history_gaps, has_wrong_clock })
     };
     let membership = hub.status().borrow().replica.membership.clone();
     Survey {

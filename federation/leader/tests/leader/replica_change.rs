@@ -14,6 +14,7 @@ fn survey(replicas: &str) -> Survey {
             let backlog = Backlog {
                 trees: word.contains("fetching").into(),
                 history_gaps: word.contains("gap").into(),
+                has_wrong_clock: word.contains("skewed"),
             };
             survey.current.insert(id, backlog);
         }
@@ -35,6 +36,8 @@ fn a_change_takes_only_safe_steps() {
         ("up up down", Leave(2), Err(Obstacle::NoQuorum { current: 1, remaining: 2 })),
         ("up up fetching", Leave(2), Err(Obstacle::FilesWithoutMajority { complete: 1, remaining: 2 })),
         ("up down up up up", Leave(1), Ok(Step::HandOver(3))),
+        ("up skewed up", Leave(1), Ok(Step::HandOver(3))),
+        ("up skewed", Leave(1), Err(Obstacle::NoSuccessor)),
         ("up up", Leave(3), Ok(Step::Finish)),
     ] {
         assert_eq!(survey(replicas).next_step(change), expected, "{change:?} with {replicas}");
@@ -70,7 +73,8 @@ fn only_a_current_agent_in_contact_knows_new_addresses() {
 #[cfg(debug_assertions)]
 #[test]
 fn mutants_that_take_unsafe_steps_are_caught() {
-    let caught_by: [(&str, fn()); 3] = [
+    let caught_by: [(&str, fn()); 4] = [
+        ("successor_has_wrong_clock", a_change_takes_only_safe_steps),
         ("promoted_without_files", a_change_takes_only_safe_steps),
         ("removal_ignores_files", a_change_takes_only_safe_steps),
         ("older_agents_are_stranded", only_a_current_agent_in_contact_knows_new_addresses),

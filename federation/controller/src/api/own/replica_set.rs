@@ -226,8 +226,8 @@ impl Edit<'_> {
     async fn transfer_leader(self) -> Answered {
         let id = self.find()?.id;
         let survey = survey(&self.call.api.uploads.store).await;
-        if !survey.voters.contains(&id) || !survey.current.contains_key(&id) {
-            return Err(self.refuse("only a voter that is up to date can lead; `muster replicas` shows them"));
+        if !survey.can_lead(id) {
+            return Err(self.refuse("only a voter that is up to date and has the right time can lead; `muster replicas` shows them"));
         }
         let hub = &self.call.api.hub;
         let successor = ReplicaId::new(id);
