@@ -3,13 +3,14 @@
 mod site;
 
 use std::fs;
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use http::{Method, StatusCode};
 use muster::client::Api;
-use muster_e2e::local::{Federation, Options, Script, Witness, job, jobs_path, muster_exe, until};
+use muster_e2e::local::{Federation, Options, Script, Seaweed, Witness, job, jobs_path, muster_exe, until};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
@@ -203,6 +204,28 @@ async fn a_replica_of_another_hub_is_never_promoted() {
     site.run("muster replicas | grep 'controller-2 is joining: it does not answer'").await;
     site.run("muster replicas remove controller-2").await;
     other.wait_for_voters(1..=2).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_hub_with_a_bucket_grows_during_a_game_day_and_shrinks_after_it() {
+    let bucket = Seaweed::start(Ipv4Addr::LOCALHOST.into()).unwrap();
+    let mut site = Site::with_store(2000, r#"{"bucket": "s3://muster/store"}"#, bucket.variables());
+    site.run("mkdir -p files && seq 1000 > files/part && muster dataset add files files").await;
+    let fault =
+        json!({"kind": "delay", "delay": "10ms", "for": "10m", "targets": {"members": {"names": ["site"]}}});
+    let day = json!({"metadata": {"name": "slow"}, "spec": {"faults": [fault]}});
+    site.federation.create("/apis/muster.sh/v1alpha1/gamedays", &day).await;
+    let plan: Value = serde_json::from_str(&site.run("muster gameday plan slow -o json").await).unwrap();
+    site.run(&format!("muster gameday run slow --plan-hash {}", plan["planHash"])).await;
+
+    site.enrol(2).await;
+    site.spawn(2);
+    site.wait_for_voters(1..=2).await;
+    site.entry = 2;
+    site.refused("muster replicas remove controller-1", "a game day").await;
+    site.run("muster gameday abort slow").await;
+    site.run("muster replicas remove controller-1").await;
+    site.run("muster dataset get files --to fetched && cmp files/part fetched/part").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -25,21 +25,27 @@ pub struct Site {
     /// The replica to which commands go.
     pub entry: u16,
     children: BTreeMap<u16, Child>,
+    env: Vec<(String, String)>,
     pub folder: tempfile::TempDir,
 }
 
 impl Site {
     /// Starts a hub of one replica, with the member `site`.
     pub fn start(election_timeout_ms: u16) -> Site {
+        Site::with_store(election_timeout_ms, r#"{"reserveMib": 0}"#, Vec::new())
+    }
+
+    /// Starts it with these settings of the store, and gives `env` to all replicas.
+    pub fn with_store(election_timeout_ms: u16, store: &str, env: Vec<(String, String)>) -> Site {
         let folder = tempfile::tempdir().unwrap();
         let mut args =
             vec!["--controllers=1".to_owned(), format!("--election-timeout-ms={election_timeout_ms}")];
-        for (flag, text) in [("members", MEMBERS), ("store-config", r#"{"reserveMib": 0}"#)] {
+        for (flag, text) in [("members", MEMBERS), ("store-config", store)] {
             fs::write(folder.path().join(flag), text).unwrap();
             args.push(format!("--{flag}={}", folder.path().join(flag).display()));
         }
-        let federation = Federation::start(&Options { args, ..Options::default() });
-        Site { federation, entry: 1, children: BTreeMap::new(), folder }
+        let federation = Federation::start(&Options { args, env: env.clone(), ..Options::default() });
+        Site { federation, entry: 1, children: BTreeMap::new(), env, folder }
     }
 
     /// Returns the address of the API port with this number.
@@ -148,7 +154,7 @@ impl Site {
         let path = format!("{}:{}", muster_exe().parent().unwrap().display(), std::env::var("PATH").unwrap());
         let mut command = Command::new("sh");
         command.args(["-c", line]).current_dir(self.folder.path()).kill_on_drop(true);
-        command.env("PATH", path).env("KUBECONFIG", kubeconfig);
+        command.env("PATH", path).env("KUBECONFIG", kubeconfig).envs(self.env.clone());
         command
     }
 }

@@ -14,7 +14,9 @@ use muster_core::State;
 use muster_kubeapi::status::{Reason, Status};
 use muster_kubeapi::validate::names;
 use muster_leader::replica_change::{Change, addresses_known_at};
-use muster_model::{Answer, DurationMs, FaultTarget, Kind, MemberName, Rejection, TimeMs, kinds, level};
+use muster_model::{
+    Answer, DurationMs, FaultTarget, Kind, MemberName, Rejection, TimeMs, kinds, level, mutant,
+};
 
 use crate::api::http::call::{Call, check_level, parsed};
 use crate::api::http::proxy_out::at_leader;
@@ -115,7 +117,8 @@ pub async fn join(api: &Api, body: &[u8]) -> Answered {
     // The local state is enough, because the write fails if it is old. A stranger thus causes no work for the leader.
     let state = api.hub.stale();
     let mut set = stored_set(&api.hub, &state).ok_or_else(refused)?;
-    let is_expired = now().since(TimeMs(set.changed_ms)) > TOKEN_LIFETIME;
+    let is_expired =
+        now().since(TimeMs(set.changed_ms)) > TOKEN_LIFETIME && !mutant!(invitations_never_expire);
     if set.token_hash.take() != Some(hash_of(&request.token)) || is_expired {
         return Err(refused());
     }

@@ -24,6 +24,7 @@ mod pod_security;
 mod pods;
 mod policies;
 mod queues;
+mod replica_changes;
 mod rights;
 mod rosters;
 mod secrets;
