@@ -46,9 +46,12 @@ async fn muster_logs(world: &World, what: &str) -> String {
 
 async fn the_last_lines_of_a_deleted_pod_are_kept(world: &World) {
     let (kubectl, cluster) = (&world.kubectl, &world.clusters[1]);
-    let script = "trap 'echo last words; exit 1' TERM; echo first words; while :; do sleep 0.1; done";
+    // The program is slow to stop, because the kubelet may otherwise remove its log before the agent sees the deletion.
+    let script =
+        "trap 'sleep 5; echo last words; exit 1' TERM; echo first words; while :; do sleep 0.1; done";
     let mut job = world.job_on("going", script, cluster);
     job["spec"]["backoffLimit"] = json!(0);
+    job["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] = json!(30);
     kubectl.ok_with("apply -f -", job).await;
     kubectl.ok("wait --for=jsonpath={.status.ready}=1 job/going --timeout=90s").await;
     let pods = kubectl.get("pods -l job-name=going").await;
