@@ -10,6 +10,8 @@ use crate::outbox::{Outbox, Purpose};
 /// How long a leader waits for a higher feature level before it deletes finished jobs without a TTL. A hub that is upgraded or
 /// restored after a long time raises its level within seconds, and keeps them.
 const LEVEL_PATIENCE: DurationMs = DurationMs::from_secs(60);
+/// The shortest pause after an expiry that changed nothing.
+const EXPIRY_PAUSE_MIN: DurationMs = DurationMs(20);
 
 /// Tracks expiry and garbage collection proposals.
 #[derive(Clone, Debug, Default)]
@@ -33,11 +35,13 @@ impl Housekeeping {
     /// Proposes expiry and garbage collection when due.
     pub fn run(&mut self, state: &State, now: TimeMs, config: &Config, out: &mut Outbox) {
         let limit = config.housekeeping_limit;
-        let expired = state.next_expiry().is_some_and(|at| at <= now) && !self.waits_for_level(state, now);
-        if expired && self.expire.starts(state.revision(), now, config) {
+        if let Some(due) = state.next_expiry().filter(|at| *at <= now)
+            && !self.waits_for_level(state, now)
+            && self.expire.starts(state.revision(), now, expiry_pause(due, state, config))
+        {
             out.propose(Purpose::Expire, Command::Expire { limit });
         }
-        if state.has_garbage() && self.collect.starts(state.revision(), now, config) {
+        if state.has_garbage() && self.collect.starts(state.revision(), now, config.retry) {
             out.propose(Purpose::Collect, Command::Collect { limit });
         }
     }
@@ -45,7 +49,7 @@ impl Housekeeping {
     /// Fails one relay whose source has been out of contact for too long. O(open transfers)
     pub fn watch_uploads(&mut self, state: &State, now: TimeMs, config: &Config, out: &mut Outbox) {
         let Some(report) = abandoned_upload(state, now, config) else { return };
-        if self.abandon_upload.starts(state.revision(), now, config) {
+        if self.abandon_upload.starts(state.revision(), now, config.retry) {
             out.propose(Purpose::AbandonUpload, Command::ReportData(Box::new(report)));
         }
     }
@@ -71,12 +75,21 @@ impl Housekeeping {
 }
 
 impl Chore {
-    fn starts(&mut self, revision: Revision, now: TimeMs, config: &Config) -> bool {
-        let in_vain = self.last.is_some_and(|(at, then)| then == revision && now.since(at) < config.retry);
+    fn starts(&mut self, revision: Revision, now: TimeMs, pause: DurationMs) -> bool {
+        let in_vain = self.last.is_some_and(|(at, then)| then == revision && now.since(at) < pause);
         if self.under_way || in_vain {
             return false;
         }
         *self = Chore { under_way: true, last: Some((now, revision)) };
         true
     }
+}
+
+/// Returns the pause after an expiry that changed nothing. The log's clock is behind the leader's once the wall clock was
+/// set back. The next try then waits only for the difference, because a fault must end within a second.
+fn expiry_pause(due: TimeMs, state: &State, config: &Config) -> DurationMs {
+    if due <= state.time() || muster_model::mutant!(early_expiry_waits_for_retry) {
+        return config.retry;
+    }
+    due.since(state.time()).max(EXPIRY_PAUSE_MIN).min(config.retry)
 }

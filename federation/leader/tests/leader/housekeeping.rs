@@ -7,14 +7,20 @@ use muster_model::*;
 
 use crate::hub::{Hub, START, create, job_spec, show, succeeded};
 
-#[test]
-fn finished_jobs_expire_one_entry_at_a_time() {
+/// Returns a hub whose job `j` expires in five seconds.
+fn with_finished_job() -> Hub {
     let mut hub = Hub::new(&["a"]);
     hub.connect(1, "a");
     hub.create_job("j", PartitionPolicy::Keep);
     let reports = vec![hub.report("j", succeeded())];
     hub.say(1, ToHub::Reports { seq: 1, reports });
     hub.commit();
+    hub
+}
+
+#[test]
+fn finished_jobs_expire_one_entry_at_a_time() {
+    let mut hub = with_finished_job();
     expect![[""]].assert_eq(&show(&hub.wait(4_999)));
     expect![[r#"
         propose Expire { limit: 1000 }
@@ -22,6 +28,28 @@ fn finished_jobs_expire_one_entry_at_a_time() {
     .assert_eq(&show(&hub.wait(500)));
     hub.commit();
     assert!(hub.state.get(&Key::job("default", "j")).is_none());
+}
+
+#[test]
+fn an_early_expiry_is_repeated_when_the_clock_of_the_log_has_caught_up() {
+    for (behind_ms, pause_ms) in [(1, 20), (300, 300), (4_000, 1_000)] {
+        let mut hub = with_finished_job();
+        hub.wait(5_000);
+        hub.at -= behind_ms;
+        hub.commit();
+        hub.at += behind_ms;
+        assert_eq!(show(&hub.wait(pause_ms - 1)), "");
+        assert_eq!(show(&hub.wait(1)), "propose Expire { limit: 1000 }\n");
+    }
+}
+
+#[cfg(debug_assertions)]
+#[test]
+fn mutants_are_caught_by_the_rules_above() {
+    mutants::assert_each_is_caught(&[(
+        "early_expiry_waits_for_retry",
+        an_early_expiry_is_repeated_when_the_clock_of_the_log_has_caught_up,
+    )]);
 }
 
 #[test]
