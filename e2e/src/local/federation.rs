@@ -45,6 +45,13 @@ impl Options {
     pub fn steady() -> Options {
         Options { keeps_leader: true, ..Options::default() }
     }
+
+    /// Switches on a deliberate bug in all processes.
+    pub fn with_bug(mut self, name: &str) -> Options {
+        self.exe = Some(muster_exe().with_file_name("muster_with_bug"));
+        self.env.push(("MUSTER_BUG".to_owned(), name.to_owned()));
+        self
+    }
 }
 
 /// A running federation. Dropping it stops it and deletes its folder, unless the caller supplied the folder.

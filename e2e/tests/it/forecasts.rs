@@ -165,13 +165,7 @@ async fn a_team_replays_only_its_own_jobs_and_is_told_so() {
 #[tokio::test]
 async fn the_mutant_that_exports_other_teams_jobs_is_caught() {
     let bug = "past_shows_all_teams";
-    let exe = Some(muster_exe().with_file_name("muster_with_bug"));
-    let report = report_of_one_team(Options {
-        exe,
-        env: vec![("MUSTER_BUG".to_owned(), bug.to_owned())],
-        ..Options::steady()
-    })
-    .await;
+    let report = report_of_one_team(Options::steady().with_bug(bug)).await;
     assert!(report["scenarios"][0]["teams"].get("default").is_some(), "{bug} is not caught");
     println!("\n{bug}: caught by a test");
 }

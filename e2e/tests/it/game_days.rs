@@ -155,7 +155,7 @@ async fn a_job_released_during_a_partition_is_found_to_run_twice() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_job_and_a_missed_revert_fail_a_game_day() {
     for bug in &bugs::ALL[1..] {
-        let federation = Federation::start_in_memory(&bug.switched_on(one_replica()));
+        let federation = Federation::start_in_memory(&one_replica().with_bug(bug.name));
         bug.fails_a_game_day(&Operator::new(&federation, "default"), long_job("train")).await;
     }
 }

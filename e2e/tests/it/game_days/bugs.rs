@@ -1,12 +1,11 @@
 //! Deliberate bugs in the hub and its agents, each with the game day that it must fail.
 
-use muster_e2e::local::{Options, muster_exe};
 use serde_json::{Value, json};
 
 use super::operator::{Operator, assert_verdict, on_member};
 
 pub struct Bug {
-    name: &'static str,
+    pub name: &'static str,
     fault: &'static str,
     reason: &'static str,
 }
@@ -19,12 +18,6 @@ pub const ALL: [Bug; 3] = [
 ];
 
 impl Bug {
-    pub fn switched_on(&self, mut options: Options) -> Options {
-        options.exe = Some(muster_exe().with_file_name("muster_with_bug"));
-        options.env.push(("MUSTER_BUG".to_owned(), self.name.to_owned()));
-        options
-    }
-
     pub async fn fails_a_game_day(&self, operator: &Operator<'_>, job: Value) {
         let member = operator.submit(&job).await;
         let (lasts, recovery) = if self.fault == "silence" { ("1s", "5s") } else { ("10m", "2m") };

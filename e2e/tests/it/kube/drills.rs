@@ -131,7 +131,7 @@ async fn a_copy_behind_an_outage_is_found(world: &World, operator: &Operator<'_>
 
 async fn bugs_do_not_pass() {
     for bug in &bugs::ALL {
-        let world = World::with_options(1, bug.switched_on(Options::steady())).await.unwrap();
+        let world = World::with_options(1, Options::steady().with_bug(bug.name)).await.unwrap();
         bug.fails_a_game_day(&Operator::new(&world.federation, "team"), world.job("train", "exec sleep 120"))
             .await;
         for cluster in &world.clusters {
