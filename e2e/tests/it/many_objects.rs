@@ -1,9 +1,10 @@
 //! `muster apply` and `muster delete` with a file of more objects than a batch holds.
 
-use muster_e2e::local::{Federation, Options, job, names_in};
+use muster_e2e::local::{Federation, Options, job, muster_exe, names_in, until};
 use serde_json::{Value, json};
 
 use crate::chaos::verbs::{json, muster};
+use crate::kubectl::run::Kubectl;
 
 const JOBS: usize = 300;
 /// The position of the one invalid Job.
@@ -48,4 +49,54 @@ async fn a_long_file_keeps_its_order_and_survives_a_bad_object() {
 
     assert_eq!(run("delete", &jobs), (1, lines("deleted")));
     assert_eq!(names_in(&federation, "/apis/batch/v1/jobs").await, Some(Vec::new()));
+}
+
+/// Applies a file while the leader hands over, and returns whether its jobs were stored in their order.
+async fn keeps_order_in_a_handover(federation: &Federation, round: u32) -> bool {
+    let muster = Kubectl::new(muster_exe(), federation, "");
+    let path = format!("/apis/batch/v1/namespaces/round-{round}/jobs");
+    federation.create("/api/v1/namespaces", &json!({"metadata": {"name": format!("round-{round}")}})).await;
+    let mut jobs: Vec<Value> = (0..JOBS).map(|number| job(&format!("j{number:03}"), "true", 1)).collect();
+    jobs.iter_mut().for_each(|job| job["spec"]["suspend"] = json!(true));
+    let file = json!({"apiVersion": "v1", "kind": "List", "items": jobs}).to_string();
+    let successor = if federation.leader().await == "controller-1" { "controller-2" } else { "controller-1" };
+
+    let apply = until("the file to be applied", || async {
+        let ran = muster.run(&["apply", "-f", "-", "-n", &format!("round-{round}")], &file).await;
+        (ran.code == Some(0)).then_some(())
+    });
+    let hand_over = until("the handover", || async {
+        federation.get(&format!("{path}/j000")).await?;
+        let ran = muster.run(&["replicas", "transfer-leader", successor], "").await;
+        (ran.code == Some(0)).then_some(())
+    });
+    tokio::join!(apply, hand_over);
+
+    let list = until("the jobs", || federation.get(&path)).await;
+    let stored = list["items"].as_array().unwrap();
+    assert_eq!(stored.len(), JOBS);
+    stored
+        .is_sorted_by_key(|job| job["metadata"]["resourceVersion"].as_str().unwrap().parse::<u64>().unwrap())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_keeps_its_order_when_the_leader_changes() {
+    let federation = Federation::start(&Options::steady());
+    for round in 0..3 {
+        assert!(keeps_order_in_a_handover(&federation, round).await, "round {round}");
+    }
+}
+
+#[cfg(debug_assertions)]
+#[tokio::test(flavor = "multi_thread")]
+async fn the_mutant_whose_retries_overtake_each_other_is_caught() {
+    let bug = "retries_overtake";
+    let federation = Federation::start(&Options::steady().with_bug(bug));
+    // A handover can fall between two batches.
+    for round in 0..30 {
+        if !keeps_order_in_a_handover(&federation, round).await {
+            return println!("\n{bug}: caught by a test");
+        }
+    }
+    panic!("{bug} is not caught");
 }

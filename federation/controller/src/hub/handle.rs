@@ -10,11 +10,12 @@ use muster_consensus::{Handle, Outcome, ReadOutcome, ReplicaId, Role, RuntimeSta
 use muster_core::State;
 use muster_leader::Drift;
 use muster_model::{
-    Answer, Command, Entry, Kind, MemberName, Object, Precondition, Put, PutMode, Revision, TimeMs,
+    Answer, Command, Entry, Kind, MemberName, Object, Precondition, Put, PutMode, Revision, TimeMs, mutant,
 };
 use muster_proto::log;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
+use tokio_util::sync::CancellationToken;
 
 use super::machine::{RecentAnswers, View};
 use super::meters::Meters;
@@ -133,17 +134,29 @@ impl Hub {
     /// # Errors
     /// See [`HubError`]; only after `Unknown` may the command have been committed.
     pub async fn propose(&self, command: Command) -> Result<Answer, HubError> {
-        let deadline = Instant::now() + PATIENCE;
+        self.propose_after(None, command).await
+    }
+
+    /// Commits a command after others that this replica has begun to propose. `earlier` signals their end.
+    ///
+    /// # Errors
+    /// As for [`Hub::propose`].
+    pub async fn propose_after(
+        &self,
+        earlier: Option<&CancellationToken>,
+        command: Command,
+    ) -> Result<Answer, HubError> {
+        let mut tries = Tries { deadline: Instant::now() + PATIENCE, earlier, has_begun: false };
         let since = self.inner.view.borrow().state.revision();
         let mut entry = Entry { time: TimeMs(0), command };
         loop {
-            let answer = self.propose_by(&mut entry, deadline).await;
+            let answer = self.propose_by(&mut entry, &mut tries).await;
             let (Err(HubError::Unknown), Command::Put(put)) = (&answer, entry.command.bare()) else {
                 return answer;
             };
             tracing::info!(key = %put.key, "leader lost during a write; checking its outcome");
             // Once a new leader answers a read, the old one can commit nothing more.
-            if self.linearizable_by(deadline).await.is_err() {
+            if self.linearizable_by(tries.deadline).await.is_err() {
                 return answer;
             }
             match self.written(put, since) {
@@ -171,20 +184,33 @@ impl Hub {
     }
 
     /// Gives the entry the time of each try.
-    async fn propose_by(&self, entry: &mut Entry, deadline: Instant) -> Result<Answer, HubError> {
+    async fn propose_by(&self, entry: &mut Entry, tries: &mut Tries<'_>) -> Result<Answer, HubError> {
         loop {
-            let leader = self.leader_by(deadline).await?;
+            self.keep_order(tries).await;
+            let leader = self.leader_by(tries.deadline).await?;
             entry.time = now();
             let attempt = if leader == self.inner.id {
                 self.propose_entry(entry).await.map_or_else(|end| end, |(_, answer)| Attempt::Done(answer))
             } else {
-                self.propose_at(leader, entry, deadline).await
+                self.propose_at(leader, entry, tries.deadline).await
             };
             match attempt {
                 Attempt::Done(answer) => return Ok(answer),
                 Attempt::Failed(error) => return Err(error),
                 Attempt::Again => tokio::time::sleep(LEADER_RETRY).await,
             }
+        }
+    }
+
+    /// Waits for the earlier proposals if the next try could overtake them. Only first tries at the leader cannot.
+    async fn keep_order(&self, tries: &mut Tries<'_>) {
+        let is_repeated = std::mem::replace(&mut tries.has_begun, true);
+        let could_overtake = || (is_repeated || self.leads().is_none()) && !mutant!(retries_overtake);
+        let Some(earlier) = tries.earlier.take_if(|_| could_overtake()) else { return };
+        earlier.cancelled().await;
+        // Without a leader, all waiting proposals give up together.
+        if self.leader().is_some() {
+            tries.deadline = Instant::now() + PATIENCE;
         }
     }
 
@@ -383,6 +409,13 @@ impl Hub {
         let status = found.map_err(|_| HubError::NoLeader)?.map_err(|_| HubError::NoLeader)?;
         status.replica.leader.ok_or(HubError::NoLeader)
     }
+}
+
+/// The state that all tries of one proposal share.
+struct Tries<'a> {
+    deadline: Instant,
+    earlier: Option<&'a CancellationToken>,
+    has_begun: bool,
 }
 
 /// How one try ended.

@@ -72,8 +72,10 @@ impl Call {
     /// Hub errors and an outdated decision; any other rejection is returned as an [`Answer`].
     pub async fn propose(&self, command: Command, dry_run: bool) -> Result<Answer, Status> {
         if !dry_run {
-            let proposal = self.api.hub.propose(self.authorized(command));
-            let answer = match self.parts.extensions.get::<Turn>() {
+            let turn = self.parts.extensions.get::<Turn>();
+            let earlier = turn.and_then(Turn::earlier_ended);
+            let proposal = self.api.hub.propose_after(earlier, self.authorized(command));
+            let answer = match turn {
                 Some(turn) => Box::pin(turn.take(proposal)).await,
                 None => proposal.await,
             };

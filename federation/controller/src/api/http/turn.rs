@@ -10,41 +10,59 @@ use tokio_util::sync::CancellationToken;
 /// The place of one request in a batch. The default is the first place.
 #[derive(Clone, Default)]
 pub struct Turn {
-    previous_is_over: Option<CancellationToken>,
-    is_over: CancellationToken,
+    previous: Option<Signals>,
+    own: Signals,
+}
+
+/// Each signal also covers all earlier turns.
+#[derive(Clone, Default)]
+struct Signals {
+    started: CancellationToken,
+    ended: CancellationToken,
 }
 
 impl Turn {
     pub fn next(&self) -> Turn {
-        Turn { previous_is_over: Some(self.is_over.clone()), is_over: CancellationToken::new() }
+        Turn { previous: Some(self.own.clone()), own: Signals::default() }
+    }
+
+    /// Returns the signal that all earlier requests have their answers.
+    pub fn earlier_ended(&self) -> Option<&CancellationToken> {
+        self.previous.as_ref().map(|previous| &previous.ended)
     }
 
     /// Starts a proposal after those of all earlier turns have started. The next turn does not wait for its commit.
     pub async fn take<T>(&self, proposal: impl Future<Output = T>) -> T {
-        if let Some(previous) = &self.previous_is_over
+        if let Some(previous) = &self.previous
             && !mutant!(batch_ignores_its_order)
         {
-            previous.cancelled().await;
+            previous.started.cancelled().await;
         }
         // On the leader, the first poll submits a proposal, unless the runtime makes the task yield before that.
         let mut proposal = pin!(unconstrained(proposal));
         let first = futures::poll!(&mut proposal);
-        self.is_over.cancel();
+        self.own.started.cancel();
         match first {
             Poll::Ready(outcome) => outcome,
             Poll::Pending => proposal.await,
         }
     }
 
-    /// Passes the turn on, in case the request has proposed nothing.
-    pub async fn pass(&self) {
+    /// Records that the request has its answer, even if it has proposed nothing.
+    pub async fn end(&self) {
         self.take(async {}).await;
+        if let Some(earlier) = self.earlier_ended() {
+            earlier.cancelled().await;
+        }
+        self.own.ended.cancel();
     }
 }
 
 #[cfg(test)]
 mod tests {
     use std::cell::RefCell;
+
+    use futures::FutureExt;
 
     use super::*;
 
@@ -63,7 +81,8 @@ mod tests {
             started.borrow_mut().push("last");
             committed.cancel();
         });
-        futures::executor::block_on(futures::future::join3(early, refused.pass(), slow));
+        let slow = slow.then(|()| first.end());
+        futures::executor::block_on(futures::future::join3(early, refused.end(), slow));
         assert_eq!(*started.borrow(), ["first", "last"]);
     }
 

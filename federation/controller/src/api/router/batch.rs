@@ -89,7 +89,7 @@ fn serve(
 ) -> BoxFuture<'static, Result<BatchedAnswer, Status>> {
     Box::pin(async move {
         let answered = async { identified(&api, head?, Body::from(body)).await }.await;
-        turn.pass().await;
+        turn.end().await;
         let (head, body) = answered.unwrap_or_else(|status| respond::failure(&status)).into_parts();
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         // The size limit of objects bounds the answer.
