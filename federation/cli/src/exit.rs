@@ -87,12 +87,22 @@ pub fn report(error: &anyhow::Error) -> ExitCode {
     let mut causes: Vec<String> = error.chain().map(ToString::to_string).collect();
     causes.dedup();
     let text = harmless_lines(&causes.join(": "));
-    // Match on the message, because some causes were already converted to strings.
-    let full = std::io::Error::from(Errno::ENOSPC).to_string();
-    let lacks_advice = text.split_once(&full).is_some_and(|(_, rest)| !rest.contains("; "));
-    let advice = if lacks_advice { "; free some space and try again" } else { "" };
-    warn(&format!("muster: {text}{advice}"));
+    warn(&format!("muster: {text}{}", advice(&text, code)));
     ExitCode::from(code)
+}
+
+/// Returns a next step for a system error that has none. It reads the text, because some causes are already strings.
+fn advice(text: &str, code: u8) -> &'static str {
+    let lacks_advice = |errno: Errno| {
+        let cause = std::io::Error::from(errno).to_string();
+        text.split_once(&cause).is_some_and(|(_, rest)| !rest.contains("; "))
+    };
+    match code {
+        _ if lacks_advice(Errno::ENOSPC) => "; free some space and try again",
+        65 if lacks_advice(Errno::ENOENT) => "; check the path",
+        65 if lacks_advice(Errno::EISDIR) => "; name a file",
+        _ => "",
+    }
 }
 
 /// Prints a usage error, or the help that was asked for, and ends the process.
@@ -107,6 +117,19 @@ mod tests {
     use anyhow::Context;
 
     use super::*;
+
+    #[test]
+    fn a_system_error_gets_one_next_step() {
+        for (errno, rest, code, want) in [
+            (Errno::ENOSPC, "", 70, "; free some space and try again"),
+            (Errno::ENOENT, "", 65, "; check the path"),
+            (Errno::EISDIR, "", 65, "; name a file"),
+            (Errno::ENOENT, "; omit the flag", 65, ""),
+            (Errno::ENOENT, "", 70, ""),
+        ] {
+            assert_eq!(advice(&format!("x: {}{rest}", std::io::Error::from(errno)), code), want);
+        }
+    }
 
     #[test]
     fn codes_are_those_of_the_interface() {

@@ -102,7 +102,7 @@ impl SimulateArgs {
     fn read(&self, options: &Options) -> Result<Trace, String> {
         let input: Box<dyn Read> = match self.jobs.to_str() {
             Some("-") => Box::new(std::io::stdin()),
-            _ => Box::new(File::open(&self.jobs).map_err(|error| format!("{error}; check the path"))?),
+            _ => Box::new(File::open(&self.jobs).map_err(|error| error.to_string())?),
         };
         let style = ProgressStyle::with_template("reading    {bar:30} {bytes}").expect("a fixed template");
         let bar = ProgressBar::new(self.jobs.metadata().map_or(0, |file| file.len())).with_style(style);
