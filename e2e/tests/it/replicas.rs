@@ -114,9 +114,7 @@ async fn unsafe_changes_and_wrong_replicas_are_refused_with_the_reason() {
     site.refused("muster replicas join cut --state b", "copy the whole line").await;
     add_two_at_once_and_start_none(&site).await;
     for number in 2..=3 {
-        site.enrol(number).await;
-        site.spawn(number);
-        site.wait_for_voters(1..=number).await;
+        site.add(number).await;
     }
     site.run("muster replicas transfer-leader controller-1").await;
     move_a_replica(&mut site).await;
@@ -218,9 +216,7 @@ async fn a_hub_with_a_bucket_grows_during_a_game_day_and_shrinks_after_it() {
     let plan: Value = serde_json::from_str(&site.run("muster gameday plan slow -o json").await).unwrap();
     site.run(&format!("muster gameday run slow --plan-hash {}", plan["planHash"])).await;
 
-    site.enrol(2).await;
-    site.spawn(2);
-    site.wait_for_voters(1..=2).await;
+    site.add(2).await;
     site.entry = 2;
     site.refused("muster replicas remove controller-1", "a game day").await;
     site.run("muster gameday abort slow").await;
@@ -229,12 +225,44 @@ async fn a_hub_with_a_bucket_grows_during_a_game_day_and_shrinks_after_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_drain_and_the_preemption_of_another_teams_spread_job_outlast_all_their_replicas() {
+    let mut site = Site::start(2000);
+    site.federation.create("/api/v1/namespaces", &json!({"metadata": {"name": "guests"}})).await;
+    site.run("muster queue create owners --gpus 2 --borrow --default").await;
+    site.run("muster queue create guests --gpus 0 --borrow --default -n guests").await;
+    let folder = site.folder.path().display().to_string();
+    let on_signal = "echo >> saving; until test -e saved; do sleep 0.1; done; exit 1";
+    let script = format!(
+        "cd {folder}; trap '{on_signal}' TERM; echo >> starts; test -e saved && exit; sleep 600 & wait"
+    );
+    let mut sweep = job("sweep", &script, 1);
+    sweep["metadata"]["annotations"] = json!({"muster.sh/gang": "false"});
+    sweep["spec"]["parallelism"] = json!(2);
+    sweep["spec"]["completions"] = json!(2);
+    sweep["spec"]["backoffLimit"] = json!(0);
+    sweep["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] = json!(300);
+    site.federation.create("/apis/batch/v1/namespaces/guests/jobs", &sweep).await;
+    site.run("test $(wc -l < starts) = 2").await;
+    site.federation.create(&jobs_path(), &job("owner", &format!("test -e {folder}/undrained"), 2)).await;
+    site.run("test $(wc -l < saving) = 2").await;
+    site.run("muster cluster drain site").await;
+
+    site.add(2).await;
+    site.entry = 2;
+    site.run("muster replicas remove controller-1").await;
+
+    site.run("touch saved && muster cluster drain site --wait").await;
+    site.run("muster why owner | grep -i drain").await;
+    site.run("touch undrained && muster cluster undrain site").await;
+    site.run("muster wait job/owner && muster wait job/sweep -n guests").await;
+    assert_eq!(site.run("wc -l < starts").await, "4\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_last_replica_that_a_silent_agent_knows_stays() {
     let mut site = Site::start(2000);
     assert!(site.federation.signal("site", Signal::SIGSTOP));
-    site.enrol(2).await;
-    site.spawn(2);
-    site.wait_for_voters(1..=2).await;
+    site.add(2).await;
     site.entry = 2;
     site.run("muster replicas transfer-leader controller-2").await;
     site.refused("muster replicas remove controller-1", "the agent of site is out of contact").await;

@@ -99,6 +99,13 @@ impl Site {
         self.run(&format!(r#"line=$({invite}) && eval "${{line%'{second_half}'}}""#)).await;
     }
 
+    /// Adds the next replica, and waits until it votes.
+    pub async fn add(&mut self, number: u16) {
+        self.enrol(number).await;
+        self.spawn(number);
+        self.wait_for_voters(1..=number).await;
+    }
+
     pub fn spawn(&mut self, number: u16) {
         let log = self.federation.dir.join(format!("logs/controller-{number}.log"));
         let mut command =

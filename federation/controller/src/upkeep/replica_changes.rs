@@ -15,7 +15,7 @@ use muster_api::routes;
 use muster_consensus::{MembershipChange, ReplicaId};
 use muster_core::State;
 use muster_leader::replica_change::{Backlog, Change, Step, Survey};
-use muster_model::{Command, Document, DurationMs, Key, Principal, PutMode, TimeMs, kinds};
+use muster_model::{Command, Document, DurationMs, Key, Principal, PutMode, TimeMs, kinds, mutant};
 
 use crate::clock::now;
 use crate::history::StreamName;
@@ -101,7 +101,8 @@ pub async fn change_replicas(store: Arc<Store>) {
     }
 }
 
-async fn advance(store: &Store) -> Result<(), HubError> {
+/// Makes the next step of the change, if this replica leads.
+pub async fn advance(store: &Store) -> Result<(), HubError> {
     let hub = &store.hub;
     let Some(term) = hub.leads() else { return Ok(()) };
     let state = hub.linearizable().await?;
@@ -123,7 +124,7 @@ async fn advance(store: &Store) -> Result<(), HubError> {
         }
         Err(_) => {}
     }
-    let is_blocked = matches!(step, Err(_) | Ok(Step::HandOver(_)));
+    let is_blocked = matches!(step, Err(_) | Ok(Step::HandOver(_))) && !mutant!(blocked_removal_stays);
     if set.leaving.is_some() && is_blocked && now().since(TimeMs(set.changed_ms)) > REMOVAL_PATIENCE {
         tracing::warn!(?step, "the removal of a replica is given up");
         return end_change(hub, &state, set).await;

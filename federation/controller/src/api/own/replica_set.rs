@@ -181,7 +181,7 @@ impl Edit<'_> {
     async fn remove(mut self, request: RemoveReplica) -> Answered {
         let id = self.find()?.id;
         // A repeated removal writes nothing, because that would make the leader's last step fail with a conflict.
-        if self.set.leaving == Some(id) {
+        if self.set.leaving == Some(id) && !mutant!(removal_is_not_repeatable) {
             return respond::answer(&routes::REMOVE_REPLICA, &self.set);
         }
         // A join can always be cancelled.
