@@ -7,8 +7,11 @@ fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=proto");
     let files = proto_files(Path::new("proto"))?;
     let descriptors = protox::compile(files, ["proto"])?;
-    // Chunks of logs and fragments are handed on without a copy.
-    tonic_prost_build::configure().bytes(".muster.federation.v1").compile_fds(descriptors)?;
+    // Chunks of logs, fragments and raft's messages are handed on without a copy.
+    tonic_prost_build::configure()
+        .bytes(".muster.federation.v1")
+        .bytes(".muster.raft.v1.Batch")
+        .compile_fds(descriptors)?;
     Ok(())
 }
 

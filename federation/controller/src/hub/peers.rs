@@ -338,11 +338,11 @@ async fn feed<T>(
         };
         let Some(first) = first else { return };
         let mut size = first.len();
-        let mut batch = vec![first.into()];
+        let mut batch = vec![first];
         while size < BATCH_BYTES {
             let Ok(message) = messages.try_recv() else { break };
             size += message.len();
-            batch.push(message.into());
+            batch.push(message);
         }
         if call.is_finished()
             || frames.send(Frame { body: Some(Body::Batch(Batch { messages: batch })) }).await.is_err()

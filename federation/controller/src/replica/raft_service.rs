@@ -80,7 +80,7 @@ impl PeerTransport for RaftService {
         while let Some(frame) = frames.message().await? {
             let Some(Body::Batch(batch)) = frame.body else { continue };
             for message in batch.messages {
-                self.hub.consensus().deliver(speaker, message.into());
+                self.hub.consensus().deliver(speaker, message);
             }
         }
         Ok(Response::new(CarryReply {}))
