@@ -103,12 +103,9 @@ impl Parts {
         }
         let (multiplier, power) = scale(suffix)?;
         let decimals = decimals.trim_end_matches('0');
-        let joined = format!("{whole}{decimals}");
-        let significant = joined.trim_start_matches('0');
-        let mantissa = match significant {
-            "" => 0,
-            digits => digits.parse().map_err(|_| QuantityError::TooLarge)?,
-        };
+        let append = |number: u128, digit: u8| number.checked_mul(10)?.checked_add(u128::from(digit - b'0'));
+        let mantissa =
+            whole.bytes().chain(decimals.bytes()).try_fold(0, append).ok_or(QuantityError::TooLarge)?;
         if negative && mantissa > 0 {
             return Err(QuantityError::Negative);
         }

@@ -315,9 +315,9 @@ async fn resource(call: &Call, request: &Request, body: &Bytes) -> Answered {
         _ => Ok(()),
     };
     match request.verb {
-        Verb::Get => read::get(call, request).await,
-        Verb::List => read::list(call, request).await,
-        Verb::Watch => stream::stored(call, request).await,
+        Verb::Get => Box::pin(read::get(call, request)).await,
+        Verb::List => Box::pin(read::list(call, request)).await,
+        Verb::Watch => Box::pin(stream::stored(call, request)).await,
         Verb::Create => Box::pin(write::create(call, request, body, complete)).await,
         Verb::Update | Verb::Patch if request.resource.kind == "Workload" => {
             Box::pin(workloads::update(call, request, body)).await

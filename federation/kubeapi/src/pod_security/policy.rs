@@ -46,7 +46,9 @@ enum Level {
 impl Policy {
     /// Reads a namespace's labels. An invalid level to enforce counts as `restricted`, so that a typing error exposes nothing.
     pub fn of(labels: &BTreeMap<String, String>) -> Policy {
-        let version = |mode: &str| labels.get(&format!("{mode}{VERSION}"));
+        let version = |mode: &str| {
+            labels.iter().find(|(key, _)| key.strip_suffix(VERSION) == Some(mode)).map(|(_, word)| word)
+        };
         let standard = |mode: &str, if_invalid: Level| Standard {
             level: labels.get(mode).map_or(Level::Privileged, |word| level(word).unwrap_or(if_invalid)),
             minor: version(mode).and_then(|word| minor(word)).unwrap_or(LATEST),

@@ -153,7 +153,7 @@ pub fn meta_of(object: &mut Value) -> Option<&mut Map<String, Value>> {
 
 /// Returns `metadata.name`, or an empty string.
 pub fn name_of(object: &Value) -> &str {
-    object.pointer("/metadata/name").and_then(Value::as_str).unwrap_or_default()
+    object["metadata"]["name"].as_str().unwrap_or_default()
 }
 
 #[cfg(test)]

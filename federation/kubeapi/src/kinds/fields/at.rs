@@ -44,8 +44,10 @@ impl<'a> Path<'a> {
     }
 
     /// Takes a step to `value`. Most steps end at a scalar or a missing field, and so allocate nothing.
+    #[inline]
     fn to(&self, step: Step<'a>, value: &'a Value) -> At<'a> {
-        let path = Path { last: Some(step), ..self.clone().shared() };
+        let start = if self.last.is_none() { self.start.clone() } else { Some(Rc::new(self.clone())) };
+        let path = Path { start, last: Some(step) };
         let has_children = value.is_object() || value.is_array();
         At { value, path: if has_children { path.shared() } else { path } }
     }

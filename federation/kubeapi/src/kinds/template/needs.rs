@@ -40,14 +40,15 @@ pub(crate) struct PodNeeds {
 /// Reads a validated template.
 pub(crate) fn needs(template: &At<'_>, errors: &mut Vec<FieldError>) -> PodNeeds {
     let spec = template.field("spec");
-    let request = request::request(&spec);
+    let names = request::names(&spec);
+    let request = request::request(&spec, &names);
     let mut affinity = node_affinity(&spec, errors);
     // Devices other than whole NVIDIA GPUs are matched by resource name, regardless of the product.
-    let mut gpu_model = request::model(&spec);
+    let mut gpu_model = request::model(&names);
     if gpu_model.is_none() && request.gpu_milli > 0 {
         gpu_model = take_gpu_model(&mut affinity);
     }
-    let mut warnings = Vec::from_iter(request::warnings(&spec));
+    let mut warnings = request::warnings(&names);
     warnings.extend(ignored::warnings(&spec));
     warnings.extend(spec.field("containers").items().filter_map(|item| image_warning(&item)));
     let grace_s = spec.field("terminationGracePeriodSeconds").count().unwrap_or(30);
@@ -55,7 +56,9 @@ pub(crate) fn needs(template: &At<'_>, errors: &mut Vec<FieldError>) -> PodNeeds
         request,
         grace: DurationMs::from_secs(u64::from(grace_s)),
         tolerations: spec.field("tolerations").items().map(|item| toleration(&item)).collect(),
-        node_selector: Selector(one_place(template).into_iter().chain(request::on_its_node(&spec)).collect()),
+        node_selector: Selector(
+            one_place(template).into_iter().chain(request::on_its_node(&spec, &names)).collect(),
+        ),
         affinity,
         needs_kubernetes: processes::refusal(&spec),
         needs_mounts: processes::first_mount(&spec),
@@ -63,7 +66,7 @@ pub(crate) fn needs(template: &At<'_>, errors: &mut Vec<FieldError>) -> PodNeeds
         device_claims: spec.field("resourceClaims").items().map(|item| device_claim(&item)).collect(),
         gpu_model,
         priority_class: spec.field("priorityClassName").some_text().map(Into::into),
-        others: request::others(&spec),
+        others: request::others(&spec, &names),
         warnings,
     }
 }

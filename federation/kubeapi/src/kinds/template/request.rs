@@ -1,7 +1,6 @@
 //! Computes a pod's resource request from its containers' requests, or else their limits (Kubernetes "Resource sharing
 //! within containers", KEP-753 for sidecars, KEP-2837 for pod-level resources).
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use muster_model::{Amount, GPU_RESOURCES, GpuModel, Requirement, Resources, is_extended, is_other_device};
@@ -21,22 +20,21 @@ pub(super) fn amount(name: &str, text: &str) -> Result<u64, QuantityError> {
 }
 
 /// Returns the one device resource that is counted if the pod requests no whole GPUs. Its name serves as the model.
-pub(super) fn other_device(spec: &At<'_>) -> Option<GpuModel> {
-    let names = names(spec);
+fn other_device(names: &[&str]) -> Option<GpuModel> {
     let mut others = names.iter().copied().filter(|name| is_other_device(name));
     let device = others.next().filter(|_| !names.iter().any(|name| GPUS.contains(name)))?;
     Some(GpuModel::new(device))
 }
 
 /// Returns the resource name that serves as the model, for other devices and for non-NVIDIA GPUs.
-pub(super) fn model(spec: &At<'_>) -> Option<GpuModel> {
-    let of_vendor = || names(spec).into_iter().map(GpuModel::new).find(GpuModel::is_of_vendor);
-    other_device(spec).or_else(of_vendor)
+pub(super) fn model(names: &[&str]) -> Option<GpuModel> {
+    let of_vendor = || names.iter().copied().map(GpuModel::new).find(GpuModel::is_of_vendor);
+    other_device(names).or_else(of_vendor)
 }
 
 /// Returns the pod's total resource request.
-pub(super) fn request(spec: &At<'_>) -> Resources {
-    let other = other_device(spec);
+pub(super) fn request(spec: &At<'_>, names: &[&str]) -> Resources {
+    let other = other_device(names);
     let devices: Vec<&str> = other.as_ref().map_or_else(|| GPUS.to_vec(), |device| vec![device.as_str()]);
     request_with(spec, &devices)
 }
@@ -64,6 +62,9 @@ fn request_with(spec: &At<'_>, devices: &[&str]) -> Resources {
 /// Pod-level resources override the sum of the containers. GPUs cannot be set at pod level.
 fn whole_pod(spec: &At<'_>, sum: Resources) -> Resources {
     let whole = spec.field("resources");
+    if !whole.is_set() {
+        return sum;
+    }
     let named = |name: &str| {
         whole.field("requests").field(name).is_set() || whole.field("limits").field(name).is_set()
     };
@@ -109,31 +110,33 @@ fn most(one: &Resources, other: &Resources) -> Resources {
     }
 }
 
-/// The resources that containers name.
-fn names<'a>(spec: &At<'a>) -> BTreeSet<&'a str> {
-    let mut names = BTreeSet::new();
+/// Returns the resources that containers name, sorted. The other functions take them as `names`.
+pub(super) fn names<'a>(spec: &At<'a>) -> Vec<&'a str> {
+    let mut names = Vec::new();
     for container in spec.field("containers").items().chain(spec.field("initContainers").items()) {
         for list in ["requests", "limits"] {
             names.extend(container.field("resources").field(list).entries().map(|(name, _)| name));
         }
     }
+    names.sort_unstable();
+    names.dedup();
     names
 }
 
 /// Returns Node requirements for extended resources that placement does not count. Tracking their use is left to the
 /// cluster.
-pub(super) fn on_its_node(spec: &At<'_>) -> Vec<Requirement> {
-    let other = other_device(spec);
+pub(super) fn on_its_node(spec: &At<'_>, names: &[&str]) -> Vec<Requirement> {
+    let other = other_device(names);
     let is_counted =
         |name: &str| GPUS.contains(&name) || other.as_ref().is_some_and(|device| device.as_str() == name);
-    let names = names(spec).into_iter().filter(|name| is_extended(name) && !is_counted(name));
+    let names = names.iter().copied().filter(|name| is_extended(name) && !is_counted(name));
     let asked = names.map(|name| (name, request_with(spec, &[name]).gpu_milli / 1000));
     asked.filter(|(_, count)| *count > 0).map(|(name, count)| Requirement::has(name, count)).collect()
 }
 
 /// Returns the requests besides CPU, memory and the counted device, in smallest units.
-pub(super) fn others(spec: &At<'_>) -> Vec<(Arc<str>, u64)> {
-    let device = other_device(spec);
+pub(super) fn others(spec: &At<'_>, names: &[&str]) -> Vec<(Arc<str>, u64)> {
+    let device = other_device(names);
     let is_counted = |name: &str| {
         matches!(name, "cpu" | "memory")
             || GPUS.contains(&name)
@@ -141,12 +144,11 @@ pub(super) fn others(spec: &At<'_>) -> Vec<(Arc<str>, u64)> {
     };
     let units =
         |name: &str| request_with(spec, &[name]).gpu_milli.div_ceil((1_000 / Amount::scale(name)).max(1));
-    names(spec).into_iter().filter(|name| !is_counted(name)).map(|name| (name.into(), units(name))).collect()
+    names.iter().copied().filter(|name| !is_counted(name)).map(|name| (name.into(), units(name))).collect()
 }
 
 /// Warns about resources that placement ignores.
-pub(super) fn warnings(spec: &At<'_>) -> Vec<String> {
-    let names = names(spec);
+pub(super) fn warnings(names: &[&str]) -> Vec<String> {
     let counted = |name: &&str| LEFT_TO_THE_MEMBER.contains(name) || is_extended(name);
     let mut warnings: Vec<_> = names
         .iter()

@@ -82,7 +82,7 @@ fn generate_selector(spec: &mut Map<String, Value>, name: &str, uid: &str) {
 
 /// Copies the template's labels to a job that has none.
 fn copy_labels(top: &mut Map<String, Value>) {
-    let labels = top["spec"].pointer("/template/metadata/labels").cloned().unwrap_or_else(|| json!({}));
+    let labels = top["spec"]["template"]["metadata"].get("labels").cloned().unwrap_or_else(|| json!({}));
     let Some(metadata) = object_in(top, "metadata") else { return };
     let is_empty =
         metadata.get("labels").is_none_or(|own| own.is_null() || own.as_object().is_some_and(Map::is_empty));
