@@ -21,7 +21,7 @@ const RECORD_BYTES_MAX: u64 = PACK_BYTES_MAX as u64;
 /// A backup whose content is fixed, and which is not written yet.
 pub struct Draft {
     pub label: Label,
-    pub state: State,
+    pub state: Arc<State>,
     store: Arc<Store>,
     packs: BTreeMap<PackKey, u32>,
     history: Vec<ExportedFile>,

@@ -42,7 +42,7 @@ fn backup(folder: &std::path::Path) -> (State, PathBuf, Vec<u8>) {
         };
         state.apply(&Entry { time: TimeMs(1_795_000_000_000), command: Command::Put(Box::new(put)) });
     }
-    let view = View { state: state.clone(), applied: 5, meters: Default::default() };
+    let view = View { state: state.clone().into(), applied: 5, meters: Default::default() };
     let label = Label::of(&view, CLUSTER, 0).unwrap();
     let mut bytes = label.line().into_bytes();
     write_state(&state, false, &mut bytes).unwrap();
@@ -84,7 +84,7 @@ fn packs_are_checked_and_restored() {
     let records =
         [record_head("team", b"abc"), b"abc".to_vec(), record_head("other", b"d"), b"d".to_vec()].concat();
     let label = Label::of(
-        &View { state: state.clone(), applied: 5, meters: Default::default() },
+        &View { state: state.clone().into(), applied: 5, meters: Default::default() },
         CLUSTER,
         records.len() as u64,
     )

@@ -299,7 +299,7 @@ impl Hub {
                 return view
                     .ok()
                     .and_then(Result::ok)
-                    .map(|view| view.state.clone())
+                    .map(|view| State::clone(&view.state))
                     .ok_or(HubError::NoLeader);
             }
         }
@@ -307,8 +307,8 @@ impl Hub {
     }
 
     /// Returns this replica's local state, which may be stale.
-    pub fn stale(&self) -> State {
-        self.inner.view.borrow().state.clone()
+    pub fn stale(&self) -> Arc<State> {
+        Arc::clone(&self.inner.view.borrow().state)
     }
 
     /// The feature level of this replica's local state.

@@ -4,7 +4,7 @@
 //!  consensus thread: apply, apply, apply, applied_batch --> watch cache, view, event channel
 //! ```
 //!
-//! Readers take the published view: a frozen state, a few pointers to clone.
+//! Readers take the published view: a frozen state, which they share.
 
 use std::collections::VecDeque;
 use std::io::{Read, Write};
@@ -30,7 +30,7 @@ const ANSWERS_MAX: usize = 16_384;
 /// The state as of an index.
 #[derive(Clone, Debug)]
 pub struct View {
-    pub state: State,
+    pub state: Arc<State>,
     /// Index of the last applied entry.
     pub applied: u64,
     /// The meters that follow the applied entries. All views share them.
@@ -91,7 +91,7 @@ impl HubMachine {
     pub fn new(history: History, archive: Archive) -> (HubMachine, Published) {
         let state = State::new(0);
         let meters = Arc::<Meters>::default();
-        let first = View { state: state.clone(), applied: 0, meters: Arc::clone(&meters) };
+        let first = View { state: Arc::new(state.clone()), applied: 0, meters: Arc::clone(&meters) };
         let (view, view_receiver) = watch::channel(first);
         let (batches, happened_receiver) = applied_batches::channel();
         let watch_cache = Arc::<WatchCache>::default();
@@ -131,9 +131,10 @@ impl HubMachine {
         if muster_model::mutant!(woken_before_the_view) {
             self.watch_cache.wake();
         }
-        self.view.send_replace(View { state: self.state.clone(), applied, meters: Arc::clone(&self.meters) });
+        let state = Arc::new(self.state.clone());
+        self.view.send_replace(View { state: Arc::clone(&state), applied, meters: Arc::clone(&self.meters) });
         self.watch_cache.wake();
-        self.batches.send(AppliedBatch { applied, state: Arc::new(self.state.clone()), events });
+        self.batches.send(AppliedBatch { applied, state, events });
     }
 }
 

@@ -171,7 +171,7 @@ impl Task {
         self.parts.batches.set_paused(false);
         let view = self.parts.hub.view().borrow().clone();
         self.parts.mirrors.reset(term);
-        let state = Arc::new(view.state);
+        let state = view.state;
         self.parts.mirrors.follow(&state, &[]);
         let leader = blocking::scan(state.object_count(), || {
             Leader::new(term, &state, monotonic(), self.parts.config.clone())

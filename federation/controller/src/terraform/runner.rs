@@ -109,7 +109,7 @@ impl Runner {
         while !is_over() {
             // The first read must include all commits of earlier leaders.
             let is_first = matches!(next, RunInput::Begin);
-            let state = if is_first { hub.linearizable().await } else { Ok(hub.stale()) };
+            let state = if is_first { hub.linearizable().await.map(Arc::new) } else { Ok(hub.stale()) };
             if let Ok(state) = state {
                 reign.step(std::mem::replace(&mut next, RunInput::Look), &state).await;
             }

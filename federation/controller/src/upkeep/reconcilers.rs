@@ -2,7 +2,6 @@
 //!
 //! Changes are fetched by revision, and a notification only ends a wait. So no change is lost between two waits.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -32,14 +31,14 @@ pub async fn reconcile(hub: Hub) {
 }
 
 async fn drive(hub: &Hub, term: u64) {
-    let mut driver = Driver::new(Arc::new(hub.stale()), Config { seed: random_id(), level_of });
+    let mut driver = Driver::new(hub.stale(), Config { seed: random_id(), level_of });
     let mut requests = FuturesUnordered::new();
     let mut input = Input::Tick;
     while hub.leads() == Some(term) {
         // Subscribe before reading the state, so that a later change ends the wait.
         let mut subscriptions: Vec<_> =
             watched_kinds(&hub.stale()).iter().map(|kind| hub.moved(kind)).collect();
-        let state = Arc::new(hub.stale());
+        let state = hub.stale();
         let events = events_between(hub, driver.revision(), &state);
         let mut outputs = driver.step(Input::StateChanged { state, events: events.as_deref() }, now());
         outputs.extend(driver.step(input, now()));

@@ -90,7 +90,7 @@ async fn enforce(call: &Call, write: &Write<'_>, is_dry_run: bool) -> Result<Vec
         write.resource.namespaced && state.get(&Key::namespace(&write.key.namespace)).is_none();
     // Another replica may just have stored the namespace, or the template of a claim.
     if lacks_namespace || write.has_claims() {
-        state = call.newest().await?;
+        state = call.newest().await?.into();
     }
     let policies =
         call.api.policies.of(&state).await.map_err(|error| Status::internal(&error.to_string()))?;

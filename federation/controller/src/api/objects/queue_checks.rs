@@ -30,7 +30,7 @@ pub async fn prepare_new(call: &Call, namespace: &str, job: &mut Value) -> Resul
     let mut state = call.api.hub.stale();
     // The first queue may have been created a moment ago, at another replica.
     if queue_name(job).is_some() && !state.quotas().has_queues() {
-        state = call.newest().await?;
+        state = call.newest().await?.into();
     }
     if state.quotas().queue_for(namespace, queue_name(job)).is_some() {
         resume_for_queue(&kind.resource, job, None);

@@ -74,7 +74,7 @@ pub async fn list(call: &Call, request: &Request) -> Answered {
 /// 503 without a leader, 504 for a revision that is not there yet.
 pub async fn state_for(call: &Call, options: &Options) -> Result<State, Status> {
     match options.resource_version {
-        Some(0) => Ok(call.api.hub.stale()),
+        Some(0) => Ok(State::clone(&call.api.hub.stale())),
         Some(revision) => state_from(call, revision).await,
         None => call.newest().await,
     }
@@ -83,7 +83,7 @@ pub async fn state_for(call: &Call, options: &Options) -> Result<State, Status> 
 async fn state_from(call: &Call, revision: u64) -> Result<State, Status> {
     let state = call.api.hub.stale();
     if state.revision().0 >= revision {
-        return Ok(state);
+        return Ok(State::clone(&state));
     }
     let state = call.newest().await?;
     let current = state.revision().0;

@@ -38,7 +38,7 @@ async fn an_updated_roster_equals_a_new_one() {
             _ => drop(world.ask("POST", &jobs_of(namespace), job(&name)).await),
         }
         if step % 7 == 0 {
-            let updated = Roster::new(world.hub.stale(), roster.take(), brief);
+            let updated = Roster::new(world.hub.linearizable().await.unwrap(), roster.take(), brief);
             let new = Roster::new(updated.state.clone(), None, brief);
             assert_eq!(updated.objects(), new.objects(), "step {step}");
             roster = Some(Arc::new(updated));
