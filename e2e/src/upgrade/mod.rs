@@ -64,7 +64,11 @@ async fn run(args: &Args) {
     let upgrade = Upgrade { federation: Federation::start(&options), exe };
     let gate = folder.path().join("gate");
     upgrade.start_jobs(&gate).await;
-    let level = upgrade.level().await;
+    // A new hub can run jobs before it has left level 0.
+    let level = until_within(PATIENCE, "the released hub has its feature level", || async {
+        Some(upgrade.level().await).filter(|level| *level > 0)
+    })
+    .await;
     say(&format!("{JOBS} jobs run on the released version, at feature level {level}"));
     let clients = Clients::start(&upgrade.federation);
 
