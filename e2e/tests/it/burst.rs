@@ -39,8 +39,9 @@ async fn a_pool_makes_a_member_for_a_job_that_fits_nowhere_else() {
     })
     .await;
     let took = started.elapsed();
+    println!("{took:?} from the submission to the job on the new member");
     assert_eq!(ran_on.cluster, member, "it runs on the pool's member");
-    assert!(took <= LOOP_LIMIT, "{took:?} from the queue's growth to the job on the new member");
+    assert!(took <= LOOP_LIMIT, "the new member came too late");
     assert_eq!(agents_below(&pool.root).len(), 1, "one agent for one intent");
     pool.gone(&federation, &member).await;
     outputs_outlive_the_member(&federation);
