@@ -191,7 +191,8 @@ impl PriceFeed {
         let wild = match self.random.below(4) {
             0 | 1 => (*self.random.pick(&NO_PRICES)).to_owned(),
             2 => text(price * self.random.between(7, 50) as i64),
-            _ => text((price / self.random.between(7, 50) as i64).max(1)),
+            // This must also be far below the spot price.
+            _ => text((price / 2 / self.random.between(7, 50) as i64).max(1)),
         };
         match self.random.chance(700) {
             true => Row { on_demand: wild, is_sound: false, ..sound },
