@@ -17,6 +17,8 @@ pub struct FenceBeforeGrant {
     over: BTreeMap<Epoch, Key>,
     /// Fenced, as a member's journal has it.
     fenced: BTreeSet<Epoch>,
+    /// The attempts that a member has written to its journal.
+    journaled: BTreeSet<Epoch>,
 }
 
 impl FenceBeforeGrant {
@@ -47,8 +49,11 @@ impl FenceBeforeGrant {
         }
     }
 
-    /// Notes the fenced epoch of a member's journal record, if it has one.
+    /// Notes the new or fenced epoch of a member's journal record, if it has one.
     pub fn recorded(&mut self, record: &Record) {
+        if let Record::Attempt(attempt) = record {
+            self.journaled.insert(attempt.desired.epoch);
+        }
         if let Record::Ending { epoch, ending } = record
             && ending.outcome == AttemptOutcome::Fenced
         {
@@ -74,8 +79,8 @@ impl FenceBeforeGrant {
         }
     }
 
-    /// Whether the attempt is over, which makes its orders stale.
-    pub fn is_over(&self, epoch: Epoch) -> bool {
-        self.over.contains_key(&epoch)
+    /// Whether a member can tell that an order is stale. An agent that died before it wrote the order down cannot.
+    pub fn must_be_refused(&self, epoch: Epoch) -> bool {
+        self.over.contains_key(&epoch) && self.journaled.contains(&epoch)
     }
 }

@@ -252,7 +252,8 @@ impl World {
     pub(crate) fn repeat_old_order(&mut self, member: usize, pick: u64) -> bool {
         let Some(session) = self.members[member].stream else { return false };
         let is_old = |order: &&Arc<DesiredAttempt>| {
-            self.checks.fences.is_over(order.epoch) && order.policy.partition != PartitionPolicy::DuplicateOk
+            self.checks.fences.must_be_refused(order.epoch)
+                && order.policy.partition != PartitionPolicy::DuplicateOk
         };
         let old: Vec<_> = self.members[member].orders.iter().filter(is_old).cloned().collect();
         if old.is_empty() {
