@@ -61,10 +61,13 @@ impl World {
 
     /// Handles the result of a join: accepted, permanently refused, or unknown.
     pub(super) fn machine_hears(&mut self, tag: IntentId, answer: Option<Answer>) {
-        let Some(machine) = self.pools.as_ref().and_then(|pools| pools.machines.get(&tag)) else { return };
+        let Some(machine) = self.pools.as_mut().and_then(|pools| pools.machines.get_mut(&tag)) else {
+            return;
+        };
         let slot = machine.slot;
         match answer {
             Some(Answer::Rejected(rejection)) => {
+                machine.is_refused = true;
                 self.trace.line(self.now, MEMBER_NAMES[slot], "is refused", format_args!("{rejection}"));
             }
             Some(_) => self.start_agent(slot),
@@ -89,8 +92,9 @@ impl World {
         let member = intent.member.clone();
         let cluster = state.get(&Key::cluster(member.as_str())).and_then(|object| object.cluster());
         let is_silent = cluster.is_some_and(|c| !matches!(c.status.ready, Readiness::Ready { .. }));
-        let is_there = self.pools.as_ref().is_some_and(|pools| pools.has_machine(tag));
-        let may_declare = if is_there { !is_silent && !self.clients_work } else { is_silent };
+        let machine = self.pools.as_ref().and_then(|pools| pools.machines.get(&tag));
+        let may_run_jobs = machine.is_some_and(|machine| !machine.is_refused);
+        let may_declare = if may_run_jobs { !is_silent && !self.clients_work } else { is_silent };
         if may_declare && state.jobs_on(&member).next().is_some() {
             let principal = muster_model::Principal::new("petra");
             self.found(vec![Command::DeclareLost { member, principal }]);

@@ -26,6 +26,8 @@ pub(super) struct Machine {
     pub(super) slot: usize,
     /// The join token of the machine's agent.
     pub(super) token: DocumentHash,
+    /// The hub has refused that token, so the machine never runs a job.
+    pub(super) is_refused: bool,
 }
 
 impl Pools {
@@ -132,7 +134,7 @@ impl World {
         let slot = slot.ok_or("the cloud has no capacity left")?;
         let (member, token) = (intent.member.clone(), found.token);
         let (pool, spec) = (order.key.clone(), Arc::clone(&order.pool.spec));
-        let machine = Machine { pool, member: member.clone(), spec, slot, token };
+        let machine = Machine { pool, member: member.clone(), spec, slot, token, is_refused: false };
         pools.machines.insert(tag, machine);
         pools.made += 1;
         let number = u128::from(pools.number());
