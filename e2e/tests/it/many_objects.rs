@@ -86,17 +86,3 @@ async fn a_file_keeps_its_order_when_the_leader_changes() {
         assert!(keeps_order_in_a_handover(&federation, round).await, "round {round}");
     }
 }
-
-#[cfg(debug_assertions)]
-#[tokio::test(flavor = "multi_thread")]
-async fn the_mutant_whose_retries_overtake_each_other_is_caught() {
-    let bug = "retries_overtake";
-    let federation = Federation::start(&Options::steady().with_bug(bug));
-    // A handover can fall between two batches.
-    for round in 0..30 {
-        if !keeps_order_in_a_handover(&federation, round).await {
-            return println!("\n{bug}: caught by a test");
-        }
-    }
-    panic!("{bug} is not caught");
-}

@@ -10,7 +10,7 @@ use muster_consensus::{Handle, Outcome, ReadOutcome, ReplicaId, Role, RuntimeSta
 use muster_core::State;
 use muster_leader::Drift;
 use muster_model::{
-    Answer, Command, Entry, Kind, MemberName, Object, Precondition, Put, PutMode, Revision, TimeMs, mutant,
+    Answer, Command, Entry, Kind, MemberName, Object, Precondition, Put, PutMode, Revision, TimeMs,
 };
 use muster_proto::log;
 use tokio::sync::watch;
@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 use super::machine::{RecentAnswers, View};
 use super::meters::Meters;
 use super::peers::{Forwarded, Peers};
+use super::tries::Tries;
 use super::use_table::UseTable;
 use super::watch_cache::{Change, Gone, WatchCache, Watcher};
 use crate::clock::now;
@@ -146,7 +147,7 @@ impl Hub {
         earlier: Option<&CancellationToken>,
         command: Command,
     ) -> Result<Answer, HubError> {
-        let mut tries = Tries { deadline: Instant::now() + PATIENCE, earlier, has_begun: false };
+        let mut tries = Tries::new(Instant::now() + PATIENCE, earlier);
         let since = self.inner.view.borrow().state.revision();
         let mut entry = Entry { time: TimeMs(0), command };
         loop {
@@ -202,11 +203,9 @@ impl Hub {
         }
     }
 
-    /// Waits for the earlier proposals if the next try could overtake them. Only first tries at the leader cannot.
+    /// Waits for the earlier proposals if the next try could overtake them.
     async fn keep_order(&self, tries: &mut Tries<'_>) {
-        let is_repeated = std::mem::replace(&mut tries.has_begun, true);
-        let could_overtake = || (is_repeated || self.leads().is_none()) && !mutant!(retries_overtake);
-        let Some(earlier) = tries.earlier.take_if(|_| could_overtake()) else { return };
+        let Some(earlier) = tries.begin(|| self.leads().is_some()) else { return };
         earlier.cancelled().await;
         // Without a leader, all waiting proposals give up together.
         if self.leader().is_some() {
@@ -409,13 +408,6 @@ impl Hub {
         let status = found.map_err(|_| HubError::NoLeader)?.map_err(|_| HubError::NoLeader)?;
         status.replica.leader.ok_or(HubError::NoLeader)
     }
-}
-
-/// The state that all tries of one proposal share.
-struct Tries<'a> {
-    deadline: Instant,
-    earlier: Option<&'a CancellationToken>,
-    has_begun: bool,
 }
 
 /// How one try ended.

@@ -12,6 +12,7 @@ mod meters;
 mod own_writes;
 mod peers;
 mod rights;
+mod tries;
 mod use_table;
 pub mod watch_cache;
 
