@@ -92,7 +92,7 @@ pub const PROMISES: &[Promise] = &[
             State,
             Test("federation/files/src/checkpoint/tests.rs", "no_commit_slips_past_a_takeover"),
         ],
-        missing: None,
+        missing: Some("an agent refuses an old start only if it has recorded that attempt or a later one"),
     },
     Promise {
         number: "S7",
