@@ -277,9 +277,16 @@ fn stale(world: &mut World, name: &str, epoch: u64) {
         closed: Vec::new(),
         gpu_use: None,
     };
-    let member = MemberName::new("a");
-    world.ok(Command::ReportAttempts { member, incarnation: incarnation(1), reports: vec![report] });
-    assert_eq!(world.state.get(&key), Some(&object), "S6: a stale epoch changes nothing");
+    let command = |reports| Command::ReportAttempts {
+        member: MemberName::new("a"),
+        incarnation: incarnation(1),
+        reports,
+    };
+    // Any entry ends the faults that are due, which can change the job too.
+    let mut control = World { state: world.state.clone(), log: Vec::new(), ..*world };
+    control.ok(command(Vec::new()));
+    world.ok(command(vec![report]));
+    assert_eq!(world.state.get(&key), control.state.get(&key), "S6: a stale epoch changes nothing");
 }
 
 fn fence(world: &mut World, name: &str) {
