@@ -210,6 +210,13 @@ impl Resource {
         qualify(self.plural, self.group)
     }
 
+    /// Whether objects of this kind are jobs to the hub.
+    pub fn is_work(&self) -> bool {
+        let mut suffixes =
+            muster_model::kinds::WORK.iter().filter_map(|(name, ..)| name.strip_prefix(self.plural));
+        suffixes.any(|suffix| suffix.trim_start_matches('.') == self.group)
+    }
+
     /// The name of the kind under which the objects are stored.
     pub fn stored_as(&self) -> String {
         self.quirks.alias.map_or_else(|| self.qualified(), |alias| alias.of.to_owned())
@@ -232,7 +239,7 @@ impl Resource {
 }
 
 fn qualify(word: &str, group: &str) -> String {
-    if group.is_empty() { word.to_owned() } else { format!("{word}.{group}") }
+    if group.is_empty() { word.to_owned() } else { [word, ".", group].concat() }
 }
 
 /// Every served kind. Small and built once; lookups walk it.

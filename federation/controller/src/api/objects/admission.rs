@@ -6,7 +6,7 @@ use muster_kubeapi::kinds::{self, Admitted, StoredKind};
 use muster_kubeapi::status::Status;
 use muster_kubeapi::validate::repeated;
 use muster_model::{DocumentHash, Principal, Uid};
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
 use crate::random::random_uid;
 
@@ -44,10 +44,7 @@ pub fn take_system_fields(object: &mut Value) -> Given {
     let text =
         |meta: &Map<String, Value>, key| meta.get(key).and_then(Value::as_str).unwrap_or_default().to_owned();
     let given = Given { uid: text(meta, "uid"), resource_version: text(meta, "resourceVersion") };
-    meta.remove("uid");
-    for field in SYSTEM_FIELDS {
-        meta.remove(field);
-    }
+    meta.retain(|field, _| field != "uid" && !SYSTEM_FIELDS.contains(&field.as_str()));
     given
 }
 
@@ -62,7 +59,7 @@ pub fn admit_new(
 ) -> Result<(Uid, Admitted), Status> {
     let uid = random_uid();
     if let Some(meta) = meta_of(&mut object) {
-        meta.insert("uid".to_owned(), json!(uid.to_string()));
+        meta.insert("uid".to_owned(), Value::String(uid.to_string()));
     }
     canonicalize(&kind.resource, &mut object);
     refuse_shared_claims(kind, &object)?;
@@ -74,8 +71,7 @@ pub fn admit_new(
 
 /// This is no rule of the kinds, so that stored CronJobs with such claims still create their Jobs.
 fn refuse_shared_claims(kind: &StoredKind, object: &Value) -> Result<(), Status> {
-    let has_pods = muster_model::kinds::WORK.iter().any(|(.., name)| *name == kind.resource.kind);
-    if !has_pods && !kind.resource.quirks.has_pod_templates {
+    if !kind.resource.is_work() && !kind.resource.quirks.has_pod_templates {
         return Ok(());
     }
     let errors = kinds::shared_claims(object);
@@ -158,6 +154,8 @@ pub fn name_of(object: &Value) -> &str {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]

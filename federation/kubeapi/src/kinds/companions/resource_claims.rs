@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::clusters_only::for_clusters;
 use crate::field::FieldError;
-use crate::kinds::fields::at::{At, objects_in, set_default};
+use crate::kinds::fields::at::{At, has_children, objects_in, set_default};
 use crate::kinds::stored::kind::StoredKind;
 use crate::kinds::stored::opaque::{NAMESPACED, opaque};
 use crate::kinds::work::job::word;
@@ -78,7 +78,7 @@ fn find_shared_claims(at: &At<'_>, errors: &mut Vec<FieldError>) {
     at.items().for_each(|item| find_shared_claims(&item, errors));
     for (name, value) in at.map().into_iter().flatten() {
         // Containers are most of a job, and hold no pod spec.
-        if (value.is_object() || value.is_array()) && name != "containers" {
+        if has_children(value) && name != "containers" {
             find_shared_claims(&at.field(name), errors);
         }
     }

@@ -14,14 +14,20 @@ const SCANNED_FIELDS_MAX: usize = 16;
 /// A user-facing path such as `spec.template.spec.containers[0].name`. It is only formatted when an error needs it.
 #[derive(Clone, Debug)]
 pub(crate) struct Path<'a> {
-    start: Option<Rc<Path<'a>>>,
+    start: Option<Rc<Start<'a>>>,
     last: Option<Step<'a>>,
 }
 
-#[derive(Clone, Debug)]
-enum Step<'a> {
+/// The part of a path that the fields of one value share.
+#[derive(Debug)]
+enum Start<'a> {
     /// Path prefix of a document that is embedded in a field of another.
-    Root(Rc<str>),
+    Root(String),
+    Parent(Path<'a>),
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Step<'a> {
     Field(&'a str),
     Item(usize),
     Entry(&'a str),
@@ -29,38 +35,34 @@ enum Step<'a> {
 
 impl<'a> Path<'a> {
     /// Creates a root path; empty for a top-level document.
-    pub(crate) fn root(path: impl Into<String>) -> Path<'a> {
+    fn root(path: impl Into<String>) -> Path<'a> {
         let path = path.into();
-        Path { start: None, last: (!path.is_empty()).then(|| Step::Root(path.into())) }
+        Path { start: (!path.is_empty()).then(|| Rc::new(Start::Root(path))), last: None }
     }
 
     fn is_empty(&self) -> bool {
         self.start.is_none() && self.last.is_none()
     }
 
-    /// Returns the same path in the form that can be extended without an allocation.
-    fn shared(self) -> Path<'a> {
-        if self.last.is_none() { self } else { Path { start: Some(Rc::new(self)), last: None } }
-    }
-
     /// Takes a step to `value`. Most steps end at a scalar or a missing field, and so allocate nothing.
-    #[inline]
+    #[inline(always)]
     fn to(&self, step: Step<'a>, value: &'a Value) -> At<'a> {
-        let start = if self.last.is_none() { self.start.clone() } else { Some(Rc::new(self.clone())) };
+        let shared = |path| Some(Rc::new(Start::Parent(path)));
+        let start = if self.last.is_none() { self.start.clone() } else { shared(self.clone()) };
         let path = Path { start, last: Some(step) };
-        let has_children = value.is_object() || value.is_array();
-        At { value, path: if has_children { path.shared() } else { path } }
+        At { value, path: if has_children(value) { Path { start: shared(path), last: None } } else { path } }
     }
 }
 
 impl fmt::Display for Path<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(start) = &self.start {
-            start.fmt(f)?;
+        match self.start.as_deref() {
+            None => {}
+            Some(Start::Root(path)) => f.write_str(path)?,
+            Some(Start::Parent(path)) => path.fmt(f)?,
         }
         match &self.last {
             None => Ok(()),
-            Some(Step::Root(path)) => f.write_str(path),
             Some(Step::Field(name)) if self.start.is_none() => f.write_str(name),
             Some(Step::Field(name)) => write!(f, ".{name}"),
             Some(Step::Item(index)) => write!(f, "[{index}]"),
@@ -101,7 +103,7 @@ impl<'a> At<'a> {
 
     /// Descends from the root to one of the `labels` or `annotations`.
     pub(crate) fn metadata(&self, map: &'a str, key: &'a str) -> At<'a> {
-        let map = self.down(&["metadata", map]);
+        let map = self.field("metadata").field(map);
         map.path.to(Step::Entry(key), &map.value[key])
     }
 
@@ -172,6 +174,11 @@ impl<'a> At<'a> {
     pub(crate) fn required(&self, detail: impl Into<String>) -> FieldError {
         FieldError::required(self.path.clone(), detail)
     }
+}
+
+/// Whether a value is an object or a list.
+pub(crate) fn has_children(value: &Value) -> bool {
+    value.is_object() || value.is_array()
 }
 
 /// Removes a field from `holder`, if that is an object.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use muster_model::{DurationMs, Object, OtherRequest, QueueRequest, kinds};
+use muster_model::{DurationMs, Object, OtherRequest, QueueRequest};
 use serde_json::{Value, json};
 
 use crate::field::FieldError;
@@ -28,7 +28,7 @@ pub fn queue_name(job: &Value) -> Option<&str> {
 /// Labels a job that names no queue with the one that takes it, so that selectors and cost reports find it there.
 /// `metadata.name` and `metadata.uid` must be set.
 pub fn label_with_queue(resource: &Resource, job: &mut Value, queue: &str) {
-    if !kinds::is_work(&resource.qualified()) {
+    if !resource.is_work() {
         return;
     }
     // Defaults come first, because only a Job without labels takes those of its template, which may name a queue.
@@ -51,7 +51,7 @@ pub fn resume_for_queue(resource: &Resource, job: &mut Value, old: Option<&Value
     let was_suspended =
         old.and_then(|old| old.pointer(resource.quirks.suspend_pointer)) == Some(&json!(true));
     let suspend = job.pointer_mut(resource.quirks.suspend_pointer)?;
-    if *suspend != true || !is_ours || was_suspended || !kinds::is_work(&resource.qualified()) {
+    if *suspend != true || !is_ours || was_suspended || !resource.is_work() {
         return None;
     }
     *suspend = json!(false);

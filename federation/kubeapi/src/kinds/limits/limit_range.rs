@@ -48,7 +48,7 @@ pub(super) fn container_defaults(ranges: &[Value]) -> Option<Value> {
 }
 
 /// Returns the bounds that a pod breaks, in the words of Kubernetes.
-pub(super) fn check_pod(ranges: &[Value], pod: &PodResources) -> Vec<String> {
+pub(super) fn check_pod(ranges: &[Value], pod: &PodResources<'_>) -> Vec<String> {
     let mut faults = Vec::new();
     for item in items(ranges, CONTAINER) {
         faults.extend(pod.containers.iter().flat_map(|(_, asked)| check(&item, asked)));
@@ -58,7 +58,7 @@ pub(super) fn check_pod(ranges: &[Value], pod: &PodResources) -> Vec<String> {
 }
 
 /// Returns the bounds that a claim's requests break.
-pub(super) fn check_claim(ranges: &[Value], requests: &Amounts) -> Vec<String> {
+pub(super) fn check_claim(ranges: &[Value], requests: &Amounts<'_>) -> Vec<String> {
     let asked = Asked { requests: requests.clone(), limits: Amounts::new() };
     items(ranges, CLAIM).flat_map(|item| check(&item, &asked)).collect()
 }
@@ -70,18 +70,18 @@ fn items<'a>(ranges: &'a [Value], kind: &'a str) -> impl Iterator<Item = At<'a>>
         .filter(move |item| item.field("type").text() == kind)
 }
 
-fn check(item: &At<'_>, asked: &Asked) -> Vec<String> {
+fn check(item: &At<'_>, asked: &Asked<'_>) -> Vec<String> {
     let kind = item.field("type").text();
     let both = |name: &str| {
         [("request", asked.requests.get(name).copied()), ("limit", asked.limits.get(name).copied())]
     };
     let mut faults = Vec::new();
     for (name, min) in amounts(&item.field("min")) {
-        let fault = check_bound(both(&name), |amount| amount < min);
+        let fault = check_bound(both(name), |amount| amount < min);
         faults.extend(fault.map(|fault| format!("minimum {name} usage per {kind} is {}{fault}", text(min))));
     }
     for (name, max) in amounts(&item.field("max")) {
-        let [request, limit] = both(&name);
+        let [request, limit] = both(name);
         let fault =
             check_bound(if kind == CLAIM { [request, limit] } else { [limit, request] }, |it| it > max);
         faults.extend(fault.map(|fault| format!("maximum {name} usage per {kind} is {}{fault}", text(max))));
@@ -90,7 +90,7 @@ fn check(item: &At<'_>, asked: &Asked) -> Vec<String> {
         return faults;
     }
     for (name, ratio) in amounts(&item.field(RATIO)) {
-        let [request, limit] = both(&name).map(|(_, amount)| amount.unwrap_or(0));
+        let [request, limit] = both(name).map(|(_, amount)| amount.unwrap_or(0));
         faults.extend(check_ratio(request, limit, ratio).map(|fault| {
             format!("{name} max limit to request ratio per {kind} is {}, but {fault}", text(ratio))
         }));

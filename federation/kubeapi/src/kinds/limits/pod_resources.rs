@@ -9,62 +9,65 @@ use crate::kinds::fields::at::At;
 use crate::quantity;
 
 /// Thousandths, by resource.
-pub(super) type Amounts = BTreeMap<String, u64>;
+pub(super) type Amounts<'a> = BTreeMap<&'a str, u64>;
 
 /// The `resources` of a container, a pod or a claim.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Asked {
-    pub(super) requests: Amounts,
-    pub(super) limits: Amounts,
+pub(super) struct Asked<'a> {
+    pub(super) requests: Amounts<'a>,
+    pub(super) limits: Amounts<'a>,
 }
 
 /// One pod template.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct PodResources {
+pub(super) struct PodResources<'a> {
     /// All containers with their names, including init containers.
-    pub(super) containers: Vec<(String, Asked)>,
-    pub(super) whole: Asked,
+    pub(super) containers: Vec<(&'a str, Asked<'a>)>,
+    pub(super) whole: Asked<'a>,
     /// Whether the pod has `resources` of its own, so that its containers need none.
     pub(super) has_own: bool,
     pub(super) traits: PodTraits,
 }
 
-impl Asked {
+impl<'a> Asked<'a> {
     /// Reads a field `resources`. A limit without a request is the request too.
-    fn of(resources: &At<'_>) -> Asked {
+    fn of(resources: &At<'a>) -> Asked<'a> {
+        if !resources.is_set() {
+            return Asked::default();
+        }
         let limits = amounts(&resources.field("limits"));
         let mut requests = limits.clone();
         requests.extend(amounts(&resources.field("requests")));
         Asked { requests, limits }
     }
 
-    fn merge(&mut self, other: &Asked, combine: fn(u64, u64) -> u64) {
+    fn merge(&mut self, other: &Asked<'a>, combine: fn(u64, u64) -> u64) {
         for (own, other) in [(&mut self.requests, &other.requests), (&mut self.limits, &other.limits)] {
             for (name, amount) in other {
-                let known = own.entry(name.clone()).or_default();
+                let known = own.entry(name).or_default();
                 *known = combine(*known, *amount);
             }
         }
     }
 }
 
-impl PodResources {
+impl<'a> PodResources<'a> {
     /// Reads the template of each pod set. A Pod is its own template.
-    pub(super) fn of_job(job: &JobSpec, body: &Value, is_pod: bool) -> Vec<PodResources> {
+    pub(super) fn of_job(job: &JobSpec, body: &'a Value, is_pod: bool) -> Vec<PodResources<'a>> {
         let pointers = if is_pod { vec![""] } else { job.templates() };
         let templates = pointers.into_iter().map(|pointer| body.pointer(pointer).unwrap_or(&Value::Null));
         templates.map(|template| PodResources::of(&At::root(template, "").field("spec"))).collect()
     }
 
-    fn of(spec: &At<'_>) -> PodResources {
+    fn of(spec: &At<'a>) -> PodResources<'a> {
         let lists = [spec.field("containers"), spec.field("initContainers")];
         let all = lists.iter().flat_map(At::items);
-        let containers: Vec<(String, Asked)> =
-            all.map(|it| (it.field("name").text().to_owned(), Asked::of(&it.field("resources")))).collect();
+        let containers: Vec<(&'a str, Asked<'a>)> =
+            all.map(|it| (it.field("name").text(), Asked::of(&it.field("resources")))).collect();
         let whole = whole_pod(spec, &containers);
         let limits = ["cpu", "memory", "ephemeral-storage"].into_iter().filter_map(|name| {
             let milli = whole.limits.get(name).filter(|milli| **milli > 0)?;
-            Some(QuotaAmount::from_milli(&format!("limits.{name}"), *milli))
+            Some(QuotaAmount::from_milli(&["limits.", name].concat(), *milli))
         });
         let traits = PodTraits {
             limits: limits.collect(),
@@ -78,9 +81,9 @@ impl PodResources {
 }
 
 /// Reads a map of quantities. Validation has refused malformed ones, so an unreadable one is too large.
-pub(super) fn amounts(list: &At<'_>) -> Amounts {
+pub(super) fn amounts<'a>(list: &At<'a>) -> Amounts<'a> {
     let read = |at: &At<'_>| Some(quantity::milli(&quantity::text_of(at.value)?).unwrap_or(u64::MAX));
-    list.entries().filter_map(|(name, at)| Some((name.to_owned(), read(&at)?))).collect()
+    list.entries().filter_map(|(name, at)| Some((name, read(&at)?))).collect()
 }
 
 /// Formats thousandths as a quantity.
@@ -93,7 +96,7 @@ pub(super) fn text(milli: u64) -> String {
 }
 
 /// Returns the most that the pod needs at any time. Sidecars run beside all containers that start after them.
-fn whole_pod(spec: &At<'_>, containers: &[(String, Asked)]) -> Asked {
+fn whole_pod<'a>(spec: &At<'a>, containers: &[(&'a str, Asked<'a>)]) -> Asked<'a> {
     let (main, init) = containers.split_at(spec.field("containers").items().count());
     let mut running = Asked::default();
     let mut init_peak = Asked::default();
@@ -112,7 +115,7 @@ fn whole_pod(spec: &At<'_>, containers: &[(String, Asked)]) -> Asked {
     peak.merge(&init_peak, u64::max);
     // The pod's own `resources` replace the sums. Its limit is its request only if no container has one.
     for (name, limit) in amounts(&spec.down(&["resources", "limits"])) {
-        peak.requests.entry(name.clone()).or_insert(limit);
+        peak.requests.entry(name).or_insert(limit);
         peak.limits.insert(name, limit);
     }
     peak.requests.extend(amounts(&spec.down(&["resources", "requests"])));
@@ -120,6 +123,9 @@ fn whole_pod(spec: &At<'_>, containers: &[(String, Asked)]) -> Asked {
 }
 
 fn crosses_namespaces(affinity: &At<'_>) -> bool {
+    if !affinity.is_set() {
+        return false;
+    }
     ["podAffinity", "podAntiAffinity"].into_iter().any(|kind| {
         let required = affinity.down(&[kind, "requiredDuringSchedulingIgnoredDuringExecution"]);
         let preferred = affinity.down(&[kind, "preferredDuringSchedulingIgnoredDuringExecution"]);

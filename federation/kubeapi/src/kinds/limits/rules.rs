@@ -16,7 +16,7 @@ use muster_model::{
 use serde_json::Value;
 
 use super::limit_range;
-use super::pod_resources::{Amounts, Asked, PodResources, amounts};
+use super::pod_resources::{Asked, PodResources, amounts};
 use crate::kinds::Admitted;
 use crate::kinds::fields::at::At;
 use crate::kinds::stored::select::annotation;
@@ -41,7 +41,7 @@ pub struct NamespaceRules<L> {
 impl<L: Fn(&str, &str) -> Vec<Arc<Object>>> NamespaceRules<L> {
     /// Gives the containers of a new job their default requests and limits.
     pub fn set_defaults(&self, resource: &Resource, namespace: &str, object: &mut Value) {
-        if kinds::is_work(&resource.qualified()) {
+        if resource.is_work() {
             let defaults = limit_range::container_defaults(&self.ranges(namespace)).map(|it| it.to_string());
             container_defaults::set(resource, object, defaults.as_deref());
         }
@@ -82,7 +82,7 @@ impl<L: Fn(&str, &str) -> Vec<Arc<Object>>> NamespaceRules<L> {
         self.check_pods(namespace, job, &pods)
     }
 
-    fn check_pods(&self, namespace: &str, job: &JobSpec, pods: &[PodResources]) -> Result<(), String> {
+    fn check_pods(&self, namespace: &str, job: &JobSpec, pods: &[PodResources<'_>]) -> Result<(), String> {
         let ranges = self.ranges(namespace);
         refuse(pods.iter().flat_map(|pod| limit_range::check_pod(&ranges, pod)).collect())?;
         let quotas = (self.list)(kinds::RESOURCE_QUOTA, namespace);
@@ -135,7 +135,7 @@ impl<L: Fn(&str, &str) -> Vec<Arc<Object>>> NamespaceRules<L> {
             let requests = amounts(&At::root(body, "").down(&["spec", "resources", "requests"]));
             refuse(limit_range::check_claim(&self.ranges(namespace), &requests))?;
         }
-        let units = |all: &Amounts, name: &str| {
+        let units = |all: &BTreeMap<String, u64>, name: &str| {
             QuotaAmount::from_milli(name, all.get(name).copied().unwrap_or(0)).units
         };
         for object in (self.list)(kinds::RESOURCE_QUOTA, namespace) {
@@ -190,13 +190,13 @@ fn refuse(mut faults: Vec<String>) -> Result<(), String> {
 }
 
 /// Names the containers that a quota on CPU or memory cannot count.
-fn unspecified(quota: &ResourceQuotaSpec, pod: &PodResources) -> Option<String> {
+fn unspecified(quota: &ResourceQuotaSpec, pod: &PodResources<'_>) -> Option<String> {
     if pod.has_own {
         return None;
     }
     let mut missing = BTreeMap::<&str, BTreeSet<&str>>::new();
     for hard in &quota.hard {
-        let lacks = |asked: &Asked| match Measure::of(&hard.name) {
+        let lacks = |asked: &Asked<'_>| match Measure::of(&hard.name) {
             Some(Measure::Requests(name @ ("cpu" | "memory"))) => !asked.requests.contains_key(name),
             Some(Measure::Limits(name @ ("cpu" | "memory"))) => !asked.limits.contains_key(name),
             Some(_) | None => false,
@@ -213,9 +213,9 @@ fn unspecified(quota: &ResourceQuotaSpec, pod: &PodResources) -> Option<String> 
 }
 
 /// Returns the use of a claim or a Service, by the names in `spec.hard`.
-fn contents(kind: &str, body: &Value) -> Amounts {
+fn contents(kind: &str, body: &Value) -> BTreeMap<String, u64> {
     let spec = At::root(body, "").field("spec");
-    let mut all = Amounts::new();
+    let mut all = BTreeMap::new();
     if kind == SERVICE {
         let service_type = spec.field("type").text();
         if service_type == "LoadBalancer" {

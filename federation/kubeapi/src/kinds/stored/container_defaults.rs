@@ -3,7 +3,7 @@
 //! They are kept in an annotation and applied at every write. Templates are immutable, so the job's original manifest could
 //! otherwise not be applied again, and generated templates would lose them.
 
-use muster_model::{Object, kinds};
+use muster_model::Object;
 use serde_json::{Map, Value, json};
 
 use super::select::annotation;
@@ -23,7 +23,8 @@ pub fn keep_container_defaults(resource: &Resource, job: &mut Value, old: &Objec
 /// Records and applies a job's defaults, in place of any that its writer sent.
 pub(crate) fn set(resource: &Resource, job: &mut Value, defaults: Option<&str>) {
     let Some(defaults) = defaults else {
-        remove_field(job.pointer_mut("/metadata/annotations"), ANNOTATION);
+        let annotations = job.get_mut("metadata").and_then(|metadata| metadata.get_mut("annotations"));
+        remove_field(annotations, ANNOTATION);
         return;
     };
     let annotations =
@@ -36,7 +37,7 @@ pub(crate) fn set(resource: &Resource, job: &mut Value, defaults: Option<&str>) 
 
 /// Applies the recorded defaults to all containers of a job.
 pub(super) fn apply(resource: &Resource, job: &mut Value) {
-    if kinds::is_work(&resource.qualified()) {
+    if resource.is_work() {
         apply_at(resource.quirks.templates_pointer, job);
     }
 }

@@ -1,11 +1,10 @@
 //! Finds the strict rules that a write breaks.
 
-use muster_model::kinds;
 use serde_json::Value;
 
 use super::pod;
 use crate::field::FieldError;
-use crate::kinds::fields::at::At;
+use crate::kinds::fields::at::{At, has_children};
 use crate::kinds::fields::rules::Rules;
 use crate::kinds::template;
 use crate::resource::Resource;
@@ -22,7 +21,7 @@ pub fn strict_errors(resource: &Resource, object: &Value, old: Option<&Value>) -
 fn all(resource: &Resource, object: &Value, old: Option<&Value>) -> Vec<FieldError> {
     let root = At::root(object, "");
     let mut errors = (resource.quirks.strict_rules)(object, old);
-    if resource.quirks.job_template.is_some() || kinds::is_work(&resource.qualified()) {
+    if resource.quirks.job_template.is_some() || resource.is_work() {
         let mut rules = Rules::default();
         templates(&root, &mut rules);
         errors.append(&mut rules.0);
@@ -37,7 +36,7 @@ fn templates(at: &At<'_>, rules: &mut Rules) {
         return pod::spec(&at.field("spec"), rules);
     }
     at.items().for_each(|item| templates(&item, rules));
-    for name in at.map().into_iter().flat_map(serde_json::Map::keys) {
+    for (name, _) in at.map().into_iter().flatten().filter(|(_, value)| has_children(value)) {
         // The hub writes these itself.
         if !["metadata", "status", "runtimePatches"].contains(&name.as_str()) {
             templates(&at.field(name), rules);

@@ -42,18 +42,31 @@ pub(super) fn check(container: &At<'_>, rules: &mut Rules) {
     environment(container, rules);
     mounts(container, rules);
     PROBES.into_iter().for_each(|name| probe(container, name, rules));
-    for hook in ["postStart", "preStop"].map(|name| container.down(&["lifecycle", name])) {
+    lifecycle(&container.field("lifecycle"), rules);
+    security(&container.field("securityContext"), rules);
+}
+
+fn lifecycle(hooks: &At<'_>, rules: &mut Rules) {
+    if !hooks.is_set() {
+        return;
+    }
+    for hook in ["postStart", "preStop"].map(|name| hooks.field(name)) {
         rules.one_of(&hook, &["exec", "httpGet", "tcpSocket", "sleep"]);
         rules.range(&hook.down(&["sleep", "seconds"]), 0..=INT32_MAX);
         handler(&hook, rules);
     }
-    let context = container.field("securityContext");
-    user_and_profiles(&context, rules);
+}
+
+fn security(context: &At<'_>, rules: &mut Rules) {
+    if !context.is_set() {
+        return;
+    }
+    user_and_profiles(context, rules);
     rules.word(&context.field("procMount"), &["Default", "Unmasked"]);
     let is_contradictory =
         context.field("privileged").is_true() && context.value["allowPrivilegeEscalation"] == false;
     let detail = "cannot set `allowPrivilegeEscalation` to false and `privileged` to true";
-    rules.refuse_if(is_contradictory, &context, detail);
+    rules.refuse_if(is_contradictory, context, detail);
 }
 
 /// Checks what applies only to init containers.

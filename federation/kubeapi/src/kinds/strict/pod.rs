@@ -102,6 +102,9 @@ fn names_exist(spec: &At<'_>, uses: &[&'static str], declared: &'static str, rul
 }
 
 fn security(context: &At<'_>, rules: &mut Rules) {
+    if !context.is_set() {
+        return;
+    }
     container::user_and_profiles(context, rules);
     rules.range(&context.field("fsGroup"), 0..=INT32_MAX);
     context.field("supplementalGroups").items().for_each(|group| rules.range(&group, 0..=INT32_MAX));
@@ -122,6 +125,9 @@ fn spread(constraint: &At<'_>, rules: &mut Rules) {
 }
 
 fn affinity(affinity: &At<'_>, rules: &mut Rules) {
+    if !affinity.is_set() {
+        return;
+    }
     let required = affinity.down(&["nodeAffinity", REQUIRED]);
     let terms = required.field("nodeSelectorTerms");
     if required.is_set() {

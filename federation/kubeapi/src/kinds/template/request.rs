@@ -81,7 +81,8 @@ fn of(item: &At<'_>, devices: &[&str]) -> Resources {
     let resources = item.field("resources");
     let (requests, limits) = (resources.field("requests"), resources.field("limits"));
     let asked = |name: &str, parse: fn(&str) -> Result<u64, QuantityError>| {
-        let either = if requests.field(name).is_set() { requests.field(name) } else { limits.field(name) };
+        let request = requests.field(name);
+        let either = if request.is_set() { request } else { limits.field(name) };
         quantity::text_of(either.value).and_then(|text| parse(&text).ok()).unwrap_or_default()
     };
     Resources {

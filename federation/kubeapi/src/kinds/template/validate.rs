@@ -165,8 +165,8 @@ fn resources(resources: &At<'_>, errors: &mut Vec<FieldError>) {
             errors.push(invalid("less than or equal to"));
         }
     }
-    let kinds: BTreeSet<&str> = limits.entries().chain(requests.entries()).map(|(name, _)| name).collect();
-    let gpus: Vec<&str> = GPUS.into_iter().filter(|gpu| kinds.contains(gpu)).collect();
+    let is_named = |gpu: &&str| limits.value.get(gpu).or(requests.value.get(gpu)).is_some();
+    let gpus: Vec<&str> = GPUS.into_iter().filter(is_named).collect();
     if gpus.len() > 1 {
         let detail = format!("a container asks for GPUs of one vendor, found {}", gpus.join(" and "));
         errors.push(FieldError::invalid_text(limits.path, &gpus.join(","), detail));

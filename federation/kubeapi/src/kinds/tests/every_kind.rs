@@ -73,6 +73,14 @@ fn the_registry_and_the_model_name_the_same_kinds() {
 }
 
 #[test]
+fn the_registry_and_the_model_agree_on_the_kinds_of_jobs() {
+    for resource in ALL.iter() {
+        let name = resource.qualified();
+        assert_eq!(resource.is_work(), muster_model::kinds::is_work(&name), "{name}");
+    }
+}
+
+#[test]
 fn metadata_is_shown_whole() {
     let kind = &config_map::KIND;
     let owner = UID.to_string();

@@ -8,7 +8,7 @@ use muster_model::{
 };
 
 use crate::field::FieldError;
-use crate::kinds::fields::at::{At, Path};
+use crate::kinds::fields::at::At;
 use crate::kinds::kueue::labels::MIN_PARALLELISM;
 use crate::kinds::work::manager;
 
@@ -84,7 +84,7 @@ fn containers(spec: &At<'_>) -> Vec<Arc<str>> {
 }
 
 fn gang_restart(root: &At<'_>, completion: &Completion, errors: &mut Vec<FieldError>) -> bool {
-    let at = annotation(root, GANG_RESTART);
+    let at = root.metadata("annotations", GANG_RESTART);
     match at.text() {
         "true" if completion.gang().is_some() => return true,
         "true" => errors.push(at.invalid(
@@ -103,15 +103,18 @@ pub(super) fn is_independent(
     nodes: &Selector,
     errors: &mut Vec<FieldError>,
 ) -> bool {
-    let at = annotation(root, GANG);
+    let at = root.metadata("annotations", GANG);
     let has_topology =
         nodes.0.iter().any(|one| matches!(one, Requirement::Same(_) | Requirement::SameIfPossible(_)));
     let has_names = root.down(&["spec", "template", "spec", "subdomain"]).some_text().is_some();
     let is_gang = match at.text() {
-        "" => completion.gang().is_some() && !annotation(root, MIN_PARALLELISM).is_set() || has_names,
+        "" => {
+            completion.gang().is_some() && !root.metadata("annotations", MIN_PARALLELISM).is_set()
+                || has_names
+        }
         "true" => true,
         "false" => {
-            if annotation(root, GANG_RESTART).text() == "true" {
+            if root.metadata("annotations", GANG_RESTART).text() == "true" {
                 errors.push(at.invalid(format!("contradicts {GANG_RESTART}: remove one of the two")));
             }
             false
@@ -122,9 +125,4 @@ pub(super) fn is_independent(
         }
     };
     !is_gang && !has_topology && completion.completions > Some(1)
-}
-
-fn annotation<'a>(root: &At<'a>, key: &'static str) -> At<'a> {
-    let annotations = root.down(&["metadata", "annotations"]);
-    At { path: Path::root(format!("metadata.annotations[{key}]")), ..annotations.field(key) }
 }

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::fields::is_indexed;
 use super::policies;
 use crate::field::FieldError;
-use crate::kinds::fields::at::{At, Path};
+use crate::kinds::fields::at::At;
 use crate::kinds::kueue::labels;
 use crate::kinds::scheduling::placement_spec;
 use crate::kinds::stored::kind::Reading;
@@ -76,12 +76,8 @@ fn completion(spec: &At<'_>) -> Completion {
 
 /// Reads the job's placement options from its annotations.
 pub(crate) fn placement(root: &At<'_>, grace: DurationMs, errors: &mut Vec<FieldError>) -> PlacementChoice {
-    let annotations = root.down(&["metadata", "annotations"]);
-    let at = |key: &'static str| At {
-        path: Path::root(format!("metadata.annotations[{key}]")),
-        ..annotations.field(key)
-    };
-    let (named, inline) = (at(PLACEMENT), at(PLACEMENT_SPEC));
+    let named = root.metadata("annotations", PLACEMENT);
+    let inline = root.metadata("annotations", PLACEMENT_SPEC);
     match (named.some_text(), inline.some_text()) {
         (None, None) => PlacementChoice::Default,
         (Some(_), Some(_)) => {
