@@ -190,7 +190,7 @@ impl<S: SnapshotStore> Read for SnapshotReader<'_, S> {
 
 impl<W: SnapshotWriter> ChunkedWrite<W> {
     pub(crate) fn new(writer: W) -> Self {
-        Self { writer, buffer: Vec::new(), failure: None }
+        Self { writer, buffer: Vec::with_capacity(CHUNK_BYTES), failure: None }
     }
 
     /// The store's own error, if `write` failed because of it.

@@ -122,7 +122,7 @@ pub use data::{
 pub use decision::Decision;
 pub use device::{DEVICE_CLASS, GPU_RESOURCES, is_device, is_extended, is_other_device};
 pub use device_claim::{DeviceClaim, device_keys};
-pub use document::{Document, NAME_MARK, UID_MARK};
+pub use document::{Document, NAME_MARK, UID_MARK, push_unmarked};
 pub use event::{Answer, AuditRecord, AuditVerb, Booking, Denial, Event, PlanAnswer};
 pub use fault::{
     AbortFaults, Direction, Drain, Fault, FaultEnd, FaultEndCause, FaultKind, FaultNews, FaultOptions,

@@ -133,7 +133,7 @@ pub const ARROWS: [Arrow; 27] = [
 ];
 
 /// Crates from outside that a pure package may list: values and containers, nothing that can do I/O.
-pub const PURE_ALLOWED: [&str; 5] = ["imbl", "serde_json", "sha2", "siphasher", "thiserror"];
+pub const PURE_ALLOWED: [&str; 6] = ["imbl", "memchr", "serde_json", "sha2", "siphasher", "thiserror"];
 /// External crates that a pure package may list for its tests.
 pub const PURE_DEV_ALLOWED: [&str; 2] = ["expect-test", "proptest"];
 

@@ -92,7 +92,7 @@ impl Item {
 
     /// Renders the item as JSON.
     pub fn render(&self) -> String {
-        let mut out = String::with_capacity(2048);
+        let mut out = String::with_capacity(4096);
         self.render_into(&mut out);
         out
     }

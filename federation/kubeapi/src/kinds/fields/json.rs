@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use muster_model::{NAME_MARK, TimeMs, UID_MARK};
+use muster_model::TimeMs;
 
 use crate::resource::Resource;
 
@@ -124,19 +124,4 @@ impl<'a> Fields<'a> {
     pub(crate) fn close(self) {
         self.out.push('}');
     }
-}
-
-const NAME: u8 = NAME_MARK as u8;
-
-const UID: u8 = UID_MARK as u8;
-
-/// Appends a document fragment, replacing its marks with the name and uid.
-pub(crate) fn fragment(out: &mut String, text: &str, name: &str, uid: &str) {
-    let (bytes, mut from) = (text.as_bytes(), 0);
-    for at in memchr::memchr2_iter(NAME, UID, bytes) {
-        out.push_str(&text[from..at]);
-        out.push_str(if bytes[at] == NAME { name } else { uid });
-        from = at + 1;
-    }
-    out.push_str(&text[from..]);
 }

@@ -22,6 +22,9 @@ pub const TYPED_VERSION: u16 = 3;
 /// version reads them.
 pub const READING_LEVEL: u32 = muster_model::level::CONSTRAINTS;
 
+/// A buffer of this size holds most bodies without growing.
+const USUAL_BODY_BYTES: usize = 2_048;
+
 /// Fields of `metadata` that the hub sets. Client values for them are dropped from the document.
 const SERVER_OWNED: [&str; 12] = [
     "name",
@@ -199,6 +202,9 @@ pub(crate) fn document(
 
 /// Serializes a JSON object without its outer braces.
 fn inside(map: &Map<String, Value>) -> String {
-    let text = serde_json::to_string(map).expect("a JSON value is written to memory");
-    text[1..text.len() - 1].to_owned()
+    let mut bytes = Vec::with_capacity(USUAL_BODY_BYTES);
+    serde_json::to_writer(&mut bytes, map).expect("a JSON value is written to memory");
+    bytes.pop();
+    bytes.remove(0);
+    String::from_utf8(bytes).expect("JSON is UTF-8")
 }

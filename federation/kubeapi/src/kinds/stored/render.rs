@@ -4,13 +4,13 @@
 //! {"apiVersion":..,"kind":..,"metadata":{ <from Meta>, <document.metadata> }, <document.body> <show: ,"status":{..}> }
 //! ```
 
-use muster_model::{Document, Object, Owner, Revision, Status};
+use muster_model::{Document, Object, Owner, Revision, Status, push_unmarked};
 use serde_json::Value;
 
 use super::kind::{Live, StoredKind};
 use super::managers;
 use super::written_status::written_status;
-use crate::kinds::fields::json::{Fields, fragment, push_display, push_text, push_time};
+use crate::kinds::fields::json::{Fields, push_display, push_text, push_time};
 
 /// The API groups whose served kinds have no `metadata.generation`.
 const WITHOUT_GENERATION: [&str; 4] =
@@ -124,7 +124,7 @@ fn stored_form(out: &mut String, kind: &StoredKind, object: &Object, revision: R
         show_field(out, "spec").push_str(&spec.to_string());
     } else if !is_typed && !object.document.body.is_empty() {
         out.push(',');
-        fragment(out, &object.document.body, &object.key.name, &uid);
+        push_unmarked(out, &object.document.body, &object.key.name, &uid);
     }
     match written_status(object) {
         Some(status) => show_field(out, "status").push_str(status),
@@ -164,7 +164,7 @@ fn metadata(out: &mut String, kind: &StoredKind, object: &Object, revision: Revi
     let (own, managers) = managers::split(&object.document);
     if !own.is_empty() {
         out.push(',');
-        fragment(out, own, &object.key.name, uid);
+        push_unmarked(out, own, &object.key.name, uid);
     }
     if let Some(entries) = managers.filter(|text| text.starts_with('[')) {
         out.push_str(",\"managedFields\":");

@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use muster_model::{NAME_MARK, Object, TimeMs, UID_MARK};
+use muster_model::{NAME_MARK, Object, TimeMs, UID_MARK, push_unmarked};
 use serde_json::{Value, json};
 
-use crate::kinds::fields::json::fragment;
 use crate::table::human_duration;
 
 /// Replacements for the name and uid marks, which a JSON parser would reject.
@@ -94,7 +93,7 @@ fn has_marked_field(tree: &Value) -> bool {
 fn own_tree(object: &Object) -> Value {
     let uid = object.meta.uid.to_string();
     let mut text = String::from("{");
-    fragment(&mut text, &object.document.body, &object.key.name, &uid);
+    push_unmarked(&mut text, &object.document.body, &object.key.name, &uid);
     text.push('}');
     serde_json::from_str(&text).unwrap_or_default()
 }

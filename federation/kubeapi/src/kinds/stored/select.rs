@@ -6,13 +6,12 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use memchr::memmem::Finder;
-use muster_model::{NAME_MARK, Object, Status, UID_MARK};
+use muster_model::{NAME_MARK, Object, Status, UID_MARK, push_unmarked};
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::kind::StoredKind;
 use super::render;
-use crate::kinds::fields::json;
 use crate::select::{FieldSelector, LabelSelector, text_at};
 
 #[derive(Default, Deserialize)]
@@ -41,7 +40,7 @@ fn marked(object: &Object) -> Marked {
     let mut text = String::with_capacity(object.document.metadata.len() + 128);
     text.push('{');
     let uid = object.meta.uid.to_string();
-    json::fragment(&mut text, &object.document.metadata, &object.key.name, &uid);
+    push_unmarked(&mut text, &object.document.metadata, &object.key.name, &uid);
     text.push('}');
     serde_json::from_str(&text).unwrap_or_default()
 }
@@ -82,7 +81,7 @@ fn label_pairs(object: &Object) -> Option<Cow<'_, str>> {
         return Some(Cow::Borrowed(pairs));
     }
     let mut text = String::with_capacity(pairs.len() + 128);
-    json::fragment(&mut text, pairs, &object.key.name, &object.meta.uid.to_string());
+    push_unmarked(&mut text, pairs, &object.key.name, &object.meta.uid.to_string());
     Some(Cow::Owned(text))
 }
 
