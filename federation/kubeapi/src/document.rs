@@ -69,11 +69,10 @@ pub fn parse(
     let root = schema.map(|(_, name)| Type::Reference(name.to_owned()));
     let reader = Reader {
         schemas: schema.map(|(schemas, _)| schemas),
-        path: RefCell::new(Vec::new()),
         findings: RefCell::new(Vec::new()),
         told: Cell::new(0),
     };
-    let seed = Seed { reader: &reader, ty: root.as_ref() };
+    let seed = Seed { reader: &reader, ty: root.as_ref(), path: &Path::Root };
     let value = match encoding {
         Encoding::Json => parse_json(body, seed)?,
         Encoding::Yaml => parse_yaml(body, seed)?,
@@ -85,13 +84,8 @@ pub fn parse(
 /// The unknown fields of a value that is already parsed, in order of name.
 pub fn unknown_fields(value: &Value, schemas: &Schemas, definition: &str) -> Vec<String> {
     let root = Type::Reference(definition.to_owned());
-    let reader = Reader {
-        schemas: Some(schemas),
-        path: RefCell::new(Vec::new()),
-        findings: RefCell::new(Vec::new()),
-        told: Cell::new(0),
-    };
-    let seed = Seed { reader: &reader, ty: Some(&root) };
+    let reader = Reader { schemas: Some(schemas), findings: RefCell::new(Vec::new()), told: Cell::new(0) };
+    let seed = Seed { reader: &reader, ty: Some(&root), path: &Path::Root };
     seed.deserialize(value).expect("a value that was parsed can be read again");
     reader.findings.into_inner()
 }
@@ -123,36 +117,37 @@ fn parse_yaml(body: &[u8], seed: Seed<'_>) -> Result<Value, ParseError> {
     seed.deserialize(value).map_err(|error| failed(&error))
 }
 
-enum Step {
-    Field(String),
-    Item(usize),
+/// The place of a value. Its parts are on the stack, and become text only for a finding.
+enum Path<'a> {
+    Root,
+    Field(&'a Path<'a>, &'a str),
+    Item(&'a Path<'a>, usize),
+}
+
+impl fmt::Display for Path<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Path::Root => Ok(()),
+            Path::Field(Path::Root, name) => f.write_str(name),
+            Path::Field(parent, name) => write!(f, "{parent}.{name}"),
+            Path::Item(parent, index) => write!(f, "{parent}[{index}]"),
+        }
+    }
 }
 
 struct Reader<'a> {
     schemas: Option<&'a Schemas>,
-    path: RefCell<Vec<Step>>,
     findings: RefCell<Vec<String>>,
     /// Bytes of all findings together.
     told: Cell<usize>,
 }
 
 impl Reader<'_> {
-    fn report(&self, class: &str) {
+    fn report(&self, class: &str, path: &Path<'_>) {
         if self.told.get() >= FINDINGS_MAX_BYTES {
             return;
         }
-        let mut text = String::new();
-        for step in self.path.borrow().iter() {
-            match step {
-                Step::Field(name) if text.is_empty() => text.push_str(name),
-                Step::Field(name) => {
-                    text.push('.');
-                    text.push_str(name);
-                }
-                Step::Item(index) => text.push_str(&format!("[{index}]")),
-            }
-        }
-        let finding = format!("{class} field \"{text}\"");
+        let finding = format!("{class} field \"{path}\"");
         self.told.set(self.told.get() + finding.len());
         self.findings.borrow_mut().push(finding);
     }
@@ -163,6 +158,7 @@ struct Seed<'a> {
     reader: &'a Reader<'a>,
     /// The expected type. With `None`, no field is reported as unknown.
     ty: Option<&'a Type>,
+    path: &'a Path<'a>,
 }
 
 impl<'a> Seed<'a> {
@@ -170,14 +166,6 @@ impl<'a> Seed<'a> {
     fn known_fields(&self) -> Option<&'a BTreeMap<String, Field>> {
         let (_, _, fields) = self.reader.schemas?.fields_of(self.ty?)?;
         Some(fields)
-    }
-
-    fn item(&self) -> Seed<'a> {
-        let ty = match self.ty {
-            Some(Type::List(inner)) => Some(inner.as_ref()),
-            _ => None,
-        };
-        Seed { reader: self.reader, ty }
     }
 }
 
@@ -233,12 +221,14 @@ impl<'de> Visitor<'de> for Seed<'_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Value, A::Error> {
+        let ty = match self.ty {
+            Some(Type::List(inner)) => Some(inner.as_ref()),
+            _ => None,
+        };
         let mut items = Vec::new();
         loop {
-            self.reader.path.borrow_mut().push(Step::Item(items.len()));
-            let item = seq.next_element_seed(self.item());
-            self.reader.path.borrow_mut().pop();
-            match item? {
+            let path = &Path::Item(self.path, items.len());
+            match seq.next_element_seed(Seed { reader: self.reader, ty, path })? {
                 Some(item) => items.push(item),
                 None => return Ok(Value::Array(items)),
             }
@@ -249,20 +239,19 @@ impl<'de> Visitor<'de> for Seed<'_> {
         let known = self.known_fields();
         let mut fields = Map::new();
         while let Some(key) = map.next_key::<String>()? {
-            self.reader.path.borrow_mut().push(Step::Field(key.clone()));
+            let path = &Path::Field(self.path, &key);
             let ty = match self.ty {
                 Some(Type::Map(inner)) => Some(inner.as_ref()),
                 _ => known.and_then(|known| known.get(&key)).map(|field| &field.ty),
             };
             if known.is_some() && ty.is_none() {
-                self.reader.report("unknown");
+                self.reader.report("unknown", path);
             }
             if fields.contains_key(&key) {
-                self.reader.report("duplicate");
+                self.reader.report("duplicate", path);
             }
-            let value = map.next_value_seed(Seed { reader: self.reader, ty });
-            self.reader.path.borrow_mut().pop();
-            fields.insert(key, value?);
+            let value = map.next_value_seed(Seed { reader: self.reader, ty, path })?;
+            fields.insert(key, value);
         }
         Ok(Value::Object(fields))
     }

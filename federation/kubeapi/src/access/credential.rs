@@ -50,7 +50,9 @@ impl Credential {
             name: spec.user.to_string(),
             groups: spec.groups.iter().map(ToString::to_string).collect(),
         };
-        Some(Credential { identity, ..serde_json::from_value(render::body(object)).ok()? })
+        let fields = object.document.body_text(&object.key.name, &object.meta.uid.to_string());
+        let limits = serde_json::from_str(&["{", &fields, "}"].concat()).ok()?;
+        Some(Credential { identity, ..limits })
     }
 
     pub fn document(&self) -> Document {

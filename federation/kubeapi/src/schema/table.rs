@@ -1,6 +1,8 @@
 //! The table of definitions, looked up by name.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
+
+use foldhash::HashMap;
 
 /// Every definition by its OpenAPI name (`io.k8s.api.batch.v1.Job`).
 #[derive(Debug, Default)]

@@ -9,11 +9,14 @@ use jiff::Timestamp;
 use serde_json::{Map, Value};
 
 use crate::field::FieldError;
+use crate::quantity;
 use crate::quote::go_quote;
 use crate::schema::{Definition, Field, Schemas, Type};
 
 /// Maximum number of reported errors; later ones are dropped.
 const ERRORS_MAX: usize = 1_000;
+/// The list of steps need not grow for the pod templates of most kinds.
+const USUAL_DEPTH: usize = 16;
 const MONEY_NUMBER: &str = " (a JSON number is a binary fraction, which cannot hold most amounts of money exactly: put it in \
                             quotes, such as \"12.34\")";
 
@@ -45,7 +48,7 @@ impl StructureError {
 
 /// Returns all mismatches between `object` and `definition`. Unknown fields are ignored.
 pub fn structure(schemas: &Schemas, definition: &str, object: &Value) -> Vec<StructureError> {
-    let mut walk = Walk { schemas, owner: "", keys: Vec::new(), path: String::new(), errors: Vec::new() };
+    let mut walk = Walk { schemas, owner: "", steps: Vec::with_capacity(USUAL_DEPTH), errors: Vec::new() };
     walk.value(&Type::Reference(definition.to_owned()), object);
     walk.errors
 }
@@ -54,15 +57,19 @@ struct Walk<'a> {
     schemas: &'a Schemas,
     /// The definition that owns the current field.
     owner: &'a str,
-    /// Field names from the root without indexes, as a Go decoder prints them.
-    keys: Vec<&'a str>,
-    /// The user-facing path, with indexes.
-    path: String,
+    /// The way from the root to the current value. It becomes text only for an error.
+    steps: Vec<Step<'a>>,
     errors: Vec<StructureError>,
 }
 
+enum Step<'a> {
+    Field(&'a str),
+    Item(usize),
+    Entry(&'a str),
+}
+
 impl<'a> Walk<'a> {
-    fn value(&mut self, ty: &Type, value: &Value) {
+    fn value(&mut self, ty: &Type, value: &'a Value) {
         match (self.schemas.resolve(ty), value) {
             (_, Value::Null) | (Type::Any, _) => {}
             (Type::Reference(_), Value::Object(map)) => self.object(ty, map),
@@ -76,14 +83,14 @@ impl<'a> Walk<'a> {
         }
     }
 
-    fn object(&mut self, ty: &Type, map: &Map<String, Value>) {
+    fn object(&mut self, ty: &Type, map: &'a Map<String, Value>) {
         let schemas = self.schemas;
         let Some((name, definition, fields)) = schemas.fields_of(ty) else { return };
         let owner = std::mem::replace(&mut self.owner, name);
         self.required(definition, map);
         for (key, value) in map {
             if let Some((key, field)) = fields.get_key_value(key) {
-                self.inside(key, |walk| {
+                self.inside(Step::Field(key), |walk| {
                     walk.word(field, value);
                     walk.value(&field.ty, value);
                 });
@@ -92,11 +99,12 @@ impl<'a> Walk<'a> {
         self.owner = owner;
     }
 
-    fn required(&mut self, definition: &Definition, map: &Map<String, Value>) {
+    fn required(&mut self, definition: &'a Definition, map: &Map<String, Value>) {
         for name in &definition.required {
             if map.get(name).is_none_or(Value::is_null) {
-                let path = self.child(name);
-                self.push(StructureError::Missing(FieldError::required(path, "")));
+                self.inside(Step::Field(name), |walk| {
+                    walk.push(StructureError::Missing(FieldError::required(walk.path(), "")));
+                });
             }
         }
     }
@@ -105,55 +113,53 @@ impl<'a> Walk<'a> {
         let Value::String(word) = value else { return };
         if !field.words.is_empty() && !field.words.contains(word) {
             let allowed: Vec<_> = field.words.iter().map(String::as_str).collect();
-            self.push(StructureError::Word(FieldError::not_supported(self.path.clone(), word, &allowed)));
+            self.push(StructureError::Word(FieldError::not_supported(self.path(), word, &allowed)));
         }
     }
 
-    fn items(&mut self, inner: &Type, items: &[Value]) {
+    fn items(&mut self, inner: &Type, items: &'a [Value]) {
         for (index, item) in items.iter().enumerate() {
-            let length = self.path.len();
-            self.path.push_str(&format!("[{index}]"));
-            self.value(inner, item);
-            self.path.truncate(length);
+            self.inside(Step::Item(index), |walk| walk.value(inner, item));
         }
     }
 
-    /// Checks the values of a map. A Go decoder's path omits the keys; ours shows them in brackets.
-    fn entries(&mut self, inner: &Type, map: &Map<String, Value>) {
+    fn entries(&mut self, inner: &Type, map: &'a Map<String, Value>) {
         for (key, value) in map {
-            let length = self.path.len();
-            self.path.extend(["[", key, "]"]);
-            self.value(inner, value);
-            self.path.truncate(length);
+            self.inside(Step::Entry(key), |walk| walk.value(inner, value));
         }
     }
 
-    fn inside(&mut self, key: &'a str, look: impl FnOnce(&mut Self)) {
-        let length = self.path.len();
-        if length > 0 {
-            self.path.push('.');
-        }
-        self.path.push_str(key);
-        self.keys.push(key);
+    fn inside(&mut self, step: Step<'a>, look: impl FnOnce(&mut Self)) {
+        self.steps.push(step);
         look(self);
-        self.keys.pop();
-        self.path.truncate(length);
+        self.steps.pop();
     }
 
-    fn child(&self, key: &str) -> String {
-        if self.path.is_empty() { key.to_owned() } else { format!("{}.{key}", self.path) }
+    /// Returns the user-facing path, with indexes and keys in brackets.
+    fn path(&self) -> String {
+        let parts = self.steps.iter().enumerate().map(|(depth, step)| match step {
+            Step::Field(name) if depth == 0 => (*name).to_owned(),
+            Step::Field(name) => format!(".{name}"),
+            Step::Item(index) => format!("[{index}]"),
+            Step::Entry(key) => format!("[{key}]"),
+        });
+        parts.collect()
+    }
+
+    /// Returns the path as a Go decoder prints it: without indexes and keys.
+    fn go_path(&self) -> String {
+        let names = self.steps.iter().filter_map(|step| match step {
+            Step::Field(name) => Some(*name),
+            Step::Item(_) | Step::Entry(_) => None,
+        });
+        Vec::from_iter(names).join(".")
     }
 
     fn quantity(&mut self, value: &Value) {
-        let text = match value {
-            Value::String(text) => text.clone(),
-            Value::Number(number) => number.to_string(),
-            _ => String::new(),
-        };
-        if !is_quantity(&text) {
+        if !quantity::text_of(value).is_some_and(|text| is_quantity(&text)) {
             let rule =
                 "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'";
-            self.push_wrong(rule.to_owned(), FieldError::invalid(self.path.clone(), value, rule));
+            self.push_wrong(rule.to_owned(), FieldError::invalid(self.path(), value, rule));
         }
     }
 
@@ -163,15 +169,15 @@ impl<'a> Walk<'a> {
             let layout = "\"2006-01-02T15:04:05Z07:00\"";
             let decoding = format!("parsing time {quoted} as {layout}: cannot parse {quoted} as \"2006\"");
             let detail = "must be an RFC 3339 time such as 2026-01-31T09:30:00Z";
-            self.push_wrong(decoding, FieldError::invalid_text(self.path.clone(), text, detail));
+            self.push_wrong(decoding, FieldError::invalid_text(self.path(), text, detail));
         }
     }
 
     /// Never quotes the value, which may be a Secret's.
     fn base64(&mut self, text: &str) {
         if STANDARD.decode(text).is_err() {
-            let decoding = format!("illegal base64 data in {}", self.path);
-            self.push_wrong(decoding, FieldError::undecodable(&self.path, "must be base64"));
+            let decoding = format!("illegal base64 data in {}", self.path());
+            self.push_wrong(decoding, FieldError::undecodable(&self.path(), "must be base64"));
         }
     }
 
@@ -180,12 +186,12 @@ impl<'a> Walk<'a> {
         let owner = short(self.owner);
         let decoding = format!(
             "json: cannot unmarshal {given} into Go struct field {owner}.{} of type {}",
-            self.keys.join("."),
+            self.go_path(),
             go_type(expected)
         );
         let mut detail = format!(
             "{} in body must be of type {}: {}",
-            self.path,
+            self.path(),
             json_type(expected),
             go_quote(json_name(value))
         );
@@ -193,7 +199,7 @@ impl<'a> Walk<'a> {
             detail.push_str(MONEY_NUMBER);
         }
         let shown = Value::String(json_name(value).to_owned());
-        self.push_wrong(decoding, FieldError::type_invalid(self.path.clone(), &shown, detail));
+        self.push_wrong(decoding, FieldError::type_invalid(self.path(), &shown, detail));
     }
 
     fn push_wrong(&mut self, decoding: String, field: FieldError) {

@@ -220,8 +220,8 @@ fn bearer(value: &str) -> Option<&str> {
 
 /// The password of `Basic BASE64` (RFC 7617), whatever the user name: Terraform's `http` backend knows no other way.
 fn basic(value: &str) -> Option<String> {
-    let (scheme, text) = value.split_once(' ')?;
-    let pair = BASE64_STANDARD.decode(text.trim()).ok().filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+    let (_, text) = value.split_once(' ').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("basic"))?;
+    let pair = BASE64_STANDARD.decode(text.trim()).ok()?;
     let (_, password) = std::str::from_utf8(&pair).ok()?.split_once(':')?;
     (!password.is_empty()).then(|| password.to_owned())
 }
