@@ -1,7 +1,10 @@
 //! Routes requests to their handlers.
+//!
+//! A future is as large as its largest branch, and each request allocates and copies it. Rare branches are therefore boxed.
 
 mod batch;
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -203,7 +206,8 @@ async fn identified(api: &Arc<Api>, parts: Parts, body: Body) -> Answered {
         ticket,
         decision: Arc::new(decision.into()),
     };
-    let answer = tokio::time::timeout(target.timeout(&api.limits), serve(call.clone(), &target, need, body));
+    let served = pin!(serve(call.clone(), &target, need, body));
+    let answer = tokio::time::timeout(target.timeout(&api.limits), served);
     let late = || {
         Err(Status::timeout(
             "the request did not complete in time; if it was a write, read the object before you try again",
@@ -240,7 +244,7 @@ async fn serve(mut call: Call, target: &Target, need: Need, body: Body) -> Answe
     let is_late = began.elapsed().as_millis() >= Freshness::AGE_MAX.0.into();
     for round in 0..DECISIONS_MAX {
         if round > 0 || is_late {
-            let Permit { user, decision } = permit(&call.api, &call.parts, &need).await?;
+            let Permit { user, decision } = Box::pin(permit(&call.api, &call.parts, &need)).await?;
             (call.user, call.decision) = (user, Arc::new(decision.into()));
         }
         match dispatch(&call, target, &body).await {
@@ -299,7 +303,7 @@ async fn resource(call: &Call, request: &Request, body: &Bytes) -> Answered {
     if nodes::are_nodes(request.resource) {
         return Box::pin(nodes::answer(call, request, body)).await;
     }
-    if let Some(response) = Box::pin(members::at_leader(call, request)).await {
+    if let Some(response) = members::at_leader(call, request).await {
         return Ok(response);
     }
     match request.subresource.map_or("", |sub| sub.name) {

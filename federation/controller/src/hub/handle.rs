@@ -157,7 +157,7 @@ impl Hub {
             };
             tracing::info!(key = %put.key, "leader lost during a write; checking its outcome");
             // Once a new leader answers a read, the old one can commit nothing more.
-            if self.linearizable_by(tries.deadline).await.is_err() {
+            if Box::pin(self.linearizable_by(tries.deadline)).await.is_err() {
                 return answer;
             }
             match self.written(put, since) {
@@ -193,7 +193,7 @@ impl Hub {
             let attempt = if leader == self.inner.id {
                 self.propose_entry(entry).await.map_or_else(|end| end, |(_, answer)| Attempt::Done(answer))
             } else {
-                self.propose_at(leader, entry, tries.deadline).await
+                Box::pin(self.propose_at(leader, entry, tries.deadline)).await
             };
             match attempt {
                 Attempt::Done(answer) => return Ok(answer),
@@ -403,6 +403,9 @@ impl Hub {
     }
 
     async fn leader_by(&self, deadline: Instant) -> Result<ReplicaId, HubError> {
+        if let Some(leader) = self.leader() {
+            return Ok(leader);
+        }
         let mut status = self.inner.status.clone();
         let found = timeout_at(deadline, status.wait_for(|status| status.replica.leader.is_some())).await;
         let status = found.map_err(|_| HubError::NoLeader)?.map_err(|_| HubError::NoLeader)?;

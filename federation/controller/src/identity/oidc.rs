@@ -37,7 +37,7 @@ const DOCUMENT_MAX_BYTES: usize = 1 << 20;
 pub struct IdToken<'a> {
     pub claims: Value,
     /// `None` if it is malformed, or names an unknown algorithm such as `none`.
-    header: Option<Header>,
+    header: Option<Box<Header>>,
     signed: &'a str,
     signature: &'a str,
 }
@@ -61,7 +61,7 @@ impl IdToken<'_> {
     pub fn parse(text: &str) -> Option<IdToken<'_>> {
         let (signed, signature) = text.rsplit_once('.')?;
         let claims = jsonwebtoken::dangerous::insecure_decode_claims(text).ok()?;
-        let header = jsonwebtoken::decode_header(text).ok();
+        let header = jsonwebtoken::decode_header(text).ok().map(Box::new);
         Some(IdToken { claims, header, signed, signature })
     }
 

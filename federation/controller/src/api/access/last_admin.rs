@@ -29,6 +29,10 @@ pub async fn check(call: &Call, verb: &str, key: &Key, command: &Command) -> Res
     if !removes_rights && !key.is(DISABLED_USERS) && *key != OidcProvider::key() {
         return Ok(());
     }
+    Box::pin(check_outcome(call, verb, key, command)).await
+}
+
+async fn check_outcome(call: &Call, verb: &str, key: &Key, command: &Command) -> Result<(), Status> {
     let before = call.newest().await?;
     let mut after = before.clone();
     after.apply(&Entry { time: now(), command: command.clone() });

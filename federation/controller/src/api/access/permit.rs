@@ -70,7 +70,8 @@ pub async fn permit(api: &Api, parts: &Parts, need: &Need) -> Result<Permit, Sta
         Ok(permit) if is_fresh || may_be_stale(&permit.user, need) => None,
         Ok(permit) => {
             let _slot = api.gate.enter(Pool::Requests, &permit.user)?;
-            Some(api.rights.confirm().await.map_err(|error| refusal::of_hub(&error))?)
+            let state = api.rights.confirm().await.map_err(|error| refusal::of_hub(&error))?;
+            Some(Box::new(state))
         }
         Err(Refusal::Login(LoginError::Final(_))) => None,
         Err(Refusal::Login(LoginError::Unknown | LoginError::Ended { .. }) | Refusal::Denied(_)) => {
@@ -131,9 +132,9 @@ fn may_be_stale(user: &User, need: &Need) -> bool {
     user.passed_on || is_from_folder || matches!(need, Need::Diagnosis(_))
 }
 
-async fn catch_up(api: &Api) -> Option<State> {
+async fn catch_up(api: &Api) -> Option<Box<State>> {
     let _slot = api.gate.login().ok()?;
-    timeout(CATCH_UP_TIMEOUT, api.rights.confirm()).await.ok()?.ok()
+    timeout(CATCH_UP_TIMEOUT, api.rights.confirm()).await.ok()?.ok().map(Box::new)
 }
 
 async fn decide(api: &Api, state: &State, parts: &Parts, need: &Need) -> Result<Permit, Refusal> {

@@ -22,7 +22,7 @@ pub async fn at_leader(call: &Call, request: &Request) -> Option<Response<Body>>
     }
     let hub = &call.api.hub;
     let leader = hub.leader().filter(|leader| *leader != hub.id() && !call.user.passed_on)?;
-    proxy_out::pass_on(call, leader, Bytes::new()).await.ok()
+    Box::pin(proxy_out::pass_on(call, leader, Bytes::new())).await.ok()
 }
 
 /// Adds leases to member items if this replica leads.

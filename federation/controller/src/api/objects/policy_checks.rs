@@ -34,7 +34,7 @@ pub async fn check_put(
     old: Option<&Object>,
 ) -> Result<Vec<String>, Status> {
     if put.key.is(kinds::ADMISSION_POLICY) || put.key.is(kinds::ADMISSION_BINDING) {
-        return check_definition(call, request.resource, put, uid).await;
+        return Box::pin(check_definition(call, request.resource, put, uid)).await;
     }
     // Scaling changes the spec, so it counts as an update. Other subresources write a status.
     if request.subresource.is_some_and(|subresource| subresource.name != "scale") {
@@ -85,6 +85,10 @@ async fn enforce(call: &Call, write: &Write<'_>, is_dry_run: bool) -> Result<Vec
     if !has_bindings(call) {
         return Ok(Vec::new());
     }
+    Box::pin(evaluate(call, write, is_dry_run)).await
+}
+
+async fn evaluate(call: &Call, write: &Write<'_>, is_dry_run: bool) -> Result<Vec<String>, Status> {
     let mut state = call.api.hub.stale();
     let lacks_namespace =
         write.resource.namespaced && state.get(&Key::namespace(&write.key.namespace)).is_none();

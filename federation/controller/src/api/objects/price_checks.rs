@@ -48,8 +48,8 @@ const VERSION_WITHOUT_DETAILS: u16 = 2;
 ///
 /// # Errors
 /// 503 for a book that the older version cannot store.
-pub fn for_this_hub(call: &Call, mut put: Put) -> Result<Put, Status> {
-    let Spec::PriceBook(book) = &mut put.spec else { return Ok(put) };
+pub fn for_this_hub(call: &Call, put: &mut Put) -> Result<(), Status> {
+    let Spec::PriceBook(book) = &mut put.spec else { return Ok(()) };
     let level = call.api.hub.stale().feature_level();
     if book.has_details() && level < level::PRICE_DETAILS {
         // An entry without an on-demand price would be read as free, so such a book waits for the level.
@@ -62,5 +62,5 @@ pub fn for_this_hub(call: &Call, mut put: Put) -> Result<Put, Status> {
         }
         put.typed_version = VERSION_WITHOUT_DETAILS;
     }
-    Ok(put)
+    Ok(())
 }

@@ -138,10 +138,10 @@ async fn create_once(
     warnings.extend(kinds::downgrade(&mut put, call.api.hub.feature_level()));
     warnings.extend(check_rights(call, request, &put, uid).await?);
     warnings.extend(pod_security::check(call, request, &put, None).await?);
-    warnings.extend(Box::pin(policy_checks::check_put(call, request, &put, uid, None)).await?);
+    warnings.extend(policy_checks::check_put(call, request, &put, uid, None).await?);
     seal(call, &mut put, uid)?;
     let name = Arc::clone(&put.key.name);
-    let written = propose(call, request, put, &[], warnings).await?;
+    let written = propose(call, request, Box::new(put), &[], warnings).await?;
     written.map_err(|rejection| refusal::of_create(request.resource, &name, &rejection))
 }
 
@@ -275,15 +275,14 @@ pub(super) async fn rewrite(
             warnings.extend(check_rights(call, request, &put, old.meta.uid).await?);
         }
         warnings.extend(pod_security::check(call, request, &put, Some(&old)).await?);
-        let checked = policy_checks::check_put(call, request, &put, old.meta.uid, Some(&opened));
-        warnings.extend(Box::pin(checked).await?);
+        warnings.extend(policy_checks::check_put(call, request, &put, old.meta.uid, Some(&opened)).await?);
         if put.document == opened.document {
             // Resealing would produce new ciphertext and turn a no-op into a change.
             put.document = old.document.clone();
         } else {
             seal(call, &mut put, old.meta.uid)?;
         }
-        match propose(call, request, put, &old.meta.owners, warnings).await? {
+        match propose(call, request, Box::new(put), &old.meta.owners, warnings).await? {
             Ok(written) => return Ok(written),
             Err(Rejection::Conflict { .. }) => {}
             Err(rejection) => return Err(refusal::of_apply(&rejection)),
@@ -297,7 +296,7 @@ async fn check_rights(call: &Call, request: &Request, put: &Put, uid: Uid) -> Re
     let action = || Action::of_request(request).named(&put.key.name);
     let body = || put.document.body_text(&put.key.name, &uid.to_string());
     if POLICY_KINDS.contains(&put.key.kind.as_str()) {
-        return escalation::check(call, &action(), &put.key, &render::tree(&body())).await;
+        return Box::pin(escalation::check(call, &action(), &put.key, &render::tree(&body()))).await;
     }
     if put.key.work().is_some() || request.resource.quirks.has_pod_templates {
         secret_use::check(call, &action(), &body()).await?;
@@ -320,7 +319,7 @@ fn seal(call: &Call, put: &mut Put, uid: Uid) -> Result<(), Status> {
 async fn propose(
     call: &Call,
     request: &Request,
-    put: Put,
+    mut put: Box<Put>,
     old_owners: &[Owner],
     mut warnings: Vec<String>,
 ) -> Result<Result<Written, Rejection>, Status> {
@@ -332,13 +331,13 @@ async fn propose(
     notifier_checks::check(call, &put)?;
     probe_checks::check(call, &put)?;
     let dry_run = request.options.dry_run;
-    let put = crate::api::objects::price_checks::for_this_hub(call, put)?;
+    price_checks::for_this_hub(call, &mut put)?;
     let key = put.key.clone();
     if key.is(muster_model::kinds::INFERENCE_SERVICE) && !dry_run {
         Box::pin(model_checks::register_bucket(call, &put)).await?;
     }
     let new_owners = NewOwners::of(&call.api.hub, &put, old_owners);
-    let mut command = Command::Put(Box::new(put));
+    let mut command = Command::Put(put);
     last_admin::check(call, request.verb.as_str(), &key, &command).await?;
     check_level(level_of(&command), call.api.hub.feature_level())?;
     if dry_run {
