@@ -46,6 +46,11 @@ impl Failure {
         Failure { message: format!("{}: {}", harmless(what), self.message), ..self }
     }
 
+    /// Adds a next step to a negative answer. Other failures have their own.
+    pub fn advised(self, step: &str) -> Failure {
+        if self.code == 1 { Failure::negative(format!("{self}; {step}")) } else { self }
+    }
+
     /// Whether the hub was unreachable, in which case further requests are pointless.
     pub fn is_unreachable(&self) -> bool {
         self.code == 69

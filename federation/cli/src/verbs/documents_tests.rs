@@ -81,7 +81,7 @@ fn errors_name_document_and_field() {
     check(
         "apiVersion: v1\nkind: A\n---\napiVersion: v1\nkind: A\nx: {\n",
         &expect![[r#"
-        error: document 2: unclosed bracket '{' at line 6, column 4
+        error: document 2: unclosed bracket '{' at line 6, column 4; correct it, or use a manifest in YAML or JSON
     "#]],
     );
 }

@@ -10,7 +10,7 @@ use super::output::DataFormat;
 use super::pick::{JobName, WorkKind};
 use super::screen::{self, Paint, Tone, harmless};
 use super::{estimate, standing};
-use crate::exit::Exit;
+use crate::exit::{Exit, Failure};
 
 /// Arguments of `muster why`.
 #[derive(Args)]
@@ -31,14 +31,30 @@ pub async fn run(args: WhyArgs) -> anyhow::Result<Exit> {
     let job = JobName::parse(&args.job, &api.namespace);
     // Without a kind, the hub takes the first that has a job of this name.
     let query = WorkKind::given_in(&args.job).map(WorkKind::query).unwrap_or_default();
-    let answer =
-        api.call(&routes::EXPLAIN_JOB).name(&job.namespace).name(&job.name).query(query).ask().await?;
+    let asked = api.call(&routes::EXPLAIN_JOB).name(&job.namespace).name(&job.name).query(query).ask().await;
+    let answer = asked.map_err(|failure| with_advice(failure, &args.job))?;
     let text = match args.output {
         Some(format) => format.render(answer.json())?,
         None => render(&answer, Paint::stdout()),
     };
     screen::print(&text)?;
     Ok(Exit::Done)
+}
+
+/// Points from a kind such as Deployment to its jobs. The hub is asked first, because a namespace may have that name.
+fn with_advice(failure: Failure, reference: &str) -> Failure {
+    let Some((first, _)) = reference.split_once('/') else { return failure };
+    let word = first.split('.').next().unwrap_or(first).to_ascii_lowercase();
+    let child = match word.as_str() {
+        "deployment" | "deployments" | "deploy" | "replicaset" | "replicasets" | "rs" => "pod",
+        "inferenceservice" | "inferenceservices" | "isvc" => "pod",
+        "cronjob" | "cronjobs" | "cj" => "job",
+        "leaderworkerset" | "leaderworkersets" | "lws" => "jobset",
+        _ => return failure,
+    };
+    failure.advised(&format!(
+        "{first:?} was read as a namespace. Run `muster get {child}s`, then `muster why {child}/NAME`"
+    ))
 }
 
 fn render(answer: &Explanation, paint: Paint) -> String {
@@ -119,6 +135,21 @@ mod tests {
 
     use super::*;
     use crate::verbs::call::sample;
+
+    #[test]
+    fn a_kind_that_creates_jobs_points_to_them() {
+        let references = ["deployment.apps/web", "CronJob/nightly", "lws/llm", "team/train", "deploy"];
+        let told =
+            references.map(|reference| with_advice(Failure::negative("not found"), reference).to_string());
+        expect![[r#"
+            not found; "deployment.apps" was read as a namespace. Run `muster get pods`, then `muster why pod/NAME`
+            not found; "CronJob" was read as a namespace. Run `muster get jobs`, then `muster why job/NAME`
+            not found; "lws" was read as a namespace. Run `muster get jobsets`, then `muster why jobset/NAME`
+            not found
+            not found"#]]
+        .assert_eq(&told.join("\n"));
+        assert!(with_advice(Failure::unreachable("no hub"), "deploy/web").is_unreachable());
+    }
 
     #[test]
     fn a_job_that_waits() {

@@ -25,8 +25,17 @@ fn parse(text: &str, copies_max_mib: usize) -> Result<Vec<Value>, String> {
     {
         return Ok(values);
     }
-    let documents = read_yaml(text, copies_max_mib).map_err(|error| error.to_string())?;
+    let documents = read_yaml(text, copies_max_mib).map_err(|error| with_advice(error.to_string()))?;
     Ok(documents.into_iter().map(|document| document.value).collect())
+}
+
+/// Adds a next step to the messages of the YAML library, which have none.
+fn with_advice(message: String) -> String {
+    if message.contains("; ") {
+        message
+    } else {
+        format!("{message}; correct it, or use a manifest in YAML or JSON")
+    }
 }
 
 fn flatten(document: Value, place: &str, objects: &mut Vec<Value>) -> Result<(), String> {
