@@ -8,3 +8,4 @@ mod job_files;
 mod muster;
 mod notifier;
 mod small_kinds;
+mod wrong_types;

@@ -18,6 +18,8 @@ pub(super) const JOB_SET: &str = "/spec/runtimePatches/0/trainingRuntimeSpec/tem
 
 /// The manager name of the generated patch.
 const MANAGER: &str = "muster.sh/hub";
+/// The schema leaves the content of a patch open, and a copied manifest brings its own runtime.
+const NO_JOB_SET: &str = "the runtime's `template.spec` must be an object; remove the patch of muster.sh/runtime, and apply the runtime first";
 const POD_TEMPLATE: &str = "io.k8s.api.core.v1.PodTemplateSpec";
 /// Container fields and the trainer fields that set them.
 const FROM_TRAINER: [(&str, &str); 4] =
@@ -52,14 +54,15 @@ pub(super) fn changes(spec: &Map<String, Value>) -> impl Iterator<Item = &Value>
 /// variables.
 ///
 /// # Errors
-/// There is no such runtime, or a patch does not fit a pod template.
+/// The runtime is missing or malformed, or a patch does not fit a pod template.
 pub(super) fn job_set(name: &str, spec: &Map<String, Value>) -> Result<Value, String> {
     let mut runtime = runtime(spec).ok_or("is not there")?;
     let trainer = spec.get("trainer").unwrap_or(&Value::Null);
     let number = |value: &Value| value.as_i64();
     let nodes =
         number(&trainer["numNodes"]).or_else(|| number(&runtime["mlPolicy"]["numNodes"])).unwrap_or(1);
-    let mut set = runtime["template"]["spec"].take();
+    let set = runtime.pointer_mut("/template/spec").filter(|set| set.is_object());
+    let mut set = set.map(Value::take).ok_or(NO_JOB_SET)?;
     for job in set.as_object_mut().into_iter().flat_map(|set| objects_in(set, "replicatedJobs")) {
         let (own, is_trainer) = (job.get("name").cloned(), is_trainer(&Value::Object(job.clone())));
         let Some(inner) = object_in(job, "template").and_then(|template| object_in(template, "spec")) else {

@@ -183,6 +183,17 @@ fn what_is_wrong_is_told_by_the_fields_that_people_wrote() {
 }
 
 #[test]
+fn a_copied_runtime_of_the_wrong_shape_is_refused() {
+    for template in [json!("x"), json!([]), json!({"spec": 1}), json!({"spec": []}), json!({})] {
+        let mut job = decoded(&KIND, "{metadata: {name: a}, spec: {runtimeRef: {name: gone}}}");
+        take_runtime(&mut job, &json!({"spec": {"template": template}}));
+        let errors = lines(&admit(&KIND, job, None).err().unwrap_or_default());
+        assert!(errors.contains("spec.runtimePatches: "), "{template}: {errors}");
+        assert!(errors.contains("`template.spec` must be an object; remove"), "{template}: {errors}");
+    }
+}
+
+#[test]
 fn what_runs_may_be_held_and_is_otherwise_as_it_was() {
     let old = value(TRAIN_JOB);
     let change =
