@@ -4,6 +4,8 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use http::Request;
+use hyper::body::{Body, Incoming};
 use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -16,7 +18,6 @@ use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 
 use crate::proxy::Proxy;
-use crate::refusal::Refusal;
 use crate::sockets::{HANDSHAKE_TIMEOUT, accept};
 use crate::visit::Visit;
 
@@ -49,12 +50,14 @@ async fn converse(proxy: Arc<Proxy>, stream: TcpStream, stop: CancellationToken)
         Some(tls) => Either::Left(timeout(HANDSHAKE_TIMEOUT, TlsAcceptor::from(tls).accept(stream)).await??),
         None => Either::Right(stream),
     };
-    let service = service_fn(|request| {
+    let service = service_fn(|request: Request<Incoming>| {
         let proxy = Arc::clone(&proxy);
         let visit = Arc::clone(&visit);
         async move {
             visit.note_progress();
-            Ok::<_, Infallible>(proxy.answer(request, &visit).await.unwrap_or_else(Refusal::into_response))
+            let has_body = !request.body().is_end_stream();
+            let answer = proxy.answer(request, &visit).await;
+            Ok::<_, Infallible>(answer.unwrap_or_else(|refusal| refusal.into_response(has_body)))
         }
     });
     let mut builder = Builder::new();

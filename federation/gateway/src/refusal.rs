@@ -1,7 +1,7 @@
 //! The answers that the gateway gives in place of a replica.
 
 use axum::body::Body;
-use http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
+use http::header::{CONNECTION, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use http::{Response, StatusCode};
 
 /// A request that gets no answer from a replica.
@@ -21,7 +21,7 @@ impl Refusal {
     }
 
     /// Returns the answer, with the error body of KServe's inference protocols.
-    pub fn into_response(self) -> Response<Body> {
+    pub fn into_response(self, has_request_body: bool) -> Response<Body> {
         let response = Response::builder().status(self.status).header(CONTENT_TYPE, "application/json");
         let response = match self.status {
             StatusCode::UNAUTHORIZED => response.header(WWW_AUTHENTICATE, "Bearer"),
@@ -30,6 +30,8 @@ impl Refusal {
             }
             _ => response,
         };
+        // A request's unread body ends the connection. Without a notice, the caller's next request would fail.
+        let response = if has_request_body { response.header(CONNECTION, "close") } else { response };
         let body = format!("{}\n", serde_json::json!({"error": self.message}));
         response.body(body.into()).expect("the headers are constant")
     }

@@ -28,6 +28,8 @@ async fn callers_need_the_right_to_a_service_and_lose_it_within_five_seconds() {
         assert_status(&caller("absent", token), status).await;
     }
     assert_status(&caller("absent", &token), "404").await;
+    let refused = caller("web", "wrong").open("/", Some("unread".into())).await.unwrap();
+    assert_eq!(refused.headers()["connection"], "close");
     let list = "kubectl --as system:serviceaccount:other:eve get --raw /muster/v1/services";
     world.shell.ok("admin", list, r#""services":[]"#).await;
 

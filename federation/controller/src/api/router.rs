@@ -4,6 +4,7 @@
 
 mod batch;
 
+use std::mem::take;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,7 +14,7 @@ use axum::extract::State;
 use axum::routing::{MethodRouter, any};
 use bytes::Bytes;
 use http::request::Parts;
-use http::{Method, Response, StatusCode};
+use http::{Method, Response, StatusCode, Version};
 use muster_files::PACK_BYTES_MAX;
 use muster_kubeapi::access::{Action, Freshness};
 use muster_kubeapi::path::{self, Request, Route};
@@ -24,9 +25,9 @@ use super::access::permit::{Need, Permit, guard, permit};
 use super::access::{reviews, session};
 use super::http::call::{Call, read_body};
 use super::http::gate::Pool;
-use super::http::refusal;
 use super::http::respond::{self, Answered};
 use super::http::state::{Api, ApiState};
+use super::http::{refusal, unread_body};
 use super::objects::{apply, delete, discover, members, read, scale, workloads, write};
 use super::own::replica_set::{self, SetVerb};
 use super::own::{needs, terraform, verbs};
@@ -59,20 +60,24 @@ async fn handle(State(api): State<Arc<Api>>, request: axum::extract::Request) ->
     if let Some(response) = without_identity(&api, request.method(), request.uri().path()) {
         return response;
     }
-    let (parts, body) = request.into_parts();
+    let (parts, mut body) = request.into_parts();
     if let Some(page) = muster_console::page(&parts) {
         let checked = session::check_host(&api, &parts);
         return checked.map_or_else(|status| respond::failure(&status), |()| page.map(Body::from));
     }
     let method = parts.method.clone();
+    let is_http1 = parts.version < Version::HTTP_2;
     let is_browser = session::cookie(&api, &parts).is_some();
     let began = Instant::now();
-    let answered = Box::pin(identified(&api, parts, body)).await;
+    let answered = Box::pin(identified(&api, parts, &mut body)).await;
     let mut response = answered.unwrap_or_else(|status| respond::failure(&status));
     if is_browser {
         muster_console::protect(response.headers_mut());
     }
     api.hub.meters().request(&method, response.status(), began.elapsed());
+    if is_http1 {
+        unread_body::discard(body, api.limits.body_max_bytes, &mut response).await;
+    }
     response
 }
 
@@ -178,16 +183,17 @@ fn on_path(parts: &Parts) -> Action {
     Action::on_path(&parts.method.as_str().to_ascii_lowercase(), parts.uri.path())
 }
 
-async fn identified(api: &Arc<Api>, parts: Parts, body: Body) -> Answered {
+/// Authenticates and serves a request. `body` is left in place if the request is refused before it is needed.
+async fn identified(api: &Arc<Api>, parts: Parts, body: &mut Body) -> Answered {
     let target = Target::of(api, &parts);
     if let Ok(Target::Own(verbs::Verb::Session(verb))) = &target
         && verb.is_public()
     {
-        let body = read_anonymous(api, body).await?;
+        let body = read_anonymous(api, take(body)).await?;
         return Box::pin(log_in_or_out(api, &parts, verb, &body)).await;
     }
     if let Ok(Target::Own(verbs::Verb::ReplicaSet(SetVerb::Join))) = &target {
-        let body = read_anonymous(api, body).await?;
+        let body = read_anonymous(api, take(body)).await?;
         return Box::pin(replica_set::join(api, &body)).await;
     }
     let need = target.as_ref().map_or_else(|_| Need::Login(on_path(&parts)), |target| target.need(&parts));
@@ -206,7 +212,7 @@ async fn identified(api: &Arc<Api>, parts: Parts, body: Body) -> Answered {
         ticket,
         decision: Arc::new(decision.into()),
     };
-    let served = pin!(serve(call.clone(), &target, need, body));
+    let served = pin!(serve(call.clone(), &target, need, take(body)));
     let answer = tokio::time::timeout(target.timeout(&api.limits), served);
     let late = || {
         Err(Status::timeout(

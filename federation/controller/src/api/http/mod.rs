@@ -12,4 +12,5 @@ pub mod respond;
 pub mod snapshots;
 pub mod state;
 pub mod turn;
+pub mod unread_body;
 pub mod user;

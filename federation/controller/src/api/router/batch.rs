@@ -88,7 +88,7 @@ fn serve(
     turn: Turn,
 ) -> BoxFuture<'static, Result<BatchedAnswer, Status>> {
     Box::pin(async move {
-        let answered = async { identified(&api, head?, Body::from(body)).await }.await;
+        let answered = async { identified(&api, head?, &mut Body::from(body)).await }.await;
         turn.end().await;
         let (head, body) = answered.unwrap_or_else(|status| respond::failure(&status)).into_parts();
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();

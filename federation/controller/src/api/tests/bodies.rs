@@ -2,7 +2,9 @@
 
 use axum::body::Body;
 use bytes::Bytes;
-use http::header::{CONTENT_TYPE, RETRY_AFTER};
+use http::header::{CONNECTION, CONTENT_TYPE, RETRY_AFTER};
+use hyper_util::rt::TokioIo;
+use hyper_util::service::TowerToHyperService;
 use serde_json::Value;
 
 use super::world::{World, admin, config_map};
@@ -102,6 +104,43 @@ async fn a_body_that_breaks_off_stores_nothing() {
     let answer = world.send(admin("POST", MAPS).body(Body::from_stream(chunks)).unwrap()).await;
     assert_eq!(answer.code, 400, "{answer:?}");
     assert_eq!(world.get(MAPS).await.json()["items"], serde_json::json!([]));
+}
+
+#[tokio::test]
+async fn an_http1_connection_outlives_an_early_refusal() {
+    let world = World::new().await;
+    // The pipe is smaller than the body, so the hub has decided before the client has sent it all.
+    let (near, far) = tokio::io::duplex(1_024);
+    let service = TowerToHyperService::new(world.router.clone());
+    tokio::spawn(hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(far), service));
+    let (mut client, connection) = hyper::client::conn::http1::handshake(TokioIo::new(near)).await.unwrap();
+    tokio::spawn(connection);
+    for _ in 0..2 {
+        client.ready().await.expect("the connection is open");
+        let request = http::Request::post(MAPS).body(config_map("a", &"x".repeat(8_192))).unwrap();
+        let response = client.send_request(request).await.expect("the refusal arrives");
+        assert_eq!(response.status(), 401);
+        axum::body::to_bytes(Body::new(response.into_body()), usize::MAX).await.unwrap();
+    }
+}
+
+#[cfg(debug_assertions)]
+#[test]
+fn a_mutant_that_leaves_a_refused_body_unread_is_caught() {
+    let caught_by: (&str, fn()) =
+        ("refused_body_stays_unread", an_http1_connection_outlives_an_early_refusal);
+    muster_model::mutants::assert_each_is_caught(&[caught_by]);
+}
+
+#[tokio::test]
+async fn a_refused_body_that_stalls_or_is_too_large_closes_the_connection() {
+    let world = World::new().await;
+    let stalled = Body::from_stream(futures::stream::pending::<std::io::Result<Bytes>>());
+    for body in [stalled, Body::from("x".repeat(4 << 20))] {
+        let answer = world.send(http::Request::post(MAPS).body(body).unwrap()).await;
+        assert_eq!(answer.code, 401);
+        assert_eq!(answer.headers[CONNECTION], "close");
+    }
 }
 
 #[tokio::test]
