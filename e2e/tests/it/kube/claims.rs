@@ -89,13 +89,23 @@ async fn waiting_jobs_say_why(world: &World, cluster: &Handle) {
     assert_eq!([&gpus["total"], &gpus["free"]], [8, 4], "each claim is counted once");
 }
 
-/// Only a kubelet would confirm the end of the Pods.
+/// Only a kubelet would confirm the end of the Pods, so they are deleted by force.
 async fn remove_jobs(world: &World, cluster: &Handle) {
+    // Until its owner Job has adopted a Pod, the agent's finalizer holds it for that confirmation, even against force.
+    until_within(PATIENCE, "owner Jobs to adopt both Pods", || async {
+        let finalizers = "jsonpath={.items[*].metadata.finalizers[*]}";
+        let said = world.on(cluster, &["get", "pods", "-n", "team", "-o", finalizers]).await;
+        said.split_whitespace().eq(["batch.kubernetes.io/job-tracking"; 2]).then_some(())
+    })
+    .await;
     world.kubectl.ok("delete jobs --all --wait=false").await;
     until_within(PATIENCE, "the Pods and their claims to go", || async {
         world.on(cluster, &["delete", "pods", "--all", "-n", "team", "--force", "--wait=false"]).await;
         let kinds = "pods,resourceclaims,resourceclaimtemplates";
-        world.on(cluster, &["get", kinds, "-n", "team", "-o", "name"]).await.is_empty().then_some(())
+        let columns = "custom-columns=:.kind,:.metadata.name,:.metadata.finalizers";
+        let left = world.on(cluster, &["get", kinds, "-n", "team", "--no-headers", "-o", columns]).await;
+        eprintln!("{left}");
+        left.is_empty().then_some(())
     })
     .await;
 }
