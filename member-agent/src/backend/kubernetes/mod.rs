@@ -21,6 +21,7 @@ mod connect;
 mod contact;
 mod courier;
 mod datasets;
+mod deleted_pods;
 mod device_offer;
 mod device_watch;
 mod devices;

@@ -9,6 +9,7 @@ use muster_model::{GPU_FAILED, Resources, mutant};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
+use super::deleted_pods::DeletedPods;
 use super::devices::Devices;
 use super::exporters::Exporter;
 use super::interruptions::Interruptions;
@@ -65,6 +66,7 @@ struct Known {
     failure: Arc<str>,
     /// UIDs of removed objects for which late events may still arrive.
     removed: BTreeSet<String>,
+    deleted: DeletedPods,
 }
 
 /// GPUs of a Node that do not work.
@@ -134,6 +136,10 @@ impl View {
                 _ => None,
             })
             .collect();
+        let older = known.own.values().filter(|seen| seen.version <= version).map(|seen| &seen.uid);
+        let gone: Vec<String> =
+            older.chain(&known.removed).filter(|uid| !uids.contains(*uid)).cloned().collect();
+        known.deleted.add(gone);
         known.removed.retain(|uid| uids.contains(uid));
         known.own.retain(|_, seen| seen.version > version || has_ended(seen));
         known.others.clear();
@@ -162,11 +168,13 @@ impl View {
         match self.read_pod(pod) {
             PodNews::Own(seen) => {
                 let mut known = self.lock();
-                if !known.removed.remove(&seen.uid) {
+                let uid = seen.uid.clone();
+                if !known.removed.remove(&uid) {
                     let id = seen.id.clone();
                     known.take(PodNews::Own(seen));
                     known.own.retain(|other, seen| *other != id || has_ended(seen));
                 }
+                known.deleted.add([uid]);
                 drop(known);
                 self.tell_pods();
             }
@@ -316,7 +324,9 @@ impl View {
     /// Forgets a Pod whose object is being removed.
     pub(super) fn forget(&self, id: &PodId) {
         let mut known = self.lock();
-        if let Some(seen) = known.own.remove(id) {
+        if let Some(seen) = known.own.remove(id)
+            && !known.deleted.contains(&seen.uid)
+        {
             known.removed.insert(seen.uid);
         }
         known.orphans.forget(id);
@@ -441,7 +451,8 @@ impl Known {
     /// Stores one of our Pods. API responses and watch events race, so the newer version wins.
     fn take_own(&mut self, mut seen: Seen) -> Change {
         let is_old = |before: &Seen| before.uid == seen.uid && before.version >= seen.version;
-        if self.removed.contains(&seen.uid) || self.own.get(&seen.id).is_some_and(is_old) {
+        let is_gone = self.removed.contains(&seen.uid) || self.deleted.contains(&seen.uid);
+        if is_gone || self.own.get(&seen.id).is_some_and(is_old) {
             return Change::Nothing;
         }
         match self.own.get(&seen.id).filter(|before| before.uid == seen.uid && has_ended(before)) {
