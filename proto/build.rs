@@ -7,10 +7,14 @@ fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=proto");
     let files = proto_files(Path::new("proto"))?;
     let descriptors = protox::compile(files, ["proto"])?;
-    // Chunks of logs, fragments and raft's messages are handed on without a copy.
     tonic_prost_build::configure()
+        // Chunks of logs, fragments and raft's messages are handed on without a copy.
         .bytes(".muster.federation.v1")
         .bytes(".muster.raft.v1.Batch")
+        // These fields are large and mostly absent. Inline, they would make every record of a snapshot 4 KB to move.
+        .boxed(".muster.log.v1.SharedJobSpec.spec.inline")
+        .boxed(".muster.log.v1.Job.attempt")
+        .boxed(".muster.log.v1.Job.workload")
         .compile_fds(descriptors)?;
     Ok(())
 }

@@ -66,7 +66,7 @@ pub(super) fn job_form(job: &Job, share: &mut impl Share) -> pb::Job {
     };
     pb::Job {
         spec: Some(share.spec(&job.spec)),
-        attempt: job.attempt.form(),
+        attempt: job.attempt.form().map(Box::new),
         start_time_ms: job.start_time.form(),
         pods: Some(job.pods.form()),
         completed_indexes: job.completed_indexes.form(),
@@ -77,7 +77,7 @@ pub(super) fn job_form(job: &Job, share: &mut impl Share) -> pb::Job {
         children: job.children.form(),
         spread: job.spread.form(),
         priority: job.priority,
-        workload: job.workload.form(),
+        workload: job.workload.form().map(Box::new),
         saved_work_ms: job.saved_work.form(),
         idle: job.idle.form(),
         arrival: job.arrival.form(),
@@ -97,7 +97,7 @@ pub(super) fn read_job(form: pb::Job, shared: &impl Shared) -> Result<Job, Field
     Ok(Job {
         spec: shared.read_spec("spec", form.spec)?,
         phase,
-        attempt: value("attempt", form.attempt)?,
+        attempt: value("attempt", form.attempt.map(|boxed| *boxed))?,
         start_time: value("start_time_ms", form.start_time_ms)?,
         pods: message("pods", form.pods)?,
         completed_indexes: form.completed_indexes.into(),
@@ -106,7 +106,7 @@ pub(super) fn read_job(form: pb::Job, shared: &impl Shared) -> Result<Job, Field
         suspension_changed: value("suspension_changed_ms", form.suspension_changed_ms)?,
         spread: value("spread", form.spread)?,
         priority: form.priority,
-        workload: value("workload", form.workload)?,
+        workload: value("workload", form.workload.map(|boxed| *boxed))?,
         saved_work: value("saved_work_ms", form.saved_work_ms)?,
         idle: value("idle", form.idle)?,
         arrival: value("arrival", form.arrival)?,

@@ -37,7 +37,7 @@ pub(super) trait Shared {
     /// Reads a spec field, inline or shared.
     fn read_spec(&self, field: &str, form: Option<pb::SharedJobSpec>) -> Result<Arc<JobSpec>, FieldError> {
         match form.and_then(|form| form.spec).ok_or_else(|| FieldError::missing(field))? {
-            shared_job_spec::Spec::Inline(spec) => value(field, spec),
+            shared_job_spec::Spec::Inline(spec) => value(field, *spec),
             shared_job_spec::Spec::Shared(number) => self.spec(number).ok_or_else(|| not_here(field, number)),
         }
     }
@@ -56,7 +56,7 @@ impl Share for Inline {
     }
 
     fn spec(&mut self, spec: &Arc<JobSpec>) -> pb::SharedJobSpec {
-        pb::SharedJobSpec { spec: Some(shared_job_spec::Spec::Inline(spec.form())) }
+        pb::SharedJobSpec { spec: Some(shared_job_spec::Spec::Inline(Box::new(spec.form()))) }
     }
 }
 

@@ -2,12 +2,11 @@
 
 use std::collections::HashMap;
 use std::hash::Hash;
-use std::io::{self, BufWriter, Write};
+use std::io::{self, Write};
 use std::ops::Deref;
 use std::sync::Arc;
 
 use muster_model::{JobSpec, Key, Object};
-use prost::Message;
 
 use super::{Header, MAGIC, MAX_RECORD_BYTES, SNAPSHOT_VERSION};
 use crate::log::durable::Durable;
@@ -21,6 +20,10 @@ const MIN_SHARED_TEXT_BYTES: usize = 64;
 /// jobs do not return to memory.
 const MAX_SHARED_TEXT_BYTES: usize = 64 << 20;
 const MAX_SHARED_SPECS: usize = 1 << 16;
+/// Each record begins with its length and its checksum.
+const FRAME_BYTES: usize = 8;
+/// Records are passed on together, because the checksum of one long run of bytes is faster than that of many short ones.
+const BUFFER_BYTES: usize = 32 << 10;
 
 /// Writes a snapshot: the header, then objects in key order, then [`SnapshotWriter::finish`]. Without the last the
 /// stream is refused as truncated. The same state gives the same bytes.
@@ -38,10 +41,9 @@ impl<W: Write> SnapshotWriter<W> {
     /// # Errors
     /// Fails if `writer` fails.
     pub fn begin(writer: W, header: &Header) -> io::Result<Self> {
-        let mut output = Output { writer: BufWriter::new(writer), crc32c: 0, buffer: Vec::new() };
-        output.write(&MAGIC)?;
-        output.write(&SNAPSHOT_VERSION.to_le_bytes())?;
-        output.record(Record::Header(header.form()))?;
+        let mut output = Output { writer, crc32c: 0, buffer: MAGIC.to_vec() };
+        output.buffer.extend(SNAPSHOT_VERSION.to_le_bytes());
+        output.record(&Record::Header(header.form()))?;
         let shares =
             Shares { texts: Numbers::new(), specs: Numbers::new(), text_bytes: 0, pending: Vec::new() };
         Ok(SnapshotWriter { output, shares, last: None, objects: 0 })
@@ -57,12 +59,12 @@ impl<W: Write> SnapshotWriter<W> {
     pub fn object(&mut self, object: &Object) -> io::Result<()> {
         let last = self.last.replace(object.key.clone());
         assert!(last.is_none_or(|last| last < object.key), "objects come in key order");
-        let form = object_form(object, &mut self.shares);
-        for record in self.shares.pending.drain(..) {
-            self.output.record(record)?;
+        let record = Record::Object(object_form(object, &mut self.shares));
+        for shared in self.shares.pending.drain(..) {
+            self.output.record(&shared)?;
         }
         self.objects += 1;
-        self.output.record(Record::Object(form))
+        self.output.record(&record)
     }
 
     /// Writes the end, flushes, and gives the writer back.
@@ -70,9 +72,11 @@ impl<W: Write> SnapshotWriter<W> {
     /// # Errors
     /// Fails if the writer fails.
     pub fn finish(mut self) -> io::Result<W> {
+        self.output.flush()?;
         let end = pb::End { objects: self.objects, crc32c: self.output.crc32c };
-        self.output.record(Record::End(end))?;
-        self.output.writer.into_inner().map_err(io::IntoInnerError::into_error)
+        self.output.record(&Record::End(end))?;
+        self.output.flush()?;
+        Ok(self.output.writer)
     }
 }
 
@@ -93,34 +97,37 @@ pub fn write_snapshot(
 /// Writes framed records and keeps a running checksum.
 #[derive(Debug)]
 struct Output<W: Write> {
-    writer: BufWriter<W>,
+    writer: W,
+    /// The checksum of all bytes before those in `buffer`.
     crc32c: u32,
     buffer: Vec<u8>,
 }
 
 impl<W: Write> Output<W> {
-    fn record(&mut self, record: Record) -> io::Result<()> {
-        let mut payload = std::mem::take(&mut self.buffer);
-        payload.clear();
-        pb::Record { record: Some(record) }.encode_raw(&mut payload);
-        let length = u32::try_from(payload.len())
-            .ok()
-            .filter(|length| *length <= MAX_RECORD_BYTES)
-            .ok_or_else(|| {
-                io::Error::new(io::ErrorKind::InvalidInput, format!("a record of {} bytes", payload.len()))
-            })?;
+    fn record(&mut self, record: &Record) -> io::Result<()> {
+        let start = self.buffer.len();
+        self.buffer.extend([0; FRAME_BYTES]);
+        record.encode(&mut self.buffer);
+        let (frame, payload) = self.buffer[start..].split_at_mut(FRAME_BYTES);
+        let Ok(length @ ..=MAX_RECORD_BYTES) = u32::try_from(payload.len()) else {
+            let reason = format!("a record of {} bytes", payload.len());
+            self.buffer.truncate(start);
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
+        };
         let length = length.to_le_bytes();
-        let crc32c = crc32c::crc32c_append(crc32c::crc32c(&length), &payload);
-        self.write(&length)?;
-        self.write(&crc32c.to_le_bytes())?;
-        self.write(&payload)?;
-        self.buffer = payload;
+        let crc32c = crc32c::crc32c_append(crc32c::crc32c(&length), payload);
+        frame.copy_from_slice([length, crc32c.to_le_bytes()].as_flattened());
+        if self.buffer.len() >= BUFFER_BYTES {
+            self.flush()?;
+        }
         Ok(())
     }
 
-    fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.crc32c = crc32c::crc32c_append(self.crc32c, bytes);
-        self.writer.write_all(bytes)
+    fn flush(&mut self) -> io::Result<()> {
+        self.writer.write_all(&self.buffer)?;
+        self.crc32c = crc32c::crc32c_append(self.crc32c, &self.buffer);
+        self.buffer.clear();
+        Ok(())
     }
 }
 
