@@ -64,8 +64,9 @@ struct Known {
     is_silent: bool,
     /// The reason for the most recent failed call.
     failure: Arc<str>,
-    /// UIDs of removed objects for which late events may still arrive.
+    /// UIDs of the Pods that the agent has removed, until the watch confirms it. Late events may still arrive for them.
     removed: BTreeSet<String>,
+    /// Pods whose deletion the watch has reported. Late answers to calls may still arrive for them.
     deleted: DeletedPods,
 }
 
