@@ -17,10 +17,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use muster_member_machine::Input;
-use muster_model::ToMember;
+use muster_model::{ToMember, mutant};
 use muster_proto::federation::{
-    Assembler, CapacityStream, HubMessage, MemberMessage, TAKES_GATEWAYS, TAKES_NODES, TAKES_REPLICAS,
-    TAKES_USE, frames, pb,
+    Assembler, CapacityStream, HubMessage, MemberMessage, SESSION_OPEN_TIMEOUT, TAKES_GATEWAYS, TAKES_NODES,
+    TAKES_REPLICAS, TAKES_USE, frames, pb,
 };
 use rustls::ClientConfig;
 use tokio::sync::{Notify, mpsc, watch};
@@ -41,7 +41,6 @@ use crate::traffic::Gateways;
 
 const FIRST_DELAY: Duration = Duration::from_millis(50);
 const LONGEST_DELAY: Duration = Duration::from_secs(2);
-const OPEN_TIMEOUT: Duration = Duration::from_secs(3);
 const CONTROL_MESSAGES: usize = 4096;
 const BULK_MESSAGES: usize = 4;
 const FRAMES: usize = 4;
@@ -141,7 +140,8 @@ impl Sessions {
             request.metadata_mut().insert(feature, "1".parse().expect("ASCII"));
         }
         let call = client.session(request);
-        let response = tokio::time::timeout(OPEN_TIMEOUT, call).await??;
+        let limit = if mutant!(busy_hub_is_dialled_again) { LONGEST_DELAY } else { SESSION_OPEN_TIMEOUT };
+        let response = tokio::time::timeout(limit, call).await??;
         let capacity = response.metadata().contains_key(TAKES_NODES).then(CapacityStream::default);
         let takes_use = response.metadata().contains_key(TAKES_USE);
         Ok((response.into_inner(), Wire { frames: sender, capacity, takes_use }))

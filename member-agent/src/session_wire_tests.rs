@@ -46,6 +46,8 @@ struct FakeHub {
     hangs_up: Arc<AtomicBool>,
     /// Makes the hub accept streams without reading them.
     is_deaf: Arc<AtomicBool>,
+    /// Calls for a session wait while a test holds this lock.
+    busy: Arc<tokio::sync::Mutex<()>>,
 }
 
 type Outgoing<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
@@ -59,6 +61,7 @@ impl Federation for FakeHub {
         &self,
         request: Request<Streaming<pb::MemberMessage>>,
     ) -> Result<Response<Self::SessionStream>, Status> {
+        drop(self.busy.lock().await);
         let number = self.streams.fetch_add(1, Ordering::Relaxed) + 1;
         let (sender, answers) = mpsc::channel(64);
         let (said, is_deaf, mut frames) = (self.said.clone(), self.is_deaf.clone(), request.into_inner());
@@ -344,6 +347,43 @@ fn a_hub_that_hangs_up_is_dialled_with_pauses() -> Test {
         assert!(back <= Duration::from_secs(5), "{back:?}");
         member
     })
+}
+
+#[test]
+fn a_busy_hub_gets_no_second_handshake() {
+    let result = one_hub(|mut member, hub| async move {
+        let busy = hub.busy.lock().await;
+        member.run_for(Duration::from_secs(9)).await;
+        drop(busy);
+        member.until(Word::Received(1)).await;
+        assert_eq!(hub.connections.load(Ordering::Relaxed), 1);
+        member
+    });
+    result.unwrap();
+}
+
+#[cfg(debug_assertions)]
+#[test]
+fn a_mutant_that_dials_a_busy_hub_again_is_caught() {
+    muster_model::mutants::assert_each_is_caught(&[(
+        "busy_hub_is_dialled_again",
+        a_busy_hub_gets_no_second_handshake as fn(),
+    )]);
+}
+
+#[test]
+fn a_hub_that_opens_no_session_is_left_as_soon_as_a_silent_one() -> Test {
+    let hubs = HUBS.map(|name| (name, FakeHub::default()));
+    let _busy = hubs[0].1.busy.try_lock()?;
+    let (mut sim, tls) = simulate(&hubs, 5);
+    sim.client("member", async move {
+        let opened = Member::start(tls, &HUBS).until(Word::Opened(1)).await;
+        assert!(opened <= NOTICED, "{opened:?}");
+        Ok(())
+    });
+    sim.run()?;
+    assert_eq!(hubs[0].1.connections.load(Ordering::Relaxed), 1);
+    Ok(())
 }
 
 #[test]

@@ -45,6 +45,9 @@ pub use pod::{INDEX_FAILURE_COUNT, PodMirror, PodPhase, PodRef, PodUpdates};
 pub const MAX_FRAME_BYTES: usize = 3 << 19;
 /// The largest message of the service `Files`, in bytes: a pack and its envelope.
 pub const MAX_FILES_MESSAGE_BYTES: usize = 9 << 20;
+/// How long an agent waits for its session after the TLS handshake. That replica is alive, and gets as long as one that falls
+/// silent in a session. With less, a large fleet repeats its handshakes faster than the hub finishes them.
+pub const SESSION_OPEN_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
 
 /// Generated from `proto/federation/v1/federation.proto`.
 pub mod pb {

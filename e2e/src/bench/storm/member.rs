@@ -13,7 +13,7 @@ use muster_model::{
     NodeLabels, NodeShape, Notices, PodRoom, Resources, ToHub, ToMember,
 };
 use muster_proto::federation::pb::federation_client::FederationClient;
-use muster_proto::federation::{HubMessage, Identity, JoinRequest, MemberMessage, pb};
+use muster_proto::federation::{HubMessage, Identity, JoinRequest, MemberMessage, SESSION_OPEN_TIMEOUT, pb};
 use rustls::client::Resumption;
 use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::{PrivateKeyDer, ServerName};
@@ -24,7 +24,7 @@ use tokio_rustls::TlsConnector;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Channel, Endpoint, Uri};
 
-const OPEN_TIMEOUT: Duration = Duration::from_secs(3);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const HEARTBEAT: Duration = Duration::from_secs(2);
 const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 const LONGEST_PAUSE_MS: u64 = 2_000;
@@ -44,6 +44,12 @@ pub struct Member {
     /// The replicas, the next to try first.
     addresses: Vec<String>,
     is_greeted: bool,
+}
+
+/// Both directions of an open session.
+struct Call {
+    outbox: mpsc::Sender<pb::MemberMessage>,
+    inbox: tonic::Streaming<pb::HubMessage>,
 }
 
 pub fn name(number: u64) -> MemberName {
@@ -80,29 +86,49 @@ impl Member {
     pub async fn run(mut self, sessions: Arc<Sessions>) {
         let mut pause_ms = 50;
         loop {
-            match self.hold_session(&sessions).await {
-                Ok(hinted) => self.addresses = hinted,
-                Err(_) => self.addresses.rotate_left(1),
+            if let Some(call) = self.open_any(&sessions).await {
+                match self.hold(call, &sessions).await {
+                    Ok(hinted) => self.addresses = hinted,
+                    Err(_) => self.addresses.rotate_left(1),
+                }
+                sessions.greeted.fetch_sub(usize::from(std::mem::take(&mut self.is_greeted)), Relaxed);
+                sessions.ended.fetch_add(1, Relaxed);
             }
-            sessions.greeted.fetch_sub(usize::from(std::mem::take(&mut self.is_greeted)), Relaxed);
-            sessions.ended.fetch_add(1, Relaxed);
             let jitter_ms = self.number * 7_919 % (pause_ms / 2);
             tokio::time::sleep(Duration::from_millis(pause_ms / 2 + jitter_ms)).await;
             pause_ms = LONGEST_PAUSE_MS.min(pause_ms * 2);
         }
     }
 
-    /// Returns the addresses with which a follower has answered, or the error that has ended the session.
-    async fn hold_session(&mut self, sessions: &Sessions) -> anyhow::Result<Vec<String>> {
-        let mut hub = timeout(OPEN_TIMEOUT, dial(&self.addresses[0], self.tls.clone())).await??;
+    /// Tries each replica once. Like an agent, it does not pause between them.
+    async fn open_any(&mut self, sessions: &Sessions) -> Option<Call> {
+        for _ in 0..self.addresses.len() {
+            if let Ok(call) = self.open().await {
+                return Some(call);
+            }
+            self.addresses.rotate_left(1);
+            sessions.ended.fetch_add(1, Relaxed);
+        }
+        None
+    }
+
+    async fn open(&self) -> anyhow::Result<Call> {
+        let mut hub = timeout(CONNECT_TIMEOUT, dial(&self.addresses[0], self.tls.clone())).await??;
         let (outbox, frames) = mpsc::channel(8);
+        let response = timeout(SESSION_OPEN_TIMEOUT, hub.session(ReceiverStream::new(frames))).await??;
+        Ok(Call { outbox, inbox: response.into_inner() })
+    }
+
+    /// Returns the addresses with which a follower has answered, or the error that has ended the session.
+    async fn hold(&mut self, call: Call, sessions: &Sessions) -> anyhow::Result<Vec<String>> {
+        let Call { outbox, mut inbox } = call;
         let send = |message| {
             outbox
                 .try_send(pb::MemberMessage::from(&MemberMessage::ToHub(message)))
                 .context("the hub does not read")
         };
-        send(self.hello())?;
-        let mut inbox = timeout(OPEN_TIMEOUT, hub.session(ReceiverStream::new(frames))).await??.into_inner();
+        // A follower may have closed the stream already, but its hint can still be read.
+        let _closed = send(self.hello());
         let mut heard = Instant::now();
         let mut beats = tokio::time::interval_at(heard + HEARTBEAT, HEARTBEAT);
         let mut seq = 0;
