@@ -263,14 +263,13 @@ impl Stream {
     pub fn expired(&self) -> Vec<Page> {
         let oldest_ms = self.last_time_ms.saturating_sub(self.config.keep_ms);
         let mut bytes = self.bytes();
-        let pages = self.pages();
-        let starts = pages.iter().skip(1).map(|next| next.segment.first_time_ms);
-        let old = pages.iter().zip(starts).take_while(|(page, next_start_ms)| {
+        let starts = self.segments.values().skip(1).map(|next| next.first_time_ms);
+        let old = self.segments.iter().zip(starts).take_while(|((_, segment), next_start_ms)| {
             let drop = *next_start_ms < oldest_ms || bytes > self.config.max_bytes;
-            bytes -= page.segment.bytes;
+            bytes -= segment.bytes;
             drop
         });
-        old.map(|(page, _)| page.clone()).collect()
+        old.filter_map(|((name, _), _)| self.page(*name)).collect()
     }
 
     /// Drops a segment.
