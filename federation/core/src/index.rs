@@ -35,8 +35,10 @@ pub struct Indexes {
     pub reserved: OrdSet<Key>,
     /// The holders of live attempts and of reservations, by member.
     pub by_member: OrdMap<MemberName, OrdSet<ByKey>>,
-    /// Objects by expiry time.
+    /// Objects other than Events by expiry time.
     pub expiry: OrdSet<(TimeMs, ByKey)>,
+    /// Events by expiry time. At their limit each write needs the oldest, however many jobs expire before it.
+    pub event_expiry: OrdSet<(TimeMs, ByKey)>,
     /// Finished jobs without a TTL, by when they expire below `level::KEPT_JOBS`.
     pub untimed: OrdSet<(TimeMs, ByKey)>,
     /// The expiry times of archived objects.
@@ -80,7 +82,7 @@ impl Indexes {
             self.by_member.entry(member.clone()).or_default().insert(ByKey(Arc::clone(object)));
         }
         if let Some(at) = expires_at(object) {
-            self.expiry.insert((at, ByKey(Arc::clone(object))));
+            self.expiry_of(key).insert((at, ByKey(Arc::clone(object))));
         }
         if let Some(at) = untimed_until(object) {
             self.untimed.insert((at, ByKey(Arc::clone(object))));
@@ -111,6 +113,11 @@ impl Indexes {
             self.foreground.insert(object.meta.uid, key.clone());
         }
         self.add_files(object);
+    }
+
+    fn expiry_of(&mut self, key: &Key) -> &mut OrdSet<(TimeMs, ByKey)> {
+        let is_event = key.is(kinds::EVENT) || muster_model::mutant!(jobs_make_room_for_events);
+        if is_event { &mut self.event_expiry } else { &mut self.expiry }
     }
 
     fn add_files(&mut self, object: &Object) {
@@ -196,7 +203,7 @@ impl Indexes {
     /// Removes the entries by time, which hold the object itself.
     fn release(&mut self, object: &Arc<Object>) {
         if let Some(at) = expires_at(object) {
-            self.expiry.remove(&(at, ByKey(Arc::clone(object))));
+            self.expiry_of(&object.key).remove(&(at, ByKey(Arc::clone(object))));
         }
         if let Some(at) = untimed_until(object) {
             self.untimed.remove(&(at, ByKey(Arc::clone(object))));

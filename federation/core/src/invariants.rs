@@ -257,6 +257,7 @@ fn check_derived(state: &State, fail: &mut impl FnMut(&'static str, String)) {
         && indexes.reserved == fresh.reserved
         && indexes.by_member == fresh.by_member
         && indexes.expiry == fresh.expiry
+        && indexes.event_expiry == fresh.event_expiry
         && indexes.untimed == fresh.untimed
         && indexes.archived_expiry == fresh.archived_expiry
         && indexes.finished == fresh.finished

@@ -251,8 +251,9 @@ impl State {
     /// The object that expires next, and when.
     pub(crate) fn first_to_expire(&self) -> Option<(TimeMs, &Key)> {
         let timed = self.indexes.expiry.get_min();
+        let event = self.indexes.event_expiry.get_min();
         let untimed = self.indexes.untimed.get_min().filter(|_| !self.keeps_jobs());
-        let resident = timed.into_iter().chain(untimed).map(|(at, object)| (*at, &object.0.key));
+        let resident = [timed, event, untimed].into_iter().flatten().map(|(at, object)| (*at, &object.0.key));
         resident.chain(self.indexes.archived_expiry.get_min().map(|(at, key)| (*at, key))).min()
     }
 

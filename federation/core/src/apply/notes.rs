@@ -130,8 +130,7 @@ impl Step<'_> {
         if self.state.count(&muster_model::Kind::new(kinds::EVENT)) <= EVENTS_MAX {
             return;
         }
-        let oldest =
-            self.state.indexes.expiry.iter().find(|(_, object)| object.0.key.is(kinds::EVENT)).cloned();
+        let oldest = self.state.indexes.event_expiry.get_min().cloned();
         if let Some((_, ByKey(event))) = oldest {
             self.remove(&event.key);
         }

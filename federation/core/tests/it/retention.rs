@@ -1,4 +1,4 @@
-//! How long finished jobs stay.
+//! How long finished jobs and Events stay.
 
 use std::sync::Arc;
 
@@ -70,6 +70,30 @@ fn entries_below_the_level_delete_after_a_week_as_they_did() {
     gone.dedup();
     gone.retain(|names| !names.is_empty());
     assert_eq!(gone, [vec!["late"], vec!["late", "timed"]]);
+}
+
+#[test]
+fn the_oldest_events_make_room_although_a_job_expires_before_them() {
+    let mut world = World::new();
+    finished(&mut world, "timed", 100, Some(DurationMs::from_secs(3_000)));
+    let events = Kind::new(kinds::EVENT);
+    let oldest: Vec<Key> = world.state.list(&events, None, None).map(|event| event.key.clone()).collect();
+    assert!(!oldest.is_empty());
+    let spec = job_spec(1, 1, false);
+    for uid in 1_000..201_000 {
+        world.ok(create(Key::job("default", &format!("j{uid}")), uid, Spec::Job(Arc::clone(&spec))));
+    }
+    assert!(world.job("timed").is_some());
+    assert_eq!(world.state.count(&events), 200_000);
+    assert!(oldest.iter().all(|key| world.state.get(key).is_none()));
+}
+
+#[cfg(debug_assertions)]
+#[test]
+fn a_mutant_that_deletes_jobs_for_events_is_caught() {
+    let caught_by: (&str, fn()) =
+        ("jobs_make_room_for_events", the_oldest_events_make_room_although_a_job_expires_before_them);
+    muster_model::mutants::assert_each_is_caught(&[caught_by]);
 }
 
 #[cfg(debug_assertions)]
