@@ -61,6 +61,7 @@ pub(crate) fn mirror(view: &PodView<'_>, detail: &PodDetail, node: String) -> Po
         PodState::Running { since } => Some(*since),
         _ => end.and_then(|end| end.started),
     };
+    let containers = containers(view, detail, waits_for);
     PodMirror {
         job: view.attempt.job.clone(),
         job_uid: view.attempt.uid,
@@ -70,7 +71,7 @@ pub(crate) fn mirror(view: &PodView<'_>, detail: &PodDetail, node: String) -> Po
         index_failures: view.pod.index_failures,
         phase: phase(&view.pod.state),
         ready: Some(view.pod.is_ready),
-        container: container(view).unwrap_or_else(|| "main".to_owned()),
+        container: container(view, &containers).unwrap_or_else(|| "main".to_owned()),
         node,
         address: detail.address.clone(),
         created: Some(detail.created.unwrap_or(view.pod.created.time())),
@@ -89,7 +90,7 @@ pub(crate) fn mirror(view: &PodView<'_>, detail: &PodDetail, node: String) -> Po
             .unwrap_or_default(),
         gpus: view.pod.gpus.iter().map(ToString::to_string).collect(),
         restarts: detail.containers.iter().map(|container| container.restarts).fold(0, u32::saturating_add),
-        containers: containers(view, detail, waits_for),
+        containers,
         labels: ChildPod::of(view.attempt, view.pod.index, view.pod.generation)
             .map(|child| child.labels())
             .unwrap_or_default(),
@@ -195,6 +196,10 @@ fn tolerate(template: &mut Value, Toleration { key, value, effect }: &Toleration
 }
 
 /// The name of the template's first container. The document is not kept over a restart of the agent.
-fn container(view: &PodView<'_>) -> Option<String> {
+fn container(view: &PodView<'_>, containers: &[ContainerMirror]) -> Option<String> {
+    // Parsing the template is slow. Several containers need it, because a kubelet reports them sorted by name.
+    if let [only @ ContainerMirror { init: false, .. }] = containers {
+        return Some(only.name.clone());
+    }
     Some(template(view.attempt, view.pod.index)?["spec"]["containers"][0]["name"].as_str()?.to_owned())
 }
