@@ -70,7 +70,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: "The file store has refused uploads for lack of room."
-      runbook: "Remove datasets or outputs, or raise store.maxMib or store.namespaceMib."
+      runbook: "Free room with `muster store`, or raise store.maxMib or store.namespaceMib."
   - alert: MusterStoreIncomplete
     expr: muster_store_incomplete_trees > 0
     for: 15m
@@ -78,6 +78,20 @@ groups:
     annotations:
       summary: "Replica {{ $labels.instance }} lacks stored files, and cannot fetch them."
       runbook: "Check its free space, the other replicas and the bucket."
+  - alert: MusterFilesUnreadable
+    expr: max by (namespace, tree, contents) (muster_store_unreadable_tree) > 0
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: "Stored files of {{ $labels.namespace }} cannot be read: {{ $labels.contents }}."
+      runbook: "Start the replicas that are down. Else send the files again, or remove them with `muster store`."
+  - alert: MusterStoreBucketDown
+    expr: muster_store_bucket_up == 0
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: "Replica {{ $labels.instance }} cannot use the store's bucket."
+      runbook: "`muster status` shows the bucket's error. Check the network and the credentials."
   - alert: MusterSeriesOmitted
     expr: max(muster_metrics_omitted_series) > 0
     for: 15m

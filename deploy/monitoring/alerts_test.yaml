@@ -22,6 +22,8 @@ tests:
   - {series: 'muster_clock_off_seconds', values: 1x70}
   - {series: 'muster_store_refusals_total', values: 7x70}
   - {series: 'muster_store_incomplete_trees', values: 0x70}
+  - {series: 'muster_store_unreadable_tree{namespace="n",tree="t",contents="c"}', values: 1x2 stale}
+  - {series: 'muster_store_bucket_up', values: 1x60 0x3 1x5}
   - {series: 'muster_metrics_omitted_series', values: 0x70}
   - {series: 'muster_member_in_contact{member="m"}', values: 1x60 0x4 1x4}
   - {series: 'muster_members_clock_drift_alarms', values: 0x70}
@@ -65,6 +67,8 @@ tests:
   - {series: 'muster_clock_off_seconds', values: 3x70}
   - {series: 'muster_store_refusals_total', values: 0+1x70}
   - {series: 'muster_store_incomplete_trees', values: 1x70}
+  - {series: 'muster_store_unreadable_tree{namespace="n",tree="t",contents="c"}', values: 1x70}
+  - {series: 'muster_store_bucket_up', values: 0x70}
   - {series: 'muster_metrics_omitted_series', values: 1x70}
   - {series: 'muster_member_in_contact{member="m"}', values: 0x70}
   - {series: 'muster_members_clock_drift_alarms', values: 1x70}
@@ -98,6 +102,8 @@ tests:
     - {labels: '{alertname="MusterClockOff"}', value: 1}
     - {labels: '{alertname="MusterStoreFull"}', value: 1}
     - {labels: '{alertname="MusterStoreIncomplete"}', value: 1}
+    - {labels: '{alertname="MusterFilesUnreadable"}', value: 1}
+    - {labels: '{alertname="MusterStoreBucketDown"}', value: 1}
     - {labels: '{alertname="MusterSeriesOmitted"}', value: 1}
     - {labels: '{alertname="MusterMemberOutOfContact"}', value: 1}
     - {labels: '{alertname="MusterMemberClockDrifts"}', value: 1}

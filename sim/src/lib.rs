@@ -16,6 +16,7 @@
 //!
 //! One thread, one clock and no randomness but the seed: the same seed gives the same trace in any process.
 //! [`fleet`] is a smaller world for questions of scheduling alone, and [`spot`] replays traces of spot machines on it.
+//! `store` is a world of its own for the file store.
 
 mod base;
 mod clients;
@@ -33,6 +34,8 @@ mod scenario;
 mod serving;
 mod shrink;
 pub mod spot;
+#[cfg(test)]
+mod store;
 mod world;
 
 #[cfg(test)]

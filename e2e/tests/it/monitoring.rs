@@ -194,7 +194,11 @@ async fn rules_and_reference_name_served_metrics(prometheus: &Prometheus) {
     let declared = prometheus.ask("metadata", "").await.expect("the metadata");
     let in_rules: String =
         alerts().iter().map(|rule| format!("{} ", rule["expr"].as_str().unwrap())).collect();
-    let missing = &names_in(&in_rules) - &names_in(&series.to_string());
+    let mut served = names_in(&series.to_string());
+    // These have series only with a bucket or with lost files, so their declaration must do.
+    let conditional = names_in("muster_store_bucket_up muster_store_unreadable_tree");
+    served.extend(&conditional & &names_in(&declared.to_string()));
+    let missing = &names_in(&in_rules) - &served;
     assert!(missing.is_empty(), "rules read {missing:?}");
     let reference = prometheus::read(&checkout().join("docs/reference/metrics.md"));
     let undocumented = &names_in(&declared.to_string()) - &names_in(&reference);

@@ -99,6 +99,31 @@ async fn stored_files_outlive_the_leader_and_its_packs_and_are_in_a_backup() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_hub_shrinks_to_a_replica_with_a_damaged_pack() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    write_part(folder, "corpus", b"rows");
+    let start = |replicas: u32| {
+        let mut options = with_store(folder, json!({}));
+        options.args.push(format!("--controllers={replicas}"));
+        Federation::start(&Options { dir: Some(folder.join("hub")), ..options })
+    };
+    let name = Pack::of(b"rows").digest.to_string().replace("sha256:", "");
+    let pack_at =
+        |replica: u32| folder.join(format!("hub/controllers/controller-{replica}/store/default/{name}"));
+
+    let federation = start(3);
+    muster(&federation, folder, "dataset add corpus corpus").await;
+    until("all copies", || async { (1..=3).all(|replica| pack_at(replica).exists()).then_some(()) }).await;
+    drop(federation);
+    fs::write(pack_at(1), "rots").unwrap();
+
+    let federation = start(1);
+    muster(&federation, folder, "dataset get corpus --to fetched").await;
+    assert_eq!(fs::read_to_string(folder.join("fetched/part")).unwrap(), "rows");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn transfers_go_on_when_a_follower_and_the_leader_are_killed() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
@@ -167,6 +192,7 @@ async fn a_bucket_is_added_repaired_changed_and_swept() {
     let pack = PackKey::new("default", Pack::of(b"kept").digest);
     packs.write(&pack, "kelp".into()).await.unwrap();
     refused(&federation, folder, "dataset get kept --to fetched", "send the files again").await;
+    wait_for_warning(&federation, folder, "dataset/kept in default cannot be read").await;
     muster(&federation, folder, "dataset add kept kept").await;
     check_content(&federation, "kept").await;
     muster(&federation, folder, "dataset add removed removed").await;
@@ -185,4 +211,14 @@ async fn a_bucket_is_added_repaired_changed_and_swept() {
     })
     .await;
     check_content(&federation, "kept").await;
+    drop(server);
+    wait_for_warning(&federation, folder, "store.bucket cannot be used").await;
+}
+
+async fn wait_for_warning(federation: &Federation, folder: &Path, words: &str) {
+    until(words, || async {
+        let status = output_of(federation, folder, "status").await;
+        String::from_utf8_lossy(&status.stdout).contains(words).then_some(())
+    })
+    .await;
 }

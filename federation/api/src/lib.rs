@@ -44,6 +44,7 @@ pub mod replicas;
 mod route;
 pub mod routes;
 pub mod sessions;
+pub mod store;
 pub mod url;
 pub mod users;
 mod verbatim;

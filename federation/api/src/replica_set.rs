@@ -49,6 +49,8 @@ pub struct ReplicaBacklog {
     pub id: u64,
     /// The number of stored folders.
     pub trees: u64,
+    /// The number of stored folders whose hashes it still has to check, while another replica is being removed.
+    pub unverified_trees: u64,
     pub history_gaps: u64,
     /// Such a replica refuses to lead.
     pub has_wrong_clock: bool,

@@ -42,6 +42,7 @@ use crate::replica_set::{
 use crate::replicas::{OwnReplica, ReplicaList, Upgrade};
 use crate::route::Route;
 use crate::sessions::{LoginCode, LoginRequest, Session};
+use crate::store::{StoreQuery, StoreUse};
 use crate::users::{
     CredentialList, IssueRequest, IssuedCredential, Login, OidcProvider, RenewRequest, UserRequest,
 };
@@ -89,6 +90,8 @@ routes! {
     PUT_PACK: PUT "/muster/v1/namespaces/{namespace}/uploads/{id}/packs/{digest}", (), Binary => OK Success;
     /// Turns an upload into a tree, once all its packs are safe.
     COMMIT_UPLOAD: POST "/muster/v1/namespaces/{namespace}/uploads/{id}/commit", (), CommitRequest => OK StoredTree;
+    /// Lists what uses the namespace's quota in the store.
+    STORE_USE: GET "/muster/v1/namespaces/{namespace}/trees", StoreQuery, () => OK StoreUse;
     /// Shows a tree of files.
     TREE: GET "/muster/v1/namespaces/{namespace}/trees/{name}", (), () => OK StoredTree;
     /// Removes a tree that no job or dataset uses. The name `upload:ID` ends an upload.

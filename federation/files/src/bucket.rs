@@ -25,8 +25,8 @@ use object_store::{ClientConfigKey, ObjectStore, RetryConfig};
 
 use crate::error::Error;
 use crate::manifest::{BucketObject, LIST_BYTES_MAX, list_too_long};
-use crate::pack_store::{PackKey, PackStore};
 use crate::packs::failure;
+use crate::{PackKey, PackStore};
 
 pub use secret::BucketSecret;
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::TryStreamExt;
-use muster_model::{ContentDigest, TimeMs};
+use muster_model::{PackKey, StoredPack, TimeMs};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
@@ -19,21 +19,6 @@ use crate::packs::{Packs, failure};
 #[derive(Clone, Debug)]
 pub struct PackStore {
     objects: Arc<dyn ObjectStore>,
-}
-
-/// The name of a pack in the store.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct PackKey {
-    pub namespace: Arc<str>,
-    pub digest: ContentDigest,
-}
-
-/// A pack in a listing.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StoredPack {
-    pub key: PackKey,
-    pub bytes: u64,
-    pub written: TimeMs,
 }
 
 impl PackStore {
@@ -90,17 +75,6 @@ impl PackStore {
 
     fn packs(&self, key: &PackKey) -> Packs {
         Packs::new(Arc::clone(&self.objects), &key.namespace)
-    }
-}
-
-impl PackKey {
-    pub fn new(namespace: &str, digest: ContentDigest) -> PackKey {
-        PackKey { namespace: namespace.into(), digest }
-    }
-
-    /// Returns the key of another pack of the same namespace.
-    pub fn sibling(&self, digest: ContentDigest) -> PackKey {
-        PackKey { namespace: Arc::clone(&self.namespace), digest }
     }
 }
 

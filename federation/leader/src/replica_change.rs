@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  Join    AddLearner --> (log and files arrive) --> Promote --> Finish
-//!  Leave   (the others are enough) --> HandOver, if it leads --> Remove --> Finish
+//!  Leave   (the others have verified their files) --> HandOver, if it leads --> Remove --> Finish
 //! ```
 //!
 //! A step follows from the present facts alone, so any later leader continues a change.
@@ -36,6 +36,8 @@ pub struct Survey {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Backlog {
     pub trees: u64,
+    /// The trees whose hashes it still has to check for the present removal.
+    pub unverified_trees: u64,
     pub history_gaps: u64,
     pub has_wrong_clock: bool,
 }
@@ -57,6 +59,7 @@ pub enum Step {
 pub enum Obstacle {
     NotCaughtUp,
     FetchingTrees(u64),
+    VerifyingTrees(u64),
     LastVoter,
     NoSuccessor,
     NoQuorum { current: usize, remaining: usize },
@@ -118,15 +121,28 @@ impl Survey {
         if current.len() <= remaining / 2 {
             return Err(Obstacle::NoQuorum { current: current.len(), remaining });
         }
-        let complete = current.iter().filter(|other| self.current[*other].trees == 0).count();
-        if complete <= remaining / 2 && !mutant!(removal_ignores_files) {
-            return Err(Obstacle::FilesWithoutMajority { complete, remaining });
+        if !mutant!(removal_ignores_files) {
+            self.check_files(&current, remaining)?;
         }
         if id != self.leader {
             return Ok(Step::Remove(id));
         }
         let successor = current.into_iter().find(|other| self.can_lead(*other));
         successor.map(Step::HandOver).ok_or(Obstacle::NoSuccessor)
+    }
+
+    /// Checks that a majority of the remaining voters has intact copies of all trees.
+    fn check_files(&self, current: &[u64], remaining: usize) -> Result<(), Obstacle> {
+        let backlogs = current.iter().map(|id| self.current[id]);
+        // A replica that is still verifying may turn out to have everything.
+        let mut unverified: Vec<u64> =
+            backlogs.filter(|backlog| backlog.trees == 0).map(|backlog| backlog.unverified_trees).collect();
+        unverified.sort_unstable();
+        match unverified.get(remaining / 2) {
+            None => Err(Obstacle::FilesWithoutMajority { complete: unverified.len(), remaining }),
+            Some(0) => Ok(()),
+            Some(trees) => Err(Obstacle::VerifyingTrees(*trees)),
+        }
     }
 
     fn current_voters_but(&self, id: u64) -> impl Iterator<Item = u64> {
@@ -161,6 +177,9 @@ impl fmt::Display for Obstacle {
             Obstacle::FetchingTrees(trees) => {
                 write!(f, "it still has to fetch {trees} of the stored folders")
             }
+            Obstacle::VerifyingTrees(trees) => {
+                write!(f, "the other replicas still have to verify {trees} of the stored folders")
+            }
             Obstacle::LastVoter => write!(f, "it is the only voter; add another replica first"),
             Obstacle::NoSuccessor => {
                 write!(f, "the other voters have wrong clocks, and so cannot lead; set them right")
@@ -173,7 +192,7 @@ impl fmt::Display for Obstacle {
             Obstacle::FilesWithoutMajority { complete, remaining } => write!(
                 f,
                 "only {complete} of the {remaining} remaining voters would have all stored files, which is no majority; \
-                 wait until they have fetched them"
+                 wait until they have fetched them, or remove the files that `muster status` names"
             ),
         }
     }

@@ -60,6 +60,7 @@ mod node_labels;
 mod nodes;
 mod notifier;
 mod object;
+mod pack;
 mod placement_spec;
 mod queue_status;
 mod quota;
@@ -168,6 +169,7 @@ pub use object::{
     ChaosStop, CredentialSpec, EventSeverity, EventSpec, JoinTokenSpec, NamespaceSpec, Object, Run, RunPhase,
     Spec, Status,
 };
+pub use pack::{PackKey, StoredPack};
 pub use placement_spec::{
     Checkpoint, GpuChoice, GpuChoices, PartitionPolicy, PlacementChoice, PlacementSpec, SpotUse, SpreadOver,
 };

@@ -100,7 +100,10 @@ pub enum TreeCommand {
     Remove(RemoveTree),
 }
 
-/// The start of an upload. It carries the leader's limits, because replicas may be configured differently.
+/// The start of an upload.
+///
+/// Leaders up to 0.1.0 let apply enforce their limits, with each tree counted in full. Later ones measure shared packs
+/// themselves, and send `u64::MAX`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OpenUpload {
     /// From [`Key::upload`].
@@ -145,7 +148,7 @@ impl Tree {
     /// The least that a tree counts towards limits, so that they also bound the number of trees.
     pub const MIN_CHARGE_BYTES: u64 = 64 << 10;
 
-    /// The bytes that count towards quota and cap. Trees that share packs each count in full.
+    /// The most that the tree can count towards quota and cap. It counts less if it shares packs.
     pub fn charged_bytes(&self) -> u64 {
         self.bytes.max(Tree::MIN_CHARGE_BYTES)
     }

@@ -2,7 +2,7 @@
 
 mod ask;
 mod client;
-mod commands;
+pub(crate) mod commands;
 mod price_feed;
 pub(crate) mod queue_actions;
 pub mod queues;

@@ -6,7 +6,7 @@
 /// A promise and its checks.
 #[derive(Clone, Copy, Debug)]
 pub struct Promise {
-    /// `S1` to `S25`, `L1` to `L9`.
+    /// `S1` to `S27`, `L1` to `L9`.
     pub number: &'static str,
     /// The promise in words.
     pub title: &'static str,
@@ -254,6 +254,15 @@ pub const PROMISES: &[Promise] = &[
             ),
         ],
         missing: Some("`maxUnavailable` allows earlier stops, and a notice can be shorter than a start"),
+    },
+    Promise {
+        number: "S27",
+        title: "An acknowledged tree of files can be read while something refers to it and one copy of each pack is intact",
+        checks: &[
+            Test("sim/src/store/tests.rs", "an_acknowledged_tree_stays_readable"),
+            Test("e2e/tests/it/store.rs", "a_hub_shrinks_to_a_replica_with_a_damaged_pack"),
+        ],
+        missing: Some("the simulated store has no bucket, and models the requests between replicas"),
     },
     Promise {
         number: "L1",

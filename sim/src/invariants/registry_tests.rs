@@ -16,7 +16,7 @@ fn read(path: &str) -> String {
 #[test]
 fn every_promise_is_checked_or_says_what_it_lacks() {
     let wanted: Vec<String> =
-        (1..=26).map(|n| format!("S{n}")).chain((1..=9).map(|n| format!("L{n}"))).collect();
+        (1..=27).map(|n| format!("S{n}")).chain((1..=9).map(|n| format!("L{n}"))).collect();
     let listed: Vec<&str> = PROMISES.iter().map(|promise| promise.number).collect();
     assert_eq!(listed, wanted);
     for promise in PROMISES {

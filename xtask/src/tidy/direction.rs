@@ -19,7 +19,7 @@ pub struct Arrow {
 
 /// Every package of the workspace. The model is the common language, so that all but `consensus` (bytes in, bytes out)
 /// may speak it. The controller renders the report that `placement` computes, hence that arrow.
-pub const ARROWS: [Arrow; 27] = [
+pub const ARROWS: [Arrow; 28] = [
     Arrow { from: "muster-mutant", to: &[] },
     Arrow { from: "muster-model", to: &["muster-mutant"] },
     Arrow { from: "muster-quota", to: &["muster-model"] },
@@ -29,6 +29,7 @@ pub const ARROWS: [Arrow; 27] = [
     Arrow { from: "muster-kubeapi", to: &["muster-model", "muster-devices"] },
     Arrow { from: "muster-prices", to: &["muster-model", "muster-kubeapi"] },
     Arrow { from: "muster-reconcile", to: &["muster-model", "muster-core", "muster-kubeapi"] },
+    Arrow { from: "muster-store", to: &["muster-model", "muster-core"] },
     Arrow { from: "muster-forecast", to: &["muster-model", "muster-core", "muster-placement"] },
     Arrow { from: "muster-traces", to: &["muster-model", "muster-prices"] },
     Arrow { from: "muster-api", to: &[] },
@@ -57,6 +58,7 @@ pub const ARROWS: [Arrow; 27] = [
             "muster-kubeapi",
             "muster-prices",
             "muster-reconcile",
+            "muster-store",
             "muster-devices",
             "muster-api",
             "muster-console",
@@ -102,6 +104,7 @@ pub const ARROWS: [Arrow; 27] = [
             "muster-kubeapi",
             "muster-prices",
             "muster-reconcile",
+            "muster-store",
             "muster-proto",
             "muster-member-machine",
             "muster-leader",

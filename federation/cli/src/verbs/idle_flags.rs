@@ -219,6 +219,8 @@ mod tests {
             model history
             model lineage
             model delete
+            store
+            store remove
             status
             kubeconfig
             user add

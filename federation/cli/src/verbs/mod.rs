@@ -72,6 +72,7 @@ mod server_table;
 mod services;
 mod standing;
 mod status;
+mod store;
 mod stream;
 mod taint;
 mod terminal;

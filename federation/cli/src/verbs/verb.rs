@@ -8,8 +8,8 @@ use super::run::{outputs, retry};
 use super::{
     apply, audit, backup, burst, ca, cancel, chaos, checkpoint, cluster, completion, console, cost, dataset,
     delete, describe, events, exec, gameday, gateway, get, idle, import, inspect, kubeconfig, logs, lost,
-    model, new, notebook, plan, prices, queue, replicas, restore, secrets, services, status, top, upgrade,
-    wait, why,
+    model, new, notebook, plan, prices, queue, replicas, restore, secrets, services, status, store, top,
+    upgrade, wait, why,
 };
 use crate::exit::Exit;
 
@@ -80,6 +80,8 @@ pub enum Verb {
     Dataset(dataset::DatasetArgs),
     /// Register, promote and roll back trained models
     Model(model::ModelArgs),
+    /// Show what uses the namespace's quota for files, and remove it
+    Store(store::StoreArgs),
     /// Store and restore a job's checkpoints
     Checkpoint(checkpoint::CheckpointArgs),
     /// Show, add, remove or move the hub's replicas
@@ -154,6 +156,7 @@ pub async fn run(verb: Verb) -> anyhow::Result<Exit> {
         Verb::Events(args) => events::run(args).await,
         Verb::Audit(args) => audit::run(args).await,
         Verb::Prices(args) => prices::run(args).await,
+        Verb::Store(args) => store::run(args).await,
         Verb::Dataset(args) => dataset::run(args).await,
         Verb::Model(args) => model::run(args).await,
         Verb::Checkpoint(args) => checkpoint::run(args).await,

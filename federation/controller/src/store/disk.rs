@@ -11,7 +11,7 @@ use bytes::Bytes;
 use muster_files::{Error, PACK_BYTES_MAX, PackKey, PackStore, StoredPack};
 use nix::sys::statvfs::statvfs;
 use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, RwLock};
 
 use super::turns::Turns;
 use crate::config::{STORE_FOLDER, StoreConfig};
@@ -31,6 +31,8 @@ pub struct Disk {
     pub wants_room: Notify,
     /// Wakes the writes that wait for room.
     pub swept: Notify,
+    /// Keeps writes from the deletion of a damaged pack, which would otherwise hit its replacement.
+    pub replacing: RwLock<()>,
     data_dir: PathBuf,
     max_bytes: u64,
     share_bytes: u64,
@@ -48,6 +50,7 @@ impl Disk {
             packs: PackStore::folder(data_dir, STORE_FOLDER)?,
             wants_room: Notify::new(),
             swept: Notify::new(),
+            replacing: RwLock::new(()),
             data_dir: data_dir.to_owned(),
             max_bytes: config.max_bytes(),
             share_bytes: QUOTAS_PER_SHARE * (u64::from(config.namespace_mib) << 20),
@@ -82,6 +85,7 @@ impl Disk {
             self.reserve(size)?;
         }
         *self.used_shares.lock().entry(Arc::clone(&key.namespace)).or_default() += size.max(BLOCK_BYTES);
+        let _no_deletion = self.replacing.read().await;
         self.packs.write(key, bytes).await
     }
 
@@ -162,7 +166,7 @@ impl Disk {
     fn check_room(&self, stored: u64, size: u64) -> Result<(), Error> {
         let full = |message: &str| Err(Error::Refused { status: 507, message: message.to_owned() });
         if stored + size > self.max_bytes {
-            return full("the store is full; remove datasets or outputs, or raise store.maxMib");
+            return full("the store is full; free room with `muster store`, or raise store.maxMib");
         }
         let disk = statvfs(&self.data_dir)
             .map_err(|error| Error::Unavailable(format!("the free space cannot be read: {error}")))?;
@@ -170,7 +174,7 @@ impl Disk {
         let needed = self.reserve_bytes + WRITING_BYTES_MAX as u64;
         if u128::from(disk.blocks_available()) * u128::from(disk.fragment_size()) < u128::from(needed) {
             return full(
-                "a replica's disk has no room above store.reserveMib; remove datasets or outputs, \
+                "a replica's disk has no room above store.reserveMib; free room with `muster store`, \
                  enlarge the disk, or set store.bucket",
             );
         }

@@ -6,17 +6,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use anyhow::Context;
 use bytes::Bytes;
-use futures::{StreamExt, TryStreamExt, stream};
 use muster_core::State;
 use muster_files::{
     Bucket, BucketSecret, Error, PACK_BYTES_MAX, Pack, PackKey, PackStore, ReadPacks, packs_of,
 };
 use muster_kubeapi::kinds::secret_data;
 use muster_kubeapi::status::{Reason, Status};
-use muster_model::{BucketSource, ContentDigest, FaultKind, Key, Kind, TimeMs, kinds};
+use muster_model::{BucketSource, ContentDigest, FaultKind, Key, TimeMs, kinds};
 use muster_proto::federation::pb::{FilesRequest, FilesResponse};
+use muster_store::Copies;
 use parking_lot::Mutex;
-use tokio::sync::RwLock;
+use tokio::sync::{Notify, RwLock};
 
 use super::disk::Disk;
 use super::replicas::{Replicas, parse_uri};
@@ -27,8 +27,6 @@ use crate::secrets::Vault;
 
 /// The packs in all cached indexes together, at about 60 bytes each.
 const INDEXED_PACKS_MAX: usize = 1 << 20;
-/// The packs of one tree that are fetched at a time.
-const FETCHES_MAX: usize = 8;
 /// The status for a pack that is nowhere. Clients would take 404 for a tree that is still on its way.
 pub(super) const GONE: u16 = 410;
 
@@ -40,12 +38,16 @@ pub struct Store {
     pub bucket: Option<Bucket>,
     /// Requests that were refused for lack of room, since the start.
     pub refusals: AtomicU64,
-    /// Trees whose packs this replica failed to fetch in its last round.
-    pub incomplete_trees: AtomicU64,
+    /// The results of fetching each tree.
+    pub copies: Mutex<Copies>,
+    /// The reason why the last question to the bucket failed.
+    pub bucket_trouble: Mutex<Option<String>>,
     pub(super) disk: Disk,
     pub(super) replicas: Replicas,
-    /// The trees of which this replica has all packs, or which are lost.
-    pub(super) fetched: Mutex<BTreeSet<PackKey>>,
+    /// Packs that were found damaged or missing since the last round of fetches.
+    pub(super) suspects: Mutex<BTreeSet<PackKey>>,
+    /// Asks for a round of fetches.
+    pub(super) wants_repair: Notify,
     /// The last time at which an upload needed each pack.
     pub(super) offered: Mutex<BTreeMap<PackKey, TimeMs>>,
     /// Orders deletions and offers, so that a pack that an upload has found stays.
@@ -67,6 +69,13 @@ struct Indexes {
     packs: usize,
 }
 
+/// One place's copy of a pack.
+enum Found {
+    Intact(Bytes),
+    Damaged,
+    Missing,
+}
+
 /// The packs of a root's namespace, for the reader of manifests.
 pub(super) struct Source<'a> {
     pub store: &'a Store,
@@ -81,10 +90,12 @@ impl Store {
             config: config.store.clone(),
             bucket: bucket.transpose().context("store.bucket")?,
             refusals: AtomicU64::new(0),
-            incomplete_trees: AtomicU64::new(0),
+            copies: Mutex::default(),
+            bucket_trouble: Mutex::default(),
             disk: Disk::open(&config.data_dir, &config.store).context("the store's folder")?,
             replicas: Replicas::new(hub.clone()),
-            fetched: Mutex::default(),
+            suspects: Mutex::default(),
+            wants_repair: Notify::new(),
             offered: Mutex::default(),
             deleting: RwLock::new(()),
             indexes: Mutex::default(),
@@ -96,11 +107,6 @@ impl Store {
     /// The size of the packs on this replica's disk.
     pub fn disk_bytes(&self) -> u64 {
         self.disk.stored_bytes()
-    }
-
-    /// Returns the number of trees that this replica still has to fetch.
-    pub fn missing_trees(&self, state: &State) -> usize {
-        roots(state).difference(&self.fetched.lock()).count()
     }
 
     /// Counts a failed request if it lacked room.
@@ -150,35 +156,68 @@ impl Store {
         Ok(index)
     }
 
-    /// Returns a verified pack.
+    /// Returns a verified pack. Its loss shows in the findings of its trees soon after.
     pub async fn read(&self, key: &PackKey) -> Result<Bytes, Error> {
+        let result = self.find(key).await;
+        if matches!(result, Err(Error::Refused { status: GONE, .. })) {
+            self.suspect(key.clone());
+        }
+        result
+    }
+
+    /// Looks for an intact copy of a pack on this disk, in the bucket and at the other replicas.
+    pub(super) async fn find(&self, key: &PackKey) -> Result<Bytes, Error> {
         self.check_outage()?;
-        if let Some(bytes) = read_or_discard(&self.disk.packs, key).await? {
-            return Ok(bytes);
+        // One place that fails must not hide the copies in the others.
+        let mut failure = None;
+        match self.read_own(key).await {
+            Ok(Some(bytes)) => return Ok(bytes),
+            Ok(None) => {}
+            Err(error) => failure = Some(error),
         }
-        if let Some(bucket) = &self.bucket
-            && let Some(bytes) = read_or_discard(&bucket.packs(), key).await?
-        {
-            return Ok(bytes);
+        if let Some(bucket) = &self.bucket {
+            match read_or_discard(&bucket.packs(), key).await {
+                Ok(Some(bytes)) => return Ok(bytes),
+                Ok(None) => {}
+                Err(error) => failure = Some(error),
+            }
         }
-        let mut lacking = 0;
         for read in self.replicas.reads(key) {
             match read.await {
                 Ok(bytes) => match verified(key.digest, bytes).await {
                     Some(bytes) => return Ok(bytes),
-                    None => lacking += 1,
+                    None => tracing::warn!(pack = %key.digest, "a replica sent a damaged pack"),
                 },
-                Err(Error::NotFound(_)) => lacking += 1,
-                Err(_) => {}
+                Err(Error::NotFound(_)) => {}
+                // After damage elsewhere, a silent replica can have the only intact copy.
+                Err(_) => {
+                    let silent = "a replica that may have the files does not answer; start it, or try again";
+                    failure.get_or_insert_with(|| Error::Unavailable(silent.to_owned()));
+                }
             }
         }
-        // A majority had each pack of a tree, so only the word of a majority shows a loss.
-        if lacking < self.replicas.needed() {
-            return Err(Error::Unavailable(
-                "the replicas that have the files do not answer; try again".to_owned(),
-            ));
+        Err(failure.unwrap_or_else(|| gone(key)))
+    }
+
+    /// Reads and verifies this replica's copy of a pack. A damaged one is deleted, and then fetched again.
+    pub(super) async fn read_own(&self, key: &PackKey) -> Result<Option<Bytes>, Error> {
+        match inspect(&self.disk.packs, key).await? {
+            Found::Intact(bytes) => Ok(Some(bytes)),
+            Found::Missing => Ok(None),
+            Found::Damaged => {
+                // An upload may have replaced the pack meanwhile, so it is read again before it is deleted.
+                let _no_write = self.disk.replacing.write().await;
+                let bytes = read_or_discard(&self.disk.packs, key).await?;
+                self.suspect(key.clone());
+                Ok(bytes)
+            }
         }
-        Err(gone(key))
+    }
+
+    /// Makes the trees that have this pack look for it again.
+    pub(super) fn suspect(&self, pack: PackKey) {
+        self.suspects.lock().insert(pack);
+        self.wants_repair.notify_one();
     }
 
     /// Stores a verified pack in the bucket, or on a majority of the disks.
@@ -230,7 +269,7 @@ impl Store {
         let key = parse_uri(&request.uri).ok_or_else(|| Error::invalid("the URI names no pack"))?;
         match request.method.as_str() {
             "GET" => {
-                let found = read_or_discard(&self.disk.packs, &key).await?;
+                let found = self.read_own(&key).await?;
                 return found.ok_or_else(|| Error::NotFound(format!("pack {} not found", key.digest)));
             }
             "PUT" if request.body.len() <= PACK_BYTES_MAX => {
@@ -257,31 +296,12 @@ impl Store {
         Ok(())
     }
 
-    fn check_full_disk(&self) -> Result<(), Error> {
+    pub(super) fn check_full_disk(&self) -> Result<(), Error> {
         if self.hub.peers().effects().refuses(FaultKind::FullDisk) {
             let message = "an injected fault makes the disk full; see `muster chaos list`".to_owned();
             return Err(Error::Refused { status: 507, message });
         }
         Ok(())
-    }
-
-    /// Brings all packs of a tree to this replica's disk.
-    pub(super) async fn fetch_tree(&self, root: &PackKey) -> Result<(), Error> {
-        let packs: Vec<Pack> = self.index(root).await?.packs.iter().copied().collect();
-        let fetches = stream::iter(packs).map(|pack| self.fetch_pack(root.sibling(pack.digest), pack.bytes));
-        fetches.buffer_unordered(FETCHES_MAX).boxed().try_collect::<()>().await
-    }
-
-    async fn fetch_pack(&self, key: PackKey, size: u32) -> Result<(), Error> {
-        if self.disk.packs.size(&key).await? == Some(size.into()) {
-            return Ok(());
-        }
-        let bytes = self.read(&key).await?;
-        if bytes.len() != size as usize {
-            return Err(wrong_size(&key));
-        }
-        self.check_full_disk()?;
-        self.disk.write(&key, bytes).await
     }
 
     /// Keeps packs from the sweep, as if they were just written. Call it before looking for them.
@@ -323,7 +343,7 @@ impl Index {
 #[tonic::async_trait]
 impl ReadPacks for Source<'_> {
     async fn read(&self, pack: ContentDigest) -> Result<Bytes, Error> {
-        self.store.read(&self.root.sibling(pack)).await
+        self.store.find(&self.root.sibling(pack)).await
     }
 }
 
@@ -349,29 +369,30 @@ pub fn status_of(error: Error) -> Status {
     }
 }
 
-/// Returns the root packs of all committed trees.
-pub(super) fn roots(state: &State) -> BTreeSet<PackKey> {
-    let trees = state.list(&Kind::new(kinds::TREE), None, None);
-    trees.filter_map(|object| Some(PackKey::new(&object.key.namespace, object.tree()?.root?))).collect()
-}
-
 /// Reads a pack. A damaged one is deleted, so that it is fetched or uploaded again.
 pub(super) async fn read_or_discard(place: &PackStore, key: &PackKey) -> Result<Option<Bytes>, Error> {
+    match inspect(place, key).await? {
+        Found::Intact(bytes) => Ok(Some(bytes)),
+        Found::Missing => Ok(None),
+        Found::Damaged => {
+            tracing::warn!(namespace = %key.namespace, pack = %key.digest, "deleting a damaged pack");
+            place.delete(key).await.map(|()| None)
+        }
+    }
+}
+
+async fn inspect(place: &PackStore, key: &PackKey) -> Result<Found, Error> {
     let bytes = match place.read(key).await {
         Ok(bytes) => bytes,
-        Err(Error::NotFound(_)) => return Ok(None),
+        Err(Error::NotFound(_)) => return Ok(Found::Missing),
         // It is larger than any pack.
-        Err(Error::Damaged(_)) => return place.delete(key).await.map(|()| None),
+        Err(Error::Damaged(_)) => return Ok(Found::Damaged),
         Err(error) => return Err(error),
     };
     let hashed = tokio::task::spawn_blocking(move || (Pack::of(&bytes).digest, bytes)).await;
     // A task that the shutdown cancelled says nothing about the pack.
     let (digest, bytes) = hashed.map_err(|error| Error::Unavailable(error.to_string()))?;
-    if digest == key.digest {
-        return Ok(Some(bytes));
-    }
-    tracing::warn!(namespace = %key.namespace, pack = %key.digest, "deleting a damaged pack");
-    place.delete(key).await.map(|()| None)
+    Ok(if digest == key.digest { Found::Intact(bytes) } else { Found::Damaged })
 }
 
 pub(super) fn gone(key: &PackKey) -> Error {

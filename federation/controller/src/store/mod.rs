@@ -1,23 +1,33 @@
 //! The packs of the file store, on this replica's disk or in a bucket (decision 0087). The log has only leases and roots.
 //!
 //! ```text
-//!  api, agents --> uploads --> handle --> disk, bucket
-//!                                     `-> replicas --(a connection of its own)--> handle of another replica
-//!  upkeep: fetches the packs of all trees, and deletes those that `sweep` selects
+//!  api, agents --> uploads --> room: the quota
+//!                         `--> handle --> disk, bucket
+//!                                    `--> replicas --(a connection of its own)--> handle of another replica
+//!  in the background: scrub finds damage --> fetch replaces it; upkeep deletes what nothing needs
 //! ```
 //!
-//! Callers check the rights; this module knows no users.
+//! `muster_store` makes the decisions. Callers check the rights; this module knows no users.
 
+mod contents;
 mod disk;
+mod fetch;
 mod handle;
 mod replicas;
-mod sweep;
+mod room;
+mod scrub;
+mod templates;
 mod turns;
 mod upkeep;
 mod uploads;
 
+pub use contents::{Contents, unreadable_trees};
+pub use fetch::removal_of;
 pub use handle::{Store, status_of};
 #[cfg(test)]
-pub use upkeep::renew_templates;
-pub use upkeep::{start, template_folders};
+pub use scrub::verify_all;
+#[cfg(test)]
+pub use templates::renew_templates;
+pub use templates::{template_folders, template_users};
+pub use upkeep::start;
 pub use uploads::Uploads;

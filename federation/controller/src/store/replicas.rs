@@ -41,6 +41,7 @@ struct Replica {
     pushes: Arc<Semaphore>,
     /// Whether its copies count. Those of a replica that joins or leaves do not.
     is_settled: bool,
+    is_joining: bool,
 }
 
 impl Replicas {
@@ -49,7 +50,7 @@ impl Replicas {
     }
 
     /// The number of other replicas that a majority needs.
-    pub fn needed(&self) -> usize {
+    fn needed(&self) -> usize {
         let settled = self.hub.peers().settled_names();
         let majority = settled.len() / 2 + 1;
         majority - usize::from(settled.contains_key(&self.hub.id()))
@@ -59,8 +60,9 @@ impl Replicas {
     pub fn reads(&self, pack: &PackKey) -> Vec<Reply> {
         let read = |replica: &Replica| {
             let reply = replica.send("GET", pack, Bytes::new(), PACK_TIMEOUT);
-            // A replica that joins or leaves may have the pack, but its lack of it is no sign of a loss.
-            if replica.is_settled { reply } else { reply.map_err(|_| no_majority()).boxed() }
+            // A joining replica may never start. Its silence must not keep a loss from being known.
+            let as_lacking = |error: Error| Error::NotFound(error.to_string());
+            if replica.is_joining { reply.map_err(as_lacking).boxed() } else { reply }
         };
         self.others().iter().map(read).collect()
     }
@@ -91,11 +93,17 @@ impl Replicas {
         let peers = self.hub.peers();
         let others = peers.others();
         let settled = peers.settled_names();
+        let joining = peers.set().joining;
         let mut pushes = self.pushes.lock();
         pushes.retain(|id, _| others.contains(id));
-        let replica = |id| {
+        let replica = |id: ReplicaId| {
             let pushes = Arc::clone(pushes.entry(id).or_insert_with(|| Arc::new(Semaphore::new(PUSHES_MAX))));
-            Some(Replica { channel: peers.store_channel(id)?, pushes, is_settled: settled.contains_key(&id) })
+            Some(Replica {
+                channel: peers.store_channel(id)?,
+                pushes,
+                is_settled: settled.contains_key(&id),
+                is_joining: joining == Some(id.get()),
+            })
         };
         others.into_iter().filter_map(replica).collect()
     }

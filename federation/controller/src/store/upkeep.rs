@@ -1,22 +1,22 @@
-//! The store's background work on one replica: it fetches the packs of all trees, and deletes those that nothing needs.
+//! Starts the store's background work on one replica, and deletes the packs that nothing needs.
 //!
 //! The leader also sweeps the bucket, and renews the working folders that CronJobs and other owners of jobs name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 use muster_core::State;
-use muster_files::{Error, PackKey};
-use muster_kubeapi::kinds::{annotation, render};
-use muster_model::{Command, DurationMs, JobFiles, Key, Kind, TimeMs, Tree, TreeCommand, kinds, level};
-use serde_json::Value;
-use tokio::time::{Instant, sleep, timeout};
+use muster_files::{Error, PackKey, StoredPack};
+use muster_model::{DurationMs, Key, TimeMs, Tree, level};
+use muster_store::{GRACE, Listing, Needs, Sweeper, roots, trees};
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::handle::{GONE, Store, roots};
-use super::sweep::{GRACE, Listing, Needs, Sweeper};
+use super::fetch::keep_fetching;
+use super::handle::Store;
+use super::scrub::{keep_asking_bucket, keep_verifying};
+use super::templates::renew_templates;
 use super::uploads::Uploads;
 use crate::clock::now;
 use crate::config::ControllerConfig;
@@ -29,11 +29,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 const ROUND_INTERVAL: Duration = Duration::from_secs(60);
 /// The time to the next round while the hub has no leader, or no store yet.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// The time to the next round after a failed fetch, for which a change of the replicas may be waiting.
-const REFETCH_INTERVAL: Duration = Duration::from_secs(5);
 const SWEEP_INTERVAL: DurationMs = DurationMs::from_secs(600);
-/// The time after which complete trees are checked again, to replace packs that were lost or damaged.
-const RECHECK_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// The memory of the sweeps.
 #[derive(Default)]
@@ -70,52 +66,13 @@ async fn maintain(uploads: Arc<Uploads>) {
     if let Err(error) = uploads.store.disk.list().await {
         tracing::warn!(%error, "the store's folder cannot be listed");
     }
-    tokio::join!(Box::pin(keep_fetching(&uploads.store)), Box::pin(keep_sweeping(&uploads)));
-}
-
-async fn keep_fetching(store: &Store) {
-    let mut changes = store.hub.moved(&Kind::new(kinds::TREE));
-    let mut complete = BTreeSet::new();
-    let mut recheck = Instant::now() + RECHECK_INTERVAL;
-    loop {
-        if Instant::now() >= recheck {
-            complete.clear();
-            recheck = Instant::now() + RECHECK_INTERVAL;
-        }
-        let wanted = roots(&store.hub.stale());
-        complete.retain(|root| wanted.contains(root));
-        let mut failures = 0;
-        let mut lost = BTreeSet::new();
-        for root in wanted {
-            if complete.contains(&root) {
-                continue;
-            }
-            if let Err(error) = fetch(store, &root).await {
-                tracing::debug!(namespace = %root.namespace, root = %root.digest, %error, "tree not fetched");
-                failures += 1;
-                if matches!(error, Error::Refused { status: GONE, .. }) {
-                    lost.insert(root);
-                }
-            } else {
-                complete.insert(root);
-            }
-        }
-        store.incomplete_trees.store(failures, Ordering::Relaxed);
-        // A lost tree must not block all changes of the replicas.
-        *store.fetched.lock() = &complete | &lost;
-        let interval = if failures > lost.len() as u64 { REFETCH_INTERVAL } else { ROUND_INTERVAL };
-        sleep(PAUSE).await;
-        let _ = timeout(interval, changes.changed()).await;
-    }
-}
-
-async fn fetch(store: &Store, root: &PackKey) -> Result<(), Error> {
-    if let Some(bucket) = &store.bucket
-        && bucket.packs().size(root).await?.is_some()
-    {
-        return Ok(());
-    }
-    store.fetch_tree(root).await
+    let store = &*uploads.store;
+    tokio::join!(
+        Box::pin(keep_fetching(store)),
+        Box::pin(keep_verifying(store)),
+        Box::pin(keep_asking_bucket(store)),
+        Box::pin(keep_sweeping(&uploads)),
+    );
 }
 
 async fn keep_sweeping(uploads: &Uploads) {
@@ -180,6 +137,7 @@ impl Sweeps {
         };
         let place = bucket.packs();
         let packs = place.list().await?;
+        suspect_unlisted(store, needs, &packs).await?;
         let is_full = packs.iter().map(|pack| pack.bytes).sum::<u64>() > store.config.max_bytes();
         for pack in self.bucket.step(Listing { packs, is_full }, needs, began) {
             if store.hub.leads() != Some(term) {
@@ -194,14 +152,10 @@ impl Sweeps {
         // A lease shows only its last renewal, which is its start unless it is older than half a lease.
         let may_be_renewed = began.since(self.last_round).0 >= Tree::LEASE.0 / 2;
         let mut starts = BTreeMap::new();
-        for object in state.list(&Kind::new(kinds::TREE), None, None) {
-            let Some(lease) = object.tree().filter(|tree| tree.is_upload()) else { continue };
+        for (key, lease) in trees(state, None).filter(|(_, tree)| tree.is_upload()) {
             let renewed = TimeMs(lease.expires.0.saturating_sub(Tree::LEASE.0));
             let first_guess = if may_be_renewed { self.last_round } else { renewed };
-            starts.insert(
-                object.key.clone(),
-                self.upload_starts.get(&object.key).copied().unwrap_or(first_guess),
-            );
+            starts.insert(key.clone(), self.upload_starts.get(key).copied().unwrap_or(first_guess));
         }
         self.upload_starts = starts;
         self.last_round = began;
@@ -231,41 +185,12 @@ impl Sweeps {
     }
 }
 
-/// Apply keeps only the working folders of jobs, and a template may have none for longer than the retention.
-pub async fn renew_templates(store: &Store, state: &State, time: TimeMs) {
-    for key in template_folders(state) {
-        let Some(tree) = state.tree(&key) else { continue };
-        // The state's own time stands still while the hub is idle.
-        let age_ms = tree.keep.0.saturating_sub(tree.expires.since(time).0);
-        if age_ms < GRACE.0.min(tree.keep.0 / 2) {
-            continue;
-        }
-        let renewal = Command::Tree(Box::new(TreeCommand::Renew(key.clone())));
-        if let Err(error) = store.hub.propose(renewal).await {
-            tracing::warn!(%key, %error, "a working folder was not renewed");
-        }
+/// Reports the packs of trees that are neither in the bucket's listing nor on this disk.
+async fn suspect_unlisted(store: &Store, needs: &Needs, in_bucket: &[StoredPack]) -> Result<(), Error> {
+    let on_disk = store.disk.packs.list().await?;
+    let listed: BTreeSet<&PackKey> = in_bucket.iter().chain(&on_disk).map(|pack| &pack.key).collect();
+    for pack in needs.referenced.iter().filter(|pack| !listed.contains(pack)) {
+        store.suspect(pack.clone());
     }
-}
-
-/// Returns the working folders that the templates of future jobs name.
-pub fn template_folders(state: &State) -> BTreeSet<Key> {
-    let mut folders = BTreeSet::new();
-    for kind in kinds::JOB_OWNERS {
-        for object in state.list(&Kind::new(kind), None, None) {
-            let mut names = Vec::from_iter(annotation(object, JobFiles::WORKDIR_ANNOTATION));
-            collect_workdirs(&render::body(object), &mut names);
-            let digests = names.iter().filter_map(|name| name.parse().ok());
-            folders.extend(digests.map(|digest| Key::tree(&object.key.namespace, digest)));
-        }
-    }
-    folders
-}
-
-/// Finds the annotation in the templates at any depth.
-fn collect_workdirs(value: &Value, names: &mut Vec<String>) {
-    let Some(fields) = value.as_object() else { return };
-    names.extend(value[JobFiles::WORKDIR_ANNOTATION].as_str().map(str::to_owned));
-    for field in fields.values() {
-        collect_workdirs(field, names);
-    }
+    Ok(())
 }

@@ -1,4 +1,4 @@
-//! The leader's part of open uploads: it keeps them within their leases, and checks their trees before a commit.
+//! The leader's part of open uploads: it keeps them within their leases and the quota, and checks their trees before a commit.
 //!
 //! Nothing here outlives the process. After an election, the next offers and the repeated commit rebuild it.
 
@@ -12,11 +12,12 @@ use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use muster_api::files::{MissingPacks, SignedUrl};
 use muster_files::{Content, Error, Manifest, PACK_BYTES_MAX, Pack, PackKey, PackStore};
 use muster_kubeapi::status::Status;
-use muster_model::{Key, Tree, TreePurpose};
+use muster_model::{Key, Tree, TreePurpose, mutant};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use super::handle::{Source, Store, gone, read_or_discard, status_of, verified, wrong_size};
+use super::room::{Room, sizes_of};
 use super::turns::Turns;
 
 /// How long a commit waits for its check. The check goes on, and the client asks again.
@@ -36,6 +37,7 @@ type Check = Shared<BoxFuture<'static, Result<u64, Status>>>;
 
 pub struct Uploads {
     pub store: Arc<Store>,
+    pub room: Room,
     open: Mutex<BTreeMap<Key, Upload>>,
     manifests: Semaphore,
     puts: Turns,
@@ -52,18 +54,21 @@ struct Upload {
 impl Uploads {
     pub fn new(store: Arc<Store>) -> Uploads {
         let manifests = Semaphore::new(MANIFESTS_MAX);
-        Uploads { store, open: Mutex::default(), manifests, puts: Turns::new(STORING_BYTES_MAX) }
+        let room = Room::new(Arc::clone(&store));
+        Uploads { store, room, open: Mutex::default(), manifests, puts: Turns::new(STORING_BYTES_MAX) }
     }
 
     /// Forgets the uploads that have ended.
     pub fn forget_ended(&self) {
         let state = self.store.hub.stale();
         self.open.lock().retain(|key, _| state.tree(key).is_some());
+        self.room.forget_ended();
     }
 
     /// Returns those of the packs that are missing, each with its signed URL if there is a bucket.
     pub async fn offer(&self, upload: &Key, lease: &Tree, packs: Vec<Pack>) -> Result<MissingPacks, Error> {
         self.charge(upload, lease, &packs)?;
+        self.room.take(upload, &lease.purpose, sizes_of(&packs)).await?;
         let key_of = |pack: Pack| PackKey::new(&upload.namespace, pack.digest);
         let keys: Vec<PackKey> = packs.iter().copied().map(key_of).collect();
         self.store.protect(keys).await;
@@ -78,7 +83,13 @@ impl Uploads {
         let differs = || Error::invalid("digest: is not that of the body; send the pack again");
         let bytes = verified(pack.digest, bytes).await.ok_or_else(differs)?;
         self.charge(upload, lease, &[pack])?;
-        self.store.write(&PackKey::new(&upload.namespace, pack.digest), bytes).await
+        if !self.room.has_taken(upload, pack).await {
+            self.room.take(upload, &lease.purpose, sizes_of(&[pack])).await?;
+        }
+        match self.store.write(&PackKey::new(&upload.namespace, pack.digest), bytes).await {
+            Err(full @ Error::Refused { status: 507, .. }) => Err(self.room.free_disk(upload, full).await),
+            result => result,
+        }
     }
 
     /// Starts or joins the check of an upload's tree, and returns the tree's size.
@@ -101,13 +112,15 @@ impl Uploads {
     }
 
     /// Checks that a tree is valid, and that the bucket or a majority of replicas has its packs. Returns its size.
-    pub async fn check(&self, lease: &Tree, root: &PackKey) -> Result<u64, Error> {
+    pub async fn check(&self, upload: &Key, lease: &Tree, root: &PackKey) -> Result<u64, Error> {
         self.check_manifest(lease, root).await?;
         let store = &self.store;
         let index = store.index(root).await?;
         if index.bytes > lease.bytes {
             return Err(beyond_lease(lease));
         }
+        // A new leader has not seen the earlier offers.
+        self.room.take(upload, &lease.purpose, sizes_of(&index.packs)).await?;
         store.protect_tree(root).await?;
         if let Some(bucket) = &store.bucket {
             let place = bucket.packs();
@@ -116,10 +129,23 @@ impl Uploads {
                 stream::iter(packs).map(|pack| require(&place, root.sibling(pack.digest), pack.bytes));
             lookups.buffer_unordered(LOOKUPS_MAX).boxed().try_collect::<()>().await?;
         } else {
+            self.verify_unseen(upload, root, &index.packs).await;
             store.fetch_tree(root).await?;
             store.replicas.confirm(root).await?;
         }
         Ok(index.bytes)
+    }
+
+    /// Checks the hashes of the packs that were offered to an earlier leader. A damaged one is deleted, and so fetched.
+    async fn verify_unseen(&self, upload: &Key, root: &PackKey, packs: &BTreeSet<Pack>) {
+        let unseen = match self.open.lock().get(upload) {
+            Some(upload) => packs - &upload.packs,
+            None => packs.clone(),
+        };
+        for pack in unseen {
+            // A disk that cannot be read fails the fetch that follows.
+            let _ = self.store.read_own(&root.sibling(pack.digest)).await;
+        }
     }
 
     /// Returns the upload's check and its root. An upload has one check at a time.
@@ -127,9 +153,13 @@ impl Uploads {
         let mut open = self.open.lock();
         let running = open.entry(upload.clone()).or_default().check.get_or_insert_with(|| {
             let uploads = Arc::clone(self);
+            let upload = upload.clone();
             let lease = lease.clone();
             let own_root = root.clone();
-            let task = tokio::spawn(async move { uploads.check(&lease, &own_root).await.map_err(status_of) });
+            let task =
+                tokio::spawn(
+                    async move { uploads.check(&upload, &lease, &own_root).await.map_err(status_of) },
+                );
             let check =
                 task.map(|ended| ended.unwrap_or_else(|error| Err(Status::internal(&error.to_string()))));
             (root.clone(), check.boxed().shared())
@@ -182,8 +212,11 @@ impl Uploads {
         size: u32,
     ) -> Result<Option<(String, Option<SignedUrl>)>, Error> {
         let bucket = self.store.bucket.as_ref();
-        let place = bucket.map_or_else(|| self.store.disk.packs.clone(), |bucket| bucket.packs());
-        if has(&place, &key, size).await? {
+        let is_present = match bucket {
+            Some(bucket) => has(&bucket.packs(), &key, size).await?,
+            None => self.has_intact(&key, size).await?,
+        };
+        if is_present {
             return Ok(None);
         }
         let url = match bucket {
@@ -192,9 +225,24 @@ impl Uploads {
         };
         Ok(Some((key.digest.to_string(), url)))
     }
+
+    /// Whether this disk has a pack with the right hash. The client will not send it then, so its size is not enough.
+    async fn has_intact(&self, key: &PackKey, size: u32) -> Result<bool, Error> {
+        let Some(stored_bytes) = self.store.disk.packs.size(key).await? else { return Ok(false) };
+        if mutant!(uploads_trust_sizes) {
+            return Ok(stored_bytes == u64::from(size));
+        }
+        let _turn = self.puts.wait(PACK_BYTES_MAX.min(stored_bytes as usize)).await;
+        match self.store.read_own(key).await {
+            Ok(Some(bytes)) if bytes.len() != size as usize => Err(wrong_size(key)),
+            Ok(found) => Ok(found.is_some()),
+            // The client's copy replaces a file that the disk cannot read.
+            Err(_) => Ok(false),
+        }
+    }
 }
 
-/// Whether a place has a pack. A wrong size in a request must not get the right to overwrite an intact one.
+/// Whether the bucket has a pack. A wrong size in a request must not get the right to overwrite an intact one.
 async fn has(place: &PackStore, key: &PackKey, size: u32) -> Result<bool, Error> {
     match place.size(key).await? {
         None => Ok(false),

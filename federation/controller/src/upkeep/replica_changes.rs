@@ -14,14 +14,15 @@ use muster_api::replica_set::{ReplicaBacklog, ReplicaSet};
 use muster_api::routes;
 use muster_consensus::{MembershipChange, ReplicaId};
 use muster_core::State;
-use muster_leader::replica_change::{Backlog, Change, Step, Survey};
+use muster_leader::replica_change::{Backlog, Change, Obstacle, Step, Survey};
 use muster_model::{Command, Document, DurationMs, Key, Principal, PutMode, TimeMs, kinds, mutant};
+use muster_store::roots;
 
 use crate::clock::now;
 use crate::history::StreamName;
 use crate::hub::{Hub, HubError, hub_principal, precondition, put};
 use crate::random::random_uid;
-use crate::store::Store;
+use crate::store::{Store, removal_of};
 
 const STEP_INTERVAL: Duration = Duration::from_millis(200);
 /// The time after which a blocked removal is given up, so that the replica that blocks it can be removed instead.
@@ -51,9 +52,13 @@ pub fn write_set(state: &State, set: &mut ReplicaSet, by: Principal) -> Command 
 /// Returns what this replica lacks of a state.
 pub fn backlog(store: &Store, state: &State) -> ReplicaBacklog {
     let gaps: usize = StreamName::ALL.iter().map(|name| store.hub.history().gaps(*name).len()).sum();
+    // The set of the peers may not have caught up with this state.
+    let removal = stored_set(&store.hub, state).as_ref().and_then(removal_of);
+    let trees = store.copies.lock().backlog(&roots(state), removal);
     ReplicaBacklog {
         id: store.hub.id().get(),
-        trees: store.missing_trees(state) as u64,
+        trees: trees.missing,
+        unverified_trees: trees.unverified,
         history_gaps: gaps as u64,
         has_wrong_clock: store.hub.status().borrow().replica.is_held_back,
     }
@@ -66,8 +71,8 @@ pub async fn survey(store: &Store) -> Survey {
     let mut answers = join_all(questions).await;
     answers.push(Some(backlog(store, &hub.stale())));
     // An answer counts for the id that it names, because a removed replica may still answer under its successor's name.
-    let entry = |ReplicaBacklog { id, trees, history_gaps, has_wrong_clock }| {
-        (id, Backlog { trees, history_gaps, has_wrong_clock })
+    let entry = |ReplicaBacklog { id, trees, unverified_trees, history_gaps, has_wrong_clock }| {
+        (id, Backlog { trees, unverified_trees, history_gaps, has_wrong_clock })
     };
     let membership = hub.status().borrow().replica.membership.clone();
     Survey {
@@ -93,16 +98,18 @@ pub async fn describe_change(store: &Store) -> Option<String> {
 /// Advances each change whenever this replica leads. Runs until it is dropped.
 pub async fn change_replicas(store: Arc<Store>) {
     let mut sets = store.hub.peers().subscribe();
+    let mut last_verification = TimeMs::default();
     while sets.wait_for(|set| set.changing().is_some()).await.is_ok() {
-        if let Err(error) = Box::pin(advance(&store)).await {
+        if let Err(error) = Box::pin(advance(&store, &mut last_verification)).await {
             tracing::warn!(%error, "change of the replicas: no step made; trying again");
         }
         tokio::time::sleep(STEP_INTERVAL).await;
     }
 }
 
-/// Makes the next step of the change, if this replica leads.
-pub async fn advance(store: &Store) -> Result<(), HubError> {
+/// Makes the next step of the change, if this replica leads. `last_verification` is the last time at which a removal
+/// waited for the check of the files, which can take much longer than `REMOVAL_PATIENCE`.
+pub async fn advance(store: &Store, last_verification: &mut TimeMs) -> Result<(), HubError> {
     let hub = &store.hub;
     let Some(term) = hub.leads() else { return Ok(()) };
     let state = hub.linearizable().await?;
@@ -122,10 +129,12 @@ pub async fn advance(store: &Store) -> Result<(), HubError> {
             set.replicas.retain(|replica| Some(replica.id) != set.leaving);
             return end_change(hub, &state, set).await;
         }
+        Err(Obstacle::VerifyingTrees(_)) => *last_verification = now(),
         Err(_) => {}
     }
     let is_blocked = matches!(step, Err(_) | Ok(Step::HandOver(_))) && !mutant!(blocked_removal_stays);
-    if set.leaving.is_some() && is_blocked && now().since(TimeMs(set.changed_ms)) > REMOVAL_PATIENCE {
+    let blocked_since = TimeMs(set.changed_ms).max(*last_verification);
+    if set.leaving.is_some() && is_blocked && now().since(blocked_since) > REMOVAL_PATIENCE {
         tracing::warn!(?step, "the removal of a replica is given up");
         return end_change(hub, &state, set).await;
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use muster_model::{
     Answer, AuditVerb, CommitUpload, ContentDigest, Document, Key, Location, Meta, Object, OpenUpload,
-    Output, Rejection, Relay, Status, Tree, TreeCommand, TreePurpose, Uid, kinds, mutant,
+    Output, Rejection, Relay, Status, Tree, TreeCommand, TreePurpose, Uid, mutant,
 };
 
 use super::Step;
@@ -38,6 +38,7 @@ impl Step<'_> {
         Ok(self.store_tree(open.upload.clone(), lease))
     }
 
+    /// Enforces the limits in the entries of older leaders.
     fn check_room(&self, open: &OpenUpload, bytes: u64) -> Result<(), Rejection> {
         let reserved = self.state.tree(&open.upload).map_or(0, Tree::charged_bytes);
         let of_namespace = self.state.stored_bytes(Some(&*open.upload.namespace));
@@ -127,7 +128,7 @@ impl Step<'_> {
 
     fn remove_tree(&mut self, key: &Key) -> Result<Answer, Rejection> {
         self.state.tree(key).ok_or_else(|| Rejection::NotFound(key.clone()))?;
-        if self.is_tree_used(key) {
+        if self.state.is_tree_used(key) {
             return Err(Rejection::Forbidden(key.clone(), "a job or a dataset uses these files"));
         }
         Ok(self.remove(key).map_or(Answer::Done, Answer::Removed))
@@ -135,23 +136,11 @@ impl Step<'_> {
 
     /// Removes an expired upload or tree, or extends a tree that is in use.
     pub(super) fn expire_tree(&mut self, key: &Key) {
-        if self.is_tree_used(key) && !mutant!(used_trees_expire) {
+        if self.state.is_tree_used(key) && !mutant!(used_trees_expire) {
             self.renew_tree(key);
         } else {
             self.remove(key);
         }
-    }
-
-    fn is_tree_used(&self, key: &Key) -> bool {
-        let Some(tree) = self.state.tree(key) else { return false };
-        let digest = match (&tree.purpose, tree.root) {
-            (_, None) | (TreePurpose::Output(_), _) => return false,
-            (TreePurpose::Relay(relay), _) => relay.digest,
-            (TreePurpose::Folder | TreePurpose::Bucket(_), Some(root)) => root,
-        };
-        // A relayed dataset has its home on a member, so only transfers keep it in the store.
-        let is_relay = matches!(tree.purpose, TreePurpose::Relay(_));
-        self.state.tree_users(&key.namespace, digest).any(|user| !is_relay || user.key.is(kinds::TRANSFER))
     }
 
     /// Checks an object's reference to the store before the object is written, and updates the tree.

@@ -10,7 +10,7 @@ impl State {
         self.get(key)?.tree()
     }
 
-    /// Returns the bytes that count towards a namespace's quota, or towards the store's cap.
+    /// Returns the size of the trees and uploads of one namespace or of all, each counted in full.
     pub fn stored_bytes(&self, namespace: Option<&str>) -> u64 {
         match namespace {
             Some(namespace) => self.indexes.stored_bytes.get(namespace).copied().unwrap_or(0),
@@ -25,6 +25,25 @@ impl State {
         let namespace = namespace.to_owned();
         let own = users.filter(move |(_, key)| *key.namespace == *namespace);
         own.filter_map(|(_, key)| self.get(key)).map(|object| &**object)
+    }
+
+    /// Whether a job, a dataset or a transfer needs this tree.
+    pub fn is_tree_used(&self, key: &Key) -> bool {
+        self.users_of_tree(key).next().is_some()
+    }
+
+    /// Returns the jobs, datasets and transfers that keep this tree in the store.
+    pub fn users_of_tree<'a>(&'a self, key: &'a Key) -> impl Iterator<Item = &'a Object> {
+        let tree = self.tree(key).filter(|tree| !tree.is_upload());
+        let digest = tree.and_then(|tree| match &tree.purpose {
+            TreePurpose::Output(_) => None,
+            TreePurpose::Relay(relay) => Some(relay.digest),
+            TreePurpose::Folder | TreePurpose::Bucket(_) => tree.root,
+        });
+        // A relayed dataset has its home on a member, so only transfers keep it in the store.
+        let is_relay = tree.is_some_and(|tree| matches!(tree.purpose, TreePurpose::Relay(_)));
+        let users = digest.into_iter().flat_map(|digest| self.tree_users(&key.namespace, digest));
+        users.filter(move |user| !is_relay || user.key.is(kinds::TRANSFER))
     }
 
     /// Returns the stored outputs of all jobs that have had this key.

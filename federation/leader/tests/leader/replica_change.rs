@@ -13,6 +13,7 @@ fn survey(replicas: &str) -> Survey {
         if !word.contains("down") {
             let backlog = Backlog {
                 trees: word.contains("fetching").into(),
+                unverified_trees: word.contains("verifying").into(),
                 history_gaps: word.contains("gap").into(),
                 has_wrong_clock: word.contains("skewed"),
             };
@@ -35,6 +36,9 @@ fn a_change_takes_only_safe_steps() {
         ("up up down", Leave(3), Ok(Step::Remove(3))),
         ("up up down", Leave(2), Err(Obstacle::NoQuorum { current: 1, remaining: 2 })),
         ("up up fetching", Leave(2), Err(Obstacle::FilesWithoutMajority { complete: 1, remaining: 2 })),
+        ("up up verifying", Leave(2), Err(Obstacle::VerifyingTrees(1))),
+        ("up verifying up", Leave(2), Ok(Step::Remove(2))),
+        ("up up up verifying", Leave(2), Ok(Step::Remove(2))),
         ("up down up up up", Leave(1), Ok(Step::HandOver(3))),
         ("up skewed up", Leave(1), Ok(Step::HandOver(3))),
         ("up skewed", Leave(1), Err(Obstacle::NoSuccessor)),

@@ -57,18 +57,20 @@ pub async fn run(args: AddArgs) -> anyhow::Result<String> {
         let path = format!("{}?dryRun=All", record::list_path(&api));
         api.request(Method::POST, &path, Some(&record::empty(&args.name))).await?.json()?;
     }
-    let content = match import {
-        Some(request) => {
-            let found = api.call(&routes::IMPORT_BUCKET).name(&api.namespace).body(&request).ask().await?;
-            Content { digest: found.digest.clone(), bytes: found.bytes }
+    let content = store(&api, &args, import.as_ref(), old.as_ref()).await?;
+    let mut written = write(&api, &args, &content).await?;
+    // Until the Dataset named the files, the removal of another one with the same files could delete them.
+    if !is_stored(&api, &content).await? {
+        let again = store(&api, &args, import.as_ref(), old.as_ref()).await?;
+        written = write(&api, &args, &again).await?;
+        if !is_stored(&api, &again).await? {
+            let message = format!(
+                "dataset/{} has no files, because they were removed meanwhile; add it again",
+                args.name
+            );
+            return Err(Failure::negative(message).into());
         }
-        None if args.flags.allowed_regions.is_empty() => {
-            let regions = old.as_ref().map(record::allowed_regions).unwrap_or_default();
-            upload(&api, args.source.clone(), regions).await?
-        }
-        None => upload(&api, args.source.clone(), args.flags.allowed_regions.clone()).await?,
-    };
-    let written = write(&api, &args, &content).await?;
+    }
     let version = harmless(written["spec"]["version"].as_str().unwrap_or_default());
     let is_same = old.is_some_and(|old| old["spec"]["digest"] == content.digest.as_str());
     Ok(format!(
@@ -76,6 +78,32 @@ pub async fn run(args: AddArgs) -> anyhow::Result<String> {
         args.name,
         if is_same { "has these files already" } else { "added" }
     ))
+}
+
+/// Records the bucket's listing, or else uploads the folder. `old` is the present Dataset.
+async fn store(
+    api: &Api,
+    args: &AddArgs,
+    import: Option<&ImportRequest>,
+    old: Option<&Value>,
+) -> anyhow::Result<Content> {
+    if let Some(request) = import {
+        let found = api.call(&routes::IMPORT_BUCKET).name(&api.namespace).body(request).ask().await?;
+        return Ok(Content { digest: found.digest.clone(), bytes: found.bytes });
+    }
+    let mut regions = args.flags.allowed_regions.clone();
+    if regions.is_empty() {
+        regions = old.map(record::allowed_regions).unwrap_or_default();
+    }
+    upload(api, args.source.clone(), regions).await
+}
+
+async fn is_stored(api: &Api, content: &Content) -> Result<bool, Failure> {
+    match files::client(api).tree(&content.digest).await {
+        Ok(_) => Ok(true),
+        Err(muster_files::Error::NotFound(_)) => Ok(false),
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// Returns the request for a bucket, or `None` for a folder.

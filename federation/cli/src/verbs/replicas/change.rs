@@ -12,7 +12,7 @@ use super::join::{self, JoinArgs};
 use crate::client::Api;
 use crate::exit::{Exit, Failure};
 use crate::verbs::hub::HubArgs;
-use crate::verbs::screen::{say, warn};
+use crate::verbs::screen::{harmless, say, warn};
 
 const API_PORT: u16 = 7440;
 const API_PORT_MAX: u16 = 65_000;
@@ -21,6 +21,8 @@ const AGENTS_OFFSET: u16 = 11;
 const RAFT_OFFSET: u16 = 21;
 /// This is longer than the time after which the hub gives a removal up.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(90);
+/// The command waits this many timeouts, six hours, while the hub has a leader.
+const REMOVAL_WAITS_MAX: u32 = 240;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Subcommand)]
@@ -147,6 +149,21 @@ async fn remove(replica: &NameArgs, force: bool) -> Result<ReplicaSet, Failure> 
 }
 
 async fn wait_for_removal(api: &Api, begun: &ReplicaSet) -> Option<ReplicaSet> {
+    for _ in 0..REMOVAL_WAITS_MAX {
+        if let Some(set) = wait_for_new_set(api, begun).await {
+            return Some(set);
+        }
+        // A leader gives up a removal that is stuck. This one waits for the verification of a large store.
+        let replicas = api.call(&routes::REPLICAS).ask().await.ok()?;
+        replicas.leader.as_ref()?;
+        if let Some(change) = &replicas.change {
+            warn(&harmless(change));
+        }
+    }
+    None
+}
+
+async fn wait_for_new_set(api: &Api, begun: &ReplicaSet) -> Option<ReplicaSet> {
     let deadline = Instant::now() + REMOVAL_TIMEOUT;
     while Instant::now() < deadline {
         if let Ok(set) = api.call(&routes::REPLICA_SET).ask().await

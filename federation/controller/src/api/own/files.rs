@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  answer_user, answer_member --> caller (identity, rights) --> uploads | trees --> store
-//!  users only: outputs
+//!  users only: outputs, usage
 //! ```
 //!
 //! The leader serves uploads. Any replica serves reads, and fetches the packs that it lacks.
@@ -10,6 +10,7 @@
 pub mod outputs;
 mod trees;
 mod uploads;
+pub mod usage;
 
 use std::sync::Arc;
 

@@ -7,7 +7,7 @@ use muster_model::kinds::{
 };
 
 use super::chaos::ChaosVerb;
-use super::files::outputs;
+use super::files::{outputs, usage};
 use super::replica_set::SetVerb;
 use super::verbs::Verb;
 use super::{console, gpu_use, idle};
@@ -42,6 +42,7 @@ pub fn of(verb: &Verb) -> Need {
             Some(right) => right,
             None => return Need::Login(verb.right_to_upload()),
         },
+        Verb::StoreUse(namespace) => usage::right(namespace),
         Verb::Outputs(namespace, _) => outputs::right(namespace),
         Verb::Models(verb) => return super::models::need(verb),
         Verb::Import(namespace) => imports::right(namespace),

@@ -1,12 +1,16 @@
 //! The conditions of one replica that `muster status` warns about.
 
+use muster_store::Finding;
 use nix::sys::statvfs::statvfs;
 
 use crate::api::http::state::Api;
+use crate::store::{Store, unreadable_trees};
 
 /// A disk is nearly full below either amount of free space.
 const FREE_PERCENT_MIN: u64 = 10;
 const FREE_MIB_MIN: u64 = 512;
+/// The unreadable trees that are named. `muster store` lists all of a namespace.
+const TREES_NAMED_MAX: usize = 100;
 
 pub fn of(api: &Api) -> Vec<String> {
     let mut warnings = Vec::new();
@@ -18,6 +22,36 @@ pub fn of(api: &Api) -> Vec<String> {
         ));
     }
     warnings.extend(api.hub.meters().backups().and_then(|status| status.problem));
+    warnings.extend(of_store(&api.uploads.store));
+    warnings
+}
+
+fn of_store(store: &Store) -> Vec<String> {
+    if let Some(trouble) = store.bucket_trouble.lock().as_ref() {
+        return vec![format!(
+            "no files can be stored or read, because store.bucket cannot be used: {trouble}"
+        )];
+    }
+    // Each replica would name the same trees.
+    if store.hub.leads().is_none() {
+        return Vec::new();
+    }
+    let unreadable = unreadable_trees(store, &store.hub.stale());
+    let mut warnings = Vec::new();
+    for (key, contents, finding) in unreadable.iter().take(TREES_NAMED_MAX) {
+        let namespace = &key.namespace;
+        let (cause, first_step) = match finding {
+            Finding::Lost => ("a pack is lost on all replicas", "send the files again"),
+            _ => ("no replica that answers has all packs", "start the other replicas"),
+        };
+        warnings.push(format!(
+            "{contents} in {namespace} cannot be read, because {cause}; {first_step}, or see `muster store -n {namespace}`"
+        ));
+    }
+    if let Some(others) = unreadable.len().checked_sub(TREES_NAMED_MAX).filter(|others| *others > 0) {
+        warnings
+            .push(format!("{others} more trees cannot be read; `muster store` lists those of a namespace"));
+    }
     warnings
 }
 

@@ -15,7 +15,7 @@ use muster_model::{
 
 use super::chaos::{self, ChaosVerb};
 use super::console::{self, ConsoleVerb};
-use super::files::{self, FilesVerb, outputs};
+use super::files::{self, FilesVerb, outputs, usage};
 use super::gpu_use::{self, UseVerb};
 use super::idle::{self, IdleVerb};
 use super::models::{self, ModelVerb};
@@ -55,6 +55,8 @@ pub enum Verb {
     Why(String, String),
     /// Uploads and stored trees.
     Files(FilesVerb),
+    /// List what uses a namespace's quota in the store.
+    StoreUse(String),
     /// List a job's outputs.
     Outputs(String, String),
     /// Record the listing of a team's bucket.
@@ -159,6 +161,7 @@ pub fn route(method: &Method, path: &str) -> Option<Result<Verb, Status>> {
             (Verb::Prefetch(own(namespace), own(name)), Method::POST)
         }
         ["muster", "v1", "namespaces", namespace, "imports"] => (Verb::Import(own(namespace)), Method::POST),
+        ["muster", "v1", "namespaces", namespace, "trees"] => (Verb::StoreUse(own(namespace)), Method::GET),
         ["muster", "v1", "batch"] => (Verb::Batch, Method::POST),
         ["muster", "v1", "openapi"] => (Verb::OpenApi, Method::GET),
         ["muster", "v1", "replicas"] => (Verb::Replicas, Method::GET),
@@ -227,6 +230,7 @@ pub async fn answer(call: &Call, verb: Verb, body: Bytes) -> Answered {
             hide_others(call, &namespace, plans::why(call, &namespace, &name).await?).await
         }
         Verb::Files(verb) => Box::pin(files::answer_user(call, &verb, body)).await,
+        Verb::StoreUse(namespace) => Box::pin(usage::list(call, &namespace)).await,
         Verb::Outputs(namespace, name) => Box::pin(outputs::list(call, &namespace, &name)).await,
         Verb::Import(namespace) => Box::pin(imports::import(call, &namespace, &body)).await,
         Verb::Prefetch(namespace, name) => Box::pin(datasets::prefetch(call, &namespace, &name, &body)).await,

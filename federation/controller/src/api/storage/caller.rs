@@ -17,7 +17,7 @@ use serde::Serialize;
 use crate::api::access::authz;
 use crate::api::http::call::{Call, check_level};
 use crate::api::http::refusal;
-use crate::store::{Store, Uploads};
+use crate::store::{Store, Uploads, status_of};
 
 #[derive(Clone, Copy)]
 pub enum Caller<'a> {
@@ -83,7 +83,7 @@ impl<'a> StoreCall<'a> {
         Status::new(Reason::NotFound, message)
     }
 
-    /// Opens a lease with this replica's limits.
+    /// Opens a lease. The quota is charged later, as the packs arrive, because many of them may be stored already.
     pub async fn open(
         &self,
         upload: Key,
@@ -91,16 +91,10 @@ impl<'a> StoreCall<'a> {
         bytes: u64,
         keep: DurationMs,
     ) -> Result<Answer, Status> {
-        let config = &self.store.config;
-        let open = OpenUpload {
-            upload,
-            purpose,
-            bytes,
-            places: config.places(),
-            keep,
-            quota_bytes: u64::from(config.namespace_mib) << 20,
-            cap_bytes: config.max_bytes(),
-        };
+        self.uploads.room.admit(&upload, &purpose, bytes).await.map_err(status_of)?;
+        let places = self.store.config.places();
+        let open =
+            OpenUpload { upload, purpose, bytes, places, keep, quota_bytes: u64::MAX, cap_bytes: u64::MAX };
         self.propose(TreeCommand::Open(open)).await
     }
 
@@ -124,9 +118,6 @@ impl<'a> StoreCall<'a> {
         match answer {
             Answer::Rejected(Rejection::NotFound(key)) => Err(self.no_tree(&key.name)),
             Answer::Rejected(Rejection::Forbidden(_, why)) => Err(forbidden(why)),
-            Answer::Rejected(Rejection::Invalid { field: "bytes", reason }) => {
-                Err(Status { code: 507, ..Status::new(Reason::Unknown, reason.to_string()) })
-            }
             Answer::Rejected(rejection) => Err(refusal::of_apply(&rejection)),
             answer => Ok(answer),
         }

@@ -98,7 +98,7 @@ async fn store_tree(
     let opened = call.open(upload.clone(), TreePurpose::Bucket(source), bytes, DurationMs::HOUR).await?;
     let lease = if let Answer::Stored(object) = &opened { object.tree() } else { None };
     let lease = lease.ok_or_else(|| Status::internal("the import got no lease"))?;
-    match write_packs(call, lease, root, packs).await {
+    match write_packs(call, &upload, lease, root, packs).await {
         Ok(bytes) => call.propose(TreeCommand::Commit(CommitUpload { upload, root, bytes })).await.map(drop),
         Err(error) => {
             // This frees the quota early. If it fails too, the lease expires.
@@ -110,6 +110,7 @@ async fn store_tree(
 
 async fn write_packs(
     call: &StoreCall<'_>,
+    upload: &Key,
     lease: &Tree,
     root: ContentDigest,
     packs: Vec<(Pack, Bytes)>,
@@ -117,7 +118,7 @@ async fn write_packs(
     let root = PackKey::new(call.namespace, root);
     let writes = stream::iter(packs).map(|(pack, bytes)| write_pack(call, root.sibling(pack.digest), bytes));
     writes.buffer_unordered(WRITES_MAX).boxed().try_collect::<()>().await?;
-    call.uploads.check(lease, &root).await
+    call.uploads.check(upload, lease, &root).await
 }
 
 async fn write_pack(call: &StoreCall<'_>, key: PackKey, bytes: Bytes) -> Result<(), Error> {

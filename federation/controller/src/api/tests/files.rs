@@ -44,14 +44,14 @@ pub(super) fn without_reserve() -> StoreConfig {
     StoreConfig { reserve_mib: 0, ..StoreConfig::default() }
 }
 
-fn random(bytes: usize) -> Vec<u8> {
+pub(super) fn random(bytes: usize) -> Vec<u8> {
     let mut content = vec![0; bytes];
     aws_lc_rs::rand::fill(&mut content).unwrap();
     content
 }
 
 #[track_caller]
-fn assert_refused<T>(result: Result<T, Error>, code: u16, words: &str) {
+pub(super) fn assert_refused<T>(result: Result<T, Error>, code: u16, words: &str) {
     match result.map(drop) {
         Err(Error::Refused { status, message }) if status == code && message.contains(words) => {}
         other => panic!("{other:?} is not {code} with {words:?}"),
@@ -77,7 +77,7 @@ impl World {
         Box::pin(self.files("default").upload(scan, request, &|_| {})).await
     }
 
-    async fn store(&self, content: &[u8]) -> Result<StoredTree, Error> {
+    pub(super) async fn store(&self, content: &[u8]) -> Result<StoredTree, Error> {
         self.upload(content, UploadRequest::default()).await
     }
 
@@ -94,12 +94,12 @@ impl World {
         code
     }
 
-    async fn create_at(&self, path: &str, object: Value) {
+    pub(super) async fn create_at(&self, path: &str, object: Value) {
         let answer = self.ask("POST", path, object.to_string()).await;
         assert_eq!(answer.code, 201, "{answer:?}");
     }
 
-    async fn fetch(&self, name: &str) -> Result<Vec<u8>, Error> {
+    pub(super) async fn fetch(&self, name: &str) -> Result<Vec<u8>, Error> {
         let folder = tempdir().unwrap();
         let tree = self.files("default").tree(name).await?;
         Box::pin(download(&tree, tree.manifest().await?, folder.path(), &|_| {})).await?;
@@ -170,15 +170,15 @@ async fn a_full_quota_or_disk_is_refused_with_its_setting() {
 #[tokio::test]
 async fn a_full_store_deletes_only_unreferenced_packs_to_make_room() {
     let world = World::with_store(StoreConfig { max_mib: 4, ..without_reserve() }).await;
-    let kept = world.store(b"kept").await.unwrap();
-    let old = world.store(&random(5 << 19)).await.unwrap();
+    let kept = world.add_dataset("kept", b"kept").await;
+    let old = world.add_dataset("old", &random(5 << 19)).await;
     let content = random(5 << 19);
     assert_refused(world.store(&content).await, 507, "store.maxMib");
 
-    world.files("default").remove(&old.name).await.unwrap();
+    world.remove_item(&old).await;
     let new = world.store(&content).await.unwrap();
     assert!(world.fetch(&new.name).await.unwrap() == content);
-    assert_eq!(world.fetch(&kept.name).await.unwrap(), b"kept");
+    assert_eq!(world.fetch(&kept).await.unwrap(), b"kept");
 }
 
 #[tokio::test]

@@ -31,6 +31,7 @@ mod secrets;
 mod sessions;
 mod states;
 mod statuses;
+mod store_upkeep;
 mod storms;
 mod travelling;
 mod upgrades;

@@ -2,7 +2,7 @@
 
 use http::StatusCode;
 use muster_api::replica_set::ReplicaSet;
-use muster_model::{Command, level};
+use muster_model::{Command, TimeMs, level};
 use serde_json::json;
 
 use super::world::World;
@@ -55,7 +55,7 @@ async fn a_removal_that_stays_unsafe_is_given_up() {
     let world = start().await;
     for (minutes, leaving) in [(0, Some(1)), (2, None)] {
         store_blocked_removal(&world, minutes).await;
-        advance(&world.uploads.store).await.unwrap();
+        advance(&world.uploads.store, &mut TimeMs::default()).await.unwrap();
         assert_eq!(stored(&world).leaving, leaving);
         assert!(stored(&world).get(1).is_some());
     }

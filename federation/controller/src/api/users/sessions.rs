@@ -233,6 +233,7 @@ fn pages(grants: &Grants, has_jobs: bool) -> Vec<String> {
         ("services", !grants.visibility("list").namespaces("services").is_empty()),
         ("queues", has_jobs || may_list(CLUSTER_QUEUE)),
         ("models", !grants.visibility("list").namespaces(muster_model::kinds::MODEL).is_empty()),
+        ("store", has_jobs),
         ("costs", grants.may_anywhere("cost")),
         ("audit", grants.may_anywhere("audit")),
         ("hub", may_list("replicas.muster.sh")),

@@ -12,7 +12,7 @@ use super::page::{Page, units};
 use crate::api::Denials;
 use crate::history::StreamName;
 use crate::hub::Hub;
-use crate::store::Store;
+use crate::store::{Store, unreadable_trees};
 
 pub fn write(page: &mut Page, hub: &Hub, state: &State, denials: &Denials) {
     consensus(page, hub);
@@ -31,9 +31,18 @@ pub fn write_disk(page: &mut Page, store: &Store, state: &State, data_dir: &Path
         .set(store.disk_bytes());
     let refusals = store.refusals.load(Ordering::Relaxed);
     count(page, "muster_store_refusals", "Requests refused for lack of room.", refusals);
-    let incomplete = store.incomplete_trees.load(Ordering::Relaxed);
+    let incomplete = store.copies.lock().failures().count();
     page.gauge("muster_store_incomplete_trees", "Trees whose packs this replica cannot fetch.")
         .set(incomplete);
+    let mut unreadable = page.gauge("muster_store_unreadable_tree", "1 for each tree that cannot be read.");
+    for (key, contents, _) in unreadable_trees(store, state) {
+        let contents = contents.to_string();
+        unreadable.add(&[("namespace", &key.namespace), ("tree", &key.name), ("contents", &contents)], 1);
+    }
+    let bucket = page.gauge("muster_store_bucket_up", "1 if the store's bucket answers, and else 0.");
+    if store.bucket.is_some() {
+        bucket.set(u8::from(store.bucket_trouble.lock().is_none()));
+    }
     let newest = page
         .gauge("muster_backup_timestamp_seconds", "Time of the newest scheduled backup, or 0 without one.");
     if let Some(status) = store.hub.meters().backups() {

@@ -1,10 +1,9 @@
-//! Decides which packs to delete. It has no clock and no I/O.
+//! Decides which packs to delete.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use muster_files::{PackKey, StoredPack};
-use muster_model::{DurationMs, TimeMs, mutant};
+use muster_model::{DurationMs, PackKey, StoredPack, TimeMs, mutant};
 
 /// How long a pack stays after its last use. A failed upload can resume, and a download can finish, within that time.
 pub const GRACE: DurationMs = DurationMs::from_secs(24 * 3600);

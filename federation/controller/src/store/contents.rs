@@ -1,0 +1,95 @@
+//! Says what a tree holds, in the names that users know.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use muster_api::store::ItemKind;
+use muster_core::State;
+use muster_files::PackKey;
+use muster_model::{Key, Object, Tree, TreePurpose};
+use muster_store::{Finding, trees};
+
+use super::handle::Store;
+
+/// The content of a tree, and the objects that it belongs to.
+pub struct Contents {
+    pub kind: ItemKind,
+    /// References such as `dataset/corpus`, `model/iris@2` or `job/train`.
+    pub owners: BTreeSet<String>,
+    /// The pod that wrote the outputs.
+    pub pod: Option<String>,
+    key: Key,
+}
+
+impl Contents {
+    pub fn of(state: &State, key: &Key, tree: &Tree) -> Contents {
+        let users: Vec<&Object> = state.users_of_tree(key).collect();
+        let mut owners: BTreeSet<String> = users.iter().copied().map(Contents::name_of_user).collect();
+        let mut pod = None;
+        let kind = match &tree.purpose {
+            TreePurpose::Output(output) => {
+                owners.insert(Contents::name_of(&output.job));
+                pod = Some(output.pod.to_string());
+                ItemKind::Outputs
+            }
+            TreePurpose::Relay(_) => ItemKind::Copy,
+            _ if users.iter().any(|user| user.is_model_version()) => ItemKind::Model,
+            _ if users.iter().any(|user| user.dataset().is_some()) => ItemKind::Dataset,
+            TreePurpose::Folder | TreePurpose::Bucket(_) => ItemKind::Folder,
+        };
+        let kind = if tree.is_upload() { ItemKind::Upload } else { kind };
+        Contents { kind, owners, pod, key: key.clone() }
+    }
+
+    /// Returns the model and the version that a Dataset belongs to.
+    pub fn model_version(dataset: &Object) -> Option<(&str, &str)> {
+        dataset.key.name.rsplit_once(".v").filter(|_| dataset.is_model_version())
+    }
+
+    /// Returns a reference such as `cronjob/nightly`.
+    pub fn name_of(object: &Key) -> String {
+        let whole = object.whole();
+        let plural = whole.kind.as_str().split('.').next().unwrap_or_default();
+        format!("{}/{}", plural.strip_suffix('s').unwrap_or(plural), whole.name)
+    }
+
+    /// Names a job, a dataset or a transfer, or the version of a model that a Dataset stands for.
+    pub fn name_of_user(user: &Object) -> String {
+        match Contents::model_version(user) {
+            Some((model, version)) => format!("model/{model}@{version}"),
+            None => Contents::name_of(&user.key),
+        }
+    }
+}
+
+impl fmt::Display for Contents {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // A sweep's jobs can share one folder, so a few names stand for all.
+        let owners = Vec::from_iter(self.owners.iter().take(3).map(String::as_str)).join(", ");
+        match &self.pod {
+            Some(pod) => write!(f, "the outputs of {owners} (pod {pod})"),
+            None if matches!(self.kind, ItemKind::Dataset | ItemKind::Model) => f.write_str(&owners),
+            None if owners.is_empty() => write!(f, "the unused folder {}", self.key.name),
+            None => write!(f, "the folder of {owners}"),
+        }
+    }
+}
+
+/// Returns the trees that this replica cannot read from anywhere.
+pub fn unreadable_trees(store: &Store, state: &State) -> Vec<(Key, Contents, Finding)> {
+    let mut unreadable = BTreeMap::new();
+    for (root, finding) in store.copies.lock().failures().filter(|(_, finding)| finding.is_unreadable()) {
+        unreadable.insert(root.clone(), finding);
+    }
+    if unreadable.is_empty() {
+        return Vec::new();
+    }
+    let mut found = Vec::new();
+    for (key, tree) in trees(state, None) {
+        let finding = tree.root.and_then(|root| unreadable.get(&PackKey::new(&key.namespace, root)));
+        if let Some(finding) = finding {
+            found.push((key.clone(), Contents::of(state, key, tree), *finding));
+        }
+    }
+    found
+}

@@ -1,0 +1,20 @@
+//! The rules of the hub's file store (decision 0087). Each replica and the simulator run them.
+//!
+//! ```text
+//!  an upload's packs --> Usage   --> fits, after removing these trees | is refused
+//!  the trees' roots  --> Copies  --> the trees to fetch or verify, and those that cannot be read
+//!  a disk's listing  --> Sweeper --> the packs to delete
+//! ```
+//!
+//! The callers read and write the packs. This crate has no clock, I/O, randomness, hash maps or floats.
+#![deny(clippy::float_arithmetic)]
+
+mod copies;
+mod sweep;
+mod trees;
+mod usage;
+
+pub use copies::{Backlog, Copies, Finding, Removal};
+pub use sweep::{GRACE, Listing, Needs, Sweeper};
+pub use trees::{roots, spare_trees, trees};
+pub use usage::{Arrival, Limit, Limits, PackSizes, Shortage, Usage};
