@@ -8,6 +8,7 @@ export const PAGES = {
   services: '#/services',
   queues: '#/queues',
   models: '#/models',
+  store: '#/store',
   costs: '#/costs',
   audit: '#/audit',
   hub: '#/hub',

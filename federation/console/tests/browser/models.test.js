@@ -1,4 +1,4 @@
-// The pages of models, on a hub whose members run real processes.
+// The pages of models and of the store, on a hub whose members run real processes.
 
 import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
@@ -52,4 +52,23 @@ test('another team sees neither the model nor its lineage', async (t) => {
   tab.expected.push(/status of 403/);
   await tab.visit('#/models/default/iris');
   await shows(tab.main, 'You may not see this');
+});
+
+test('the store lists what uses the quota, and removes a dataset with its files', async (t) => {
+  const tab = await site.logIn(t);
+  await tab.visit('#/store?namespace=default');
+  await shows(tab.main, /default uses .* of 20/);
+  await shows(tab.panel('Stored files'), 'job/train');
+  await tab.checkAccessibility();
+  await tab.main.getByRole('button', { name: 'Remove model/iris@1' }).click();
+  await tab.page.getByRole('dialog').getByRole('button', { name: 'Remove' }).click();
+  tab.expected.push(/status of 422/);
+  await shows(tab.page.getByRole('dialog'), 'in use by the alias production');
+  await tab.page.getByRole('button', { name: 'Close' }).click();
+
+  await tab.main.getByRole('button', { name: 'Remove dataset/flowers' }).click();
+  await shows(tab.page.getByRole('dialog'), 'Also deletes: model/iris@2, dataset/flowers');
+  await tab.page.getByRole('dialog').getByRole('button', { name: 'Remove' }).click();
+  await tab.main.getByRole('button', { name: 'Remove dataset/flowers' }).waitFor({ state: 'detached' });
+  await shows(tab.panel('Stored files'), 'model/iris@1');
 });

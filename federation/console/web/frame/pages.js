@@ -15,6 +15,7 @@ import { Model } from '../pages/models/model.js';
 import { Overview } from '../pages/overview.js';
 import { Queues } from '../pages/queues.js';
 import { Service, Services } from '../pages/services.js';
+import { StoreUsage } from '../pages/store.js';
 import { Submit } from '../pages/submit.js';
 import { Empty, Heading } from '../parts/layout.js';
 
@@ -26,6 +27,7 @@ export const PAGES = [
   { name: 'services', key: 's', view: Services, icon: 'M1.5 8h12.5M6 8l3-4.5h5M6 8l3 4.5h5' },
   { name: 'queues', key: 'q', view: Queues, icon: 'M2 3.5h12M2 8h8.5M2 12.5h5' },
   { name: 'models', key: 'm', view: Models, icon: 'M8 1.5l5.5 3v7l-5.5 3-5.5-3v-7zM2.5 4.5l5.5 3 5.5-3M8 7.5v7' },
+  { name: 'store', key: 't', view: StoreUsage, icon: 'M1.5 2.5h13v3h-13zM2.5 5.5v8h11v-8M6.5 8.5h3' },
   { name: 'costs', key: 'c', view: Costs, icon: 'M2 14h12M4 11.5V8M8 11.5v-9M12 11.5v-6' },
   { name: 'audit', key: 'a', view: Audit, icon: 'M3.5 2h9v12h-9zM6 5.5h4M6 8h4M6 10.5h2' },
   { name: 'hub', key: 'h', view: Hub, icon: 'M6 2h4v4H6zM1.5 10h4v4h-4zM10.5 10h4v4h-4zM7 6l-3 4M9 6l3 4M5.5 12h5' },

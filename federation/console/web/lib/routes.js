@@ -57,6 +57,7 @@ export const outputs = ofJob('OUTPUTS', '/muster/v1/namespaces/{namespace}/jobs/
 
 export const models = view('MODELS', '/muster/v1/models');
 export const model = route('MODEL', '/muster/v1/namespaces/{namespace}/models/{name}');
+export const storeUse = route('STORE_USE', '/muster/v1/namespaces/{namespace}/trees');
 
 export const templates = route('TEMPLATES', '/muster/v1/namespaces/{namespace}/templates');
 export const manifestReviews = route('REVIEW_MANIFEST', '/muster/v1/namespaces/{namespace}/manifestreviews');
