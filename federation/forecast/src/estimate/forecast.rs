@@ -146,7 +146,7 @@ impl fmt::Display for Unknown {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Unknown::NoRunTimes => {
-                "jobs ahead of it have no expected duration or time limit, and no job of their namespace has finished"
+                "jobs ahead of it have no expected duration or time limit, and no job of their namespace has succeeded"
             }
             Unknown::NoPlace => "it needs more than the end of other jobs, such as a change of members or quotas",
             Unknown::NotComputed => "the forecast is not ready; ask again shortly",

@@ -12,6 +12,8 @@ use crate::pods::waves;
 
 /// The number of finished jobs that count for a group; the newest ones.
 const SAMPLES_MAX: usize = 200;
+/// The fewest similar jobs that outweigh a declared time. One or two may be short trials of a long job.
+const SAMPLES_TO_CORRECT: usize = 3;
 /// The rank of the median, as a fraction of 2^16.
 pub const MEDIAN: u16 = 1 << 15;
 
@@ -52,7 +54,7 @@ struct Sample {
 }
 
 impl RunTimes {
-    /// Learns from the jobs that have finished without a restart.
+    /// Learns from the jobs that have succeeded without a restart.
     pub fn of<'a>(state: &State, jobs: impl Iterator<Item = &'a Object>) -> RunTimes {
         let mut groups = BTreeMap::<Group, Vec<Sample>>::new();
         for object in jobs {
@@ -75,8 +77,13 @@ impl RunTimes {
     pub fn guess(&self, state: &State, job: &Object, ran: DurationMs, rank: u16) -> Option<RunTime> {
         let declared = declared(state, job);
         let as_declared = [Sample { finished: TimeMs(0), value: 1_000_000 }];
+        let needed = if declared.is_some() && !mutant!(one_job_outweighs_a_declaration) {
+            SAMPLES_TO_CORRECT
+        } else {
+            1
+        };
         let (samples, basis) = match self.0.get(&Group::similar_to(state, job)) {
-            Some(similar) if !mutant!(run_times_ignore_history) => {
+            Some(similar) if similar.len() >= needed && !mutant!(run_times_ignore_history) => {
                 (&similar[..], Basis::SimilarJobs(similar.len()))
             }
             _ if declared.is_some() => (&as_declared[..], Basis::Declared),
@@ -112,6 +119,10 @@ impl Sample {
     fn of(object: &Object) -> Option<Sample> {
         let job = object.job()?;
         let JobPhase::Finished(finish) = &job.phase else { return None };
+        // The time until a failure says nothing about the time that the work takes.
+        if finish.failure.is_some() && !mutant!(failures_teach_run_times) {
+            return None;
+        }
         let value = match &job.spread {
             Some(spread) => spread.busy.0.checked_div(job.pods.succeeded.into())?,
             None if job.attempts == 1 => finish.at.since(finish.granted_at).0 / waves(&job.spec),

@@ -48,13 +48,49 @@ fn expected_durations_and_time_limits_give_start_end_and_cost() {
     assert_eq!((third.at, third.end, third.cost), (minute(50), Some(minute(110)), Some(usd(8))));
 }
 
+/// Returns the starts of two jobs of two teams, which wait behind one of 80 minutes. Earlier jobs took a quarter of their time.
+fn starts_after_short_jobs(count: u64) -> [(TimeMs, Basis); 2] {
+    let earlier = (0..count).map(|number| ("lab", 10 * number, 40));
+    let jobs = earlier.chain([("lab", 40, 80), ("other", 41, 80), ("lab", 42, 80)]);
+    let jobs: Vec<_> = jobs.map(|(team, at, says)| job(team, at, declared(8, says), 10)).collect();
+    let state = state_after(&fleet(), &jobs);
+    [2, 3].map(|later| start(outlook(&state, u128::from(count) + later))).map(|it| (it.at, it.basis.unwrap()))
+}
+
 #[test]
 fn finished_jobs_correct_the_declarations_of_their_own_team() {
-    let jobs = [("lab", 0, 40), ("lab", 20, 80), ("other", 21, 80), ("lab", 22, 80)];
-    let state = state_after(&fleet(), &jobs.map(|(team, at, says)| job(team, at, declared(8, says), 10)));
-    let starts =
-        [3, 4].map(|number| start(outlook(&state, number))).map(|start| (start.at, start.basis.unwrap()));
-    assert_eq!(starts, [(minute(40), Basis::Declared), (minute(120), Basis::SimilarJobs(1))]);
+    assert_eq!(
+        starts_after_short_jobs(3),
+        [(minute(60), Basis::Declared), (minute(140), Basis::SimilarJobs(3))]
+    );
+}
+
+#[test]
+fn two_short_trials_do_not_outweigh_a_declaration() {
+    assert_eq!(starts_after_short_jobs(2), [(minute(120), Basis::Declared), (minute(200), Basis::Declared)]);
+}
+
+/// Returns the outlook of a job that waits behind another, after three jobs of the same spec have crashed.
+fn outlook_after_crashes(spec: &JobSpec) -> Outlook {
+    let jobs =
+        [(0, 1), (1, 1), (2, 1), (10, 999), (11, 999)].map(|(at, takes)| job("lab", at, spec.clone(), takes));
+    let state = state_after(&fleet(), &jobs);
+    let crashed = |object: &Arc<Object>| {
+        let mut object = Object::clone(object);
+        if let Status::Job(job) = &mut object.status
+            && let JobPhase::Finished(finish) = &mut job.phase
+        {
+            finish.failure = Some(FinishReason::backoff_limit());
+        }
+        object
+    };
+    outlook(&State::scratch(state.time(), state.feature_level(), state.objects().map(crashed)), 5)
+}
+
+#[test]
+fn failed_jobs_teach_no_run_time() {
+    assert_eq!(start(outlook_after_crashes(&declared(8, 600))).at, minute(610));
+    assert_eq!(outlook_after_crashes(&gpus(8)), Outlook::Unknown(Unknown::NoRunTimes));
 }
 
 #[test]
@@ -210,6 +246,8 @@ fn a_late_job_counts_once_and_before_it_starts() {
 fn mutants_are_caught() {
     mutants::assert_each_is_caught(&[
         ("run_times_ignore_history", finished_jobs_correct_the_declarations_of_their_own_team),
+        ("one_job_outweighs_a_declaration", two_short_trials_do_not_outweigh_a_declaration),
+        ("failures_teach_run_times", failed_jobs_teach_no_run_time),
         ("silent_attempts_end_in_forecasts", silent_members_free_no_quota_and_drained_members_no_room),
         ("forecasts_pass_their_limit", jobs_beyond_two_thousand_starts_get_a_lower_bound),
         ("forecasts_forget_reserved_nodes", a_forecast_keeps_the_nodes_that_the_leader_has_reserved),
