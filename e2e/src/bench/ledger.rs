@@ -1,7 +1,6 @@
 //! Time to sum a ledger of a million attempts over 30 days, as for `muster cost`. Measures only the store, on a real
 //! disk, without a hub.
 
-use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::Context as _;
@@ -91,9 +90,13 @@ fn booking(number: u64, runs: u64) -> Item {
         revision: Revision(number),
         run,
         gpu_ms: 28_800_000,
+        accrual: Some(Accrual {
+            from: TimeMs(time.0 - 3_600_000),
+            meter: CostMeter::new(MicroUsd(12_340_000)),
+        }),
         chain: [7; 32],
     };
-    Item::Booked(Box::new(booking), None::<Arc<Object>>)
+    Item::Booked(Box::new(booking), None)
 }
 
 fn sample(metric: &str, unit: &'static str, value: f64) -> Sample {

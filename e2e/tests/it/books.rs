@@ -106,6 +106,30 @@ fn history(dir: &Path, replica: &str) -> PathBuf {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_period_has_its_part_of_a_run_under_the_labels_of_its_pods() {
+    let federation = Federation::start(&Options::steady());
+    let mut server = sleep_job("server", 4);
+    server["spec"]["template"]["metadata"] = json!({"labels": {"payer": "grant"}});
+    federation.create(&jobs_path(), &server).await;
+    let paid = |report: &Value| rows(report).get("grant").copied().unwrap_or(0);
+    let part = async |period: &str| paid(&cost(&federation, &format!("label:payer&{period}")).await);
+    let border = until("a first cost", || async {
+        let report = cost(&federation, "label:payer").await;
+        (paid(&report) > 0).then(|| report["until"].as_str().unwrap().to_owned())
+    })
+    .await;
+    let earlier = format!("until={border}");
+    let later = format!("since={border}");
+    let while_live = part(&earlier).await;
+    assert!(while_live > 0);
+    until("a cost after the border", || async { (part(&later).await > 0).then_some(()) }).await;
+
+    suspend(&federation, "server").await;
+    let total = runs(&federation).await["default/server"];
+    assert_eq!([part(&earlier).await, part(&later).await], [while_live, total - while_live]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn what_happened_stays_known() {
     let dir = tempfile::tempdir().expect("a folder");
     let options = Options { dir: Some(dir.path().join("state")), ..Options::default() };

@@ -67,6 +67,24 @@ says one cat copy/weights
 }
 
 #[test]
+fn whatif_replays_a_deleted_job_that_read_a_model_on_any_gpu() {
+    run(r#"
+register one
+muster run --name score --gpus 8 --model iris@1 -- true
+sites=$(kubectl get clusters -o name | sed 's|.*/|--remove-cluster=|')
+replays() {
+    muster whatif $sites --add-cluster H200:8 -o json > report
+    jq -e --argjson notes "$1" '[.scenarios[].total.jobs] == [1, 1] and (.notes | map(select(test("replayed"))) | length) == $notes' report || { cat report; exit 1; }
+}
+replays 0
+kubectl delete job score
+replays 0
+muster model delete iris
+replays 1
+"#);
+}
+
+#[test]
 fn a_deployment_keeps_the_version_that_its_alias_had() {
     run(r#"
 register one

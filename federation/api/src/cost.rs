@@ -13,9 +13,9 @@ use crate::common::Gap;
 pub struct CostQuery {
     /// `namespace`, which is the default, `cluster`, `job`, `run`, `user`, `queue`, `day`, `label` or `label:KEY`.
     pub by: Option<String>,
-    /// Leaves out attempts that ended before this time.
+    /// Leaves out the cost before this time.
     pub since: Option<String>,
-    /// Leaves out attempts that end at this time or later. Live attempts count only if it is in the future.
+    /// Leaves out the cost from this time on.
     pub until: Option<String>,
     /// Leaves out other namespaces, and the overhead of burst pools.
     pub namespace: Option<String>,
@@ -55,9 +55,9 @@ pub struct CostReport {
 pub struct CostRow {
     /// The group; empty for jobs without the label, user or queue. `<pools>` is the cost of burst pools beyond their jobs.
     pub name: String,
-    /// The number of finished attempts.
+    /// The number of attempts that ended in the period.
     pub runs: u64,
-    /// The number of live attempts.
+    /// The number of live attempts that have a part in the period.
     pub open: u64,
     pub gpu_hours: String,
     /// The part of the GPU hours whose work was lost.
@@ -75,8 +75,7 @@ pub struct CostRow {
     pub idle_gpu_hours: String,
     /// The part of the total that was spent on idle GPUs.
     pub idle: String,
-    /// With `per`, the total by the period in which attempts ended, such as `2026-01-31` or `2026-01-31T09`. Live attempts
-    /// count in the current one.
+    /// With `per`, the total by hour or day, such as `2026-01-31T09` or `2026-01-31`.
     pub periods: BTreeMap<String, String>,
 }
 

@@ -3,8 +3,8 @@
 //! booked but computed on demand.
 
 use muster_model::{
-    Assignment, Attempt, Booking, CostKind, CostLine, DurationMs, MicroUsd, RentedGpus, Resources, Revision,
-    Run, RunPhase, Submission, TimeMs, UseTotals,
+    Accrual, Assignment, Attempt, Booking, CostKind, CostLine, CostMeter, DurationMs, MicroUsd, RentedGpus,
+    Resources, RunPhase, Submission, TimeMs, UseTotals,
 };
 use sha2::{Digest, Sha256};
 
@@ -46,10 +46,18 @@ pub fn rent(attempt: &Attempt, gpus: &RentedGpus, at: TimeMs) -> MicroUsd {
     cost.scaled(gpus.gpu_milli.into(), requests(&attempt.assignment).gpu_milli.max(1).into())
 }
 
-/// Books a run that is over.
-pub fn book(head: &mut ChainHead, run: Run, gpu_ms: u64, time: TimeMs, revision: Revision) -> Booking {
+/// Returns the course of an attempt's compute cost, once it has started.
+pub fn accrual(attempt: &Attempt) -> Option<Accrual> {
+    let from = attempt.state.started()?;
+    let meter =
+        attempt.meter.as_deref().cloned().unwrap_or_else(|| CostMeter::new(attempt.assignment.hourly));
+    Some(Accrual { from, meter })
+}
+
+/// Makes a booking the next link of the chain. It gets its sequence number and its hash here.
+pub fn append(head: &mut ChainHead, mut booking: Booking) -> Booking {
     head.sequence += 1;
-    let mut booking = Booking { sequence: head.sequence, time, revision, run, gpu_ms, chain: head.hash };
+    booking.sequence = head.sequence;
     booking.chain = booking_link(&booking, head.hash);
     head.hash = booking.chain;
     booking
@@ -81,7 +89,21 @@ pub fn booking_link(booking: &Booking, previous: [u8; 32]) -> [u8; 32] {
     if let Some(totals) = &run.gpu_use {
         add_use(&mut hash, totals);
     }
+    if let Some(accrual) = &booking.accrual {
+        add_accrual(&mut hash, accrual);
+    }
     hash.finalize().into()
+}
+
+fn add_accrual(hash: &mut Sha256, accrual: &Accrual) {
+    let Accrual { from, meter: CostMeter { accrued, rates } } = accrual;
+    hash.update(from.0.to_be_bytes());
+    hash.update(accrued.0.to_be_bytes());
+    hash.update((rates.len() as u64).to_be_bytes());
+    for rate in rates {
+        hash.update(rate.since.0.to_be_bytes());
+        hash.update(rate.hourly.0.to_be_bytes());
+    }
 }
 
 fn add_submission(hash: &mut Sha256, submission: &Submission) {

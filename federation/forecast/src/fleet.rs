@@ -13,11 +13,12 @@ use muster_model::{
 use muster_placement::{View, member_price};
 
 /// The kinds that placement reads, beside jobs and the trees of datasets.
-const SETTINGS: [&str; 18] = [
+const SETTINGS: [&str; 19] = [
     kinds::NAMESPACE,
     kinds::CLUSTER,
     kinds::PLACEMENT,
     kinds::DATASET,
+    kinds::MODEL,
     kinds::TRANSFER,
     kinds::VOLUME_CLAIM,
     kinds::PRICE_BOOK,

@@ -3,7 +3,7 @@
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use crate::{Epoch, GpuModel, IntentId, Key, MicroUsd, Principal, Resources, TimeMs};
+use crate::{Epoch, GpuModel, IntentId, JobSpec, Key, MicroUsd, PlacementSpec, Principal, Resources, TimeMs};
 
 /// The user who created a job, or an object that creates jobs. `None` for other objects and for older ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -24,6 +24,15 @@ pub struct Submission {
     pub requests: Resources,
     /// The model of the requested GPUs.
     pub gpu_model: Option<GpuModel>,
+}
+
+/// The requirements of a job, which the ledger keeps for replays.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JobRequest {
+    /// The job's spec.
+    pub spec: Arc<JobSpec>,
+    /// The options of the `Placement` that the spec names, which may be deleted with the job.
+    pub named_options: Option<Arc<PlacementSpec>>,
 }
 
 /// The GPUs that an attempt uses on one member or Node group of a burst pool.
@@ -68,6 +77,17 @@ pub struct IntentPrice {
     pub intent: IntentId,
     /// The member's hourly price.
     pub hourly: MicroUsd,
+}
+
+impl JobRequest {
+    /// Creates the request of a stored job, without the traces of its life in the hub.
+    pub fn new(stored: &JobSpec, named_options: Option<Arc<PlacementSpec>>) -> JobRequest {
+        let mut spec = JobSpec { suspend: false, ttl_after_finished: None, ..stored.clone() };
+        // The working folder may have left the store by the time of a replay.
+        spec.rules.files = None;
+        spec.constraints.checkpointed_in = None;
+        JobRequest { spec: Arc::new(spec), named_options }
+    }
 }
 
 /// Skips `None`, so that state digests of older versions stay valid.

@@ -15,8 +15,8 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use crate::{
-    ClusterSpec, CostMeter, DurationMs, Key, MemberName, MicroUsd, NodeShape, PoolHost, Principal, TimeMs,
-    Uid,
+    Accrual, ClusterSpec, CostMeter, DurationMs, Key, MemberName, MicroUsd, NodeShape, PoolHost, Principal,
+    TimeMs, Uid,
 };
 
 /// The module that starts members as processes of the leader's machine.
@@ -269,6 +269,11 @@ impl Intent {
     /// Returns the intent's cost up to `now`.
     pub fn cost_at(&self, now: TimeMs) -> MicroUsd {
         if self.phase.is_over() { self.cost } else { self.billed_until(now) }
+    }
+
+    /// Returns the course of the member's cost, while it has an account.
+    pub fn accrual(&self) -> Option<Accrual> {
+        Some(Accrual { from: self.billed_from?, meter: self.account.as_ref()?.meter.clone() })
     }
 
     /// Returns the cost from the start of billing to `end`.

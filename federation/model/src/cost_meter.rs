@@ -22,9 +22,20 @@ pub struct CostMeter {
     pub rates: Vec<HourlyRate>,
 }
 
+/// The course of a run's compute cost, by which reports divide it among periods.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Accrual {
+    /// The time from which compute is paid.
+    pub from: TimeMs,
+    /// The prices since then.
+    pub meter: CostMeter,
+}
+
 impl CostMeter {
     /// The most rates that a meter keeps.
-    pub const RATES_MAX: usize = 16;
+    pub const RATES_MAX: usize = 512;
+    /// The most rates that a meter keeps below `level::DETAILED_BOOKINGS`.
+    pub const OLD_RATES_MAX: usize = 16;
 
     /// Creates a meter whose price has never changed.
     pub fn new(hourly: MicroUsd) -> CostMeter {
@@ -36,14 +47,14 @@ impl CostMeter {
         self.rates.last().copied().unwrap_or_default()
     }
 
-    /// Sets a new rate. `start` is the start of the run, if it is known.
-    pub fn set(&mut self, rate: HourlyRate, start: Option<TimeMs>) {
+    /// Sets a new rate, and keeps at most `rates_max`. `start` is the start of the run, if it is known.
+    pub fn set(&mut self, rate: HourlyRate, start: Option<TimeMs>, rates_max: usize) {
         if crate::mutant!(new_price_backdated) {
             *self = CostMeter::new(rate.hourly);
             return;
         }
         self.rates.push(rate);
-        if self.rates.len() <= CostMeter::RATES_MAX {
+        if self.rates.len() <= rates_max {
             return;
         }
         let oldest = self.rates.remove(0);
@@ -89,7 +100,8 @@ mod tests {
     fn rising(last: u64, start: Option<TimeMs>) -> CostMeter {
         let mut meter = CostMeter::new(MicroUsd(0));
         for number in 1..=last {
-            meter.set(HourlyRate { since: hour(number), hourly: MicroUsd(number.cast_signed()) }, start);
+            let rate = HourlyRate { since: hour(number), hourly: MicroUsd(number.cast_signed()) };
+            meter.set(rate, start, CostMeter::OLD_RATES_MAX);
         }
         meter
     }
@@ -105,7 +117,7 @@ mod tests {
     #[test]
     fn old_rates_are_added_to_the_accrued_amount() {
         let meter = rising(100, Some(hour(10)));
-        assert_eq!(meter.rates.len(), CostMeter::RATES_MAX);
+        assert_eq!(meter.rates.len(), CostMeter::OLD_RATES_MAX);
         assert_eq!(meter.cost(hour(10), hour(101)), MicroUsd((10..=100).sum()));
         assert_eq!(meter.cost(hour(10), hour(90)), MicroUsd((10..90).sum()));
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::{Key, Object, Principal, Rejection, Revision, Run, TimeMs, Uid};
+use crate::{Accrual, Key, Object, Principal, Rejection, Revision, Run, TimeMs, Uid};
 
 /// The result that apply returns to an entry's proposer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,6 +91,8 @@ pub struct Booking {
     pub run: Run,
     /// GPU-milliseconds that its compute line pays for.
     pub gpu_ms: u64,
+    /// The course of its compute cost; `None` if it never ran, and below `level::DETAILED_BOOKINGS`.
+    pub accrual: Option<Accrual>,
     /// Hash over the previous booking's hash and this one.
     pub chain: [u8; 32],
 }

@@ -94,7 +94,7 @@ pub use attempt::{
     ReportedState, Waiting,
 };
 pub use availability::{Availability, Unavailable};
-pub use billing::{AttemptPrice, Creator, IntentPrice, RentedGpus, Reprice, Submission};
+pub use billing::{AttemptPrice, Creator, IntentPrice, JobRequest, RentedGpus, Reprice, Submission};
 pub use budget::{Budget, BudgetSpec};
 pub use burst::{
     BurstCommand, BurstPool, BurstPoolSpec, BurstPoolStatus, FailedJoins, Intent, IntentAccount, IntentId,
@@ -115,7 +115,7 @@ pub use command::{
 };
 pub use constraints::{Constraints, NodeAffinity, node_keys};
 pub use content_digest::{ContentDigest, ParseDigestError};
-pub use cost_meter::{CostMeter, HourlyRate};
+pub use cost_meter::{Accrual, CostMeter, HourlyRate};
 pub use data::{
     BUILT_IN_SOURCE, DatasetSpec, EgressPrice, FeedResult, GpuPrice, HeldPrice, PartialReplica,
     PriceBookSpec, PriceDetails, PriceFeed, ZoneId,

@@ -408,6 +408,11 @@ impl Run {
         totals.idle_cost(compute.map(|line| line.amount).sum(), gpu_ms)
     }
 
+    /// Whether this is a booked transfer that belongs to no attempt. The booking of an attempt always has a compute line.
+    pub fn is_prefetch(&self) -> bool {
+        matches!(self.cost[..], [CostLine { kind: CostKind::Egress, .. }])
+    }
+
     /// Whether this is the cost of a pool member beyond that of its jobs. It belongs to no namespace.
     pub fn is_pool_overhead(&self) -> bool {
         self.job.namespace.is_empty()

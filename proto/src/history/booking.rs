@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use muster_model::{
-    Booking, CostKind, CostLine, Epoch, GpuModel, Key, MemberName, MicroUsd, Resources, Revision, Run,
-    RunPhase, Submission, TimeMs, Uid,
+    Accrual, Booking, CostKind, CostLine, Epoch, GpuModel, JobRequest, Key, MemberName, MicroUsd, Resources,
+    Revision, Run, RunPhase, Submission, TimeMs, Uid,
 };
 use prost::Message;
 
@@ -18,11 +18,33 @@ pub struct Booked {
     pub booking: Booking,
     /// Labels of the job when the attempt ended.
     pub labels: BTreeMap<Arc<str>, Arc<str>>,
+    pub request: EncodedRequest,
+}
+
+/// The request of a booking's job, if it was recorded. It stays encoded, because only replays read it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct EncodedRequest(Vec<u8>);
+
+impl EncodedRequest {
+    /// Encodes a request.
+    pub fn new(request: &JobRequest) -> EncodedRequest {
+        let form =
+            pb::JobRequest { spec: Some(request.spec.form()), named_options: request.named_options.form() };
+        EncodedRequest(form.encode_to_vec())
+    }
+
+    /// Returns the request, or `None` if there is none that this version can read.
+    pub fn decode(&self) -> Option<JobRequest> {
+        let form = pb::JobRequest::decode(&self.0[..]).ok()?;
+        let spec = LogForm::read(form.spec?).ok()?;
+        let named_options = LogForm::read(form.named_options).ok()?;
+        Some(JobRequest { spec, named_options })
+    }
 }
 
 /// Encodes a booking.
 pub fn encode_booking(booked: &Booked) -> Vec<u8> {
-    let Booked { booking, labels } = booked;
+    let Booked { booking, labels, request } = booked;
     let run = &booking.run;
     let line = |line: &CostLine| pb::Line { kind: enum_form(&line.kind), amount_micro_usd: line.amount.0 };
     let label =
@@ -47,6 +69,8 @@ pub fn encode_booking(booked: &Booked) -> Vec<u8> {
         labels: labels.iter().map(label).collect(),
         submission: run.submission.as_deref().map(submission_form),
         gpu_use: run.gpu_use.form(),
+        accrual: booking.accrual.as_ref().map(accrual_form),
+        request: request.0.clone(),
     };
     form.encode_to_vec()
 }
@@ -82,10 +106,19 @@ pub fn decode_booking(bytes: &[u8]) -> Result<Booked, RecordError> {
         revision: Revision(form.revision),
         run,
         gpu_ms: form.gpu_ms,
+        accrual: form.accrual.map(read_accrual).transpose()?,
         chain: bytes_of("chain", &form.chain)?,
     };
     let labels = form.labels.into_iter().map(|label| (label.key.into(), label.value.into())).collect();
-    Ok(Booked { booking, labels })
+    Ok(Booked { booking, labels, request: EncodedRequest(form.request) })
+}
+
+fn accrual_form(accrual: &Accrual) -> pb::Accrual {
+    pb::Accrual { from_ms: accrual.from.0, meter: Some(accrual.meter.form()) }
+}
+
+fn read_accrual(form: pb::Accrual) -> Result<Accrual, RecordError> {
+    Ok(Accrual { from: TimeMs(form.from_ms), meter: LogForm::read(form.meter.unwrap_or_default())? })
 }
 
 fn submission_form(submission: &Submission) -> pb::Submission {

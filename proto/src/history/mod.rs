@@ -11,7 +11,7 @@ mod booking;
 mod event;
 
 pub use audit::{decode_audit, encode_audit};
-pub use booking::{Booked, decode_booking, encode_booking};
+pub use booking::{Booked, EncodedRequest, decode_booking, encode_booking};
 pub use event::{Told, decode_event, encode_event};
 
 use crate::log::FieldError;

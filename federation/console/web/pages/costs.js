@@ -137,7 +137,7 @@ function share(row, largest) {
 
 /** @type {(report: CostReport, per: string, query: Query) => Content} */
 function spending(report, per, query) {
-  if (report.rows.length === 0) return html`<${Empty} title="No cost in these days">An attempt counts on the day of its end, in UTC.<//>`;
+  if (report.rows.length === 0) return html`<${Empty} title="No cost in these days">Days are those of UTC.<//>`;
   const rows = report.rows.toSorted((a, b) => Number(b.total) - Number(a.total));
   const lines = [...new Set(rows.flatMap((row) => Object.keys(row.lines)))].sort();
   /** @type {import('../parts/table.js').Column<CostRow>[]} */

@@ -1,4 +1,4 @@
-//! Ledger totals by day, namespace and member, so that a query over a year reads only the records of its boundary days.
+//! Ledger totals by day, namespace and member, so that a query over a year reads only the runs that touch its boundary days.
 //! Other groupings read the records themselves.
 
 use std::collections::BTreeMap;
@@ -6,14 +6,15 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
-use jiff::Timestamp;
-use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use muster_kubeapi::access::split_audit_name;
-use muster_model::{CostKind, CostLine, IntentId, Run, TimeMs};
+use muster_model::{IntentId, Run, TimeMs, mutant};
 use muster_proto::history::{Booked, decode_booking};
 
 use super::frame;
+use super::periods::{Per, day_of, end_of_day};
+use super::segment::{SegmentName, StreamName};
+use super::spending::{Spending, Sums};
 use super::stream::Page;
 
 const DAY_MS: u64 = 24 * 3600 * 1000;
@@ -39,7 +40,7 @@ pub enum By {
     User,
     /// The ClusterQueue; empty for jobs without one.
     Queue,
-    /// The calendar day of the booking in this time zone.
+    /// The calendar day in this time zone.
     Day(TimeZone),
     /// The value of a label of the job; empty if it has none.
     Label(String),
@@ -48,7 +49,7 @@ pub enum By {
 }
 
 impl By {
-    /// Returns the rows of a run that is booked at `time`, and whose job has these labels.
+    /// Returns the rows of a run's cost at `time`. Its job has these labels.
     pub fn rows_of(&self, run: &Run, time: TimeMs, labels: &BTreeMap<Arc<str>, Arc<str>>) -> Vec<Arc<str>> {
         let tenant = tenant(&run.job.namespace);
         let job = &run.job.name;
@@ -75,119 +76,14 @@ impl By {
     }
 }
 
-/// The periods over which a row's total is divided, in a time zone.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Per {
-    /// Hours, such as `2026-01-31T09`.
-    Hour(TimeZone),
-    /// Calendar days.
-    Day(TimeZone),
-}
-
-impl Per {
-    /// Returns the name of the period that contains `time`.
-    pub fn period_of(&self, time: TimeMs) -> String {
-        match self {
-            Per::Hour(zone) => local(time, zone).strftime("%Y-%m-%dT%H").to_string(),
-            Per::Day(zone) => day_of(time, zone),
-        }
-    }
-}
-
-/// Totals of bookings, in integers wide enough never to overflow.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Sums {
-    /// Number of attempts and pool members.
-    pub bookings: u64,
-    /// Number of attempts.
-    pub runs: u64,
-    /// Micro-dollars by [`CostKind`].
-    pub lines: [i128; 5],
-    /// GPU-milliseconds that were paid for.
-    pub gpu_ms: u128,
-    /// GPU-milliseconds of work that was lost.
-    pub lost_gpu_ms: u128,
-    /// GPU-milliseconds that have samples.
-    pub measured_gpu_ms: u128,
-    /// GPU-milliseconds that were idle.
-    pub idle_gpu_ms: u128,
-    /// Micro-dollars of the compute line that were spent on idle GPUs.
-    pub idle: i128,
-    /// Number of attempts whose samples were simulated.
-    pub simulated: u64,
-}
-
-impl Sums {
-    /// Returns the totals of one run.
-    pub fn of(run: &Run, gpu_ms: u64) -> Sums {
-        let used = run.gpu_use.as_deref().copied().unwrap_or_default();
-        let mut sums = Sums {
-            bookings: 1,
-            runs: u64::from(!run.is_pool_overhead()),
-            gpu_ms: gpu_ms.into(),
-            lost_gpu_ms: run.lost_gpu_ms.into(),
-            // The agent's clock and the hub's differ a little, and a part must not exceed the whole.
-            measured_gpu_ms: used.measured_gpu_ms.min(gpu_ms).into(),
-            idle_gpu_ms: used.idle_gpu_ms.min(gpu_ms).into(),
-            idle: run.idle_cost(gpu_ms).0.into(),
-            simulated: u64::from(used.is_simulated),
-            ..Sums::default()
-        };
-        sums.add_lines(&run.cost);
-        sums
-    }
-
-    /// Adds the lines of a bill.
-    pub fn add_lines(&mut self, lines: &[CostLine]) {
-        for line in lines {
-            self.lines[line.kind as usize] += i128::from(line.amount.0);
-        }
-    }
-
-    /// All lines together, in micro-dollars.
-    pub fn total(&self) -> i128 {
-        self.lines.iter().sum()
-    }
-
-    /// Returns the total for one cost kind, in micro-dollars.
-    pub fn line(&self, kind: CostKind) -> i128 {
-        self.lines[kind as usize]
-    }
-
-    /// Adds `other` to these totals.
-    pub fn plus(&mut self, other: &Sums) {
-        self.bookings += other.bookings;
-        self.runs += other.runs;
-        self.lines.iter_mut().zip(other.lines).for_each(|(line, more)| *line += more);
-        self.gpu_ms += other.gpu_ms;
-        self.lost_gpu_ms += other.lost_gpu_ms;
-        self.measured_gpu_ms += other.measured_gpu_ms;
-        self.idle_gpu_ms += other.idle_gpu_ms;
-        self.idle += other.idle;
-        self.simulated += other.simulated;
-    }
-
-    fn minus(&mut self, other: &Sums) {
-        self.bookings = self.bookings.saturating_sub(other.bookings);
-        self.runs = self.runs.saturating_sub(other.runs);
-        self.lines.iter_mut().zip(other.lines).for_each(|(line, less)| *line -= less);
-        self.gpu_ms = self.gpu_ms.saturating_sub(other.gpu_ms);
-        self.lost_gpu_ms = self.lost_gpu_ms.saturating_sub(other.lost_gpu_ms);
-        self.measured_gpu_ms = self.measured_gpu_ms.saturating_sub(other.measured_gpu_ms);
-        self.idle_gpu_ms = self.idle_gpu_ms.saturating_sub(other.idle_gpu_ms);
-        self.idle -= other.idle;
-        self.simulated = self.simulated.saturating_sub(other.simulated);
-    }
-}
-
 /// The parameters of a cost query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CostQuery {
     /// The grouping of the rows.
     pub by: By,
-    /// Include attempts booked at or after this time.
+    /// The start of the period.
     pub since: TimeMs,
-    /// Include attempts booked before this time.
+    /// The end of the period, which is not part of it.
     pub until: TimeMs,
     /// The last booking to include, so that the result matches one state even if the books are ahead.
     pub up_to: u64,
@@ -198,13 +94,13 @@ pub struct CostQuery {
 }
 
 impl CostQuery {
-    /// Creates a query for all attempts from `since` on.
+    /// Creates a query for all costs from `since` on.
     pub fn new(by: By, since: TimeMs, up_to: u64) -> CostQuery {
         CostQuery { by, since, until: TimeMs(u64::MAX), up_to, only: None, per: None }
     }
 
     /// Returns the rows of a run like [`By::rows_of`], or none if `only` leaves it out.
-    pub fn rows_of(&self, run: &Run, time: TimeMs, labels: &BTreeMap<Arc<str>, Arc<str>>) -> Vec<Arc<str>> {
+    fn rows_of(&self, run: &Run, time: TimeMs, labels: &BTreeMap<Arc<str>, Arc<str>>) -> Vec<Arc<str>> {
         match &self.only {
             Some((by, name)) if !by.rows_of(run, time, labels).contains(name) => Vec::new(),
             _ => self.by.rows_of(run, time, labels),
@@ -217,10 +113,20 @@ impl CostQuery {
         is_label(&self.by) || self.only.as_ref().is_some_and(|(by, _)| is_label(by))
     }
 
-    /// Returns the whole days of the period, counted since 1970 in UTC, if their totals can be used.
-    fn summed_days(&self) -> Range<u64> {
+    /// Returns the first time after `time` at which a run's cost may go to another row or period.
+    fn next_border(&self, time: TimeMs) -> TimeMs {
+        let groupings = std::iter::once(&self.by).chain(self.only.as_ref().map(|(by, _)| by));
+        let days = groupings
+            .filter_map(|by| if let By::Day(zone) = by { Some(end_of_day(time, zone)) } else { None });
+        days.chain(self.per.as_ref().map(|per| per.end_of(time))).min().unwrap_or(TimeMs(u64::MAX))
+    }
+
+    /// Returns the whole days of the period, in UTC, if their totals can be used. Otherwise it is empty, at the period's end.
+    fn summed(&self) -> Range<TimeMs> {
         let is_summed = self.by.is_summed() && self.only.is_none() && self.per.is_none();
-        if is_summed { self.since.0.div_ceil(DAY_MS)..self.until.0 / DAY_MS } else { 0..0 }
+        let first = TimeMs(self.since.0.div_ceil(DAY_MS).saturating_mul(DAY_MS));
+        let end = TimeMs(self.until.0 - self.until.0 % DAY_MS);
+        if is_summed && first < end { first..end } else { self.until..self.until }
     }
 }
 
@@ -241,26 +147,42 @@ type Cell = (u64, Arc<str>, Arc<str>);
 #[derive(Clone, Debug, Default)]
 pub struct Books {
     cells: BTreeMap<Cell, Sums>,
+    /// The time of the earliest cost in each segment. A run is booked at its end, which may be months later.
+    earliest: BTreeMap<SegmentName, TimeMs>,
 }
 
 impl Books {
     /// Adds a booking to the totals.
     pub fn add(&mut self, booked: &Booked) {
-        self.cells.entry(cell_of(booked)).or_default().plus(&sums_of(booked));
-    }
-
-    /// Subtracts a booking that retention drops.
-    pub fn forget(&mut self, booked: &Booked) {
-        let cell = cell_of(booked);
-        let Some(sums) = self.cells.get_mut(&cell) else { return };
-        sums.minus(&sums_of(booked));
-        if sums.bookings == 0 {
-            self.cells.remove(&cell);
+        let spending = Spending::booked(&booked.booking);
+        let start = spending.span().start;
+        let earliest = self.earliest.entry(segment_of(booked)).or_insert(start);
+        *earliest = start.min(*earliest);
+        for (cell, part) in cells_of(&spending) {
+            self.cells.entry(cell).or_default().plus(&part);
         }
     }
 
-    /// Returns the totals of these days.
-    fn of_days(&self, days: Range<u64>, by: &By, shows: &dyn Fn(&str) -> bool) -> BTreeMap<Arc<str>, Sums> {
+    /// Subtracts a booking whose segment retention drops.
+    pub fn forget(&mut self, booked: &Booked) {
+        self.earliest.remove(&segment_of(booked));
+        for (cell, part) in cells_of(&Spending::booked(&booked.booking)) {
+            let Some(sums) = self.cells.get_mut(&cell) else { continue };
+            sums.minus(&part);
+            if sums.parts == 0 {
+                self.cells.remove(&cell);
+            }
+        }
+    }
+
+    /// Returns the totals of a period of whole days.
+    fn of_days(
+        &self,
+        period: &Range<TimeMs>,
+        by: &By,
+        shows: &dyn Fn(&str) -> bool,
+    ) -> BTreeMap<Arc<str>, Sums> {
+        let days = period.start.0 / DAY_MS..period.end.0 / DAY_MS;
         let mut rows: BTreeMap<Arc<str>, Sums> = BTreeMap::new();
         for ((day, namespace, cluster), sums) in self.cells.range((days.start, "".into(), "".into())..) {
             if !days.contains(day) {
@@ -278,18 +200,36 @@ impl Books {
 /// A point-in-time snapshot of the data needed for a cost query.
 #[derive(Clone, Debug)]
 pub struct Question {
-    pub query: CostQuery,
+    query: CostQuery,
     /// Totals of whole days, if the grouping can use them.
-    pub days: BTreeMap<Arc<str>, Sums>,
-    /// The ledger's segments, oldest first.
-    pub pages: Vec<Page>,
+    days: BTreeMap<Arc<str>, Sums>,
+    /// The segments that have the rest.
+    pages: Vec<Page>,
 }
 
 impl Question {
-    /// Prepares a query against these books, for the namespaces that `shows` accepts.
+    /// Prepares a query against these books, for the namespaces that `shows` accepts. `pages` are all segments, oldest first.
     pub fn new(query: CostQuery, books: &Books, pages: Vec<Page>, shows: &dyn Fn(&str) -> bool) -> Question {
-        let days = books.of_days(query.summed_days(), &query.by, shows);
-        Question { query, days, pages }
+        let summed = query.summed();
+        let days = books.of_days(&summed, &query.by, shows);
+        let mut needed = Vec::new();
+        let mut pages = pages.into_iter().peekable();
+        while let Some(page) = pages.next() {
+            let next = pages.peek().map(|next| (TimeMs(next.segment.first_time_ms), next.name.0));
+            let (latest, next_key) = next.unwrap_or((TimeMs(u64::MAX), u64::MAX));
+            let earliest = match books.earliest.get(&page.name) {
+                Some(earliest) if !mutant!(reports_miss_later_bookings) => *earliest,
+                _ => TimeMs(page.segment.first_time_ms),
+            };
+            let touches = |period: &Range<TimeMs>| {
+                !period.is_empty() && earliest < period.end && period.start <= latest
+            };
+            let has_newer = next_key > query.up_to && touches(&summed);
+            if has_newer || touches(&(query.since..summed.start)) || touches(&(summed.end..query.until)) {
+                needed.push(page);
+            }
+        }
+        Question { query, days, pages: needed }
     }
 
     /// Returns the rows sorted by name, or `None` if there are too many.
@@ -297,63 +237,104 @@ impl Question {
     /// # Errors
     /// If disk I/O fails.
     pub fn answer(self, shows: &dyn Fn(&str) -> bool) -> io::Result<Option<Vec<CostRow>>> {
-        let CostQuery { since, until, up_to, per, .. } = &self.query;
-        let summed_days = self.query.summed_days();
-        let is_in_sums = |time_ms: u64| summed_days.contains(&(time_ms / DAY_MS));
-        let mut rows = self.days;
-        let mut periods = Periods::default();
-        let ends = self.pages.iter().skip(1).map(|next| (next.segment.first_time_ms, next.name.0));
-        for (page, (end_ms, next_key)) in self.pages.iter().zip(ends.chain([(u64::MAX, u64::MAX)])) {
-            let start_ms = page.segment.first_time_ms;
-            let is_outside = end_ms < since.0 || start_ms >= until.0;
-            // Skip records covered by the totals, unless they are newer than `up_to` and must be subtracted.
-            let is_covered = is_in_sums(start_ms) && is_in_sums(end_ms) && next_key <= *up_to;
-            if is_outside || is_covered {
-                continue;
-            }
-            for record in frame::records(&page.read()?) {
-                let is_newer = record.key > *up_to;
-                if !(since.0..until.0).contains(&record.time_ms) || is_in_sums(record.time_ms) != is_newer {
-                    continue;
-                }
+        let query = &self.query;
+        let summed = query.summed();
+        let mut table = Table { rows: self.days, ..Table::new(query) };
+        for page in &self.pages {
+            for record in frame::records(&page.read()?).filter(|record| record.time_ms >= query.since.0) {
                 let Ok(booked) = decode_booking(record.payload) else { continue };
                 if !shows(&booked.booking.run.job.namespace) {
                     continue;
                 }
-                let sums = sums_of(&booked);
-                for name in self.query.rows_of(&booked.booking.run, booked.booking.time, &booked.labels) {
-                    if let Some(per) = per {
-                        periods.add(&name, per.period_of(booked.booking.time), sums.total());
-                    }
-                    let row = rows.entry(name).or_default();
-                    if is_newer { row.minus(&sums) } else { row.plus(&sums) }
+                let spending = Spending::booked(&booked.booking);
+                if record.key > query.up_to {
+                    // The totals of the days are ahead of the queried state.
+                    table.subtract(&spending, &summed);
+                } else {
+                    table.add_within(&spending, &booked.labels, &(query.since..summed.start));
+                    table.add_within(&spending, &booked.labels, &(summed.end..query.until));
                 }
-                if rows.len() > ROWS_MAX || periods.count > PERIODS_MAX {
+                if table.is_too_large() {
                     return Ok(None);
                 }
             }
         }
-        let rows = rows.into_iter().filter(|(_, sums)| sums.bookings > 0);
-        Ok(Some(rows.map(|(name, sums)| CostRow { periods: periods.take(&name), name, sums }).collect()))
+        Ok(Some(table.into_rows()))
     }
 }
 
-/// Micro-dollars by row and period.
-#[derive(Default)]
-struct Periods {
-    rows: BTreeMap<Arc<str>, BTreeMap<String, i128>>,
-    count: usize,
+/// The rows of a query, while they are added up.
+#[derive(Debug)]
+pub struct Table<'a> {
+    query: &'a CostQuery,
+    rows: BTreeMap<Arc<str>, Sums>,
+    /// Micro-dollars by row and period.
+    periods: BTreeMap<Arc<str>, BTreeMap<String, i128>>,
+    /// The number of amounts in `periods`.
+    period_count: usize,
 }
 
-impl Periods {
-    fn add(&mut self, row: &Arc<str>, period: String, amount: i128) {
-        let row = self.rows.entry(Arc::clone(row)).or_default();
-        self.count += usize::from(!row.contains_key(&period));
+impl<'a> Table<'a> {
+    /// Creates an empty table.
+    pub fn new(query: &'a CostQuery) -> Table<'a> {
+        Table { query, rows: BTreeMap::new(), periods: BTreeMap::new(), period_count: 0 }
+    }
+
+    /// Adds the part of a run that lies in the query's period. Its job has these labels.
+    pub fn add(&mut self, spending: &Spending<'_>, labels: &BTreeMap<Arc<str>, Arc<str>>) {
+        self.add_within(spending, labels, &(self.query.since..self.query.until));
+    }
+
+    /// Whether the table has more amounts by period than one answer may have.
+    pub fn has_too_many_periods(&self) -> bool {
+        self.period_count > PERIODS_MAX
+    }
+
+    /// Returns the rows, sorted by name.
+    pub fn into_rows(mut self) -> Vec<CostRow> {
+        let rows = self.rows.into_iter().filter(|(_, sums)| sums.parts > 0);
+        rows.map(|(name, sums)| CostRow {
+            periods: self.periods.remove(&name).unwrap_or_default(),
+            name,
+            sums,
+        })
+        .collect()
+    }
+
+    fn is_too_large(&self) -> bool {
+        self.rows.len() > ROWS_MAX || self.has_too_many_periods()
+    }
+
+    fn add_within(
+        &mut self,
+        spending: &Spending<'_>,
+        labels: &BTreeMap<Arc<str>, Arc<str>>,
+        period: &Range<TimeMs>,
+    ) {
+        let query = self.query;
+        for (start, part) in spending.parts(period, |time| query.next_border(time)) {
+            for name in query.rows_of(spending.run, start, labels) {
+                if let Some(per) = &query.per {
+                    self.add_to_period(&name, per.period_of(start), part.total());
+                }
+                self.rows.entry(name).or_default().plus(&part);
+            }
+        }
+    }
+
+    fn add_to_period(&mut self, row: &Arc<str>, period: String, amount: i128) {
+        let row = self.periods.entry(Arc::clone(row)).or_default();
+        self.period_count += usize::from(!row.contains_key(&period));
         *row.entry(period).or_default() += amount;
     }
 
-    fn take(&mut self, row: &str) -> BTreeMap<String, i128> {
-        self.rows.remove(row).unwrap_or_default()
+    /// Takes a run out of the totals of whole days.
+    fn subtract(&mut self, spending: &Spending<'_>, days: &Range<TimeMs>) {
+        for (start, part) in spending.parts(days, next_utc_midnight) {
+            for name in self.query.rows_of(spending.run, start, &BTreeMap::new()) {
+                self.rows.entry(name).or_default().minus(&part);
+            }
+        }
     }
 }
 
@@ -361,19 +342,17 @@ fn tenant(namespace: &Arc<str>) -> Arc<str> {
     if namespace.is_empty() { POOLS.into() } else { Arc::clone(namespace) }
 }
 
-fn day_of(time: TimeMs, zone: &TimeZone) -> String {
-    local(time, zone).date().to_string()
+fn next_utc_midnight(time: TimeMs) -> TimeMs {
+    TimeMs((time.0 - time.0 % DAY_MS).saturating_add(DAY_MS))
 }
 
-fn local(time: TimeMs, zone: &TimeZone) -> DateTime {
-    zone.to_datetime(Timestamp::from_millisecond(time.0.cast_signed()).unwrap_or(Timestamp::MAX))
+/// Returns the cost of a run on each of its days.
+fn cells_of(spending: &Spending<'_>) -> Vec<(Cell, Sums)> {
+    let run = spending.run;
+    let cell = |start: TimeMs| (start.0 / DAY_MS, Arc::clone(&run.job.namespace), Arc::clone(&run.cluster.0));
+    spending.parts(&spending.span(), next_utc_midnight).map(|(start, part)| (cell(start), part)).collect()
 }
 
-fn cell_of(booked: &Booked) -> Cell {
-    let run = &booked.booking.run;
-    (booked.booking.time.0 / DAY_MS, Arc::clone(&run.job.namespace), run.cluster.as_str().into())
-}
-
-fn sums_of(booked: &Booked) -> Sums {
-    Sums::of(&booked.booking.run, booked.booking.gpu_ms)
+fn segment_of(booked: &Booked) -> SegmentName {
+    SegmentName::of(booked.booking.sequence, StreamName::Ledger.span())
 }

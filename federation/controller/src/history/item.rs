@@ -1,13 +1,12 @@
 //! Converts apply's output to history records: audit records, bookings with their job's labels, and Events.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use muster_core::State;
-use muster_kubeapi::kinds;
 use muster_model::{AuditRecord, Booking, Event, Object, Revision, Status, kinds as kind_names, level};
-use muster_proto::history::{Booked, Told, encode_audit, encode_booking, encode_event};
+use muster_proto::history::{Booked, EncodedRequest, Told, encode_audit, encode_booking, encode_event};
 
+use super::payer::Payer;
 use super::segment::StreamName;
 
 /// One record before it is encoded.
@@ -16,7 +15,7 @@ pub enum Item {
     /// A link of the audit chain.
     Audited(AuditRecord),
     /// A line of the ledger, and the job as it was then.
-    Booked(Box<Booking>, Option<Arc<Object>>),
+    Booked(Box<Booking>, Option<Payer>),
     /// An event as of a revision.
     Told(Arc<Object>, Revision),
 }
@@ -28,7 +27,7 @@ pub fn items_of(events: &[Event], state: &State, out: &mut Vec<Item>) {
             Event::Audited(record) => out.push(Item::Audited(record.clone())),
             Event::Booked(booking) => {
                 let job = job_of(booking, &events[at..]).or_else(|| payer_of(booking, state));
-                out.push(Item::Booked(booking.clone(), job));
+                out.push(Item::Booked(booking.clone(), job.map(|job| Payer::new(job, state))));
             }
             Event::Changed { key, new: Some(new), revision, .. } if key.is(kind_names::EVENT) => {
                 out.push(Item::Told(Arc::clone(new), *revision));
@@ -77,10 +76,12 @@ impl Item {
                 time_ms: record.time.0,
                 payload: encode_audit(record),
             }),
-            Item::Booked(booking, job) => {
-                let labels = job.as_ref().map(|job| labels_of(job)).unwrap_or_default();
+            Item::Booked(booking, payer) => {
+                let labels = payer.as_ref().map(Payer::labels).unwrap_or_default();
+                let request = payer.as_ref().and_then(Payer::request);
+                let request = request.as_ref().map(EncodedRequest::new).unwrap_or_default();
                 let (key, time_ms) = (booking.sequence, booking.time.0);
-                let payload = encode_booking(&Booked { booking: Booking::clone(booking), labels });
+                let payload = encode_booking(&Booked { booking: Booking::clone(booking), labels, request });
                 Some(Encoded { stream: StreamName::Ledger, key, time_ms, payload })
             }
             Item::Told(object, revision) => {
@@ -96,9 +97,4 @@ impl Item {
             }
         }
     }
-}
-
-/// Returns the labels that a booking records of its job.
-pub fn labels_of(job: &Object) -> BTreeMap<Arc<str>, Arc<str>> {
-    kinds::labels(job).into_iter().map(|(key, value)| (key.into(), value.into())).collect()
 }

@@ -16,8 +16,11 @@
 mod books;
 mod frame;
 mod item;
+mod payer;
+mod periods;
 mod scrub;
 mod segment;
+mod spending;
 mod store;
 mod stream;
 #[cfg(test)]
@@ -25,10 +28,13 @@ mod tests;
 mod verify;
 mod writer;
 
-pub use books::{By, CostQuery, CostRow, Per, Sums};
+pub use books::{By, CostQuery, CostRow, Table};
 pub use frame::records as frame_records;
-pub use item::{Item, items_of, labels_of};
+pub use item::{Item, items_of};
+pub use payer::Payer;
+pub use periods::Per;
 pub use segment::{SegmentName, StreamName};
+pub use spending::{Spending, Sums};
 pub use store::{ExportedFile, Gap, Heads, HistoryConfig, hash_of, hex};
 pub use stream::StreamConfig;
 pub use verify::Verdict;

@@ -1,5 +1,8 @@
 //! The store on a real disk: idempotent, crash-safe, bounded, and added up exactly.
 
+mod payers;
+mod periods;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::sync::Arc;
@@ -7,13 +10,15 @@ use std::sync::Arc;
 use expect_test::expect;
 use muster_core::{ChainHead, audit_link, booking_link};
 use muster_model::*;
-use muster_proto::history::{Booked, encode_audit, encode_booking};
+use muster_proto::history::{Booked, EncodedRequest, encode_audit, encode_booking};
 use proptest::prelude::*;
 use tempfile::TempDir;
 
-use super::books::{By, CostQuery, Per, Question, Sums};
+use super::books::{By, CostQuery, Question};
 use super::item::Encoded;
+use super::periods::Per;
 use super::segment::{SegmentName, StreamName};
+use super::spending::Sums;
 use super::store::{Gap, Heads, HistoryConfig, Store};
 use super::stream::StreamConfig;
 use super::verify::verify;
@@ -202,7 +207,7 @@ fn booking(sequence: u64, time: u64, job: &str, cluster: &str, micro: i64) -> Bo
         epoch: Epoch(sequence),
         cluster: MemberName::new(cluster),
         phase: RunPhase::Succeeded,
-        start: TimeMs(0),
+        start: TimeMs(time),
         end: Some(TimeMs(time)),
         exit_code: Some(0),
         cost: vec![CostLine { kind: CostKind::Compute, amount: MicroUsd(micro) }],
@@ -217,10 +222,15 @@ fn booking(sequence: u64, time: u64, job: &str, cluster: &str, micro: i64) -> Bo
         revision: Revision(sequence),
         run,
         gpu_ms: 10,
+        accrual: None,
         chain: [0; 32],
     };
     booking.chain = booking_link(&booking, [0; 32]);
-    Booked { booking, labels: BTreeMap::from([("team".into(), job.into())]) }
+    Booked {
+        booking,
+        labels: BTreeMap::from([("team".into(), job.into())]),
+        request: EncodedRequest::default(),
+    }
 }
 
 fn encoded(booked: &Booked) -> Encoded {
@@ -232,17 +242,24 @@ fn encoded(booked: &Booked) -> Encoded {
 fn added_up(all: &[Booked], query: &CostQuery) -> BTreeMap<Arc<str>, i128> {
     let mut rows: BTreeMap<Arc<str>, i128> = BTreeMap::new();
     let wanted = |b: &&Booked| {
-        (query.since..query.until).contains(&b.booking.time) && b.booking.sequence <= query.up_to
+        b.booking.run.start < query.until
+            && b.booking.time >= query.since
+            && b.booking.sequence <= query.up_to
     };
     for booked in all.iter().filter(wanted) {
         let run = &booked.booking.run;
+        let whole = i128::from(run.cost[0].amount.0);
+        let before = |time: TimeMs| match booked.booking.time.since(run.start).0 {
+            _ if time > booked.booking.time => whole,
+            length => whole * i128::from(time.since(run.start).0) / i128::from(length.max(1)),
+        };
         let name: Arc<str> = match &query.by {
             By::Cluster => run.cluster.as_str().into(),
             By::Label(key) => booked.labels.get(key.as_str()).cloned().unwrap_or_default(),
             By::Job => format!("{}/{}", run.job.namespace, run.job.name).into(),
             _ => Arc::clone(&run.job.namespace),
         };
-        *rows.entry(name).or_default() += i128::from(run.cost[0].amount.0);
+        *rows.entry(name).or_default() += before(query.until) - before(query.since);
     }
     rows
 }
@@ -253,16 +270,18 @@ proptest! {
     /// Random bookings, crashes that replay some of them, and a peer's segments on top: the sums are those of the ledger.
     #[test]
     fn books_equal_the_ledger(
-        steps in proptest::collection::vec((0..3 * DAY_MS / 40, 0..3_usize, 0..2_usize, -5_i64..1_000_000_000), 1..120),
+        steps in proptest::collection::vec((0..3 * DAY_MS / 40, 0..3_usize, 0..2_usize, -5_i64..1_000_000_000, 0..3 * DAY_MS), 1..120),
         since in 0..4 * DAY_MS,
         length in 1..5 * DAY_MS,
         up_to in 0..130_u64,
         replays in proptest::collection::vec((0..120_u64, 0..120_u64), 0..4),
     ) {
         let mut time = DAY_MS / 2;
-        let all: Vec<Booked> = steps.iter().zip(1..).map(|((wait, job, cluster, micro), sequence)| {
+        let all: Vec<Booked> = steps.iter().zip(1..).map(|((wait, job, cluster, micro, ran), sequence)| {
             time += wait;
-            booking(sequence, time, ["x", "y", "z"][*job], ["east", "west"][*cluster], *micro)
+            let mut booked = booking(sequence, time, ["x", "y", "z"][*job], ["east", "west"][*cluster], *micro);
+            booked.booking.run.start = TimeMs(time.saturating_sub(*ran));
+            booked
         }).collect();
         let folder = TempDir::new().unwrap();
         let mut store = open(&folder);

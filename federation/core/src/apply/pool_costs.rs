@@ -27,11 +27,12 @@ impl Step<'_> {
     /// Gives a pool member a new price from now on.
     pub(super) fn reprice_intent(&mut self, price: &IntentPrice) {
         let rate = HourlyRate { since: self.time, hourly: price.hourly };
+        let rates_max = self.rates_max();
         self.change_intent(&price.pool, price.intent, |intent| {
             if let Some(account) = &mut intent.account
                 && intent.hourly != rate.hourly
             {
-                account.meter.set(rate, intent.billed_from);
+                account.meter.set(rate, intent.billed_from, rates_max);
                 intent.hourly = rate.hourly;
             }
         });
@@ -80,7 +81,7 @@ impl Step<'_> {
     /// Books the cost of a removed member beyond that of its jobs. `intent` still has its account.
     pub(super) fn book_overhead(&mut self, pool: &Object, intent: &Intent) {
         if let Some(run) = self.state.overhead(pool, intent, self.time) {
-            self.book(run, 0);
+            self.book(run, 0, intent.accrual());
         }
     }
 

@@ -49,7 +49,7 @@ impl Step<'_> {
             submission: payer.map(|payer| Box::new(self.submission_of_payer(&payer))),
             gpu_use: None,
         };
-        self.book(run, 0);
+        self.book(run, 0, None);
     }
 
     /// Attributes a prefetch to the payer's user and queue.

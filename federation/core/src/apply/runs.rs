@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use muster_model::{
-    Attempt, AttemptOutcome, AttemptPrice, CostMeter, Document, Epoch, Event, HourlyRate, Key, Meta, Object,
-    Owner, Run, RunPhase, Status, TimeMs, Uid, UseTotals, kinds, level,
+    Accrual, Attempt, AttemptOutcome, AttemptPrice, Booking, CostMeter, Document, Epoch, Event, HourlyRate,
+    Key, Meta, Object, Owner, Run, RunPhase, Status, TimeMs, Uid, UseTotals, kinds, level,
 };
 
 use super::Step;
@@ -98,14 +98,21 @@ impl Step<'_> {
         }
         let Some(object) = self.state.load(&price.job) else { return };
         let rate = HourlyRate { since: self.time, hourly: price.hourly };
+        let rates_max = self.rates_max();
         let object = self.change_job(&object, |job| {
             if let Some(attempt) = job.attempt.as_mut().filter(|attempt| attempt.hourly() != rate.hourly) {
                 let first = CostMeter::new(attempt.assignment.hourly);
                 let start = attempt.state.started();
-                attempt.meter.get_or_insert_with(|| Box::new(first)).set(rate, start);
+                attempt.meter.get_or_insert_with(|| Box::new(first)).set(rate, start, rates_max);
             }
         });
         self.mark_run_running(&object);
+    }
+
+    /// Returns the most rates that a meter keeps at the hub's level.
+    pub(super) fn rates_max(&self) -> usize {
+        let is_detailed = self.state.feature_level >= level::DETAILED_BOOKINGS;
+        if is_detailed { CostMeter::RATES_MAX } else { CostMeter::OLD_RATES_MAX }
     }
 
     /// Closes the run of an attempt that ended, and books it. The `Run` may be gone already: a namespace, or a job in
@@ -127,13 +134,23 @@ impl Step<'_> {
         if cut && muster_model::mutant!(cut_attempts_not_booked) {
             return;
         }
-        self.book(run, bill.gpu_ms);
+        self.book(run, bill.gpu_ms, ledger::accrual(attempt));
         self.pay_rent(attempt, end.at);
     }
 
     /// Adds a run that is over to the ledger.
-    pub(super) fn book(&mut self, run: Run, gpu_ms: u64) {
-        let booking = ledger::book(&mut self.state.ledger, run, gpu_ms, self.time, self.state.revision);
+    pub(super) fn book(&mut self, run: Run, gpu_ms: u64, accrual: Option<Accrual>) {
+        let is_detailed = self.state.feature_level >= level::DETAILED_BOOKINGS;
+        let unlinked = Booking {
+            sequence: 0,
+            time: self.time,
+            revision: self.state.revision,
+            run,
+            gpu_ms,
+            accrual: accrual.filter(|_| is_detailed),
+            chain: [0; 32],
+        };
+        let booking = ledger::append(&mut self.state.ledger, unlinked);
         self.events.push(Event::Booked(Box::new(booking)));
     }
 

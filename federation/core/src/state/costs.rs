@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use muster_model::{
-    Attempt, CostKind, CostLine, Epoch, Intent, Kind, MicroUsd, Object, Run, RunPhase, Submission, TimeMs,
-    kinds, level, mutant,
+    Accrual, Attempt, CostKind, CostLine, Epoch, Intent, Kind, MicroUsd, Object, Run, RunPhase, Submission,
+    TimeMs, kinds, level, mutant,
 };
 
 use super::State;
-use crate::ledger::{Bill, rent, requests};
+use crate::ledger::{Bill, accrual, rent, requests};
 
 /// The cost so far of a live attempt or a pool member, in the form in which it will be booked.
 #[derive(Clone, Debug)]
@@ -19,6 +19,8 @@ pub struct OpenCost<'a> {
     pub run: Run,
     /// GPU-milliseconds that the compute line pays for.
     pub gpu_ms: u64,
+    /// The course of its compute cost, once it has started.
+    pub accrual: Option<Accrual>,
 }
 
 impl State {
@@ -29,11 +31,12 @@ impl State {
             self.attempts_of(job).map(move |(holder, attempt)| {
                 let bill = Bill::of(attempt, now);
                 let run = Run { cost: bill.lines, ..self.new_run(holder, attempt) };
-                OpenCost { owner: job, run, gpu_ms: bill.gpu_ms }
+                OpenCost { owner: job, run, gpu_ms: bill.gpu_ms, accrual: accrual(attempt) }
             })
         });
         let of_pools = self.intents().filter_map(move |(pool, intent)| {
-            Some(OpenCost { owner: pool, run: self.overhead(pool, intent, now)?, gpu_ms: 0 })
+            let run = self.overhead(pool, intent, now)?;
+            Some(OpenCost { owner: pool, run, gpu_ms: 0, accrual: intent.accrual() })
         });
         of_jobs.chain(of_pools)
     }

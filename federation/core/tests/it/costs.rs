@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use muster_core::{State, check_invariants};
+use muster_core::{State, booking_link, check_invariants};
 use muster_model::*;
 
 use crate::burst::{pool_key, pool_spec};
@@ -96,10 +96,14 @@ impl Hub {
     }
 
     fn bookings(&self) -> Vec<Run> {
+        self.ledger().into_iter().map(|booking| booking.run).collect()
+    }
+
+    fn ledger(&self) -> Vec<Booking> {
         let mut state = State::new(1);
         let events = self.0.log.iter().flat_map(|entry| state.apply(entry).events);
         events
-            .filter_map(|event| if let Event::Booked(booking) = event { Some(booking.run) } else { None })
+            .filter_map(|event| if let Event::Booked(booking) = event { Some(*booking) } else { None })
             .collect()
     }
 
@@ -213,6 +217,32 @@ fn a_start_and_an_end_that_are_reported_late_get_the_prices_of_their_time() {
     hub.reprice(6, &job, 200);
     hub.report(7, &job, stopped(4), Vec::new());
     assert_eq!(hub.booked(), ["j 48.00"]);
+}
+
+/// Returns the booking of a job that costs N dollars in hour N, from hour 2 to hour 40.
+fn booking_with_rising_prices(level: u32) -> Booking {
+    let (mut hub, job) = (Hub::new(), job_key("j"));
+    hub.0.ok(Command::RaiseFeatureLevel { level });
+    hub.place("j", 100, 1, "a");
+    hub.start(1, &job);
+    for number in 2..40 {
+        hub.reprice(number, &job, number.cast_signed());
+    }
+    hub.end(40, &job);
+    hub.ledger().remove(0)
+}
+
+#[test]
+fn a_booking_records_its_prices_in_the_chain_from_their_level_on() {
+    let older = booking_with_rising_prices(level::DETAILED_BOOKINGS - 1);
+    assert_eq!(older.accrual, None);
+    let mut booking = booking_with_rising_prices(level::DETAILED_BOOKINGS);
+    assert_eq!(booking.run.cost, older.run.cost);
+    assert_eq!(booking_link(&booking, [0; 32]), booking.chain);
+    let Accrual { from, meter } = booking.accrual.as_mut().unwrap();
+    assert_eq!(meter.cost(*from, hour(4)), usd(8 + 2 + 3));
+    meter.rates[1].since = hour(1);
+    assert_ne!(booking_link(&booking, [0; 32]), booking.chain);
 }
 
 #[test]

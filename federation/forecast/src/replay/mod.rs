@@ -2,12 +2,14 @@
 
 mod outcome;
 mod past;
+mod references;
 mod run;
 mod savings;
 mod totals;
 
 pub use outcome::{Outcome, Span};
 pub use past::PastJob;
+pub use references::Resolved;
 pub use run::{Arrival, Replay, Template};
 pub use savings::Savings;
 pub use totals::{Timeline, Totals};

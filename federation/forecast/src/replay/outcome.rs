@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use muster_model::{CostKind, DurationMs, MemberName, MicroUsd, Run, RunPhase, TimeMs, Transfer};
+use muster_model::{CostKind, DurationMs, MemberName, MicroUsd, Run, RunPhase, TimeMs};
 
 /// The result of one job.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -30,7 +30,7 @@ impl Outcome {
     /// Adds a run that was booked at `until`.
     pub fn add(&mut self, run: &Run, until: TimeMs) {
         self.cost += run.cost.iter().map(|line| line.amount).sum();
-        if run.epoch == Transfer::NO_ATTEMPT {
+        if run.is_prefetch() {
             return;
         }
         self.attempts.push(Span {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use muster_model::{DurationMs, JobSpec, QueueRequest, Run, RunPhase, Submission, TimeMs, Transfer, mutant};
+use muster_model::{DurationMs, JobSpec, QueueRequest, Run, RunPhase, Submission, TimeMs, mutant};
 
 use super::outcome::Outcome;
 use crate::pods::{gang, waves};
@@ -25,7 +25,7 @@ impl PastJob {
     pub fn add(&mut self, run: &Run, gpu_ms: u64, booked: TimeMs) {
         self.outcome.add(run, booked);
         let Some(submission) = &run.submission else { return };
-        if run.epoch == Transfer::NO_ATTEMPT {
+        if run.is_prefetch() {
             return;
         }
         let time_of = |gpu_ms: u64| gpu_ms.saturating_mul(1000).checked_div(submission.requests.gpu_milli);
@@ -39,21 +39,14 @@ impl PastJob {
         self.submission.clone_from(&run.submission);
     }
 
-    /// Returns the spec for a replay, or `None` if no run records the submission. Without the stored spec it is rebuilt from
-    /// the requests, in pods of at most `node_gpu_milli`.
-    pub fn spec(
-        &self,
-        stored: Option<&JobSpec>,
-        node_gpu_milli: u64,
-        class: Option<Arc<str>>,
-    ) -> Option<JobSpec> {
+    /// Whether a run records the job's submission, without which it cannot be replayed.
+    pub fn is_replayable(&self) -> bool {
+        self.submission.is_some()
+    }
+
+    /// Rebuilds the spec of a job whose request is not recorded from what it got, in pods of at most `node_gpu_milli`.
+    pub fn rebuilt_spec(&self, node_gpu_milli: u64, class: Option<Arc<str>>) -> Option<JobSpec> {
         let submission = self.submission.as_ref()?;
-        if let Some(stored) = stored {
-            let mut spec = JobSpec { suspend: false, ttl_after_finished: None, ..stored.clone() };
-            // The working folder may have left the store.
-            spec.rules.files = None;
-            return Some(spec);
-        }
         let pods = submission.requests.gpu_milli.div_ceil(node_gpu_milli.max(1000));
         let mut spec = gang(u32::try_from(pods).ok()?, submission.requests);
         spec.gpu_model.clone_from(&submission.gpu_model);

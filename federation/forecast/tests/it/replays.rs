@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use muster_forecast::replay::{Outcome, PastJob, Replay, Savings, Timeline, Totals};
+use muster_forecast::replay::{Outcome, PastJob, Replay, Resolved, Savings, Timeline, Totals};
 use muster_forecast::{Fleet, settings};
 use muster_model::*;
 
@@ -116,6 +116,24 @@ fn added_gpus_are_worth_the_cost_and_the_waits_that_they_save() {
     assert_eq!(savings.per_gpu_hour(8), Some(usd(2)));
 }
 
+fn run_between(from: u64, until: u64) -> Run {
+    Run {
+        job: Key::job("lab", "gone"),
+        job_uid: Uid(1),
+        epoch: Epoch(1),
+        cluster: MemberName::new("a"),
+        phase: RunPhase::Succeeded,
+        start: minute(from),
+        end: Some(minute(until)),
+        exit_code: None,
+        cost: Vec::new(),
+        lost_gpu_ms: 0,
+        rate: None,
+        submission: None,
+        gpu_use: None,
+    }
+}
+
 /// Returns a deleted job with one GPU. Each run has its phase, grant and end, and starts a minute after its grant.
 fn past(runs: &[(RunPhase, u64, u64)]) -> PastJob {
     let mut job = PastJob::default();
@@ -131,19 +149,10 @@ fn past(runs: &[(RunPhase, u64, u64)]) -> PastJob {
             gpu_model: None,
         };
         let run = Run {
-            job: Key::job("lab", "gone"),
-            job_uid: Uid(1),
-            epoch: Epoch(1),
-            cluster: MemberName::new("a"),
             phase: *phase,
-            start: minute(*from),
-            end: Some(minute(*until)),
-            exit_code: None,
-            cost: Vec::new(),
             lost_gpu_ms: if *phase == RunPhase::Stopped { gpu_ms } else { 0 },
-            rate: None,
             submission: Some(Box::new(submission)),
-            gpu_use: None,
+            ..run_between(*from, *until)
         };
         job.add(&run, gpu_ms, minute(*until));
     }
@@ -159,9 +168,52 @@ fn the_ledger_gives_the_work_of_preempted_cancelled_and_spread_jobs() {
         (&[(Succeeded, 3, 14), (Succeeded, 3, 14), (Succeeded, 14, 25)], 2, 3),
     ] {
         let job = past(runs);
-        let spec = job.spec(None, 8_000, None).unwrap();
+        let spec = job.rebuilt_spec(8_000, None).unwrap();
         assert_eq!((job.pod_time(&spec), job.startup()), (minutes(10), minutes(1)));
         assert_eq!((spec.completion.parallelism, job.outcome.wait()), (parallelism, minutes(waited)));
+    }
+}
+
+#[test]
+fn a_prefetch_costs_money_but_is_no_attempt() {
+    let mut job = past(&[(RunPhase::Succeeded, 20, 31)]);
+    let egress = CostLine { kind: CostKind::Egress, amount: usd(3) };
+    job.add(&Run { cost: vec![egress], ..run_between(0, 15) }, 0, minute(15));
+    assert_eq!((job.outcome.cost, job.outcome.wait()), (usd(3), minutes(20)));
+}
+
+/// Returns a job that names the Placement `fast`, which had these options.
+fn naming(options: Option<&PlacementSpec>) -> JobRequest {
+    let spec = JobSpec { placement: PlacementChoice::Named("fast".into()), ..gpus(8) };
+    JobRequest::new(&spec, options.cloned().map(Arc::new))
+}
+
+#[test]
+fn a_deleted_placement_is_replaced_by_its_recorded_options() {
+    let recorded = PlacementSpec { spot: SpotUse::Never, ..PlacementSpec::default() };
+    let resolve = |fleet: &Fleet, request: &JobRequest| {
+        let Resolved { spec, is_partial } = Resolved::of(request, "lab", &fleet.state_at(TimeMs(0)));
+        (spec.placement, is_partial)
+    };
+    let mut fleet = fleet();
+    assert_eq!(resolve(&fleet, &naming(None)), (PlacementChoice::Default, true));
+    let request = naming(Some(&recorded));
+    assert_eq!(resolve(&fleet, &request), (PlacementChoice::Inline(Arc::new(recorded)), false));
+    fleet.set(Key::new(kinds::PLACEMENT, "lab", "fast"), Spec::Placement(Arc::default()));
+    assert_eq!(resolve(&fleet, &request), (PlacementChoice::Named("fast".into()), false));
+}
+
+#[test]
+fn jobs_whose_inputs_are_deleted_run_without_them() {
+    let of_dataset = with(gpus(8), |options| options.datasets = vec!["corpus".into()]);
+    let mut of_model = gpus(8);
+    of_model.rules.models.push(ModelUse::numbered("llm", 1));
+    let mut of_claim = gpus(8);
+    of_claim.constraints.volume_claims.push("scratch".into());
+    for spec in [of_dataset, of_model, of_claim] {
+        let resolved = Resolved::of(&JobRequest::new(&spec, None), "lab", &fleet().state_at(TimeMs(0)));
+        assert!(resolved.is_partial);
+        assert_eq!(attempts(&play(&fleet(), &[job("lab", 0, resolved.spec, 10)])), ["a 0-10"]);
     }
 }
 
@@ -174,6 +226,7 @@ fn mutants_are_caught() {
         ("unplaceable_jobs_stay_in_replays", a_job_that_fits_nowhere_is_counted_and_blocks_no_queue),
         ("replays_start_on_busy_nodes", a_replay_starts_without_the_jobs_that_run_today),
         ("added_gpus_are_paid_twice", added_gpus_are_worth_the_cost_and_the_waits_that_they_save),
+        ("replays_need_deleted_objects", jobs_whose_inputs_are_deleted_run_without_them),
         ("lost_work_is_replayed", the_ledger_gives_the_work_of_preempted_cancelled_and_spread_jobs),
     ]);
 }

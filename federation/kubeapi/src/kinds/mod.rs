@@ -63,7 +63,7 @@ pub use kueue::workload::workload_of;
 pub use limits::rules::NamespaceRules;
 pub use pods::bare_pod::{CREATED_BY, bare_pod_cells, bare_pod_into};
 pub use pods::pod::{pod_cells, pod_into};
-pub use pods::pod_labels::{PodLabels, pod_selector};
+pub use pods::pod_labels::{PodLabels, pod_selector, template_labels};
 pub use pods::pod_mirror::{
     ContainerEnd, ContainerMirror, ContainerState, ContainerStreams, PodAsks, PodMirror, PodPhase,
 };

@@ -93,7 +93,7 @@ fn due(rates: &[HourlyRate], attempt: &Attempt, run: &Run) -> Option<MicroUsd> {
     let Some(start) = attempt.state.started() else { return Some(MicroUsd(0)) };
     // A Run hides an end before its grant, which a member with a slow clock may report.
     let end = run.end.filter(|end| *end > run.start)?;
-    if rates.len() > CostMeter::RATES_MAX {
+    if rates.len() > CostMeter::OLD_RATES_MAX {
         return None;
     }
     let ends = rates.iter().skip(1).map(|next| next.since.min(end)).chain([end]);

@@ -10,14 +10,14 @@ use crate::exit::Failure;
 /// The length of a period without `--since`.
 const DEFAULT_LENGTH: DurationMs = DurationMs::from_secs(30 * 86_400);
 
-/// The flags that select attempts by their end.
+/// The flags that select the period of a report.
 #[derive(Args)]
 pub struct PeriodArgs {
-    /// Attempts that ended since then: a duration such as 12h, a day such as 2026-11-01, or an RFC 3339 time [default: 30d
+    /// Start of the period: a duration such as 12h, a day such as 2026-11-01, or an RFC 3339 time [default: 30d
     /// before --until]
     #[arg(long, value_name = "DURATION|DAY|TIME")]
     since: Option<String>,
-    /// Attempts that ended before then; a day is included. Live ones count unless this is in the past [default: now]
+    /// End of the period; a day is included [default: now]
     #[arg(long, value_name = "DURATION|DAY|TIME")]
     until: Option<String>,
     /// Time zone of the days in --since, --until and --by day, such as Europe/Berlin

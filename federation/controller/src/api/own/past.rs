@@ -8,11 +8,13 @@ use base64::engine::general_purpose::STANDARD;
 use muster_api::forecast::{self as api, Past, PastQuery};
 use muster_api::routes;
 use muster_core::State;
-use muster_forecast::replay::PastJob;
+use muster_forecast::replay::{PastJob, Resolved};
 use muster_forecast::{Fleet, settings};
 use muster_kubeapi::access::Visibility;
-use muster_model::{Document, Job, JobSpec, Key, Meta, Object, Run, Status, TimeMs, Uid, kinds, mutant};
-use muster_proto::history::decode_booking;
+use muster_model::{
+    Document, Job, JobRequest, JobSpec, Key, Meta, Object, Run, Status, TimeMs, Uid, kinds, mutant,
+};
+use muster_proto::history::{EncodedRequest, decode_booking};
 use muster_proto::log::encode_object;
 
 use super::history::caught_up;
@@ -27,15 +29,22 @@ use crate::history::{History, StreamName, frame_records};
 const BOOKINGS_MAX: usize = 300_000;
 const CLASS_LABEL: &str = "kueue.x-k8s.io/priority-class";
 
-/// A job and its priority class.
-type JobWithClass = (PastJob, Option<Arc<str>>);
+/// The ledger's knowledge of one job.
+#[derive(Default)]
+struct Recorded {
+    job: PastJob,
+    /// The priority class in its labels.
+    class: Option<Arc<str>>,
+    /// The request in its last booking.
+    request: EncodedRequest,
+}
 
 /// An answer in the making.
 struct Export {
     state: State,
     may_list: Visibility,
     may_price: Visibility,
-    jobs: BTreeMap<(Key, Uid), JobWithClass>,
+    jobs: BTreeMap<(Key, Uid), Recorded>,
     past: Past,
 }
 
@@ -60,8 +69,8 @@ pub async fn answer(call: &Call) -> Answered {
     let scan = move || {
         export.read_ledger(&history, since)?;
         export.add_unfinished();
-        export.add_settings();
-        respond::answer(&routes::PAST, &export.finish())
+        let today = export.add_settings();
+        respond::answer(&routes::PAST, &export.finish(&today))
     };
     call.api.scans.run(scan).await?
 }
@@ -92,8 +101,11 @@ impl Export {
                 } else if let Ok(booked) = decode_booking(record.payload) {
                     missing = missing.saturating_sub(1);
                     let booking = &booked.booking;
-                    let class = booked.labels.get(CLASS_LABEL).cloned();
-                    taken += usize::from(self.add_run(&booking.run, booking.gpu_ms, booking.time, class));
+                    let Some(recorded) = self.job_of(&booking.run) else { continue };
+                    recorded.job.add(&booking.run, booking.gpu_ms, booking.time);
+                    recorded.class = booked.labels.get(CLASS_LABEL).cloned();
+                    recorded.request = booked.request;
+                    taken += 1;
                 }
             }
             if taken > BOOKINGS_MAX {
@@ -111,15 +123,10 @@ impl Export {
         Ok(())
     }
 
-    /// Adds a run to its job. Returns `false` if it belongs to no visible job.
-    fn add_run(&mut self, run: &Run, gpu_ms: u64, booked: TimeMs, class: Option<Arc<str>>) -> bool {
+    /// Returns the record of a run's job, or `None` if the run belongs to no visible job.
+    fn job_of(&mut self, run: &Run) -> Option<&mut Recorded> {
         let is_shown = run.job.work().is_some() && self.shows(&run.job);
-        if is_shown {
-            let (job, _) =
-                self.jobs.entry((run.job.clone(), run.job_uid)).or_insert((PastJob::default(), class));
-            job.add(run, gpu_ms, booked);
-        }
-        is_shown
+        is_shown.then(|| self.jobs.entry((run.job.clone(), run.job_uid)).or_default())
     }
 
     /// Adds the running attempts as if they ended now, and counts the jobs that have never run.
@@ -127,7 +134,9 @@ impl Export {
         let state = self.state.clone();
         let now = now().max(state.time());
         for open in state.open_costs(now) {
-            self.add_run(&open.run, open.gpu_ms, now, None);
+            if let Some(recorded) = self.job_of(&open.run) {
+                recorded.job.add(&open.run, open.gpu_ms, now);
+            }
         }
         for object in state.live_jobs() {
             if self.shows(&object.key) && object.job().is_some_and(|job| job.attempts == 0) {
@@ -136,7 +145,9 @@ impl Export {
         }
     }
 
-    fn add_settings(&mut self) {
+    /// Adds the objects that the user may see, and returns a state that has only those.
+    fn add_settings(&mut self) -> State {
+        let mut shown = Vec::new();
         let mut hidden = BTreeSet::new();
         for object in settings(&self.state).filter(|object| Fleet::uses(&object.key)) {
             let key = &object.key;
@@ -147,9 +158,7 @@ impl Export {
                 _ => self.may_list.shows(key),
             };
             if is_shown {
-                self.past
-                    .objects
-                    .push(encoded(&Object { document: Document::default(), ..Object::clone(object) }));
+                shown.push(Object { document: Document::default(), ..Object::clone(object) });
             } else if key.namespace.is_empty() && !key.is(kinds::NAMESPACE) {
                 hidden.insert(key.kind.as_str());
             }
@@ -165,27 +174,35 @@ impl Export {
                     .to_owned(),
             );
         }
+        self.past.objects = shown.iter().map(encoded).collect();
+        State::scratch(self.state.time(), self.state.feature_level(), shown)
     }
 
     fn skip(&mut self, reason: &str) {
         *self.past.skipped.entry(reason.to_owned()).or_default() += 1;
     }
 
-    fn finish(mut self) -> Past {
+    fn finish(mut self, today: &State) -> Past {
         let shapes = settings(&self.state)
             .filter_map(|object| object.cluster())
             .flat_map(|it| &it.status.nodes.shapes);
         let node_gpu_milli = shapes.map(|shape| shape.allocatable.gpu_milli).max().unwrap_or_default();
         let mut templates = HashMap::new();
-        let mut deleted = 0;
-        for ((key, uid), (job, class)) in std::mem::take(&mut self.jobs) {
-            let object = self.state.load(&key).filter(|object| object.meta.uid == uid);
-            let stored = object.as_deref().and_then(Object::job).map(|job| &*job.spec);
-            let Some(spec) = job.spec(stored, node_gpu_milli, class) else {
+        let mut rebuilt = 0;
+        let mut partial = 0;
+        for ((key, uid), Recorded { job, class, request }) in std::mem::take(&mut self.jobs) {
+            let spec = match self.request_of(&key, uid, &request).filter(|_| job.is_replayable()) {
+                Some(request) => {
+                    let resolved = Resolved::of(&request, &key.namespace, today);
+                    partial += usize::from(resolved.is_partial);
+                    Some(resolved.spec)
+                }
+                None => job.rebuilt_spec(node_gpu_milli, class).inspect(|_| rebuilt += 1),
+            };
+            let Some(spec) = spec else {
                 self.skip("the ledger has no attempt with its requests");
                 continue;
             };
-            deleted += usize::from(stored.is_none());
             let pod_ms = job.pod_time(&spec).0;
             let template = *templates.entry((key.namespace, spec)).or_insert_with_key(|(namespace, spec)| {
                 self.past.templates.push(template(namespace, spec));
@@ -200,13 +217,33 @@ impl Export {
                 cost: job.outcome.cost.to_string(),
             });
         }
-        if deleted > 0 {
-            self.past
-                .notes
-                .push(format!("Deleted jobs ({deleted}) are replayed without their placement options."));
-        }
+        self.past.notes.extend(notes_on_requests(rebuilt, partial));
         self.past
     }
+
+    /// Returns the request of a stored job, or else the one in the ledger.
+    fn request_of(&self, key: &Key, uid: Uid, booked: &EncodedRequest) -> Option<JobRequest> {
+        let booked = booked.decode();
+        let object = self.state.load(key).filter(|object| object.meta.uid == uid);
+        let Some(stored) = object.as_deref().and_then(Object::job) else { return booked };
+        Some(JobRequest::new(&stored.spec, booked.and_then(|request| request.named_options)))
+    }
+}
+
+/// Tells how many jobs are not replayed as they were submitted.
+fn notes_on_requests(rebuilt: usize, partial: usize) -> Vec<String> {
+    let mut notes = Vec::new();
+    if rebuilt > 0 {
+        notes.push(format!(
+            "Deleted jobs that an older version booked ({rebuilt}) are replayed on the GPU model that they got, without their placement options."
+        ));
+    }
+    if partial > 0 {
+        notes.push(format!(
+            "Some jobs ({partial}) are replayed without a dataset, model, volume claim or Placement that is deleted or hidden from you."
+        ));
+    }
+    notes
 }
 
 fn template(namespace: &str, spec: &JobSpec) -> String {

@@ -1,5 +1,6 @@
 //! Decides whether a Service, PodDisruptionBudget or NetworkPolicy selects pods of a job, before those pods exist.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -72,6 +73,24 @@ impl PodLabels {
             None => drop(self.fixed.insert(key.into(), value.into())),
         }
     }
+}
+
+/// Returns the labels of a job's pod templates, without those that only repeat its name or uid. Where templates disagree,
+/// the pod set with the most GPUs decides.
+pub fn template_labels(object: &Object) -> BTreeMap<String, String> {
+    let mut labels = BTreeMap::new();
+    let Some(job) = object.job() else { return labels };
+    let body = render::body(object);
+    let mut sets: Vec<_> = job.spec.pod_sets.iter().zip(job.spec.templates()).collect();
+    sets.sort_by_key(|(set, _)| Reverse(set.request.gpu_milli.saturating_mul(set.count.into())));
+    for template in sets.into_iter().filter_map(|(_, pointer)| body.pointer(pointer)) {
+        for (key, value) in template["metadata"]["labels"].as_object().into_iter().flatten() {
+            if !JOB_NAMES.contains(&key.as_str()) && !JOB_UIDS.contains(&key.as_str()) {
+                labels.entry(key.clone()).or_insert_with(|| value.as_str().unwrap_or_default().to_owned());
+            }
+        }
+    }
+    labels
 }
 
 /// Returns the selector of the pods that an object is for, or `None` if it is for no pod.

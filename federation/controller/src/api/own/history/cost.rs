@@ -7,7 +7,7 @@ use bytes::Bytes;
 use jiff::tz::TimeZone;
 use muster_api::cost::{self, CostReport, Ledger};
 use muster_api::routes;
-use muster_core::OpenCost;
+use muster_core::State;
 use muster_kubeapi::access::Action;
 use muster_kubeapi::status::Status;
 use muster_model::{CostKind, FleetUse, Key, MicroUsd, Run, TimeMs, UseTotals, kinds, level};
@@ -17,7 +17,9 @@ use crate::api::access::authz;
 use crate::api::http::call::Call;
 use crate::api::http::respond::{self, Answered};
 use crate::api::http::{proxy_out, query};
-use crate::history::{By, CostQuery, CostRow, Per, StreamName, Sums, hex, labels_of};
+use crate::history::{
+    By, CostQuery, CostRow, HistoryError, Payer, Per, Spending, StreamName, Sums, Table, hex,
+};
 
 /// Reports costs: from the ledger for finished attempts, and accrued so far for live ones.
 ///
@@ -29,19 +31,21 @@ pub async fn cost(call: &Call) -> Answered {
     let shows = shown_namespaces(call, query.namespace.clone())?;
     let state = caught_up(call).await?;
     let now = state.time().max(crate::clock::now());
-    // Live attempts belong to the period in which they end, so that consecutive periods add up.
-    let counts_open = now < question.until;
     // Only the leader knows how idle the live attempts have been.
-    let needs_use = counts_open && state.feature_level() >= level::GPU_USE && state.live_job_count() > 0;
+    let needs_use = state.feature_level() >= level::GPU_USE && state.live_job_count() > 0;
     if needs_use && let Some(answered) = proxy_out::at_leader(call, &Bytes::new()).await {
         return answered;
     }
     question.up_to = state.ledger().sequence;
     let history = call.api.hub.history().clone();
     let asked = question.clone();
-    let (booked, shows) = blocking(move || Ok((history.cost_within(asked, &shows)?, shows))).await?;
-    let open = state.open_costs(now).filter(|cost| counts_open && shows(&cost.run.job.namespace));
-    let rows = with_open(booked, open, &question, &call.api.hub.gpu_use(), now);
+    let copy = state.clone();
+    let fleet = call.api.hub.gpu_use();
+    let rows = blocking(move || {
+        let open = open_rows(&copy, &asked, &shows, &fleet, now)?;
+        Ok(merged(history.cost_within(asked, &shows)?, open))
+    })
+    .await?;
     let mut all = Sums::default();
     rows.values().for_each(|row| all.plus(&row.all()));
     let missing = gaps(call, StreamName::Ledger);
@@ -173,28 +177,37 @@ impl Row {
     }
 }
 
-/// Adds the costs that are not booked yet to the booked rows.
-fn with_open<'a>(
-    booked: Vec<CostRow>,
-    open: impl Iterator<Item = OpenCost<'a>>,
+/// Returns the rows of the costs that are not booked yet.
+fn open_rows(
+    state: &State,
     question: &CostQuery,
+    shows: &dyn Fn(&str) -> bool,
     fleet: &FleetUse,
     now: TimeMs,
-) -> BTreeMap<Arc<str>, Row> {
+) -> Result<Vec<CostRow>, HistoryError> {
+    let mut table = Table::new(question);
+    for mut cost in state.open_costs(now).filter(|cost| shows(&cost.run.job.namespace)) {
+        cost.run.gpu_use = totals_so_far(fleet, &cost.run).map(Box::new);
+        let owner = state.get(&cost.owner.key).filter(|_| question.needs_labels());
+        let labels = owner.map(|owner| Payer::new(Arc::clone(owner), state).labels()).unwrap_or_default();
+        table.add(&Spending::open(&cost, now, question.until), &labels);
+        if table.has_too_many_periods() {
+            return Err(HistoryError::TooManyRows);
+        }
+    }
+    Ok(table.into_rows())
+}
+
+/// Joins the booked and the open rows by name.
+fn merged(booked: Vec<CostRow>, open: Vec<CostRow>) -> BTreeMap<Arc<str>, Row> {
     let row =
         |row: CostRow| (row.name, Row { booked: row.sums, open: Sums::default(), periods: row.periods });
     let mut rows: BTreeMap<Arc<str>, Row> = booked.into_iter().map(row).collect();
-    let period = question.per.as_ref().map(|per| per.period_of(now));
-    for OpenCost { owner, mut run, gpu_ms } in open {
-        run.gpu_use = totals_so_far(fleet, &run).map(Box::new);
-        let sums = Sums::of(&run, gpu_ms);
-        let labels = if question.needs_labels() { labels_of(owner) } else { BTreeMap::new() };
-        for name in question.rows_of(&run, now, &labels) {
-            let row = rows.entry(name).or_default();
-            row.open.plus(&sums);
-            if let Some(period) = &period {
-                *row.periods.entry(period.clone()).or_default() += sums.total();
-            }
+    for CostRow { name, sums, periods } in open {
+        let row = rows.entry(name).or_default();
+        row.open = sums;
+        for (period, amount) in periods {
+            *row.periods.entry(period).or_default() += amount;
         }
     }
     rows
