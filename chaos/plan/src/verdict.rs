@@ -44,7 +44,7 @@ pub fn unrecovered(run: &GameDayRun) -> Option<String> {
     if let Some((step, _)) = steps.find(|(_, state)| !*state.is_confirmed) {
         return Some(format!("the {} is not known to be reverted", step.title()));
     }
-    let waiting = run.observed.impacts.iter().find(|impact| impact.fate == Fate::Stopped)?;
+    let waiting = run.observed.impacts.iter().find(|impact| impact.is_down())?;
     Some(format!("{} does not run again", waiting.subject()))
 }
 

@@ -6,6 +6,7 @@
 mod aim;
 mod prediction;
 mod probes;
+mod rehearsal;
 mod runner;
 
 use std::collections::BTreeSet;
@@ -17,6 +18,7 @@ use muster_model::{
     Answer, AttemptReport, Command, DurationMs, Event, GameDayPhase, Key, MemberName, Principal, Probe,
     SkipGameDay, SkippedRun, StartGameDay, StopGameDay, TimeMs,
 };
+use muster_placement::View;
 
 use self::prediction::Predictor;
 pub use self::prediction::{DayPlan, PredictedHarm};
@@ -79,13 +81,13 @@ impl GameDays {
     }
 
     /// Handles new facts from the edge, and starts the runs whose announced times have come.
-    pub fn facts(&mut self, facts: ChaosFacts, state: &State, now: TimeMs, out: &mut Outbox) {
+    pub fn facts(&mut self, facts: ChaosFacts, state: &State, view: &View, now: TimeMs, out: &mut Outbox) {
         if let Some((runner, day)) = self.runner.as_mut().zip(state.running_day()) {
             runner.probes.compare_lives(&facts.replaced, day.run, now);
         }
         let announced = std::mem::replace(&mut self.facts, facts).next;
         for (day, at) in announced.into_iter().filter(|(_, at)| *at <= now) {
-            match self.scheduled_start(&day, state, now) {
+            match self.scheduled_start(&day, state, view, now) {
                 Some(Ok(start)) => {
                     self.ask(GameDayProposal::Start(day, at), Command::StartGameDay(Box::new(start)), out)
                 }
@@ -96,9 +98,15 @@ impl GameDays {
     }
 
     /// The plan of a game day as it is now.
-    pub fn plan(&self, day: &str, state: &State, now: TimeMs) -> Option<Result<DayPlan, PlanError>> {
+    pub fn plan(
+        &self,
+        day: &str,
+        state: &State,
+        view: &View,
+        now: TimeMs,
+    ) -> Option<Result<DayPlan, PlanError>> {
         let object = state.get(&Key::game_day(day))?;
-        let predictor = Predictor { state, facts: &self.facts, lease: self.lease, now };
+        let predictor = Predictor { state, view, facts: &self.facts, lease: self.lease, now };
         Some(predictor.plan(object, &object.game_day()?.spec))
     }
 
@@ -157,10 +165,11 @@ impl GameDays {
         &self,
         name: &Arc<str>,
         state: &State,
+        view: &View,
         now: TimeMs,
     ) -> Option<Result<StartGameDay, String>> {
         let is_dry = state.get(&Key::game_day(name))?.game_day()?.spec.dry_run;
-        Some(match self.plan(name, state, now)?.and_then(DayPlan::runnable) {
+        Some(match self.plan(name, state, view, now)?.and_then(DayPlan::runnable) {
             Err(error) => Err(error.to_string()),
             Ok(DayPlan { hash, plan, .. }) if is_dry => Err(format!(
                 "spec.dryRun is set; the plan is {:032x} with {} steps",

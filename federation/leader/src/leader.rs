@@ -142,7 +142,7 @@ impl Leader {
                 }
             }
             Input::ChaosFacts(facts) if self.progress == Progress::CaughtUp => {
-                self.days.facts(facts, &self.state, self.now, &mut self.out);
+                self.days.facts(facts, &self.state, &self.planner.view, self.now, &mut self.out);
             }
             Input::ChaosFacts(_) => {}
             Input::Probed { probe, reading } => self.days.probed(probe, reading),
@@ -216,7 +216,7 @@ impl Leader {
 
     /// The plan of a game day as it is now. None if there is no such game day.
     pub fn day_plan(&self, day: &str) -> Option<Result<DayPlan, PlanError>> {
-        self.days.plan(day, &self.state, self.now)
+        self.days.plan(day, &self.state, &self.planner.view, self.now)
     }
 
     /// Starts tracking a member, pool or grant that existed before the election.

@@ -425,6 +425,11 @@ impl FaultStep {
     pub fn title(&self) -> String {
         format!("{} of {}", self.kind.word(), self.target.name())
     }
+
+    /// Names the step for a job that it hits through a preemption.
+    pub fn preemption_title(&self) -> String {
+        format!("preemption after the {}", self.title())
+    }
 }
 
 impl GameDayRun {

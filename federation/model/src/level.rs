@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// The highest level that this version supports. An entry that needs more stops the replica.
-pub const FEATURE_LEVEL: u32 = 36;
+pub const FEATURE_LEVEL: u32 = 37;
 
 /// Members whose clocks drift get a condition.
 pub const DRIFT_ALARMS: u32 = 1;
@@ -119,6 +119,8 @@ pub const GATEWAYS: u32 = 32;
 pub const INFERENCE_SERVICES: u32 = 33;
 /// Bookings record when their cost accrued, their job's request, and the labels of its pods and namespace.
 pub const DETAILED_BOOKINGS: u32 = 36;
+/// Game days follow the jobs that are preempted for a job that they hit.
+pub const PREEMPTED_VICTIMS: u32 = 37;
 
 /// Returns the feature level needed to apply a command. Above 0, the proposer must have seen that level committed.
 pub fn level_of(command: &Command) -> u32 {

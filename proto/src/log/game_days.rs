@@ -152,6 +152,7 @@ durable_structs! {
         lost: lost required,
         fate: fate,
         reason: reason,
+        is_preempted: is_preempted,
     }
     Replacement => Replacement { member: member, granted: granted_ms }
     Work => Work { gpu_ms: gpu_ms, cost: cost_micro_usd }

@@ -41,7 +41,7 @@ pub const ARROWS: [Arrow; 28] = [
     Arrow { from: "muster-member-machine", to: &["muster-model"] },
     Arrow {
         from: "muster-leader",
-        to: &["muster-model", "muster-core", "muster-placement", "muster-chaos-plan"],
+        to: &["muster-model", "muster-core", "muster-placement", "muster-forecast", "muster-chaos-plan"],
     },
     Arrow { from: "muster-consensus", to: &["muster-mutant", "muster-proto"] },
     Arrow { from: "muster-chaos-inject", to: &["muster-model", "muster-chaos-plan"] },

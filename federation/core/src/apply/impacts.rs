@@ -4,11 +4,14 @@
 //! day kills.
 
 mod course;
+mod preemptions;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use muster_model::{Event, EventSeverity, Fate, FaultSpec, GameDayRun, JobObservations, Key, Object, TimeMs};
+use muster_model::{
+    Event, EventSeverity, Fate, FaultSpec, GameDayRun, Impact, JobObservations, Key, Object, TimeMs,
+};
 
 use self::course::Change;
 use super::Step;
@@ -40,7 +43,10 @@ impl Step<'_> {
         let key = Key::game_day(day.name);
         let mut run = day.run.clone();
         for impact in &mut run.observed.impacts {
-            if impact.fate == Fate::Exposed && self.state.silence(&impact.member).is_none() {
+            if impact.fate == Fate::Exposed
+                && !impact.is_down()
+                && self.state.silence(&impact.member).is_none()
+            {
                 Arc::make_mut(impact).fate = Fate::Unharmed;
             }
         }
@@ -159,8 +165,12 @@ fn expose(run: &mut GameDayRun, step: u32, exposure: &Exposure<'_>, now: TimeMs)
         }
         earlier.fate = Fate::Unharmed;
     }
+    add_impact(run, course::open(step, since, exposure));
+}
+
+fn add_impact(run: &mut GameDayRun, impact: Impact) {
     if run.observed.impacts.len() < JobObservations::IMPACTS_MAX {
-        run.observed.impacts.push(Arc::new(course::open(step, since, exposure)));
+        run.observed.impacts.push(Arc::new(impact));
     } else {
         run.observed.is_cut = true;
     }

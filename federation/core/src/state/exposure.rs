@@ -43,7 +43,7 @@ impl State {
     }
 
     /// Returns the names of a member's Nodes by position.
-    pub(crate) fn node_names(&self, member: &muster_model::MemberName) -> Vec<Arc<str>> {
+    pub fn node_names(&self, member: &muster_model::MemberName) -> Vec<Arc<str>> {
         let cluster = self.get(&Key::cluster(member.as_str())).and_then(|object| object.cluster());
         cluster.map(|cluster| cluster.status.node_names(member)).unwrap_or_default()
     }
@@ -52,16 +52,29 @@ impl State {
 impl<'a> Exposure<'a> {
     /// Returns the part of a holder's attempt that a fault reaches. `names` are those of its member's Nodes.
     pub(crate) fn of(holder: &'a Object, fault: &FaultSpec, names: &[Arc<str>]) -> Option<Exposure<'a>> {
-        let attempt = holder.attempt()?;
-        let is_elsewhere = fault.target.member().is_some_and(|member| *member != attempt.assignment.member);
+        let member = &holder.attempt()?.assignment.member;
+        let is_elsewhere = fault.target.member().is_some_and(|target| target != member);
         let is_spared = fault.options.jobs.as_ref().is_some_and(|jobs| !jobs.contains(&holder.meta.uid));
-        if is_elsewhere || is_spared || Canary::is(&holder.job_key(), holder.job_uid()) {
+        if is_elsewhere || is_spared {
+            return None;
+        }
+        Exposure::on_nodes(holder, &fault.options.nodes, names)
+    }
+
+    /// Returns the part of a holder's attempt on the `reached` Nodes, or all of it if that list is empty.
+    pub(crate) fn on_nodes(
+        holder: &'a Object,
+        reached: &[Arc<str>],
+        names: &[Arc<str>],
+    ) -> Option<Exposure<'a>> {
+        let attempt = holder.attempt()?;
+        if Canary::is(&holder.job_key(), holder.job_uid()) {
             return None;
         }
         let mut pods_by_node = BTreeMap::new();
         for claim in &attempt.assignment.claims {
             let node = names.get(claim.node as usize).cloned().unwrap_or_default();
-            if fault.options.nodes.is_empty() || fault.options.nodes.contains(&node) {
+            if reached.is_empty() || reached.contains(&node) {
                 *pods_by_node.entry(node).or_default() += claim.pods;
             }
         }

@@ -96,7 +96,8 @@ fn kills(fault: &FaultSpec) -> usize {
     fault.ttl.0.div_ceil(KILL_EVERY_MS) as usize
 }
 
-fn may_hit(scope: &JobScope, holder: &Object, state: &State) -> bool {
+/// Whether a game day may harm a job or share.
+pub(super) fn may_hit(scope: &JobScope, holder: &Object, state: &State) -> bool {
     let label = match state.get(&Key::namespace(&holder.key.namespace)).map(|object| &object.status) {
         Some(Status::Namespace(namespace)) => namespace.labels.get(JobScope::OPT_OUT_LABEL),
         _ => None,

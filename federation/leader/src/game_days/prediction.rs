@@ -7,10 +7,12 @@ use muster_chaos_plan::{Fleet, FleetMember, PlanError, Retries, over, plan_hash,
 use muster_core::{Exposure, State, unsaved_work};
 use muster_model::{
     Backend, DocumentHash, DurationMs, FaultPlan, FaultSpec, GameDaySpec, JobLimits, Key, Kind, MemberName,
-    Object, Readiness, TimeMs, Uid, Work, kinds,
+    Object, Readiness, StopCause, TimeMs, Uid, Work, kinds,
 };
+use muster_placement::View;
 
-use super::aim::{aim, stopped_pods};
+use super::aim::{aim, may_hit, stopped_pods};
+use super::rehearsal::{Preempted, Rehearsal};
 use crate::input::ChaosFacts;
 
 /// A game day's plan as it is now.
@@ -33,6 +35,8 @@ pub struct DayPlan {
 pub struct PredictedHarm {
     /// The steps that hit it, by position.
     pub steps: BTreeSet<usize>,
+    /// The steps among them that hit it only through a preemption for another job.
+    pub preempting_steps: BTreeSet<usize>,
     /// The reason why it would fail for good.
     pub failure: Option<String>,
     /// The unsaved work of each attempt whose pods would stop, by the uid of its holder.
@@ -43,6 +47,7 @@ pub struct PredictedHarm {
 /// The inputs of a prediction besides the game day.
 pub(super) struct Predictor<'a> {
     pub state: &'a State,
+    pub view: &'a View,
     pub facts: &'a ChaosFacts,
     /// The length of a member's lease.
     pub lease: DurationMs,
@@ -128,6 +133,7 @@ impl Predictor<'_> {
             }
             faults.push(fault);
         }
+        verdict = verdict.and(self.add_preemptions(spec, &plan, &faults, &mut jobs));
         let planned =
             DayPlan { hash: plan_hash(spec, &plan), uid: day.meta.uid, plan, faults, jobs, verdict: Ok(()) };
         let verdict = verdict.and(planned.check(&spec.limits.jobs)).and(self.check_calendar(&day.key.name));
@@ -143,6 +149,51 @@ impl Predictor<'_> {
             && let Some(job) = self.state.get(&key).and_then(|object| object.job())
         {
             harm.failure = harm.retries.stop(&key, job, cause, stopped_pods(fault, exposure));
+        }
+    }
+
+    /// Adds the jobs that would be preempted for the stopped ones. Fails if the game day must spare one of them.
+    fn add_preemptions(
+        &self,
+        spec: &GameDaySpec,
+        plan: &FaultPlan,
+        faults: &[FaultSpec],
+        jobs: &mut BTreeMap<Key, PredictedHarm>,
+    ) -> Result<(), PlanError> {
+        // Only jobs in queues preempt, and a rehearsal copies all running jobs.
+        let is_queued = |key: &Key| self.state.get(key).is_some_and(|job| job.workload().is_some());
+        if !jobs.iter().any(|(key, harm)| harm.stops() && is_queued(key)) {
+            return Ok(());
+        }
+        let failing = jobs.iter().filter(|(_, harm)| harm.failure.is_some()).map(|(key, _)| key.clone());
+        let rehearsal = Rehearsal::new(self.state, &self.view.memory(), self.lease, failing.collect());
+        let mut verdict = Ok(());
+        for Preempted { holder, step: position } in rehearsal.play(&plan.steps, faults) {
+            let step = &plan.steps[position];
+            let harm = jobs.entry(holder.job_key()).or_default();
+            if harm.steps.insert(position) {
+                harm.preempting_steps.insert(position);
+            }
+            self.add_preemption(harm, &holder, self.now.plus(step.after));
+            if !may_hit(&spec.scope, &holder, self.state) {
+                let reason = format!(
+                    "{}: a job that it stops would preempt a spared job of namespace {}; choose another target, or wait for its end",
+                    step.title(),
+                    holder.key.namespace
+                );
+                verdict = verdict.and(Err(PlanError::new("spec.faults", reason)));
+            }
+        }
+        verdict
+    }
+
+    fn add_preemption(&self, harm: &mut PredictedHarm, holder: &Object, at: TimeMs) {
+        let work = holder.attempt().map(|attempt| unsaved_work(attempt, at)).unwrap_or_default();
+        harm.stopped.entry(holder.meta.uid).or_insert(work);
+        if harm.failure.is_none()
+            && let Some(job) = holder.job()
+        {
+            harm.failure = harm.retries.stop(&holder.job_key(), job, StopCause::Preempted, 1);
         }
     }
 

@@ -2,5 +2,6 @@
 
 mod drill;
 mod plans;
+mod preemptions;
 mod schedules;
 mod verdicts;

@@ -9,8 +9,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::{GameDayRun, Verdict};
-use crate::{DurationMs, Epoch, FaultKind, Key, MemberName, MicroUsd, TimeMs, Uid};
+use super::{FaultStep, GameDayRun, Verdict};
+use crate::{Added, DurationMs, Epoch, FaultKind, Key, MemberName, MicroUsd, TimeMs, Uid};
 
 /// The observations of one run about jobs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -66,6 +66,8 @@ pub struct Impact {
     pub fate: Fate,
     /// The reason for the outcome, if it needs one.
     pub reason: Arc<str>,
+    /// Whether the attempt was preempted for a job that these steps had hit.
+    pub is_preempted: Added<bool>,
 }
 
 /// The attempt that continues the work of one that was hit.
@@ -101,7 +103,7 @@ pub enum Fate {
     Failed,
     /// The attempt ran beside its replacement.
     RanTwice,
-    /// Its user or its queue stopped the job, so it need not run again.
+    /// Its user or its queue stopped the job for another reason than the game day, so it need not run again.
     Excused,
 }
 
@@ -142,8 +144,11 @@ impl GameDayRun {
             .steps
             .iter()
             .filter_map(|step| self.plan.steps.get(*step as usize).zip(self.steps.get(*step as usize)));
-        let losses =
-            steps.filter(|(step, _)| step.kind == FaultKind::ZoneLoss).filter_map(|(_, state)| state.active);
+        let is_reached =
+            |step: &FaultStep| !*impact.is_preempted || step.target.member() == Some(&impact.member);
+        let losses = steps
+            .filter(|(step, _)| step.kind == FaultKind::ZoneLoss && is_reached(step))
+            .filter_map(|(_, state)| state.active);
         losses.chain([impact.stopped?]).min()
     }
 
@@ -186,6 +191,11 @@ impl Impact {
     /// Whether the run still follows this attempt's work.
     pub fn is_open(&self) -> bool {
         matches!(self.fate, Fate::Exposed | Fate::Stopped)
+    }
+
+    /// Whether pods have stopped, or are about to stop for a preemption, and do not run again yet.
+    pub fn is_down(&self) -> bool {
+        self.fate == Fate::Stopped || (self.fate == Fate::Exposed && *self.is_preempted)
     }
 
     /// Returns when the work got a new place.

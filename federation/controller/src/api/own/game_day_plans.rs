@@ -105,7 +105,11 @@ fn predicted_job(job: &Key, harm: &PredictedHarm, planned: &DayPlan) -> Predicte
         None if harm.stops() => "Restarts",
         None => "RunsOn",
     };
-    let mut faults: Vec<String> = harm.steps.iter().map(|step| planned.plan.steps[*step].title()).collect();
+    let title = |position: &usize| {
+        let step = &planned.plan.steps[*position];
+        if harm.preempting_steps.contains(position) { step.preemption_title() } else { step.title() }
+    };
+    let mut faults: Vec<String> = harm.steps.iter().map(title).collect();
     faults.dedup();
     PredictedJob {
         job: job_ref(job),

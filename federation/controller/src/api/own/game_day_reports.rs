@@ -103,7 +103,7 @@ fn faults(impact: &Impact, run: &GameDayRun) -> Vec<String> {
         .steps
         .iter()
         .filter_map(|step| run.plan.steps.get(*step as usize))
-        .map(|step| step.title())
+        .map(|step| if *impact.is_preempted { step.preemption_title() } else { step.title() })
         .collect()
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use muster_model::{
-    Attempt, AttemptState, Epoch, Fate, Impact, IndexSet, Job, JobPhase, Object, PartitionPolicy,
+    Added, Attempt, AttemptState, Epoch, Fate, Impact, IndexSet, Job, JobPhase, Object, PartitionPolicy,
     Replacement, Run, RunPhase, StopCause, TimeMs, Work, mutant,
 };
 
@@ -43,6 +43,7 @@ pub(super) fn open(step: u32, since: TimeMs, exposure: &Exposure<'_>) -> Impact 
         lost: Work::default(),
         fate: Fate::Exposed,
         reason: "".into(),
+        is_preempted: Added(false),
     }
 }
 
@@ -101,7 +102,7 @@ impl Change<'_> {
         if new.attempt.as_ref().is_some_and(|attempt| attempt.silence.is_some() || attempt.is_stopping()) {
             impact.detected.get_or_insert(self.now);
         }
-        if new.stop_cause() == Some(StopCause::Preempted) {
+        if new.stop_cause() == Some(StopCause::Preempted) && !*impact.is_preempted {
             return self.close(impact, Fate::Excused, "its queue stopped it");
         }
         if self.end.is_some_and(|run| run.phase == RunPhase::Succeeded) {

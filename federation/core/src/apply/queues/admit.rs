@@ -36,6 +36,7 @@ impl Step<'_> {
                 return Err(NO_QUOTA);
             }
         }
+        self.record_preempted(object, &assignment);
         self.preempt(object, &assignment);
         let reservation =
             Box::new(Reservation { assignment, expires: self.time.plus(Plan::RESERVATION_TTL), held: false });

@@ -17,7 +17,7 @@ fn two_teams() -> Drill {
     ])
 }
 
-fn predicted(drill: &mut Drill, spec: &GameDaySpec) -> String {
+pub fn predicted(drill: &mut Drill, spec: &GameDaySpec) -> String {
     let planned = drill.plan(spec);
     if let Err(error) = planned.verdict {
         return error.to_string();

@@ -43,9 +43,8 @@ fn settings_of_a_game_day() {
     );
 }
 
-#[test]
-fn impacts_and_totals_of_a_run() {
-    let impact = Impact {
+fn impact() -> Impact {
+    Impact {
         steps: vec![1],
         since: at(1),
         job: Key::job("a", "b"),
@@ -65,12 +64,17 @@ fn impacts_and_totals_of_a_run() {
         lost: Work { gpu_ms: 11, cost: MicroUsd(12) },
         fate: Fate::Recovered,
         reason: "r".into(),
-    };
+        is_preempted: Added(false),
+    }
+}
+
+#[test]
+fn impacts_and_totals_of_a_run() {
     let mut run = chaos_samples::day().status.last.unwrap();
     *run.observed = JobObservations {
         is_on: true,
         steady_at: Some(at(0)),
-        impacts: vec![Arc::new(impact)],
+        impacts: vec![Arc::new(impact())],
         is_cut: false,
     };
     let status =
@@ -94,6 +98,33 @@ fn impacts_and_totals_of_a_run() {
         0198a0bac49f348a0104080b10189001049a01017292012608f8f4bdc49f3412
         1d080212197375626d6974576f726b7320646f6573206e6f7420686f6c643215
         08021002180128f02e30c03e38a8464204080b1018
+    "#]],
+    );
+}
+
+#[test]
+fn a_preempted_impact() {
+    let mut run = chaos_samples::day().status.last.unwrap();
+    run.observed.impacts.push(Arc::new(Impact { is_preempted: Added(true), ..impact() }));
+    let status = GameDayStatus { last: Some(run), ..GameDayStatus::default() };
+    check_status(
+        Status::GameDay(Box::new(GameDay { spec: Arc::default(), status })),
+        &expect![[r#"
+        0a1b0a0a6a6f62732e626174636812067465616d2d611a05747261696e123b0a
+        100a1b2c3d0000400080000000000000051088d2b9c49f34180220e7242a0908
+        88c3bec49f34101e4210feed00000000000000000000000000021a020a002202
+        0a00e20af2020a023a0012eb0222e80208021088d2b9c49f341a036164612007
+        2a560a270802120a0a086f6e7072656d2d611a100a1b2c3d0000400080000000
+        0000000920882728e0d4030a2b0803120e120c636f6e74726f6c6c65722d311a
+        100000000000000000000000000000000020882728e0d4033210feed00000000
+        000000000000000000033a200a0973697465732d322d3010f0d9b9c49f3418e8
+        a6bdc49f3420d0aebdc49f34420f08031009180120c890bac49f3428014a1508
+        88d2b9c49f34120c626567756e2062792061646152791a770a010110f0d9b9c4
+        9f341a120a0a6a6f62732e62617463681201611a016222100a1b2c3d00004000
+        800000000000000228033201343a016d42016e4a017050015805600668e088ba
+        c49f3470c890bac49f347a0a0a016f10b098bac49f34800198a0bac49f348a01
+        04080b10189001049a010172a0010192012608f8f4bdc49f34121d0802121973
+        75626d6974576f726b7320646f6573206e6f7420686f6c64
     "#]],
     );
 }

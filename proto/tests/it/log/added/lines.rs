@@ -400,4 +400,5 @@ pub const ADDED: &[(&str, u32)] = &[
     ("JobRules.serving = 440 Serving", level::DEPLOYMENTS),
     ("Serving.deployment = 1 string", level::DEPLOYMENTS),
     ("Serving.spot = 2 optional SpotUse", level::DEPLOYMENTS),
+    ("Impact.is_preempted = 20 optional bool", level::PREEMPTED_VICTIMS),
 ];
