@@ -440,6 +440,10 @@ impl Backend for ProcessBackend {
         self.blocking(move |backend| backend.remove_pod(&pod)).boxed()
     }
 
+    fn recorded(&self, pod: &PodId) {
+        files::delete_copy(self.folders.work(pod));
+    }
+
     fn collect_outputs(&self, pod: PodId, into: PathBuf) -> BoxFuture<'_, Result<(), BackendError>> {
         let work = self.folders.work(&pod);
         let has_own_user = self.users.is_some();

@@ -11,6 +11,9 @@ use crate::backend::{BackendError, PodFiles, PodSpec};
 use crate::file_tree;
 use crate::shim::spec::OUTPUTS_FOLDER;
 
+/// The file beside a working folder that marks it as a copy from the store.
+const COPY_MARK: &str = "work-is-copy";
+
 /// Returns the folder for outputs, beside the working folder.
 fn outputs(work: &Path) -> PathBuf {
     work.with_file_name(OUTPUTS_FOLDER)
@@ -53,6 +56,7 @@ pub(super) fn create(files: &PodFiles, work: &Path) -> Result<(), BackendError> 
             // An agent may have died during an earlier copy.
             file_tree::remove(work)?;
             file_tree::copy(workdir, work)?;
+            fs::write(work.with_file_name(COPY_MARK), "")?;
         }
         if files.outputs.is_some() {
             fs::create_dir_all(outputs(work))?;
@@ -63,6 +67,19 @@ pub(super) fn create(files: &PodFiles, work: &Path) -> Result<(), BackendError> 
         let _ = file_tree::remove(work);
         BackendError::Launch(format!("cannot create the pod's working folder: {error}"))
     })
+}
+
+/// Deletes an ended pod's copy of its working folder in the background. The mark goes last, so that the next agent can finish.
+pub(super) fn delete_copy(work: PathBuf) {
+    let mark = work.with_file_name(COPY_MARK);
+    if !mark.exists() {
+        return;
+    }
+    tokio::task::spawn_blocking(move || {
+        if let Err(error) = file_tree::remove(&work).and_then(|()| file_tree::remove(&mark)) {
+            tracing::warn!(folder = %work.display(), %error, "cannot delete a pod's working folder");
+        }
+    });
 }
 
 /// Moves an ended pod's outputs to the empty folder `into`. A second call finds nothing to move.
