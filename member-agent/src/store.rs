@@ -9,8 +9,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use http::{Method, StatusCode};
-use muster_api::files::StoredTree;
-use muster_api::routes;
+use muster_api::files::{StoredTree, UnstoredReport};
+use muster_api::{routes, to_json};
 use muster_files::{Client, Error, Hub, RemoteTree};
 use muster_model::{ContentDigest, FaultKind};
 use muster_proto::federation::pb::FilesRequest;
@@ -52,6 +52,18 @@ impl Store {
         Client::new(self.0.clone(), namespace, PATIENCE)
     }
 
+    /// Sends the count of a job's unstored outputs once.
+    pub(crate) async fn count_unstored(&self, namespace: &str, report: &UnstoredReport) -> Result<(), Error> {
+        let uri = format!("/muster/v1/namespaces/{namespace}/{}", UnstoredReport::PATH);
+        let (status, _) = self.0.send(Method::PUT, uri, to_json(report).to_string().into()).await?;
+        let message = format!("the hub answered {status}");
+        match status.as_u16() {
+            200..=299 => Ok(()),
+            408 | 429 | 500.. => Err(Error::Unavailable(message)),
+            status => Err(Error::Refused { status, message }),
+        }
+    }
+
     /// Returns the tree that a digest names, and its root. The two differ for a relayed dataset.
     pub(crate) async fn tree(
         &self,
@@ -78,7 +90,9 @@ impl StoreRoute {
 
 impl Leader {
     async fn send(&self, request: FilesRequest) -> Result<(StatusCode, Bytes), Error> {
-        if self.replica.effects.refuses(FaultKind::StoreOutage) {
+        // A count goes to the hub's log, which an outage of its store leaves alone.
+        let is_count = request.uri.ends_with(UnstoredReport::PATH);
+        if !is_count && self.replica.effects.refuses(FaultKind::StoreOutage) {
             return Err(unavailable("a fault is injected; see `muster chaos list`"));
         }
         let dialled = self.client.get_or_try_init(|| Box::pin(self.replica.dial_files())).await;

@@ -111,7 +111,7 @@ async fn drain_and_wait_for_signal(hub: &Federation, admin: &Kubectl) {
 }
 
 #[tokio::test]
-async fn the_folder_outlasts_a_drain_and_a_suspension() {
+async fn the_folder_outlasts_a_drain_a_suspension_and_its_job() {
     let (hub, admin) = sampled(&["--controllers=1"]);
     let ada = team_member(&hub, &admin, "cv").await;
     let mut notebook = Notebook::open(&hub, &ada);
@@ -149,6 +149,12 @@ async fn the_folder_outlasts_a_drain_and_a_suspension() {
     let next = notebook.link().await;
     assert_ne!(next.token, resumed.token, "the link leads to the stopping pod");
     assert!(next.fetch("work/notes.txt").await.ends_with("after the drain\n"));
+
+    in_folder(&ada, "echo before the end > muster.log").await;
+    notebook.child.kill().await.unwrap();
+    ada.ok("cancel notebook-ada").await;
+    let mut notebook = Notebook::open(&hub, &ada);
+    assert!(notebook.link().await.fetch("muster.log").await.ends_with("before the end\n"));
 
     ada.ok_with("apply -f -", job("train", "true", 0)).await;
     assert!(ada.refused("notebook --name train --port 0", "").await.contains("is no notebook"));

@@ -40,6 +40,47 @@ pub struct OutputOrigin {
     pub slot: String,
     pub pod: String,
     pub exit_code: Option<i32>,
+    /// Older agents send none, and older hubs refuse them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub details: Option<OriginDetails>,
+}
+
+/// The facts that keep a pod's outputs apart from those of other pods, and that say what they contain.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase", deny_unknown_fields)]
+pub struct OriginDetails {
+    pub job_uid: String,
+    /// The pod's number within its attempt.
+    pub serial: u32,
+    /// The name of the pod's log among the files.
+    pub log: String,
+    /// A phrase on the files that were left out.
+    pub left_out: String,
+    /// Only after a refusal for lack of room: the names of the files, which then replace their earlier versions.
+    pub files: Vec<String>,
+}
+
+/// An agent's count of the pods of a job whose outputs it could not store. Only the agents port takes it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct UnstoredReport {
+    /// The job's plural and group, such as `jobs.batch`.
+    pub kind: String,
+    pub job: String,
+    pub job_uid: String,
+    /// The attempt of the pod that this count adds.
+    pub epoch: Option<u64>,
+    /// The pods whose files are still on the member.
+    pub kept: u32,
+    /// The successful pods whose files are gone.
+    pub lost: u32,
+    /// A sentence on one of the pods.
+    pub message: String,
+}
+
+impl UnstoredReport {
+    /// The path that takes it with `PUT`, below a namespace. The answer is 410 if the job was deleted.
+    pub const PATH: &str = "unstored-outputs";
 }
 
 /// Packs that an upload needs in the store.
@@ -100,11 +141,14 @@ pub struct UrlQuery {
     pub object: Option<String>,
 }
 
-/// The outputs of the newest job with a name.
+/// The outputs of the jobs that have had a name.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct OutputList {
+    /// The newest outputs in each slot of the newest job.
     pub items: Vec<PodOutput>,
+    /// The outputs of earlier pods in these slots, and of earlier jobs. The newest come first.
+    pub earlier: Vec<PodOutput>,
 }
 
 /// The outputs of one pod.
@@ -118,6 +162,13 @@ pub struct PodOutput {
     pub epoch: u64,
     pub exit_code: Option<i32>,
     pub tree: StoredTree,
+    pub job_uid: String,
+    /// The pod's number within its attempt.
+    pub serial: u32,
+    /// The name of the pod's log among the files.
+    pub log: String,
+    /// A phrase on the files that were left out, such as links that leave the folder.
+    pub left_out: Option<String>,
 }
 
 /// Records the objects below a prefix of a team's own bucket, without copying them.

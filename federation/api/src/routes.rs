@@ -80,7 +80,7 @@ routes! {
     /// Declares that a job's attempt no longer runs.
     DECLARE_JOB_LOST: POST "/muster/v1/namespaces/{namespace}/jobs/{name}/declare-lost",
         AttemptQuery, Empty => OK DeclaredLost;
-    /// Lists the stored outputs of a job, also after its deletion.
+    /// Lists the stored outputs of a job, also after its deletion, and those of earlier pods and jobs.
     OUTPUTS: GET "/muster/v1/namespaces/{namespace}/jobs/{name}/outputs", JobQuery, () => OK OutputList;
     /// Opens an upload, or opens it again. The client chooses its id: 32 random hexadecimal digits.
     OPEN_UPLOAD: PUT "/muster/v1/namespaces/{namespace}/uploads/{id}", (), UploadRequest => OK Success;

@@ -61,6 +61,8 @@ pub struct Indexes {
     pub model_users: OrdSet<(Arc<str>, Key)>,
     /// The charged bytes of trees and uploads by namespace.
     pub stored_bytes: OrdMap<Arc<str>, u64>,
+    /// Jobs whose outputs are not all stored.
+    pub missing_outputs: OrdSet<Key>,
     /// Members that have not reported their attempts since a restore, by the latest creation time of affected jobs.
     pub awaited: OrdSet<(TimeMs, Key)>,
     /// Objects by the uid of each owner.
@@ -121,6 +123,9 @@ impl Indexes {
     }
 
     fn add_files(&mut self, object: &Object) {
+        if lacks_outputs(object) {
+            self.missing_outputs.insert(object.key.clone());
+        }
         for used in object.used_models() {
             self.model_users.insert((used.dataset(), object.key.clone()));
         }
@@ -133,6 +138,9 @@ impl Indexes {
     }
 
     fn remove_files(&mut self, object: &Object) {
+        if lacks_outputs(object) {
+            self.missing_outputs.remove(&object.key);
+        }
         for used in object.used_models() {
             self.model_users.remove(&(used.dataset(), object.key.clone()));
         }
@@ -221,11 +229,16 @@ pub fn is_live_job(object: &Object) -> bool {
     object.job().is_some_and(|job| !job.is_finished()) && !object.is_share()
 }
 
+fn lacks_outputs(object: &Object) -> bool {
+    object.job().is_some_and(|job| !job.missing_outputs.is_empty())
+}
+
 /// The end of a job or run that may leave memory. Objects that a controller or a deletion still looks for stay.
 fn archivable_since(object: &Object) -> Option<TimeMs> {
     let owners = &object.meta.owners;
     match &object.status {
         _ if object.meta.deletion.is_some() || owners.iter().any(|owner| owner.block_deletion) => None,
+        _ if lacks_outputs(object) => None,
         Status::Run(run) => run.end,
         Status::Job(job) => match &job.phase {
             JobPhase::Finished(finish) if owners.is_empty() => Some(finish.at),
@@ -281,6 +294,12 @@ pub fn expires_at(object: &Object) -> Option<TimeMs> {
             FaultPhase::Reverted(end) => end.at.plus(FAULT_TTL),
         }),
         Status::Job(job) if !is_deleting(object.meta.deletion) => match &job.phase {
+            // Members delete their copies of the outputs together with the job.
+            JobPhase::Finished(_)
+                if lacks_outputs(object) && !muster_model::mutant!(ttl_deletes_unstored_outputs) =>
+            {
+                None
+            }
             JobPhase::Finished(finish) => job.spec.ttl_after_finished.map(|ttl| finish.at.plus(ttl)),
             JobPhase::Suspended | JobPhase::Queued | JobPhase::Reserved(_) | JobPhase::Active => {
                 let spread = job.spread.as_ref().filter(|spread| spread.result.is_none());

@@ -6,6 +6,7 @@ pub(crate) mod costs;
 pub(crate) mod exposure;
 pub(crate) mod gpu_states;
 mod models;
+mod outputs;
 mod replicas;
 mod scratch;
 mod transfers;

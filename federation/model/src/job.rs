@@ -12,8 +12,8 @@ use std::sync::Arc;
 
 use crate::{
     Added, Assignment, Attempt, AttemptState, Charge, ChildProgress, DurationMs, Finish, FinishReason,
-    IdleState, IndexFailures, IndexSet, JobSpec, MemberName, PodCounts, Revision, Spread, StopCause, TimeMs,
-    Workload,
+    IdleState, IndexFailures, IndexSet, JobSpec, MemberName, MissingOutputs, PodCounts, Revision, Spread,
+    StopCause, TimeMs, Workload,
 };
 
 /// A job: spec and status.
@@ -53,6 +53,8 @@ pub struct Job {
     pub idle: Option<Box<IdleState>>,
     /// The revision that created the job. It orders jobs that entered the queue in the same millisecond.
     pub arrival: Added<Revision>,
+    /// The outputs that members could not store. A job with such a record is deleted only on request.
+    pub missing_outputs: Vec<MissingOutputs>,
 }
 
 /// Skips empty newer fields, so that state digests of older versions stay valid.
@@ -76,6 +78,7 @@ impl Hash for Job {
             saved_work,
             idle,
             arrival,
+            missing_outputs,
         } = self;
         (spec, phase, attempt, start_time, pods, completed_indexes, index_failures, children).hash(state);
         (attempts, queued_at, suspension_changed).hash(state);
@@ -92,6 +95,9 @@ impl Hash for Job {
             idle.hash(state);
         }
         arrival.hash(state);
+        if !missing_outputs.is_empty() {
+            missing_outputs.hash(state);
+        }
     }
 }
 
@@ -117,6 +123,7 @@ impl Job {
             saved_work: None,
             idle: None,
             arrival: Added::default(),
+            missing_outputs: Vec::new(),
         };
         job.complete_if_empty(now);
         job

@@ -35,8 +35,12 @@ impl JobFiles {
     pub const WORKDIR_VARIABLE: &str = "MUSTER_WORKDIR";
     /// The variable with the path of the folder for outputs.
     pub const OUTPUT_VARIABLE: &str = "MUSTER_OUTPUT";
-    /// The name of the first container's log among the outputs.
+    /// The name of the first container's log among the outputs, unless the pod has written a file of this name.
     pub const LOG_FILE: &str = "muster.log";
+    /// The file among the outputs that names those which a Pod's helper could not read.
+    pub const LEFT_OUT_FILE: &str = "muster-left-out.txt";
+    /// The file that marks outputs as a folder that is carried from pod to pod, as a notebook's is.
+    pub const CARRIED_MARK: &str = ".notebook/ready";
 
     /// Whether the job would go wrong on a member that ignores these settings.
     pub fn needs_support(&self) -> bool {

@@ -5,9 +5,9 @@
 
 use crate::{
     Assignment, AttemptReport, BurstCommand, Command, CostKind, DataFetch, FaultKind, FaultNews,
-    FaultOptions, FaultStep, FenceReason, GameDaySpec, IdleStep, JobSpec, PROCESS_MODULE, PlacementSpec,
-    Plan, ProbeGameDay, ProbeKind, ReportedState, Requirement, Spec, TreeCommand, TreePurpose, Verdict,
-    kinds,
+    FaultOptions, FaultStep, FenceReason, GameDaySpec, IdleStep, JobSpec, NotifierTopic, PROCESS_MODULE,
+    PlacementSpec, Plan, ProbeGameDay, ProbeKind, ReportedState, Requirement, Spec, TreeCommand, TreePurpose,
+    Verdict, kinds,
 };
 
 /// The highest level that this version supports. An entry that needs more stops the replica.
@@ -117,6 +117,8 @@ pub const MODELS: u32 = 31;
 pub const GATEWAYS: u32 = 32;
 /// InferenceServices become Deployments.
 pub const INFERENCE_SERVICES: u32 = 33;
+/// Jobs record the outputs that are not stored, members store them later, and those of earlier pods are kept apart.
+pub const KEPT_OUTPUTS: u32 = 34;
 /// Bookings record when their cost accrued, their job's request, and the labels of its pods and namespace.
 pub const DETAILED_BOOKINGS: u32 = 36;
 /// Game days follow the jobs that are preempted for a job that they hit.
@@ -240,9 +242,12 @@ fn level_of_report(report: &AttemptReport) -> u32 {
 }
 
 fn level_of_tree(command: &TreeCommand) -> u32 {
+    if matches!(command, TreeCommand::Unstored(_)) {
+        return KEPT_OUTPUTS;
+    }
     let TreeCommand::Open(open) = command else { return FILES };
-    let has_inputs = matches!(&open.purpose, TreePurpose::Output(output) if output.inputs.is_set());
-    if has_inputs { MODELS } else { FILES }
+    let TreePurpose::Output(output) = &open.purpose else { return FILES };
+    highest([(output.inputs.is_set(), MODELS), (output.details.is_set(), KEPT_OUTPUTS)]).max(FILES)
 }
 
 fn level_of_idle(step: &IdleStep) -> u32 {
@@ -316,6 +321,7 @@ fn level_of_spec(spec: &Spec) -> u32 {
         Spec::Placement(spec) => level_of_placement(spec),
         Spec::Quota(_) | Spec::Budget(_) => QUEUES,
         Spec::ResourceQuota(_) => RESOURCE_QUOTAS,
+        Spec::Notifier(spec) if spec.topics.contains(&NotifierTopic::Outputs) => KEPT_OUTPUTS,
         Spec::IdlePolicy(_) | Spec::Notifier(_) => GPU_USE,
         Spec::Namespace(spec) if !spec.labels.is_empty() => QUEUES,
         Spec::PriceBook(book) if book.has_details() => PRICE_DETAILS,

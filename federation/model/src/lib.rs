@@ -54,6 +54,7 @@ mod layer;
 pub mod level;
 mod locality;
 mod meta;
+mod missing_outputs;
 mod money;
 mod node_groups;
 mod node_labels;
@@ -157,6 +158,7 @@ pub use key::{Key, Kind, kinds};
 pub use layer::{GPU_FAILED, Layer, PodFailed};
 pub use locality::Location;
 pub use meta::{Deletion, Meta, Owner, TypedVersion};
+pub use missing_outputs::{MissingOutputs, ReportUnstored, Unstored};
 pub use money::{MicroUsd, ParseMoneyError};
 pub use muster_mutant::mutant;
 #[cfg(debug_assertions)]
@@ -201,7 +203,8 @@ pub use transfer::{
     TransferNews, TransferOrder, TransferPhase, TransferProgress, TransferTask,
 };
 pub use tree::{
-    BucketSource, CommitUpload, Inputs, OpenUpload, Output, Relay, RemoveTree, Tree, TreeCommand, TreePurpose,
+    BucketSource, CommitUpload, Inputs, OpenUpload, Output, OutputDetails, Relay, RemoveTree, Tree,
+    TreeCommand, TreePurpose,
 };
 pub use workload::{
     Charge, ChargeLine, Evicted, OtherRequest, Pending, PendingReason, PreemptionHistory, QueueRequest,

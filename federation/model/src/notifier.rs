@@ -19,6 +19,8 @@ pub enum NotifierTopic {
     MemberLost,
     /// A game day started or ended.
     GameDay,
+    /// A job's outputs could not be stored, were stored late, or are gone.
+    Outputs,
 }
 
 /// The form of a Notifier's messages.

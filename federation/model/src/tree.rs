@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  Open --> upload:ID --Commit--> sha256:DIGEST              a folder, a bucket's listing, or a relayed dataset
-//!                            `--> KIND:JOB:JOB_UID:SLOT      the outputs of one pod
+//!                            `--> KIND:JOB:JOB_UID:SLOT:POD  the outputs of one pod
 //! ```
 
 use std::sync::Arc;
@@ -70,7 +70,7 @@ pub struct Output {
     pub epoch: Epoch,
     /// The uploading member.
     pub member: MemberName,
-    /// The pod's place in its job. A later pod in the same place replaces the outputs.
+    /// The pod's place in its job.
     pub slot: Arc<str>,
     /// The pod's name.
     pub pod: Arc<str>,
@@ -78,6 +78,21 @@ pub struct Output {
     pub exit_code: Option<i32>,
     /// The attempt's inputs, for the lineage of a model. A Dataset may have another version by then.
     pub inputs: crate::Added<Inputs>,
+    /// Unset below [`crate::level::KEPT_OUTPUTS`], where a later pod in the same slot replaces the outputs.
+    pub details: crate::Added<OutputDetails>,
+}
+
+/// The facts that keep a pod's outputs apart from those of other pods, and that say what they contain.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct OutputDetails {
+    /// The tree's name after [`Output::name_prefix`]: the pod's own, or that of the earlier outputs which these replace.
+    pub name: Arc<str>,
+    /// The pod's number within its attempt.
+    pub serial: u32,
+    /// The name of the pod's log among the files; empty for the usual one.
+    pub log: Arc<str>,
+    /// A phrase on the files that were left out; empty if none were, or if the agent does not say.
+    pub left_out: Arc<str>,
 }
 
 /// The data that an attempt read.
@@ -98,6 +113,8 @@ pub enum TreeCommand {
     Commit(CommitUpload),
     /// Ends an upload, or removes a tree that is not in use.
     Remove(RemoveTree),
+    /// Records the outputs of a job that a member could not store.
+    Unstored(crate::ReportUnstored),
 }
 
 /// The start of an upload.
@@ -165,15 +182,46 @@ impl TreePurpose {
         match self {
             TreePurpose::Folder | TreePurpose::Bucket(_) => Key::tree(namespace, root),
             TreePurpose::Relay(relay) => Key::tree(namespace, relay.digest),
-            TreePurpose::Output(Output { job, job_uid, slot, .. }) => {
-                let name = format!("{}{job_uid}:{slot}", Output::name_prefix(job));
-                Key::new(kinds::TREE, namespace, &name)
-            }
+            TreePurpose::Output(output) => output.key(namespace),
         }
     }
 }
 
 impl Output {
+    /// The most outputs of earlier pods that are kept for one slot.
+    pub const EARLIER_MAX: usize = 10;
+
+    /// Returns the key of the committed tree.
+    pub fn key(&self, namespace: &str) -> Key {
+        let name = format!("{}{}", Output::name_prefix(&self.job), self.tree_name());
+        Key::new(kinds::TREE, namespace, &name)
+    }
+
+    /// Returns the tree's name after [`Output::name_prefix`].
+    pub fn tree_name(&self) -> String {
+        if self.details.name.is_empty() { self.slot_name() } else { self.details.name.to_string() }
+    }
+
+    /// Returns the part of that name which all pods of the slot have in common.
+    pub fn slot_name(&self) -> String {
+        format!("{}:{}", self.job_uid, self.slot)
+    }
+
+    /// Returns the name that no other pod's outputs have.
+    pub fn own_name(&self) -> String {
+        format!("{}:{}-{}", self.slot_name(), self.epoch.0, self.details.serial)
+    }
+
+    /// Returns a value that is greater for later pods. Epochs grow across all jobs.
+    pub fn order(&self) -> (Epoch, u32) {
+        (self.epoch, self.details.serial)
+    }
+
+    /// Returns the name of the pod's log among the files.
+    pub fn log_name(&self) -> &str {
+        if self.details.log.is_empty() { crate::JobFiles::LOG_FILE } else { &self.details.log }
+    }
+
     /// Returns the start of the names of a job's outputs, and of those of earlier jobs with its name.
     pub fn name_prefix(job: &Key) -> String {
         format!("{}:{}:", job.kind.as_str(), job.name)

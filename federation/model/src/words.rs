@@ -70,6 +70,7 @@ words! {
         Budget: "Budget",
         MemberLost: "MemberLost",
         GameDay: "GameDay",
+        Outputs: "Outputs",
     }
     PartitionPolicy { Keep: "Keep", Fence: "Fence", DuplicateOk: "DuplicateOk" }
     PriceClass { OnPrem: "onPrem", OnDemand: "onDemand", Spot: "spot" }

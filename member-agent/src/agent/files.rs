@@ -111,7 +111,9 @@ impl Agent {
                 severity: EventSeverity::Warning,
             });
         }
+        let reason = end.reason;
         self.end_pod(pod, end)?;
+        self.files.outputs.end_recorded(pod, reason);
         if is_stored {
             self.files.outputs.delete(pod);
         }

@@ -1,26 +1,27 @@
 //! The pods whose ends wait for their outputs.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use muster_api::files::OutputOrigin;
+use muster_api::files::{OriginDetails, OutputOrigin};
 use muster_member_machine::{EndReason, PodEnd, PodId, PodView};
 use muster_model::DesiredAttempt;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::upload::{Upload, Uploads};
+use super::kept::{self, Kept, Record};
+use super::upload::{Missing, Outcome, Upload, Uploads};
 use crate::backend::{Backend, ContainerStatus};
 use crate::events::{Events, News};
-use crate::file_tree;
+use crate::file_tree::{self, blocking};
 use crate::pods::backend_id;
 use crate::store::Store;
 
 /// The uploads of outputs on this member.
 pub(crate) struct Outputs {
-    /// Has one folder for each pod whose outputs are on their way, or could not be stored.
-    root: PathBuf,
+    kept: Arc<Kept>,
+    _retries: AbortOnDropHandle<()>,
     uploads: Arc<Uploads>,
     events: Events,
     held: BTreeMap<PodId, Held>,
@@ -34,7 +35,9 @@ struct Held {
 impl Outputs {
     pub(crate) fn new(state: &Path, backend: Arc<dyn Backend>, store: Store, events: Events) -> Outputs {
         let uploads = Arc::new(Uploads::new(backend, store));
-        Outputs { root: state.join("outputs"), uploads, events, held: BTreeMap::new() }
+        let kept = Arc::new(Kept::open(state.join("outputs"), uploads.clone()));
+        let retries = AbortOnDropHandle::new(tokio::spawn(kept.clone().run()));
+        Outputs { kept, _retries: retries, uploads, events, held: BTreeMap::new() }
     }
 
     /// Starts to store the outputs of an ended pod. Returns false if it has none, so that its end need not wait.
@@ -52,6 +55,11 @@ impl Outputs {
             slot: slot(attempt, view.pod.index, &name),
             pod: name,
             exit_code: stored_exit_code(end),
+            details: Some(OriginDetails {
+                job_uid: attempt.job_uid().to_string(),
+                serial: view.id.serial,
+                ..OriginDetails::default()
+            }),
         };
         let upload = Upload {
             uploads: self.uploads.clone(),
@@ -60,12 +68,20 @@ impl Outputs {
             origin,
             reason: end.reason,
             container: containers.iter().find(|container| !container.init).map(|first| first.name.clone()),
-            folder: self.folder(view.id),
+            folder: self.kept.folder(view.id),
         };
         let events = self.events.clone();
         let pod = view.id;
+        let kept = self.kept.clone();
+        // An earlier agent gave up the upload, and stopped before it recorded the pod's end.
+        let has_record = kept.hold(pod);
         let task = tokio::spawn(async move {
-            let outcome = upload.run().await;
+            let outcome = if has_record {
+                Outcome { is_stored: false, warning: None, missing: None }
+            } else {
+                Box::pin(store_or_keep(&upload, &kept)).await
+            };
+            kept.announce(pod).await;
             events.tell(News::OutputsDone { pod, is_stored: outcome.is_stored, warning: outcome.warning });
         });
         self.held.insert(pod, Held { end: end.clone(), _task: AbortOnDropHandle::new(task) });
@@ -93,22 +109,40 @@ impl Outputs {
         self.held.remove(&pod).map(|held| held.end)
     }
 
-    /// Deletes the collected files. The pod's end must be in the journal, or a restart would store an empty folder.
-    pub(crate) fn delete(&self, pod: PodId) {
-        let folder = self.folder(pod);
-        if !folder.exists() {
-            return;
-        }
-        tokio::task::spawn_blocking(move || {
-            if let Err(error) = file_tree::remove(&folder) {
-                tracing::warn!(folder = %folder.display(), %error, "cannot delete outputs");
-            }
-        });
+    /// Lets the retries of a pod's missing outputs begin, once its end is in the journal.
+    pub(crate) fn end_recorded(&self, pod: PodId, reason: EndReason) {
+        // The hub takes no outputs of a fenced attempt.
+        if reason == EndReason::Fenced { self.kept.discard(pod) } else { self.kept.release(pod) }
     }
 
-    fn folder(&self, pod: PodId) -> PathBuf {
-        self.root.join(format!("{}-{}", pod.epoch.0, pod.serial))
+    /// Deletes the collected files, unless the hub waits for them. The pod's end must be in the journal, or a restart would
+    /// store an empty folder.
+    pub(crate) fn delete(&self, pod: PodId) {
+        let folder = self.kept.folder(pod);
+        if folder.exists() && !self.kept.contains(pod) {
+            tokio::task::spawn_blocking(move || kept::delete(&folder));
+        }
     }
+}
+
+/// Uploads a pod's outputs, and records them if they are missing afterwards.
+async fn store_or_keep(upload: &Upload, kept: &Kept) -> Outcome {
+    let outcome = upload.run().await;
+    let Some(missing) = &outcome.missing else { return outcome };
+    let mut record = Record {
+        namespace: upload.namespace.clone(),
+        origin: upload.origin.clone(),
+        message: outcome.warning.clone().unwrap_or_default(),
+        bytes: None,
+    };
+    if let Missing::Kept { log } = missing {
+        let folder = upload.folder.clone();
+        record.bytes = Some(blocking(move || file_tree::disk_bytes(&folder)).await);
+        record.origin = upload.origin_with(log.clone(), String::new());
+        record.message.push_str(", and tries again");
+    }
+    kept.add(record).await;
+    outcome
 }
 
 /// A fenced pod may have a successor, and a pod that is lost without an exit went with its machine. Their jobs must not wait.

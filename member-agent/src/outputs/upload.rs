@@ -9,15 +9,17 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::{FutureExt, TryStreamExt};
-use muster_api::files::{OutputOrigin, UploadRequest};
-use muster_files::{Error, Progress, Rules, Scan};
+use muster_api::files::{OriginDetails, OutputOrigin, UploadRequest};
+use muster_files::{Content, Error, Progress, Rules, Scan};
 use muster_member_machine::EndReason;
 use muster_model::{JobFiles, mutant};
+use parking_lot::Mutex;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::Semaphore;
 
 use crate::backend::{Backend, BackendError, LogOptions, PodId};
 use crate::file_tree::{self, blocking};
+use crate::shim::durable::{self, Durability};
 use crate::store::Store;
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -29,11 +31,14 @@ const PARALLEL: usize = 4;
 const COLLECT_TRIES: u32 = 3;
 const COLLECT_PAUSE: Duration = Duration::from_secs(1);
 const LOG_MAX_BYTES: u64 = 256 << 20;
+/// The most names that an upload lists, so that it can replace earlier outputs.
+const NAMES_MAX: usize = 1_000;
+pub(super) const NO_ROOM: u16 = 507;
 
 /// What all uploads of a member share.
 pub(super) struct Uploads {
     pub(super) backend: Arc<dyn Backend>,
-    store: Store,
+    pub(super) store: Store,
     turns: Semaphore,
     /// Counts the steps of all uploads, because one that waits for its turn has not stalled.
     steps: AtomicU64,
@@ -61,6 +66,27 @@ pub(super) struct Outcome {
     pub(super) is_stored: bool,
     /// What is missing, for an Event of the job.
     pub(super) warning: Option<String>,
+    /// Set if the job's result lacks the pod's files. A log alone is no result.
+    pub(super) missing: Option<Missing>,
+}
+
+/// The fate of files that were not stored.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Missing {
+    /// The folder has all of them, and the pod's log under this name.
+    Kept { log: String },
+    /// The pod succeeded, but its files could not be collected.
+    Lost,
+}
+
+/// What an upload knows about its folder.
+enum Collected {
+    /// It may lack files.
+    Incomplete,
+    /// The pod wrote no files.
+    Nothing,
+    /// It has all files, and the pod's log gets this name.
+    Files { log: String },
 }
 
 impl Uploads {
@@ -73,79 +99,139 @@ impl Uploads {
             is_in_contact: AtomicBool::new(false),
         }
     }
+
+    /// Uploads a folder, and returns a phrase on the entries that cannot be stored.
+    pub(super) async fn send(
+        &self,
+        namespace: &str,
+        origin: &OutputOrigin,
+        folder: &Path,
+    ) -> Result<Option<String>, Error> {
+        let scan = scan_of(folder).await?;
+        let left_out = left_out_of(&scan);
+        let mut details = origin.details.clone().unwrap_or_default();
+        if let Some(left_out) = &left_out {
+            details.left_out.clone_from(left_out);
+        }
+        let files = file_names(&scan);
+        let with = |details: Option<OriginDetails>| OutputOrigin { details, ..origin.clone() };
+        match self.upload(namespace, with(Some(details.clone())), scan).await {
+            // An older hub refuses the details.
+            Err(Error::Refused { status: 400, .. }) => {
+                self.upload(namespace, with(None), scan_of(folder).await?).await?
+            }
+            // With the names, the hub can let the files replace their earlier versions.
+            Err(full @ Error::Refused { status: NO_ROOM, .. }) if !files.is_empty() => {
+                let replacing = with(Some(OriginDetails { files, ..details }));
+                match self.upload(namespace, replacing, scan_of(folder).await?).await {
+                    Err(Error::Refused { status: NO_ROOM, .. }) => return Err(full),
+                    sent => sent?,
+                }
+            }
+            sent => sent?,
+        }
+        Ok(left_out)
+    }
+
+    async fn upload(&self, namespace: &str, origin: OutputOrigin, scan: Scan) -> Result<(), Error> {
+        let request = UploadRequest { output: Some(origin), ..UploadRequest::default() };
+        let step = |_: Progress| {
+            self.steps.fetch_add(1, Ordering::Relaxed);
+        };
+        let client = self.store.client(namespace);
+        client.upload(scan, request, &step).boxed().await.map(drop)
+    }
 }
 
 impl Upload {
-    pub(super) async fn run(self) -> Outcome {
+    pub(super) async fn run(&self) -> Outcome {
+        let collected = Mutex::new(Collected::Incomplete);
         let is_log_only = AtomicBool::new(false);
         let stored = tokio::select! {
-            stored = self.store(&is_log_only).boxed() => stored,
+            stored = self.store(&collected, &is_log_only).boxed() => stored,
             reason = self.time_limit(&is_log_only) => Err(reason),
         };
+        let missing = match collected.into_inner() {
+            Collected::Files { log } if stored.is_err() => Some(Missing::Kept { log }),
+            // Another pod repeats the work of one that did not succeed.
+            Collected::Incomplete if self.reason == EndReason::Completed => Some(Missing::Lost),
+            Collected::Incomplete | Collected::Nothing | Collected::Files { .. } => None,
+        };
         let pod = &self.origin.pod;
-        match stored {
-            Ok(gaps) if gaps.is_empty() => Outcome { is_stored: true, warning: None },
-            Ok(gaps) => {
-                let warning = format!("the outputs of pod {pod} lack {}", gaps.join("; and "));
-                Outcome { is_stored: true, warning: Some(warning) }
-            }
-            Err(reason) => {
-                let warning = format!(
-                    "the outputs of pod {pod} were not stored: {reason}; copy them from {} on the member \
-                     before the job is deleted",
-                    self.folder.display()
-                );
-                Outcome { is_stored: false, warning: Some(warning) }
-            }
-        }
+        let warning = match &stored {
+            Ok(gaps) if gaps.is_empty() => None,
+            Ok(gaps) => Some(format!("the outputs of pod {pod} lack {}", gaps.join("; and "))),
+            Err(reason) => Some(format!(
+                "the outputs of pod {pod} were not stored: {reason}; the member has them in {} until the job is deleted",
+                self.folder.display()
+            )),
+        };
+        Outcome { is_stored: stored.is_ok(), warning, missing }
+    }
+
+    /// Returns the origin for a folder in which the pod's log has this name.
+    pub(super) fn origin_with(&self, log: String, left_out: String) -> OutputOrigin {
+        let details = OriginDetails { log, left_out, ..self.origin.details.clone().unwrap_or_default() };
+        OutputOrigin { details: Some(details), ..self.origin.clone() }
     }
 
     /// Stores what there is, and returns what had to be left out.
-    async fn store(&self, is_log_only: &AtomicBool) -> Result<Vec<String>, String> {
+    async fn store(
+        &self,
+        collected: &Mutex<Collected>,
+        is_log_only: &AtomicBool,
+    ) -> Result<Vec<String>, String> {
         let disk = |error: io::Error| format!("this member's disk: {error}");
         DirBuilder::new().recursive(true).mode(0o700).create(&self.folder).map_err(disk)?;
+        let result = self.collect().await;
+        let log = self.log_name();
+        let mut entries = fs::read_dir(&self.folder).map_err(disk)?;
+        let is_empty = entries.all(|entry| entry.is_ok_and(|entry| entry.file_name() == *log));
         let mut gaps = Vec::new();
-        let collected = self.collect().await;
-        let is_empty = fs::read_dir(&self.folder).map_err(disk)?.next().is_none();
-        match collected {
-            Ok(()) if is_empty && self.reason == EndReason::Completed => return Ok(gaps),
-            Ok(()) => {}
+        match result {
+            Ok(()) if is_empty => *collected.lock() = Collected::Nothing,
+            Ok(()) => *collected.lock() = Collected::Files { log: log.clone() },
             // The log may tell why the files are gone.
             Err(error) if is_empty => gaps.push(format!("its files: {error}")),
             // A file that was cut off would look whole in the store.
             Err(error) => return Err(error.to_string()),
         }
-        if let Err(error) = self.add_log().await {
+        if is_empty && gaps.is_empty() && self.reason == EndReason::Completed {
+            return Ok(gaps);
+        }
+        let origin = self.origin_with(log.clone(), gaps.concat());
+        if let Err(error) = self.add_log(&log).await {
             gaps.push(format!("its log: {error}"));
         }
         is_log_only.store(is_empty, Ordering::Relaxed);
         let _turn = self.uploads.turns.acquire().await;
         let left_out = loop {
-            match self.send().boxed().await {
+            match self.uploads.send(&self.namespace, &origin, &self.folder).boxed().await {
                 // The time limit decides when to give up.
                 Err(Error::Unavailable(_)) => {}
                 sent => break sent.map_err(|error| error.to_string())?,
             }
         };
-        if let Some(first) = left_out.first() {
-            let count = left_out.len();
-            gaps.push(format!("special files and links that leave the folder ({count}), such as {first}"));
-        }
+        gaps.extend(left_out);
         Ok(gaps)
     }
 
-    /// Uploads the folder, and returns the names that cannot be stored.
-    async fn send(&self) -> Result<Vec<String>, Error> {
-        let folder = self.folder.clone();
-        let mut scan = blocking(move || Scan::of(&folder, Rules::EVERYTHING)).await?;
-        let left_out = std::mem::take(&mut scan.left_out);
-        let request = UploadRequest { output: Some(self.origin.clone()), ..UploadRequest::default() };
-        let step = |_: Progress| {
-            self.uploads.steps.fetch_add(1, Ordering::Relaxed);
-        };
-        let client = self.uploads.store.client(&self.namespace);
-        client.upload(scan, request, &step).boxed().await?;
-        Ok(left_out)
+    /// Returns a name for the log that no file of the pod has. A restarted agent takes the name of its first try.
+    fn log_name(&self) -> String {
+        if let Ok(Some(name)) = durable::read_json(self.root(), &log_note(&self.folder)) {
+            return name;
+        }
+        let mut name = JobFiles::LOG_FILE.to_owned();
+        let mut number = 0;
+        while fs::symlink_metadata(self.folder.join(&name)).is_ok() {
+            number += 1;
+            name = format!("muster.{number}.log");
+        }
+        name
+    }
+
+    fn root(&self) -> &Path {
+        self.folder.parent().expect("the folder lies in the agent's state folder")
     }
 
     async fn collect(&self) -> Result<(), BackendError> {
@@ -160,11 +246,12 @@ impl Upload {
         }
     }
 
-    async fn add_log(&self) -> io::Result<()> {
+    async fn add_log(&self, name: &str) -> io::Result<()> {
+        durable::write_json(self.root(), &log_note(&self.folder), &name, Durability::UntilReboot)?;
         let container = self.container.clone();
         let options = LogOptions { container, limit_bytes: Some(LOG_MAX_BYTES), ..LogOptions::default() };
         let mut log = self.uploads.backend.logs(self.pod.clone(), options).await.map_err(io::Error::other)?;
-        let path = self.folder.join(JobFiles::LOG_FILE);
+        let path = self.folder.join(name);
         let mut file = tokio::fs::File::from_std(blocking(move || replace(&path)).await?);
         while let Some(chunk) = log.try_next().await? {
             file.write_all(&chunk).await?;
@@ -202,7 +289,35 @@ impl Upload {
     }
 }
 
-/// Creates a file in place of whatever the pod left under its name, which may be a link.
+/// Returns the name of the file, beside a pod's folder, that says which of the files is the log.
+pub(super) fn log_note(folder: &Path) -> String {
+    format!("{}.log-name", folder.file_name().unwrap_or_default().display())
+}
+
+async fn scan_of(folder: &Path) -> Result<Scan, Error> {
+    let folder = folder.to_owned();
+    blocking(move || Scan::of(&folder, Rules::EVERYTHING)).await
+}
+
+/// Returns a phrase on the files of the pod that a scanned folder lacks.
+fn left_out_of(scan: &Scan) -> Option<String> {
+    if let Some(first) = scan.left_out.first() {
+        let count = scan.left_out.len();
+        return Some(format!("special files and links that leave the folder ({count}), such as {first}"));
+    }
+    let has_note = scan.entries().any(|entry| entry.name == Path::new(JobFiles::LEFT_OUT_FILE));
+    has_note.then(|| format!("the files that {} names", JobFiles::LEFT_OUT_FILE))
+}
+
+/// Returns the names of the files. Of too many, it returns only the mark of a carried folder.
+fn file_names(scan: &Scan) -> Vec<String> {
+    let has_too_many = scan.entries().count() > NAMES_MAX;
+    let files = scan.entries().filter(|entry| entry.content != Content::Folder);
+    let names = files.filter_map(|entry| entry.name.to_str());
+    names.filter(|name| !has_too_many || *name == JobFiles::CARRIED_MARK).map(str::to_owned).collect()
+}
+
+/// Creates a file in place of the log of an earlier try.
 fn replace(path: &Path) -> io::Result<fs::File> {
     file_tree::remove(path)?;
     fs::File::create_new(path)

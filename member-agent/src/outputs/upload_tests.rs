@@ -10,6 +10,8 @@ use crate::backend::{Documents, PodIdentity, PodSpec};
 use crate::shim::clock::SystemClock;
 use crate::store::fake::FakeHub;
 
+const STORED: Outcome = Outcome { is_stored: true, warning: None, missing: None };
+
 /// Returns the upload of a pod that left these empty files.
 async fn upload(hub: &FakeHub, reason: EndReason, files: &[&str]) -> (Upload, TempDir) {
     let state = tempdir().unwrap();
@@ -69,9 +71,44 @@ async fn only_a_success_without_files_stores_nothing() {
     ] {
         let hub = FakeHub::default();
         let (upload, _state) = upload(&hub, reason, &files).await;
-        assert_eq!(upload.run().await, Outcome { is_stored: true, warning: None });
+        assert_eq!(upload.run().await, STORED);
         assert_eq!(stored_names(&hub).await, want);
     }
+}
+
+fn details(hub: &FakeHub) -> OriginDetails {
+    hub.0.lock().upload.output.clone().unwrap().details.unwrap()
+}
+
+#[tokio::test]
+async fn a_pods_own_muster_log_is_kept_also_in_a_second_try() {
+    let hub = FakeHub::default();
+    let (upload, _state) = upload(&hub, EndReason::Completed, &[]).await;
+    fs::write(upload.folder.join("muster.log"), "own").unwrap();
+    for _ in 0..2 {
+        assert_eq!(upload.run().await, STORED);
+        assert!(details(&hub).files.is_empty(), "nothing is replaced while there is room");
+        assert_eq!(details(&hub).log, "muster.1.log");
+    }
+    assert_eq!(stored_names(&hub).await, ["muster.1.log", "muster.log"]);
+    assert_eq!(fs::read_to_string(upload.folder.join("muster.log")).unwrap(), "own");
+}
+
+#[tokio::test]
+async fn files_that_a_pods_helper_left_out_are_reported() {
+    let hub = FakeHub::default();
+    let (upload, _state) = upload(&hub, EndReason::Completed, &[JobFiles::LEFT_OUT_FILE]).await;
+    assert!(upload.run().await.warning.is_some());
+    assert_eq!(details(&hub).left_out, "the files that muster-left-out.txt names");
+}
+
+#[tokio::test]
+async fn an_older_hub_gets_the_outputs_without_details() {
+    let hub = FakeHub::default();
+    hub.0.lock().is_old = true;
+    let (upload, _state) = upload(&hub, EndReason::Completed, &["model"]).await;
+    assert_eq!(upload.run().await, STORED);
+    assert_eq!(stored_names(&hub).await, ["model", "muster.log"]);
 }
 
 #[tokio::test]
@@ -83,8 +120,9 @@ async fn links_out_of_the_folder_are_neither_written_nor_stored() {
     for name in ["muster.log", "link"] {
         std::os::unix::fs::symlink(&outside, upload.folder.join(name)).unwrap();
     }
-    assert!(upload.run().await.warning.unwrap().ends_with("leave the folder (1), such as link"));
-    assert_eq!(stored_names(&hub).await, ["muster.log"]);
+    assert!(upload.run().await.warning.unwrap().ends_with("leave the folder (2), such as link"));
+    assert_eq!(stored_names(&hub).await, ["muster.1.log"]);
+    assert!(details(&hub).left_out.ends_with("such as link"));
     assert_eq!(fs::read_to_string(outside).unwrap(), "kept");
 }
 
@@ -99,7 +137,8 @@ async fn the_wait_ends_at_a_refusal_or_at_its_time_limit() {
         hub.0.lock().failure = Some(status);
         let (upload, _state) = upload(&hub, reason, &["model"]).await;
         let began = tokio::time::Instant::now();
-        let Outcome { is_stored, warning } = upload.run().await;
+        let Outcome { is_stored, warning, missing } = upload.run().await;
+        assert_eq!(missing, Some(Missing::Kept { log: "muster.log".to_owned() }));
         assert!(!is_stored && warning.as_ref().is_some_and(|text| text.contains(want)), "{warning:?}");
         assert_eq!(began.elapsed().as_secs() / 60, minutes);
     }
@@ -124,8 +163,10 @@ async fn after_an_outage(reason: EndReason, files: &[&str]) -> Outcome {
 
 #[test]
 fn files_wait_for_contact_but_a_log_does_not() {
-    assert_eq!(after_an_outage(EndReason::Completed, &["model"]), Outcome { is_stored: true, warning: None });
-    let warning = after_an_outage(EndReason::Error, &[]).warning.unwrap();
+    assert_eq!(after_an_outage(EndReason::Completed, &["model"]), STORED);
+    let log_only = after_an_outage(EndReason::Error, &[]);
+    assert_eq!(log_only.missing, None);
+    let warning = log_only.warning.unwrap();
     assert!(warning.contains("the hub was not reachable"), "{warning}");
 }
 

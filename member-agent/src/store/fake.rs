@@ -7,7 +7,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use http::{Method, StatusCode};
-use muster_api::files::{CommitRequest, MissingPacks, PackOffer, StoredTree, UploadRequest};
+use muster_api::files::{CommitRequest, MissingPacks, PackOffer, StoredTree, UnstoredReport, UploadRequest};
 use muster_api::to_json;
 use muster_files::{Error, Hub, Rules, Scan};
 use muster_model::ContentDigest;
@@ -23,6 +23,12 @@ pub(crate) struct Content {
     pub(crate) trees: BTreeMap<String, String>,
     /// The request of the last upload.
     pub(crate) upload: UploadRequest,
+    /// The last count of unstored outputs.
+    pub(crate) count: Option<UnstoredReport>,
+    /// Whether uploads are refused for lack of room.
+    pub(crate) is_full: bool,
+    /// Whether uploads with the details of an origin are refused, as by an older hub.
+    pub(crate) is_old: bool,
     /// The status with which every request fails.
     pub(crate) failure: Option<StatusCode>,
 }
@@ -47,6 +53,10 @@ impl FakeHub {
 impl Content {
     fn answer(&mut self, path: &[&str], body: Bytes) -> Option<Bytes> {
         let answer = match *path {
+            [UnstoredReport::PATH] => {
+                self.count = Some(serde_json::from_slice(&body).ok()?);
+                return Some(Bytes::new());
+            }
             ["uploads", _] => {
                 self.upload = serde_json::from_slice(&body).ok()?;
                 return Some(Bytes::new());
@@ -84,6 +94,12 @@ impl Hub for FakeHub {
         let mut content = self.0.lock();
         if let Some(status) = content.failure {
             return Ok((status, Bytes::new()));
+        }
+        if content.is_full && path[0] == "uploads" {
+            return Ok((StatusCode::INSUFFICIENT_STORAGE, Bytes::new()));
+        }
+        if content.is_old && String::from_utf8_lossy(&body).contains(r#""details""#) {
+            return Ok((StatusCode::BAD_REQUEST, Bytes::new()));
         }
         let answer = content.answer(&path, body);
         Ok(answer.map_or((StatusCode::NOT_FOUND, Bytes::new()), |answer| (StatusCode::OK, answer)))

@@ -81,6 +81,7 @@ pub(super) fn job_form(job: &Job, share: &mut impl Share) -> pb::Job {
         saved_work_ms: job.saved_work.form(),
         idle: job.idle.form(),
         arrival: job.arrival.form(),
+        missing_outputs: job.missing_outputs.form(),
         phase: Some(phase),
     }
 }
@@ -110,6 +111,7 @@ pub(super) fn read_job(form: pb::Job, shared: &impl Shared) -> Result<Job, Field
         saved_work: value("saved_work_ms", form.saved_work_ms)?,
         idle: value("idle", form.idle)?,
         arrival: value("arrival", form.arrival)?,
+        missing_outputs: value("missing_outputs", form.missing_outputs)?,
         index_failures: value("index_failures", form.index_failures)?,
         children: value("children", form.children)?,
     })

@@ -1,8 +1,8 @@
 //! The file store's uploads and trees, and the files of jobs.
 
 use muster_model::{
-    BucketSource, CommitUpload, JobFiles, OpenUpload, Output, Outputs, Relay, RemoveTree, Tree, TreeCommand,
-    TreePurpose,
+    BucketSource, CommitUpload, JobFiles, MissingOutputs, OpenUpload, Output, OutputDetails, Outputs, Relay,
+    RemoveTree, ReportUnstored, Tree, TreeCommand, TreePurpose, Unstored,
 };
 
 use super::FieldError;
@@ -33,6 +33,21 @@ durable_structs! {
         pod: pod,
         exit_code: exit_code,
         inputs: inputs,
+        details: details,
+    }
+    OutputDetails => OutputDetails { name: name, serial: serial, log: log, left_out: left_out }
+    Unstored => Unstored { member: member, folder: folder, kept: kept, lost: lost, message: message }
+    MissingOutputs => MissingOutputs {
+        unstored: unstored required,
+        since: since_ms,
+        epoch: epoch,
+        inputs: inputs required,
+    }
+    ReportUnstored => ReportUnstored {
+        job: job required,
+        job_uid: job_uid,
+        epoch: epoch,
+        unstored: unstored required,
     }
     OpenUpload => OpenUpload {
         upload: upload required,
@@ -80,6 +95,7 @@ impl Durable for TreeCommand {
             TreeCommand::Renew(key) => tree_command::Command::Renew(key.form()),
             TreeCommand::Commit(one) => tree_command::Command::Commit(one.form()),
             TreeCommand::Remove(one) => tree_command::Command::Remove(one.form()),
+            TreeCommand::Unstored(one) => tree_command::Command::Unstored(one.form()),
         };
         pb::TreeCommand { command: Some(command) }
     }
@@ -90,6 +106,7 @@ impl Durable for TreeCommand {
             tree_command::Command::Renew(key) => TreeCommand::Renew(value("renew", key)?),
             tree_command::Command::Commit(one) => TreeCommand::Commit(value("commit", one)?),
             tree_command::Command::Remove(one) => TreeCommand::Remove(value("remove", one)?),
+            tree_command::Command::Unstored(one) => TreeCommand::Unstored(value("unstored", one)?),
         })
     }
 }

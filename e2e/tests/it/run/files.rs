@@ -1,8 +1,9 @@
 //! `muster run` with working folders and outputs, `muster retry`, and interactive jobs.
 
 use std::fs;
+use std::path::Path;
 
-use muster_e2e::local::{Federation, Options, until};
+use muster_e2e::local::{Federation, Options, job_path, until};
 use nix::sys::signal::Signal;
 
 use super::{Terminal, blocked, muster, release};
@@ -101,9 +102,116 @@ async fn outputs_outlast_a_drain_and_an_agent_and_their_loss_is_reported() {
     muster(&federation, &format!("outputs moved --to {here}/done"), 0).await;
     assert_eq!(fs::read_to_string(folder.path().join("done/steps")).unwrap(), "start\nend\n");
 
+    let fetched = muster(&federation, &format!("outputs moved --to {here}/done"), 0).await.err;
+    assert!(fetched.contains("an earlier pod of the job left outputs too"), "{fetched}");
+
     let line = format!("run --output {here}/big -- sh -c 'head -c 2000000 /dev/zero > $MUSTER_OUTPUT/big'");
     let said = muster(&federation, &line, 1).await.err;
     assert!(said.contains("store.namespaceMib") && said.contains("not all of its outputs"), "{said}");
+}
+
+/// Returns the contents of the files with this name below a folder.
+fn contents(folder: &Path, name: &str) -> Vec<String> {
+    let mut found = Vec::new();
+    for path in fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()) {
+        if path.ends_with(name) {
+            found.extend(fs::read_to_string(&path));
+        } else if !path.is_symlink() {
+            found.extend(contents(&path, name));
+        }
+    }
+    found
+}
+
+#[tokio::test]
+async fn refused_outputs_fail_the_commands_and_are_stored_when_there_is_room() {
+    let folder = tempfile::tempdir().unwrap();
+    let here = folder.path().display();
+    fs::write(folder.path().join("store.json"), r#"{"namespaceMib": 4}"#).unwrap();
+    let federation = start(&[&format!("--store-config={here}/store.json")]);
+    let write = |bytes: u32| format!("sh -c 'head -c {bytes} /dev/urandom > $MUSTER_OUTPUT/weights'");
+    muster(&federation, &format!("run --name filler -- {}", write(3_500_000)), 0).await;
+
+    let jobs = [("spread", "--array 2"), ("gang", "--nodes 2")];
+    for (name, shape) in jobs {
+        let said =
+            muster(&federation, &format!("run --name {name} {shape} -- {}", write(800_000)), 1).await.err;
+        assert!(said.contains("the outputs of 2 pods are missing"), "{said}");
+        for verb in ["wait", "outputs"] {
+            let said = muster(&federation, &format!("{verb} {name}"), 1).await.err;
+            assert!(said.contains("not all of its outputs are stored"), "{said}");
+        }
+    }
+
+    muster(&federation, "outputs filler --remove", 0).await;
+    for (name, _) in jobs {
+        until("the end of the condition", || async {
+            let job = federation.get(&job_path(name)).await?;
+            (!job["status"].to_string().contains("OutputsStored")).then_some(())
+        })
+        .await;
+        muster(&federation, &format!("wait {name}"), 0).await;
+        let said = muster(&federation, &format!("outputs {name} --to {here}/{name}"), 0).await.err;
+        assert!(!said.contains("warning"), "{said}");
+        assert_eq!(fs::metadata(folder.path().join(name).join("1/weights")).unwrap().len(), 800_000);
+    }
+}
+
+#[tokio::test]
+async fn in_a_full_store_outputs_replace_only_their_earlier_versions() {
+    let folder = tempfile::tempdir().unwrap();
+    let here = folder.path().display();
+    fs::write(folder.path().join("store.json"), r#"{"namespaceMib": 2}"#).unwrap();
+    let federation = start(&[&format!("--store-config={here}/store.json")]);
+    // The first pod writes the file `first` and fails. The second one writes the given file.
+    let run = |second: &str| {
+        let write = "head -c 1500000 /dev/urandom > $MUSTER_OUTPUT";
+        let script =
+            format!("if mkdir {here}/ran-{second}; then {write}/first; exit 1; fi; {write}/{second}");
+        format!("run --name {second} --retries 1 -- sh -c '{script}'")
+    };
+    let said = muster(&federation, &run("first"), 0).await.err;
+    assert!(said.contains("because the store has no room for both"), "{said}");
+    muster(&federation, "outputs first --remove", 0).await;
+
+    muster(&federation, &run("other"), 1).await;
+    muster(&federation, &format!("outputs other --to {here}/kept"), 1).await;
+    assert!(folder.path().join("kept/first").exists());
+}
+
+#[tokio::test]
+async fn earlier_pods_and_jobs_keep_their_outputs_but_not_their_working_folders() {
+    let federation = start(&[]);
+    let folder = tempfile::tempdir().unwrap();
+    let here = folder.path().display();
+    fs::create_dir(folder.path().join("code")).unwrap();
+    let script = format!(
+        "if [ -e {here}/ran ]; then echo late > $MUSTER_OUTPUT/item; exit; fi
+         touch {here}/ran; echo early > $MUSTER_OUTPUT/item; exit 1"
+    );
+    fs::write(folder.path().join("code/twice.sh"), script).unwrap();
+    let flags = format!("--name work --array 1 --retries 1 --workdir {here}/code --output {here}/last");
+    let said = muster(&federation, &format!("run {flags} -- sh twice.sh"), 0).await.err;
+    assert!(said.contains("`muster outputs default/work --earlier` fetches them"), "{said}");
+    assert_eq!(contents(&folder.path().join("last"), "item"), ["late\n"]);
+    muster(&federation, &format!("outputs work --earlier --to {here}/earlier"), 0).await;
+    assert_eq!(contents(&folder.path().join("earlier"), "item"), ["early\n"]);
+    until("the removal of the pods' copies", || async {
+        let members = fs::read_dir(federation.dir.join("members")).unwrap().flatten();
+        let mut copies = members.flat_map(|member| contents(&member.path().join("pods"), "twice.sh"));
+        copies.next().is_none().then_some(())
+    })
+    .await;
+
+    muster(&federation, "delete job work", 0).await;
+    let link = "echo 1 > $MUSTER_OUTPUT/config; ln -s /etc/hostname $MUSTER_OUTPUT/weights";
+    muster(&federation, &format!("run --name work -- sh -c '{link}'"), 0).await;
+    let refusal = muster(&federation, "model register iris --from job/work", 65).await.err;
+    assert!(refusal.contains("links that leave the folder (1), such as weights"), "{refusal}");
+    let listed = muster(&federation, "outputs work --list", 0).await.out;
+    assert_eq!(listed.split_once("Earlier jobs with this name:\n").unwrap().1.lines().count(), 3, "{listed}");
+    muster(&federation, "outputs work --earlier --remove", 0).await;
+    assert_eq!(muster(&federation, "outputs work --list", 0).await.out.lines().count(), 2);
 }
 
 #[tokio::test]

@@ -112,11 +112,14 @@ async fn find(api: &Api, name: &JobName) -> Result<Option<TrackedJob>, Failure> 
     if !job.has_ended() && job.object["metadata"]["deletionTimestamp"].is_null() {
         if is_suspended(&job) {
             wait_for_stop(&mut job).await?;
+            folder::check_stored(&job)?;
             idle::resume(&job).await?;
             warn(&format!("job/{} resumed", name.name));
         }
         return Ok(Some(job));
     }
+    // The member would delete the folder together with the Job.
+    folder::check_stored(&job)?;
     let options = json!({"propagationPolicy": "Background", "preconditions": {"uid": job.uid()}});
     api.request(Method::DELETE, &name.object_path(), Some(&options)).await?.json()?;
     while job.get(&name.object_path()).await?.status.is_success() {
@@ -164,6 +167,7 @@ async fn serve(job: &mut TrackedJob, listener: &TcpListener) -> anyhow::Result<E
         }
         if let Some(outcome) = job.refresh().await? {
             job.check(&outcome).await?;
+            folder::check_stored(job)?;
             warn(&format!("the notebook was shut down; {}", how_to_open(&job.name)));
             return Ok(Exit::Done);
         }

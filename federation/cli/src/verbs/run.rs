@@ -30,7 +30,7 @@ use super::logs::LogPart;
 use super::output::DataFormat;
 use super::pick::{JobName, WORK};
 use super::screen::{self, harmless, warn};
-use super::tracked_job::{Outcome, TrackedJob};
+use super::tracked_job::{Outcome, TrackedJob, check_outputs};
 use super::{ask, plan, wait, warnings, workdir};
 use crate::client::Api;
 use crate::exit::{Exit, Failure};
@@ -241,27 +241,31 @@ async fn deliver(
     if let Some(pods) = table_rows(&job.object) {
         let mut found = metrics::Metrics::new();
         if let Ok(outputs) = &outputs {
-            found = Box::pin(metrics::read(outputs)).await;
+            found = Box::pin(metrics::read(outputs, exit_codes)).await;
         }
         screen::print(&metrics::table(&Indexes::of(&job.object), pods, exit_codes, &found))?;
     }
-    let has_lost_outputs = outputs::print_warnings(&job.api, &job.name, &job.object).await;
+    let stored = outputs.iter().flat_map(Outputs::all).collect::<Vec<_>>();
+    let has_lost_outputs = outputs::print_warnings(&job.api, &job.name, &job.object, &stored).await;
+    let complete = check_outputs(&job.name, &job.object);
     let Some(folder) = folder else {
         // Failed pods always store their logs, which the user has just seen.
         if outputs.is_ok_and(|outputs| outputs.items.iter().any(|item| item.exit_code == Some(0))) {
             warn(&how_to_fetch(&job.name));
         }
-        return Ok(());
+        return Ok(complete?);
     };
     let about =
         |failure: Failure| failure.about(&format!("`muster outputs {}` tries again", job.name.arguments()));
     let outputs = outputs.map_err(about)?;
     if !outputs.items.is_empty() {
         outputs.fetch(folder).await.map_err(about)?;
-    } else if !has_lost_outputs {
+    } else if !has_lost_outputs && complete.is_ok() {
         warn("muster: warning: the job wrote no files to $MUSTER_OUTPUT, so there is nothing to fetch");
     }
-    // The lost outputs may be those of a pod that was replaced.
+    outputs.mention_earlier_pods(&job.name);
+    complete?;
+    // An older hub sets no condition. Its warning may be about a pod that was replaced.
     let stored = outputs.items.iter().filter(|item| item.exit_code == Some(0)).count() as u64;
     if has_lost_outputs && stored < job.object["status"]["succeeded"].as_u64().unwrap_or(0) {
         let reason = format!("job {} has ended, but not all of its outputs were stored", job.name.name);

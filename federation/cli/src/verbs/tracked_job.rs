@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use http::{Method, StatusCode};
 use muster_api::jobs::Explanation;
 use muster_api::routes;
+use muster_model::MissingOutputs;
 use serde_json::Value;
 
 use super::pick::JobName;
@@ -146,6 +147,24 @@ pub fn outcome(job: &Value) -> Option<Outcome> {
     conditions
         .find_map(|one| of_word(&one["type"], &one["message"]))
         .or_else(|| of_word(&status["jobDeploymentStatus"], &status["message"]))
+}
+
+/// Returns the job's condition about outputs that are not stored.
+pub fn missing_outputs(job: &Value) -> Option<&Value> {
+    let mut conditions = job["status"]["conditions"].as_array().into_iter().flatten();
+    conditions.find(|one| one["type"] == MissingOutputs::CONDITION && one["status"] == "False")
+}
+
+/// Returns a failure if the job has outputs that are not stored.
+pub fn check_outputs(name: &JobName, job: &Value) -> Result<(), Failure> {
+    let Some(condition) = missing_outputs(job) else { return Ok(()) };
+    let message = harmless(condition["message"].as_str().unwrap_or_default());
+    let next = if condition["reason"] == MissingOutputs::KEPT {
+        format!("`muster outputs {}` fetches them once they are stored", name.arguments())
+    } else {
+        "run those pods again".to_owned()
+    };
+    Err(Failure::negative(format!("job {}: not all of its outputs are stored: {message}; {next}", name.name)))
 }
 
 /// Describes a failure by the object alone, which is all that remains of a deleted job.

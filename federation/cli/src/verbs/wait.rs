@@ -13,7 +13,7 @@ use super::hub::HubArgs;
 use super::logs::parse_duration;
 use super::pick::JobName;
 use super::screen::{say, warn};
-use super::tracked_job::{Outcome, POLL, TrackedJob};
+use super::tracked_job::{Outcome, POLL, TrackedJob, check_outputs};
 use crate::exit::{Exit, Failure};
 
 /// Shortest time between two progress lines without a terminal.
@@ -22,7 +22,7 @@ const LINE_INTERVAL: Duration = Duration::from_secs(5);
 /// Arguments of `muster wait`.
 #[derive(Args)]
 #[command(
-    after_help = "Exit code: 0 if the job completes; 1 if it fails, is deleted, or outlasts --timeout."
+    after_help = "Exit code: 0 if the job completes; 1 if it fails, lacks outputs, is deleted, or outlasts --timeout."
 )]
 pub struct WaitArgs {
     /// JOB, job/JOB, jobset/JOB, or NAMESPACE/JOB
@@ -50,6 +50,7 @@ pub async fn run(args: WaitArgs) -> anyhow::Result<Exit> {
         Failure::negative(format!("job {name} has not ended after {seconds} s; see `muster why {arguments}`"))
     })??;
     job.check(&outcome).await?;
+    check_outputs(&job.name, &job.object)?;
     Ok(Exit::Done)
 }
 

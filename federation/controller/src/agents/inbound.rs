@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use muster_model::{Command, Key, ToHub, Uid};
+use muster_core::State;
+use muster_model::{Command, Key, ReportUnstored, ToHub, TreeCommand, Uid, Unstored, level};
 use muster_proto::federation::{
     Assembler, CapacityStream, HubMessage, JobNote, MemberMessage, PodMirror, PodUpdates, pb,
 };
@@ -175,6 +176,10 @@ impl Session {
         }) {
             return;
         }
+        if let Some(report) = self.unstored_of_older_agent(&state, &note) {
+            // Older agents send the note once, so there is no second try.
+            let _ = self.hub.propose(Command::Tree(Box::new(TreeCommand::Unstored(report)))).await;
+        }
         let command = Command::Note {
             involved: note.job,
             reason: note.reason.into(),
@@ -184,6 +189,31 @@ impl Session {
         };
         // Best effort: the Event is only informational.
         let _ = self.hub.propose(command).await;
+    }
+
+    /// Counts a pod whose outputs an older agent could not store. Such an agent keeps the files, but never tries again.
+    fn unstored_of_older_agent(&self, state: &State, note: &JobNote) -> Option<ReportUnstored> {
+        if note.reason != "OutputsMissing" || state.feature_level() < level::KEPT_OUTPUTS {
+            return None;
+        }
+        let member = &self.member.name;
+        let cluster = state.get(&Key::cluster(member.as_str()))?.cluster()?;
+        if cluster.status.agent_level.0 >= level::KEPT_OUTPUTS {
+            return None;
+        }
+        let job = state.get(&note.job)?;
+        let message = note.message.chars().take(Unstored::MESSAGE_CHARS_MAX).collect::<String>().into();
+        let mut unstored = Unstored { member: member.clone(), folder: None, kept: 1, lost: 0, message };
+        let mut earlier = job.job()?.missing_outputs.iter().map(|record| &record.unstored);
+        if let Some(earlier) = earlier.find(|earlier| earlier.is_of_same_agent(&unstored)) {
+            unstored.kept = earlier.pods().saturating_add(1);
+        }
+        Some(ReportUnstored {
+            job: note.job.clone(),
+            job_uid: job.meta.uid,
+            epoch: Some(note.epoch),
+            unstored,
+        })
     }
 
     async fn close(&self, reason: String) {

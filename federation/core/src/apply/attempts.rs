@@ -11,6 +11,7 @@ use muster_model::{
 
 use super::Step;
 use super::exchange::held;
+use super::outputs::completion_caveat;
 use super::runs::{Ending, RunEnd};
 
 impl Step<'_> {
@@ -169,9 +170,11 @@ impl Step<'_> {
         let waits = object.job().is_some_and(|job| !job.is_finished());
         let next = if waits { " and the job waits again" } else { "" };
         let (reason, severity, message) = match &ending.outcome {
-            AttemptOutcome::Succeeded => {
-                ("Completed", EventSeverity::Normal, format!("Job completed on {member}"))
-            }
+            AttemptOutcome::Succeeded => (
+                "Completed",
+                EventSeverity::Normal,
+                format!("Job completed on {member}{}", completion_caveat(object)),
+            ),
             AttemptOutcome::Failed(why) => {
                 ("Failed", EventSeverity::Warning, format!("{}: {}", why.reason, why.message))
             }

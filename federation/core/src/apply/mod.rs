@@ -23,6 +23,7 @@ mod models;
 mod notes;
 mod notifiers;
 mod objects;
+mod outputs;
 mod plan;
 mod pool_costs;
 mod prefetches;
@@ -188,6 +189,7 @@ impl Step<'_> {
         self.follow_dataset(key);
         self.forget_copies(key);
         self.fail_downloads(key);
+        self.lose_kept_outputs(key);
         Some(old)
     }
 

@@ -16,6 +16,7 @@ impl Step<'_> {
             TreeCommand::Open(open) => self.open_upload(open),
             TreeCommand::Renew(key) => self.renew_tree(key).ok_or_else(|| Rejection::NotFound(key.clone())),
             TreeCommand::Commit(commit) => self.commit_upload(commit),
+            TreeCommand::Unstored(report) => self.count_unstored(report),
             TreeCommand::Remove(remove) => {
                 let result = self.remove_tree(&remove.tree);
                 self.audit(&remove.principal, AuditVerb::Delete, &remove.tree, result)
@@ -63,8 +64,13 @@ impl Step<'_> {
     /// Checks that a member still has a reason to write. The API checks the rights of users.
     fn check_writer(&self, upload: &Key, tree: &Tree) -> Result<(), Rejection> {
         let refusal = match &tree.purpose {
-            TreePurpose::Output(output) if !self.is_of_live_attempt(upload, output) => {
+            TreePurpose::Output(output)
+                if !self.is_of_live_attempt(upload, output) && !self.is_awaited(upload, output) =>
+            {
                 "the pod's attempt is over"
+            }
+            TreePurpose::Output(output) if self.would_replace_later(output) => {
+                "a later pod has stored its outputs under this name"
             }
             TreePurpose::Relay(relay) if !self.is_relay_wanted(upload, relay, &tree.places) => {
                 "no transfer may take this dataset through the store"
@@ -107,6 +113,9 @@ impl Step<'_> {
         }
         self.remove(&commit.upload);
         let key = lease.purpose.key(&commit.upload.namespace, commit.root);
+        if let TreePurpose::Output(output) = &lease.purpose {
+            self.make_way_for(&key, output);
+        }
         // A member's upload never replaces a user's.
         let is_relay = matches!(lease.purpose, TreePurpose::Relay(_));
         if is_relay && let Some(answer) = self.renew_tree(&key) {

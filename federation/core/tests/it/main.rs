@@ -17,6 +17,7 @@ mod ledger;
 mod models;
 mod nodes;
 mod notifiers;
+mod outputs;
 mod owners;
 mod policies;
 mod relays;

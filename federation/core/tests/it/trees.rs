@@ -59,6 +59,7 @@ pub fn output(world: &World) -> Output {
         pod: "train-0".into(),
         exit_code: Some(0),
         inputs: Added::default(),
+        details: Added::default(),
     }
 }
 

@@ -112,6 +112,8 @@ impl Planner<'_> {
                 .unwrap_or(usize::MAX);
             let mut finished = self.jobs.clone();
             finished.retain(|job| finish(job).is_some_and(|end| end.failure.is_some() == has_failed));
+            // Members delete their copies of the outputs together with the Job.
+            finished.retain(|job| job.job().is_some_and(|job| job.missing_outputs.is_empty()));
             finished.sort_by_key(|job| job.job().and_then(|job| job.start_time).unwrap_or(TimeMs(u64::MAX)));
             finished.truncate(finished.len().saturating_sub(kept));
             steps.extend(finished.into_iter().map(|job| CronStep::Delete(Arc::clone(job))));

@@ -149,6 +149,22 @@ fn a_hub_that_was_away_starts_one_job() {
 }
 
 #[test]
+fn history_keeps_a_job_whose_outputs_are_missing() {
+    let mut world = World::new("schedule: '* * * * *', successfulJobsHistoryLimit: 0");
+    world.run(1);
+    let Status::Job(job) = &mut Arc::make_mut(&mut world.jobs[0]).status else { panic!("a job") };
+    let member = MemberName::new("m");
+    job.missing_outputs.push(muster_model::MissingOutputs {
+        unstored: muster_model::Unstored { member, folder: None, kept: 1, lost: 0, message: "".into() },
+        since: world.now,
+        epoch: muster_model::Epoch(1),
+        inputs: muster_model::Inputs::default(),
+    });
+    world.finish_all(None);
+    assert_eq!(world.jobs.len(), 1);
+}
+
+#[test]
 fn history_keeps_the_newest_and_no_start_is_repeated() {
     let mut world = World::new("schedule: '* * * * *', successfulJobsHistoryLimit: 0");
     for failure in [None, Some(FinishReason::deadline()), Some(FinishReason::deadline())] {

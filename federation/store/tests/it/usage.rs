@@ -41,6 +41,7 @@ fn tree(stored: Stored, position: u8) -> Object {
         pod: "train-0".into(),
         exit_code: None,
         inputs: Added::default(),
+        details: Added::default(),
     };
     let tree = Tree {
         purpose: if matches!(role, Outputs | Replaced) {

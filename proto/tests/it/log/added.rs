@@ -7,6 +7,7 @@ mod faults;
 mod game_days;
 mod gpu_use;
 mod lines;
+mod outputs;
 mod quotas;
 mod transfers;
 

@@ -26,6 +26,7 @@ pub fn command() -> Command {
 pub fn status() -> Status {
     let output = Output {
         inputs: Added::default(),
+        details: Added::default(),
         job: Key::job("team-a", "train"),
         job_uid: uid(5),
         epoch: Epoch(6),

@@ -15,7 +15,9 @@ use crate::verbs::dataset::add::{SourceArgs, import_request, upload};
 use crate::verbs::files;
 use crate::verbs::pick::{JobName, WorkKind};
 use crate::verbs::run::metrics;
+use crate::verbs::run::outputs::{list, print_warnings, read_job};
 use crate::verbs::screen::{harmless, warn};
+use crate::verbs::tracked_job::check_outputs;
 
 /// Arguments of `muster model register`.
 #[derive(Args)]
@@ -80,8 +82,14 @@ async fn tree(api: &Api, args: &RegisterArgs) -> anyhow::Result<String> {
 
 async fn outputs(api: &Api, args: &RegisterArgs) -> Result<String, Failure> {
     let job = JobName::parse(&args.from, &api.namespace);
-    let call = api.call(&routes::OUTPUTS).name(&job.namespace).name(&job.name);
-    let mut items = call.query(job.kind.query()).ask().await?.into_typed().items;
+    let mut items = list(api, &job).await?.items;
+    // The right to register a model does not include that to read the job.
+    let object = read_job(api, &job).await.unwrap_or_default();
+    if args.index.is_none() {
+        // The one pod with stored outputs need not be the one with the model.
+        check_outputs(&job, &object)?;
+    }
+    print_warnings(api, &job, &object, &items.iter().collect::<Vec<_>>()).await;
     items.retain(|item| {
         item.exit_code == Some(0) && args.index.as_ref().is_none_or(|index| *index == item.slot)
     });

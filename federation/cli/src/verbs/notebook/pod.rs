@@ -19,7 +19,7 @@ use crate::verbs::screen::harmless;
 /// The folder for JupyterLab's runtime files, within the notebook's folder.
 pub const RUNTIME: &str = ".notebook";
 /// The file that marks a folder as complete.
-pub const READY: &str = ".notebook/ready";
+pub const READY: &str = muster_model::JobFiles::CARRIED_MARK;
 
 /// The pod's program. It creates the token itself, because anyone who can view the Job can read its environment.
 pub const PROGRAM: &str = r#"trap 'exit 143' TERM

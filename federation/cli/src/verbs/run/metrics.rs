@@ -22,10 +22,12 @@ const CELL_CHARS_MAX: usize = 40;
 pub type Metrics = BTreeMap<u32, Map<String, Value>>;
 
 /// Reads all pods' files. One that cannot be read causes a warning.
-pub async fn read(outputs: &Outputs) -> Metrics {
+pub async fn read(outputs: &Outputs, exit_codes: &BTreeMap<Option<u32>, i64>) -> Metrics {
     let reads = outputs
         .items
         .iter()
+        // A successful pod that stored nothing must not show the metrics of a failed one before it.
+        .filter(|item| item.exit_code == Some(0) || exit_codes.get(&index_of(item)) != Some(&0))
         .map(|item| async move { (item, read_one(&outputs.client, &item.tree.name).await) });
     let mut reads = stream::iter(reads).buffered(PARALLEL);
     let mut metrics = Metrics::new();

@@ -1,5 +1,8 @@
 //! `muster outputs`: fetches, lists or removes the stored outputs of a job's pods.
 
+mod warnings;
+
+use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -11,6 +14,7 @@ use muster_files::{Client, Error};
 use muster_model::JobFiles;
 use serde_json::Value;
 
+pub use self::warnings::print_warnings;
 use super::indexes::Indexes;
 use crate::client::Api;
 use crate::exit::{Exit, Failure};
@@ -20,11 +24,7 @@ use crate::verbs::hub::HubArgs;
 use crate::verbs::output::DataFormat;
 use crate::verbs::pick::JobName;
 use crate::verbs::screen::{self, harmless, warn};
-use crate::verbs::tracked_job::outcome;
-use crate::verbs::url::{escape, with_query};
-
-/// The warnings that are printed for one job. Each pod of an array may have one.
-const WARNINGS_MAX: usize = 5;
+use crate::verbs::tracked_job::{check_outputs, outcome};
 
 /// Arguments of `muster outputs`.
 #[derive(Args)]
@@ -38,6 +38,9 @@ pub struct OutputsArgs {
     /// Remove the outputs from the hub; they are fetched first only with --to
     #[arg(long)]
     remove: bool,
+    /// Take the outputs of earlier pods, and of earlier jobs with this name, each into its own folder
+    #[arg(long, conflicts_with_all = ["list", "output"])]
+    earlier: bool,
     /// List the outputs instead of fetching them
     #[arg(long, conflicts_with_all = ["to", "remove"])]
     list: bool,
@@ -51,7 +54,10 @@ pub struct OutputsArgs {
 /// The stored outputs of one job.
 pub struct Outputs {
     pub client: Client,
+    /// The outputs of each slot's last pod.
     pub items: Vec<PodOutput>,
+    /// The outputs of earlier pods, and of earlier jobs with this name.
+    earlier: Vec<PodOutput>,
     indexes: Indexes,
     /// Whether the job has one pod, apart from its replacements.
     is_single: bool,
@@ -66,52 +72,92 @@ pub async fn run(args: OutputsArgs) -> anyhow::Result<Exit> {
     }
     api.namespace.clone_from(&name.namespace);
     files::require_store(&api).await?;
-    let reply = api.request(Method::GET, &name.object_path(), None).await?;
-    // Outputs outlive their job.
-    let job = if reply.status == StatusCode::NOT_FOUND { Value::Null } else { reply.json()? };
-    let outputs = Outputs::ask(&api, &name, &job).await?;
+    let job = read_job(&api, &name).await?;
     if let Some(format) = args.output {
-        screen::print(&format.render(&to_json(&OutputList { items: outputs.items }))?)?;
+        screen::print(&format.render(&to_json(&list(&api, &name).await?))?)?;
+        check_outputs(&name, &job)?;
         return Ok(Exit::Done);
     }
-    let is_lost = print_warnings(&api, &name, &job).await;
-    if outputs.items.is_empty() {
+    let outputs = Outputs::ask(&api, &name, &job).await?;
+    let is_lost = print_warnings(&api, &name, &job, &outputs.all().collect::<Vec<_>>()).await;
+    let has_some = outputs.all().next().is_some();
+    if args.earlier {
+        Box::pin(take_earlier(&args, &name, &outputs)).await?;
+    } else if args.list && has_some {
+        screen::print(&outputs.tables())?;
+    } else if outputs.items.is_empty() {
+        check_outputs(&name, &job)?;
         let reason = if is_lost { "they were not stored" } else { why_none(&job) };
-        return Err(Failure::negative(format!("job {} has no outputs: {reason}", name.name)).into());
+        let mut message = format!("job {} has no outputs: {reason}", name.name);
+        if has_some {
+            message.push_str("; --earlier takes those of earlier jobs with its name");
+        }
+        return Err(Failure::negative(message).into());
+    } else {
+        Box::pin(take_newest(&args, &name, &outputs)).await?;
     }
-    if args.list {
-        screen::print(&outputs.table())?;
-        return Ok(Exit::Done);
-    }
-    if args.to.is_some() || !args.remove {
-        let folder = args.to.unwrap_or_else(|| format!("{}-outputs", name.name).into());
-        outputs.fetch(&folder).await?;
-    }
-    if args.remove {
-        outputs.remove().await?;
-        screen::print(&format!("outputs of {} removed\n", name.kind.reference(&name.name)))?;
+    // A removal may be what makes room for the missing outputs.
+    if !args.earlier && args.fetches_or_lists() {
+        check_outputs(&name, &job)?;
     }
     Ok(Exit::Done)
 }
 
-/// Prints the members' warnings about the job's outputs. Returns whether those of some pod were not stored at all.
-pub async fn print_warnings(api: &Api, name: &JobName, job: &Value) -> bool {
-    let Some(uid) = job["metadata"]["uid"].as_str() else { return false };
-    let selector = format!("involvedObject.uid={uid},type=Warning");
-    let events = format!("/api/v1/namespaces/{}/events", escape(&name.namespace));
-    let reply =
-        api.request(Method::GET, &with_query(&events, [("fieldSelector", Some(selector))]), None).await;
-    // Outputs can be fetched without the right to read Events.
-    let list = reply.and_then(|reply| reply.json()).unwrap_or_default();
-    let mut warnings: Vec<&Value> = list["items"].as_array().into_iter().flatten().collect();
-    warnings.retain(|event| event["reason"] == "OutputsMissing" || event["reason"] == "OutputsIncomplete");
-    for event in warnings.iter().take(WARNINGS_MAX) {
-        warn(&format!("muster: warning: {}", harmless(event["message"].as_str().unwrap_or_default())));
+impl OutputsArgs {
+    fn fetches_or_lists(&self) -> bool {
+        self.to.is_some() || !self.remove
     }
-    if warnings.len() > WARNINGS_MAX {
-        warn(&format!("muster: `muster events -n {}` shows more such warnings", name.namespace));
+}
+
+/// Fetches or removes the outputs of each slot's last pod.
+async fn take_newest(args: &OutputsArgs, name: &JobName, outputs: &Outputs) -> anyhow::Result<()> {
+    if args.fetches_or_lists() {
+        let folder = args.to.clone().unwrap_or_else(|| format!("{}-outputs", name.name).into());
+        outputs.fetch(&folder).await?;
     }
-    warnings.iter().any(|event| event["reason"] == "OutputsMissing")
+    if !args.remove {
+        outputs.mention_earlier_pods(name);
+        return Ok(());
+    }
+    // With --to, files that were not fetched stay.
+    let mut removed: Vec<&PodOutput> = outputs.items.iter().collect();
+    if args.to.is_none() {
+        removed.extend(outputs.earlier_pods());
+    }
+    outputs.remove(&removed).await?;
+    screen::print(&format!("outputs of {} removed\n", name.kind.reference(&name.name)))?;
+    if removed.len() < outputs.all().count() {
+        warn(&format!("earlier outputs remain; `muster outputs {} --list` shows them", name.arguments()));
+    }
+    Ok(())
+}
+
+/// Fetches or removes the outputs of earlier pods and jobs.
+async fn take_earlier(args: &OutputsArgs, name: &JobName, outputs: &Outputs) -> anyhow::Result<()> {
+    if outputs.earlier.is_empty() {
+        return Err(Failure::negative(format!("job {} has no earlier outputs", name.name)).into());
+    }
+    if args.fetches_or_lists() {
+        let folder = args.to.clone().unwrap_or_else(|| format!("{}-earlier-outputs", name.name).into());
+        outputs.download_all(&earlier_targets(&outputs.earlier)?, &folder).await?;
+    }
+    if args.remove {
+        outputs.remove(&outputs.earlier.iter().collect::<Vec<_>>()).await?;
+        screen::print(&format!("earlier outputs of {} removed\n", name.kind.reference(&name.name)))?;
+    }
+    Ok(())
+}
+
+/// Returns the job, or null if it was deleted. Outputs outlive their job.
+pub async fn read_job(api: &Api, name: &JobName) -> Result<Value, Failure> {
+    let reply = api.request(Method::GET, &name.object_path(), None).await?;
+    if reply.status == StatusCode::NOT_FOUND { Ok(Value::Null) } else { reply.json() }
+}
+
+/// Returns the hub's list of the outputs under a job's name.
+pub async fn list(api: &Api, name: &JobName) -> Result<OutputList, Failure> {
+    let call = api.call(&routes::OUTPUTS).name(&name.namespace).name(&name.name);
+    Ok(call.query(name.kind.query()).ask().await?.into_typed())
 }
 
 /// Explains why a job has no outputs.
@@ -129,23 +175,57 @@ fn why_none(job: &Value) -> &'static str {
 impl Outputs {
     /// Lists the outputs. `job` is null if it was deleted.
     pub async fn ask(api: &Api, name: &JobName, job: &Value) -> Result<Outputs, Failure> {
-        let call = api.call(&routes::OUTPUTS).name(&name.namespace).name(&name.name);
-        let mut items = call.query(name.kind.query()).ask().await?.into_typed().items;
-        // An earlier job with this name may have left outputs. Their trees' names have its uid.
+        let OutputList { mut items, mut earlier } = list(api, name).await?;
+        // The job may have been replaced since it was read. An older hub has the uid only in the tree's name.
         if let Some(uid) = job["metadata"]["uid"].as_str() {
-            items.retain(|item| item.tree.name.contains(uid));
+            items.retain(|item| item.job_uid == uid || item.tree.name.contains(uid));
         }
         items.sort_by_cached_key(|item| (index_of(item), item.slot.clone()));
         let is_single = ["Job", "Pod"].contains(&name.kind.kind)
             && job["spec"]["completions"].as_u64().unwrap_or(1) == 1
             && items.iter().all(|item| index_of(item).is_none())
             && items.iter().filter(|item| item.exit_code == Some(0)).count() <= 1;
-        Ok(Outputs { client: files::client(api), items, indexes: Indexes::of(job), is_single })
+        if is_single {
+            earlier.splice(..0, split_off_replaced(&mut items));
+        }
+        Ok(Outputs { client: files::client(api), items, earlier, indexes: Indexes::of(job), is_single })
     }
 
-    /// Downloads the outputs. Files of the same name are replaced, and a second call resumes.
+    /// Returns the newest outputs and the earlier ones.
+    pub fn all(&self) -> impl Iterator<Item = &PodOutput> {
+        self.items.iter().chain(&self.earlier)
+    }
+
+    /// Downloads the newest outputs. Files of the same name are replaced, and a second call resumes.
     pub async fn fetch(&self, folder: &Path) -> Result<(), Failure> {
         let targets = targets(&self.items, &self.indexes, self.is_single)?;
+        self.download_all(&targets, folder).await?;
+        if let Some(warning) = unsuccessful_warning(self.items.iter()) {
+            warn(&warning);
+        }
+        Ok(())
+    }
+
+    /// Warns that the job's earlier pods left outputs, since a job that resumes from a checkpoint may not write them again.
+    pub fn mention_earlier_pods(&self, name: &JobName) {
+        let pods = match self.earlier_pods().count() {
+            0 => return,
+            1 => "an earlier pod".to_owned(),
+            count => format!("{count} earlier pods"),
+        };
+        warn(&format!(
+            "muster: warning: {pods} of the job left outputs too; `muster outputs {} --earlier` fetches them",
+            name.arguments()
+        ));
+    }
+
+    /// Returns the earlier outputs of the job itself.
+    fn earlier_pods(&self) -> impl Iterator<Item = &PodOutput> {
+        let uid = self.items.first().map(|item| &item.job_uid);
+        self.earlier.iter().filter(move |item| Some(&item.job_uid) == uid)
+    }
+
+    async fn download_all(&self, targets: &[(&PodOutput, String)], folder: &Path) -> Result<(), Failure> {
         for (number, (item, inner)) in targets.iter().enumerate() {
             let label = match targets.len() {
                 1 => "fetching".to_owned(),
@@ -158,9 +238,6 @@ impl Outputs {
         }
         let bytes = targets.iter().map(|(item, _)| item.tree.bytes).sum();
         warn(&format!("outputs are in {} ({})", folder.display(), HumanBytes(bytes)));
-        if let Some(warning) = unsuccessful_warning(targets.iter().map(|(item, _)| *item)) {
-            warn(&warning);
-        }
         Ok(())
     }
 
@@ -170,8 +247,8 @@ impl Outputs {
         muster_files::download(&tree, manifest, folder, &|progress| bar.show(progress)).await
     }
 
-    async fn remove(&self) -> Result<(), Failure> {
-        for item in &self.items {
+    async fn remove(&self, items: &[&PodOutput]) -> Result<(), Failure> {
+        for item in items {
             match self.client.remove(&item.tree.name).await {
                 Ok(()) | Err(Error::NotFound(_)) => {}
                 Err(error) => return Err(error.into()),
@@ -180,10 +257,26 @@ impl Outputs {
         Ok(())
     }
 
-    fn table(&self) -> String {
+    /// Formats the newest outputs, those of the job's earlier pods, and those of earlier jobs.
+    fn tables(&self) -> String {
+        let uid = self.items.first().map(|item| &item.job_uid);
+        let of_earlier_jobs = self.earlier.iter().filter(|item| Some(&item.job_uid) != uid);
+        let parts = [
+            ("", self.items.iter().collect::<Vec<_>>(), &self.indexes),
+            ("Earlier pods:\n", self.earlier_pods().collect(), &self.indexes),
+            // The sweep's values belong to the present job.
+            ("Earlier jobs with this name:\n", of_earlier_jobs.collect(), &Indexes::of(&Value::Null)),
+        ];
+        let filled = parts.iter().filter(|(_, items, _)| !items.is_empty());
+        let tables =
+            filled.map(|(title, items, indexes)| format!("{title}{}", Outputs::table(items, indexes)));
+        tables.collect::<Vec<_>>().join("\n")
+    }
+
+    fn table(items: &[&PodOutput], indexes: &Indexes) -> String {
         let row = |item: &PodOutput| {
             vec![
-                index_of(item).map_or_else(|| harmless(&item.slot), |index| self.indexes.label(index)),
+                index_of(item).map_or_else(|| harmless(&item.slot), |index| indexes.label(index)),
                 harmless(&item.pod),
                 harmless(&item.cluster),
                 item.exit_code.map_or_else(|| "-".to_owned(), |code| code.to_string()),
@@ -191,7 +284,7 @@ impl Outputs {
                 harmless(&item.tree.expires),
             ]
         };
-        let rows: Vec<_> = self.items.iter().map(row).collect();
+        let rows: Vec<_> = items.iter().copied().map(row).collect();
         grid(&["SLOT", "POD", "CLUSTER", "EXIT", "SIZE", "EXPIRES"], &rows)
     }
 }
@@ -212,8 +305,36 @@ fn unsuccessful_warning<'a>(items: impl Iterator<Item = &'a PodOutput>) -> Optio
     };
     Some(format!(
         "muster: warning: the outputs of {pods} are from a run that failed or was stopped; \
-         a later pod replaces them only if it stores files"
+         no later pod stored any files"
     ))
+}
+
+/// Keeps the successful or else the last pod of a job with one pod. Returns the others, the newest first.
+fn split_off_replaced(items: &mut Vec<PodOutput>) -> Vec<PodOutput> {
+    items.sort_by_key(|item| Reverse((item.exit_code == Some(0), order(item))));
+    items.split_off(items.len().min(1))
+}
+
+/// Returns a value that is greater for later pods. Outputs of older versions differ only in their times.
+pub fn order(item: &PodOutput) -> (u64, u32, String) {
+    (item.epoch, item.serial, item.tree.expires.clone())
+}
+
+/// Gives each earlier pod its own folder. Pods of some kinds of jobs keep their names, so the folder has their numbers too.
+fn earlier_targets(items: &[PodOutput]) -> Result<Vec<(&PodOutput, String)>, Failure> {
+    let mut targets = Vec::new();
+    for item in items {
+        // A member chose the name, so it must not select a path.
+        if !item.pod.chars().all(|c| c.is_ascii_alphanumeric() || c == '-' || c == '.') {
+            return Err(Failure::input(format!(
+                "the pod {:?} is no name for a folder, so nothing was fetched; check the agent of cluster {}",
+                item.pod,
+                harmless(&item.cluster)
+            )));
+        }
+        targets.push((item, format!("{}_{}-{}", item.pod, item.epoch, item.serial)));
+    }
+    Ok(targets)
 }
 
 /// Returns the outputs to fetch, each with its folder below the target.
@@ -223,9 +344,7 @@ fn targets<'a>(
     is_single: bool,
 ) -> Result<Vec<(&'a PodOutput, String)>, Failure> {
     if is_single {
-        let last =
-            items.iter().max_by_key(|item| (item.exit_code == Some(0), item.epoch, &item.tree.expires));
-        return Ok(last.into_iter().map(|item| (item, String::new())).collect());
+        return Ok(items.iter().map(|item| (item, String::new())).collect());
     }
     let mut targets = Vec::new();
     for item in items {
@@ -258,7 +377,8 @@ mod tests {
 
     #[test]
     fn a_single_job_yields_its_successful_pod() {
-        let items = [output("a-x", 1), output("a-y", 0), output("a-z", 1)];
+        let mut items = vec![output("a-x", 1), output("a-y", 0), output("a-z", 1)];
+        assert_eq!(split_off_replaced(&mut items).len(), 2);
         assert_eq!(folders(&items, true).unwrap(), ["a-y to ./"]);
     }
 
@@ -273,6 +393,21 @@ mod tests {
         assert_eq!(unsuccessful_warning(items.iter().take(1)), None);
         assert!(unsuccessful_warning(items.iter().take(2)).unwrap().contains("of pod b are from"));
         assert!(unsuccessful_warning(items.iter()).unwrap().contains("of pod b and 1 more are from"));
+    }
+
+    #[test]
+    fn each_earlier_pod_has_a_folder_within_the_target() {
+        let pod = |name: &str, serial: u32| PodOutput {
+            pod: name.to_owned(),
+            epoch: 7,
+            serial,
+            ..PodOutput::default()
+        };
+        let items = [pod("a", 0), pod("a", 1)];
+        let folders: Vec<String> =
+            earlier_targets(&items).unwrap().into_iter().map(|(_, folder)| folder).collect();
+        assert_eq!(folders, ["a_7-0", "a_7-1"]);
+        assert!(earlier_targets(&[pod("../a", 0)]).is_err());
     }
 
     #[test]

@@ -34,11 +34,13 @@ export function CostLines({ job }) {
 
 /** @param {{ object: api.ObjectRef, state?: string }} props */
 export function Outputs({ object, state }) {
-  const outputs = usePoll(routes.outputs(object), 10_000, state).data?.items ?? [];
+  const list = usePoll(routes.outputs(object), 10_000, state).data;
+  const outputs = list?.items ?? [];
   if (outputs.length === 0) return null;
+  const earlier = list?.earlier.length ? html`, and earlier ones with <code>--earlier</code>` : null;
   return html`<${Panel} title="Outputs">
     ${table(OUTPUTS, outputs.slice(0, MOST_OUTPUTS))}
     <${LeftOut} count=${outputs.length - MOST_OUTPUTS} />
-    <footer><span>Fetch them with <code>muster outputs ${object.name} -n ${object.namespace}</code></span></footer>
+    <footer><span>Fetch them with <code>muster outputs ${object.name} -n ${object.namespace}</code>${earlier}</span></footer>
   <//>`;
 }

@@ -3,11 +3,13 @@
 //! ```text
 //!  answer_user, answer_member --> caller (identity, rights) --> uploads | trees --> store
 //!  users only: outputs, usage
+//!  members only: pod_outputs
 //! ```
 //!
 //! The leader serves uploads. Any replica serves reads, and fetches the packs that it lacks.
 
 pub mod outputs;
+mod pod_outputs;
 mod trees;
 mod uploads;
 pub mod usage;
@@ -16,6 +18,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::{Method, StatusCode};
+use muster_api::files::UnstoredReport;
 use muster_kubeapi::access::Action;
 use muster_kubeapi::status::Status;
 use muster_model::{MemberName, kinds};
@@ -144,6 +147,12 @@ pub async fn answer_member(
     let (path, query) = uri.split_once('?').unwrap_or((uri, ""));
     let path = path.strip_prefix("/muster/v1/").ok_or_else(Status::path_not_found)?;
     let parts: Vec<&str> = path.split('/').collect();
+    if let ["namespaces", namespace, UnstoredReport::PATH] = parts[..]
+        && method == Method::PUT
+    {
+        let call = StoreCall::begin(uploads, Caller::Member(member), namespace).await?;
+        return Box::pin(pod_outputs::count_unstored(&call, member, &body)).await;
+    }
     let (verb, wanted) = route(&method, &parts).ok_or_else(Status::path_not_found)?;
     if method != wanted {
         return Err(Status::method_not_allowed());

@@ -133,7 +133,8 @@ fn stored_facts(call: &Call, state: &State, object: &Object, job: &Job) -> Expla
         clusters: progress::clusters(job),
         queue: queues::stored_standing(state, object).as_ref().map(queues::standing),
         evicted: object.workload().and_then(|workload| Some(workload.evicted.as_ref()?.message.to_string())),
-        warning: crate::pricing::cap_warning(state, key),
+        warning: muster_model::MissingOutputs::message(&job.missing_outputs)
+            .or_else(|| crate::pricing::cap_warning(state, key)),
         game_day: super::game_day_reports::about_job(state, object),
         idle: finding::about(key, job, &call.api.hub.gpu_use(), now()),
         ..Explanation::default()

@@ -2,4 +2,5 @@
 
 pub mod caller;
 pub mod imports;
+pub mod manifests;
 pub mod versions;

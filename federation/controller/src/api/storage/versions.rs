@@ -1,20 +1,22 @@
 //! Makes a stored tree a version of a model. The hub reads its size and lineage itself, and apply checks its origin.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::sync::Arc;
 
 use muster_api::models::RegisterRequest;
 use muster_core::State;
-use muster_files::PackKey;
+use muster_files::{Content, PackKey};
 use muster_kubeapi::kinds::render;
 use muster_kubeapi::status::{Reason, Status};
 use muster_kubeapi::validate::names;
 use muster_model::{
     Answer, Command, DataUse, Epoch, Key, Lineage, Model, ModelCommand, ModelContent, ModelMetric, ModelStep,
-    Object, RegisterModel, Rejection, TreePurpose, kinds, level,
+    Object, Output, RegisterModel, Rejection, TreePurpose, kinds, level,
 };
 
 use super::caller::{Caller, StoreCall};
+use super::manifests;
 use crate::api::http::call::{Call, check_level};
 use crate::api::http::refusal::{self, invalid};
 use crate::store::status_of;
@@ -32,6 +34,9 @@ pub async fn register(call: &Call, key: &Key, request: &RegisterRequest) -> Resu
     let size_bytes = Box::pin(store.uploads.file_bytes(&root)).await.map_err(status_of)?;
     if size_bytes == 0 {
         return Err(invalid("tree", "the files are empty; name the folder that has the model"));
+    }
+    if let TreePurpose::Output(output) = &tree.purpose {
+        Box::pin(check_outputs(&store, &request.tree, output)).await?;
     }
     let metrics = request
         .metrics
@@ -72,6 +77,27 @@ pub fn inputs_of(state: &State, job: &Object, epoch: Epoch) -> Vec<DataUse> {
     let attempts =
         state.attempts_of(job).map(|(_, attempt)| attempt).filter(|attempt| attempt.epoch == epoch);
     attempts.flat_map(|attempt| &attempt.assignment.data).map(|need| need.data.clone()).collect()
+}
+
+/// Refuses outputs that lack files, or that have nothing but the pod's log.
+async fn check_outputs(store: &StoreCall<'_>, tree: &str, output: &Output) -> Result<(), Status> {
+    let Output { pod, details, .. } = output;
+    if !details.left_out.is_empty() {
+        let reason = format!(
+            "the outputs of pod {pod} lack {}; let the job copy these files, or fetch the outputs and register that folder",
+            details.left_out
+        );
+        return Err(invalid("tree", &reason));
+    }
+    let manifest = manifests::read(store, tree).await?;
+    let mut own = manifest.entries().iter().filter(|entry| entry.name != Path::new(output.log_name()));
+    if !own.any(|entry| matches!(entry.content, Content::File { bytes: 1.. })) {
+        let reason = format!(
+            "the outputs of pod {pod} have only its log; let the job write the model to $MUSTER_OUTPUT"
+        );
+        return Err(invalid("tree", &reason));
+    }
+    Ok(())
 }
 
 fn check_request(key: &Key, request: &RegisterRequest) -> Result<(), Status> {

@@ -14,6 +14,7 @@ use muster_model::{Completion, Event, EventSeverity, Job, JobPhase, Key, Object,
 
 use self::tally::Tally;
 use super::Step;
+use super::outputs::completion_caveat;
 use super::runs::RUNS_MAX;
 
 /// The changes of one job's shares within an entry.
@@ -129,7 +130,7 @@ impl Step<'_> {
                 None => self.note(
                     &object,
                     "Completed",
-                    &format!("Job completed on {}", spread.clusters()),
+                    &format!("Job completed on {}{}", spread.clusters(), completion_caveat(&object)),
                     EventSeverity::Normal,
                 ),
             }

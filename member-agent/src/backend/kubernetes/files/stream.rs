@@ -25,7 +25,7 @@ use nix::sys::time::TimeSpec;
 use prost::Message;
 
 /// The file among the outputs that says what is missing from them.
-const NOTE: &str = "muster-left-out.txt";
+const NOTE: &str = muster_model::JobFiles::LEFT_OUT_FILE;
 
 const FOLDER: u8 = 1;
 const UP: u8 = 2;

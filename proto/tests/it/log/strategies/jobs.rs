@@ -257,6 +257,7 @@ pub fn job() -> Of<Job> {
         priority: any::<i32>(),
         saved_work: option::of(duration()),
         arrival: any::<u64>().prop_map(|revision| Added(Revision(revision))),
+        missing_outputs: vec(super::trees::missing_outputs(), 0..2),
         idle: option::of(super::gpu_use::idle_state().prop_map(Box::new)),
         workload: option::of(super::quota::workload(reservation).prop_map(Box::new)),
     })

@@ -24,6 +24,8 @@ fn purpose() -> Of<TreePurpose> {
         pod: text(),
         exit_code: option::of(any::<i32>()),
         inputs: vec(super::transfers::data_use(), 0..3).prop_map(|data| Added(Inputs { data })),
+        details: each!(OutputDetails { name: text(), serial: any::<u32>(), log: text(), left_out: text() })
+            .prop_map(Added),
     });
     prop_oneof![
         Just(TreePurpose::Folder),
@@ -45,6 +47,25 @@ pub fn tree() -> Of<Tree> {
     })
 }
 
+fn unstored() -> Of<Unstored> {
+    each!(Unstored {
+        member: member(),
+        folder: option::of(any::<u128>()),
+        kept: any::<u32>(),
+        lost: any::<u32>(),
+        message: text(),
+    })
+}
+
+pub fn missing_outputs() -> Of<MissingOutputs> {
+    each!(MissingOutputs {
+        unstored: unstored(),
+        since: time(),
+        epoch: epoch(),
+        inputs: vec(super::transfers::data_use(), 0..3).prop_map(|data| Inputs { data }),
+    })
+}
+
 pub fn command() -> Of<TreeCommand> {
     let open = each!(OpenUpload {
         upload: key(),
@@ -57,11 +78,18 @@ pub fn command() -> Of<TreeCommand> {
     });
     let commit = each!(CommitUpload { upload: key(), root: digest(), bytes: any::<u64>() });
     let remove = each!(RemoveTree { tree: key(), principal: principal() });
+    let report = each!(ReportUnstored {
+        job: key(),
+        job_uid: uid(),
+        epoch: option::of(epoch()),
+        unstored: unstored()
+    });
     prop_oneof![
         open.prop_map(TreeCommand::Open),
         key().prop_map(TreeCommand::Renew),
         commit.prop_map(TreeCommand::Commit),
         remove.prop_map(TreeCommand::Remove),
+        report.prop_map(TreeCommand::Unstored),
     ]
     .boxed()
 }

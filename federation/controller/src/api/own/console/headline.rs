@@ -46,6 +46,9 @@ fn from_state(job: &Job, row: &JobRow) -> Option<String> {
             let hourly: MicroUsd = row.hourly.parse().unwrap_or_default();
             format!("Running{} for {lasted} at {} per hour{}", place(row), hourly.dollars(), progress(row))
         }
+        "Complete" if !job.missing_outputs.is_empty() => {
+            format!("Ended{} after {lasted}, but not all of its outputs are stored", place(row))
+        }
         "Complete" => format!("Completed{} after {lasted}", place(row)),
         "Terminating" => "Being deleted, once its pods have ended".to_owned(),
         "Suspended" if row.reason == "Idle" => {

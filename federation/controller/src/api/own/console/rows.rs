@@ -122,8 +122,11 @@ pub fn has_run(job: &Job) -> bool {
     job.attempts > 0 || job.spread.is_some() || job.is_live()
 }
 
-/// Whether a job has failed, is idle, or cannot start.
+/// Whether a job has failed, lacks outputs, is idle, or cannot start.
 pub fn has_trouble(job: &Job) -> bool {
+    if !job.missing_outputs.is_empty() {
+        return true;
+    }
     if let JobPhase::Finished(finish) = &job.phase {
         return finish.failure.is_some();
     }

@@ -1,12 +1,15 @@
-//! Lists the outputs of the newest job with a name. They outlive the job.
+//! Lists the outputs of the jobs that have had a name. They outlive their job.
 
-use muster_api::files::{OutputList, PodOutput};
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use muster_api::files::{OutputList, PodOutput, StoredTree};
 use muster_api::jobs::JobQuery;
 use muster_api::routes;
 use muster_core::State;
 use muster_kubeapi::access::Action;
 use muster_kubeapi::status::{Reason, Status};
-use muster_model::{Key, Uid, kinds};
+use muster_model::{Key, Output, Uid, kinds};
 
 use super::trees::describe;
 use crate::api::http::call::Call;
@@ -33,21 +36,35 @@ pub async fn list(call: &Call, namespace: &str, name: &str) -> Answered {
         let message = format!("the namespace {namespace} has no job {name:?}, and no outputs of one");
         return Err(Status::new(Reason::NotFound, message));
     };
-    let outputs: Vec<_> = state.outputs_of(job).filter(|(_, output)| output.job_uid == uid).collect();
-    let mut items = Vec::new();
+    let mut outputs: Vec<_> = state.outputs_of(job).collect();
+    outputs.sort_by_key(|(_, output)| Reverse(output.order()));
+    let mut list = OutputList::default();
+    let mut slots = BTreeSet::new();
     for (object, output) in outputs {
-        items.push(PodOutput {
-            slot: output.slot.to_string(),
-            pod: output.pod.to_string(),
-            cluster: output.member.to_string(),
-            epoch: output.epoch.0,
-            exit_code: output.exit_code,
-            tree: describe(store_call.store, object).await?,
-        });
+        let item = item(output, describe(store_call.store, object).await?);
+        let is_newest = output.job_uid == uid && slots.insert(&output.slot);
+        let part = if is_newest { &mut list.items } else { &mut list.earlier };
+        part.push(item);
     }
     // Shorter slots come first, so that indexes are in numerical order.
-    items.sort_by_key(|item| item.slot.len());
-    respond::answer(&routes::OUTPUTS, &OutputList { items })
+    list.items.sort_by_cached_key(|item| (item.slot.len(), item.slot.clone()));
+    respond::answer(&routes::OUTPUTS, &list)
+}
+
+fn item(output: &Output, tree: StoredTree) -> PodOutput {
+    let left_out = &output.details.left_out;
+    PodOutput {
+        slot: output.slot.to_string(),
+        pod: output.pod.to_string(),
+        cluster: output.member.to_string(),
+        epoch: output.epoch.0,
+        exit_code: output.exit_code,
+        tree,
+        job_uid: output.job_uid.to_string(),
+        serial: output.details.serial,
+        log: output.log_name().to_owned(),
+        left_out: (!left_out.is_empty()).then(|| left_out.to_string()),
+    }
 }
 
 /// Returns the uid of the job, or of the last deleted one that has outputs. Epochs grow across all jobs.

@@ -2,20 +2,18 @@
 
 use bytes::Bytes;
 use muster_api::common::Success;
-use muster_api::files::{CommitRequest, OutputOrigin, PackOffer, UploadRequest};
+use muster_api::files::{CommitRequest, PackOffer, UploadRequest};
 use muster_files::{PACK_BYTES_MAX, Pack, PackKey};
 use muster_kubeapi::status::{Reason, Status};
-use muster_kubeapi::validate::names;
 use muster_model::{
-    Added, Answer, CommitUpload, DatasetSpec, DurationMs, Epoch, Inputs, Key, MemberName, Output, Relay,
-    Tree, TreeCommand, TreePurpose, kinds, level,
+    Answer, CommitUpload, DatasetSpec, DurationMs, Key, Relay, Tree, TreeCommand, TreePurpose,
 };
 
+use super::pod_outputs;
 use super::trees::describe;
 use crate::api::http::call::parsed;
 use crate::api::http::refusal::invalid;
 use crate::api::storage::caller::{Caller, StoreCall, forbidden, json, parse_digest};
-use crate::api::storage::versions::inputs_of;
 use crate::clock::now;
 use crate::store::status_of;
 
@@ -26,7 +24,7 @@ pub async fn open(call: &StoreCall<'_>, id: &str, body: &[u8]) -> Result<Bytes, 
     // Another caller's upload is never replaced.
     call.lease(&upload)?;
     let request: UploadRequest = parsed(body)?;
-    let purpose = purpose(call, &request)?;
+    let purpose = Box::pin(purpose(call, &request)).await?;
     check_regions(call, request.dataset_regions.as_deref().unwrap_or_default())?;
     // A Dataset or a transfer keeps such a tree for as long as it is needed.
     let keep = if request.dataset_regions.is_some() || request.relay_of.is_some() {
@@ -94,47 +92,18 @@ fn pack_of(digest: &str, bytes: u64) -> Result<Pack, Status> {
     Ok(Pack { digest: parse_digest("digest", digest)?, bytes: bytes as u32 })
 }
 
-fn purpose(call: &StoreCall<'_>, request: &UploadRequest) -> Result<TreePurpose, Status> {
+async fn purpose(call: &StoreCall<'_>, request: &UploadRequest) -> Result<TreePurpose, Status> {
     match (call.caller, &request.output, &request.relay_of) {
         (Caller::User(_), None, None) => Ok(TreePurpose::Folder),
         (Caller::User(_), ..) => Err(forbidden("only members may set output or relayOf")),
-        (Caller::Member(member), Some(origin), None) => output(call, member, origin).map(TreePurpose::Output),
+        (Caller::Member(member), Some(origin), None) => {
+            pod_outputs::output(call, member, origin).await.map(TreePurpose::Output)
+        }
         (Caller::Member(member), None, Some(digest)) => {
             Ok(TreePurpose::Relay(Relay { digest: parse_digest("relayOf", digest)?, member: member.clone() }))
         }
         (Caller::Member(_), ..) => Err(forbidden("a member must set either output or relayOf")),
     }
-}
-
-/// Apply checks that the attempt is live and at this member.
-fn output(call: &StoreCall<'_>, member: &MemberName, origin: &OutputOrigin) -> Result<Output, Status> {
-    let OutputOrigin { kind, job, epoch, slot, pod, exit_code } = origin;
-    let Some((kind, ..)) = kinds::WORK.into_iter().find(|(known, ..)| *known == kind.as_str()) else {
-        return Err(invalid("output.kind", "is not a kind of job"));
-    };
-    let is_plain = slot.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
-    if !is_plain || slot.is_empty() || slot.len() > names::SUBDOMAIN_MAX {
-        return Err(invalid("output.slot", "must be 1 to 253 letters, digits and '-'"));
-    }
-    if let Some(rule) = names::dns_subdomain(pod).first() {
-        return Err(invalid("output.pod", rule));
-    }
-    let job = Key::new(kind, call.namespace, job);
-    let object = call.state.get(&job).ok_or_else(|| forbidden("the pod's attempt is over"))?;
-    let mut inputs = Inputs::default();
-    if call.state.feature_level() >= level::MODELS {
-        inputs.data = inputs_of(&call.state, object, Epoch(*epoch));
-    }
-    Ok(Output {
-        job,
-        job_uid: object.meta.uid,
-        inputs: Added(inputs),
-        epoch: Epoch(*epoch),
-        member: member.clone(),
-        slot: slot.as_str().into(),
-        pod: pod.as_str().into(),
-        exit_code: *exit_code,
-    })
 }
 
 /// Refuses a dataset that must not be in the store, before its first byte arrives.

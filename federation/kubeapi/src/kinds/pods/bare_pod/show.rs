@@ -9,6 +9,7 @@ use crate::kinds::pods::pod_mirror::{PodMirror, PodPhase};
 use crate::kinds::stored::kind::Live;
 use crate::kinds::stored::render;
 use crate::kinds::stored::rows::Rows;
+use crate::kinds::work::job::missing_outputs;
 
 /// The position of the column `Status`.
 const STATUS_CELL: usize = 2;
@@ -27,6 +28,7 @@ pub fn bare_pod_into(out: &mut String, object: &Object, mirror: &PodMirror) {
     if let Some(conditions) = status["conditions"].as_array_mut() {
         conditions.retain(|condition| condition["type"] != "PodScheduled");
         conditions.push(scheduled(object, mirror));
+        conditions.extend(outputs_condition(object));
     }
     status["qosClass"] = json!(qos_class(&shown["spec"]));
     shown["status"] = status;
@@ -44,8 +46,11 @@ pub fn bare_pod_cells(object: &Object, mirror: &PodMirror, now: TimeMs) -> Vec<V
 
 /// Appends the part of the status that needs no report.
 pub(super) fn show(object: &Object, _: &Live<'_>, out: &mut String) {
-    let status =
+    let mut status =
         json!({"phase": phase(object).as_str(), "qosClass": qos_class(&render::body(object)["spec"])});
+    if let Some(condition) = outputs_condition(object) {
+        status["conditions"] = json!([condition]);
+    }
     render::show_field(out, "status").push_str(&status.to_string());
 }
 
@@ -53,6 +58,12 @@ pub(super) fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
     let mirror =
         PodMirror { name: object.key.name.to_string(), phase: phase(object), ..PodMirror::default() };
     bare_pod_cells(object, &mirror, rows.now())
+}
+
+fn outputs_condition(object: &Object) -> Option<Value> {
+    let mut text = String::new();
+    missing_outputs(object.job()?)?.push(&mut text);
+    serde_json::from_str(&text).ok()
 }
 
 fn phase(object: &Object) -> PodPhase {

@@ -37,7 +37,9 @@ pub(super) fn cells(object: &Object, rows: &mut Rows) -> Vec<Value> {
     let [status, completions, duration] = match written_status(object) {
         Some(text) => written_cells(object, job, &serde_json::from_str(text).unwrap_or_default(), rows),
         None => {
-            [json!(status(object, job)), completions(job, job.pods.succeeded.into()), duration(job, rows)]
+            let lacks_outputs = status(object, job) == "Complete" && !job.missing_outputs.is_empty();
+            let word = if lacks_outputs { "OutputsMissing" } else { status(object, job) };
+            [json!(word), completions(job, job.pods.succeeded.into()), duration(job, rows)]
         }
     };
     let mut cells = vec![

@@ -31,7 +31,7 @@ pub(crate) use default::{counts, failure_policy};
 pub(crate) use fields::word;
 pub(crate) use policies::{GANG_RESTART, failure_rules};
 pub(crate) use read::placement;
-pub(crate) use show::{Told, standing};
+pub(crate) use show::{Told, missing_outputs, standing};
 pub(crate) use validate::validate_spec;
 
 pub(crate) static KIND: StoredKind = StoredKind {

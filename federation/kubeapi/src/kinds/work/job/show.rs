@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use muster_model::{Finish, Job, JobPhase, MemberShares, Object, TimeMs};
+use muster_model::{Finish, Job, JobPhase, MemberShares, MissingOutputs, Object, TimeMs};
 
 use crate::kinds::fields::json::Fields;
 use crate::kinds::kueue::workload::pending;
@@ -80,9 +80,11 @@ fn conditions<'a>(object: &'a Object, job: &'a Job) -> Vec<Told<'a>> {
             let after = (!finish.member.as_str().is_empty()).then(|| standing(object, job));
             finished(job, finish).into_iter().chain(after.into_iter().flatten()).collect()
         }
-        JobPhase::Suspended if job.spec.suspend => {
-            [suspended(object, job)].into_iter().chain(out_of_contact(object, job)).collect()
-        }
+        JobPhase::Suspended if job.spec.suspend => [suspended(object, job)]
+            .into_iter()
+            .chain(out_of_contact(object, job))
+            .chain(missing_outputs(job))
+            .collect(),
         JobPhase::Suspended | JobPhase::Queued | JobPhase::Reserved(_) | JobPhase::Active => {
             let result = job.spread.as_ref().and_then(|spread| spread.result.as_ref());
             let decided = result.and_then(|finish| finished(job, finish).into_iter().next());
@@ -128,9 +130,22 @@ fn resumed<'a>(job: &Job) -> Option<Told<'a>> {
     })
 }
 
-/// Returns Muster's own conditions: the job's placement, and anything that keeps its pods from running.
+/// Returns Muster's own conditions: the job's placement, anything that keeps its pods from running, and missing outputs.
 pub(crate) fn standing<'a>(object: &Object, job: &'a Job) -> impl Iterator<Item = Told<'a>> + use<'a> {
-    [placed(job)].into_iter().chain(queued(job)).chain(waiting(job)).chain(out_of_contact(object, job))
+    let troubles = [waiting(job), out_of_contact(object, job), missing_outputs(job)];
+    [placed(job)].into_iter().chain(queued(job)).chain(troubles.into_iter().flatten())
+}
+
+/// Returns the `OutputsStored` condition, which is only shown while it is false.
+pub(crate) fn missing_outputs<'a>(job: &Job) -> Option<Told<'a>> {
+    let records = &job.missing_outputs;
+    Some(Told {
+        kind: MissingOutputs::CONDITION,
+        holds: false,
+        since: records.first()?.since,
+        reason: MissingOutputs::reason(records),
+        message: MissingOutputs::message(records)?.into(),
+    })
 }
 
 /// Returns the conditions of a job that waits in a queue: the reason, and its last eviction.

@@ -35,6 +35,30 @@ fn what_keeps_pods_from_running_is_a_condition() {
     .assert_eq(&format!("{:#}", render::value(&KIND, &object)["status"]["conditions"][1]));
 }
 
+#[test]
+fn missing_outputs_are_a_condition_and_a_status() {
+    let mut object = in_phase(JobPhase::Finished(Box::new(finish(NOW, None))));
+    let State::Job(job) = &mut object.status else { panic!("a job") };
+    let member = muster_model::MemberName::new("a");
+    job.missing_outputs.push(muster_model::MissingOutputs {
+        unstored: muster_model::Unstored {
+            member,
+            folder: None,
+            kept: 1,
+            lost: 0,
+            message: "no room".into(),
+        },
+        since: NOW,
+        epoch: muster_model::Epoch(1),
+        inputs: muster_model::Inputs::default(),
+    });
+    let shown = render::value(&KIND, &object);
+    let last = shown["status"]["conditions"].as_array().unwrap().last().unwrap();
+    let fields = ["type", "status", "reason", "message"].map(|field| last[field].as_str().unwrap());
+    assert_eq!(fields, ["OutputsStored", "False", "KeptOnMember", "on a, no room"]);
+    assert!(row(&KIND, &object, NOW).contains("OutputsMissing"));
+}
+
 /// Cleanup scripts use this selector to delete jobs.
 #[test]
 fn jobs_are_selected_by_their_successes() {

@@ -86,6 +86,8 @@ fn conditions<'a>(object: &'a Object, job: &'a Job) -> Vec<Told<'a>> {
     }
     if !job.spec.suspend || job.is_finished() {
         all.extend(standing(object, job));
+    } else {
+        all.extend(crate::kinds::work::job::missing_outputs(job));
     }
     all
 }

@@ -1,0 +1,72 @@
+//! Prints the warnings about a job's outputs: those that the store has, and the Events of the last hour.
+
+use http::Method;
+use muster_api::files::PodOutput;
+use serde_json::Value;
+
+use crate::client::Api;
+use crate::verbs::pick::JobName;
+use crate::verbs::screen::{harmless, warn};
+use crate::verbs::url::{escape, with_query};
+
+/// The warnings that are printed for one job. Each pod of an array may have one.
+const WARNINGS_MAX: usize = 5;
+
+/// Prints the warnings, and returns whether some pod's outputs were not stored at all.
+/// If `job` is null, those of all jobs with the name count.
+pub async fn print_warnings(api: &Api, name: &JobName, job: &Value, stored: &[&PodOutput]) -> bool {
+    let uid = job["metadata"]["uid"].as_str();
+    let selector = match uid {
+        Some(uid) => format!("involvedObject.uid={uid},type=Warning"),
+        None => format!("involvedObject.name={},type=Warning", name.name),
+    };
+    let path = format!("/api/v1/namespaces/{}/events", escape(&name.namespace));
+    let reply = api.request(Method::GET, &with_query(&path, [("fieldSelector", Some(selector))]), None).await;
+    // Outputs can be fetched without the right to read Events.
+    let list = reply.and_then(|reply| reply.json()).unwrap_or_default();
+    let mut events: Vec<&Value> = list["items"].as_array().into_iter().flatten().collect();
+    events.retain(|event| is_news(event, stored));
+
+    let own = stored.iter().filter(|item| uid.is_none_or(|uid| item.job_uid == uid));
+    let gaps = own
+        .filter_map(|item| Some(format!("the outputs of pod {} lack {}", item.pod, item.left_out.as_ref()?)));
+    let messages = events.iter().map(|event| event["message"].as_str().unwrap_or_default().to_owned());
+    let warnings: Vec<String> = messages.chain(gaps).collect();
+    for warning in warnings.iter().take(WARNINGS_MAX) {
+        warn(&format!("muster: warning: {}", harmless(warning)));
+    }
+    if warnings.len() > WARNINGS_MAX {
+        warn(&format!("muster: `muster events -n {}` shows more such warnings", name.namespace));
+    }
+    events.iter().any(|event| event["reason"] == "OutputsMissing")
+}
+
+/// Whether an Event is about outputs, is still true, and says more than the stored outputs do.
+fn is_news(event: &Value, stored: &[&PodOutput]) -> bool {
+    let message = event["message"].as_str().unwrap_or_default();
+    // Members begin their messages with "the outputs of pod NAME".
+    let pod = message.split(' ').nth(4);
+    let mut of_pod = stored.iter().filter(|item| pod == Some(item.pod.as_str()));
+    match event["reason"].as_str() {
+        Some("OutputsMissing") => of_pod.next().is_none(),
+        Some("OutputsIncomplete") => of_pod.all(|item| item.left_out.is_none()),
+        Some("OutputsRemoved") => true,
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn outputs_that_were_stored_late_get_no_warning() {
+        let event =
+            json!({"reason": "OutputsMissing", "message": "the outputs of pod a were not stored: no room"});
+        let pod = |name: &str| PodOutput { pod: name.to_owned(), ..PodOutput::default() };
+        assert!(is_news(&event, &[&pod("b")]));
+        assert!(!is_news(&event, &[&pod("a")]));
+    }
+}
