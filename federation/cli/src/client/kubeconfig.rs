@@ -83,9 +83,19 @@ impl Kubeconfig {
     }
 
     /// Merges the existing files of a list as kubectl does: the first to define a name or the current context wins.
+    /// Returns `None` only for an empty list, because the default file may be that of another hub.
     fn merge(list: &OsStr) -> Result<Option<Kubeconfig>, Failure> {
-        let mut paths = std::env::split_paths(list).filter(|path| path.exists());
-        let Some(first) = paths.next() else { return Ok(None) };
+        if list.is_empty() {
+            return Ok(None);
+        }
+        // A file that cannot be looked up may exist, and may name another hub than the later ones.
+        let mut paths = std::env::split_paths(list).filter(|path| path.try_exists().unwrap_or(true));
+        let Some(first) = paths.next() else {
+            return Err(Failure::input(format!(
+                "KUBECONFIG={} names no file that exists; correct it, or wait until `muster up` is ready",
+                list.display()
+            )));
+        };
         let mut merged = Kubeconfig::read(&first)?.0;
         for path in paths {
             // kubectl writes an empty text for no context.

@@ -130,7 +130,8 @@ fn the_files_of_a_list_are_merged_and_the_first_wins() {
     assert_eq!(target.identity, None);
     assert_eq!(target.plugin.unwrap().command.map(PathBuf::from), Some(path("own/bin/login")));
 
-    assert!(merge(&["missing"]).unwrap().is_none());
+    let refusal = merge(&["missing", "absent"]).unwrap_err().to_string();
+    assert!(refusal.contains("/missing:") && refusal.contains("/absent names no file"), "{refusal}");
     assert!(merge(&[]).unwrap().is_none());
     assert!(merge(&["broken", "shared"]).is_err());
 }
