@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::ContentDigest;
+use crate::{ContentDigest, setup_words};
 
 /// The files that travel with a job. They apply to the first container of each pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -49,9 +49,7 @@ impl JobFiles {
 
     /// Returns the words to put before a container's command, before `$(NAME)` is expanded in it.
     pub fn setup_prefix(&self) -> Vec<String> {
-        let Some(setup) = &self.setup else { return Vec::new() };
-        // The command replaces the shell, so it gets the script's variables and the pod's signals.
-        let script = r#"set -e; eval "$0"; exec "$@""#;
-        vec!["/bin/sh".to_owned(), "-c".to_owned(), script.to_owned(), setup.replace('$', "$$")]
+        let words = self.setup.as_deref().map(setup_words).unwrap_or_default();
+        words.iter().map(|word| word.replace('$', "$$")).collect()
     }
 }

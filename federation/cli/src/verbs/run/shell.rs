@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use futures::{SinkExt, StreamExt};
-use muster_model::JobFiles;
+use muster_model::{JobFiles, setup_words};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_tungstenite::tungstenite::{Bytes, Message};
 
@@ -96,9 +96,9 @@ impl Session {
     }
 
     fn words(&self) -> Vec<String> {
-        let script = format!(r#"set -e; cd "${{{}:-.}}"; eval "$0"; exec "$@""#, JobFiles::WORKDIR_VARIABLE);
-        let mut words = vec!["/bin/sh".to_owned(), "-c".to_owned(), script];
-        words.push(self.setup.clone().unwrap_or_else(|| ":".to_owned()));
+        let enter = format!(r#"cd "${{{}:-.}}" && exec "$@""#, JobFiles::WORKDIR_VARIABLE);
+        let mut words = vec!["/bin/sh".to_owned(), "-c".to_owned(), enter, "sh".to_owned()];
+        words.extend(self.setup.as_deref().map(setup_words).unwrap_or_default());
         if self.command.is_empty() {
             words.extend(SHELL.map(str::to_owned));
         }
@@ -141,3 +141,7 @@ async fn keep(keeper: &mut Socket) {
 fn lost() -> Failure {
     Failure::unreachable("the pod has ended, or the connection to it; `muster events` may show the cause")
 }
+
+#[cfg(test)]
+#[path = "shell_tests.rs"]
+mod tests;
