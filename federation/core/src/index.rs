@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 use muster_model::{
-    ContentDigest, Deletion, DurationMs, FaultPhase, Job, JobPhase, Key, Kind, MemberName, Object, Status,
-    TimeMs, Uid, kinds,
+    ContentDigest, DataUse, Deletion, DurationMs, FaultPhase, Job, JobPhase, Key, Kind, MemberName, Object,
+    Status, TimeMs, Uid, kinds,
 };
 
 use crate::by_key::ByKey;
@@ -59,6 +59,8 @@ pub struct Indexes {
     pub tree_users: OrdSet<(ContentDigest, Key)>,
     /// Unfinished jobs by the Datasets of their models.
     pub model_users: OrdSet<(Arc<str>, Key)>,
+    /// The number of unfinished jobs and shares that read a dataset's version, by its namespace.
+    pub data_readers: OrdMap<(Arc<str>, DataUse), u64>,
     /// The charged bytes of trees and uploads by namespace.
     pub stored_bytes: OrdMap<Arc<str>, u64>,
     /// Jobs whose outputs are not all stored.
@@ -129,8 +131,11 @@ impl Indexes {
         for used in object.used_models() {
             self.model_users.insert((used.dataset(), object.key.clone()));
         }
-        if let Some(digest) = object.used_tree() {
+        for digest in object.used_trees() {
             self.tree_users.insert((digest, object.key.clone()));
+        }
+        for data in object.used_data() {
+            *self.data_readers.entry((Arc::clone(&object.key.namespace), data.clone())).or_default() += 1;
         }
         if let Some(tree) = object.tree() {
             *self.stored_bytes.entry(Arc::clone(&object.key.namespace)).or_default() += tree.charged_bytes();
@@ -144,8 +149,15 @@ impl Indexes {
         for used in object.used_models() {
             self.model_users.remove(&(used.dataset(), object.key.clone()));
         }
-        if let Some(digest) = object.used_tree() {
+        for digest in object.used_trees() {
             self.tree_users.remove(&(digest, object.key.clone()));
+        }
+        for data in object.used_data() {
+            let version = (Arc::clone(&object.key.namespace), data.clone());
+            let readers = self.data_readers.remove(&version).unwrap_or(0);
+            if readers > 1 {
+                self.data_readers.insert(version, readers - 1);
+            }
         }
         let Some(tree) = object.tree() else { return };
         let namespace = &object.key.namespace;
@@ -276,7 +288,8 @@ fn awaited_until(object: &Object) -> Option<TimeMs> {
 
 /// Returns the members with a full or partial copy of a dataset.
 fn holders(object: &Object) -> impl Iterator<Item = &MemberName> {
-    object.dataset().into_iter().flat_map(|dataset| dataset.copies.keys())
+    let versions = object.dataset().into_iter().flat_map(|dataset| dataset.versions());
+    versions.flat_map(|version| version.copies.keys())
 }
 
 /// Returns when an object, a job's reservation, or a timer of a job or budget expires.
@@ -287,6 +300,7 @@ pub fn expires_at(object: &Object) -> Option<TimeMs> {
         Status::Opaque if object.key.is(kinds::LOGIN_CODE) => Some(object.meta.created.plus(LOGIN_CODE_TTL)),
         Status::Budget(budget) => Some(budget.next_change()),
         Status::JoinToken(token) => Some(token.expires),
+        Status::Dataset(dataset) => dataset.earlier.iter().map(|old| old.expires).min(),
         Status::Transfer(transfer) => transfer.expires(),
         Status::Tree(tree) => Some(tree.expires),
         Status::Fault(fault) => Some(match &fault.phase {

@@ -211,7 +211,7 @@ fn is_planned(state: &State, fault: &Fault) -> bool {
     })
 }
 
-/// S21: open transfers carry the dataset's current version, and only to locations that its spec allows.
+/// S21: open transfers carry a version that the dataset has, and only to locations that its spec allows.
 fn check_transfers(state: &State, fail: &mut impl FnMut(&'static str, String)) {
     for object in state.objects() {
         let Some(transfer) = object.transfer().filter(|transfer| transfer.is_open()) else { continue };
@@ -222,7 +222,7 @@ fn check_transfers(state: &State, fail: &mut impl FnMut(&'static str, String)) {
         if !allowed {
             fail("S21", format!("{} moves bytes to where they may not be", object.key));
         }
-        if dataset.is_some_and(|dataset| !dataset.offers(&transfer.data)) {
+        if dataset.is_some_and(|dataset| dataset.version(&transfer.data).is_none()) {
             fail("S21", format!("{} moves another version than the dataset has", object.key));
         }
     }

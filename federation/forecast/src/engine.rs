@@ -255,7 +255,7 @@ impl<S: Script> Engine<S> {
         let copy = DataCopy {
             version: Arc::clone(&transfer.data.version),
             digest: transfer.data.digest,
-            size_bytes: self.state.get(&dataset)?.dataset()?.spec.size_bytes,
+            size_bytes: self.state.get(&dataset)?.dataset()?.version(&transfer.data)?.spec.size_bytes,
             missing_bytes: 0,
             folder: Arc::clone(&transfer.folder),
         };

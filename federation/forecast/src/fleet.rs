@@ -139,7 +139,8 @@ impl Fleet {
 pub fn settings(state: &State) -> impl Iterator<Item = &Arc<Object>> {
     let list = |kind| state.list(&Kind::new(kind), None, None);
     let trees = list(kinds::DATASET)
-        .filter_map(|dataset| state.get(&Key::tree(&dataset.key.namespace, dataset.used_tree()?)));
+        .flat_map(|dataset| dataset.used_trees().map(move |digest| Key::tree(&dataset.key.namespace, digest)))
+        .filter_map(|tree| state.get(&tree));
     SETTINGS.into_iter().flat_map(list).chain(trees)
 }
 

@@ -110,19 +110,24 @@ fn matters_at_once(report: &ReportData) -> bool {
 
 fn difference(report: &DataReport, state: &State, member: &MemberName) -> ReportData {
     let dataset = |key: &Key| state.get(key).and_then(|object| object.dataset()).cloned();
+    let holds = |key: &Key, version: &Dataset| {
+        report.copies.iter().any(|held| held.dataset == *key && version.is_of_it(&held.copy))
+    };
+    let has_lost_a_copy = |key: &&Key| {
+        let is_lost = |version: &Dataset| version.copies.contains_key(member) && !holds(key, version);
+        dataset(key).is_some_and(|dataset| dataset.versions().any(is_lost))
+    };
+    let gone: Vec<Key> = state.copies_at(member).filter(has_lost_a_copy).cloned().collect();
+    // A loss names only the dataset, so the copies of its other versions are repeated.
     let is_news = |held: &&HeldCopy| {
-        dataset(&held.dataset).is_some_and(|dataset| {
-            dataset.is_of_it(&held.copy) && dataset.copies.get(member) != Some(&held.copy)
-        })
+        let Some(dataset) = dataset(&held.dataset) else { return false };
+        let Some(version) = dataset.version_of(&held.copy) else { return false };
+        version.copies.get(member) != Some(&held.copy) || gone.contains(&held.dataset)
     };
-    let holds = |key: &Key, dataset: &Dataset| {
-        report.copies.iter().any(|held| held.dataset == *key && dataset.is_of_it(&held.copy))
-    };
-    let is_gone = |key: &&Key| dataset(key).is_some_and(|dataset| !holds(key, &dataset));
     ReportData {
         member: member.clone(),
         copies: report.copies.iter().filter(is_news).cloned().collect(),
-        gone: state.copies_at(member).filter(is_gone).cloned().collect(),
+        gone,
         transfers: report
             .transfers
             .iter()

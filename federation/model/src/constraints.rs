@@ -44,6 +44,8 @@ pub struct Constraints {
     pub checkpointed_in: Option<Arc<Location>>,
     /// The facts that quotas need, in the order of the pod sets. Empty if all sets have the default.
     pub pod_traits: Vec<PodTraits>,
+    /// The versions of its datasets, so that all pods read the same data. Apply sets them, and never changes one.
+    pub data_versions: Vec<crate::DataUse>,
 }
 
 /// A pod's `nodeSelector`, `nodeName` and required node affinity, combined.
@@ -62,6 +64,11 @@ impl Constraints {
     /// The LocalQueue that the job's document names.
     pub fn queue_label(&self) -> Option<&str> {
         self.queueing.as_ref()?.queue.as_deref()
+    }
+
+    /// The job's version of a dataset, once it is fixed.
+    pub fn data_version(&self, dataset: &str) -> Option<&crate::DataUse> {
+        self.data_versions.iter().find(|data| *data.dataset == *dataset)
     }
 
     /// The requirements of all terms of all pod sets.
@@ -84,6 +91,7 @@ impl Hash for Constraints {
             queueing,
             checkpointed_in,
             pod_traits,
+            data_versions,
         } = self;
         if !self.is_empty() {
             (affinities, needs_kubernetes, needs_mounts, fenced_on_spot, independent).hash(state);
@@ -99,5 +107,6 @@ impl Hash for Constraints {
         if !pod_traits.is_empty() {
             pod_traits.hash(state);
         }
+        data_versions.iter().for_each(|data| data.hash(state));
     }
 }

@@ -119,6 +119,9 @@ pub const GATEWAYS: u32 = 32;
 pub const INFERENCE_SERVICES: u32 = 33;
 /// Jobs record the outputs that are not stored, members store them later, and those of earlier pods are kept apart.
 pub const KEPT_OUTPUTS: u32 = 34;
+/// Jobs keep the versions of their datasets, and a Dataset keeps the replaced versions that jobs read. A dataset may be one object
+/// of a bucket.
+pub const DATA_VERSIONS: u32 = 35;
 /// Bookings record when their cost accrued, their job's request, and the labels of its pods and namespace.
 pub const DETAILED_BOOKINGS: u32 = 36;
 /// Game days follow the jobs that are preempted for a job that they hit.
@@ -345,6 +348,7 @@ fn level_of_job(spec: &JobSpec) -> u32 {
         (spec.rules.serving.is_some(), DEPLOYMENTS),
         (spec.rules.files.is_some(), FILES),
         (!spec.rules.models.is_empty(), MODELS),
+        (!spec.constraints.data_versions.is_empty(), DATA_VERSIONS),
         (!spec.constraints.pod_traits.is_empty(), RESOURCE_QUOTAS),
         (!spec.constraints.device_claims.is_empty(), DEVICE_CLAIMS),
         (spec.rules.written.is_some(), WRITTEN_STATUS),

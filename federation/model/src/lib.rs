@@ -201,8 +201,8 @@ pub use stop::{RuleScope, StopCause, StopEffects, StopReason};
 pub use taint::{Taint, TaintEffect, Toleration};
 pub use time::{DurationMs, TimeMs};
 pub use transfer::{
-    DataCopy, DataFetch, DataNeed, DataReport, DataUse, Dataset, HeldCopy, Prefetch, ReportData, Transfer,
-    TransferNews, TransferOrder, TransferPhase, TransferProgress, TransferTask,
+    DataCopy, DataFetch, DataNeed, DataReport, DataUse, Dataset, EarlierVersion, HeldCopy, Prefetch,
+    ReportData, Transfer, TransferNews, TransferOrder, TransferPhase, TransferProgress, TransferTask,
 };
 pub use tree::{
     BucketSource, CommitUpload, Inputs, OpenUpload, Output, OutputDetails, Relay, RemoveTree, Tree,

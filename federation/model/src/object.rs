@@ -213,6 +213,20 @@ impl Object {
         }
     }
 
+    /// The digests of [`Object::used_tree`] and of a dataset's earlier versions.
+    pub fn used_trees(&self) -> impl Iterator<Item = crate::ContentDigest> {
+        let earlier = self.dataset().into_iter().flat_map(|dataset| dataset.earlier.iter());
+        self.used_tree().into_iter().chain(earlier.filter_map(|old| old.dataset.spec.digest))
+    }
+
+    /// The versions of datasets that an unfinished job reads.
+    pub fn used_data(&self) -> &[crate::DataUse] {
+        match self.job() {
+            Some(job) if !job.is_finished() => &job.spec.constraints.data_versions,
+            _ => &[],
+        }
+    }
+
     /// The member that has the volume, if this is a bound PersistentVolumeClaim.
     pub fn volume_member(&self) -> Option<&MemberName> {
         if let Status::VolumeClaim(member) = &self.status { Some(member) } else { None }

@@ -8,7 +8,8 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use crate::{
-    ContentDigest, DatasetSpec, DurationMs, Epoch, Key, Location, MemberName, MicroUsd, TimeMs, Uid, kinds,
+    Added, ContentDigest, DatasetSpec, DurationMs, Epoch, Key, Location, MemberName, MicroUsd, TimeMs, Uid,
+    kinds,
 };
 
 /// A dataset, and which members hold which bytes of it.
@@ -18,6 +19,17 @@ pub struct Dataset {
     pub spec: Arc<DatasetSpec>,
     /// Copies of this version and content, whole or in part.
     pub copies: BTreeMap<MemberName, DataCopy>,
+    /// The replaced versions that jobs still read, oldest first.
+    pub earlier: Added<Vec<EarlierVersion>>,
+}
+
+/// A replaced version of a dataset, which stays for the jobs that were created with it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct EarlierVersion {
+    /// Its spec and copies. It has no earlier versions itself.
+    pub dataset: Arc<Dataset>,
+    /// The time of its removal, unless an unfinished job reads it then.
+    pub expires: TimeMs,
 }
 
 /// One member's full or partial copy of a dataset version.
@@ -36,7 +48,7 @@ pub struct DataCopy {
 }
 
 /// One version of a dataset that pods read.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DataUse {
     /// The dataset's name in the job's namespace.
     pub dataset: Arc<str>,
@@ -206,7 +218,7 @@ pub struct ReportData {
     pub member: MemberName,
     /// Copies that are new or changed.
     pub copies: Vec<HeldCopy>,
-    /// Datasets that the member no longer holds.
+    /// Datasets of which the member lost a copy. It now holds only those of their versions that are in `copies`.
     pub gone: Vec<Key>,
     /// Status updates on incoming transfers.
     pub transfers: Vec<TransferNews>,
@@ -215,15 +227,50 @@ pub struct ReportData {
 impl Dataset {
     /// Creates a dataset without known copies.
     pub fn new(spec: &Arc<DatasetSpec>) -> Dataset {
-        Dataset { spec: Arc::clone(spec), copies: BTreeMap::new() }
+        Dataset { spec: Arc::clone(spec), copies: BTreeMap::new(), earlier: Added::default() }
     }
 
-    /// Returns the dataset with a new spec, dropping copies of another version or content.
+    /// Returns the dataset with a new spec. Only the copies of that version and content remain its own.
     pub fn with_spec(&self, spec: &Arc<DatasetSpec>) -> Dataset {
-        let spec = Arc::clone(spec);
-        let is_of_it = |copy: &DataCopy| spec.digest == Some(copy.digest) && spec.version == copy.version;
-        let kept = self.copies.iter().filter(|(_, copy)| is_of_it(copy));
-        Dataset { copies: kept.map(|(member, copy)| (member.clone(), copy.clone())).collect(), spec }
+        let is_same = |old: &Dataset| old.spec.digest == spec.digest && old.spec.version == spec.version;
+        let same = self.versions().find(|old| is_same(old));
+        let copies = same.map(|same| same.copies.clone()).unwrap_or_default();
+        let others = self.earlier.iter().filter(|old| !is_same(&old.dataset));
+        Dataset { spec: Arc::clone(spec), copies, earlier: Added(others.cloned().collect()) }
+    }
+
+    /// Returns the present version, and then the earlier ones.
+    pub fn versions(&self) -> impl Iterator<Item = &Dataset> {
+        std::iter::once(self).chain(self.earlier.iter().map(|old| &*old.dataset))
+    }
+
+    /// Returns the present or an earlier version.
+    pub fn version(&self, data: &DataUse) -> Option<&Dataset> {
+        self.versions().find(|version| version.offers(data))
+    }
+
+    /// Returns the version to which a copy belongs.
+    pub fn version_of(&self, copy: &DataCopy) -> Option<&Dataset> {
+        self.versions().find(|version| version.is_of_it(copy))
+    }
+
+    /// Changes the present version and each earlier one.
+    pub fn change_versions(&mut self, mut change: impl FnMut(&mut Dataset)) {
+        change(self);
+        for old in self.earlier.iter_mut() {
+            change(Arc::make_mut(&mut old.dataset));
+        }
+    }
+
+    /// Returns the present version as jobs name it, or `None` if the dataset has no files.
+    pub fn data_use(&self, name: &Arc<str>) -> Option<DataUse> {
+        let digest = self.spec.digest?;
+        Some(DataUse { dataset: Arc::clone(name), version: Arc::clone(&self.spec.version), digest })
+    }
+
+    /// Whether a member has a whole copy of any version.
+    pub fn has_source(&self, member: &MemberName) -> bool {
+        self.versions().any(|version| version.whole_at(member).is_some())
     }
 
     /// Whether this copy is of the dataset's version and content.
@@ -245,6 +292,13 @@ impl Dataset {
     pub fn may_go_to(&self, place: &Location) -> bool {
         self.spec.allows(place) || crate::mutant!(transfers_ignore_regions)
     }
+}
+
+impl EarlierVersion {
+    /// The time between two checks whether a job still reads the version.
+    pub const LEASE: DurationMs = DurationMs::HOUR;
+    /// How long the version stays after a Job that read it has failed, so that a retry gets the same data.
+    pub const RETRY_TIME: DurationMs = DurationMs::from_secs(24 * 3600);
 }
 
 impl TransferOrder {

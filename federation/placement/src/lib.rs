@@ -48,6 +48,7 @@ pub use price_review::{
 pub use queue::hold::Hold;
 pub use reason::basis::{Basis, DurationSource, StoreLeg};
 pub use reason::claim::ClaimProblem;
+pub use reason::data::DataProblem;
 pub use reason::deadline::DeadlineOutlook;
 pub use reason::queue::{Holder, QueueReport, Shortage};
 pub use reason::rejected::Rejected;

@@ -78,6 +78,7 @@ impl Durable for Constraints {
             queueing: self.queueing.form(),
             checkpointed_in: self.checkpointed_in.form(),
             pod_traits: self.pod_traits.form(),
+            data_versions: self.data_versions.form(),
         })
     }
 
@@ -94,6 +95,7 @@ impl Durable for Constraints {
             queueing: value("queueing", form.queueing)?,
             checkpointed_in: value("checkpointed_in", form.checkpointed_in)?,
             pod_traits: value("pod_traits", form.pod_traits)?,
+            data_versions: value("data_versions", form.data_versions)?,
         })
     }
 }

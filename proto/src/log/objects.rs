@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use muster_model::{
-    CredentialSpec, Dataset, Deletion, Document, EventSeverity, EventSpec, JoinTokenSpec, Meta,
-    NamespaceSpec, Object, Owner, Run, RunPhase, Status, TypedVersion,
+    Added, CredentialSpec, Dataset, Deletion, Document, EarlierVersion, EventSeverity, EventSpec,
+    JoinTokenSpec, Meta, NamespaceSpec, Object, Owner, Run, RunPhase, Status, TypedVersion,
 };
 use prost::Message;
 
@@ -153,18 +153,33 @@ fn status_form(status: &Status, share: &mut impl Share) -> object::Status {
     }
 }
 
-/// Uses the encoding of older versions while no member holds a copy.
+/// Uses the encoding of older versions while no member holds a copy, and no earlier version is kept.
 fn dataset_form(dataset: &Dataset) -> object::Status {
     let (spec, copies) = (dataset.spec.form(), copies_form(&dataset.copies));
-    if copies.is_empty() {
-        object::Status::Dataset(spec)
-    } else {
-        object::Status::HeldDataset(pb::HeldDataset { spec: Some(spec), copies })
+    if copies.is_empty() && dataset.earlier.is_empty() {
+        return object::Status::Dataset(spec);
+    }
+    let earlier = dataset.earlier.iter().map(earlier_form).collect();
+    object::Status::HeldDataset(pb::HeldDataset { spec: Some(spec), copies, earlier })
+}
+
+fn earlier_form(version: &EarlierVersion) -> pb::EarlierVersion {
+    pb::EarlierVersion {
+        spec: Some(version.dataset.spec.form()),
+        copies: copies_form(&version.dataset.copies),
+        expires_ms: version.expires.form(),
     }
 }
 
 fn read_held(form: pb::HeldDataset) -> Result<Dataset, FieldError> {
-    Ok(Dataset { spec: message("spec", form.spec)?, copies: read_copies(form.copies)? })
+    let earlier = form.earlier.into_iter().map(read_earlier).collect::<Result<_, _>>();
+    let earlier = Added(earlier.map_err(|e| e.inside("earlier"))?);
+    Ok(Dataset { spec: message("spec", form.spec)?, copies: read_copies(form.copies)?, earlier })
+}
+
+fn read_earlier(form: pb::EarlierVersion) -> Result<EarlierVersion, FieldError> {
+    let dataset = read_held(pb::HeldDataset { spec: form.spec, copies: form.copies, earlier: Vec::new() })?;
+    Ok(EarlierVersion { dataset: Arc::new(dataset), expires: value("expires_ms", form.expires_ms)? })
 }
 
 fn read_status(form: object::Status, shared: &impl Shared) -> Result<Status, FieldError> {

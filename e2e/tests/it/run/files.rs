@@ -41,6 +41,35 @@ fn start(flags: &[&str]) -> Federation {
 }
 
 #[tokio::test]
+async fn a_job_and_its_retry_read_the_version_of_their_creation() {
+    let federation = start(&[]);
+    let folder = tempfile::tempdir().unwrap();
+    let here = folder.path().display();
+    let add = async |text: &str| {
+        fs::create_dir_all(folder.path().join("rows")).unwrap();
+        fs::write(folder.path().join("rows/part"), text).unwrap();
+        muster(&federation, &format!("dataset add rows {here}/rows"), 0).await;
+    };
+    add("first\n").await;
+    let script = format!(
+        "cat $MUSTER_DATASET_ROWS/part; until test -e {here}/go; do sleep 0.1; done; rm {here}/fixed"
+    );
+    muster(&federation, &format!("run --name old --detach --data rows -- sh -c '{script}'"), 0).await;
+    add("second\n").await;
+    let new = muster(&federation, "run --data rows -- sh -c 'cat $MUSTER_DATASET_ROWS/part'", 0).await;
+    assert_eq!(new.out, "second\n");
+    fs::write(folder.path().join("go"), "").unwrap();
+    muster(&federation, "wait job/old", 1).await;
+
+    fs::write(folder.path().join("fixed"), "").unwrap();
+    assert_eq!(muster(&federation, "retry job/old", 0).await.out, "first\n");
+    muster(&federation, "dataset remove rows", 0).await;
+    add("third\n").await;
+    let late = muster(&federation, "retry job/old --name late --detach", 0).await;
+    assert!(late.err.contains("read dataset rows v1, which is gone"), "{}", late.err);
+}
+
+#[tokio::test]
 async fn a_sweep_returns_its_results_and_a_retry_completes_them() {
     let federation = start(&[]);
     let folder = tempfile::tempdir().unwrap();

@@ -174,7 +174,7 @@ fn describe(dataset: &Value) -> String {
     let copy = |copy: &Value| format!("{} ({})", text(&copy["cluster"]), text(&copy["state"]));
     let copies = dataset["status"]["copies"].as_array().into_iter().flatten().map(copy);
     let regions = record::allowed_regions(dataset);
-    pairs(&[
+    let mut rows = vec![
         ("Name", text(&dataset["metadata"]["name"])),
         ("Version", text(&dataset["spec"]["version"])),
         ("Size", text(&dataset["spec"]["size"])),
@@ -184,7 +184,11 @@ fn describe(dataset: &Value) -> String {
             if regions.is_empty() { "all".to_owned() } else { harmless(&regions.join(", ")) },
         ),
         ("Copies", lines(copies.collect())),
-    ])
+    ];
+    if let Some(earlier) = dataset["status"]["earlierVersions"].as_array() {
+        rows.push(("Kept for jobs", lines(earlier.iter().map(|old| text(&old["version"])).collect())));
+    }
+    pairs(&rows)
 }
 
 async fn prefetch(args: PrefetchArgs) -> Result<String, Failure> {

@@ -34,6 +34,7 @@ impl Step<'_> {
                 _ => self.wake_spread(key),
             },
             Status::Tree(_) => self.expire_tree(key),
+            Status::Dataset(_) => self.expire_data_versions(key),
             Status::Budget(_) => self.spend(key, Spending::default()),
             Status::Job(_) => {
                 self.start_deletion(&object, Propagation::Background, None);

@@ -10,6 +10,7 @@ mod checkpoints;
 mod clock_drift;
 mod collect;
 mod connects;
+mod data_versions;
 mod denials;
 mod exchange;
 mod faults;
@@ -75,6 +76,7 @@ impl State {
         step.end_due_faults();
         let answer = step.dispatch(&entry.command).unwrap_or_else(Answer::Rejected);
         step.follow_shares();
+        step.follow_data_readers();
         step.follow_impacts();
         step.follow_budgets();
         step.release_claims();

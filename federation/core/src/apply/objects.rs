@@ -51,6 +51,7 @@ impl Step<'_> {
         if let Status::Job(job) = &mut object.status {
             self.state.pin_models(&put.key.namespace, &mut job.spec)?;
         }
+        self.fix_data_versions(&mut object);
         self.enroll(None, &mut object)?;
         self.check_object_counts(&object)?;
         self.link_tree(None, &object)?;
@@ -58,6 +59,7 @@ impl Step<'_> {
         let object = self.store(object);
         self.tell_created_job(&object);
         self.tell_models(&object);
+        self.tell_data_versions(&object);
         Ok(Answer::Stored(self.bind_new_claim(object)))
     }
 
@@ -300,6 +302,12 @@ impl Step<'_> {
         if before.rules.models != spec.rules.models && !muster_model::mutant!(updates_change_models) {
             Arc::make_mut(&mut job.spec).rules.models.clone_from(&before.rules.models);
         }
+        if before.constraints.data_versions != spec.constraints.data_versions {
+            Arc::make_mut(&mut job.spec)
+                .constraints
+                .data_versions
+                .clone_from(&before.constraints.data_versions);
+        }
         if checkpointed_in.is_some() {
             Arc::make_mut(&mut job.spec).constraints.checkpointed_in = checkpointed_in;
         }
@@ -326,7 +334,7 @@ impl Step<'_> {
                 Status::BurstPool(Box::new(pool.with_spec(spec)))
             }
             (Status::Dataset(dataset), Spec::Dataset(spec)) => {
-                Status::Dataset(Arc::new(dataset.with_spec(spec)))
+                Status::Dataset(Arc::new(self.dataset_with_spec(&there.key, dataset, spec)))
             }
             (Status::GameDay(day), Spec::GameDay(spec)) => {
                 let status = day.status.clone();

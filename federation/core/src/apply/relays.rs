@@ -17,9 +17,8 @@ impl Step<'_> {
     }
 
     /// Fails the transfers that wait for the upload of a copy that the member has lost.
-    pub(super) fn fail_uploads(&mut self, member: &MemberName, dataset: &Key) {
-        let digest = self.state.get(dataset).and_then(|object| object.dataset()?.spec.digest);
-        let users = digest.into_iter().flat_map(|digest| self.state.tree_users(&dataset.namespace, digest));
+    pub(super) fn fail_uploads(&mut self, member: &MemberName, namespace: &str, digest: ContentDigest) {
+        let users = self.state.tree_users(namespace, digest);
         let from_member =
             users.filter(|user| user.transfer().is_some_and(|transfer| transfer.source == *member));
         let waiting: Vec<Key> =

@@ -11,9 +11,9 @@
 use std::sync::Arc;
 
 use muster_model::{
-    Answer, Assignment, CostKind, CostLine, DataFetch, DataNeed, DataUse, Dataset, Document, Epoch,
-    EventSeverity, Eviction, HeldCopy, Key, MemberName, Meta, MicroUsd, Object, ReportData, Status, Transfer,
-    TransferNews, TransferPhase, TransferProgress, Uid, kinds, level, mutant,
+    Answer, Assignment, ContentDigest, CostKind, CostLine, DataFetch, DataNeed, DataUse, Dataset, Document,
+    Epoch, EventSeverity, Eviction, HeldCopy, Key, MemberName, Meta, MicroUsd, Object, ReportData, Status,
+    Transfer, TransferNews, TransferPhase, TransferProgress, Uid, kinds, level, mutant,
 };
 
 use super::Step;
@@ -31,6 +31,9 @@ impl Step<'_> {
     /// Checks that an assignment's data is still available, and rechecks the allowed regions (S21).
     pub(super) fn check_data(&self, job: &Key, assignment: &Assignment) -> Result<(), &'static str> {
         self.check_volumes(job, &assignment.member)?;
+        if assignment.data.iter().any(|need| self.reads_other_version(job, &need.data)) {
+            return Err("the job reads another version of a dataset");
+        }
         assignment.data.iter().try_for_each(|need| self.check_need(&job.namespace, need, &assignment.member))
     }
 
@@ -42,14 +45,17 @@ impl Step<'_> {
         member: &MemberName,
     ) -> Result<(), &'static str> {
         let dataset = self.dataset(namespace, &need.data.dataset).ok_or("a dataset is gone")?;
-        if !dataset.offers(&need.data) {
-            return Err("a dataset has another version now");
-        }
-        if !self.may_go_to(dataset, member) {
+        let version = dataset.version(&need.data).ok_or("a dataset has another version now")?;
+        if !self.may_go_to(dataset, member) || !self.may_go_to(version, member) {
             return Err("a dataset may not be at that member");
         }
         let there =
-            dataset.whole_at(member).is_some() || self.open_transfer(namespace, &need.data, member).is_some();
+            version.whole_at(member).is_some() || self.open_transfer(namespace, &need.data, member).is_some();
+        // A dataset has one transfer to each member.
+        let transfer = self.state.get(&Key::transfer(namespace, &need.data.dataset, member.as_str()));
+        if !there && transfer.and_then(|object| object.transfer()).is_some_and(|other| other.is_open()) {
+            return Err("another version of a dataset is on its way to that member");
+        }
         let folder = need.fetch.as_ref().and_then(|fetch| self.source_folder(namespace, &need.data, fetch));
         if !there && folder.is_none() {
             return Err("nobody holds a whole copy of a dataset any more");
@@ -59,7 +65,7 @@ impl Step<'_> {
 
     /// Returns the folder that a fetch reads, which is empty for the store, or `None` if the source lacks the data.
     fn source_folder(&self, namespace: &str, data: &DataUse, fetch: &DataFetch) -> Option<Arc<str>> {
-        let copy = self.dataset(namespace, &data.dataset)?.whole_at(&fetch.source);
+        let copy = self.version(namespace, data)?.whole_at(&fetch.source);
         if !fetch.uses_store() {
             return copy.map(|copy| Arc::clone(&copy.folder));
         }
@@ -82,7 +88,7 @@ impl Step<'_> {
         costs: &mut Vec<CostLine>,
     ) -> Option<Fetch> {
         let (data, mut fetch) = (need.data.clone(), need.fetch.clone()?);
-        let is_there = self.dataset(namespace, &data.dataset)?.whole_at(target).is_some();
+        let is_there = self.version(namespace, &data)?.whole_at(target).is_some();
         if is_there || self.open_transfer(namespace, &data, target).is_some() {
             if !mutant!(transfer_paid_twice) {
                 spare(costs, fetch.egress);
@@ -138,33 +144,56 @@ impl Step<'_> {
             self.take_news(member, news);
         }
         for key in gone {
-            self.change_dataset(key, |dataset| drop(dataset.copies.remove(member)));
+            let lost = self.drop_copies(member, key, copies);
             self.release_waiting(member, &key.namespace, &key.name);
-            self.fail_uploads(member, key);
+            lost.into_iter().for_each(|digest| self.fail_uploads(member, &key.namespace, digest));
         }
         Answer::Done
     }
 
+    /// Forgets a member's copies of a dataset, except those in `kept`. Returns the digests of the versions that it lacks.
+    fn drop_copies(&mut self, member: &MemberName, key: &Key, kept: &[HeldCopy]) -> Vec<ContentDigest> {
+        let has_versions = self.state.feature_level >= level::DATA_VERSIONS;
+        let mut lost = Vec::new();
+        self.change_dataset(key, |dataset| {
+            dataset.change_versions(|version| {
+                let is_kept = kept.iter().any(|held| held.dataset == *key && version.is_of_it(&held.copy));
+                if !(has_versions && is_kept) {
+                    version.copies.remove(member);
+                    lost.extend(version.spec.digest);
+                }
+            });
+        });
+        lost
+    }
+
     fn take_copy(&mut self, member: &MemberName, held: &HeldCopy) {
         let Some(dataset) = self.state.get(&held.dataset).and_then(|object| object.dataset()) else { return };
-        if !dataset.is_of_it(&held.copy) {
-            return;
-        }
-        self.change_dataset(&held.dataset, |dataset| {
-            dataset.copies.insert(member.clone(), held.copy.clone());
-        });
         let (namespace, name) = (&held.dataset.namespace, &held.dataset.name);
+        let Some(data) = dataset.version_of(&held.copy).and_then(|version| version.data_use(name)) else {
+            return;
+        };
+        self.change_dataset(&held.dataset, |dataset| {
+            dataset.change_versions(|version| {
+                if version.offers(&data) {
+                    version.copies.insert(member.clone(), held.copy.clone());
+                }
+            });
+        });
         if held.copy.is_whole() {
-            self.complete_transfer(namespace, name, member);
+            self.complete_transfer(namespace, &data, member);
         } else {
             self.release_waiting(member, namespace, name);
-            self.fail_uploads(member, &held.dataset);
+            self.fail_uploads(member, namespace, data.digest);
         }
     }
 
-    fn complete_transfer(&mut self, namespace: &str, dataset: &str, target: &MemberName) {
+    fn complete_transfer(&mut self, namespace: &str, data: &DataUse, target: &MemberName) {
+        if self.open_transfer(namespace, data, target).is_none() {
+            return;
+        }
         let at = self.time;
-        let key = Key::transfer(namespace, dataset, target.as_str());
+        let key = Key::transfer(namespace, &data.dataset, target.as_str());
         let changed = self.change_transfer(&key, |transfer| {
             transfer.phase = TransferPhase::Complete { at };
             transfer.progress.missing_bytes = 0;
@@ -261,9 +290,9 @@ impl Step<'_> {
         let attempt = self.state.get(key)?.job()?.attempt.as_deref()?;
         let here = *key.namespace == *namespace && attempt.assignment.member == *member;
         let need = attempt.assignment.data.iter().find(|need| *need.data.dataset == *name)?;
-        let dataset = self.dataset(namespace, name).filter(|dataset| dataset.offers(&need.data));
-        let comes = dataset.is_some_and(|dataset| dataset.whole_at(member).is_some())
-            || self.open_transfer(namespace, &need.data, member).is_some();
+        let comes =
+            self.version(namespace, &need.data).is_some_and(|version| version.whole_at(member).is_some())
+                || self.open_transfer(namespace, &need.data, member).is_some();
         (here && attempt.state.is_to_begin() && !comes).then(|| (key.clone(), attempt.epoch))
     }
 
@@ -297,7 +326,7 @@ impl Step<'_> {
         let data = &self.state.get(transfer)?.transfer()?.data;
         match self.state.get(dataset).and_then(|object| object.dataset()) {
             None => Some("the dataset was deleted"),
-            Some(dataset) if !dataset.offers(data) => Some("the dataset has another version now"),
+            Some(dataset) if dataset.version(data).is_none() => Some("the dataset has another version now"),
             Some(dataset) if !self.may_go_to(dataset, member) => {
                 Some("allowedRegions does not hold the member's region any more")
             }
@@ -315,8 +344,9 @@ impl Step<'_> {
             self.fail_transfer(&transfer, &"the member was deleted".into());
         }
         for dataset in self.state.copies_at(&member).cloned().collect::<Vec<_>>() {
-            self.change_dataset(&dataset, |dataset| drop(dataset.copies.remove(&member)));
-            self.fail_uploads(&member, &dataset);
+            for digest in self.drop_copies(&member, &dataset, &[]) {
+                self.fail_uploads(&member, &dataset.namespace, digest);
+            }
         }
     }
 
@@ -329,12 +359,16 @@ impl Step<'_> {
         self.state.get(&Key::new(kinds::DATASET, namespace, name))?.dataset()
     }
 
+    fn version(&self, namespace: &str, data: &DataUse) -> Option<&Dataset> {
+        self.dataset(namespace, &data.dataset)?.version(data)
+    }
+
     fn open_transfer(&self, namespace: &str, data: &DataUse, target: &MemberName) -> Option<&Arc<Transfer>> {
         let key = Key::transfer(namespace, &data.dataset, target.as_str());
         self.state.get(&key)?.transfer().filter(|transfer| transfer.is_open() && transfer.data == *data)
     }
 
-    fn change_dataset(&mut self, key: &Key, change: impl FnOnce(&mut Dataset)) {
+    pub(super) fn change_dataset(&mut self, key: &Key, change: impl FnOnce(&mut Dataset)) {
         let Some(there) = self.state.load(key) else { return };
         let Some(dataset) = there.dataset() else { return };
         let mut changed = Dataset::clone(dataset);

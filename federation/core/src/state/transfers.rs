@@ -43,16 +43,15 @@ impl State {
             return Vec::new();
         }
         let Some(payer) = self.get(&transfer.job) else { return Vec::new() };
-        let names = payer.job().map(|job| job.spec.datasets(self.placement_of(payer))).unwrap_or_default();
-        let current = |name: &Arc<str>| {
-            let key = Key::new(kinds::DATASET, &transfer.job.namespace, name);
-            let spec = &self.get(&key)?.dataset()?.spec;
-            Some(DataUse {
-                dataset: Arc::clone(name),
-                version: Arc::clone(&spec.version),
-                digest: spec.digest?,
-            })
+        let Some(job) = payer.job() else { return Vec::new() };
+        let version = |name: &Arc<str>| {
+            let present = || {
+                let key = Key::new(kinds::DATASET, &transfer.job.namespace, name);
+                self.get(&key)?.dataset()?.data_use(name)
+            };
+            job.spec.constraints.data_version(name).cloned().or_else(present)
         };
-        names.iter().filter(|name| **name != transfer.data.dataset).filter_map(current).collect()
+        let names = job.spec.datasets(self.placement_of(payer));
+        names.iter().filter(|name| **name != transfer.data.dataset).filter_map(version).collect()
     }
 }

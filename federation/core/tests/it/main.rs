@@ -6,6 +6,7 @@ mod bare_pods;
 mod burst;
 mod checkpoints;
 mod costs;
+mod data_versions;
 mod decisions;
 mod exchanges;
 mod fault_options;

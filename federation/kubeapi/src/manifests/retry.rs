@@ -9,6 +9,8 @@ use crate::kinds::parse_time;
 
 /// The indexes of the first Job that a retry runs, such as `1,4-6`.
 pub const INDEXES_ANNOTATION: &str = "muster.sh/indexes";
+/// The name of the failed Job, whose versions of datasets a retry reads.
+pub const ORIGIN_ANNOTATION: &str = "muster.sh/retry-of";
 /// Kubernetes' limit for a Job with `backoffLimitPerIndex`.
 const PODS_MAX: u32 = 100_000;
 /// Linux limits one argument to 128 KiB.
@@ -54,6 +56,7 @@ pub fn manifest(job: &Value, name: &str) -> Result<Value, String> {
     if let Some(metadata) = new["metadata"].as_object_mut() {
         metadata.retain(|_, value| !value.is_null());
     }
+    new["metadata"]["annotations"][ORIGIN_ANNOTATION] = metadata["name"].clone();
     if has_independent_indexes(job) {
         narrow(&mut new, &unfinished(job)?)?;
     }

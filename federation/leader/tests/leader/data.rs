@@ -114,6 +114,32 @@ fn what_is_news_is_committed_and_nothing_else() {
 }
 
 #[test]
+fn the_loss_of_one_version_leaves_the_copies_of_the_others() {
+    let mut hub = Hub::of_level(level::DATA_VERSIONS, &["a"]);
+    hub.connect(1, "a");
+    hub.apply(dataset());
+    let options = PlacementSpec { datasets: vec!["corpus".into()], ..PlacementSpec::default() };
+    let placement = PlacementChoice::Inline(Arc::new(options));
+    hub.create_as("j", JobSpec { placement, suspend: true, ..crate::hub::job_spec(PartitionPolicy::Keep) });
+    let Command::Put(mut next) = dataset() else { panic!("not a put") };
+    let Spec::Dataset(spec) = &mut next.spec else { panic!("not a dataset") };
+    Arc::make_mut(spec).version = "2".into();
+    next.mode = PutMode::Replace(Precondition::default());
+    hub.apply(Command::Put(next));
+
+    let mut report = holds(0);
+    report.copies.extend(holds(0).copies);
+    report.copies[0].copy.version = "2".into();
+    for want in [[1, 1], [1, 0]] {
+        hub.say(1, ToHub::Data(report.clone()));
+        hub.commit();
+        let dataset = hub.state.get(&corpus()).unwrap().dataset().unwrap();
+        assert_eq!(Vec::from_iter(dataset.versions().map(|version| version.copies.len())), want);
+        report.copies.pop();
+    }
+}
+
+#[test]
 fn parts_are_told_at_most_once_a_second() {
     let mut hub = hub();
     hub.apply(dataset());

@@ -27,7 +27,7 @@ const LOOK_AGAIN: DurationMs = DurationMs::from_secs(30);
 /// # Errors
 /// The reason why the dataset cannot get there.
 pub fn plan_prefetch(view: &View, dataset: &Key, member: &MemberName) -> Result<Option<Prefetch>, Rejected> {
-    let needed = NeededData::new(view, &dataset.namespace, &dataset.name)?;
+    let needed = NeededData::new(view, &dataset.namespace, &dataset.name, None)?;
     let no_files = || Rejected::Refused("the dataset has no spec.digest, so it has no files".into());
     let data = needed.carried().ok_or_else(no_files)?;
     let target = view.member(member).map(Member::cluster).filter(|target| target.status.joined_at.is_some());

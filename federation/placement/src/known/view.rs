@@ -343,8 +343,7 @@ impl View {
             Some(dataset) => self.datasets.insert(key.clone(), Arc::clone(dataset)),
             None => self.datasets.remove(key),
         };
-        let same =
-            old.zip(dataset).is_some_and(|(old, new)| old.spec == new.spec && holders(&old).eq(holders(new)));
+        let same = old.zip(dataset).is_some_and(|(old, new)| has_same_sources(&old, new));
         self.gained_if(|_| !same);
     }
 
@@ -457,4 +456,10 @@ fn replace<K: Ord + Clone, V: PartialEq>(map: &mut BTreeMap<K, V>, key: &K, valu
 /// Returns the members with a full copy of a dataset.
 fn holders(dataset: &Dataset) -> impl Iterator<Item = &MemberName> {
     dataset.copies.iter().filter(|(_, copy)| copy.is_whole()).map(|(member, _)| member)
+}
+
+fn has_same_sources(old: &Dataset, new: &Dataset) -> bool {
+    let mut pairs = old.versions().zip(new.versions());
+    old.earlier.len() == new.earlier.len()
+        && pairs.all(|(old, new)| old.spec == new.spec && holders(old).eq(holders(new)))
 }

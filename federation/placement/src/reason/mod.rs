@@ -2,6 +2,7 @@
 
 pub mod basis;
 pub mod claim;
+pub mod data;
 pub mod deadline;
 pub mod queue;
 pub mod rejected;

@@ -12,6 +12,7 @@ use muster_model::{
 
 use super::basis::class_text;
 use super::claim::ClaimProblem;
+use super::data::DataProblem;
 use super::text::{Human, Milli, count};
 
 /// The reason why one member, or every member, cannot run a job. `Display` gives the text.
@@ -151,8 +152,8 @@ pub enum Rejected {
         /// When it is tried again.
         again: TimeMs,
     },
-    /// This dataset's transfer to the member waits for an upload from a member that is out of contact.
-    UploaderAway(Arc<str>, MemberName),
+    /// The job's version of a dataset cannot reach the member.
+    Data(DataProblem),
     /// The hourly cost exceeds `maxHourlyCost`.
     TooExpensive {
         hourly: MicroUsd,
@@ -229,6 +230,9 @@ pub enum Rejected {
 impl Rejected {
     /// Whether waiting may be enough.
     pub fn is_temporary(&self) -> bool {
+        if let Rejected::Data(problem) = self {
+            return problem.is_temporary();
+        }
         matches!(
             self,
             Rejected::AttemptNotOver { .. }
@@ -246,7 +250,6 @@ impl Rejected {
                 | Rejected::Unreachable(_)
                 | Rejected::NoCopy { .. }
                 | Rejected::TransferFailed { .. }
-                | Rejected::UploaderAway(..)
                 | Rejected::Busy { .. }
                 | Rejected::PodLimit { .. }
                 | Rejected::Reserved { .. }
@@ -296,7 +299,7 @@ impl Rejected {
             | Rejected::NodesClosed
             | Rejected::NotReady(_)
             | Rejected::Unreachable(_)
-            | Rejected::UploaderAway(..)
+            | Rejected::Data(_)
             | Rejected::TransferFailed { .. } => 10,
             Rejected::Busy { .. } | Rejected::PodLimit { .. } | Rejected::Reserved { .. } => 11,
             Rejected::WaitsForSpot(_) | Rejected::ZoneLost { .. } => 12,
@@ -363,7 +366,7 @@ impl fmt::Display for Rejected {
             Rejected::TransferFailed { dataset, source, reason, .. } => {
                 write!(f, "dataset {dataset} could not be brought from {source}: {reason}")
             }
-            Rejected::UploaderAway(dataset, source) => uploader_away(f, dataset, source),
+            Rejected::Data(problem) => write!(f, "{problem}"),
             Rejected::TooExpensive { hourly, max } => {
                 write!(f, "costs ${} an hour, more than maxHourlyCost ${max}", hourly.up_to_cents())
             }
@@ -451,10 +454,6 @@ fn fence_too_short(f: &mut fmt::Formatter<'_>, after: DurationMs, needed: Durati
         f,
         "fenceAfter {after} is not above {needed}: the job's grace, the kill budget and three heartbeats"
     )
-}
-
-fn uploader_away(f: &mut fmt::Formatter<'_>, dataset: &str, source: &MemberName) -> fmt::Result {
-    write!(f, "dataset {dataset} must be uploaded by {source}, which is out of contact")
 }
 
 fn cannot_fence(f: &mut fmt::Formatter<'_>, why: &str) -> fmt::Result {

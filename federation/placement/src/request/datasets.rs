@@ -18,6 +18,7 @@ use super::routes::{Link, Route, Source, StoreLink, uses_store};
 use crate::known::prices::Prices;
 use crate::known::view::{StoredCopy, View};
 use crate::reason::basis::{Basis, SpeedSource, StoreLeg};
+use crate::reason::data::DataProblem;
 use crate::reason::rejected::Rejected;
 
 /// 1 Gbit/s. It only decides whether a transfer of unknown speed is long, and is never priced.
@@ -27,9 +28,11 @@ const ASSUMED_BYTES_PER_SECOND: u64 = 125_000_000;
 #[derive(Clone, Debug)]
 pub struct NeededData {
     pub name: Arc<str>,
-    /// Spec and copies.
+    /// Spec and copies of the job's version.
     pub dataset: Arc<Dataset>,
-    /// The dataset's transfers by target member.
+    /// The version that has replaced it. Its `allowedRegions` apply too.
+    successor: Option<Arc<Dataset>>,
+    /// The transfers of all versions, by target member.
     pub transfers: BTreeMap<MemberName, Arc<Transfer>>,
     /// Members in contact that offer a whole copy.
     sources: Vec<Source>,
@@ -58,16 +61,28 @@ pub struct Leg {
 
 /// Returns the time that an open transfer still needs, or `None` if its source is away.
 pub fn transfer_time(view: &View, namespace: &str, transfer: &Transfer) -> Option<DurationMs> {
-    let needed = NeededData::new(view, namespace, &transfer.data.dataset).ok()?;
+    let needed = NeededData::new(view, namespace, &transfer.data.dataset, Some(&transfer.data)).ok()?;
     let target = view.member(&transfer.target)?.cluster();
     Some(needed.in_flight(transfer, view.prices(), target).ok()?.duration())
 }
 
 impl NeededData {
-    /// Looks up a dataset by name in the job's namespace.
-    pub fn new(view: &View, namespace: &str, name: &Arc<str>) -> Result<NeededData, Rejected> {
+    /// Looks up a dataset by name in the job's namespace: the `fixed` version, or else the present one.
+    pub fn new(
+        view: &View,
+        namespace: &str,
+        name: &Arc<str>,
+        fixed: Option<&DataUse>,
+    ) -> Result<NeededData, Rejected> {
         let key = Key::new(kinds::DATASET, namespace, name);
-        let dataset = view.dataset(&key).ok_or_else(|| Rejected::DatasetMissing(Arc::clone(name)))?;
+        let present = view.dataset(&key).ok_or_else(|| Rejected::DatasetMissing(Arc::clone(name)))?;
+        let (dataset, successor) = match fixed.filter(|fixed| !present.offers(fixed)) {
+            Some(fixed) => (earlier_version(&present, fixed)?, Some(present)),
+            None => (present, None),
+        };
+        let may_be_stored = |places: &&Arc<[Location]>| {
+            successor.iter().chain([&dataset]).all(|version| version.spec.allows_store(places))
+        };
         let source = |member: &MemberName| {
             // A copy without a folder came from the store, and other members get it there too.
             let copy = dataset.whole_at(member).filter(|copy| !copy.folder.is_empty())?;
@@ -86,30 +101,25 @@ impl NeededData {
             sources: dataset.copies.keys().filter_map(source).collect(),
             transfers: view.transfers(&key).cloned().unwrap_or_default(),
             stored: stored.cloned(),
-            relay_places: view.store_places().filter(|places| dataset.spec.allows_store(places)).cloned(),
+            relay_places: view.store_places().filter(may_be_stored).cloned(),
             dataset,
+            successor,
         })
     }
 
     /// Returns the version that members must carry, or `None` if the dataset has no digest.
     pub fn carried(&self) -> Option<DataUse> {
-        let digest = self.dataset.spec.digest?;
-        Some(DataUse {
-            dataset: Arc::clone(&self.name),
-            version: Arc::clone(&self.dataset.spec.version),
-            digest,
-        })
+        self.dataset.data_use(&self.name)
     }
 
     /// Checks `allowedRegions` (S21).
     pub fn may_go_to(&self, place: &Location) -> Result<(), Rejected> {
-        if self.dataset.may_go_to(place) {
-            return Ok(());
-        }
+        let mut versions = self.successor.iter().chain([&self.dataset]);
+        let Some(forbidding) = versions.find(|version| !version.may_go_to(place)) else { return Ok(()) };
         Err(Rejected::Sovereignty {
             dataset: Arc::clone(&self.name),
             place: Location { zone: None, ..place.clone() },
-            allowed: self.dataset.spec.allowed_regions.clone(),
+            allowed: forbidding.spec.allowed_regions.clone(),
         })
     }
 
@@ -120,8 +130,11 @@ impl NeededData {
 
     /// Returns the members to which a prefetch is bringing the dataset.
     pub fn prefetch_targets(&self) -> impl Iterator<Item = &MemberName> {
-        let open = self.transfers.iter().filter(|(_, transfer)| transfer.is_open() && transfer.is_prefetch());
-        open.map(|(member, _)| member)
+        self.open_transfers().filter(|transfer| transfer.is_prefetch()).map(|transfer| &transfer.target)
+    }
+
+    fn open_transfers(&self) -> impl Iterator<Item = &Arc<Transfer>> {
+        self.transfers.values().filter(|transfer| transfer.is_open() && self.dataset.offers(&transfer.data))
     }
 
     /// Plans how the dataset reaches a member, or fails if it currently cannot.
@@ -138,7 +151,11 @@ impl NeededData {
             let leg = Leg { egress: MicroUsd(0), basis, bytes: 0, speed: None };
             return Ok(Carriage { need: DataNeed { data, fetch: None }, legs: vec![leg] });
         }
-        let transfer = self.transfers.get(member).filter(|transfer| transfer.data == data);
+        let transfer = self.transfers.get(member);
+        if let Some(other) = transfer.filter(|other| other.is_open() && other.data != data) {
+            return Err(Rejected::Data(DataProblem::OtherVersionInTransit(Box::new(other.data.clone()))));
+        }
+        let transfer = transfer.filter(|transfer| transfer.data == data);
         let (fetch, legs) = match transfer.map(|transfer| (transfer, &transfer.phase)) {
             Some((transfer, TransferPhase::Failed { at, reason })) => {
                 return Err(Rejected::TransferFailed {
@@ -171,7 +188,9 @@ impl NeededData {
                 let up = speed_of(StoreLink::upload(prices, &source.place, places));
                 in_sequence(up, speed_of(StoreLink::download(prices, places, to)))
             }
-            (None, None) => return Err(Rejected::UploaderAway(dataset, transfer.source.clone())),
+            (None, None) => {
+                return Err(Rejected::Data(DataProblem::UploaderAway(dataset, transfer.source.clone())));
+            }
         };
         let bytes = transfer.progress.missing_bytes;
         let basis = Basis::InFlight {
@@ -209,8 +228,18 @@ impl NeededData {
             Some((from, to)) => {
                 Rejected::NoRoute { dataset, from: from.clone(), to: Location { zone: None, ..to.clone() } }
             }
-            None => Rejected::NoCopy { dataset, version: Arc::clone(&self.dataset.spec.version) },
+            None => self.no_copy(),
         })
+    }
+
+    fn no_copy(&self) -> Rejected {
+        match self.carried().filter(|_| self.successor.is_some()) {
+            Some(data) => Rejected::Data(DataProblem::NoEarlierCopy(Box::new(data))),
+            None => Rejected::NoCopy {
+                dataset: Arc::clone(&self.name),
+                version: Arc::clone(&self.dataset.spec.version),
+            },
+        }
     }
 
     /// Returns the store's regions if a source's bytes must pass through it. Where the store is no option, the target
@@ -228,7 +257,7 @@ impl NeededData {
         let Some(places) = self.detour(source, target) else {
             return Some(Route::Copy(source, Link::between(prices, &source.place, to)?));
         };
-        let mut open = self.transfers.values().filter(|transfer| transfer.is_open());
+        let mut open = self.open_transfers();
         let is_uploading = open.any(|transfer| transfer.uses_store() && transfer.source == source.member);
         let up = if is_uploading { None } else { Some(StoreLink::upload(prices, &source.place, places)?) };
         Some(Route::Relay { source, up, down: StoreLink::download(prices, places, to)? })
@@ -311,6 +340,12 @@ impl Leg {
         let ms = (u128::from(self.bytes) * 1000).div_ceil(u128::from(bytes_per_second.max(1)));
         DurationMs(u64::try_from(ms).unwrap_or(u64::MAX))
     }
+}
+
+fn earlier_version(dataset: &Dataset, data: &DataUse) -> Result<Arc<Dataset>, Rejected> {
+    let found = dataset.earlier.iter().find(|old| old.dataset.offers(data));
+    let gone = || Rejected::Data(DataProblem::VersionGone(Box::new(data.clone())));
+    found.map(|old| Arc::clone(&old.dataset)).ok_or_else(gone)
 }
 
 /// Returns the lower of a route's speed and a member's limit, or `None` if both are unknown.

@@ -64,7 +64,8 @@ impl Demand {
             Arc::make_mut(&mut options).spot = spot;
         }
         check_fence(spec, &options)?;
-        let dataset = |name: &Arc<str>| NeededData::new(view, namespace, name);
+        let dataset =
+            |name: &Arc<str>| NeededData::new(view, namespace, name, spec.constraints.data_version(name));
         let datasets = spec.datasets(Some(&options)).iter().map(dataset).collect::<Result<_, Rejected>>()?;
         let bound = |claim: &Arc<str>| Some((Arc::clone(claim), view.volume_member(namespace, claim)?));
         let (duration, duration_source) = expected_duration(spec, &options);

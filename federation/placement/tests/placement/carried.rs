@@ -37,7 +37,7 @@ fn corpus(world: &mut World, copies: &[(&str, u64)]) {
     };
     let copies: BTreeMap<_, _> =
         copies.iter().map(|(member, missing)| (MemberName::new(*member), copy(*missing))).collect();
-    world.put(key, Status::Dataset(Arc::new(Dataset { spec, copies })), false);
+    world.put(key, Status::Dataset(Arc::new(Dataset { copies, ..Dataset::new(&spec) })), false);
 }
 
 fn transfer(world: &mut World, phase: TransferPhase) {

@@ -116,8 +116,12 @@ fn a_stored_dataset_takes_one_leg_in_its_own_namespace_only() {
     assert_eq!(route(&world).2, Some(30));
     store(&mut world, "default", TreePurpose::Folder);
     assert_eq!(route(&world), (String::new(), 60, None));
-    let bucket =
-        BucketSource { url: "s3://b".into(), secret: "s".into(), place: Some(place("aws/us-east-1")) };
+    let bucket = BucketSource {
+        url: "s3://b".into(),
+        secret: "s".into(),
+        place: Some(place("aws/us-east-1")),
+        is_object: Added(false),
+    };
     store(&mut world, "default", TreePurpose::Bucket(bucket));
     assert_says(&world, "30 GiB from its bucket in aws/us-east-1 to aws/us-east-1, free");
 }
@@ -282,4 +286,57 @@ fn mutants_of_routes_and_long_transfers_are_caught() {
         ("gpus_wait_for_data", a_job_stays_queued_during_a_long_transfer_and_others_use_the_gpus),
         ("data_follows_free_room", a_waiting_job_leaves_a_drained_member_but_not_a_busy_one),
     ]);
+}
+
+/// Fixes the version of the job `j`, and replaces that version with one that no member holds.
+fn replace_version(world: &mut World) {
+    let old = Arc::clone(world.objects[&corpus()].dataset().unwrap());
+    let mut job = world.job("j").clone();
+    Arc::make_mut(&mut job.spec).constraints.data_versions.extend(old.data_use(&corpus().name));
+    world.put(Key::job("default", "j"), Status::Job(Box::new(job)), false);
+    let digest = Some(ContentDigest([2; 32]));
+    let mut new = old.with_spec(&Arc::new(DatasetSpec {
+        version: "2".into(),
+        digest,
+        ..DatasetSpec::clone(&old.spec)
+    }));
+    new.earlier.push(EarlierVersion { dataset: old, expires: NOW });
+    world.put(corpus(), Status::Dataset(Arc::new(new)), false);
+}
+
+#[test]
+fn a_job_gets_its_replaced_version_or_the_reason_why_not() {
+    let mut world = fleet("");
+    replace_version(&mut world);
+    assert_says(&world, "corpus 1: 30 GiB x $0.01/GiB, berlin in onprem/berlin to the store");
+    hold(&mut world, &[]);
+    assert_says(&world, "the job reads dataset corpus 1, which was removed");
+
+    let mut world = fleet("");
+    hold(&mut world, &[]);
+    replace_version(&mut world);
+    assert_says(&world, "the job reads the replaced version 1 of dataset corpus, and no member in contact");
+    store(&mut world, "default", TreePurpose::Folder);
+    assert_says(&world, "corpus 1: 30 GiB x $0.02/GiB, the store in aws/eu-west-1");
+}
+
+#[test]
+fn a_replaced_version_keeps_its_regions() {
+    let mut world = fleet("dataset corpus 30 carried allowed=berlin");
+    replace_version(&mut world);
+    let mut dataset = Dataset::clone(world.objects[&corpus()].dataset().unwrap());
+    Arc::make_mut(&mut dataset.spec).allowed_regions.clear();
+    world.put(corpus(), Status::Dataset(Arc::new(dataset)), false);
+    assert_says(&world, "dataset corpus may not be read in aws/us-east-1");
+}
+
+#[test]
+fn a_member_receives_one_version_at_a_time() {
+    let mut world = fleet("");
+    let target = MemberName::new("aws-a");
+    let prefetch = plan_prefetch(&world.view, &corpus(), &target).unwrap().unwrap();
+    open(&mut world, &prefetch);
+    replace_version(&mut world);
+    let refusal = plan_prefetch(&world.view, &corpus(), &target).unwrap_err();
+    assert_eq!(refusal.to_string(), "it is receiving 1 of dataset corpus for another job");
 }

@@ -46,7 +46,7 @@ pub fn dataset() -> Dataset {
     let copies = [("onprem-a", copy(0)), ("onprem-b", copy(1 << 20))];
     let copies: BTreeMap<_, _> =
         copies.into_iter().map(|(name, copy)| (MemberName::new(name), copy)).collect();
-    Dataset { spec: Arc::new(spec()), copies }
+    Dataset { copies, ..Dataset::new(&Arc::new(spec())) }
 }
 
 /// A transfer in each phase.

@@ -21,6 +21,7 @@ pub mod price_checks;
 mod probe_checks;
 pub mod queue_checks;
 pub mod read;
+mod retries;
 pub mod scale;
 pub mod workloads;
 pub mod write;

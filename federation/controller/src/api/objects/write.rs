@@ -31,7 +31,7 @@ use super::file_checks::{self, Candidate};
 use super::missing_owners::NewOwners;
 use super::{
     built_in, lookup, model_checks, namespace_rules, notifier_checks, policy_checks, price_checks,
-    probe_checks, queue_checks,
+    probe_checks, queue_checks, retries,
 };
 use crate::api::access::{authz, escalation, last_admin, pod_security, secret_use};
 use crate::api::http::call::{Call, check_level};
@@ -116,6 +116,7 @@ async fn create_once(
     let state = call.api.hub.stale();
     namespace_rules::set_defaults(&state, kind, namespace, &mut object);
     let name = admission::name_of(&object).into();
+    let retried_job = retries::origin(namespace, &object);
     let default_queue = state.quotas().queue_for(namespace, None);
     drop(state);
     let (uid, mut admitted) = admission::admit_new(kind, object, default_queue.as_deref())?;
@@ -135,6 +136,9 @@ async fn create_once(
     file_checks::check_template(call, new, None, request.options.dry_run).await?;
     namespace_rules::check(&call.api.hub.stale(), kind, &mut admitted, &named, None)?;
     let mut put = admitted.put(named, PutMode::Create { uid }, call.user.principal(), key);
+    if let Some(failed) = retried_job {
+        warnings.extend(retries::inherit_data(&Box::pin(call.newest()).await?, &failed, &mut put));
+    }
     warnings.extend(kinds::downgrade(&mut put, call.api.hub.feature_level()));
     warnings.extend(check_rights(call, request, &put, uid).await?);
     warnings.extend(pod_security::check(call, request, &put, None).await?);

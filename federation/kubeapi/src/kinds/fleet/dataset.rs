@@ -128,7 +128,7 @@ fn allowed_region(at: &At<'_>, errors: &mut Vec<FieldError>) -> Option<Arc<str>>
     }
 }
 
-/// Appends `status`, unless no member holds any part of the dataset. A model's version has no document, so it also gets `spec`.
+/// Appends `status`, unless there is no copy and no earlier version. A model's version has no document, so it also gets `spec`.
 fn show(object: &Object, _: &Live<'_>, out: &mut String) {
     let Some(dataset) = object.dataset() else { return };
     if object.is_model_version() {
@@ -140,12 +140,23 @@ fn show(object: &Object, _: &Live<'_>, out: &mut String) {
         });
         show_field(out, "spec").push_str(&spec.to_string());
     }
-    if dataset.copies.is_empty() {
+    if dataset.copies.is_empty() && dataset.earlier.is_empty() {
         return;
     }
     let mut status = Fields::open(show_field(out, "status"));
     status.list("copies", &dataset.copies, |out, (member, copy)| show_copy(out, member, copy));
+    if !dataset.earlier.is_empty() {
+        status
+            .list("earlierVersions", dataset.earlier.iter(), |out, old| show_earlier(out, &old.dataset.spec));
+    }
     status.close();
+}
+
+fn show_earlier(out: &mut String, spec: &DatasetSpec) {
+    let mut fields = Fields::open(out);
+    fields.text("version", &spec.version);
+    fields.text("digest", &spec.digest.map(|digest| digest.to_string()).unwrap_or_default());
+    fields.close();
 }
 
 fn show_copy(out: &mut String, member: &MemberName, copy: &DataCopy) {

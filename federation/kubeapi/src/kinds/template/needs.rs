@@ -88,6 +88,7 @@ pub(crate) fn constraints(sets: &[PodNeeds]) -> Constraints {
         device_claims: device_claims.collect(),
         queueing: None,
         checkpointed_in: None,
+        data_versions: Vec::new(),
         pod_traits: Vec::new(),
     }
 }

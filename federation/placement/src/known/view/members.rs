@@ -36,10 +36,10 @@ impl View {
         let was_in_contact = old.is_some_and(Member::is_in_contact);
         let is_back = new.is_in_contact() && !was_in_contact;
         let is_source = new.is_in_contact() != was_in_contact
-            && self.datasets.values().any(|dataset| dataset.whole_at(&name).is_some());
+            && self.datasets.values().any(|dataset| dataset.has_source(&name));
         // A source's agent and disk decide its routes to all other members.
         let has_other_routes = old.is_some_and(|old| routing(old) != routing(new))
-            && self.datasets.values().any(|dataset| dataset.whole_at(&name).is_some());
+            && self.datasets.values().any(|dataset| dataset.has_source(&name));
         if is_source || has_other_routes {
             self.reservations.touch_all();
         }

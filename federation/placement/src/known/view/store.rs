@@ -75,7 +75,8 @@ impl View {
 
     fn is_tree_of_dataset(&self, tree: &Key) -> bool {
         let own = self.datasets.iter().filter(|(key, _)| key.namespace == tree.namespace);
-        let mut digests = own.filter_map(|(_, dataset)| dataset.spec.digest);
+        let versions = own.flat_map(|(_, dataset)| dataset.versions());
+        let mut digests = versions.filter_map(|version| version.spec.digest);
         digests.any(|digest| Key::tree(&tree.namespace, digest) == *tree)
     }
 }

@@ -91,7 +91,7 @@ impl Rejected {
             Rejected::TransferFailed { dataset, again, .. } => {
                 format!("wait until {again}, or look at `kubectl describe dataset {dataset}`")
             }
-            Rejected::UploaderAway(_, source) => format!("wait for {source}, or delete that cluster"),
+            Rejected::Data(problem) => problem.fix(),
             Rejected::TooExpensive { hourly, .. } => {
                 format!("raise spec.maxHourlyCost to {}", hourly.up_to_cents())
             }

@@ -1,4 +1,4 @@
-//! The added fields of transfers through the store.
+//! The added fields of datasets and transfers.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use expect_test::expect;
 use muster_model::*;
 
 use super::super::transfer_samples;
-use super::{check_command, check_status};
+use super::{check_command, check_spec, check_status};
 
 #[test]
 fn prefetch_through_the_store() {
@@ -41,4 +41,36 @@ fn upload_of_a_relay() {
         0a
     "#]],
     );
+}
+
+#[test]
+fn data_versions_of_a_job() {
+    let data = DataUse { dataset: "corpus".into(), version: "v1".into(), digest: ContentDigest([7; 32]) };
+    let constraints = Constraints { data_versions: vec![data], ..Constraints::default() };
+    let spec = JobSpec { constraints, ..JobSpec::default() };
+    check_spec(Spec::Job(Arc::new(spec)), level::DATA_VERSIONS, &expect![[""]]);
+}
+
+#[test]
+fn earlier_versions_of_a_dataset() {
+    let old = transfer_samples::dataset();
+    let mut dataset = Dataset::new(&old.spec);
+    dataset.earlier.push(EarlierVersion { dataset: Arc::new(old), expires: TimeMs(1) });
+    check_status(Status::Dataset(Arc::new(dataset)), &expect![[""]]);
+}
+
+#[test]
+fn one_object_of_a_bucket() {
+    let source =
+        BucketSource { url: "s3://b/o".into(), secret: "s".into(), place: None, is_object: Added(true) };
+    let open = OpenUpload {
+        upload: Key::upload("team-a", "1"),
+        purpose: TreePurpose::Bucket(source),
+        bytes: 1,
+        places: Vec::new(),
+        keep: DurationMs::HOUR,
+        quota_bytes: 2,
+        cap_bytes: 3,
+    };
+    check_command(Command::Tree(Box::new(TreeCommand::Open(open))), level::DATA_VERSIONS, &expect![[""]]);
 }

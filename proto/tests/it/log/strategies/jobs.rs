@@ -52,6 +52,7 @@ fn constraints() -> Of<Constraints> {
         volume_claims: vec(text(), 0..3),
         device_claims: vec(device_claim(), 0..2),
         queueing: option::of(super::quota::request().prop_map(Arc::new)),
+        data_versions: vec(super::transfers::data_use(), 0..3),
         checkpointed_in: option::of(location().prop_map(Arc::new)),
         pod_traits: vec(super::quota::pod_traits(), 0..2),
     })

@@ -44,7 +44,18 @@ pub fn prefetch() -> Of<Prefetch> {
 }
 
 pub fn with_copies() -> Of<Dataset> {
-    each!(Dataset { spec: dataset().prop_map(Arc::new), copies: btree_map(member(), copy(), 0..3) })
+    let earlier = each!(EarlierVersion { dataset: version().prop_map(Arc::new), expires: time() });
+    (version(), vec(earlier, 0..3))
+        .prop_map(|(now, earlier)| Dataset { earlier: Added(earlier), ..now })
+        .boxed()
+}
+
+fn version() -> Of<Dataset> {
+    each!(Dataset {
+        spec: dataset().prop_map(Arc::new),
+        copies: btree_map(member(), copy(), 0..3),
+        earlier: Just(Added::default()),
+    })
 }
 
 fn progress() -> Of<TransferProgress> {

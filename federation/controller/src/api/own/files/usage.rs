@@ -98,7 +98,8 @@ fn removal(state: &State, key: &Key, tree: &Tree) -> Option<Vec<Deletion>> {
     if tree.is_upload() && tree.purpose != TreePurpose::Folder {
         return None;
     }
-    let mut deletions = state.users_of_tree(key).map(deletion_of).collect::<Option<Vec<Deletion>>>()?;
+    let mut deletions =
+        state.users_of_tree(key).map(|user| deletion_of(user, tree)).collect::<Option<Vec<Deletion>>>()?;
     // An alias can keep a model's version. That refusal must come before any dataset is deleted.
     deletions.sort_by_key(|deletion| !deletion.path.starts_with("/muster/"));
     deletions
@@ -106,8 +107,11 @@ fn removal(state: &State, key: &Key, tree: &Tree) -> Option<Vec<Deletion>> {
     Some(deletions)
 }
 
-fn deletion_of(user: &Object) -> Option<Deletion> {
-    user.dataset()?;
+fn deletion_of(user: &Object, tree: &Tree) -> Option<Deletion> {
+    // A dataset also keeps the earlier versions that jobs read. Its deletion would take the present one too.
+    if user.dataset()?.spec.digest != tree.root {
+        return None;
+    }
     let Key { namespace, name, .. } = &user.key;
     let path = match Contents::model_version(user) {
         Some((model, version)) => routes::DELETE_MODEL_VERSION.uri(&[namespace, model, version], &()),
