@@ -14,7 +14,7 @@ use crate::entry::Content;
 use crate::error::{Error, shown};
 use crate::manifest::{Manifest, read_pack};
 use crate::pack::{PACK_BYTES_MAX, Pack, Progress, ReadPacks, Report, blocking};
-use crate::unpack::{make_folder, staged, unpack};
+use crate::unpack::{Modes, make_folder, staged, unpack};
 
 /// Requests in flight. With `PACK_BYTES_MAX` this bounds the memory.
 const PARALLEL: usize = 8;
@@ -44,11 +44,31 @@ struct Span {
     bytes: usize,
 }
 
-/// Fetches a tree into a folder, which is created if necessary. Other files in it stay.
+/// Fetches a tree into a user's folder, which is created if necessary. Other files in it stay. The umask limits the modes.
 pub async fn download(
     source: &dyn ReadPacks,
     manifest: Manifest,
     folder: &Path,
+    report: Report<'_>,
+) -> Result<(), Error> {
+    download_with(source, manifest, folder, Modes::Masked, report).await
+}
+
+/// Like [`download`], but keeps the stored modes. It is for files that go on to a pod.
+pub async fn download_exactly(
+    source: &dyn ReadPacks,
+    manifest: Manifest,
+    folder: &Path,
+    report: Report<'_>,
+) -> Result<(), Error> {
+    download_with(source, manifest, folder, Modes::Stored, report).await
+}
+
+async fn download_with(
+    source: &dyn ReadPacks,
+    manifest: Manifest,
+    folder: &Path,
+    modes: Modes,
     report: Report<'_>,
 ) -> Result<(), Error> {
     let name = manifest.root.to_string().replace("sha256:", ".muster-partial-");
@@ -66,7 +86,7 @@ pub async fn download(
             report(progress);
         }
     }
-    blocking(move || unpack(&manifest.entries, &partial, &folder)).await
+    blocking(move || unpack(manifest.entries, &partial, &folder, modes)).await
 }
 
 /// Reads one small file of a tree, or returns `None` if there is no such file.

@@ -1,30 +1,38 @@
 //! Lists a folder without reading its files, and refuses one that is too large before anything is sent.
 
+mod git_config;
+mod git_index;
+mod ignores;
+mod repository;
+mod walk;
+
 use std::collections::BTreeMap;
-use std::fs::{self, Metadata};
-use std::io;
-use std::os::unix::fs::MetadataExt;
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use ignore::{Walk, WalkBuilder};
-
-use crate::entry::{Content, ENTRIES_MAX, Entry, stays_inside};
+use crate::entry::{ENTRIES_MAX, Entry};
 use crate::error::{Error, shown};
 
 /// What to take from a folder.
 #[derive(Clone, Copy, Debug)]
 pub struct Rules {
-    /// Whether to leave out `.git`, and what `.musterignore` and `.gitignore` exclude.
+    /// Whether to leave out `.git`, what git ignores, and what `.musterignore` excludes.
     pub ignores: bool,
+    /// Whether a link that leaves the folder is replaced by its target. Otherwise it is left out.
+    pub follows_links: bool,
     pub bytes_max: u64,
     pub entries_max: usize,
 }
 
 impl Rules {
     /// For a working folder, of which every pod gets a copy.
-    pub const WORKDIR: Rules = Rules { ignores: true, bytes_max: 1 << 30, entries_max: 100_000 };
-    /// For datasets and outputs, which the store's quota limits.
-    pub const EVERYTHING: Rules = Rules { ignores: false, bytes_max: u64::MAX, entries_max: ENTRIES_MAX };
+    pub const WORKDIR: Rules =
+        Rules { ignores: true, follows_links: false, bytes_max: 1 << 30, entries_max: 100_000 };
+    /// For outputs and relayed datasets, which the store's quota limits.
+    pub const EVERYTHING: Rules =
+        Rules { ignores: false, follows_links: false, bytes_max: u64::MAX, entries_max: ENTRIES_MAX };
+    /// For a user's dataset or model. Caches such as Hugging Face's consist of links.
+    pub const DATASET: Rules = Rules { follows_links: true, ..Rules::EVERYTHING };
 
     fn refuse(self, excess: &str, most: &[String]) -> Error {
         let next = if self.ignores {
@@ -44,36 +52,40 @@ pub struct Scan {
     pub(crate) found: Vec<Found>,
     /// Sockets, devices and links that leave the folder, as names that are safe to print.
     pub left_out: Vec<String>,
+    /// The links that were replaced by their targets, as `NAME -> TARGET`, safe to print.
+    pub followed: Vec<String>,
+    /// The reasons why the choice of files may be wrong.
+    pub warnings: Vec<String>,
 }
+
+/// Looks up a variable of the environment, where git's own settings are named.
+pub(crate) type Environment<'a> = &'a dyn Fn(&str) -> Option<OsString>;
 
 /// An entry, and the inode that must still be behind its name when it is read.
 #[derive(Debug)]
 pub(crate) struct Found {
     pub entry: Entry,
     pub inode: (u64, u64),
+    /// The real path, if a followed link leads to it.
+    pub linked: Option<PathBuf>,
 }
 
 impl Scan {
-    /// Lists a folder. It follows no link below the folder itself, and it blocks.
+    /// Lists a folder. It blocks.
     pub fn of(folder: &Path, rules: Rules) -> Result<Scan, Error> {
+        Scan::in_environment(folder, rules, &|name| std::env::var_os(name))
+    }
+
+    pub(crate) fn in_environment(
+        folder: &Path,
+        rules: Rules,
+        environment: Environment<'_>,
+    ) -> Result<Scan, Error> {
         let folder = folder.canonicalize().map_err(Error::at(folder))?;
-        fs::read_dir(&folder).map_err(Error::at(&folder))?;
-        let mut scan = Scan { folder, found: Vec::new(), left_out: Vec::new() };
-        for item in walk(&scan.folder, rules) {
-            match item {
-                Ok(item) if item.depth() > 0 => scan.add(item.path())?,
-                Err(error) if error.is_io() => return Err(Error::at(&scan.folder)(io::Error::other(error))),
-                // Like git, this skips patterns that are not valid.
-                Ok(_) | Err(_) => {}
-            }
-            if scan.found.len() + scan.left_out.len() > rules.entries_max {
-                return Err(rules.refuse(&format!("{} files", rules.entries_max), &scan.fullest_folders()));
-            }
-        }
+        let scan = walk::list(folder, rules, environment)?;
         if scan.bytes() > rules.bytes_max {
             return Err(rules.refuse(&size(rules.bytes_max), &scan.largest_parts(rules.bytes_max)));
         }
-        scan.found.sort_by(|one, other| one.entry.name.cmp(&other.entry.name));
         Ok(scan)
     }
 
@@ -93,35 +105,6 @@ impl Scan {
         let bytes = self.bytes().saturating_add(list);
         // Records take 36 bytes for each pack, and nearly all packs have at least 8 KiB.
         bytes.saturating_add(bytes / 128 + 4096)
-    }
-
-    fn add(&mut self, path: &Path) -> Result<(), Error> {
-        let name = path.strip_prefix(&self.folder).unwrap_or(path).to_owned();
-        let seen = fs::symlink_metadata(path).map_err(Error::at(path))?;
-        let Some(content) = self.content(&name, &seen).map_err(Error::at(path))? else {
-            self.left_out.push(shown(&name));
-            return Ok(());
-        };
-        let (seconds, nanoseconds) = (seen.mtime(), seen.mtime_nsec() as u32);
-        let entry = Entry { name, mode: seen.mode() & 0o777, seconds, nanoseconds, content };
-        self.found.push(Found { entry, inode: (seen.dev(), seen.ino()) });
-        Ok(())
-    }
-
-    fn content(&self, name: &Path, seen: &Metadata) -> io::Result<Option<Content>> {
-        if seen.is_dir() {
-            return Ok(Some(Content::Folder));
-        }
-        if !seen.is_symlink() {
-            return Ok(seen.is_file().then_some(Content::File { bytes: seen.len() }));
-        }
-        let mut target = fs::read_link(self.folder.join(name))?;
-        // An absolute link into the folder must work wherever the tree is unpacked.
-        if let Ok(inner) = target.strip_prefix(&self.folder) {
-            let up: PathBuf = name.components().skip(1).map(|_| "..").collect();
-            target = up.join(inner);
-        }
-        Ok(stays_inside(name, &target).then_some(Content::Link { target }))
     }
 
     /// Names large files one by one, and the others by their folders.
@@ -175,17 +158,4 @@ fn size(bytes: u64) -> String {
 fn first_five(mut parts: Vec<(u64, String)>) -> Vec<String> {
     parts.sort_unstable();
     parts.into_iter().rev().take(5).map(|(_, text)| text).collect()
-}
-
-fn walk(folder: &Path, rules: Rules) -> Walk {
-    let mut walk = WalkBuilder::new(folder);
-    walk.standard_filters(false);
-    if rules.ignores {
-        // Rules from above the folder apply only within its repository.
-        let in_repository = folder.ancestors().any(|above| above.join(".git").exists());
-        walk.git_ignore(true).parents(in_repository).require_git(in_repository);
-        walk.add_custom_ignore_filename(".musterignore");
-        walk.filter_entry(|item| item.file_name() != ".git");
-    }
-    walk.build()
 }

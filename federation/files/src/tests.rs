@@ -1,6 +1,10 @@
 //! Trees from a folder to a store and back, with bad input and interruptions.
 
+mod buckets;
 mod client;
+mod git;
+mod links;
+mod server;
 
 use std::ffi::OsStr;
 use std::fs::{self, File, Permissions};
@@ -18,7 +22,7 @@ use parking_lot::Mutex;
 use tempfile::{TempDir, tempdir};
 
 use crate::{Content, Entry, Error, Manifest, Pack, Packs, Progress, ReadPacks, Rules, Scan, WritePacks};
-use crate::{download, manifest, packs_of, read_file, upload};
+use crate::{download, download_exactly, manifest, packs_of, read_file, upload};
 
 fn run<T>(work: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(work)
@@ -61,7 +65,7 @@ fn send(store: &Packs, folder: &TempDir) -> (ContentDigest, u64) {
 fn fetch(source: &dyn ReadPacks, root: ContentDigest, folder: &Path) -> Result<u64, Error> {
     let last = Mutex::new(Progress::default());
     let manifest = run(Manifest::read(source, root))?;
-    run(download(source, manifest, folder, &|progress| *last.lock() = progress))?;
+    run(download_exactly(source, manifest, folder, &|progress| *last.lock() = progress))?;
     Ok(last.into_inner().moved_bytes)
 }
 
@@ -105,6 +109,21 @@ fn a_tree_keeps_names_modes_times_empty_folders_and_inner_links() {
     let manifest = run(Manifest::read(&store, root)).unwrap();
     let read = |name: &str| run(read_file(&store, &manifest, Path::new(name), 100)).unwrap();
     assert_eq!((read("a.txt"), read("a"), read("none")), (Some(b"text".to_vec()), None, None));
+}
+
+#[test]
+fn a_users_download_gets_no_more_rights_than_new_files() {
+    let (store, from, to) = (store(), folder(&[("open/file", "text"), ("private", "")]), tempdir().unwrap());
+    for (name, mode) in [("open", 0o777), ("open/file", 0o666), ("private", 0o600)] {
+        fs::set_permissions(from.path().join(name), Permissions::from_mode(mode)).unwrap();
+    }
+    let manifest = run(Manifest::read(&store, send(&store, &from).0)).unwrap();
+    run(download(&store, manifest, to.path(), &|_| {})).unwrap();
+
+    fs::create_dir(to.path().join("new")).unwrap();
+    fs::write(to.path().join("new/file"), "").unwrap();
+    let mode = |name: &str| fs::metadata(to.path().join(name)).unwrap().permissions().mode() & 0o777;
+    assert_eq!(["open", "open/file", "private"].map(mode), [mode("new"), mode("new/file"), 0o600]);
 }
 
 #[test]
@@ -264,6 +283,7 @@ fn mutants_of_trees_are_caught() {
         ("packs_are_trusted", a_damaged_pack_names_no_file_and_the_next_run_resumes as fn()),
         ("manifests_are_trusted", a_manifest_that_leaves_its_tree_is_refused),
         ("unpacking_follows_links", links_in_the_target_folder_are_replaced_and_not_followed),
+        ("umask_is_ignored", a_users_download_gets_no_more_rights_than_new_files),
         ("changed_files_are_sent", a_file_that_changes_after_the_scan_fails_the_upload),
     ]);
 }

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
 use muster_model::mutant;
@@ -13,13 +13,30 @@ use nix::sys::time::TimeSpec;
 use crate::entry::{Content, Entry};
 use crate::error::Error;
 
+/// The modes that unpacked files and folders get.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Modes {
+    Stored,
+    /// The stored modes, without the rights that the umask takes from new files.
+    Masked,
+}
+
 /// Returns the place of a file during the download. No name from the manifest is a part of it.
 pub(crate) fn staged(partial: &Path, number: usize) -> PathBuf {
     partial.join(number.to_string())
 }
 
 /// Puts checked entries into a folder. They replace files and links of the same name.
-pub(crate) fn unpack(entries: &[Entry], partial: &Path, folder: &Path) -> Result<(), Error> {
+pub(crate) fn unpack(
+    mut entries: Vec<Entry>,
+    partial: &Path,
+    folder: &Path,
+    modes: Modes,
+) -> Result<(), Error> {
+    if modes == Modes::Masked && !mutant!(umask_is_ignored) {
+        let allowed = allowed_mode(partial).map_err(Error::at(partial))?;
+        entries.iter_mut().for_each(|entry| entry.mode &= allowed);
+    }
     for (number, entry) in entries.iter().enumerate() {
         let path = folder.join(&entry.name);
         place(entry, &staged(partial, number), &path).map_err(Error::at(&path))?;
@@ -30,6 +47,14 @@ pub(crate) fn unpack(entries: &[Entry], partial: &Path, folder: &Path) -> Result
         set_mode_and_time(entry, &path).map_err(Error::at(&path))?;
     }
     fs::remove_dir_all(partial).map_err(Error::at(partial))
+}
+
+/// Returns the most rights that a new file gets in a folder. A process can read its umask only by changing it for all threads.
+fn allowed_mode(folder: &Path) -> io::Result<u32> {
+    let path = folder.join("mode");
+    remove_file(&path)?;
+    let probe = File::options().write(true).create_new(true).mode(0o777).open(path)?;
+    Ok(probe.metadata()?.permissions().mode())
 }
 
 fn place(entry: &Entry, staged: &Path, path: &Path) -> io::Result<()> {

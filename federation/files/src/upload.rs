@@ -69,7 +69,8 @@ fn read_files(scan: Scan, sender: mpsc::Sender<Vec<Bytes>>) -> Result<Vec<Entry>
     let sizes = if small <= Rules::WORKDIR.bytes_max { Sizes::FINE } else { Sizes::COARSE };
     let mut reader = Reader { cutter: Cutter::new(sizes), batch: Vec::new(), sender };
     for found in scan.found.iter().filter(|found| found.entry.bytes() > 0) {
-        reader.read(&scan.folder.join(&found.entry.name), found)?;
+        let path = found.linked.clone().unwrap_or_else(|| scan.folder.join(&found.entry.name));
+        reader.read(&path, found)?;
     }
     reader.end_pack()?;
     reader.flush()?;
@@ -129,7 +130,7 @@ impl Reader {
 
 fn check_unchanged(file: &File, path: &Path, found: &Found) -> Result<(), Error> {
     let now = file.metadata().map_err(Error::at(path))?;
-    let Found { entry, inode } = found;
+    let Found { entry, inode, .. } = found;
     let is_same_file = (now.dev(), now.ino()) == *inode && now.len() == entry.bytes();
     let is_same_time = now.mtime() == entry.seconds && now.mtime_nsec() == i64::from(entry.nanoseconds);
     let is_unchanged = is_same_file && is_same_time;

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use muster_api::files::UploadRequest;
-use muster_files::{Error, Manifest, Progress, ReadPacks, Report, Rules, Scan, download};
+use muster_files::{Error, Manifest, Progress, ReadPacks, Report, Rules, Scan, download_exactly};
 use muster_model::{ContentDigest, HeldCopy, mutant};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
@@ -142,7 +142,7 @@ impl Arrival {
             *reached.lock() = progress;
             report(progress);
         };
-        let published = match download(source, manifest, &staging, &watch).await {
+        let published = match download_exactly(source, manifest, &staging, &watch).await {
             Ok(()) => blocking(move || self.publish()).await,
             Err(error @ Error::File { .. }) => Err(format!("this member's disk: {error}")),
             Err(error) => {

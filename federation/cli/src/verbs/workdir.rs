@@ -129,6 +129,12 @@ fn scan(folder: &Path) -> Result<Scan, Failure> {
     for entry in scan.entries().filter(|entry| IGNORE_FILES.iter().any(|name| entry.name.ends_with(name))) {
         check_ignore_file(&folder.join(&entry.name))?;
     }
+    for warning in &scan.warnings {
+        warn(&format!("muster: warning: {warning}"));
+    }
+    if scan.entries().next().is_none() {
+        warn("muster: warning: the working folder is empty, or ignore files exclude all of it");
+    }
     if !scan.left_out.is_empty() {
         let count = scan.left_out.len();
         let names = scan.left_out[..count.min(NAMED_MAX)].join(", ");

@@ -133,12 +133,16 @@ pub fn import_request(source: &Path, args: &SourceArgs) -> Result<Option<ImportR
 
 /// Uploads a folder that only these regions may hold.
 pub async fn upload(api: &Api, folder: PathBuf, regions: Vec<String>) -> anyhow::Result<Content> {
-    let scan = tokio::task::spawn_blocking(move || Scan::of(&folder, Rules::EVERYTHING)).await?;
+    let scan = tokio::task::spawn_blocking(move || Scan::of(&folder, Rules::DATASET)).await?;
     let scan = scan.map_err(Failure::from)?;
     if let Some(first) = scan.left_out.first() {
         let count = scan.left_out.len();
+        screen::warn(&format!("Warning: sockets and devices are left out: {count}, such as {first}"));
+    }
+    if let Some(first) = scan.followed.first() {
+        let count = scan.followed.len();
         screen::warn(&format!(
-            "Warning: sockets, devices and links that leave the folder are left out: {count}, such as {first}"
+            "Links that leave the folder are stored as their targets: {count}, such as {first}"
         ));
     }
     let (bytes, bar) = (scan.bytes(), Bar::new("Uploading"));

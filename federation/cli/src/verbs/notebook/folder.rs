@@ -80,7 +80,8 @@ async fn send(client: &Client, stored: &PodOutput, pod: &Pod) -> Result<(), Fail
     let scratch = Scratch::new().map_err(local)?;
     let tree = client.tree(&stored.tree.name).await?;
     let bar = Bar::new("restoring");
-    muster_files::download(&tree, tree.manifest().await?, &scratch.0, &|progress| bar.show(progress)).await?;
+    muster_files::download_exactly(&tree, tree.manifest().await?, &scratch.0, &|progress| bar.show(progress))
+        .await?;
     // An older hub does not name the log.
     let log = if stored.log.is_empty() { JobFiles::LOG_FILE } else { &stored.log };
     let names = scratch.own_files(log).map_err(local)?;

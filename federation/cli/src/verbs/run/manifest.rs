@@ -69,7 +69,7 @@ pub struct PodArgs {
     /// Container image [default: busybox]
     #[arg(long)]
     pub image: Option<String>,
-    /// Send this folder, without .git and what .musterignore or .gitignore excludes, and run in a copy of it
+    /// Send this folder, without .git and what git ignores or .musterignore excludes, and run in a copy of it
     #[arg(long, value_name = "DIR")]
     workdir: Option<String>,
     /// Shell script that runs before the command, such as 'pip install -r requirements.txt'
