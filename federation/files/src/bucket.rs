@@ -2,6 +2,9 @@
 //!
 //! The hub's own bucket takes its settings from the environment. A team's bucket takes them from a Secret alone.
 
+mod azure;
+mod listing;
+mod page;
 mod secret;
 #[cfg(test)]
 mod tests;
@@ -11,20 +14,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use futures::TryStreamExt;
 use http::{HeaderName, HeaderValue, Method};
 use muster_api::files::SignedUrl;
 use muster_api::url::escape;
 use object_store::aws::AmazonS3Builder;
 use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
+use object_store::list::PaginatedListStore;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
 use object_store::signer::{SignedUrlOptions, Signer};
 use object_store::{ClientConfigKey, ObjectStore, RetryConfig};
 
+use self::azure::AccountKey;
 use crate::error::Error;
-use crate::manifest::{BucketObject, LIST_BYTES_MAX, list_too_long};
 use crate::packs::failure;
 use crate::{PackKey, PackStore};
 
@@ -39,6 +42,8 @@ pub struct Bucket {
     /// Its paths are relative to the prefix. Those of the signer are not.
     objects: Arc<dyn ObjectStore>,
     signer: Arc<dyn Signer>,
+    pages: Arc<dyn PaginatedListStore>,
+    azure_key: Option<AccountKey>,
 }
 
 #[derive(Clone)]
@@ -46,6 +51,8 @@ struct Address {
     cloud: Cloud,
     name: String,
     prefix: Path,
+    /// Whether the URL ends with a slash, and so names no object.
+    is_folder: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -75,7 +82,7 @@ impl Bucket {
             Cloud::Azure => {
                 let builder =
                     MicrosoftAzureBuilder::from_env().with_container_name(name).with_allow_http(true);
-                builder.with_retry(retries()).build().map(|store| Bucket::new(address, store))
+                Bucket::of_azure(address, builder)
             }
         };
         opened.map_err(|error| Error::invalid(format!("{url} cannot be opened: {error}")))
@@ -86,9 +93,15 @@ impl Bucket {
         Address::parse(url).map(drop)
     }
 
-    fn new(address: Address, store: impl ObjectStore + Signer + Clone) -> Bucket {
+    fn new(address: Address, store: impl ObjectStore + Signer + PaginatedListStore + Clone) -> Bucket {
         let objects = Arc::new(PrefixStore::new(store.clone(), address.prefix.clone()));
-        Bucket { address, objects, signer: Arc::new(store) }
+        Bucket { address, objects, signer: Arc::new(store.clone()), pages: Arc::new(store), azure_key: None }
+    }
+
+    fn of_azure(address: Address, builder: MicrosoftAzureBuilder) -> object_store::Result<Bucket> {
+        let azure_key = AccountKey::of(&builder);
+        let store = builder.with_retry(retries()).build()?;
+        Ok(Bucket { azure_key, ..Bucket::new(address, store) })
     }
 
     /// Returns the objects below the prefix.
@@ -101,33 +114,9 @@ impl Bucket {
         PackStore::new(Arc::clone(&self.objects))
     }
 
-    /// Lists the objects below the prefix, and refuses more than `limit`.
-    pub async fn list(&self, limit: usize) -> Result<Vec<BucketObject>, Error> {
-        let mut listing = self.objects.list(None);
-        let mut objects = Vec::new();
-        let mut list_bytes = 0;
-        while let Some(object) = listing.try_next().await.map_err(failure)? {
-            let name = object.location.to_string();
-            // Consoles mark the prefix itself with an empty object.
-            if name.is_empty() {
-                continue;
-            }
-            if objects.len() == limit {
-                let message =
-                    format!("the prefix has more than {limit} objects; import its folders one by one");
-                return Err(Error::TooLarge(message));
-            }
-            let Some(etag) = object.e_tag else {
-                return Err(Error::invalid(format!("the bucket lists {name:?} without an ETag")));
-            };
-            list_bytes += (name.len() + etag.len()) as u64;
-            if list_bytes > LIST_BYTES_MAX {
-                return Err(list_too_long());
-            }
-            let seconds = object.last_modified.timestamp();
-            objects.push(BucketObject { name, bytes: object.size, etag, seconds });
-        }
-        Ok(objects)
+    /// Signs a URL that reads the object that the bucket's URL itself names.
+    pub async fn own_url(&self) -> Result<SignedUrl, Error> {
+        self.sign(Method::GET, &Path::default(), BTreeMap::new()).await
     }
 
     /// Signs a URL that reads an object below the prefix.
@@ -174,8 +163,11 @@ impl Bucket {
                 options = options.with_signed_header(HeaderName::from_static(name), value);
             }
         }
-        let url =
+        let mut url =
             self.signer.signed_url_opts(method, &path, URL_LIFETIME, &options).await.map_err(failure)?;
+        if let Some(key) = &self.azure_key {
+            key.sign_again(&mut url, &format!("{}/{path}", self.address.name));
+        }
         let headers = headers.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
         Ok(SignedUrl { url: url.into(), headers })
     }
@@ -195,9 +187,10 @@ impl Address {
         if !is_plain || !name.starts_with(|c: char| c.is_ascii_alphanumeric()) {
             return Err(invalid("has no valid bucket name"));
         }
+        let is_folder = prefix.is_empty() || prefix.ends_with('/');
         let prefix =
             Path::parse(prefix).map_err(|_| invalid("has `//`, `.`, `..` or a control character"))?;
-        Ok(Address { cloud, name: name.to_owned(), prefix })
+        Ok(Address { cloud, name: name.to_owned(), prefix, is_folder })
     }
 }
 

@@ -17,7 +17,7 @@ use muster_api::files::{
     CommitRequest, MissingPacks, PackOffer, SignedUrl, StoredTree, UploadRequest, UrlQuery,
 };
 use muster_api::{routes, to_json};
-use muster_model::ContentDigest;
+use muster_model::{ContentDigest, mutant};
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -32,6 +32,8 @@ use crate::upload::upload;
 
 const PAUSE_FIRST: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
+/// The pauses before the further tries of a request that a bucket has refused. No pause exceeds a tenth of the patience.
+const REFUSAL_PAUSES_MS: [u64; 4] = [250, 500, 1_000, 3_000];
 /// The packs of one upload that are in flight. A hub gives one user 32 slots for packs.
 const PUTS_MAX: usize = 16;
 /// A commit gets one more second for each so many bytes, because the hub looks up every pack first.
@@ -135,6 +137,29 @@ impl Client {
         })
     }
 
+    /// Gets a URL, and sends a request with it. After a refusal it tries new URLs, because one may have expired, or
+    /// may have been signed with a key that was just replaced.
+    async fn with_signed<Url, T, Sign, Try>(
+        &self,
+        mut sign: impl FnMut() -> Sign,
+        mut send: impl FnMut(Url) -> Try,
+    ) -> Result<T, Error>
+    where
+        Sign: Future<Output = Result<Url, Error>>,
+        Try: Future<Output = Result<T, Error>>,
+    {
+        let mut pauses = REFUSAL_PAUSES_MS.into_iter().filter(|_| !mutant!(refused_urls_are_final));
+        let mut url = sign().await?;
+        loop {
+            let result = send(url).await;
+            let is_refused = matches!(result, Err(Error::Refused { status: 400 | 401 | 403, .. }));
+            let Some(pause_ms) = pauses.next().filter(|_| is_refused) else { return result };
+            // The URL comes before the pause, because its start may be in the bucket's future.
+            url = sign().await?;
+            tokio::time::sleep(Duration::from_millis(pause_ms).min(self.patience / 10)).await;
+        }
+    }
+
     async fn retry<T, Try>(&self, start: impl FnMut() -> Try) -> Result<T, Error>
     where
         Try: Future<Output = Result<T, Error>>,
@@ -206,15 +231,20 @@ impl Upload<'_> {
             return self.client.retry(|| self.put_once(pack, bytes, None)).await;
         };
         match self.put_once(pack, bytes, Some(url)).await {
-            Err(Error::Unavailable(_)) => self.client.retry(|| self.put_with_new_url(pack, bytes)).await,
+            Err(Error::Unavailable(_) | Error::Refused { status: 400 | 401 | 403, .. }) => {
+                self.client.retry(|| self.put_with_new_url(pack, bytes)).await
+            }
             result => result,
         }
     }
 
     async fn put_with_new_url(&self, pack: Pack, bytes: &Bytes) -> Result<(), Error> {
-        let mut missing = self.offer(&[pack]).await?;
-        let Some(url) = missing.packs.remove(&pack.digest.to_string()) else { return Ok(()) };
-        self.put_once(pack, bytes, url).await
+        let offer = || async move { self.offer(&[pack]).await };
+        let put = |mut missing: MissingPacks| async move {
+            let Some(url) = missing.packs.remove(&pack.digest.to_string()) else { return Ok(()) };
+            self.put_once(pack, bytes, url).await
+        };
+        Box::pin(self.client.with_signed(offer, put)).await
     }
 
     async fn put_once(&self, pack: Pack, bytes: &Bytes, url: Option<SignedUrl>) -> Result<(), Error> {
@@ -275,11 +305,14 @@ impl RemoteTree {
     /// Returns `None` if the hub must be asked. It looks for a missing pack on its disks, and deletes a damaged one, so
     /// that the next upload replaces it.
     async fn read_from_bucket(&self, pack: ContentDigest) -> Result<Option<Bytes>, Error> {
-        let url = self.url(UrlQuery { pack: Some(pack.to_string()), object: None }).await?;
-        let bytes = match self.client.bucket.get(&url).await {
-            Err(Error::NotFound(_)) => return Ok(None),
-            result => result?,
+        let sign = || self.url(UrlQuery { pack: Some(pack.to_string()), object: None });
+        let get = |url: SignedUrl| async move {
+            match self.client.bucket.get(&url).await {
+                Err(Error::NotFound(_)) => Ok(None),
+                result => result.map(Some),
+            }
         };
+        let Some(bytes) = self.client.with_signed(sign, get).await? else { return Ok(None) };
         // The caller verifies each pack, and asks again for a damaged one. Only that second read is hashed here.
         let is_first_read = self.received.lock().insert(pack);
         if is_first_read {
@@ -289,10 +322,12 @@ impl RemoteTree {
     }
 
     async fn read_object_once(&self, name: &Path, etag: &str, range: Range<u64>) -> Result<Bytes, Error> {
-        let url =
-            self.url(UrlQuery { pack: None, object: Some(name.to_string_lossy().into_owned()) }).await?;
-        let part = self.client.bucket.get_part(&url, etag, range).await?;
-        part.ok_or_else(|| Error::ObjectChanged(name.to_owned()))
+        let sign = || self.url(UrlQuery { pack: None, object: Some(name.to_string_lossy().into_owned()) });
+        let range = &range;
+        let get = |url: SignedUrl| async move {
+            self.client.bucket.get_part(&url, name, etag, range.clone()).await
+        };
+        self.client.with_signed(sign, get).await
     }
 }
 

@@ -5,6 +5,11 @@ use std::path::{Path, PathBuf};
 
 use muster_model::ContentDigest;
 
+/// The codes with which S3 and Azure refuse to read an archived object.
+pub(crate) const ARCHIVED_CODES: [&str; 3] = ["InvalidObjectState", "BlobArchived", "BlobBeingRehydrated"];
+pub(crate) const ARCHIVED_ADVICE: &str =
+    "it is archived, as in Glacier; restore it, or copy it to another storage class";
+
 /// A failure, with its next step where there is one.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -18,7 +23,7 @@ pub enum Error {
     #[error("{} changed while it was read; finish writing it, and try again", shown(.0))]
     FileChanged(PathBuf),
     /// An object of a team's bucket is not the one that was listed.
-    #[error("the object {} has changed or is gone; `muster dataset add` records a new version", shown(.0))]
+    #[error("the object {} has changed or is gone; `muster dataset add` records a new version, for new jobs", shown(.0))]
     ObjectChanged(PathBuf),
     #[error("pack {0} is damaged; send the files again")]
     Damaged(ContentDigest),

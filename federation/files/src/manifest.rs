@@ -12,11 +12,11 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
-use muster_model::ContentDigest;
+use muster_model::{ContentDigest, mutant};
 
 use crate::cut::{Cutter, Sizes};
 use crate::entry::{self, Content, ENTRIES_MAX, Entry};
-use crate::error::Error;
+use crate::error::{Error, shown};
 use crate::pack::{PACK_BYTES_MAX, Pack, ReadPacks, WritePacks, blocking, read_verified};
 
 const HEAD: &[u8] = b"muster-tree 1\n";
@@ -39,12 +39,19 @@ pub struct Manifest {
 /// An object in the listing of a team's bucket.
 #[derive(Clone, Debug)]
 pub struct BucketObject {
-    /// Relative to the listed prefix.
+    /// Relative to the listed prefix. That of a folder's marker ends with a slash.
     pub name: String,
     pub bytes: u64,
     pub etag: String,
     /// The time of the last change, since 1970.
     pub seconds: i64,
+}
+
+impl BucketObject {
+    /// Whether this only marks a folder.
+    pub fn is_folder(&self) -> bool {
+        self.name.ends_with('/')
+    }
 }
 
 struct Root {
@@ -99,9 +106,11 @@ pub(crate) fn entries_of(objects: Vec<BucketObject>, folder_bytes_max: u64) -> R
     let mut folders: BTreeSet<PathBuf> = BTreeSet::new();
     let mut folder_bytes = 0;
     let mut entries = Vec::new();
-    for BucketObject { name, bytes, etag, seconds } in objects {
-        let name = PathBuf::from(name);
-        for folder in name.ancestors().skip(1) {
+    for object in objects {
+        let is_folder = object.is_folder() && !mutant!(markers_become_files);
+        let BucketObject { name, bytes, etag, seconds } = object;
+        let name = PathBuf::from(name.trim_end_matches('/'));
+        for folder in name.ancestors().skip(usize::from(!is_folder)) {
             if !folders.insert(folder.to_owned()) {
                 break;
             }
@@ -110,17 +119,20 @@ pub(crate) fn entries_of(objects: Vec<BucketObject>, folder_bytes_max: u64) -> R
                 return Err(list_too_long());
             }
         }
-        entries.push(Entry {
-            name,
-            mode: 0o644,
-            seconds,
-            nanoseconds: 0,
-            content: Content::Object { bytes, etag },
-        });
+        if !is_folder {
+            let content = Content::Object { bytes, etag };
+            entries.push(Entry { name, mode: 0o644, seconds, nanoseconds: 0, content });
+        }
     }
     folders.remove(Path::new(""));
-    // Consoles mark a folder with an empty object of its name.
+    // Some tools mark a folder with an empty object of its name.
     entries.retain(|entry| entry.bytes() > 0 || !folders.contains(&entry.name));
+    if let Some(both) = entries.iter().find(|entry| folders.contains(&entry.name)) {
+        let name = shown(&both.name);
+        return Err(Error::invalid(format!(
+            "the object {name} cannot be a file, because {name}/ is a folder of other objects; rename or remove it"
+        )));
+    }
     let folder = |name| Entry { name, mode: 0o755, seconds: 0, nanoseconds: 0, content: Content::Folder };
     entries.extend(folders.into_iter().map(folder));
     entries.sort_by(|one, other| one.name.cmp(&other.name));

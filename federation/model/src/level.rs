@@ -249,6 +249,9 @@ fn level_of_tree(command: &TreeCommand) -> u32 {
         return KEPT_OUTPUTS;
     }
     let TreeCommand::Open(open) = command else { return FILES };
+    if matches!(&open.purpose, TreePurpose::Bucket(source) if *source.is_object) {
+        return DATA_VERSIONS;
+    }
     let TreePurpose::Output(output) = &open.purpose else { return FILES };
     highest([(output.inputs.is_set(), MODELS), (output.details.is_set(), KEPT_OUTPUTS)]).max(FILES)
 }

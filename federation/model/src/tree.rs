@@ -48,6 +48,8 @@ pub struct BucketSource {
     pub secret: Arc<str>,
     /// The bucket's region, for prices.
     pub place: Option<Location>,
+    /// Whether the URL names one object, and no prefix.
+    pub is_object: crate::Added<bool>,
 }
 
 /// The origin of a relayed dataset.

@@ -22,7 +22,7 @@ durable_structs! {
         keep: keep_ms,
         expires: expires_ms,
     }
-    BucketSource => BucketSource { url: url, secret: secret, place: place }
+    BucketSource => BucketSource { url: url, secret: secret, place: place, is_object: is_object }
     Relay => Relay { digest: digest, member: member }
     Output => Output {
         job: job required,

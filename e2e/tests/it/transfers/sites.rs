@@ -206,6 +206,11 @@ async fn a_job_reads_a_teams_bucket(federation: &Federation, bucket: &Seaweed) {
     federation.create(&jobs_path(), &reads).await;
     let expected: String = (0..OBJECTS).map(|number| number.to_string() + ",").collect();
     assert_eq!(log_of(federation, "reads").await.trim_end(), expected);
+
+    says(federation, "dataset add single s3://muster/crawl/train/a --secret team", "v1 added");
+    let copy = federation.dir.join("single");
+    says(federation, &format!("dataset get single --to {}", copy.display()), "is in");
+    assert_eq!(fs::read_to_string(copy.join("a")).expect("the object"), "10,");
 }
 
 async fn an_inference_service_reads_a_teams_bucket(federation: &Federation) {

@@ -17,7 +17,7 @@ use object_store::client::{
 use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
 use tokio::sync::OnceCell;
 
-use super::{Address, Bucket, Cloud, retries};
+use super::{Address, Bucket, Cloud, page, retries};
 use crate::error::Error;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -81,8 +81,8 @@ impl BucketSecret<'_> {
         if let Some(endpoint) = self.endpoint(&["AZURE_STORAGE_ENDPOINT", "AZURE_ENDPOINT"])? {
             builder = builder.with_endpoint(endpoint.to_owned());
         }
-        let store = builder.with_retry(retries()).with_http_connector(NoRedirects::default()).build();
-        Ok(Bucket::new(address, store.map_err(|_| not_valid("AZURE_STORAGE_ACCOUNT_KEY"))?))
+        let builder = builder.with_http_connector(NoRedirects::default());
+        Bucket::of_azure(address, builder).map_err(|_| not_valid("AZURE_STORAGE_ACCOUNT_KEY"))
     }
 
     fn endpoint(&self, names: &[&str]) -> Result<Option<&str>, Error> {
@@ -140,7 +140,12 @@ impl HttpService for NoRedirects {
         };
         let client = self.0.get_or_try_init(build).await;
         let client = client.map_err(|error| HttpError::new(HttpErrorKind::Unknown, error))?;
-        client.execute(request).await
+        let listed_cloud = request.extensions().get::<Cloud>().copied();
+        let response = client.execute(request).await?;
+        match listed_cloud {
+            Some(cloud) => page::read(cloud, response).await,
+            None => Ok(response),
+        }
     }
 }
 

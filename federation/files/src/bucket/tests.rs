@@ -1,6 +1,7 @@
 //! Secrets and signed URLs. Neither opening nor signing sends a request.
 
 use aws_lc_rs::encoding::{AsDer, Pkcs8V1Der};
+use aws_lc_rs::hmac;
 use aws_lc_rs::rsa::{KeyPair, KeySize};
 use serde_json::json;
 
@@ -9,6 +10,11 @@ use crate::pack::Pack;
 
 const ENDPOINT: &str = "http://127.0.0.1:9000";
 const KEYS: [(&str, &str); 2] = [("AWS_ACCESS_KEY_ID", "id"), ("AWS_SECRET_ACCESS_KEY", "key")];
+const AZURE: [(&str, &str); 3] = [
+    ("AZURE_STORAGE_ACCOUNT_NAME", "team"),
+    ("AZURE_STORAGE_ACCOUNT_KEY", "a2V5"),
+    ("AZURE_STORAGE_ENDPOINT", ENDPOINT),
+];
 
 fn open(url: &str, values: &[(&str, &str)]) -> Result<Bucket, Error> {
     let values = values.iter().map(|(name, value)| ((*name).to_owned(), value.as_bytes().to_vec())).collect();
@@ -64,12 +70,7 @@ fn buckets() -> [Bucket; 3] {
         json!({"private_key": pem, "private_key_id": "1", "client_email": "team@example.com"}).to_string();
     let amazon = [KEYS[0], KEYS[1], ("AWS_ENDPOINT_URL", ENDPOINT)];
     let google = [("GOOGLE_SERVICE_ACCOUNT_KEY", account.as_str()), ("GOOGLE_BASE_URL", ENDPOINT)];
-    let azure = [
-        ("AZURE_STORAGE_ACCOUNT_NAME", "team"),
-        ("AZURE_STORAGE_ACCOUNT_KEY", "a2V5"),
-        ("AZURE_STORAGE_ENDPOINT", ENDPOINT),
-    ];
-    [open("s3://data/sets", &amazon), open("gs://data/sets", &google), open("az://data/sets", &azure)]
+    [open("s3://data/sets", &amazon), open("gs://data/sets", &google), open("az://data/sets", &AZURE)]
         .map(Result::unwrap)
 }
 
@@ -96,10 +97,24 @@ async fn google_and_azure_sign_one_object_for_15_minutes() {
     assert_eq!(write.headers["x-ms-blob-type"], "BlockBlob");
     for (signed, right) in [(query(&write), "w"), (query(&azure.read_url(&pack).await.unwrap()), "r")] {
         assert_eq!((signed["sp"].as_str(), signed["sr"].as_str()), (right, "b"));
-        let [start, end] = ["st", "se"].map(|name| signed[name].parse::<jiff::Timestamp>().unwrap());
-        assert_eq!(end.as_second() - start.as_second(), 900);
-        assert!(signed.contains_key("sig"));
+        assert!((840..=900).contains(&seconds_until(&signed["se"])), "{signed:?}");
     }
+}
+
+fn seconds_until(time: &str) -> i64 {
+    time.parse::<jiff::Timestamp>().unwrap().as_second() - jiff::Timestamp::now().as_second()
+}
+
+#[test]
+fn azure_urls_start_in_the_past_and_cover_the_plain_name() {
+    let azure = open("az://data/sets", &AZURE).unwrap();
+    let signed = query(&futures::executor::block_on(azure.object_url("cat (1) é.png")).unwrap());
+    assert!((-960..=-900).contains(&seconds_until(&signed["st"])), "{signed:?}");
+    let [start, end, version] = ["st", "se", "sv"].map(|name| &signed[name]);
+    let text =
+        format!("r\n{start}\n{end}\n/blob/team/data/sets/cat (1) é.png\n\n\n\n{version}\nb\n\n\n\n\n\n\n");
+    let signature = BASE64_STANDARD.decode(&signed["sig"]).unwrap();
+    hmac::verify(&hmac::Key::new(hmac::HMAC_SHA256, b"key"), text.as_bytes(), &signature).unwrap();
 }
 
 #[tokio::test]
@@ -116,7 +131,9 @@ async fn no_name_selects_another_object_in_any_cloud() {
 
 #[cfg(debug_assertions)]
 #[test]
-fn a_mutant_that_allows_any_endpoint_is_caught() {
-    let test: fn() = a_secret_needs_its_own_keys_and_an_allowed_endpoint;
-    muster_model::mutants::assert_each_is_caught(&[("any_endpoint_is_allowed", test)]);
+fn mutants_of_secrets_and_signatures_are_caught() {
+    muster_model::mutants::assert_each_is_caught(&[
+        ("any_endpoint_is_allowed", a_secret_needs_its_own_keys_and_an_allowed_endpoint as fn()),
+        ("azure_urls_start_now", azure_urls_start_in_the_past_and_cover_the_plain_name),
+    ]);
 }

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::io::{BufRead, BufReader, Write};
-use std::net::TcpListener;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,6 +17,7 @@ use serde_json::Value;
 use tempfile::tempdir;
 use tokio::sync::Semaphore;
 
+use super::server::{Server, answer};
 use super::{folder, noise, run, scan, store};
 use crate::{BucketObject, Client, Error, Hub, Pack, Packs, ReadPacks, WritePacks, download, store_listing};
 
@@ -25,6 +25,7 @@ use crate::{BucketObject, Client, Error, Hub, Pack, Packs, ReadPacks, WritePacks
 struct LossyHub {
     store: Packs,
     bucket_url: String,
+    signs_writes: bool,
     seen: Mutex<BTreeSet<String>>,
     is_open: Mutex<bool>,
 }
@@ -51,7 +52,8 @@ impl LossyHub {
                 let mut missing = MissingPacks::default();
                 for name in offer.packs.into_keys() {
                     if self.store.read(digest(&name)).await.is_err() {
-                        missing.packs.insert(name, None);
+                        let url = SignedUrl { url: self.bucket_url.clone(), ..SignedUrl::default() };
+                        missing.packs.insert(name, self.signs_writes.then_some(url));
                     }
                 }
                 to_json(&missing)
@@ -110,7 +112,13 @@ impl Hub for BusyHub {
 }
 
 fn lossy_hub(store: &Packs, bucket_url: String) -> LossyHub {
-    LossyHub { store: store.clone(), bucket_url, seen: Mutex::default(), is_open: Mutex::default() }
+    LossyHub {
+        store: store.clone(),
+        bucket_url,
+        signs_writes: false,
+        seen: Mutex::default(),
+        is_open: Mutex::default(),
+    }
 }
 
 fn client(store: &Packs, bucket_url: String) -> Client {
@@ -124,27 +132,28 @@ async fn fetch(client: &Client, name: &str) -> Result<String, Error> {
     Ok(fs::read_to_string(to.path().join("a/b")).unwrap())
 }
 
-/// Reads a listed object from a bucket that gives this answer.
+/// Reads a listed object of four bytes from a bucket that gives these answers. Returns the requests too.
+fn read_named(name: &str, answers: &[String]) -> (Result<String, Error>, Vec<String>) {
+    let bucket = Server::start(answers);
+    let hub = lossy_hub(&store(), format!("{}/object?signature=secret", bucket.url));
+    let client = Client::new(Arc::new(hub), "team", Duration::from_millis(100));
+    let read = async {
+        let tree = client.tree(&ContentDigest([0; 32]).to_string()).await?;
+        tree.read_object(Path::new(name), "first", 0..4).await
+    };
+    let result = run(read).map(|bytes| String::from_utf8(bytes.to_vec()).unwrap());
+    let requests = bucket.requests.lock().clone();
+    assert!(requests[0].contains("if-match: \"first\""), "{requests:?}");
+    (result, requests)
+}
+
+/// Downloads a listing, whose object comes from a bucket that gives this answer.
 fn read_object(status: &str, etag: &str, body: &str) -> Result<String, Error> {
-    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let url = format!("http://{}/a/b?signature=secret", listener.local_addr().unwrap());
-    let answer =
-        format!("HTTP/1.1 {status}\r\netag: \"{etag}\"\r\ncontent-length: {}\r\n\r\n{body}", body.len());
-    let bucket = std::thread::spawn(move || {
-        let (mut stream, _) = listener.accept().unwrap();
-        let lines = BufReader::new(&stream).lines().map(Result::unwrap);
-        let request: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
-        stream.write_all(answer.as_bytes()).unwrap();
-        request
-    });
+    let bucket = Server::start(&[answer(&format!("{status}\netag: \"{etag}\""), body)]);
     let store = store();
     let object = BucketObject { name: "a/b".to_owned(), bytes: 4, etag: "first".to_owned(), seconds: 1 };
     let root = run(store_listing(&store, vec![object])).unwrap();
-    let result = run(fetch(&client(&store, url), &root.to_string()));
-    assert!(!matches!(result, Err(Error::Unavailable(_) | Error::Malformed(_))), "{result:?}");
-    assert!(bucket.join().unwrap().contains(&"if-match: \"first\"".to_owned()));
-    result
+    run(fetch(&client(&store, bucket.url), &root.to_string()))
 }
 
 #[test]
@@ -177,17 +186,49 @@ fn only_the_listed_version_of_an_object_is_read() {
 }
 
 #[test]
-fn expired_credentials_are_named_without_the_url() {
-    let error = read_object("400 Bad Request", "", "<Code>ExpiredToken</Code>").unwrap_err().to_string();
-    assert!(
-        error.contains("ExpiredToken; its credentials may have expired") && !error.contains("secret"),
-        "{error}"
-    );
+fn a_refusal_names_the_object_and_the_cause_but_not_the_url() {
+    let gzip = "200 OK\netag: W/\"first\"\nx-goog-stored-content-encoding: gzip";
+    for (status, body, want, tries) in [
+        ("400 Bad Request", "<Code>ExpiredToken</Code>", "ExpiredToken; its credentials may have expired", 5),
+        ("403 Forbidden", "<Code>InvalidObjectState</Code>", "it is archived", 1),
+        ("409 Conflict", "<Code>BlobArchived</Code>", "it is archived", 1),
+        ("301 Moved Permanently", "<Code>PermanentRedirect</Code>", "correct AWS_REGION", 1),
+        (gzip, "text", "it has Content-Encoding: gzip", 1),
+        ("200 OK", "more text", "check that it supports ranges", 1),
+    ] {
+        let (result, requests) = read_named("a/b", &[answer(status, body)]);
+        let error = result.unwrap_err().to_string();
+        assert!(error.starts_with("the object a/b: ") && error.contains(want), "{error}");
+        assert!(!error.contains("secret"), "{error}");
+        assert_eq!(requests.len(), tries, "{error}");
+    }
+}
+
+#[test]
+fn an_object_with_the_name_of_a_gzip_file_is_read_as_it_is_stored() {
+    let stored = "206 Partial Content\nx-goog-stored-content-encoding: gzip\ncontent-encoding: gzip";
+    let (result, requests) = read_named("rows.csv.gz", &[answer(stored, "gzip")]);
+    assert_eq!(result.unwrap(), "gzip");
+    assert!(requests[0].contains("accept-encoding: gzip"), "{requests:?}");
+}
+
+#[test]
+fn a_refused_url_is_replaced_for_reads_and_writes() {
+    let refused = answer("403 Forbidden", "<Code>AuthenticationFailed</Code>");
+    let answers = [refused.clone(), refused, answer("206 Partial Content", "text")];
+    assert_eq!(read_named("a/b", &answers).0.unwrap(), "text");
+
+    let bucket = Server::start(&answers);
+    let hub = LossyHub { signs_writes: true, ..lossy_hub(&store(), bucket.url) };
+    let client = Client::new(Arc::new(hub), "team", Duration::from_secs(1));
+    run(client.upload(scan(&folder(&[("a", "text")])), UploadRequest::default(), &|_| {})).unwrap();
 }
 
 #[cfg(debug_assertions)]
 #[test]
-fn a_mutant_that_reads_changed_objects_is_caught() {
-    let test: fn() = only_the_listed_version_of_an_object_is_read;
-    muster_model::mutants::assert_each_is_caught(&[("changed_objects_are_read", test)]);
+fn mutants_of_signed_requests_are_caught() {
+    muster_model::mutants::assert_each_is_caught(&[
+        ("changed_objects_are_read", only_the_listed_version_of_an_object_is_read as fn()),
+        ("refused_urls_are_final", a_refused_url_is_replaced_for_reads_and_writes),
+    ]);
 }

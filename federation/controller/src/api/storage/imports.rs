@@ -4,18 +4,19 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use muster_api::files::{Import, ImportRequest};
 use muster_api::routes;
-use muster_files::{Error, Pack, PackKey, WritePacks, store_listing};
+use muster_files::{BucketObject, Error, Pack, PackKey, WritePacks, store_listing};
 use muster_kubeapi::access::Action;
 use muster_kubeapi::status::Status;
 use muster_kubeapi::validate::names;
 use muster_model::{
-    Answer, BucketSource, CommitUpload, ContentDigest, DurationMs, Key, Tree, TreeCommand, TreePurpose, kinds,
+    Added, Answer, BucketSource, CommitUpload, ContentDigest, DurationMs, Key, Tree, TreeCommand,
+    TreePurpose, kinds, level,
 };
 use parking_lot::Mutex;
 
 use super::caller::{Caller, StoreCall};
 use crate::api::access::secret_use;
-use crate::api::http::call::{Call, parsed};
+use crate::api::http::call::{Call, check_level, parsed};
 use crate::api::http::gate::Pool;
 use crate::api::http::refusal::invalid;
 use crate::api::http::respond::{self, Answered};
@@ -50,17 +51,21 @@ pub async fn import(call: &Call, namespace: &str, body: &[u8]) -> Answered {
 
 /// Lists the bucket with a Secret that the user may use, and stores the listing.
 pub async fn record(call: &Call, namespace: &str, request: &ImportRequest) -> Result<Import, Status> {
-    let source = source_of(request)?;
+    let mut source = source_of(request)?;
     let store_call = StoreCall::begin(&call.api.uploads, Caller::User(call), namespace).await?;
     secret_use::check_import(call, &store_call.state, &right(namespace), &source.secret)?;
     let _turn = call.api.gate.enter(Pool::Imports, &call.user)?;
 
     let bucket = store_call.store.team_bucket(&store_call.state, namespace, &source).map_err(status_of)?;
-    let listing = bucket.list(OBJECTS_MAX).await.map_err(status_of)?;
-    if listing.is_empty() {
-        return Err(invalid("url", "there are no objects below this prefix; name a folder of the bucket"));
+    let mut listing = Box::pin(bucket.list(OBJECTS_MAX)).await.map_err(status_of)?;
+    if listing.iter().all(BucketObject::is_folder) {
+        let object = Box::pin(bucket.own_object()).await.map_err(status_of)?;
+        let reason = "there are no objects below this prefix; name a folder or an object of the bucket";
+        listing = vec![object.ok_or_else(|| invalid("url", reason))?];
+        check_level(level::DATA_VERSIONS, store_call.state.feature_level())?;
+        *source.is_object = true;
     }
-    let objects = listing.len() as u64;
+    let objects = listing.iter().filter(|object| !object.is_folder()).count() as u64;
     let bytes = listing.iter().fold(0, |sum: u64, object| sum.saturating_add(object.bytes));
     let collected = Collected::default();
     let root = store_listing(&collected, listing).await.map_err(status_of)?;
@@ -84,7 +89,8 @@ fn source_of(request: &ImportRequest) -> Result<BucketSource, Status> {
         }
         None => None,
     };
-    Ok(BucketSource { url: request.url.as_str().into(), secret: request.secret.as_str().into(), place })
+    let (url, secret) = (request.url.as_str().into(), request.secret.as_str().into());
+    Ok(BucketSource { url, secret, place, is_object: Added(false) })
 }
 
 async fn store_tree(

@@ -13,7 +13,12 @@ pub fn digest() -> Of<ContentDigest> {
 }
 
 fn purpose() -> Of<TreePurpose> {
-    let bucket = each!(BucketSource { url: text(), secret: text(), place: option::of(location()) });
+    let bucket = each!(BucketSource {
+        url: text(),
+        secret: text(),
+        place: option::of(location()),
+        is_object: any::<bool>().prop_map(Added)
+    });
     let relay = each!(Relay { digest: digest(), member: member() });
     let output = each!(Output {
         job: key(),

@@ -59,7 +59,7 @@ pub async fn url(call: &StoreCall<'_>, name: &str, query: &str) -> Result<Bytes,
                 return Err(invalid("object", "these files are not in a team's bucket"));
             };
             let bucket = call.store.team_bucket(&call.state, call.namespace, source).map_err(status_of)?;
-            bucket.object_url(&object).await
+            if *source.is_object { bucket.own_url().await } else { bucket.object_url(&object).await }
         }
         _ => return Err(Status::bad_request("give either pack or object")),
     };
