@@ -56,12 +56,13 @@ impl Tree {
         Ok(tree)
     }
 
-    /// Crate roots of all packages.
+    /// Crate roots of all packages, and the fuzz targets, which are outside the workspace.
     fn roots(&self, workspace: &Workspace) -> Vec<(String, Role)> {
         let targets = self.packages.iter().flat_map(|package| &package.targets);
-        targets
-            .map(|target| (workspace.relative(&target.src_path), Role { test: target.is_test() }))
-            .collect()
+        let own =
+            targets.map(|target| (workspace.relative(&target.src_path), Role { test: target.is_test() }));
+        let fuzzers = self.files.iter().filter(|path| path.starts_with("fuzz/targets/"));
+        own.chain(fuzzers.map(|path| (path.clone(), Role { test: true }))).collect()
     }
 
     fn read_sources(&self, roots: &[(String, Role)]) -> BTreeMap<String, Source> {
