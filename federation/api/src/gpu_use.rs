@@ -85,7 +85,7 @@ pub struct JobUseDetail {
     pub devices: Vec<DeviceUse>,
     /// The number of GPUs beyond that limit.
     pub left_out: u64,
-    /// The reasons why samples are missing, each with the next step.
+    /// The reasons why samples are missing or in doubt, each with the next step.
     pub problems: Vec<String>,
 }
 

@@ -57,6 +57,8 @@ pub struct IdleJob {
     pub postponed_until: Option<String>,
     /// Whether any of its GPUs is simulated.
     pub simulated: bool,
+    /// The reason why the job may be at work all the same, with the next step.
+    pub warning: Option<String>,
 }
 
 /// Gives an idle job more time.

@@ -68,6 +68,8 @@ pub struct GpuUse {
     pub memory_bytes: Option<u64>,
     /// The size of the GPU's memory.
     pub memory_total_bytes: Option<u64>,
+    /// A sentence on why the last sample is in doubt, such as two sources that disagree. Usually empty.
+    pub warning: Arc<str>,
 }
 
 /// For every threshold, how long activity has stayed at or below it without a missing sample. The agent therefore needs no

@@ -17,6 +17,7 @@ use hyper_util::rt::TokioExecutor;
 use muster_model::{UseSource, mutant};
 use tokio::time::{Instant, timeout, timeout_at};
 
+use super::activity::{Activity, Measurement};
 use super::page::{Page, STALE_MS};
 use super::sample::{Holder, Reading, Readings};
 use crate::backend::kubernetes::Exporter;
@@ -136,39 +137,71 @@ impl Scraper {
 fn of_holder(pages: &Pages, holder: &Holder) -> (Vec<Reading>, Option<String>) {
     let node = &holder.node;
     let mut best = Vec::new();
-    let mut problem =
-        format!("Node {node} has no GPU exporter; install dcgm-exporter or AMD's device-metrics-exporter");
+    let mut problem = Some(format!(
+        "Node {node} has no GPU exporter; install dcgm-exporter or AMD's device-metrics-exporter"
+    ));
+    let mut peaks = Vec::new();
     for (exporter, result) in pages.iter().filter(|(exporter, _)| *exporter.node == **node) {
         let gpus =
             result.as_ref().map(|page| page.of_pod(&holder.namespace, &holder.name)).unwrap_or_default();
-        let known = gpus.iter().filter(|gpu| gpu.percent.is_some()).count();
-        if known == gpus.len() && known as u64 >= holder.gpu_milli.div_ceil(1000) {
-            return (gpus, None);
+        let name = format!("the exporter {}/{}", exporter.namespace, exporter.name);
+        peaks.push((name.clone(), gpus.iter().filter_map(|gpu| gpu.percent).max()));
+        if problem.is_none() {
+            continue;
         }
-        let reason = match result {
-            Err(reason) => reason.as_str(),
-            Ok(page) => lack(page, &gpus),
+        let known = gpus.iter().filter(|gpu| gpu.percent.is_some()).count();
+        let is_complete = known == gpus.len() && known as u64 >= holder.gpu_milli.div_ceil(1000);
+        problem = match result {
+            Ok(_) if is_complete => None,
+            Ok(page) => Some(format!("{name} on Node {node} {}", lack(page, &gpus))),
+            Err(reason) => Some(format!("{name} on Node {node} {reason}")),
         };
-        problem = format!("the exporter {}/{} on Node {node} {reason}", exporter.namespace, exporter.name);
-        if gpus.len() > best.len() {
+        if is_complete || gpus.len() > best.len() {
             best = gpus;
         }
     }
-    (best, Some(problem))
+    raise_to_peak(&mut best, &peaks);
+    (best, problem)
+}
+
+/// Gives a pod's busiest GPU the highest activity that any exporter of its Node shows for the pod.
+fn raise_to_peak(gpus: &mut [Reading], peaks: &[(String, Option<u8>)]) {
+    let measured = gpus.iter_mut().filter(|gpu| gpu.percent.is_some());
+    let Some(gpu) = measured.max_by_key(|gpu| gpu.percent) else { return };
+    let measurements: Vec<_> =
+        peaks.iter().map(|(source, percent)| Measurement { source, percent: *percent }).collect();
+    let peak = Activity::busiest(&measurements, "if that lasts, restart or remove the first");
+    gpu.percent = peak.percent;
+    if !peak.warning.is_empty() {
+        gpu.warning = peak.warning.into();
+    }
 }
 
 /// Says why a page lacks the activity of some of a pod's GPUs.
-fn lack(page: &Page, gpus: &[Reading]) -> &'static str {
-    if page.source.is_none() {
-        "has no metric of GPU activity; enable DCGM_FI_DEV_GPU_UTIL or gpu_gfx_activity"
-    } else if page.has_old_values {
-        "has values that are older than two minutes; restart it, and check the Node's clock"
-    } else if !page.names_pods() {
-        "has no pod labels; set DCGM_EXPORTER_KUBERNETES=true, and mount the kubelet's pod-resources folder"
-    } else if gpus.iter().any(|gpu| gpu.percent.is_none()) {
-        "has no valid activity for a GPU; check its log, and under MIG enable DCGM_FI_PROF_GR_ENGINE_ACTIVE"
-    } else {
-        "does not name all GPUs of a pod; under time slicing, set KUBERNETES_VIRTUAL_GPUS=true"
+fn lack(page: &Page, gpus: &[Reading]) -> String {
+    const CLAIMS: &str = "for pods with resource claims, set KUBERNETES_ENABLE_DRA=true";
+    let unknown = gpus.iter().find(|gpu| gpu.percent.is_none());
+    match unknown {
+        _ if page.source.is_none() => {
+            "has no metric of GPU activity; enable DCGM_FI_DEV_GPU_UTIL or gpu_gfx_activity".to_owned()
+        }
+        _ if page.has_old_values => {
+            "has values that are older than two minutes; restart it, and check the Node's clock".to_owned()
+        }
+        _ if !page.names_pods() => format!(
+            "has no pod labels; set DCGM_EXPORTER_KUBERNETES=true, and mount the kubelet's pod-resources folder; {CLAIMS}"
+        ),
+        Some(gpu) if !gpu.warning.is_empty() => format!("has a value that is in doubt: {}", gpu.warning),
+        Some(_) if page.source == Some(UseSource::Amd) => {
+            "has no valid activity for a GPU; check its log, and for partitions enable gpu_gfx_busy_instantaneous".to_owned()
+        }
+        Some(_) => {
+            "has no valid activity for a GPU; check its log, and under MIG enable DCGM_FI_PROF_GR_ENGINE_ACTIVE".to_owned()
+        }
+        None => format!(
+            "does not name all GPUs of a pod; under time slicing, set KUBERNETES_VIRTUAL_GPUS=true, hostPID and \
+             automountServiceAccountToken; {CLAIMS}"
+        ),
     }
 }
 

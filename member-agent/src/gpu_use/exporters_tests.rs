@@ -16,7 +16,7 @@ use crate::shim::clock::ClockReading;
 
 const DCGM: &str = r#"# HELP DCGM_FI_DEV_GPU_UTIL GPU utilization (in %).
 # TYPE DCGM_FI_DEV_GPU_UTIL gauge
-DCGM_FI_DEV_GPU_UTIL{gpu="0",UUID="GPU-a",device="nvidia0",modelName="NVIDIA H100 \"x}, pod=\"",hostname="n1",container="main",namespace="team",pod="train"} 100
+DCGM_FI_DEV_GPU_UTIL{gpu="0",UUID="GPU-a",device="nvidia0",modelName="NVIDIA H100 \"x}, pod=\"",hostname="n1",container="main",namespace="team",pod="train"} 58
 DCGM_FI_DEV_GPU_UTIL{gpu="1",UUID="GPU-b",device="nvidia1",hostname="n1",container="main",namespace="other",pod="train"} 3
 DCGM_FI_DEV_GPU_UTIL{gpu="2",UUID="GPU-c",device="nvidia2",hostname="n1",container="",namespace="",pod=""} 0
 DCGM_FI_PROF_GR_ENGINE_ACTIVE{gpu="0",UUID="GPU-a",hostname="n1",container="main",namespace="team",pod="train"} 0.617342
@@ -119,12 +119,12 @@ async fn bad_values_are_unknown_and_have_a_reason() {
         Some(Dcgm) | GPU 4 None [None, None] | the exporter gpus/x on Node n1 has no valid activity for a GPU; check its log, and under MIG enable DCGM_FI_PROF_GR_ENGINE_ACTIVE
         Some(Dcgm) | GPU 4 None [None, None] | the exporter gpus/x on Node n1 has no valid activity for a GPU; check its log, and under MIG enable DCGM_FI_PROF_GR_ENGINE_ACTIVE
         Some(Dcgm) | GPU 4 None [None, None] | the exporter gpus/x on Node n1 has no valid activity for a GPU; check its log, and under MIG enable DCGM_FI_PROF_GR_ENGINE_ACTIVE
-        Some(Amd) | GPU 1 None [None, None] | the exporter gpus/x on Node n1 has no valid activity for a GPU; check its log, and under MIG enable DCGM_FI_PROF_GR_ENGINE_ACTIVE
+        Some(Amd) | GPU 1 None [None, None] | the exporter gpus/x on Node n1 has no valid activity for a GPU; check its log, and for partitions enable gpu_gfx_busy_instantaneous
         Some(Dcgm) | the exporter gpus/x on Node n1 has values that are older than two minutes; restart it, and check the Node's clock
         None | the exporter gpus/x on Node n1 has no metric of GPU activity; enable DCGM_FI_DEV_GPU_UTIL or gpu_gfx_activity
         None | the exporter gpus/x on Node n1 has no metric of GPU activity; enable DCGM_FI_DEV_GPU_UTIL or gpu_gfx_activity
-        Some(Dcgm) | the exporter gpus/x on Node n1 has no pod labels; set DCGM_EXPORTER_KUBERNETES=true, and mount the kubelet's pod-resources folder
-        Some(Dcgm) | the exporter gpus/x on Node n1 does not name all GPUs of a pod; under time slicing, set KUBERNETES_VIRTUAL_GPUS=true
+        Some(Dcgm) | the exporter gpus/x on Node n1 has no pod labels; set DCGM_EXPORTER_KUBERNETES=true, and mount the kubelet's pod-resources folder; for pods with resource claims, set KUBERNETES_ENABLE_DRA=true
+        Some(Dcgm) | the exporter gpus/x on Node n1 does not name all GPUs of a pod; under time slicing, set KUBERNETES_VIRTUAL_GPUS=true, hostPID and automountServiceAccountToken; for pods with resource claims, set KUBERNETES_ENABLE_DRA=true
     "#]]
     .assert_eq(&seen);
 }
@@ -156,6 +156,23 @@ async fn an_exporter_that_hangs_costs_only_the_samples_of_its_node() {
     assert!(readings.pods[&holders[0].id].is_empty());
     assert_eq!(readings.pods[&holders[1].id][0].percent, Some(62));
     assert!(readings.problem.unwrap().contains("on Node n0 does not answer in time"));
+}
+
+#[tokio::test]
+async fn the_busier_of_two_exporters_on_a_node_wins() {
+    let holders = [Holder::example("train", 1000)];
+    for [first, second] in [["stuck", "sound"], ["sound", "stuck"]] {
+        let mut exporters = Vec::new();
+        for (namespace, name) in [("a", first), ("b", second)] {
+            let page = if name == "stuck" { OLD_LABELS.replace(" 42", " 0") } else { OLD_LABELS.to_owned() };
+            let served = serve("n1", Some(OK), page, 1).await;
+            exporters.push(Exporter { namespace: namespace.to_owned(), name: name.to_owned(), ..served });
+        }
+        let readings = scraper().read(exporters, &holders).await;
+        let gpu = &readings.pods[&holders[0].id][0];
+        assert_eq!(gpu.percent, Some(42));
+        assert!(gpu.warning.contains("/stuck shows 0% and the exporter "), "{gpu:?}");
+    }
 }
 
 #[test]

@@ -140,6 +140,7 @@ fn continued(mut history: Vec<GpuUse>, holder: &Holder, readings: Option<&Vec<Re
         gpu.recent.push(reading.percent);
         gpu.memory_bytes = reading.memory_bytes;
         gpu.memory_total_bytes = reading.memory_total_bytes;
+        gpu.warning = reading.warning;
         gpus.push(gpu);
     }
     gpus

@@ -29,7 +29,7 @@ impl Gang {
         for (holder, percent) in self.round.holders.iter().zip(percents) {
             if percent.is_some() {
                 let reading =
-                    Reading { gpu: "3".into(), percent, memory_bytes: Some(7), memory_total_bytes: None };
+                    Reading { gpu: "3".into(), percent, memory_bytes: Some(7), ..Reading::default() };
                 readings.pods.insert(holder.id.clone(), vec![reading]);
             }
         }

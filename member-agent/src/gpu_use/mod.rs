@@ -6,6 +6,7 @@
 //!
 //! A GPU without a sample is unknown, never idle. Nothing here may delay the agent's loop.
 
+mod activity;
 mod cpu;
 mod exporters;
 #[cfg(test)]
@@ -15,8 +16,11 @@ mod meter;
 mod meter_tests;
 mod nvml;
 mod page;
+#[cfg(test)]
+mod page_tests;
 mod processes;
 mod sample;
+mod series;
 mod source;
 mod totals_file;
 

@@ -1,7 +1,8 @@
 //! Attributes the load of this machine's GPUs to pods.
 //!
 //! A pod that has a whole GPU gets all its load. A pod with a fraction gets the load of its own processes, if all processes
-//! on the GPU belong to known pods. Otherwise it gets the whole GPU's activity, which is never too low.
+//! on the GPU belong to known pods. Otherwise it gets the whole GPU's activity, which is never too low. Activity that no
+//! process explains may be any pod's.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -10,6 +11,7 @@ use std::sync::Arc;
 use muster_model::UseSource;
 use parking_lot::Mutex;
 
+use super::activity::{Activity, Share};
 use super::processes::{self, PodProcesses};
 use super::sample::{Holder, Reading, Readings};
 use crate::backend::PodId;
@@ -47,20 +49,17 @@ fn attribute(holders: &[Holder], loads: &[GpuLoad], pods: &BTreeMap<PodId, PodPr
     for holder in holders {
         for &number in &holder.gpus {
             let load = loads.get(number as usize).unwrap_or(&unknown);
-            let mut reading = Reading {
-                gpu: number.to_string().into(),
-                percent: load.percent,
-                memory_bytes: load.memory_bytes,
-                memory_total_bytes: load.memory_total_bytes,
-            };
-            if fraction_of(holder) == Some(number) {
-                let part = |by_pid: &Option<BTreeMap<i32, u64>>| own_part(by_pid.as_ref()?, &holder.id, pods);
-                reading.memory_bytes = part(&load.memory_by_pid);
-                if let Some(percent) = part(&load.percent_by_pid) {
-                    reading.percent = Some(percent.min(100) as u8);
-                }
+            let is_shared = fraction_of(holder) == Some(number);
+            let activity =
+                if is_shared { of_fraction(load, &holder.id, pods) } else { Activity::plain(load.percent) };
+            let mut reading = Reading::new(&number.to_string(), activity);
+            reading.memory_bytes = load.memory_bytes;
+            reading.memory_total_bytes = load.memory_total_bytes;
+            if is_shared {
+                reading.memory_bytes =
+                    load.memory_by_pid.as_ref().and_then(|by_pid| own_part(by_pid, &holder.id, pods));
             }
-            if reading.percent.is_none() {
+            if load.percent.is_none() {
                 let problem =
                     format!("NVML reports no activity for GPU {number}; check it with `nvidia-smi`");
                 readings.problem = Some(problem);
@@ -69,6 +68,15 @@ fn attribute(holders: &[Holder], loads: &[GpuLoad], pods: &BTreeMap<PodId, PodPr
         }
     }
     readings
+}
+
+fn of_fraction(load: &GpuLoad, pod: &PodId, pods: &BTreeMap<PodId, PodProcesses>) -> Activity {
+    let Some((whole, by_pid)) = load.percent.zip(load.percent_by_pid.as_ref()) else {
+        return Activity::plain(load.percent);
+    };
+    let Some(own) = own_part(by_pid, pod, pods) else { return Activity::plain(load.percent) };
+    let share = Share { own: own.min(100) as u8, attributed: by_pid.values().sum(), whole };
+    Activity::of_share(share, "compare it with `nvidia-smi pmon`")
 }
 
 /// Sums the amounts of a pod's processes. Returns `None` if a process belongs to no known pod: it may have ended, or the agent
@@ -104,5 +112,11 @@ mod tests {
         assert_eq!(halves(Some(BTreeMap::from([(1, 65)]))), [Some(65), Some(0)]);
         assert_eq!(halves(Some(BTreeMap::from([(1, 5), (99, 65)]))), [Some(70), Some(70)]);
         assert_eq!(halves(None), [Some(70), Some(70)]);
+    }
+
+    #[test]
+    fn activity_that_no_process_explains_leaves_no_pod_idle() {
+        assert_eq!(halves(Some(BTreeMap::from([(1, 0), (2, 0)]))), [None, None]);
+        assert_eq!(halves(Some(BTreeMap::from([(1, 20)]))), [Some(70), None]);
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use muster_model::{DurationMs, Epoch, UseSource};
 
+use super::activity::Activity;
 use crate::backend::PodId;
 
 /// The attempts and pods at the time of one sample.
@@ -41,6 +42,8 @@ pub(crate) struct Reading {
     pub(crate) percent: Option<u8>,
     pub(crate) memory_bytes: Option<u64>,
     pub(crate) memory_total_bytes: Option<u64>,
+    /// Why the activity is in doubt or unknown, with the next step. Usually empty.
+    pub(crate) warning: Arc<str>,
 }
 
 /// A source's answer for a [`Round`]. It may lack pods and GPUs.
@@ -50,6 +53,14 @@ pub(crate) struct Readings {
     /// Why samples are missing, with the next step.
     pub(crate) problem: Option<String>,
     pub(crate) pods: BTreeMap<PodId, Vec<Reading>>,
+}
+
+impl Reading {
+    /// Returns a reading without memory.
+    pub(super) fn new(gpu: &str, activity: Activity) -> Reading {
+        let Activity { percent, warning } = activity;
+        Reading { gpu: gpu.into(), percent, warning: warning.into(), ..Reading::default() }
+    }
 }
 
 impl Readings {

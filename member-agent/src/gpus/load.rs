@@ -42,11 +42,11 @@ impl MachineGpus {
     pub(crate) fn glance(&mut self) {
         for uuid in &self.numbering.uuids {
             let device = self.nvml.as_ref().and_then(|nvml| nvml.device_by_uuid(uuid.as_str()).ok());
-            let rates = device.and_then(|device| device.utilization_rates().ok());
+            let percent = device.as_ref().and_then(activity);
             let sum = self.glances.by_uuid.entry(uuid.clone()).or_default();
-            match rates {
-                Some(rates) if rates.gpu <= 100 => {
-                    sum.percents += u64::from(rates.gpu);
+            match percent {
+                Some(percent) if percent <= 100 => {
+                    sum.percents += u64::from(percent);
                     sum.count += 1;
                 }
                 _ => sum.has_failed = true,
@@ -81,11 +81,18 @@ impl Sum {
     }
 }
 
+/// NVML's utilisation leaves out the video engines, which not every model has.
+fn activity(device: &Device<'_>) -> Option<u32> {
+    let compute = device.utilization_rates().ok()?.gpu;
+    let video = [device.encoder_utilization(), device.decoder_utilization()];
+    Some(video.into_iter().flatten().map(|engine| engine.utilization).fold(compute, u32::max))
+}
+
 fn percent_by_pid(device: &Device<'_>, since_us: u64) -> Option<BTreeMap<i32, u64>> {
     let mut by_pid: BTreeMap<i32, u64> = BTreeMap::new();
     for sample in device.process_utilization_stats(since_us).ok()? {
         let percent = by_pid.entry(i32::try_from(sample.pid).ok()?).or_default();
-        *percent = u64::from(sample.sm_util).max(*percent);
+        *percent = u64::from(sample.sm_util.max(sample.enc_util).max(sample.dec_util)).max(*percent);
     }
     // An empty list does not prove that nobody worked.
     (!by_pid.is_empty()).then_some(by_pid)

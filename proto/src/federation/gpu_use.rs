@@ -90,6 +90,7 @@ impl From<&GpuUse> for pb::GpuUse {
             recent: gpu.recent.iter().map(|sample| sample.unwrap_or(UNKNOWN)).collect(),
             memory_bytes: gpu.memory_bytes,
             memory_total_bytes: gpu.memory_total_bytes,
+            warning: gpu.warning.to_string(),
         }
     }
 }
@@ -107,6 +108,7 @@ impl TryFrom<pb::GpuUse> for GpuUse {
             recent: latest.iter().map(|byte| (*byte <= 100).then_some(*byte)).collect(),
             memory_bytes: gpu.memory_bytes,
             memory_total_bytes: gpu.memory_total_bytes,
+            warning: gpu.warning.into(),
         })
     }
 }
@@ -126,6 +128,7 @@ mod tests {
             recent: vec![Some(100), None, Some(0)],
             memory_bytes: Some(1),
             memory_total_bytes: Some(2),
+            warning: "two metrics disagree".into(),
         };
         let attempt = AttemptUse {
             epoch: Epoch(7),

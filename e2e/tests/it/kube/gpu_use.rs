@@ -83,6 +83,9 @@ pub(super) async fn an_agent_inside_needs_no_further_right(world: &World, cluste
     run(world, "team", with_gpus(job, 1)).await;
     exporter.show(world, cluster, &[("team/near", 64)]).await;
     until_use(&world.federation, "team/near", |used| used["gpus"]["percent"] == 64).await;
+    exporter.let_profiling_stick();
+    let names_both = |used: &Value| used["problems"].to_string().contains("0% and DCGM_FI_DEV_GPU_UTIL 64%");
+    assert_eq!(until_use(&world.federation, "team/near", names_both).await["gpus"]["percent"], 64);
     let path = "/api/v1/namespaces/muster-system/pods/muster-agent-0:9464/proxy/metrics";
     let page = world.on(cluster, &["get", "--raw", path]).await;
     assert!(page.contains("muster_agent_connected{"), "{page}");
@@ -223,6 +226,21 @@ impl<'a> Exporter<'a> {
                 writeln!(page, r#"{metric}{{{gpu_label}="{number}",{labels}}} {percent}"#).expect("a string");
             }
         }
+        self.write(&page);
+    }
+
+    /// Gives each GPU of the page a profiling metric of 0.
+    fn let_profiling_stick(&self) {
+        let shown = std::fs::read_to_string(self.folder.path().join("metrics")).expect("a page");
+        let mut page = shown.clone();
+        for line in shown.lines().filter_map(|line| line.strip_prefix(self.product.metric)) {
+            let (labels, _value) = line.rsplit_once(' ').expect("a value");
+            writeln!(page, "DCGM_FI_PROF_GR_ENGINE_ACTIVE{labels} 0").expect("a string");
+        }
+        self.write(&page);
+    }
+
+    fn write(&self, page: &str) {
         let draft = self.folder.path().join("draft");
         std::fs::write(&draft, page).expect("written");
         std::fs::rename(draft, self.folder.path().join("metrics")).expect("renamed");

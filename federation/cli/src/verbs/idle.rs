@@ -147,6 +147,10 @@ fn table(list: &IdleList, now: TimeMs) -> String {
     if list.unmeasured > 0 {
         lines.push(format!("Jobs without samples, which never count as idle: {}.", list.unmeasured));
     }
+    for job in &list.jobs {
+        let Some(warning) = &job.warning else { continue };
+        lines.push(harmless(&format!("{}/{} may be at work. {warning}", job.job.namespace, job.job.name)));
+    }
     if list.jobs.iter().any(|job| job.simulated) {
         lines.push("* simulated GPUs".to_owned());
     }

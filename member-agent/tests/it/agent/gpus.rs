@@ -166,6 +166,10 @@ async fn nvml_gives_each_gpu_its_activity_and_no_answer_is_not_idle() {
     assert_eq!((used.gpus[1].memory_bytes, used.gpus[1].memory_total_bytes), (Some(1 << 30), Some(80 << 30)));
     assert_eq!(used.quiet.at_most(IDLE_PERCENT), None);
 
+    let only_decodes = "0+40";
+    machine.has(&[("GPU-a", A100, "0"), ("GPU-b", A100, only_decodes)]);
+    until_percents(&hub, 7, &[Some(0), Some(40)]).await;
+
     machine.has(&[("GPU-a", A100, "0"), ("GPU-b", A100, "ok")]);
     let seen = until_percents(&hub, 7, &[Some(0), None]).await;
     assert_eq!(use_of(&seen, 7).unwrap().quiet.at_most(100), None);

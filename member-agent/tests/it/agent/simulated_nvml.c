@@ -1,6 +1,6 @@
 // A simulated libnvidia-ml.so: the machine's GPUs are the lines of the file `gpus` beside this library.
 //
-//   UUID;NAME;STATE     STATE: ok, unopenable, mig, ecc, or the activity of a sound GPU in percent
+//   UUID;NAME;STATE     STATE: ok, unopenable, mig, ecc, or the activity of a sound GPU in percent, as COMPUTE or COMPUTE+DECODER
 //
 // The lines of the file `processes` are the processes on every GPU: PID PERCENT
 //
@@ -126,6 +126,13 @@ int nvmlDeviceGetMemoryInfo_v2(struct gpu *device, struct memory *memory) {
 int nvmlDeviceGetUtilizationRates(struct gpu *device, unsigned rates[2]) {
     if (!isdigit(device->state[0])) return NOT_SUPPORTED;
     rates[0] = (unsigned)atoi(device->state);
+    return SUCCESS;
+}
+
+int nvmlDeviceGetDecoderUtilization(struct gpu *device, unsigned *percent, unsigned *period) {
+    const char *plus = strchr(device->state, '+');
+    if (!plus) return NOT_SUPPORTED;
+    *percent = (unsigned)atoi(plus + 1), *period = 1;
     return SUCCESS;
 }
 

@@ -171,12 +171,13 @@ impl<'a> Moment<'a> {
         gpus.sort_by_key(|(_, gpu)| gpu.percent());
         let reports = attempts.iter().filter_map(|attempt| self.fleet.0.get(&attempt.assignment.member));
         let problems: BTreeSet<_> = attempts.iter().filter_map(|attempt| self.problem(attempt)).collect();
+        let warnings = finding::warnings(gpus.iter().map(|(_, gpu)| *gpu));
         JobUseDetail {
             job: self.summary(job),
             interval_ms: reports.map(|report| report.interval.0).max().unwrap_or_default(),
             devices: gpus.iter().take(DEVICES_MAX).map(|(member, gpu)| self.device(member, gpu)).collect(),
             left_out: gpus.len().saturating_sub(DEVICES_MAX) as u64,
-            problems: problems.into_iter().collect(),
+            problems: problems.into_iter().chain(warnings).collect(),
         }
     }
 
@@ -202,6 +203,11 @@ impl<'a> Moment<'a> {
             return Some(silence.of_member(member, Some(self.now)));
         }
         if GpuStates::of(attempt, self.fleet).unmeasured == 0 {
+            return None;
+        }
+        // A GPU's own warning is more exact than the problem of its member, which may be about another job.
+        let mut unmeasured = self.gpus(attempt).iter().filter(|gpu| gpu.percent().is_none()).peekable();
+        if unmeasured.peek().is_some() && unmeasured.all(|gpu| !gpu.warning.is_empty()) {
             return None;
         }
         Some(match self.fleet.0.get(member) {

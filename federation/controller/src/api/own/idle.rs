@@ -18,6 +18,7 @@ use muster_model::{
 };
 
 use super::gpu_counts::{gpus, job_ref};
+use super::gpu_use::finding::warnings;
 use super::job_names;
 use crate::api::access::authz;
 use crate::api::access::permit::Need;
@@ -174,6 +175,7 @@ fn shown(state: &State, fleet: &FleetUse, listed: &Listed<'_>) -> IdleJob {
     };
     let mut reports =
         state.attempts_of(job).filter_map(|(_, attempt)| fleet.0.get(&attempt.assignment.member));
+    let uses = state.attempts_of(job).filter_map(|(_, attempt)| fleet.of(attempt));
     IdleJob {
         job: job_ref(&job.key),
         user: job.meta.creator.0.as_ref().map(|user| user.as_str().to_owned()).unwrap_or_default(),
@@ -188,6 +190,7 @@ fn shown(state: &State, fleet: &FleetUse, listed: &Listed<'_>) -> IdleJob {
         due_at: countdown.map(|warning| warning.due.to_string()),
         postponed_until: postponed_until.map(|until| until.to_string()),
         simulated: reports.any(|report| report.source == Some(UseSource::Simulated)),
+        warning: warnings(uses.flat_map(|used| &used.gpus)).into_iter().next(),
     }
 }
 

@@ -34,7 +34,7 @@ const LATEST: Duration = Duration::from_secs(3);
 /// Concurrent proposals while the fleet is created.
 const TOGETHER: usize = 256;
 
-fn name(number: usize) -> MemberName {
+pub(super) fn name(number: usize) -> MemberName {
     MemberName::new(format!("m-{number:05}"))
 }
 
@@ -46,7 +46,7 @@ async fn join(world: &World, count: usize) {
     }
 }
 
-async fn join_one(world: &World, number: usize) {
+pub(super) async fn join_one(world: &World, number: usize) {
     let hash = DocumentHash(number as u128 + 1);
     let token = JoinTokenSpec { hash, member: name(number), expires: TimeMs(now().0 + 600_000) };
     let put = Put {

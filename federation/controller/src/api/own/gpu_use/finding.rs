@@ -1,4 +1,4 @@
-//! The sentence of `muster why` about a job's idle GPUs.
+//! Sentences about a job's idle GPUs, and about samples that are in doubt.
 
 use muster_model::{
     DurationMs, FleetUse, GpuUse, IDLE_PERCENT, IdleAction, IdleWarning, Job, Key, TimeMs, UseSource,
@@ -8,9 +8,34 @@ use crate::api::own::job_names::reference;
 
 /// The number of samples for which ranks must differ. Fewer would point at every rank that writes a checkpoint.
 const SAMPLES_MIN: usize = 3;
+/// The most GPUs whose warnings are spelled out.
+const WARNINGS_MAX: usize = 4;
 
-/// Returns the most urgent finding: a reclaim, a countdown, an idle rank, or a postponement.
+/// Returns the sentence of `muster why`: the most urgent finding, and the first warning about a sample.
 pub fn about(key: &Key, job: &Job, fleet: &FleetUse, now: TimeMs) -> Option<String> {
+    let used = job.attempt.as_deref().and_then(|attempt| fleet.of(attempt));
+    let warning = used.and_then(|used| warnings(&used.gpus).into_iter().next());
+    match (most_urgent(key, job, fleet, now), warning) {
+        (Some(finding), Some(warning)) => Some(format!("{finding}. {warning}")),
+        (finding, warning) => finding.or(warning),
+    }
+}
+
+/// Returns the warnings of the first GPUs that have one, and the number of the others.
+pub fn warnings<'a>(gpus: impl IntoIterator<Item = &'a GpuUse>) -> Vec<String> {
+    let mut doubtful = gpus.into_iter().filter(|gpu| !gpu.warning.is_empty());
+    let sentence =
+        |gpu: &GpuUse| format!("GPU {} of pod {} on {}: {}", gpu.gpu, gpu.pod, gpu.node, gpu.warning);
+    let mut sentences: Vec<String> = doubtful.by_ref().take(WARNINGS_MAX).map(sentence).collect();
+    let others = doubtful.count();
+    if others > 0 {
+        sentences.push(format!("further GPUs with such a warning: {others}"));
+    }
+    sentences
+}
+
+/// Returns the first of these that applies: a reclaim, a countdown, an idle rank, or a postponement.
+fn most_urgent(key: &Key, job: &Job, fleet: &FleetUse, now: TimeMs) -> Option<String> {
     if job.is_finished() {
         return None;
     }
@@ -104,6 +129,24 @@ mod tests {
     fn an_idle_rank_among_active_ones_is_named() {
         expect!["GPU 1 of pod train-1 on node-1 has been idle for at least 1m30s, while 2 others are 99% active and may be waiting for it; see `muster logs train-1 -n vision`"]
             .assert_eq(&check(&[BUSY, IDLE, BUSY]).unwrap());
+    }
+
+    #[test]
+    fn warnings_name_their_gpus_up_to_a_limit() {
+        let gpus = (0..8).map(|number| GpuUse {
+            pod: "train".into(),
+            node: "n1".into(),
+            gpu: number.to_string().into(),
+            warning: if number < 2 { "" } else { "two metrics disagree" }.into(),
+            ..GpuUse::default()
+        });
+        expect![[r#"
+            GPU 2 of pod train on n1: two metrics disagree
+            GPU 3 of pod train on n1: two metrics disagree
+            GPU 4 of pod train on n1: two metrics disagree
+            GPU 5 of pod train on n1: two metrics disagree
+            further GPUs with such a warning: 2"#]]
+        .assert_eq(&warnings(&gpus.collect::<Vec<_>>()).join("\n"));
     }
 
     #[test]
