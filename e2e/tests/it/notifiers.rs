@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
 
 use aws_lc_rs::hmac;
 use axum::extract::State;
@@ -17,6 +18,8 @@ use crate::terminal::{PATIENCE, Terminal};
 use crate::top::{sampled, simulated_job};
 
 const KEY: &str = "a key of the test";
+/// The pause that the webhook `busy` asks for at its first message. It is longer than the hub's own first pause.
+const ASKED_PAUSE: Duration = Duration::from_secs(3);
 
 /// A server with webhooks below `/hooks`.
 #[derive(Clone, Default)]
@@ -34,6 +37,7 @@ struct Post {
     headers: HeaderMap,
     body: String,
     is_accepted: bool,
+    at: Instant,
 }
 
 impl Receiver {
@@ -70,24 +74,42 @@ impl Post {
         self.headers[name].to_str().unwrap()
     }
 
-    fn is_signed_with(&self, key: &str) -> bool {
+    fn signature_by(&self, key: &str) -> String {
         let signed =
             format!("{}.{}.{}", self.header("webhook-id"), self.header("webhook-timestamp"), self.body);
-        let tag = BASE64_STANDARD.decode(self.header("webhook-signature").strip_prefix("v1,").unwrap());
-        hmac::verify(&hmac::Key::new(hmac::HMAC_SHA256, key.as_bytes()), signed.as_bytes(), &tag.unwrap())
-            .is_ok()
+        let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key.as_bytes()), signed.as_bytes());
+        format!("v1,{}", BASE64_STANDARD.encode(tag))
+    }
+
+    /// Whether the header is exactly this key's signature.
+    fn is_signed_with(&self, key: &str) -> bool {
+        self.header("webhook-signature") == self.signature_by(key)
     }
 }
 
 async fn receive(State(receiver): State<Receiver>, uri: Uri, headers: HeaderMap, body: String) -> Response {
     let mut mailbox = receiver.0.lock().unwrap();
-    let is_accepted = !mailbox.is_down;
-    mailbox.posts.push(Post { path: uri.path().to_owned(), headers, body, is_accepted });
-    match uri.path() {
+    let mut post =
+        Post { path: uri.path().to_owned(), headers, body, is_accepted: false, at: Instant::now() };
+    let is_first = mailbox.posts.iter().all(|earlier| earlier.path != post.path);
+    let response = match uri.path() {
         "/hooks/moved" => Redirect::temporary("/other").into_response(),
-        _ if is_accepted => StatusCode::NO_CONTENT.into_response(),
-        _ => StatusCode::SERVICE_UNAVAILABLE.into_response(),
-    }
+        "/hooks/busy" if is_first => {
+            (StatusCode::TOO_MANY_REQUESTS, [("retry-after", ASKED_PAUSE.as_secs().to_string())])
+                .into_response()
+        }
+        "/hooks/by-text" if !post.is_signed_with(&standard_key()) => StatusCode::UNAUTHORIZED.into_response(),
+        _ if mailbox.is_down => StatusCode::SERVICE_UNAVAILABLE.into_response(),
+        _ => StatusCode::NO_CONTENT.into_response(),
+    };
+    post.is_accepted = response.status().is_success();
+    mailbox.posts.push(post);
+    response
+}
+
+/// Returns [`KEY`] as Standard Webhooks writes it.
+fn standard_key() -> String {
+    format!("whsec_{}", BASE64_STANDARD.encode(KEY))
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -101,6 +123,8 @@ async fn chosen_events_reach_allowed_webhooks() {
     create_notifiers(&shell, &base).await;
     jobs_are_told_to_their_team(&shell, &receiver).await;
     other_addresses_are_not_reached(&shell, &receiver).await;
+    a_standard_key_suits_both_kinds_of_receiver(&receiver).await;
+    pauses_are_kept(&receiver).await;
     a_new_leader_goes_on_at_the_cursor(&shell, &receiver, &federation).await;
     idle_jobs_budgets_and_game_days_are_told(&shell, &receiver).await;
     let _frozen = Frozen::freeze(&federation, "simulated_members");
@@ -156,6 +180,21 @@ async fn create_notifiers(shell: &Terminal, base: &str) {
     apply(shell, "vision", &signed("team", &["JobCompleted", "JobFailed", "Idle", "Budget"])).await;
     apply(shell, "vision", &signed("moved", &["JobFailed"])).await;
     apply(shell, "muster-system", &signed("fleet", &["JobCompleted", "MemberLost", "GameDay"])).await;
+    let standard = format!(
+        "kubectl -n vision create secret generic standard --from-literal signingKey={}",
+        standard_key()
+    );
+    shell.ok("admin", &standard, "").await;
+    for hook in ["busy", "by-text"] {
+        let mut notifier = signed(hook, &["JobCompleted"]);
+        notifier["spec"]["secretName"] = json!("standard");
+        apply(shell, "vision", &notifier).await;
+    }
+    for name in ["paced-1", "paced-2"] {
+        let spec =
+            json!({"format": "Slack", "url": format!("{base}/hooks/paced"), "events": ["JobCompleted"]});
+        apply(shell, "vision", &own_kind("Notifier", name, &spec)).await;
+    }
     for name in ["chat", "outside"] {
         let spec = json!({"format": "Slack", "secretName": name, "events": ["JobFailed"]});
         apply(shell, "vision", &own_kind("Notifier", name, &spec)).await;
@@ -182,6 +221,21 @@ async fn other_addresses_are_not_reached(shell: &Terminal, receiver: &Receiver) 
     wait_for_status(shell, "moved", "delivered 0, dropped 1: the webhook answered 307").await;
     wait_for_status(shell, "outside", "delivered 0, dropped 0: the URL is not allowed").await;
     assert!(receiver.posts("/other").is_empty());
+}
+
+async fn a_standard_key_suits_both_kinds_of_receiver(receiver: &Receiver) {
+    let post = receiver.wait_for("busy", "JobCompleted").await;
+    let signatures: Vec<&str> = post.header("webhook-signature").split(' ').collect();
+    assert_eq!(signatures, [post.signature_by(&standard_key()), post.signature_by(KEY)]);
+    receiver.wait_for("by-text", "JobCompleted").await;
+}
+
+async fn pauses_are_kept(receiver: &Receiver) {
+    for (path, pause) in [("/hooks/busy", ASKED_PAUSE), ("/hooks/paced", Duration::from_secs(1))] {
+        let two_posts = || async { Some(receiver.posts(path)).filter(|posts| posts.len() >= 2) };
+        let posts = until_within(PATIENCE, path, two_posts).await;
+        assert!(posts[1].at - posts[0].at >= pause, "{posts:?}");
+    }
 }
 
 async fn a_new_leader_goes_on_at_the_cursor(shell: &Terminal, receiver: &Receiver, federation: &Federation) {

@@ -181,7 +181,7 @@ fn is_transient(answer: &anyhow::Result<Response>) -> bool {
 }
 
 /// Reads `Retry-After`, which holds seconds or a date.
-fn retry_after(response: &Response) -> Option<Duration> {
+pub fn retry_after(response: &Response) -> Option<Duration> {
     let text = response.headers().get(http::header::RETRY_AFTER)?.to_str().ok()?;
     match text.parse() {
         Ok(seconds) => Some(Duration::from_secs(seconds)),

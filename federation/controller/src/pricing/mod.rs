@@ -12,6 +12,7 @@ use crate::config::{Allowed, ControllerConfig};
 use crate::hub::Hub;
 
 pub use caps::{cap_warning, priced_objects};
+pub use fetch::retry_after;
 
 /// Starts both tasks. They are idle while this replica does not lead.
 pub fn start(hub: &Hub, config: &ControllerConfig, cancel: &CancellationToken) {

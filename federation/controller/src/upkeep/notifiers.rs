@@ -5,11 +5,13 @@
 //!     +------- a Courier that is behind ------^       +--> Command::Notified
 //! ```
 //!
-//! A slow webhook delays only its own Notifier.
+//! A slow webhook delays only the Notifiers that post to it.
 
 mod batch;
 mod courier;
 mod message;
+mod pace;
+mod signature;
 mod webhook;
 
 use std::collections::BTreeMap;
@@ -22,6 +24,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use self::batch::Batch;
 use self::courier::Courier;
+use self::pace::Paces;
 use self::webhook::Webhook;
 use crate::config::Allowed;
 use crate::hub::Hub;
@@ -43,13 +46,14 @@ pub async fn notify(hub: Hub, vault: Vault, allowed: Allowed) {
 async fn lead(hub: &Hub, vault: &Vault, allowed: &Allowed, term: u64) {
     let (newest, batches) = watch::channel(Arc::new(Batch::empty(hub.stale().revision())));
     let mut couriers = BTreeMap::<Uid, AbortOnDropHandle<()>>::new();
+    let paces = Paces::default();
     while hub.leads() == Some(term) {
         let state = hub.stale();
         let mut before = std::mem::take(&mut couriers);
         for notifier in state.list(&Kind::new(kinds::NOTIFIER), None, None) {
             let running = before.remove(&notifier.meta.uid).filter(|task| !task.is_finished());
             let task = running.unwrap_or_else(|| {
-                let webhook = Webhook::new(vault.clone(), allowed.clone());
+                let webhook = Webhook::new(vault.clone(), allowed.clone(), paces.clone());
                 let courier = Courier::new(hub.clone(), notifier, webhook);
                 AbortOnDropHandle::new(tokio::spawn(courier.run(batches.clone())))
             });

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use muster_model::{Answer, Command, DurationMs, Key, Notified, Notifier, Object, Revision, Uid};
+use muster_model::{
+    Answer, Command, DurationMs, Key, Notified, Notifier, NotifierFormat, NotifierSpec, Object, Revision, Uid,
+};
 use tokio::sync::watch;
 
 use super::batch::Batch;
@@ -73,7 +75,7 @@ impl Courier {
             for message in batch.messages.iter().filter(|message| message.revision > position) {
                 self.deliver(message).await?;
                 self.position = message.revision;
-                if self.delivered + self.dropped >= UNCOMMITTED_MAX {
+                if self.is_commit_due()? {
                     self.commit().await?;
                 }
             }
@@ -88,7 +90,8 @@ impl Courier {
 
     /// Tries a message until it is accepted or given up. Each try uses the current settings.
     async fn deliver(&mut self, message: &Message) -> anyhow::Result<()> {
-        for tries in 0.. {
+        let mut tries = 0;
+        loop {
             let spec = self.stored()?.spec;
             if !message.is_for(&self.key.namespace, &spec) {
                 return Ok(());
@@ -96,8 +99,7 @@ impl Courier {
             if is_given_up(now().since(message.event.last), &self.failure) {
                 break;
             }
-            let state = self.hub.stale();
-            match self.webhook.post(&state, &self.key, &spec, &message.id(self.uid), message).await {
+            match self.post(&spec, message).await {
                 Ok(()) => {
                     self.delivered += 1;
                     self.failure = "".into();
@@ -108,14 +110,29 @@ impl Courier {
                     break;
                 }
                 Err(Failure::Transient(reason)) => self.failure = reason.into(),
+                Err(Failure::Early(wait)) => {
+                    tokio::time::sleep(wait.min(PAUSE_MAX)).await;
+                    continue;
+                }
             }
-            // The state is not kept over the pause, because it holds old objects in memory.
-            drop(state);
             self.commit().await?;
             tokio::time::sleep(pause(tries)).await;
+            tries += 1;
         }
         self.dropped += 1;
         Ok(())
+    }
+
+    async fn post(&mut self, spec: &NotifierSpec, message: &Message) -> Result<(), Failure> {
+        // The state is not kept during the post, because it holds old objects in memory.
+        let target = self.webhook.target(&self.hub.stale(), &self.key.namespace, spec);
+        self.webhook.post(target.map_err(Failure::Transient)?, &message.id(self.uid), message).await
+    }
+
+    /// Slack gets its messages slowly, and would show each one that a new leader repeats.
+    fn is_commit_due(&self) -> anyhow::Result<bool> {
+        let is_slack = self.stored()?.spec.format == NotifierFormat::Slack;
+        Ok(self.delivered + self.dropped >= if is_slack { 1 } else { UNCOMMITTED_MAX })
     }
 
     /// Commits the progress. Events that were not chosen move the cursor once per segment, which keeps it ahead of retention.

@@ -1,23 +1,24 @@
-//! Posts one message, signed as Standard Webhooks (standardwebhooks.com) describes.
+//! Posts one message.
 //!
 //! A URL can be a secret, and so can an answer's body. Neither appears in the reason of a failure.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
-use aws_lc_rs::hmac;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
 use muster_core::State;
 use muster_kubeapi::kinds::secret_data;
 use muster_model::{Key, NotifierFormat, NotifierSpec, kinds};
-use reqwest::{Client, Url};
+use reqwest::{Client, Response, Url};
 
 use super::message::Message;
+use super::pace::{Pace, Paces};
+use super::signature;
 use crate::clock::now;
 use crate::config::{Allowed, client_for};
+use crate::pricing::retry_after;
 use crate::secrets::Vault;
 
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -29,50 +30,51 @@ pub enum Failure {
     Transient(String),
     /// The webhook has refused this message.
     Final(String),
+    /// Nothing was sent, because the webhook has asked for a pause, of which this much is left.
+    Early(Duration),
 }
 
 /// The connection of one Notifier.
 pub struct Webhook {
     vault: Vault,
     allowed: Allowed,
-    /// The client for the last URL.
-    client: Option<(Url, Client)>,
+    paces: Paces,
+    line: Option<Line>,
+}
+
+/// The client and the pace for the last target.
+struct Line {
+    url: Url,
+    format: NotifierFormat,
+    client: Client,
+    pace: Arc<Pace>,
 }
 
 /// The receiver of a message.
-struct Target {
+pub struct Target {
     url: Url,
+    format: NotifierFormat,
     signing_key: Option<Vec<u8>>,
 }
 
 impl Webhook {
-    pub fn new(vault: Vault, allowed: Allowed) -> Webhook {
-        Webhook { vault, allowed, client: None }
+    pub fn new(vault: Vault, allowed: Allowed, paces: Paces) -> Webhook {
+        Webhook { vault, allowed, paces, line: None }
     }
 
-    /// Makes one try.
-    pub async fn post(
-        &mut self,
-        state: &State,
-        notifier: &Key,
-        spec: &NotifierSpec,
-        id: &str,
-        message: &Message,
-    ) -> Result<(), Failure> {
-        let target = self.target(state, &notifier.namespace, spec).map_err(Failure::Transient)?;
-        let body = message.body(spec.format, id).to_string();
-        let seconds = now().0 / 1000;
-        let client = self.client(&target.url).map_err(not_reached)?;
-        let mut request = client.post(target.url).header(CONTENT_TYPE, "application/json");
-        request = request.header("webhook-id", id).header("webhook-timestamp", seconds);
-        if let Some(key) = &target.signing_key {
-            request = request.header("webhook-signature", signature(key, id, seconds, &body));
-        }
-        outcome(request.body(body).send().await.map_err(not_reached)?.status())
+    /// Makes one try, when the webhook's pace allows it.
+    pub async fn post(&mut self, target: Target, id: &str, message: &Message) -> Result<(), Failure> {
+        let line = self.line(&target).map_err(not_reached)?;
+        let body = message.body(target.format, id).to_string();
+        let turn = line.pace.turn().await.map_err(Failure::Early)?;
+        let answer = line.send(target.signing_key.as_deref(), id, &body).await;
+        let refusal = answer.as_ref().ok().filter(|answer| !answer.status().is_success());
+        turn.end(refusal.and_then(retry_after));
+        outcome(answer.map_err(not_reached)?.status())
     }
 
     /// Checks the URL at each try, because the Secret and the list of allowed addresses can change.
-    fn target(&self, state: &State, namespace: &str, spec: &NotifierSpec) -> Result<Target, String> {
+    pub fn target(&self, state: &State, namespace: &str, spec: &NotifierSpec) -> Result<Target, String> {
         let name = spec.secret.as_deref().unwrap_or_default();
         let mut values = BTreeMap::new();
         if spec.secret.is_some() {
@@ -90,23 +92,48 @@ impl Webhook {
         if signing_key.is_none() && spec.format == NotifierFormat::Json {
             return Err(missing("signingKey"));
         }
-        Ok(Target { url, signing_key })
+        Ok(Target { url, format: spec.format, signing_key })
     }
 
-    fn client(&mut self, url: &Url) -> reqwest::Result<Client> {
-        if let Some((_, client)) = self.client.as_ref().filter(|(last, _)| last == url) {
-            return Ok(client.clone());
-        }
-        let client = client_for(url, PATIENCE)?;
-        self.client = Some((url.clone(), client.clone()));
-        Ok(client)
+    fn line(&mut self, target: &Target) -> reqwest::Result<&Line> {
+        let Target { url, format, .. } = target;
+        let line = match self.line.take() {
+            Some(line) if line.url == *url && line.format == *format => line,
+            _ => Line {
+                url: url.clone(),
+                format: *format,
+                client: client_for(url, PATIENCE)?,
+                pace: self.paces.of(url, *format),
+            },
+        };
+        Ok(self.line.insert(line))
     }
 }
 
-fn signature(key: &[u8], id: &str, seconds: u64, body: &str) -> String {
-    let signed = format!("{id}.{seconds}.{body}");
-    let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), signed.as_bytes());
-    format!("v1,{}", STANDARD.encode(tag))
+impl Line {
+    /// Sends the message. If the receiver may have failed on the form of the signature, it gets the other form too.
+    async fn send(&self, signing_key: Option<&[u8]>, id: &str, body: &str) -> reqwest::Result<Response> {
+        let seconds = now().0 / 1000;
+        let signed = format!("{id}.{seconds}.{body}");
+        let mut signatures =
+            signing_key.map(|key| signature::headers(key, &signed)).unwrap_or_default().into_iter();
+        let post = |signature: Option<String>| {
+            let mut request = self.client.post(self.url.clone()).header(CONTENT_TYPE, "application/json");
+            request = request.header("webhook-id", id).header("webhook-timestamp", seconds);
+            if let Some(signature) = signature {
+                request = request.header("webhook-signature", signature);
+            }
+            request.body(body.to_owned()).send()
+        };
+        let first = post(signatures.next()).await?;
+        let may_be_signature =
+            matches!(first.status().as_u16(), 400 | 401 | 403 | 500) && retry_after(&first).is_none();
+        let Some(other) = signatures.next().filter(|_| may_be_signature) else { return Ok(first) };
+        let second = post(Some(other)).await?;
+        // A receiver that follows the standard refuses the second form, which must not hide a passing failure.
+        let is_refused = matches!(outcome(second.status()), Err(Failure::Final(_)));
+        Ok(if is_refused { first } else { second })
+    }
 }
 
 fn outcome(status: StatusCode) -> Result<(), Failure> {
