@@ -40,6 +40,9 @@ volumes: []
 volumeMounts: []
 imagePullSecrets: []
 
+# The name of a Secret in muster-system. With it, /metrics demands the Secret's key `token`, and the ServiceMonitor sends it.
+opsTokenSecret: ""
+
 # A ServiceMonitor for the Prometheus Operator, with the labels by which your Prometheus selects it.
 serviceMonitor: {enabled: false, interval: 30s, labels: {}}
 

@@ -137,6 +137,25 @@ fn one_agent_and_several_get_the_storage_class() {
 }
 
 #[test]
+fn the_replicas_and_their_monitor_get_the_same_ops_token() {
+    let values = json!({"opsTokenSecret": "scrape", "serviceMonitor": {"enabled": true}});
+    let Some(objects) = Objects::render("muster-hub", &values, &[]) else { return };
+    let endpoint = &objects.find("ServiceMonitor", "muster-hub").expect("a monitor")["spec"]["endpoints"][0];
+    assert_eq!(endpoint["authorization"], json!({"credentials": {"name": "scrape", "key": "token"}}));
+    let pod = &objects.find("StatefulSet", "muster-hub").expect("the replicas")["spec"]["template"]["spec"];
+    assert!(has(
+        &pod["volumes"],
+        &json!({"name": "ops-token", "secret": {"secretName": "scrape", "optional": true}})
+    ));
+    let container = &pod["containers"][0];
+    assert!(has(
+        &container["volumeMounts"],
+        &json!({"name": "ops-token", "mountPath": "/ops-token", "readOnly": true})
+    ));
+    assert!(has(&container["env"], &json!({"name": "MUSTER_OPS_TOKEN_FILE", "value": "/ops-token/token"})));
+}
+
+#[test]
 fn optional_service_monitors_reach_the_metrics_ports() {
     let labels = json!({"release": "monitoring"});
     for chart in ["muster-hub", "muster-agent"] {

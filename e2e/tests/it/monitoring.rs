@@ -104,6 +104,23 @@ async fn prometheus_sees_the_fleet_and_answers_every_dashboard() {
     prometheus.wait_for(r#"sum(muster_gpus{state="unreachable"}) == 2"#).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_token_closes_the_metrics_and_leaves_health_open() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let file = folder.path().join("ops-token");
+    std::fs::write(&file, "of-the-test\n").expect("a file");
+    let env = vec![("MUSTER_OPS_TOKEN_FILE".to_owned(), file.display().to_string())];
+    let args = ["--controllers=1", "--simulate=1"].map(str::to_owned).to_vec();
+    let hub = Federation::start_in_memory(&Options { args, env, ..Options::steady() });
+    let url = |path: &str| format!("http://{}/{path}", ops_address(&hub, "controller-1"));
+    for path in ["livez", "readyz"] {
+        assert!(curl(&[&url(path)]).await.is_some(), "{path}");
+    }
+    assert_eq!(curl(&[&url("metrics")]).await, None);
+    let page = curl(&["--oauth2-bearer", "of-the-test", &url("metrics")]).await;
+    assert!(page.expect("a page").contains("muster_raft_term"));
+}
+
 async fn join_desk(hub: &Federation, metrics_address: &str) -> MemberAgent {
     let entry = json!({
         "name": "desk", "priceClass": "onPrem", "location": {"provider": "onprem", "region": "berlin"},

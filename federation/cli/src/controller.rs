@@ -62,6 +62,9 @@ impl ReplicaArgs {
         config.price_feeds.extend(list_in("MUSTER_PRICE_FEEDS"));
         config.notifier_urls.extend(list_in("MUSTER_NOTIFIER_URLS"));
         config.probe_urls.extend(list_in("MUSTER_PROBE_URLS"));
+        if let Some(file) = std::env::var_os("MUSTER_OPS_TOKEN_FILE").filter(|file| !file.is_empty()) {
+            config.ops_token_file = Some(file.into());
+        }
         if let Some(json) = std::env::var("MUSTER_BACKUPS").ok().filter(|json| !json.is_empty()) {
             let advice = r#"give JSON such as {"to": "/var/backups/muster"}"#;
             config.backups = serde_json::from_str(&json)

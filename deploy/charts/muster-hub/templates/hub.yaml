@@ -42,6 +42,12 @@ metadata:
 {{- $annotations := merge (dict "muster.sh/store-settings" (toJson . | sha256sum)) ($values.podAnnotations | default dict) }}
 {{- $_ := set $object.spec.template.metadata "annotations" $annotations }}
 {{- end }}
+{{- with $values.opsTokenSecret }}
+{{- /* A missing Secret closes the metrics, but must not keep the hub from starting. */}}
+{{- $_ := set $pod "volumes" (append $pod.volumes (dict "name" "ops-token" "secret" (dict "secretName" . "optional" true))) }}
+{{- $_ := set $container "volumeMounts" (append $container.volumeMounts (dict "name" "ops-token" "mountPath" "/ops-token" "readOnly" true)) }}
+{{- $_ := set $container "env" (append $container.env (dict "name" "MUSTER_OPS_TOKEN_FILE" "value" "/ops-token/token")) }}
+{{- end }}
 {{- with $values.envFrom }}{{ $_ := set $container "envFrom" . }}{{ end }}
 {{- with $values.env }}{{ $_ := set $container "env" (concat $container.env .) }}{{ end }}
 {{- with $values.volumeMounts }}{{ $_ := set $container "volumeMounts" (concat $container.volumeMounts .) }}{{ end }}

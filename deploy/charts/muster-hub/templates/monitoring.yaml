@@ -26,4 +26,7 @@ spec:
     interval: {{ .Values.serviceMonitor.interval | default "30s" | quote }}
     # Keeps the label `namespace` of the teams, which the operator would replace with muster-system.
     honorLabels: true
+    {{- with .Values.opsTokenSecret }}
+    authorization: {credentials: {name: {{ . | quote }}, key: token}}
+    {{- end }}
 {{- end }}

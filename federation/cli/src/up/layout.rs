@@ -144,6 +144,7 @@ impl Layout {
             replicas: replicas.collect(),
             join: self.slots.has_changed,
             ops: self.ports.replicas[i].ops,
+            ops_token_file: None,
             listen: None,
             loopback_api: false,
             names: Vec::new(),

@@ -19,6 +19,7 @@ mod storage;
 mod users;
 mod watch;
 
+pub use access::authn::bearer;
 pub use http::denials::Denials;
 pub use http::state::ApiState;
 pub use http::user::User;

@@ -41,6 +41,9 @@ pub struct ControllerConfig {
     pub join: bool,
     /// Address of the health and metrics port; plain HTTP.
     pub ops: SocketAddr,
+    /// A file with the bearer token that `/metrics` demands. Without it, everybody who reaches the port may read them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ops_token_file: Option<PathBuf>,
     /// The local address to listen on, if peers reach this replica by name or through a proxy's address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub listen: Option<IpAddr>,

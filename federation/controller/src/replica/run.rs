@@ -344,7 +344,7 @@ impl Edges {
             tokio::spawn(serve(port, ClientAuth::Optional, Effects::default(), self.api.clone()));
         }
         let metrics = Metrics { store, denials: self.denials, data_dir: config.data_dir.clone() };
-        tokio::spawn(ops::serve(ports.ops, metrics, cancel.clone()));
+        tokio::spawn(ops::serve(ports.ops, metrics, config.ops_token_file.clone(), cancel.clone()));
     }
 }
 

@@ -308,6 +308,7 @@ fn config(folder: &TempDir) -> ControllerConfig {
             raft: nowhere.into(),
         }],
         ops: nowhere,
+        ops_token_file: None,
         join: false,
         listen: None,
         loopback_api: false,
